@@ -44,6 +44,7 @@ nav:
       - how-to/networking.md
       - how-to/network-changes.md
       - how-to/change-address.md
+      - how-to/remote-access.md
       - how-to/patches.md
       - how-to/patch-recipes.md
       - how-to/manifests.md

@@ -10,15 +10,15 @@ import pulumiverse_talos as talos
 from pulumi.resource import DependencyResource
 from pulumiverse_talos import cluster, machine
 
-from talos_stacks.clients.talos import Credentials, address_map
+from talos_stacks.clients.talos import Credentials
 from talos_stacks.clients.talos.kubernetes import with_server
 from talos_stacks.health.polling import WaitOptions
 from talos_stacks.lifecycle.node.task_inputs import ControlPlanes
 from talos_stacks.machineconfig.provenance.lookup import SourceLookup
 from talos_stacks.machinery import KeyPair, parse_configuration, talosconfig
-from talos_stacks.ports import TALOS_API_PORT
 from talos_stacks.pulumi_state import tokens
 from talos_stacks.topology import KubeadmNode, Node, Topology
+from talos_stacks.topology.port_forwards import talosctl_endpoints
 
 from .changes.config_impact import ConfigImpactReporter
 from .changes.manifests import manifest_hooks
@@ -373,11 +373,8 @@ class _Children:
 
     def _build_talosconfig(self) -> pulumi.Output[str]:
         topology = self._args.topology
-        endpoints = self._addresses(topology.controlplanes).apply(
-            lambda addresses: [address_map.lookup(address, TALOS_API_PORT) or address for address in addresses]
-        )
         nodes = self._addresses((*topology.controlplanes, *topology.workers))
-        values = pulumi.Output.all(self._args.credentials, endpoints, nodes)
+        values = pulumi.Output.all(self._args.credentials, talosctl_endpoints(topology), nodes)
         return pulumi.Output.secret(values.apply(partial(_render_talosconfig, topology.name)))
 
     def _addresses(self, nodes: Iterable[Node]) -> pulumi.Output[list[str]]:

@@ -51,6 +51,7 @@ from .recovery import Recovery
 from .registry import current_program
 from .resources.node import LifecycleProvider
 from .rollout.dependencies import MachineOrder, NodeOrder
+from .rollout.direct_route import require_direct_routes
 from .rollout.etcd_backup import protect_steps
 from .rollout.hooks import Rollout
 from .rollout.machine_change import PowerBehavior
@@ -140,6 +141,7 @@ class Cluster(pulumi.ComponentResource):
         module = PLATFORMS[plan.topology.platform.kind]()
         previous = await read_previous(plan, readers)
         change = await check_changes(self, plan, module, previous)
+        await require_direct_routes(plan.topology, previous.deployed, change.replacements.rejoining)
         await protect_steps(change.irreversible_steps, plan.topology, previous.deployed)
         shared = await create_shared(self, change, readers.bring_up, self._network)
         moved = await move_nodes(change, shared)

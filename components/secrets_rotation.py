@@ -18,6 +18,7 @@ from talos_stacks.topology import Topology
 
 from .machine_secrets import MachineSecrets
 from .providers import PACKAGE
+from .resources.node import route_config
 from .state.deployed import DeployedState
 
 Pair = dict[str, str]
@@ -51,7 +52,7 @@ class SecretsRotation(pulumi.ComponentResource):
         """
         super().__init__(tokens.SECRETS_ROTATION, "secrets-rotation", None, opts)
         # This needs its own provider, because the cluster's provider is configured with the rotated credentials.
-        provider = pulumi.ProviderResource(PACKAGE, "rotation", {}, pulumi.ResourceOptions(parent=self))
+        provider = pulumi.ProviderResource(PACKAGE, "rotation", route_config(), pulumi.ResourceOptions(parent=self))
         child = pulumi.ResourceOptions(parent=self, provider=provider)
         counts = {kind: getattr(topology.secrets.rotations, kind) for kind in KINDS}
         inputs = {**counts, ALREADY_ROTATED: True} if is_rebuilding else counts

@@ -145,3 +145,11 @@ def no_violation(cluster: "Lab") -> Iterator[None]:
     """Assert that the test violates none of the simulator's invariants."""
     yield
     assert cluster.events("violation") == []
+
+
+@pytest.fixture(autouse=True)
+def reset_address_map() -> Iterator[None]:
+    """Keep the routes that one test has set or found from the next."""
+    yield
+    if address_map := sys.modules.get("talos_stacks.clients.talos.address_map"):
+        address_map._table = address_map._Table()

@@ -11,7 +11,7 @@ from grpclib.const import Handler
 from grpclib.server import Server
 
 from talos_stacks.clients.talos import tls
-from talos_stacks.clients.talos.connection import NoDetails
+from talos_stacks.clients.talos.channel import NoDetails
 from talos_stacks.machinery import generate_secrets
 from talos_stacks.machinery.pki import SERVER_AUTH, issue_certificate, subject_name
 from talos_stacks.ports import TALOS_API_PORT

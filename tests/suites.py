@@ -60,6 +60,7 @@ INTEGRATION = (
     "tests/pulumi_cli/test_entrypoint.py",
     "tests/pulumi_cli/test_recover.py",
     # These wait for a real etcd to elect leaders and change members.
+    "tests/clients/talos/test_proxying.py",
     "tests/cli/test_reboot.py",
     "tests/cli/test_reset_wipe.py",
     "tests/cli/test_etcd.py",

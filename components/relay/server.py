@@ -21,7 +21,7 @@ from grpclib.exceptions import GRPCError
 from grpclib.server import Server, Stream
 
 from talos_stacks.clients.talos import ApplyMode, Client, Code, Credentials, CredentialsError, NotReady, TalosError, tls
-from talos_stacks.clients.talos.connection import NoDetails
+from talos_stacks.clients.talos.channel import NoDetails
 from talos_stacks.clients.talos.gen.common_pb2 import Data
 from talos_stacks.clients.talos.gen.machine_pb2 import (
     ApplyConfiguration,

@@ -28,6 +28,17 @@ def machine_input(machine: ProvisionedNode) -> NodeRef:
     return NodeRef(machine.name, deferred(machine.address))
 
 
+def route_config() -> dict[str, pulumi.Input[str]]:
+    """Return the configuration with which a lifecycle provider reaches the nodes as this process does."""
+    config: dict[str, pulumi.Input[str]] = {}
+    if mapping := address_map.in_use():
+        config["ways"] = pulumi.Output.secret(json.dumps(mapping, sort_keys=True))
+    proxies = address_map.proxies_in_use()
+    if proxies.talos or proxies.kubernetes:
+        config["remoteAccess"] = json.dumps({"talos": proxies.talos, "kubernetes": proxies.kubernetes})
+    return config
+
+
 class LifecycleProvider(pulumi.ProviderResource):
     """The talos-lifecycle provider. It holds the credentials for all its resources, so the state has them only once.
 
@@ -68,11 +79,9 @@ class LifecycleProvider(pulumi.ProviderResource):
             }
         if cloud:
             config["cloud"] = cloud
-        if mapping := address_map.in_use():
-            config["ways"] = pulumi.Output.from_input(json.dumps(mapping, sort_keys=True))
         hidden: dict[str, pulumi.Input[str]] = {key: pulumi.Output.secret(value) for key, value in config.items()}
         shown = {"healthChecks": health_checks.text} if health_checks else {}
-        super().__init__(PACKAGE, name, {**hidden, **shown}, opts)
+        super().__init__(PACKAGE, name, {**hidden, **shown, **route_config()}, opts)
 
 
 class Release(pulumi.CustomResource):

@@ -5,10 +5,9 @@ import pulumi
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.node.task_inputs import ControlPlanes
 from talos_stacks.lifecycle.talos_access import spec
-from talos_stacks.ports import TALOS_API_PORT
 from talos_stacks.pulumi_state import tokens
 from talos_stacks.topology import Topology
-from talos_stacks.topology.port_forwards import permanent_forward
+from talos_stacks.topology.port_forwards import talosctl_endpoints
 
 
 class TalosAccess(pulumi.CustomResource):
@@ -18,11 +17,10 @@ class TalosAccess(pulumi.CustomResource):
         self, topology: Topology, control_planes: ControlPlanes, has_leaving: bool, opts: pulumi.ResourceOptions
     ) -> None:
         """``has_leaving`` is true if a control plane retires at the end of this update."""
-        endpoints = map(str, topology.talosconfig_endpoints)
         inputs = spec.TalosAccess(
             control_planes=tuple(map(NodeRef.of, control_planes)),
             cluster=topology.name,
-            endpoints=[permanent_forward(topology, address, TALOS_API_PORT) or address for address in endpoints],
+            endpoints=talosctl_endpoints(topology, permanent=True),
             nodes=[str(address) for address in topology.talosconfig_nodes],
             groups={role: list(groups) for role, groups in topology.talos_access_groups.items()},
             # One control plane issues all Secrets, and it may be one that keeps its old config during this update.

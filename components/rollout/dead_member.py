@@ -10,7 +10,7 @@ from talos_stacks import progress
 from talos_stacks.clients.talos import Credentials, NotReady, TalosError
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.health.conditions import API_RESPONDS
-from talos_stacks.health.polling import WaitOptions, not_ready
+from talos_stacks.health.polling import WaitOptions, find_failing
 from talos_stacks.lifecycle.node.spec import Task
 from talos_stacks.lifecycle.node.task_inputs import task_fields
 from talos_stacks.topology import Node, Topology
@@ -26,7 +26,7 @@ async def remove_dead_member(topology: Topology, node: Node, credentials: Creden
 
     task = Task(**task_fields(topology, node, topology.controlplanes))
     wait_options = WaitOptions(timeout=dead_after(topology.rollout.timeout), report=pulumi.log.info)
-    if not await not_ready([(node, [API_RESPONDS])], credentials, wait_options=wait_options):
+    if not await find_failing([(node, [API_RESPONDS])], credentials, wait_options=wait_options):
         return False
     async with wait_options.client_pool(credentials) as client_pool:
         member = EtcdMembership(task, client_pool, wait_options)

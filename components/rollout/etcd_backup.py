@@ -43,7 +43,7 @@ async def protect_steps(steps: Sequence[str], topology: Topology, state: Deploye
                 description,
                 topology,
                 _control_planes(state),
-                _admin_candidates(state),
+                admin_candidates(state),
                 project_folder(),
                 _wait_options(topology),
             )
@@ -102,7 +102,7 @@ def _control_planes(state: DeployedState) -> list[NodeRef]:
     return [NodeRef(name, node.address) for name, node in sorted(state.nodes.items()) if node.is_controlplane]
 
 
-def _admin_candidates(state: DeployedState) -> list[Credentials]:
+def admin_candidates(state: DeployedState) -> list[Credentials]:
     """Issue credentials from the state. Those of the program resolve only after a rotation."""
     from talos_stacks.lifecycle.rotation.apply import credentials  # not needed in a preview
 

@@ -1,4 +1,4 @@
-"""Reach the nodes through the gateway's port forwards, if the stack has them. See ADR 47."""
+"""Reach the nodes through the stack's Talos endpoints or gateway port forwards. See ADR 47."""
 
 import os
 from ipaddress import ip_address
@@ -9,8 +9,9 @@ from talos_stacks.clients.talos import address_map
 from talos_stacks.clients.talos.kubernetes import with_server
 from talos_stacks.findings import Finding
 from talos_stacks.internal_variables import MANAGED_PORT_FORWARDS, ONLY_STATE
+from talos_stacks.lifecycle.node.routes import use_routes
 from talos_stacks.pulumi_state import StateIndex, tokens
-from talos_stacks.topology import Topology, port_forwards
+from talos_stacks.topology import Topology
 
 
 def _contacts_nodes() -> bool:
@@ -36,13 +37,13 @@ class AddressMapping:
 
     def __init__(self, topology: Topology) -> None:
         self._topology = topology
-        address_map.use(port_forwards.forwarded_addresses(topology))
+        use_routes(topology)
 
     def read(self, args: pulumi.StateMigrationArgs) -> None:
         """Also map the nodes that are only in the state, for their removal. This state migration changes nothing."""
         applies = (item for item in StateIndex(args.old_state) if item.type == tokens.CONFIGURATION_APPLY)
         addresses = {ip_address(item.inputs["node"]) for item in applies}
-        address_map.use(port_forwards.forwarded_addresses(self._topology, addresses))
+        use_routes(self._topology, addresses)
 
     def kubeconfig(self, kubeconfig: pulumi.Output[str]) -> pulumi.Output[str]:
         """Return the kubeconfig with a server URL that is reachable from this host."""

@@ -204,6 +204,7 @@ NAMES = {
     "talos_stacks.cli.foundations.foundation_errors": "talos_stacks.deprecated.retired.foundation_errors",
     "talos_stacks.cli.import_.rendered.machines_from_config": "talos_stacks.deprecated.retired.machines_from_config",
     "talos_stacks.cli.import_.rendered.read_yaml_map": "talos_stacks.deprecated.retired.read_yaml_map",
+    "talos_stacks.clients.talos.connection.NoDetails": "talos_stacks.clients.talos.channel.NoDetails",
     "talos_stacks.clients.talos.pool.Machine": "talos_stacks.clients.talos.pool.Addressable",
     "talos_stacks.components.bring_up.BringUp": "talos_stacks.components.deprecated.BringUp",
     "talos_stacks.components.bootstrap_relay.BootstrapRelay": "talos_stacks.components.deprecated.BootstrapRelay",

@@ -6,11 +6,20 @@ from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, replace
 from http import HTTPStatus
 
-from talos_stacks.clients.talos import kubernetes
-from talos_stacks.clients.talos.errors import NO_RESPONSE, Code, CredentialsError, TalosError
+from talos_stacks.clients.talos import address_map, kubernetes
+from talos_stacks.clients.talos.errors import (
+    NO_RESPONSE,
+    Code,
+    CredentialsError,
+    EndpointError,
+    ProxiedError,
+    TalosError,
+)
+from talos_stacks.clients.talos.hedging import hedged
 from talos_stacks.clients.talos.models import EtcdMember, MachineStatus, Service, Stage
-from talos_stacks.clients.talos.pool import Addressable, ClientPool
+from talos_stacks.clients.talos.pool import Addressable, ClientPool, has_talos
 from talos_stacks.health import clocks, installation, kubelet, static_pods, user_pods
+from talos_stacks.health.api_membership import is_missing_from_service
 from talos_stacks.health.reconfigure import reconfigure_hint
 from talos_stacks.health.unmet import Unmet
 
@@ -32,12 +41,16 @@ class Condition:
             unmet = await self.check(client_pool, machine)
         except TalosError as error:
             unmet = Unmet(error.message, error.hint or f"see `talosctl -n {machine.address} services`")
-            if error.code is Code.UNAUTHENTICATED and await in_maintenance(client_pool, machine):
+            if isinstance(error, EndpointError):
+                unmet = replace(unmet, is_endpoint_failure=True)
+            elif error.code is Code.UNAUTHENTICATED and await in_maintenance(client_pool, machine):
                 unmet = Unmet(IN_MAINTENANCE, reconfigure_hint(machine.name))
                 if self.is_configured:
                     unmet = installation.back_in_maintenance(machine.name)
-            elif error.code is Code.UNAUTHENTICATED and (
-                times := await clocks.certificate_validity_problem(client_pool, machine)
+            elif (
+                error.code is Code.UNAUTHENTICATED
+                and not isinstance(error, ProxiedError)
+                and (times := await clocks.certificate_validity_problem(client_pool, machine))
             ):
                 unmet = Unmet(f"{error.message}: {times}", clocks.TIME_HINT)
         return unmet and replace(unmet, waiting_for=unmet.waiting_for or self.name)
@@ -54,11 +67,26 @@ async def first_unmet(client_pool: ClientPool, machine: Addressable, conditions:
 
 async def in_maintenance(client_pool: ClientPool, machine: Addressable) -> bool:
     """Return whether the node is in maintenance mode, in which it accepts calls without credentials."""
-    try:
-        await (await client_pool.anonymous(machine)).version()
-    except TalosError:
+    address = str(machine.address)
+
+    async def call_anonymously() -> bool:
+        try:
+            await (await client_pool.anonymous(machine)).version()
+        except TalosError:
+            return False
+        return True
+
+    async def ask_endpoints() -> bool | None:
+        """Without a direct route, the anonymous call would take its whole timeout."""
+        if not (has_talos(machine) and address_map.talos_endpoints(address, client_pool.ports.talos)):
+            return None
+        try:
+            await (await client_pool.client(machine)).version()
+        except TalosError as error:
+            return False if isinstance(error, ProxiedError) else None
         return False
-    return True
+
+    return await hedged(call_anonymously(), ask_endpoints)
 
 
 def unless_in_maintenance(*conditions: Condition) -> Condition:
@@ -198,12 +226,15 @@ def etcd_voter(peers: Sequence[Addressable]) -> Condition:
 
 
 async def _kubernetes_ready(client_pool: ClientPool, machine: Addressable) -> Unmet | None:
-    """Query /readyz at the node's own address, not at the cluster endpoint."""
+    """Query /readyz at the node's own address. If another API server answers in its place, ask that one."""
     hint = f"see `talosctl -n {machine.address} containers -k` and the kube-apiserver logs"
     try:
         context = await client_pool.kubernetes_context(machine)
         address, port = str(machine.address), client_pool.ports.kubernetes
         readiness = await kubernetes.readyz(address, context, port=port, timeout=client_pool.call_timeout)
+        is_shared = address_map.shared_api_server(address, port)
+        if readiness.ready and is_shared and await is_missing_from_service(client_pool, machine):
+            return Unmet("the node's API server is not an endpoint of the Service kubernetes", hint)
     except CredentialsError as error:
         return Unmet(str(error), hint)
     except kubernetes.KubernetesProbeError as error:

@@ -10,7 +10,13 @@ from urllib.parse import urlsplit
 from talos_stacks import progress
 from talos_stacks.clients.talos.client import Client
 from talos_stacks.clients.talos.credentials import Credentials
-from talos_stacks.clients.talos.errors import NO_RESPONSE, Code, NotReady, TalosError, ignore_lost_connection
+from talos_stacks.clients.talos.errors import (
+    Code,
+    NotReady,
+    ProxiedError,
+    TalosError,
+    ignore_lost_connection,
+)
 from talos_stacks.clients.talos.models import EtcdMember, EtcdStatus, Service
 from talos_stacks.clients.talos.pool import Addressable, ClientPool, has_talos, is_leaving
 from talos_stacks.health import installation, quorum
@@ -140,7 +146,8 @@ async def _view(client_pool: ClientPool, machine: Addressable) -> NodeView:
         timed_out = view.has_talos and error.code is Code.DEADLINE_EXCEEDED  # a second call would time out too
         if not timed_out and await in_maintenance(client_pool, machine):
             return replace(view, up=False, problem="the node is in maintenance mode", responds=False)
-        return replace(view, problem=error.message, hint=error.hint, responds=error.code not in NO_RESPONSE)
+        is_gone = error.is_node_silent or isinstance(error, ProxiedError)
+        return replace(view, problem=error.message, hint=error.hint, responds=not is_gone)
     if is_stopping:  # etcd stays healthy while the pods stop, but the shutdown cannot be canceled
         hint = "wait until the node is back; power-cycle it if it hangs"
         return replace(view, problem="the node is rebooting or shutting down", hint=hint)

@@ -101,6 +101,12 @@ async def not_ready(checks: Checks, credentials: Credentials, *, wait_options: W
     return {name: result for name, result in named if isinstance(result, NotReady)}
 
 
+async def find_failing(checks: Checks, credentials: Credentials, *, wait_options: WaitOptions) -> frozenset[str]:
+    """Return the names of the nodes that fail their conditions themselves, not because the Talos endpoints fail."""
+    failures = await not_ready(checks, credentials, wait_options=wait_options)
+    return frozenset(name for name, error in failures.items() if not error.is_endpoint_failure)
+
+
 async def wait_for_api(machine: Addressable, credentials: Credentials, *, wait_options: WaitOptions) -> bool:
     """Wait until a node responds, and return whether it is in maintenance mode. Raises NotReady.
 
@@ -162,7 +168,9 @@ async def poll_until(machine: Addressable, probe: Callable[[], Awaitable[T | Unm
                 wait_options.report(progress.wait(machine, reported))
             waited = clock() - start
             if unmet.final or clock() - since >= unmet.final_after or waited + delay > wait_options.timeout:
-                raise NotReady(label(machine), unmet.waiting_for, unmet.seen, unmet.hint, waited=waited)
+                error = NotReady(label(machine), unmet.waiting_for, unmet.seen, unmet.hint, waited=waited)
+                error.is_endpoint_failure = unmet.is_endpoint_failure
+                raise error
             await asyncio.sleep(delay)
             delay = min(delay * wait_options.backoff.factor, wait_options.backoff.longest)
 

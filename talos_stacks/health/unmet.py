@@ -15,3 +15,5 @@ class Unmet:
     """Waiting cannot help, because the configuration itself is at fault."""
     final_after: float = math.inf
     """Seconds after which it is final, if every poll until then has had the same value here."""
+    is_endpoint_failure: bool = False
+    """No Talos endpoint responded, so nothing is known about the node."""

@@ -3,6 +3,7 @@
 Validation is the program's job, so invalid content is skipped here.
 """
 
+import itertools
 import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
@@ -33,6 +34,8 @@ STORAGE_ADDRESS = "192.0.2.3"
 SCALEWAY_HOST, SCALEWAY_ADDRESS = "api.scaleway.com", "192.0.2.5"
 """The hostname and address of Scaleway's API."""
 HTTPS = 443
+_REMOTE_ADDRESS = IPv4Address("192.0.2.100")
+"""The address of the first hostname in ``remoteAccess``."""
 
 
 class StackError(Exception):
@@ -156,6 +159,7 @@ class StackFile:
     def addresses(self) -> list[IPv4Address | IPv6Address]:
         """All addresses that must be reachable in the lab."""
         hosts = [*self.vips, _host(self.factory), _host(str(self.cluster.get("endpoint", ""))), *self.load_balancers]
+        hosts += [address for address, _ in self.remote_forwards()]
         machines = [entry["address"] for entry in self.kubeadm] + [
             address for entry in _valid_nodes(self.cluster.get("nodes")) for address in _as_list(entry["address"])
         ]
@@ -254,6 +258,28 @@ class StackFile:
         image = mapping(mapping(self.cluster.get("images")).get(str(node.get("image", "default"))))
         return str(image.get("architecture") or self.cluster.get("architecture") or "")
 
+    def remote_forwards(self) -> dict[tuple[str, int], tuple[list[str], int]]:
+        """Return the control planes and the port behind each lab address and port of ``remoteAccess``.
+
+        The first Talos endpoint leads to the first control plane, and so on. The Kubernetes URL leads to all of them.
+        """
+        servers, forwards = self._remote_servers(), dict[tuple[str, int], tuple[list[str], int]]()
+        has_url = any(target == KUBERNETES_API_PORT for _, _, target in servers)
+        for (host, port, target), node in zip(servers, itertools.cycle(self.control_planes)):
+            address = self.host_addresses().get(host, [host])[0]
+            forwards[address, port] = ([node] if target == TALOS_API_PORT else self.control_planes), target
+            if not has_url:
+                forwards.setdefault((address, KUBERNETES_API_PORT), ([node], KUBERNETES_API_PORT))
+        return forwards
+
+    def _remote_servers(self) -> list[tuple[str, int, int]]:
+        """Return the host and port of each entry in ``remoteAccess``, and the port of the API that it leads to."""
+        access = mapping(self.cluster.get("remoteAccess"))
+        talos = (f"[{it}]" if ":" in it and parse_address(it) else it for it in _as_list(access.get("talosEndpoints")))
+        urls = [(f"https://{endpoint}", TALOS_API_PORT) for endpoint in talos]
+        urls.append((str(access.get("kubernetesUrl") or ""), KUBERNETES_API_PORT))
+        return [(_host(url), _port(url) or target, target) for url, target in urls if _host(url)]
+
     def host_addresses(self) -> dict[str, list[str]]:
         """Return the lab addresses of each hostname in the stack file, and of the public Image Factory."""
         endpoint_addresses = self.load_balancers or self.vips or self.control_planes
@@ -262,6 +288,8 @@ class StackFile:
         hosts[_host(str(self.cluster.get("endpoint", "")))] = endpoint_addresses
         if self.region:
             hosts |= {self.object_storage: [STORAGE_ADDRESS], SCALEWAY_HOST: [SCALEWAY_ADDRESS]}
+        for index, (host, _, _) in enumerate(self._remote_servers()):
+            hosts.setdefault(host, ["127.0.0.1" if host == "localhost" else str(_REMOTE_ADDRESS + index)])
         for host in _hosts(self.cluster):
             hosts.setdefault(host, [UNREACHABLE_ADDRESS])
         return {host: addresses for host, addresses in hosts.items() if host and addresses and not parse_address(host)}

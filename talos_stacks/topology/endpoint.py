@@ -1,4 +1,4 @@
-"""The Kubernetes API endpoint."""
+"""The endpoint of an API."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from ipaddress import IPv4Address, IPv6Address, ip_address
 
 @dataclass(frozen=True)
 class Endpoint:
-    """The Kubernetes API endpoint for all clients: a VIP, a load balancer or a DNS name. Not used for the Talos API."""
+    """The host and port of the Kubernetes API, such as a VIP or a load balancer, or of a Talos endpoint."""
 
     host: str
     port: int
@@ -20,7 +20,12 @@ class Endpoint:
         """The URL, such as ``https://192.168.1.120:6443``."""
         if self.given:
             return self.given
-        return f"https://[{self.host}]:{self.port}" if ":" in self.host else f"https://{self.host}:{self.port}"
+        return f"https://{self.host_port}"
+
+    @property
+    def host_port(self) -> str:
+        """``host:port``, with an IPv6 address in brackets."""
+        return f"[{self.host}]:{self.port}" if ":" in self.host else f"{self.host}:{self.port}"
 
     @property
     def address(self) -> IPv4Address | IPv6Address | None:

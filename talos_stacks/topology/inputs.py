@@ -909,6 +909,18 @@ class ProxyArgs:
 
 
 @dataclass(frozen=True, kw_only=True)
+class RemoteAccessArgs:
+    """How the host that runs talos-stacks reaches the cluster. The nodes never use these addresses."""
+
+    talos_endpoints: Sequence[str] | None = field(default=None, metadata={"key": "talosEndpoints"})
+    """The Talos API of control plane nodes, each as a host with an optional port. They proxy the calls to all nodes,
+    and are added to the certificates and the talosconfig."""
+    kubernetes_url: str | None = field(default=None, metadata={"key": "kubernetesUrl"})
+    """The URL of the Kubernetes API, including the port. It is added to the certificate, and is the server of the
+    kubeconfig. Without it, updates use port 6443 on the hosts of the Talos endpoints."""
+
+
+@dataclass(frozen=True, kw_only=True)
 class ResetArgs:
     """How a node is reset when it is removed from the cluster."""
 
@@ -1160,6 +1172,8 @@ class TopologyArgs:
     ) = field(default=None, metadata={"key": "talosAccess"})
     """Single sign-on for the Talos API: the Talos role, or a list of roles, of each group. Write the groups as they
     are in the OIDC token, without `groupsPrefix`. os:admin also needs a waiver for the check talos-access-admin."""
+    remote_access: RemoteAccessArgs | None = field(default=None, metadata={"key": "remoteAccess"})
+    """The Talos endpoints and the Kubernetes URL for an operator without a route to the nodes' addresses."""
     kubelet: KubeletArgs | None = None
     """Kubelet settings for all nodes."""
     manifests: ManifestsArgs | None = None

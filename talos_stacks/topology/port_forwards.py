@@ -39,7 +39,9 @@ def gateway_ports(topology: Topology, left: Iterable[IPv4Address | IPv6Address] 
 
 
 def forwarded_addresses(topology: Topology, left: Iterable[IPv4Address | IPv6Address] = ()) -> dict[str, str]:
-    """Map the endpoint and each ``address:port`` to its gateway address. Empty if nodes are reached directly."""
+    """Map the endpoint and each ``address:port`` to the address that forwards to it, if there is one."""
+    if url := topology.remote_access.kubernetes_url:
+        return {f"{topology.endpoint.host}:{topology.endpoint.port}": url.host_port}
     if not topology.platform.port_forward_mode:
         return {}
     gateway, forwards = topology.platform.gateway_addresses[0], gateway_ports(topology, left)
@@ -51,8 +53,19 @@ def forwarded_addresses(topology: Topology, left: Iterable[IPv4Address | IPv6Add
 
 
 def permanent_forward(topology: Topology, host: str, port: int) -> str | None:
-    """Return the gateway's ``host:port`` for an address, but only if it is also open between updates."""
-    return forwarded_addresses(topology).get(f"{host}:{port}") if topology.platform.port_forward_mode is True else None
+    """Return the ``host:port`` that forwards to an address, but only if it is also open between updates."""
+    if topology.platform.port_forward_mode == "during-up":
+        return None
+    return forwarded_addresses(topology).get(f"{host}:{port}")
+
+
+def talosctl_endpoints(topology: Topology, *, permanent: bool = False) -> list[str]:
+    """Return the endpoints of a talosconfig. ``permanent`` leaves out port forwards that close after an update."""
+    if named := topology.remote_access.talos_endpoints:
+        return [str(endpoint) for endpoint in named]
+    is_closed = permanent and topology.platform.port_forward_mode == "during-up"
+    forwards = {} if is_closed else forwarded_addresses(topology)
+    return [forwards.get(f"{address}:{TALOS_API_PORT}", str(address)) for address in topology.talosconfig_endpoints]
 
 
 def check_port_range(topology: Topology) -> Iterator[Finding]:

@@ -22,6 +22,7 @@ from talos_stacks.topology.model import Data, Model
 from talos_stacks.topology.network import ClusterNetwork
 from talos_stacks.topology.node import Node, Platform
 from talos_stacks.topology.quorum import Loss
+from talos_stacks.topology.remote_access import RemoteAccess
 from talos_stacks.topology.role import ROLES, CustomRoleName, OwnRole, Role
 from talos_stacks.topology.settings import (
     ApiServer,
@@ -91,6 +92,8 @@ class Topology(Model):
     talos_access: dict[Text, TalosRoles] = Field(default_factory=dict)
     """Single sign-on for the Talos API: the Talos role, or a list of roles, of each group. Write the groups as they are
     in the OIDC token, without `groupsPrefix`. os:admin also needs a waiver for the check talos-access-admin."""
+    remote_access: RemoteAccess = RemoteAccess()
+    """The Talos endpoints and the Kubernetes URL for an operator without a route to the nodes' addresses."""
     kubelet: Kubelet = Kubelet()
     """Kubelet settings for all nodes."""
     manifests: Manifests = Manifests()

@@ -13,6 +13,7 @@ from pydantic_core import CoreSchema
 from pydantic_core.core_schema import no_info_before_validator_function
 
 from talos_stacks.findings import show
+from talos_stacks.ports import TALOS_API_PORT
 from talos_stacks.releases.versions import Contract, Version
 from talos_stacks.topology.addresses import is_unassignable
 from talos_stacks.topology.endpoint import Endpoint
@@ -180,6 +181,19 @@ def parse_endpoint(raw: object) -> Endpoint:
     return Endpoint(host, url.port, str(raw))
 
 
+def parse_talos_endpoint(raw: object) -> Endpoint:
+    """Parse a host with an optional port, as a talosconfig has it."""
+    if isinstance(raw, Endpoint):
+        return raw
+    text = raw if isinstance(raw, str) else ""
+    host, port = text, TALOS_API_PORT
+    if match := re.fullmatch(r"(\[[^]]+\]|[^:]+):([0-9]{1,5})", text):
+        host, port = match[1].strip("[]"), int(match[2])
+    if not _is_host(host) or port not in range(1, 2**16):
+        reject("is not a host with an optional port", "use a form such as 100.64.0.11 or talos.example.net:50001")
+    return Endpoint(host, port, text)
+
+
 def _is_host(host: str) -> bool:
     try:
         return not is_unassignable(ip_address(host))
@@ -294,4 +308,5 @@ Network = Annotated[IPv4Network, *typed(parse_network, "192.168.1.0/24", _CIDR)]
 AnyNetwork = Annotated[IPv4Network | IPv6Network, *typed(parse_any_network, "10.244.0.0/16", _CIDR)]
 VersionValue = Annotated[Version, *typed(parse_version, "v1.13.9", r"v[0-9]+\.[0-9]+\.[0-9]+")]
 ContractValue = Annotated[Contract, *typed(parse_contract, "v1.13", r"v[0-9]+\.[0-9]+")]
+TalosEndpointValue = Annotated[Endpoint, *typed(parse_talos_endpoint, "talos.example.net:50001", r"[^/ ]+")]
 EndpointValue = Annotated[Endpoint, *typed(parse_endpoint, "https://k8s.example.net:6443", r"https://.+:[0-9]+/?")]

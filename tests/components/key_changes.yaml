@@ -37,6 +37,7 @@ stack:
     loadBalancers: [10.10.100.11]
     oidc: {issuer: https://login.example.net, clientId: kubernetes, usernameClaim: oid, usernamePrefix: "a:", groupsClaim: groups, groupsPrefix: "b:", extraScopes: [groups]}
     encryption: writes
+  remoteAccess: {talosEndpoints: [vpn-1.example.net, "vpn-2.example.net:50001"], kubernetesUrl: "https://vpn.example.net:6443"}
   talosAccess: {on-call: "os:operator"}
   kubelet: {servingCertificates: {approver: v0.10.0, metricsServer: v0.8.1}}
   firewall: {talosApi: [10.10.200.0/24], kubernetesApi: [10.10.200.0/24], kubelet: [10.10.210.0/28]}

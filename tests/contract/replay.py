@@ -12,7 +12,7 @@ from grpclib import GRPCError, Status
 from grpclib.server import Server
 
 from talos_stacks.clients.talos import Client, Credentials
-from talos_stacks.clients.talos.connection import NoDetails
+from talos_stacks.clients.talos.channel import NoDetails
 from talos_stacks.clients.talos.gen import resources_pb2
 from talos_stacks.simulator.machine.api.dispatch import METHODS
 from tests.clients.talos.machines import server_context

@@ -22,12 +22,11 @@ from talos_stacks.cli.options import (
     selected_stack,
 )
 from talos_stacks.cli.output.terminal import print_json, print_result
-from talos_stacks.clients.talos import address_map
 from talos_stacks.machinery import talosconfig
 from talos_stacks.machinery.identity import ROLES, ClientIdentity, issue_identity
-from talos_stacks.ports import TALOS_API_PORT
 from talos_stacks.project.git_ignore import keep_out_of_git
 from talos_stacks.topology import Topology
+from talos_stacks.topology.port_forwards import talosctl_endpoints
 from talos_stacks.topology.talos_access import ROLES_HELP
 
 MIN_LIFETIME, MAX_LIFETIME = timedelta(minutes=1), timedelta(days=7)
@@ -102,12 +101,9 @@ def run(options: argparse.Namespace) -> int:
     except ValueError as error:
         raise CliError(f"{stack.name}: {error}") from None
     context = f"{options.role.removeprefix('os:').replace(':', '-')}@{topology.name}"
-    endpoints = [
-        address_map.lookup(str(address), TALOS_API_PORT) or str(address) for address in topology.talosconfig_endpoints
-    ]
     entry = _audit_entry(options, stack.name, topology, issued, account)
     audit_log = audit.append_entry(entry)
-    text = talosconfig(context, ca.crt, issued.pair, endpoints, nodes)
+    text = talosconfig(context, ca.crt, issued.pair, talosctl_endpoints(topology), nodes)
     if options.out != STDOUT:
         _write(text, Path(options.out), force=options.force)
     if options.output == "json":

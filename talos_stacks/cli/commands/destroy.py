@@ -1,20 +1,23 @@
 """`talos-stacks destroy`: destroy a cluster or a foundation."""
 
 import argparse
+import contextlib
 import json
 import os
 import re
 from collections.abc import Iterator
 
 from talos_stacks.cli.deployed import backend, pulumi, state
-from talos_stacks.cli.deployed.cluster_context import load_topology
+from talos_stacks.cli.deployed.cluster_context import load_topology, run_async
 from talos_stacks.cli.deployed.leftovers import describe_leftovers
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, selected_stack
 from talos_stacks.cli.output.confirm import add_yes_option, confirm
 from talos_stacks.cli.output.terminal import print_progress
 from talos_stacks.cli.project.stackfile import StackFile
+from talos_stacks.clients.talos import Credentials
 from talos_stacks.internal_variables import CHECK_DELETION, DESTROY
+from talos_stacks.lifecycle.node.direct_route import describe_missing_route, without_direct_route
 from talos_stacks.pulumi_cli.shims import with_language_host
 from talos_stacks.pulumi_cli.stack import PulumiStack, combined_output
 from talos_stacks.pulumi_state import StateIndex
@@ -60,6 +63,8 @@ def run(options: argparse.Namespace) -> int:
     if topology and StateIndex(backend.resources(stack)).machines:
         _require_deletable(stack)
         effects += describe_leftovers(stack, topology)
+    elif topology and topology.platform.kind == "bare-metal":
+        _require_direct_routes(stack, topology)
     confirm(options, "\n".join(effects), stack.name)
     if protected := state.protected_urns(stack):
         pulumi.run(stack, "state", "unprotect", "--yes", *protected)
@@ -73,6 +78,18 @@ def run(options: argparse.Namespace) -> int:
     )
     pulumi.run(stack, *arguments, environment={DESTROY: stack.name})
     return 0
+
+
+def _require_direct_routes(stack: StackFile, topology: Topology) -> None:
+    """Raise CliError if resetting the endpoints could leave other machines running, with no secrets to manage them."""
+
+    def credentials() -> list[Credentials]:
+        with contextlib.suppress(CliError):
+            return [state.read(stack).credentials]
+        return []
+
+    if missing := run_async(lambda: without_direct_route(topology.nodes, topology, credentials)):
+        raise CliError(describe_missing_route(missing, "resetting all nodes at once"))
 
 
 def _require_deletable(stack: StackFile) -> None:

@@ -33,10 +33,10 @@ from talos_stacks.cli.options import (
 from talos_stacks.cli.output.terminal import colorize, print_json, print_result, warn
 from talos_stacks.cli.project import revisions
 from talos_stacks.cli.project.stackfile import StackFile, read
-from talos_stacks.clients.talos import address_map
 from talos_stacks.findings import FindingsError, plural
 from talos_stacks.health.reconfigure import reconfigure_hint
-from talos_stacks.topology import Node, port_forwards, stackfile
+from talos_stacks.lifecycle.node.routes import use_routes
+from talos_stacks.topology import Node, stackfile
 
 _ABOUT = """Compare each node's running machine config with the one that the files produce now. Differences are
 listed by document, removals first, each with the file that causes it. A line that starts with !
@@ -175,7 +175,7 @@ def _compare_nodes(options: argparse.Namespace) -> Comparison:
     stack = selected_stack(options)
     stack_state = None if options.talosconfig else state.read(stack)
     prepared = prepare(stack, state=stack_state)
-    address_map.use(port_forwards.forwarded_addresses(prepared.plan.topology))
+    use_routes(prepared.plan.topology)
     nodes = prepared.nodes(options.node)
     credentials = (
         running_configs.read_talosconfig(options.talosconfig)

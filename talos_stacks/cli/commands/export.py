@@ -16,6 +16,7 @@ from talos_stacks.findings import plural
 from talos_stacks.machineconfig.templates.context import NodeFacts
 from talos_stacks.machinery import client_certificate, talosconfig
 from talos_stacks.machinery.secrets import write_secrets_yaml
+from talos_stacks.topology.port_forwards import talosctl_endpoints
 
 README = "README.md"
 _ABOUT = """Write the machine secrets, each node's machine config and patches, a talosconfig, and a README with
@@ -66,7 +67,7 @@ def _files(prepared: PreparedStack, stack_state: State) -> Iterator[tuple[str, s
     topology, ca = prepared.plan.topology, stack_state.bundle.os
     yield README, _readme(prepared)
     yield "secrets.yaml", write_secrets_yaml(stack_state.bundle)
-    addresses = [list(map(str, group)) for group in (topology.talosconfig_endpoints, topology.talosconfig_nodes)]
+    addresses = talosctl_endpoints(topology, permanent=True), list(map(str, topology.talosconfig_nodes))
     yield "talosconfig", talosconfig(topology.name, ca.crt, client_certificate(ca), *addresses)
     if secrets := prepared.kubernetes_secrets():
         yield SECRETS_FILE, format_secrets(secrets)

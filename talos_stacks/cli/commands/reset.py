@@ -10,6 +10,7 @@ from talos_stacks.cli.output.confirm import add_yes_option, confirm
 from talos_stacks.cli.output.terminal import print_progress, print_result
 from talos_stacks.findings import join_names
 from talos_stacks.health.polling import warn
+from talos_stacks.lifecycle.node.direct_route import without_direct_route
 from talos_stacks.lifecycle.node.task_inputs import task_fields
 from talos_stacks.lifecycle.node_removal.run import remove_node
 from talos_stacks.lifecycle.node_removal.spec import Membership
@@ -60,6 +61,8 @@ def run(options: argparse.Namespace) -> int:
     lock, step = CommandLock(context), f"reset of {node.name}"
     if node.is_controlplane and context.topology.backup is None:
         warn(print_progress, describe_missing_backup(step))
+    if run_async(lambda: without_direct_route([node], context.topology, lambda: [context.credentials])):
+        warn(print_progress, f"{node.name}: this host has no direct route to it, so it cannot configure the node again")
     plan = f"{node.name} ({node.address}) will leave {context.topology.name}, and {wiped}"
     confirm(options, "\n".join([plan, *loss_lines(context, [node.name], [node.name])]), node.name)
     membership = Membership(**task_fields(context.topology, node, context.members), labels=labels, reboot=True)

@@ -12,13 +12,14 @@ from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import selected_stack
 from talos_stacks.cli.output.terminal import print_progress
 from talos_stacks.cli.project.stackfile import StackFile
-from talos_stacks.clients.talos import Credentials, CredentialsError, NotReady, TalosError, address_map
+from talos_stacks.clients.talos import Credentials, CredentialsError, NotReady, TalosError
 from talos_stacks.health.polling import WaitOptions
 from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.lifecycle.node.routes import use_routes
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.node.task_inputs import possible_members
 from talos_stacks.lifecycle.snapshots.errors import SnapshotError
-from talos_stacks.topology import Node, Topology, TopologyError, load, port_forwards
+from talos_stacks.topology import Node, Topology, TopologyError, load
 
 T = TypeVar("T")
 
@@ -74,7 +75,7 @@ def load_topology(stack: StackFile) -> Topology:
         topology = load(stack.cluster)
     except TopologyError as error:
         raise CliError(stack.format_findings(error.findings)) from None
-    address_map.use(port_forwards.forwarded_addresses(topology))
+    use_routes(topology)
     return topology
 
 

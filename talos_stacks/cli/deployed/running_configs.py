@@ -9,7 +9,7 @@ from pathlib import Path
 
 from talos_stacks.cli.errors import CliError
 from talos_stacks.clients.talos import Client, Credentials, TalosError
-from talos_stacks.clients.talos.errors import Code, CredentialsError
+from talos_stacks.clients.talos.errors import Code, CredentialsError, ProxiedError
 from talos_stacks.machinery import ConfigError
 from talos_stacks.machinery.yaml.load import load
 from talos_stacks.topology import Node
@@ -58,7 +58,8 @@ async def _fetch_all(nodes: Sequence[Node], credentials: Credentials) -> tuple[R
                 active, stored = await client.machine_configuration(), await client.machine_configurations()
                 return RunningConfig(node, active, persistent=stored.get("persistent", ""))
             except TalosError as error:
-                if error.code is Code.UNAUTHENTICATED and await _is_in_maintenance(node):
+                is_unverified = error.code is Code.UNAUTHENTICATED and not isinstance(error, ProxiedError)
+                if is_unverified and await _is_in_maintenance(node):
                     return RunningConfig(
                         node, error="in maintenance mode, without a machine config", in_maintenance=True
                     )

@@ -11,6 +11,7 @@ from typing import Any
 import httpx
 
 from talos_stacks.clients.json_api import JsonClient
+from talos_stacks.clients.talos.api_transport import ApiTransport
 
 _MAX_MESSAGE = 400  # characters
 _TRANSIENT = (HTTPStatus.REQUEST_TIMEOUT, HTTPStatus.CONFLICT, HTTPStatus.TOO_MANY_REQUESTS)
@@ -78,7 +79,8 @@ class Client(JsonClient):
     def __init__(self, url: str, context: ssl.SSLContext, *, timeout: float = 10.0) -> None:
         """``context`` holds the client certificate. ``timeout`` is in seconds, for each request."""
         # Cluster nodes are reached directly, never through a proxy from the environment.
-        super().__init__(httpx.AsyncClient(base_url=url, verify=context, timeout=timeout, trust_env=False))
+        transport = ApiTransport(verify=context)
+        super().__init__(httpx.AsyncClient(base_url=url, transport=transport, timeout=timeout, trust_env=False))
         self._url = url
 
     async def ready(self) -> bool:

@@ -1,38 +1,130 @@
-"""Map node addresses to the endpoints that reach them, such as gateway port forwards.
+"""How this process reaches the nodes: directly, through port forwards, or through Talos endpoints that proxy.
 
 The map is global to the process, like a routing table: every connection to a node goes through it.
 """
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
 
-_ENDPOINTS: dict[str, str] = {}
+from talos_stacks.ports import KUBERNETES_API_PORT, TALOS_API_PORT
 
 
-def use(endpoints: Mapping[str, str]) -> None:
-    """Replace the map. Keys are ``address:port`` and values ``host:port``. Other addresses are reached directly."""
-    _ENDPOINTS.clear()
-    _ENDPOINTS.update(endpoints)
+@dataclass(frozen=True)
+class Proxies:
+    """The servers that answer for other nodes.
+
+    Attributes:
+        control_planes: Their addresses. Without ``talos``, they proxy for a node that has no direct route.
+        talos: The ``host:port`` of each Talos endpoint that the stack names.
+        kubernetes: The ``host:port`` that the stack names in place of every API server.
+    """
+
+    control_planes: Sequence[str] = ()
+    talos: Sequence[str] = ()
+    kubernetes: str = ""
+
+
+@dataclass
+class _Table:
+    forwards: dict[str, str] = field(default_factory=dict)
+    proxies: Proxies = field(default_factory=Proxies)
+    direct: set[str] = field(default_factory=set)
+    """The addresses that have accepted a connection from this process."""
+    proxied: dict[str, str] = field(default_factory=dict)
+    """The endpoint of the latest connection to each address, if it was proxied."""
+    last_endpoint: str = ""
+
+
+_table = _Table()
+
+
+def use(endpoints: Mapping[str, str], proxies: Proxies = Proxies()) -> None:
+    """Replace the map. ``endpoints`` has the port forwards, from ``address:port`` to ``host:port``."""
+    before = _table.proxies
+    is_same_stack = before.talos == proxies.talos and set(before.control_planes) <= set(proxies.control_planes)
+    if not is_same_stack:
+        _table.direct.clear()
+        _table.proxied.clear()
+    _table.forwards, _table.proxies = dict(endpoints), proxies
 
 
 def in_use() -> dict[str, str]:
-    """Return a copy of the map, to pass to another process."""
-    return dict(_ENDPOINTS)
+    """Return a copy of the port forwards, to pass to another process."""
+    return dict(_table.forwards)
+
+
+def proxies_in_use() -> Proxies:
+    """Return the servers that answer for other nodes."""
+    return _table.proxies
 
 
 def lookup(address: str, port: int) -> str | None:
-    """Return the mapped ``host:port``, or None if the address is reached directly."""
-    return _ENDPOINTS.get(f"{address}:{port}")
+    """Return the ``host:port`` of an address's port forward, or None if it has none."""
+    return _table.forwards.get(f"{address}:{port}")
+
+
+def talos_endpoints(address: str, port: int) -> list[str]:
+    """Return the endpoints that may proxy calls to a node, starting with the one that last did so.
+
+    Unless the stack names endpoints, a node that has had a direct route gets none. Its silence means that it is down,
+    or that a network change has locked this host out, which a proxy must not hide.
+    """
+    if port != TALOS_API_PORT or lookup(address, port):
+        return []
+    endpoints = _table.proxies.talos
+    if not endpoints and address not in _table.direct:
+        endpoints = [format_host_port(peer, port) for peer in _table.proxies.control_planes if peer != address]
+    return sorted(endpoints, key=lambda endpoint: endpoint != _table.last_endpoint)
+
+
+def record_direct(address: str) -> None:
+    """Record that an address has accepted a connection."""
+    _table.direct.add(address)
+    _table.proxied.pop(address, None)
+
+
+def record_proxied(address: str, endpoint: str) -> None:
+    """Record that a node has answered through an endpoint."""
+    _table.proxied[address] = _table.last_endpoint = endpoint
+
+
+def is_proxied(address: str) -> bool:
+    """Return whether the latest connection to a node went through an endpoint."""
+    return address in _table.proxied
+
+
+def shared_api_server(address: str, port: int) -> tuple[str, int] | None:
+    """Return the API server to use in place of a control plane's own, for which Talos has no proxy."""
+    if port != KUBERNETES_API_PORT:
+        return None
+    if _table.proxies.kubernetes:
+        return split_host_port(_table.proxies.kubernetes)
+    endpoint = _table.proxied.get(address)
+    return (split_host_port(endpoint)[0], port) if endpoint else None
+
+
+def is_named_by_stack(host: str) -> bool:
+    """Return whether a host is that of one of the stack's Talos endpoints, or of its Kubernetes URL."""
+    named = (*_table.proxies.talos, _table.proxies.kubernetes)
+    return any(split_host_port(server)[0].lower() == host.lower() for server in named if server)
 
 
 def resolve(address: str, port: int) -> tuple[str, int]:
     """Return the host and the port to connect to."""
-    host, _, number = (lookup(address, port) or "").rpartition(":")
-    return (host, int(number)) if host else (address, port)
+    if forward := lookup(address, port):
+        return split_host_port(forward)
+    return shared_api_server(address, port) or (address, port)
 
 
 def format_host_port(host: str, port: int) -> str:
     """Return ``host:port``, with an IPv6 address in brackets."""
     return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
+
+
+def split_host_port(server: str) -> tuple[str, int]:
+    """Return the host, without brackets, and the port of ``host:port``."""
+    host, _, port = server.rpartition(":")
+    return host.strip("[]"), int(port)
 
 
 def url(address: str, port: int) -> str:

@@ -4,21 +4,51 @@ grpclib has no public hooks for either, so this module uses its private attribut
 """
 
 import asyncio
+import ssl
 from typing import Any
 
 from grpclib import client
+from grpclib.config import Configuration
+from grpclib.const import Status
+from grpclib.encoding.base import StatusDetailsCodecBase
+from grpclib.exceptions import ProtocolError, StreamTerminatedError
 from grpclib.protocol import H2Protocol
+from h2.exceptions import H2Error
 
 from talos_stacks.clients.talos.framing import MAX_FRAME, FrameMerger
 
+TRANSPORT_ERRORS = (OSError, StreamTerminatedError, ProtocolError, H2Error)
+"""What a call raises if its connection fails."""
 BATCH = 256 * 1024
 """Bytes that one bulk read collects, unless the stream ends first."""
+
+
+class NoDetails(StatusDetailsCodecBase):
+    """Ignore status details, which Talos does not use. grpclib's codec and Pulumi both define google.rpc.Status."""
+
+    def encode(self, status: Status, message: str | None, details: object) -> bytes:
+        """Send no details."""
+        return b""
+
+    def decode(self, status: Status, message: str | None, data: bytes) -> None:
+        """Discard the details."""
 
 
 class Channel(client.Channel):
     """A channel that counts the TCP connections that the machine has accepted, and merges small incoming frames."""
 
     accepted = 0
+
+    @staticmethod
+    def to(host: str, port: int, context: ssl.SSLContext, *, server_name: str | None = None) -> "Channel":
+        """Return a channel that verifies its server as ``server_name``, or else as ``host``."""
+        config = Configuration(ssl_target_name_override=server_name)
+        return Channel(host, port, ssl=context, status_details_codec=NoDetails(), config=config)
+
+    def detach(self) -> H2Protocol:
+        """Give up the open connection, for another channel to use."""
+        protocol: H2Protocol = vars(self).pop("_protocol")
+        return protocol
 
     @property
     def is_connected(self) -> bool:

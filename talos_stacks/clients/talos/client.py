@@ -12,7 +12,7 @@ from grpclib.client import ServiceMethod
 from talos_stacks.clients.talos import decode, tls
 from talos_stacks.clients.talos.connection import Connection, Request, Response
 from talos_stacks.clients.talos.credentials import Credentials
-from talos_stacks.clients.talos.errors import NO_RESPONSE, Code, TalosError
+from talos_stacks.clients.talos.errors import NO_RESPONSE, Code, RouteLostError, TalosError
 from talos_stacks.clients.talos.gen import common_pb2, cosi_pb2, image_pb2, lifecycle_pb2, machine_pb2, storage_pb2
 from talos_stacks.clients.talos.gen.cosi_grpc import StateStub
 from talos_stacks.clients.talos.gen.image_grpc import ImageServiceStub
@@ -177,7 +177,7 @@ class Client:
 
     @property
     def certificate(self) -> bytes | None:
-        """The node's server certificate as DER; None before the first call."""
+        """The node's server certificate as DER; None before the first call, and through an endpoint."""
         return self._connection.certificate
 
     async def passes_kernel_arguments(self) -> bool:
@@ -501,4 +501,6 @@ class Client:
             except TalosError as error:
                 if error.refused or error.code not in retry_on:
                     raise
+        with contextlib.suppress(RouteLostError):  # a failover does not count as an attempt
+            return await call()
         return await call()

@@ -7,16 +7,14 @@ from typing import Protocol, TypeVar
 
 from google.protobuf.message import DecodeError, Message
 from grpclib.client import ServiceMethod, Stream
-from grpclib.const import Status
-from grpclib.encoding.base import StatusDetailsCodecBase
-from grpclib.exceptions import GRPCError, ProtocolError, StreamTerminatedError
-from h2.exceptions import H2Error
+from grpclib.exceptions import GRPCError
 
-from talos_stacks.clients.talos import address_map
-from talos_stacks.clients.talos.channel import BodyReader, Channel
-from talos_stacks.clients.talos.errors import Code, TalosError
+from talos_stacks.clients.talos import address_map, tls
+from talos_stacks.clients.talos.channel import TRANSPORT_ERRORS, BodyReader
+from talos_stacks.clients.talos.errors import Code, RouteLostError, TalosError
 from talos_stacks.clients.talos.framing import FramingError, MessageSplitter
 from talos_stacks.clients.talos.gen.common_pb2 import Data, Metadata
+from talos_stacks.clients.talos.routed_channel import RoutedChannel
 
 T = TypeVar("T")
 Request = TypeVar("Request", bound=Message)
@@ -35,19 +33,15 @@ _ETCD_WAITS = "Talos holds this call while etcd is not running or has no quorum:
 _CLOCKS = "compare the node's clock with the local clock"
 _WRONG_NAME = "check that this is the node's address, or add the address to machine.certSANs"
 _ANOTHER_CLUSTER = "the node is in maintenance mode or belongs to another cluster: check its console"
-# OpenSSL verification codes: not yet valid, expired, hostname mismatch, IP address mismatch.
-_VERIFY_HINTS = {9: _CLOCKS, 10: _CLOCKS, 62: _WRONG_NAME, 64: _WRONG_NAME}
-
-
-class NoDetails(StatusDetailsCodecBase):
-    """Ignore status details, which Talos does not use. grpclib's codec and Pulumi both define google.rpc.Status."""
-
-    def encode(self, status: Status, message: str | None, details: object) -> bytes:
-        """Send no details."""
-        return b""
-
-    def decode(self, status: Status, message: str | None, data: bytes) -> None:
-        """Discard the details."""
+# OpenSSL verification codes: not yet valid, and expired.
+_VERIFY_HINTS = {9: _CLOCKS, 10: _CLOCKS, **dict.fromkeys(tls.NAME_MISMATCH, _WRONG_NAME)}
+_PROXY_FAILURES = (
+    "connection error:",
+    "error reading from server:",
+    "closing transport",
+    "grpc: the client connection",
+)
+"""How the messages start with which an endpoint reports a failure of its own connection to the node."""
 
 
 class _Part(Protocol):
@@ -76,14 +70,15 @@ class Connection:
             if context.verify_mode is ssl.CERT_REQUIRED
             else "the node is already configured: use its cluster's credentials"
         )
-        self.channel = Channel(host, number, ssl=context, status_details_codec=NoDetails())
+        may_proxy = context.verify_mode is ssl.CERT_REQUIRED and not relay_to
+        self.channel = RoutedChannel(node, address, port, context, may_proxy=may_proxy)
 
     @property
     def certificate(self) -> bytes | None:
-        """The node's server certificate as DER; None while not connected."""
-        protocol = self.channel._protocol
-        tls = protocol.connection._transport.get_extra_info("ssl_object") if protocol else None
-        return tls.getpeercert(binary_form=True) if tls else None
+        """The node's server certificate as DER; None while not connected to the node itself."""
+        protocol = None if self.channel.endpoint else self.channel._protocol
+        session = protocol.connection._transport.get_extra_info("ssl_object") if protocol else None
+        return session.getpeercert(binary_form=True) if session else None
 
     def close(self) -> None:
         """Close the connection. Calls in flight fail."""
@@ -173,10 +168,25 @@ class Connection:
                 return await task
         except TimeoutError:
             timed_out = self._timed_out(timeout, method, was_accepted=self.channel.accepted > accepted)
+            if self.channel.search:
+                timed_out = self.channel.search.failure() or timed_out
+            elif self.channel.endpoint and not await asyncio.create_task(self.channel.is_endpoint_up()):
+                timed_out = self._route_lost()
             self.close()  # a machine that was powered off leaves a connection that looks alive
             raise timed_out from None
-        except (TalosError, GRPCError, OSError, StreamTerminatedError, ProtocolError, H2Error) as error:
+        except TRANSPORT_ERRORS as error:
+            search = self.channel.search
+            if self.channel.endpoint and not (search and error is search.direct.error):
+                raise self._route_lost() from None
             raise self._translate(error) from None
+        except GRPCError as error:
+            if self.channel.endpoint and (error.message or "").startswith(_PROXY_FAILURES):
+                self.close()  # the next call asks every endpoint
+                raise self._route_lost() from None
+            raise self.error(error.status, error.message or "no error message") from None
+
+    def _route_lost(self) -> TalosError:
+        return RouteLostError(self._node, f"the connection through {self.channel.endpoint} was lost during the call")
 
     def _timed_out(self, timeout: float, method: str, *, was_accepted: bool) -> TalosError:
         """Describe a timeout by how far the call got; ``was_accepted`` means that it opened a TCP connection."""
@@ -193,10 +203,6 @@ class Connection:
 
     def _translate(self, error: Exception) -> TalosError:
         match error:
-            case TalosError():
-                return error
-            case GRPCError():
-                return self.error(error.status, error.message or "no error message")
             case ssl.SSLCertVerificationError():
                 hint = _VERIFY_HINTS.get(error.verify_code, _ANOTHER_CLUSTER)
                 return self.error(

@@ -12,6 +12,7 @@ NO_RESPONSE = frozenset({Code.UNAVAILABLE, Code.DEADLINE_EXCEEDED})
 """Codes that mean that the node did not respond."""
 INTERRUPTED = frozenset({Code.UNAVAILABLE, Code.DEADLINE_EXCEEDED, Code.CANCELLED})
 """Codes of an interrupted call. The node may or may not have acted on it."""
+NO_ENDPOINT = "no Talos endpoint responds, so the node's state is unknown"
 NEEDS_REBOOT = "can't be applied in immediate mode"
 """The message with which Talos before 1.14 rejects a live apply of a config that needs a reboot."""
 
@@ -46,9 +47,30 @@ class TalosError(Exception):
         self.hint = _DEFAULT_HINTS.get(code, "") if hint is None else hint
         super().__init__(self.node, self.code, self.message)
 
+    @property
+    def is_node_silent(self) -> bool:
+        """Whether the node itself did not respond, as opposed to the endpoints that proxy for it."""
+        return self.code in NO_RESPONSE and not isinstance(self, EndpointError)
+
     def __str__(self) -> str:
         line = f"{self.node}: {self.message} ({self.code.name})"
         return f"{line}; {self.hint}" if self.hint else line
+
+
+class ProxiedError(TalosError):
+    """A Talos endpoint works, and reports that it cannot reach or verify the node."""
+
+
+class EndpointError(TalosError):
+    """The Talos endpoints failed, not the node. It is never evidence that the node is down."""
+
+    def __init__(self, node: str, message: str) -> None:
+        hint = "check the route to the control planes, and remoteAccess.talosEndpoints: docs/how-to/remote-access.md"
+        super().__init__(node, Code.UNAVAILABLE, message, hint=hint)
+
+
+class RouteLostError(EndpointError):
+    """A proxied call broke off. Another endpoint may reach the node."""
 
 
 @contextlib.contextmanager
@@ -70,6 +92,9 @@ class CredentialsError(ValueError):
 
 class NotReady(Exception):  # noqa: N818 - describes the state of a node, not a program error
     """A node that did not meet a condition in time. ``also`` has the other nodes that failed the same wait."""
+
+    is_endpoint_failure = False
+    """No Talos endpoint responded in the end, so the node may be healthy."""
 
     def __init__(
         self, node: str, waiting_for: str, seen: str, hint: str, *, waited: float = 0, also: "tuple[NotReady, ...]" = ()

@@ -56,6 +56,8 @@ async def stream(
     """
     import httpx  # takes 60 ms, and a preview makes no request
 
+    from talos_stacks.clients.talos.api_transport import ApiTransport, socket_error
+
     request = httpx.Request(
         method,
         address_map.url(address, port) + path,
@@ -66,24 +68,16 @@ async def stream(
     try:
         # Unlike a client, a bare transport ignores proxy variables and requests no compression.
         async with (
-            httpx.AsyncHTTPTransport(verify=context) as transport,
+            ApiTransport(verify=context) as transport,
             contextlib.aclosing(await transport.handle_async_request(request)) as response,
         ):
             yield response
     except httpx.TimeoutException:
         raise TimeoutError from None
     except httpx.NetworkError as error:
-        raise _socket_error(error) from None
+        raise socket_error(error) from None
     except httpx.HTTPError:
         raise ValueError("invalid HTTP response") from None
-
-
-def _socket_error(error: Exception) -> OSError:
-    """Unwrap the socket or TLS error. httpx chains httpcore's error, which has the original as its argument."""
-    cause = next(iter(error.__cause__.args), None) if error.__cause__ else None
-    while isinstance(cause, Exception) and isinstance(cause.__cause__, OSError):
-        cause = cause.__cause__
-    return cause if isinstance(cause, OSError) else ConnectionResetError()
 
 
 async def certificate(address: str, port: int, *, within: float = 3.0) -> bytes | None:
@@ -101,6 +95,6 @@ async def certificate(address: str, port: int, *, within: float = 3.0) -> bytes 
 async def certificates(servers: Iterable[str]) -> dict[str, str]:
     """Return the unverified PEM certificate of each reachable ``host:port``."""
     endpoints = [server for server in servers if server]
-    pairs = ((host.strip("[]"), int(port)) for host, _, port in (server.rpartition(":") for server in endpoints))
+    pairs = map(address_map.split_host_port, endpoints)
     results = await asyncio.gather(*(certificate(*pair) for pair in pairs))
     return {server: ssl.DER_cert_to_PEM_cert(der) for server, der in zip(endpoints, results, strict=True) if der}

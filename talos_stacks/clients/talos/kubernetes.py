@@ -19,6 +19,11 @@ _SafeLoader: Any = getattr(yaml, "CSafeLoader", yaml.SafeLoader)  # every gate r
 class KubernetesProbeError(Exception):
     """A failed probe of the Kubernetes API. The message contains no secrets."""
 
+    def __init__(self, message: str, status: int | None = None) -> None:
+        """``status`` is the HTTP status, if the server has rejected the request."""
+        super().__init__(message)
+        self.status = status
+
 
 @dataclass(frozen=True)
 class Readiness:
@@ -75,9 +80,9 @@ async def readyz(
 async def get(address: str, context: ssl.SSLContext, path: str, *, port: int, timeout: float) -> dict[str, Any]:
     """Return an object or a list from the API server at an address; raises KubernetesProbeError."""
     response = await _request(address, port, context, path, timeout)
-    endpoint = address_map.format_host_port(address, port)
+    endpoint = address_map.format_host_port(*address_map.resolve(address, port))
     if response.status != HTTPStatus.OK:
-        raise KubernetesProbeError(f"{endpoint} returned status {response.status}")
+        raise KubernetesProbeError(f"{endpoint} returned status {response.status}", response.status)
     try:
         return dict(json.loads(response.body))
     except (ValueError, TypeError):
@@ -85,7 +90,7 @@ async def get(address: str, context: ssl.SSLContext, path: str, *, port: int, ti
 
 
 async def _request(address: str, port: int, context: ssl.SSLContext, path: str, timeout: float) -> https.Response:
-    endpoint = address_map.format_host_port(address, port)
+    endpoint = address_map.format_host_port(*address_map.resolve(address, port))
     try:
         return await https.fetch(address, port, context, path, timeout=timeout)
     except TimeoutError:

@@ -110,7 +110,7 @@ class ClientPool:
         return self._kubernetes[address]
 
     def kubernetes_url(self, machine: Addressable) -> str:
-        """Return the URL of the node's own Kubernetes API server."""
+        """Return the URL of the node's own Kubernetes API server, or of the one that is reached in its place."""
         return address_map.url(str(machine.address), self.ports.kubernetes)
 
     def forget_kubernetes(self, machine: Addressable) -> None:

@@ -14,6 +14,8 @@ from pathlib import Path
 
 from talos_stacks.clients.talos.errors import CredentialsError
 
+NAME_MISMATCH = (62, 64)
+"""OpenSSL's verification codes for a certificate that lacks the server's DNS name, or its IP address."""
 _TALOS_HEADER = b"ED25519 PRIVATE KEY-----"
 _OPENSSL_HEADER = b"PRIVATE KEY-----"
 # By default asyncio allocates 256 KiB for each connection and again for each read. A TLS record has at most 16 KiB.

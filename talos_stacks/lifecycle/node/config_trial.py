@@ -31,9 +31,9 @@ class TrialError(Exception):
 
 
 class ConfigTrial:
-    """One trial of a config on one node. Every query opens its own connection, straight to the node.
+    """One trial of a config on one node. Every query opens its own connection, to the node or its endpoint.
 
-    An open connection would survive a new firewall rule, and so would the one that a proxying control plane keeps.
+    An open connection would survive a new firewall rule, as does the one that a proxying control plane keeps.
     """
 
     def __init__(

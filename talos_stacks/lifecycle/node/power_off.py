@@ -25,7 +25,11 @@ async def prepare_power_off(
     Raises NotReady, TalosError, KubernetesError, DrainError and OperationError.
     """
     name = label(task.machine)
-    responds = not await not_ready([(task.machine, [API_RESPONDS])], credentials, wait_options=QUICK_PROBE)
+    failures = await not_ready([(task.machine, [API_RESPONDS])], credentials, wait_options=QUICK_PROBE)
+    responds = not failures
+    for error in failures.values():
+        if error.is_endpoint_failure and not (is_running and await is_running() is False):
+            raise error
     wait_options = WaitOptions(timeout=task.timeout, backoff=FAST_BACKOFF, report=report)
     async with wait_options.client_pool(credentials) as client_pool:
         outage = NodeOutage(task, client_pool, wait_options, holds_quorum_lock=holds_quorum_lock)

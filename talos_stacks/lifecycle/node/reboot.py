@@ -4,7 +4,7 @@ from collections.abc import Awaitable, Callable
 from typing import TypeVar
 
 from talos_stacks.clients.talos import ApplyMode, Client, RebootMode, TalosError
-from talos_stacks.clients.talos.errors import INTERRUPTED
+from talos_stacks.clients.talos.errors import INTERRUPTED, EndpointError
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.health.conditions import Unmet, rebooted
 from talos_stacks.health.polling import WaitOptions, poll_until, wait
@@ -55,18 +55,23 @@ class NodeReboot:
         The machine runs on for seconds after the Talos API is gone. A provider that found it running then would not
         start it. Without ``is_running``, the wait ends with the API. Raises NotReady.
         """
+        was_requested = False
 
         async def probe() -> Unmet | None:
+            nonlocal was_requested
             running = await is_running() if is_running else True
             if running is False:
                 return None
             try:
                 if not (await self._call_with_retry(Client.machine_status)).stage.is_going_down:
+                    was_requested = True
                     # `force` only skips Talos's own drain.
                     await (await self._client_pool.client(self._machine)).shutdown(force=True)
             except TalosError as error:
                 if error.code not in INTERRUPTED:
                     raise
+                if isinstance(error, EndpointError) and not was_requested:  # afterward, it may have been the endpoint
+                    return Unmet(error.message, error.hint, "a Talos endpoint to respond")
                 if is_running is None:
                     return None
             seen = "it is still running" if running else "the platform does not answer"

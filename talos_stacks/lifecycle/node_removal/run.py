@@ -10,7 +10,7 @@ from functools import partial
 from talos_stacks import progress
 from talos_stacks.clients.kubernetes import KubernetesError, Node
 from talos_stacks.clients.talos import Client, Credentials, NotReady, RebootMode, TalosError
-from talos_stacks.clients.talos.errors import INTERRUPTED
+from talos_stacks.clients.talos.errors import INTERRUPTED, Code, EndpointError, ProxiedError
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.clients.talos.volumes import awaits_installation, labels_to_wipe
 from talos_stacks.health import etcd
@@ -181,6 +181,11 @@ class _Removal:
         except TalosError as error:
             if await in_maintenance(self._client_pool, self._machine):
                 return RemovalState.MAINTENANCE
+            if isinstance(error, EndpointError) and not self._alone:  # a destroy resets the endpoints too
+                return Unmet(error.message, error.hint, "a Talos endpoint to respond")
+            if isinstance(error, ProxiedError) and error.code is Code.UNAUTHENTICATED:
+                # An endpoint cannot tell maintenance mode from a machine of another cluster.
+                return RemovalState.MAINTENANCE if self._resets else RemovalState.UNREACHABLE
             if error.code in INTERRUPTED:
                 return RemovalState.UNREACHABLE
             return Unmet(error.message, error.hint, "the Talos API to respond with the cluster's certificate")

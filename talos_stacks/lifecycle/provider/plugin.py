@@ -2,7 +2,7 @@
 
 import asyncio
 import json
-from collections.abc import Coroutine
+from collections.abc import Coroutine, Mapping
 from functools import partial
 from typing import Any, TypeVar
 
@@ -39,6 +39,8 @@ _CLOUD = "cloud"
 """The configuration key with the OpenStack region and credentials for stopping kubeadm servers."""
 _ADDRESS_MAP = "ways"
 """The configuration key with the address map, as JSON."""
+_REMOTE_ACCESS = "remoteAccess"
+"""The configuration key with the stack's Talos endpoints and Kubernetes server, as JSON."""
 _HEALTH_CHECKS = "healthChecks"
 """The configuration key with the health checks of the workload, as JSON."""
 
@@ -56,6 +58,7 @@ class Plugin(Provider):
         self._log = log
         self._credentials: dict[str, str] = {}
         self._keys: dict[str, str] = {}
+        self._control_planes: dict[str, None] = {}
         self._running: set[asyncio.Task[Any]] = set()
 
     async def check_config(self, request: CheckRequest) -> CheckResponse:
@@ -72,14 +75,17 @@ class Plugin(Provider):
         self._keys = {name: config[name] for name in _KEYS if config.get(name)}
         self._credentials = {
             name: config[name]
-            for name in (*_CREDENTIALS, *_KUBEADM, _CLOUD, _ADDRESS_MAP, _HEALTH_CHECKS)
+            for name in (*_CREDENTIALS, *_KUBEADM, _CLOUD, _ADDRESS_MAP, _REMOTE_ACCESS, _HEALTH_CHECKS)
             if config.get(name)
         }
         return ConfigureResponse(supports_preview=True)
 
     async def check(self, request: CheckRequest) -> CheckResponse:
         """Validate the inputs. ``Servicer`` adds them to the response."""
-        failures = resource_of(request.urn).failures(plain(request.new_inputs))
+        inputs = plain(request.new_inputs)
+        failures = list(resource_of(request.urn).failures(inputs))
+        if not failures:
+            self._remember_control_planes(inputs)
         return CheckResponse(None, [CheckFailure(*failure) for failure in failures])
 
     async def diff(self, request: DiffRequest) -> DiffResponse:
@@ -107,6 +113,7 @@ class Plugin(Provider):
         """Read a resource's live state, using the inputs of the last update."""
         outputs = plain(request.properties)
         state = outputs | plain(request.inputs) | {"outputs": outputs}
+        self._remember_control_planes(state)
         operation = resource_of(request.urn).read(state, self._call(request.urn))
         properties = with_changes(request.properties, await self._interruptible(operation))
         return ReadResponse(request.resource_id, properties, dict(request.inputs))
@@ -114,6 +121,7 @@ class Plugin(Provider):
     async def delete(self, request: DeleteRequest) -> None:
         """Delete a resource."""
         state = plain(request.properties)
+        self._remember_control_planes(state)
         await self._interruptible(resource_of(request.urn).delete(state, self._call(request.urn)))
 
     async def cancel(self) -> None:
@@ -121,18 +129,34 @@ class Plugin(Provider):
         for task in self._running:
             task.cancel()
 
+    def _remember_control_planes(self, values: Mapping[str, Any]) -> None:
+        """Collect the nodes that can proxy. As configuration, they would change the provider of every stack."""
+        for key in ("controlPlanes", "nodes"):
+            entries = values.get(key)
+            for entry in entries if isinstance(entries, list) else ():
+                is_known = isinstance(entry, Mapping) and isinstance(entry.get("address"), str)
+                if is_known and entry.get("machineType") != "worker" and not entry.get("kubeadm"):
+                    self._control_planes[entry["address"]] = None
+
+    def _use_routes(self) -> None:
+        from talos_stacks.clients.talos import address_map
+
+        named = json.loads(self._credentials.get(_REMOTE_ACCESS, "{}"))
+        proxies = address_map.Proxies(tuple(self._control_planes), **named)
+        address_map.use(json.loads(self._credentials.get(_ADDRESS_MAP, "{}")), proxies)
+
     def _call(self, urn: str) -> Call:
+        self._use_routes()
         cloud, checks = self._credentials.get(_CLOUD, ""), HealthChecks.parse(self._credentials.get(_HEALTH_CHECKS, ""))
         return Call(self._load_credentials, partial(self._log.info, urn), self._keys, cloud, checks)
 
     def _load_credentials(self) -> Any:
-        from talos_stacks.clients.talos import Credentials, address_map
+        from talos_stacks.clients.talos import Credentials
         from talos_stacks.clients.talos.kubeadm import KubeadmCredentials
 
         missing = [name for name in _CREDENTIALS if name not in self._credentials]
         if missing:
             raise OperationError(f"the provider configuration is missing {', '.join(missing)}")
-        address_map.use(json.loads(self._credentials.get(_ADDRESS_MAP, "{}")))
         encoded = {name: value.encode() for name, value in self._credentials.items()}
         kubeadm = [encoded[name] for name in _KUBEADM if name in encoded]
         access = KubeadmCredentials.of(*kubeadm) if kubeadm else None

@@ -20,7 +20,7 @@ from talos_stacks.health.conditions import (
     control_plane,
     unless_in_maintenance,
 )
-from talos_stacks.health.polling import Report, WaitOptions, not_ready, poll_until, wait, wait_for_api
+from talos_stacks.health.polling import Report, WaitOptions, find_failing, not_ready, poll_until, wait, wait_for_api
 from talos_stacks.health.probes import NO_RETRY, NODE_PROBE
 from talos_stacks.health.quorum import Decision, MemberOperation
 from talos_stacks.health.try_mode import settled_configs
@@ -83,9 +83,15 @@ class HealthProbe:
         return existence.exists
 
     async def is_configured(self, node: Node) -> bool:
-        """Return whether the node accepts this cluster's credentials right now."""
+        """Return whether the node accepts this cluster's credentials right now.
+
+        A node behind failed endpoints counts too, unless it is blank, or is the only node that can be an endpoint.
+        """
         async with NODE_PROBE.client_pool(await self._credentials()) as client_pool:
-            return await API_RESPONDS.unmet(client_pool, node) is None
+            unmet = await API_RESPONDS.unmet(client_pool, node)
+        if unmet and unmet.is_endpoint_failure:
+            return node.name not in self._without_etcd and self._members != (node,)
+        return unmet is None
 
     async def is_ready(self, node: Node) -> bool:
         """Return whether Talos reports the machine as ready within seconds."""
@@ -108,6 +114,8 @@ class HealthProbe:
         try:
             return await self.wait_for_response(node)
         except NotReady as error:
+            if error.is_endpoint_failure:
+                raise
             hint = f"{error.hint}; {describe_choices(node.name)}"
             raise NotReady(error.node, error.waiting_for, error.seen, hint, waited=error.waited) from None
 
@@ -122,7 +130,7 @@ class HealthProbe:
         suspects = await not_ready(checks, credentials, wait_options=NODE_PROBE)
         rechecks = [(node, checked) for node, checked in checks if node.name in suspects]
         one_try = WaitOptions(timeout=self._wait_options.timeout, attempts=1, backoff=NO_RETRY)
-        unhealthy = frozenset(await not_ready(rechecks, credentials, wait_options=one_try))
+        unhealthy = await find_failing(rechecks, credentials, wait_options=one_try)
         others = [node for node in nodes if node.name not in unhealthy]
         return unhealthy | await (await self.leases()).find_cut_off(others)
 

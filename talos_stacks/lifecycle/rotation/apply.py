@@ -9,7 +9,7 @@ from typing import TypeAlias
 
 from talos_stacks import progress
 from talos_stacks.clients.talos import ApplyMode, Client, Code, Credentials, TalosError
-from talos_stacks.clients.talos.errors import INTERRUPTED
+from talos_stacks.clients.talos.errors import INTERRUPTED, EndpointError, ProxiedError
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.health.conditions import Unmet, in_maintenance
 from talos_stacks.health.polling import WaitOptions, label, poll_until
@@ -117,7 +117,8 @@ class ConfigUpdater:
 
     def _should_skip(self, machine: NodeRef, error: TalosError, silent: float) -> bool:
         longest = min(_SKIP_AFTER, self._wait_options.timeout / 4)
-        if machine.name not in self._leaving or error.code not in INTERRUPTED or silent < longest:
+        is_gone = error.code in INTERRUPTED or isinstance(error, ProxiedError)
+        if machine.name not in self._leaving or isinstance(error, EndpointError) or not is_gone or silent < longest:
             return False
         self._wait_options.report(
             progress.activity(machine, f"skipped, because it is being removed and has not responded for {silent:.0f} s")

@@ -350,8 +350,11 @@ def _certificates(facts: NodeFacts) -> Iterator[Setting]:
     """Require the SANs of the Talos API and Kubernetes API certificates."""
     yield _setting("address", "all/60-certificates", _field("machine.certSANs", facts.cert_sans), is_implied=True)
     if facts.node.is_controlplane:
-        api_server = facts.topology.api_server
+        api_server, access = facts.topology.api_server, facts.topology.remote_access
+        if hosts := [endpoint.host for endpoint in access.talos_endpoints if endpoint.host in facts.cert_sans]:
+            yield _setting("remoteAccess.talosEndpoints", "all/60-certificates", _field("machine.certSANs", hosts))
         for key, names in (
+            ("remoteAccess.kubernetesUrl", [access.kubernetes_url.host] if access.kubernetes_url else []),
             ("apiServer.certSANs", api_server.cert_sans),
             ("apiServer.loadBalancers", api_server.load_balancers),
             ("network.vip", facts.topology.network.vips),

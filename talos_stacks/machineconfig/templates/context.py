@@ -236,7 +236,10 @@ class NodeFacts:
     @property
     def cert_sans(self) -> tuple[str, ...]:
         """The SANs of the node's Talos API certificate: the addresses that talosctl and talos-stacks use."""
-        return tuple(map(str, (*self.node.addresses, *self.topology.platform.gateway_addresses)))
+        endpoints = self.topology.remote_access.talos_endpoints if self.node.is_controlplane else ()
+        peers = {address for node in self.topology.controlplanes for address in node.addresses}
+        hosts = [endpoint.host for endpoint in endpoints if endpoint.address not in peers]
+        return tuple(_unique([*self.node.addresses, *self.topology.platform.gateway_addresses, *hosts]))
 
     @property
     def api_server_cert_sans(self) -> tuple[str, ...]:
@@ -244,6 +247,8 @@ class NodeFacts:
         network, endpoint = self.topology.network, self.topology.endpoint
         api_server, gateways = self.topology.api_server, self.topology.platform.gateway_addresses
         names = _unique([*network.vips, endpoint.host, *api_server.load_balancers, *gateways, *api_server.cert_sans])
+        if url := self.topology.remote_access.kubernetes_url:
+            names = _unique([*names, url.host])
         return tuple(name for name in names if self.hostname_is_a_document or name != endpoint.host)
 
     @cached_property

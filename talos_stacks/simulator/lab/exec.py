@@ -8,6 +8,7 @@ from pathlib import Path
 from talos_stacks.pulumi_cli.processes import forward_signals_to
 from talos_stacks.simulator.errors import LabError
 from talos_stacks.simulator.run import Run
+from talos_stacks.simulator.settings import is_enabled
 from talos_stacks.simulator.stackfile import read
 
 
@@ -15,12 +16,20 @@ def wrap_command(run: Run, command: Sequence[str]) -> list[str]:
     """Return a command line that runs ``command`` in the lab's namespace.
 
     If the stack reaches its nodes through gateway port forwards, the command runs in the external network instead.
+    With LAB_REMOTE, it runs where only the addresses in ``remoteAccess`` lead to the nodes.
     """
-    settings = run.settings()
+    settings, is_remote = run.settings(), is_enabled("LAB_REMOTE")
+    if is_remote and "remote" not in settings:
+        raise LabError(
+            "LAB_REMOTE is set, but the lab was started without remoteAccess or without an isolated network; add the"
+            " key to the stack file and start a new lab, or unset the variable"
+        )
     if not settings.get("sealed"):
         return list(command)
     target = str(settings["pid"])
-    if "outside" in settings and read(run.stack, Path(settings["root"])).uses_port_forwards:
+    if is_remote:
+        target += f":{settings['remote']}"
+    elif "outside" in settings and read(run.stack, Path(settings["root"])).uses_port_forwards:
         target += f":{settings['outside']}"
     return [sys.executable, "-P", "-m", "talos_stacks.simulator.networking.namespace", target, *command]
 

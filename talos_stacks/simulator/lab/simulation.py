@@ -21,7 +21,7 @@ from urllib.parse import urlsplit
 from talos_stacks.process import tune_garbage_collector
 from talos_stacks.simulator.errors import LabError
 from talos_stacks.simulator.journal import Details, JournalEvent
-from talos_stacks.simulator.networking import external_network, namespace
+from talos_stacks.simulator.networking import external_network, namespace, remote_access
 from talos_stacks.simulator.run import Run
 from talos_stacks.simulator.stackfile import FACTORY_ADDRESS, SCALEWAY_HOST, StackError, StackFile, read
 
@@ -126,6 +126,7 @@ async def _run_simulator(run: Run, stack: StackFile, upcoming: StackFile, settin
         if "outside" in settings:
             await scaleway.serve(run, stack, settings["outside"], simulator.journal, upcoming)
         balancer = await start_load_balancer(stack, simulator.is_ready, upcoming)
+        await remote_access.serve((stack, upcoming), simulator.is_ready, settings.get("remote"))
         server = await listen(simulator, run.socket)
         if stack.kubeadm:
             await _start_kubeadm_cluster(simulator, stack, settings)
@@ -163,6 +164,10 @@ def main(arguments: list[str]) -> int:
         if settings["sealed"] and stack.platform == "scaleway":
             settings["outside"] = external_network.create_namespace()
             run.save(outside=settings["outside"])
+        if settings["sealed"] and (stack.remote_forwards() or upcoming.remote_forwards()):
+            addresses = {address for address, _ in remote_access.reachable_ports((stack, upcoming))}
+            settings["remote"] = external_network.create_namespace(addresses)
+            run.save(remote=settings["remote"])
         with contextlib.suppress(KeyboardInterrupt):
             asyncio.run(_run_simulator(run, stack, upcoming, settings))
     except (LabError, StackError, namespace.NamespaceError, OSError) as error:

@@ -1,4 +1,4 @@
-"""The simulated Internet, for stacks that reach their nodes through a gateway.
+"""The simulated Internet, for stacks that reach their nodes through a gateway or Talos endpoints.
 
 It is a second isolated network namespace. Only forwarded ports are reachable there: those of public services, and the
 gateway's open port forwards.
@@ -6,8 +6,7 @@ gateway's open port forwards.
 
 import contextlib
 import os
-import socket
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 
 from talos_stacks.simulator.networking import loopback
 from talos_stacks.simulator.networking.loadbalancer import LoadBalancer
@@ -16,12 +15,18 @@ from talos_stacks.simulator.networking.namespace import CLONE_NEWNET, call_libc
 _OWN_NETWORK = "/proc/self/ns/net"
 
 
-def create_namespace() -> int:
-    """Create the namespace without entering it, and return its file descriptor. The process must have one thread."""
+def create_namespace(addresses: Collection[str] = ()) -> int:
+    """Create the namespace without entering it, and return its file descriptor. The process must have one thread.
+
+    With ``addresses``, the namespace has no route to any other address.
+    """
     with _restore_network():
         call_libc("unshare", CLONE_NEWNET)
         loopback.up()
-        loopback.make_all_addresses_local()
+        for address in addresses:
+            loopback.make_address_local(address)
+        if not addresses:
+            loopback.make_all_addresses_local()
         return os.open(_OWN_NETWORK, os.O_RDONLY)
 
 
@@ -37,7 +42,7 @@ class ExternalNetwork:
         """Forward an external address and port into the lab. Raises OSError if the port is in use."""
         with _restore_network():
             call_libc("setns", self._network, CLONE_NEWNET)
-            listener = socket.create_server((address, port))
+            listener = loopback.create_listener(address, port)
         self._forwards[address, port] = proxy = LoadBalancer([target], target_port)
         await proxy.accept_from(listener)
 

@@ -8,7 +8,7 @@ from pathlib import Path
 
 SIOCGIFFLAGS, SIOCSIFFLAGS, IFF_UP = 0x8913, 0x8914, 0x1
 RTM_NEWROUTE, NLM_F_CREATE_WITH_ACK = 24, 0x1 | 0x4 | 0x400
-RT_TABLE_LOCAL, RTPROT_STATIC, RT_SCOPE_HOST, RTN_LOCAL, RTA_OIF = 255, 4, 254, 2, 4
+RT_TABLE_LOCAL, RTPROT_STATIC, RT_SCOPE_HOST, RTN_LOCAL, RTA_DST, RTA_OIF = 255, 4, 254, 2, 1, 4
 
 NONLOCAL_BIND = Path("/proc/sys/net/ipv6/ip_nonlocal_bind")
 """Binding an IPv6 address needs this setting in addition to the local route."""
@@ -46,10 +46,22 @@ def make_all_addresses_local() -> None:
         _add_local_route(socket.AF_INET6)
 
 
-def _add_local_route(family: int) -> None:
-    """Do the equivalent of ``ip route add local 0.0.0.0/0 dev lo``, or of ``::/0`` for IPv6."""
-    route = struct.pack("8BI", family, 0, 0, 0, RT_TABLE_LOCAL, RTPROT_STATIC, RT_SCOPE_HOST, RTN_LOCAL, 0)
+def make_address_local(address: str) -> None:
+    """Make one IP address local."""
+    family = socket.AF_INET6 if ":" in address else socket.AF_INET
+    if family == socket.AF_INET6:
+        NONLOCAL_BIND.write_text("1")
+    _add_local_route(family, socket.inet_pton(family, address))
+
+
+def _add_local_route(family: int, address: bytes = b"") -> None:
+    """Do the equivalent of ``ip route add local ADDRESS dev lo``, by default for all addresses."""
+    route = struct.pack(
+        "8BI", family, 8 * len(address), 0, 0, RT_TABLE_LOCAL, RTPROT_STATIC, RT_SCOPE_HOST, RTN_LOCAL, 0
+    )
     body = route + struct.pack("HHI", 8, RTA_OIF, socket.if_nametoindex("lo"))
+    if address:
+        body += struct.pack("HH", 4 + len(address), RTA_DST) + address
     header = struct.pack("IHHII", 16 + len(body), RTM_NEWROUTE, NLM_F_CREATE_WITH_ACK, 1, 0)
     with socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, 0) as netlink:
         netlink.send(header + body)

@@ -81,7 +81,7 @@ _IMAGE = _keys(
 )
 _CLUSTER = _keys(
     "architecture talosAccess allowSchedulingOnControlPlanes bootstrapNode data",
-    review="name endpoint imageFactory bootstrap backup",
+    review="name endpoint remoteAccess imageFactory bootstrap backup",
     versions=_keys("talos kubernetes contract contractProof withoutDefaults allowUntested"),
     secrets=_keys(review="generate importFrom", rotations=_keys("talos kubernetes token")),
     network=_ZONE_NETWORK

@@ -21,7 +21,7 @@ from grpclib.exceptions import GRPCError
 from grpclib.server import Server
 
 from talos_stacks.clients.talos import Client, Credentials, tls
-from talos_stacks.clients.talos.connection import NoDetails
+from talos_stacks.clients.talos.channel import NoDetails
 from talos_stacks.clients.talos.gen import common_pb2, cosi_pb2, kubernetes_pb2, machine_pb2, resources_pb2
 from talos_stacks.clients.talos.gen.cosi_grpc import StateBase
 from talos_stacks.clients.talos.gen.machine_grpc import MachineServiceBase

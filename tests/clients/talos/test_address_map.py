@@ -1,6 +1,5 @@
 """Reaching nodes through port forwards."""
 
-from collections.abc import Iterator
 from types import SimpleNamespace
 
 import pytest
@@ -9,12 +8,6 @@ from talos_stacks.clients.talos import Client, TalosError, address_map, https
 from talos_stacks.health.conditions import API_RESPONDS, KUBERNETES
 from talos_stacks.health.polling import WaitOptions, wait
 from tests.clients.talos import machines
-
-
-@pytest.fixture(autouse=True)
-def reset_address_map() -> Iterator[None]:
-    yield
-    address_map.use({})
 
 
 async def test_all_clients_use_the_address_map() -> None:

@@ -8,7 +8,7 @@ from typing import Any
 
 from grpclib.server import Server
 
-from talos_stacks.clients.talos.connection import NoDetails
+from talos_stacks.clients.talos.channel import NoDetails
 from talos_stacks.clients.talos.gen import common_pb2, machine_pb2, storage_pb2
 from talos_stacks.clients.talos.gen.machine_grpc import MachineServiceBase
 from talos_stacks.clients.talos.gen.storage_grpc import StorageServiceBase

@@ -19,7 +19,7 @@ from grpclib.client import Channel
 from grpclib.exceptions import StreamTerminatedError
 
 from talos_stacks.clients.talos import Credentials
-from talos_stacks.clients.talos.connection import NoDetails
+from talos_stacks.clients.talos.channel import NoDetails
 from talos_stacks.clients.talos.gen.machine_pb2 import (
     ApplyConfigurationRequest,
     ApplyConfigurationResponse,

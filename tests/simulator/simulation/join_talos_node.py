@@ -7,7 +7,7 @@ from pathlib import Path
 
 from grpclib.client import Channel
 
-from talos_stacks.clients.talos.connection import NoDetails
+from talos_stacks.clients.talos.channel import NoDetails
 from talos_stacks.clients.talos.gen.machine_pb2 import ApplyConfigurationRequest
 from talos_stacks.machinery import GenerateArgs, KeyPair, generate_configuration, generate_secrets
 from talos_stacks.simulator.machine.api.dispatch import METHODS

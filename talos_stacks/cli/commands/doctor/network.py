@@ -9,8 +9,12 @@ from email.utils import parsedate_to_datetime
 from urllib.error import HTTPError
 
 from talos_stacks.cli.commands.doctor.results import CheckTarget, Diagnosis
+from talos_stacks.cli.deployed import running_configs, state
+from talos_stacks.cli.errors import CliError
 from talos_stacks.findings import join_names
+from talos_stacks.lifecycle.node.routes import use_routes
 from talos_stacks.ports import TALOS_API_PORT
+from talos_stacks.pulumi_cli.tools import PULUMI, find_tool
 from talos_stacks.topology import IMAGE_FACTORY, Node
 from talos_stacks.topology.platforms.bare_metal.node import bmc_of
 
@@ -52,14 +56,28 @@ def check_nodes(subject: CheckTarget) -> Iterator[Diagnosis]:
         return
     nodes = [node for node in topology.nodes if not bmc_of(node)]
     with ThreadPoolExecutor(64) as executor:
-        unreachable = [node.name for node, ok in zip(nodes, executor.map(is_reachable, nodes), strict=True) if not ok]
-    if unreachable:
+        indirect = [node for node, ok in zip(nodes, executor.map(is_reachable, nodes), strict=True) if not ok]
+    proxied = _proxied_nodes(subject, indirect) if indirect else []
+    if unreachable := [node.name for node in indirect if node not in proxied]:
         names = join_names(unreachable, limit=5)
         message = f"{len(unreachable)} of {len(nodes)} are unreachable on port {TALOS_API_PORT}: {names}"
         yield Diagnosis("machines", "bad", message, "boot them from a Talos image, and check the network path to them")
     elif nodes:
         which = "" if len(nodes) == len(topology.nodes) else " without a BMC"
-        yield Diagnosis("machines", "good", f"all {len(nodes)}{which} are reachable")
+        through = f", {len(proxied)} of them through a Talos endpoint" if proxied else ""
+        yield Diagnosis("machines", "good", f"all {len(nodes)}{which} are reachable{through}")
+
+
+def _proxied_nodes(subject: CheckTarget, nodes: list[Node]) -> list[Node]:
+    """Return the nodes that answer through a Talos endpoint, which needs the credentials of a deployed cluster."""
+    if subject.stack is None or subject.topology is None or find_tool(PULUMI) is None:
+        return []
+    use_routes(subject.topology)
+    try:
+        answers = running_configs.fetch_configs(nodes, state.read(subject.stack).credentials)
+    except CliError:
+        return []
+    return [answer.node for answer in answers if not answer.error]
 
 
 def is_reachable(node: Node) -> bool:

@@ -6,10 +6,9 @@ from collections.abc import Iterator
 from talos_stacks.cli.commands.doctor.results import CheckTarget, Diagnosis
 from talos_stacks.cli.deployed import state
 from talos_stacks.cli.errors import CliError
-from talos_stacks.clients.talos import address_map
+from talos_stacks.lifecycle.node.routes import use_routes
 from talos_stacks.lifecycle.node.unchecked_systems import describe_unchecked_systems
 from talos_stacks.pulumi_cli.tools import PULUMI, find_tool
-from talos_stacks.topology import port_forwards
 
 _NAME = "health checks"
 
@@ -24,7 +23,7 @@ def check_workload(subject: CheckTarget) -> Iterator[Diagnosis]:
         return
     if not deployed.kubeconfig:
         return
-    address_map.use(port_forwards.forwarded_addresses(subject.topology))
+    use_routes(subject.topology)
     systems = asyncio.run(describe_unchecked_systems(subject.topology, deployed.credentials))
     if systems is None:
         yield Diagnosis(_NAME, "notice", "not checked: the Kubernetes API is unreachable")

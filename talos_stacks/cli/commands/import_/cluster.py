@@ -12,7 +12,7 @@ from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import Parsers, add_command, add_talosconfig_option
 from talos_stacks.clients.kubernetes import Client as KubernetesClient
 from talos_stacks.clients.kubernetes import KubernetesError, nodes
-from talos_stacks.clients.talos import Client, Credentials
+from talos_stacks.clients.talos import Client, Credentials, address_map
 from talos_stacks.health.polling import WaitOptions
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.machinery import parse_configuration
@@ -46,6 +46,7 @@ def run(options: argparse.Namespace) -> int:
 
 async def _read_machines(endpoint: IPv4Address, credentials: Credentials) -> list[Machine]:
     """Query every machine that has a Kubernetes Node."""
+    address_map.use({}, address_map.Proxies([str(endpoint)]))
     async with WaitOptions(timeout=30).client_pool(credentials) as client_pool:
         control_plane = NodeRef(str(endpoint), str(endpoint))
         context, url = await client_pool.kubernetes_context(control_plane), client_pool.kubernetes_url(control_plane)

@@ -16,16 +16,16 @@ from talos_stacks.cli.deployed.state import State
 from talos_stacks.cli.deployed.state import read as read_state
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.stackfile import StackFile
-from talos_stacks.clients.talos import address_map
 from talos_stacks.clients.talos.kubernetes_images import COMPONENTS
 from talos_stacks.health.reconfigure import reconfigure_hint
+from talos_stacks.lifecycle.node.routes import use_routes
 from talos_stacks.lifecycle.rollout.steps import RolloutPlan
 from talos_stacks.machineconfig.impact import FORMAT, Effect, Impact, effects, with_apply_mode
 from talos_stacks.machineconfig.manual_edits import manual_edits
 from talos_stacks.machineconfig.paths import format_config_path
 from talos_stacks.machineconfig.renames import compare_for_display, find_renames
 from talos_stacks.pulumi_state import tokens
-from talos_stacks.topology import Node, port_forwards
+from talos_stacks.topology import Node
 
 _RELEASE, _KUBERNETES, _APPLY, _MANIFESTS = "Release", "Kubernetes", "ConfigurationApply", "Manifests"
 _SECRETS, _TALOS_ACCESS = "ManifestSecrets", "TalosAccess"
@@ -187,7 +187,7 @@ def build_preview(
     can_query = topology.platform.port_forward_mode != "during-up"
     changes_nodes = reapplied or summary.rollout.steps or any(step.is_machine_update for step in digest.steps)
     if query_nodes or (query_reapplied and can_query and changes_nodes):
-        address_map.use(port_forwards.forwarded_addresses(topology))
+        use_routes(topology)
         old_addresses = {name: old for name, (old, _) in summary.moving.items()}
         answers = running_configs.fetch_at_either_address(nodes, old_addresses, accepted_credentials(nodes, state))
         compared = [answer for answer in answers if query_nodes or answer.error or answer.node.name in reapplied]

@@ -6,6 +6,7 @@ from collections.abc import Iterator, Sequence
 from talos_stacks.cli.commands.preview.changes import KUBERNETES_IMAGES, Preview, ValueChange, VersionChange
 from talos_stacks.cli.output.batches import format_batches
 from talos_stacks.cli.output.terminal import colorize
+from talos_stacks.clients.talos.errors import NO_ENDPOINT
 from talos_stacks.findings import join_names
 from talos_stacks.lifecycle.rollout.dead_nodes import describe_choices
 from talos_stacks.lifecycle.rollout.order import Batch
@@ -75,7 +76,7 @@ def sections(preview: Preview) -> Iterator[tuple[str, Sequence[str | ValueChange
     changed = [change for change in preview.changed if not _repeats_upgrade(change, preview)]
     manifests = ["objects that differ from them are applied after the control planes"]
     is_upgrade_only = (preview.talos or preview.kubernetes) and not (changed or preview.changes_own_manifests)
-    choices = [describe_choices("NODE")] if preview.unreachable else []
+    choices = [describe_choices("NODE")] if any(NO_ENDPOINT not in row for row in preview.unreachable) else []
     candidates: tuple[tuple[str, Sequence[str | ValueChange]], ...] = (
         (
             "Nodes that move to another address, one at a time",

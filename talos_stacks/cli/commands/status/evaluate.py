@@ -277,7 +277,8 @@ def _kubernetes_findings(topology: Topology, observed: ClusterObservation) -> It
             yield _unchecked_note(topology, observed)
         return
     if observed.kubernetes is None:
-        yield f"{topology.endpoint.url} is unreachable, so Nodes are unknown: {observed.kubernetes_error}"
+        url = topology.remote_access.kubernetes_url or topology.endpoint
+        yield f"{url} is unreachable, so Nodes are unknown: {observed.kubernetes_error}"
         return
     for node in topology.nodes:
         if node.name not in observed.kubernetes:

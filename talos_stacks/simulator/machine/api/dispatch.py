@@ -102,7 +102,7 @@ async def _respond(
     if nodes == (session.hardware.address,) and session.api_port.relay is None:
         nodes = None  # a machine that cannot proxy still serves calls that target itself
     if nodes:
-        return await _relay(session, nodes, RelayedCall(path, METHODS[path], chunks[0], metadata, roles), stream)
+        return await _relay(session, nodes, RelayedCall(path, METHODS[path], chunks, metadata, roles), stream)
     _authorize(session, path, roles)
     if implementation is None:
         raise GRPCError(Status.UNIMPLEMENTED, f"method {path.rpartition('/')[2]} is not simulated")

@@ -99,7 +99,7 @@ class ApiPort:
         if self._check_wiring():
             return
         identity = await configured_identity(session)
-        self.relay = Proxy(identity.client, session.address) if identity.client else None
+        self.relay = Proxy(identity.client, session) if identity.client else None
         await self._serve(identity)
 
     async def close_gracefully(self) -> None:

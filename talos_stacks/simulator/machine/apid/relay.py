@@ -14,13 +14,16 @@ from grpclib.exceptions import StreamTerminatedError
 from multidict import MultiDict
 
 from talos_stacks.clients.talos.address_map import format_host_port
-from talos_stacks.clients.talos.connection import NoDetails
+from talos_stacks.clients.talos.channel import NoDetails
 from talos_stacks.ports import TALOS_API_PORT
 from talos_stacks.simulator.machine.apid.roles import ROLE_METADATA
+from talos_stacks.simulator.machine.context import BootContext
+from talos_stacks.simulator.machine.routing import can_reach
 from talos_stacks.simulator.stackfile import parse_address
 
 _PROXY_METADATA = ("node", "nodes", "proxyfrom", ROLE_METADATA)
 _ONE_TO_MANY_SERVICES = ("machine.MachineService", "cluster.ClusterService", "storage.StorageService")
+_BACKOFF_FACTOR, _MAX_BACKOFF = 1.6, 15.0  # the latter in simulated seconds
 _TIMEOUT = 30.0  # real seconds for the target to respond to a unary call
 
 
@@ -44,18 +47,25 @@ class RelayedCall:
 
     method: str
     handler: Handler
-    request: Message
+    requests: Sequence[Message]
     metadata: MultiDict[Any]
     roles: Iterable[str]
+
+
+@dataclass(frozen=True)
+class _Failure:
+    reason: str
+    time: float
+    backoff: float
 
 
 class Proxy:
     """Calls other nodes with this machine's client certificate, impersonating the caller's roles."""
 
-    def __init__(self, context: ssl.SSLContext, address: str) -> None:
-        """``address`` is this machine's address, which the target receives as ``proxyfrom``."""
+    def __init__(self, context: ssl.SSLContext, session: BootContext) -> None:
         self._context = context
-        self._address = address
+        self._session = session
+        self._failures: dict[str, _Failure] = {}
 
     async def forward(self, target: str, call: RelayedCall) -> AsyncIterator[Message]:
         """Call ``target`` and yield its responses. Raises GRPCError with the target's status, or UNAVAILABLE."""
@@ -63,24 +73,51 @@ class Proxy:
             raise GRPCError(Status.INTERNAL, f"invalid target {target!r}")
         outgoing = MultiDict((key, value) for key, value in call.metadata.items() if key not in _PROXY_METADATA)
         outgoing.extend((ROLE_METADATA, role) for role in sorted(call.roles))
-        outgoing.add("proxyfrom", self._address)
+        outgoing.add("proxyfrom", self._session.address)
         channel = Channel(target, TALOS_API_PORT, ssl=self._context, status_details_codec=NoDetails())
         try:
+            await self._connect(target, channel)
             _, cardinality, request_type, reply_type = call.handler
             timeout = None if cardinality.server_streaming else _TIMEOUT
             async with channel.request(
                 call.method, cardinality, request_type, reply_type, timeout=timeout, metadata=outgoing
             ) as stream:
-                await stream.send_message(call.request, end=True)
+                for request in call.requests[:-1]:
+                    await stream.send_message(request)
+                await stream.send_message(call.requests[-1], end=True)
                 async for response in stream:
                     yield response
         except (OSError, StreamTerminatedError, TimeoutError) as error:
-            reason = (
-                f"connection error: {format_host_port(target, TALOS_API_PORT)} does not answer ({type(error).__name__})"
-            )
-            raise GRPCError(Status.UNAVAILABLE, reason) from error
+            raise GRPCError(Status.UNAVAILABLE, "error reading from server: EOF") from error
         finally:
             channel.close()
+
+    async def _connect(self, target: str, channel: Channel) -> None:
+        """After a failure, repeat its error until a backoff has passed. Source: GetConnection in backend/apid.go."""
+        failure, clock = self._failures.get(target), self._session.clock
+        if failure is None or clock.now() >= failure.time + failure.backoff:
+            reason = await self._dial(target, channel)
+            if not reason:
+                self._failures.pop(target, None)
+                return
+            backoff = min(failure.backoff * _BACKOFF_FACTOR, _MAX_BACKOFF) if failure else 1.0
+            failure = self._failures[target] = _Failure(reason, clock.now(), backoff)
+        raise GRPCError(Status.UNAVAILABLE, f'connection error: desc = "transport: {failure.reason}"')
+
+    async def _dial(self, target: str, channel: Channel) -> str:
+        """Connect, or return why that failed in the words of Talos 1.14."""
+        session, dialing = self._session, f"Error while dialing: dial tcp {format_host_port(target, TALOS_API_PORT)}"
+        if any(peer.address == target and not can_reach(session, peer, TALOS_API_PORT) for peer in session.peers()):
+            return f"{dialing}: i/o timeout"
+        try:
+            await channel.__connect__()
+        except ssl.SSLCertVerificationError as error:
+            is_untimely = error.verify_code in (9, 10)
+            problem = "has expired or is not yet valid" if is_untimely else "signed by unknown authority"
+            return f"authentication handshake failed: tls: failed to verify certificate: x509: certificate {problem}"
+        except OSError:
+            return f"{dialing}: connect: connection refused"
+        return ""
 
     async def gather(self, nodes: Sequence[str], call: RelayedCall) -> Any:
         """Make a unary call to several nodes and merge the responses. Each message or error names its node."""

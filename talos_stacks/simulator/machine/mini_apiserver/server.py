@@ -28,6 +28,7 @@ _NODES = "/api/v1/nodes"
 _NODE = f"{_NODES}/"
 _LEASES = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases"
 _LEASE = f"{_LEASES}/"
+_API_SERVERS = "/apis/discovery.k8s.io/v1/namespaces/default/endpointslices/kubernetes"
 _SYSTEM = "namespaces/kube-system"
 _LISTS = {
     _NODES: "NodeList",
@@ -162,7 +163,7 @@ class KubeApi:
                 return Response.of({"major": major, "minor": minor, "gitVersion": version, "platform": "linux/amd64"})
             if self._is_for_workloads(path, request):
                 return await self._serve_workloads(path, request)
-            if path in _LISTS or path.startswith((_NODE, _LEASE)):
+            if path in (*_LISTS, _API_SERVERS) or path.startswith((_NODE, _LEASE)):
                 return await self._read(path, request)
             return await self._serve_objects(path, request)
         except EtcdError as error:
@@ -203,6 +204,9 @@ class KubeApi:
             return failure(403, f"User {request.name!r} cannot read at the cluster scope")
         if path.startswith(_LEASES) and not await self.ready():
             return failure(500, "etcdserver: request timed out")
+        if path == _API_SERVERS:
+            serving = [peer for peer in self._session.control_planes() if peer.kubeapi and peer.kubeapi.running]
+            return Response.of({"kind": "EndpointSlice", "endpoints": [{"addresses": [it.address]} for it in serving]})
         if path in _LISTS:
             return await self._list(path, request)
         if path.startswith(_LEASE) and (lease := self.nodes.lease(path.removeprefix(_LEASE))):

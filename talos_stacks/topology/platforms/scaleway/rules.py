@@ -38,7 +38,7 @@ def exclusive_resources(topology: Topology) -> Mapping[str, Sequence[str]]:
     """
     settings = _settings(topology)
     return {
-        "platform.talosApi.open": list(forwarded_addresses(topology).values()),
+        "platform.talosApi.open": list(forwarded_addresses(topology).values()) if settings.port_forward_mode else [],
         "platform.gateway.ip": [settings.gateway.ip] if settings.gateway.ip else [],
         "platform.imageBucket": [settings.bucket_of(topology.name)],
         "nodes.name": [f"{node.name} in project {settings.project}" for node in topology.nodes],

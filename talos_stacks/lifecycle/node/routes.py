@@ -1,0 +1,18 @@
+"""Point this process's clients at the routes of a stack."""
+
+from collections.abc import Iterable
+from ipaddress import IPv4Address, IPv6Address
+
+from talos_stacks.clients.talos import address_map
+from talos_stacks.topology import Topology, port_forwards
+
+
+def use_routes(topology: Topology, left: Iterable[IPv4Address | IPv6Address] = ()) -> None:
+    """Fill the address map. ``left`` has the addresses of nodes that are only in the state."""
+    access, nodes = topology.remote_access, (*topology.nodes, *topology.retiring)
+    proxies = address_map.Proxies(
+        control_planes=[str(node.address) for node in nodes if node.is_controlplane],
+        talos=[endpoint.host_port for endpoint in access.talos_endpoints],
+        kubernetes=access.kubernetes_url.host_port if access.kubernetes_url else "",
+    )
+    address_map.use(port_forwards.forwarded_addresses(topology, left), proxies)

@@ -1,0 +1,19 @@
+"""The addresses at which an operator reaches the cluster, if they are not the nodes' own."""
+
+from typing import Annotated
+
+from pydantic import AfterValidator
+
+from talos_stacks.topology.model import Model
+from talos_stacks.topology.types import EndpointValue, TalosEndpointValue, distinct
+
+
+class RemoteAccess(Model):
+    """How the host that runs talos-stacks reaches the cluster. The nodes never use these addresses."""
+
+    talos_endpoints: Annotated[tuple[TalosEndpointValue, ...], AfterValidator(distinct)] = ()
+    """The Talos API of control plane nodes, each as a host with an optional port. They proxy the calls to all nodes,
+    and are added to the certificates and the talosconfig."""
+    kubernetes_url: EndpointValue | None = None
+    """The URL of the Kubernetes API, including the port. It is added to the certificate, and is the server of the
+    kubeconfig. Without it, updates use port 6443 on the hosts of the Talos endpoints."""
