@@ -13,6 +13,7 @@ from typing import Any, NoReturn
 
 from talos_stacks.cli.errors import describe_error
 from talos_stacks.cli.output.terminal import colorize, print_result
+from talos_stacks.cli.output.wrapping import wrap
 from talos_stacks.findings import nearest
 
 COMMAND_GROUPS = {
@@ -218,8 +219,6 @@ def parser(commands: Sequence[str] = COMMANDS) -> argparse.ArgumentParser:
 
 
 def _report_error(error: Exception) -> int:
-    lines = describe_error(error).splitlines()
-    sys.stderr.write(f"{colorize('error:', 'red', sys.stderr)} {lines[0]}\n")
-    for line in lines[1:]:
-        sys.stderr.write(f"  {line}\n")
+    message = "\n  ".join(describe_error(error).splitlines())
+    sys.stderr.write(wrap(f"{colorize('error:', 'red', sys.stderr)} {message}\n", sys.stderr))
     return 1

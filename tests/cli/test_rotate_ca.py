@@ -151,13 +151,24 @@ def test_rotate_token_increments_its_own_counter(fake_pulumi: Path, checkout: Pa
     assert increment in (fake_pulumi / "arguments").read_text()
 
 
+@pytest.mark.parametrize("in_lab", [True, False])
 @pytest.mark.parametrize("is_confirmed", [True, False])
 def test_counter_stays_incremented_only_if_the_rotation_began(
-    is_confirmed: bool, run: Run, updates: Updates, fake_pulumi: Path, checkout: Path, monkeypatch: pytest.MonkeyPatch
+    is_confirmed: bool,
+    in_lab: bool,
+    run: Run,
+    updates: Updates,
+    fake_pulumi: Path,
+    checkout: Path,
+    monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     write_state(fake_pulumi, state_of(generate_secrets("v1.6"), generated=0, done=0)[0])
     file = checkout / "Pulumi.lab.yaml"
     before = file.read_text()
+    if in_lab:
+        file = checkout.parent / file.name
+        file.write_text(before)
+        monkeypatch.setenv("TALOS_STACKS_COPIES", str(file.parent))
     after = before.replace("{ generate: true }", "{ generate: true, rotations: { talos: 1 } }")
     monkeypatch.setattr("talos_stacks.cli.deployed.backend.set_value", lambda *_: file.write_text(after))
     monkeypatch.setattr("sys.stdin", Keyboard("y\n" if is_confirmed else "n\n"))

@@ -9,7 +9,7 @@ from talos_stacks.cli.commands.up.preparation import open_stack
 from talos_stacks.cli.commands.up.stack_update import update_stack
 from talos_stacks.cli.deployed import backend, state
 from talos_stacks.cli.deployed.cluster_context import load_topology
-from talos_stacks.cli.deployed.labs import resume_command
+from talos_stacks.cli.deployed.labs import pulumi_config_file, resume_command
 from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, selected_stack
 from talos_stacks.cli.output.confirm import add_yes_option
 from talos_stacks.cli.output.terminal import print_progress
@@ -57,10 +57,14 @@ def rotate(options: argparse.Namespace, kind: str) -> int:
         if requested > completed:
             print_progress(f"{stack.path.name} has a rotation that is not complete yet; resuming it")
         else:
-            path, original = f"secrets.rotations.{kind}", stack.path.read_bytes()
+            path, file = f"secrets.rotations.{kind}", pulumi_config_file(stack)
+            original = file.read_bytes()
             backend.set_value(stack, path, completed + 1)
-            unless_confirmed.callback(_undo_increment, stack.path, original, stack.path.read_bytes())
-            print_progress(f"set {path} to {completed + 1} in {stack.path.name}; commit that change")
+            unless_confirmed.callback(_undo_increment, file, original, file.read_bytes())
+            location = f"{file.name}; commit that change"
+            if file != stack.path:
+                location = f"the lab's copy of {file.name}; set it in the stack file too before you edit that"
+            print_progress(f"set {path} to {completed + 1} in {location}")
         request = UpdateRequest(read(stack.name, stack.folder), command, yes=options.yes)
         return update_stack(request, deployed, on_confirmed=unless_confirmed.pop_all)
 

@@ -51,7 +51,7 @@ _CLUSTER_STEPS = {
     (tokens.KUBECONFIG, "create"): Step("waiting until all nodes are healthy", "healthy"),
     (tokens.KUBERNETES, "update"): _PLANNED_STEPS[StepKind.KUBERNETES],
     (tokens.MANIFESTS, "update"): Step("applying the manifests", "manifests applied"),
-    (tokens.ROTATION, "update"): Step("rotating secrets", "secrets rotated"),
+    **{(tokens.ROTATION, operation): Step("rotating secrets", "secrets rotated") for operation in ("create", "update")},
 }
 _VERBS = {
     "create": ("creating", "created"),
