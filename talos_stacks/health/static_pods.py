@@ -19,7 +19,7 @@ from talos_stacks.clients.talos.errors import CredentialsError
 from talos_stacks.clients.talos.gen.kubernetes_pb2 import StaticPodStatusSpec
 from talos_stacks.clients.talos.models import Container
 from talos_stacks.clients.talos.pool import Addressable, ClientPool
-from talos_stacks.health import crashes, kubelet
+from talos_stacks.health import crashes, etcd_alarms, kubelet
 from talos_stacks.health.desired_pods import DesiredPod, desired_pods, versions_of
 from talos_stacks.health.unmet import Unmet
 
@@ -51,11 +51,17 @@ async def unmet(client_pool: ClientPool, machine: Addressable) -> Unmet | None:
     for pod in pods:
         container = running[pod.name]
         problem = _mirror_problem(pod, container, mirrors.get(container.pod))
-        if problem and await kubelet.node_name(client) is None:  # Without a Node, mirror pods are missing or stale.
+        if problem and await _has_stale_mirrors(client_pool, machine):
             problem = await _status_problem(client, pod, container)
         if problem:
             return _pod_unmet(client, pod, problem)
     return None
+
+
+async def _has_stale_mirrors(client_pool: ClientPool, machine: Addressable) -> bool:
+    """Return whether the kubelet cannot write its mirror pods: it has no Node, or etcd has an alarm."""
+    has_node = await kubelet.node_name(await client_pool.client(machine)) is not None
+    return not has_node or bool(await etcd_alarms.active_alarms(client_pool, [machine]))
 
 
 async def _get(client_pool: ClientPool, machine: Addressable, path: str) -> Json:

@@ -1,10 +1,12 @@
 """The repairs of Talos's etcd guides with real etcd, while Kubernetes rejects writes or is down."""
 
+from dataclasses import replace
 from pathlib import Path
 from unittest.mock import AsyncMock
 
 import pytest
 
+from talos_stacks.cli.deployed import state
 from talos_stacks.clients.talos import Client
 from talos_stacks.lifecycle.snapshots.encryption import SnapshotFile
 from talos_stacks.pulumi_cli.stack import PulumiStack
@@ -136,6 +138,21 @@ async def test_corrupt_cluster_is_restored_from_a_copied_database(commands):
     await succeed(commands, "etcd", "snapshot", "--copy-from", "cp2", "--out", copy)
     await succeed(commands, "etcd", "restore", copy, "--yes")
     assert await member(lab, "cp3").get("copied") == b"yes" and not await member(lab, "cp3").alarms()
+
+
+@pytest.mark.exhaustive
+async def test_control_planes_pass_the_rollout_gates_during_an_alarm(commands, monkeypatch):
+    """A higher quota needs these reboots, while no Node, Lease or mirror pod can be written."""
+    deployed, since = (
+        replace(state.read(None), applied=dict.fromkeys(CONTROL_PLANES, "")),
+        len(commands.lab.events("boot")),
+    )
+    monkeypatch.setattr(state, "read", lambda _: deployed)
+    monkeypatch.setattr("talos_stacks.lifecycle.node.lease_gate.renewal_timeout", lambda _: 2.0)
+    await raise_alarm(commands.lab, "NOSPACE", "cp1")
+    await succeed(commands, "reboot", *CONTROL_PLANES, "--yes")
+    await succeed(commands, "etcd", "disarm")
+    assert sorted(entry["machine"] for entry in commands.lab.events("boot")[since:]) == [*CONTROL_PLANES]
 
 
 @pytest.mark.exhaustive
