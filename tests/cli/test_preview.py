@@ -333,3 +333,16 @@ def test_new_vlan_id_is_one_row_for_all_nodes(fake_nodes: FakeNodes) -> None:
     patch.write_text(vlan.replace("110", "111"))
     (change,) = build_preview(stack, NO_STEPS, state).changed
     assert change.text == "~ VLANConfig/eth1.111:vlanID: 110 -> 111" and len(change.machines) == len(fake_nodes.texts)
+
+
+def test_kubernetes_upgrade_covers_nodes_that_joined_or_were_held_since_the_last():
+    def side(version, *nodes):
+        return {"version": version, "nodes": [{"images": {"kubelet": version}, **node} for node in nodes]}
+
+    inputs = side("v1", {"node": "held", "hold": True}, {"node": "joined"})
+    outputs, new = side("v1", {"node": "held", "hold": True}), side("v2", {"node": "held"}, {"node": "joined"})
+    step = Step("update", "talos-lifecycle", "Kubernetes", "kubernetes", (), outputs, new, inputs)
+    assert Preview.of("lab", PulumiPreview((step,), (), ())).rollout.nodes_with(StepKind.KUBERNETES) == (
+        "held",
+        "joined",
+    )

@@ -32,7 +32,9 @@ def plan_of(
         if step.is_machine_update and topology:
             causes = PLATFORMS[topology.platform.kind].reboots
             machines[step.name] = bool(reboot_causes(step.old_inputs, step.new, causes, step.old))
-        if step.op == "update":
+        if step.op == "update" and step.kind == "Kubernetes":
+            _read_kubernetes(step, deployed, desired)
+        elif step.op == "update":
             _read_update(deployed, step, step.old)
             _read_update(desired, step, step.new)
     replaced = _read_arrivals_and_departures(steps, deployed, desired)
@@ -49,11 +51,17 @@ def _read_update(nodes: Nodes, step: Step, values: Mapping[str, Any]) -> None:
         _set(nodes, step.name, talos=(values["version"], values["schematic"]))
     elif step.kind == "Membership":
         _set(nodes, step.name, address=values["address"])
-    elif step.kind == "Kubernetes":
-        staying = set.intersection(*({entry["node"] for entry in side["nodes"]} for side in (step.old, step.new)))
-        for entry in values["nodes"]:
-            if entry["node"] in staying and isinstance(entry["images"], Mapping) and not entry.get("hold"):
-                _set(nodes, entry["node"], kubernetes=entry["images"])
+
+
+def _read_kubernetes(step: Step, deployed: Nodes, desired: Nodes) -> None:
+    """A node that joined after the last upgrade is only in the old inputs."""
+    running = {
+        entry["node"]: entry["images"] for side in (step.old_inputs, step.old) for entry in side.get("nodes", ())
+    }
+    for entry in step.new["nodes"]:
+        if entry["node"] in running and isinstance(entry["images"], Mapping) and not entry.get("hold"):
+            _set(deployed, entry["node"], kubernetes=running[entry["node"]])
+            _set(desired, entry["node"], kubernetes=entry["images"])
 
 
 def _read_arrivals_and_departures(steps: Iterable[Step], deployed: Nodes, desired: Nodes) -> set[str]:
