@@ -1,0 +1,13 @@
+# versions.talos: v1.15.0 is untested: its etcd version and its support for Kubernetes v1.36 are not checked; read its release notes (docs/how-to/upgrade.md#run-an-untested-version)
+# images.default.extensions: siderolabs/iscsi-tool is not a known system extension; check the name (did you mean "siderolabs/iscsi-tools"?), unless Talos v1.15 has added it
+config:
+  talos-stacks:cluster:
+    name: demo
+    versions: {talos: v1.15.0, kubernetes: v1.36.2, contract: v1.14, allowUntested: true}
+    secrets: {generate: true}
+    allowSchedulingOnControlPlanes: true
+    network: {nodes: 10.0.0.0/24, gateway: 10.0.0.1, interface: eth0}
+    images: {default: {extensions: [siderolabs/iscsi-tool]}}
+    platform: {kind: bare-metal}
+    nodes:
+      - {name: cp1, role: controlplane, address: 10.0.0.11, installDisk: {serial: S1}}
