@@ -25,6 +25,8 @@ config:
           - siderolabs/qemu-guest-agent
           - siderolabs/nvidia-open-gpu-kernel-modules-production
           - siderolabs/nvidia-container-toolkit-production
+    manifests:
+      folders: [nvidia-pods] # the RuntimeClass and the device plugin (docs/how-to/proxmox.md#run-gpu-pods)
     platform:
       kind: proxmox
       endpoint: https://pve.example.internal:8006

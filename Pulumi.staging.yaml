@@ -29,6 +29,7 @@ config:
 #          values:
 #            ipam: { mode: kubernetes }
 #            kubeProxyReplacement: true
+#            socketLB: { hostNamespaceOnly: true } # without it, gVisor and Kata pods reach no Service
 #            k8sServiceHost: localhost # KubePrism, which works before any Service does
 #            k8sServicePort: 7445
 #            cgroup: { autoMount: { enabled: false }, hostRoot: /sys/fs/cgroup }

@@ -74,7 +74,7 @@ def test_only_gpu_node_has_the_device_modules_and_image(homelab: Rehearsal) -> N
         {"device": "hostpci0", "mapping": "gpu0", "pcie": True, "rombar": True, "xvga": False}
     ]
     assert not any(devices.values())
-    with_modules = {name for name, text in homelab.configurations().items() if "nvidia" in text}
+    with_modules = {name for name, text in homelab.configurations().items() if "nvidia_uvm" in text}
     assert with_modules == {"talos-gpu-01"}
     assert len(inputs(homelab, "File")) == 2, "one image for each distinct schematic"
 

@@ -23,5 +23,5 @@ def test_example_stacks_have_no_patch_findings() -> None:
 
 
 def test_only_the_gpu_node_loads_nvidia_modules() -> None:
-    nodes = {path.stem for path, text in golden.renderings().items() if "nvidia" in text.replace("nvidia-", "")}
+    nodes = {path.stem for path, text in golden.renderings().items() if "nvidia_uvm" in text}
     assert nodes == {"talos-gpu-01"}

@@ -120,6 +120,47 @@ cluster:
     extraManifests:
         - https://raw.githubusercontent.com/alex1989hu/kubelet-serving-cert-approver/v0.10.0/deploy/standalone-install.yaml
         - https://github.com/kubernetes-sigs/metrics-server/releases/download/v0.8.1/components.yaml
+    inlineManifests:
+        - name: nvidia-pods-device-plugin
+          contents: |
+            # Offers the resource nvidia.com/gpu. Talos labels each Node with its extensions.
+            apiVersion: apps/v1
+            kind: DaemonSet
+            metadata:
+              name: nvidia-device-plugin
+              namespace: kube-system
+            spec:
+              selector:
+                matchLabels: { app.kubernetes.io/name: nvidia-device-plugin }
+              template:
+                metadata:
+                  labels: { app.kubernetes.io/name: nvidia-device-plugin }
+                spec:
+                  runtimeClassName: nvidia # mounts the driver's libraries
+                  priorityClassName: system-node-critical
+                  automountServiceAccountToken: false
+                  tolerations: [{ operator: Exists }]
+                  affinity:
+                    nodeAffinity:
+                      requiredDuringSchedulingIgnoredDuringExecution:
+                        nodeSelectorTerms:
+                          - matchExpressions: [{ key: extensions.talos.dev/nvidia-container-toolkit-production, operator: Exists }]
+                          - matchExpressions: [{ key: extensions.talos.dev/nvidia-container-toolkit-lts, operator: Exists }]
+                  containers:
+                    - name: plugin
+                      image: nvcr.io/nvidia/k8s-device-plugin:v0.20.0
+                      securityContext: { allowPrivilegeEscalation: false, capabilities: { drop: [ALL] } }
+                      volumeMounts: [{ name: sockets, mountPath: /var/lib/kubelet/device-plugins }]
+                  volumes:
+                    - { name: sockets, hostPath: { path: /var/lib/kubelet/device-plugins } }
+        - name: nvidia-pods-runtime-class
+          contents: |
+            # For pods with `runtimeClassName: nvidia`, on nodes whose image has the NVIDIA container toolkit.
+            apiVersion: node.k8s.io/v1
+            kind: RuntimeClass
+            metadata:
+              name: nvidia
+            handler: nvidia
 ---
 apiVersion: v1alpha1
 kind: HostnameConfig
