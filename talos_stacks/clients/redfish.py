@@ -1,12 +1,14 @@
-"""A blocking Redfish client for one system. sushy, which knows the vendors' differences, makes the requests."""
+"""A blocking Redfish client for one system. sushy makes the requests."""
 
 import contextlib
 import hashlib
 import ssl
-from collections.abc import Iterator
+import time
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
+from functools import partial
 from http import HTTPStatus
-from typing import Any
+from typing import Any, NoReturn
 from urllib.parse import urlsplit
 
 import requests
@@ -16,11 +18,14 @@ from sushy import exceptions
 from sushy.auth import BasicAuth
 from sushy.connector import Connector
 
+from talos_stacks.clients import redfish_vendors as vendors
+
 _CONNECT_TIMEOUT = 10
 _READ_TIMEOUT = 180
 """Seconds. Some BMCs download the whole image before they answer the request to insert it."""
 _OPTICAL = frozenset((sushy.VirtualMediaType.CD, sushy.VirtualMediaType.DVD))
 _MAX_MESSAGE = 400
+_RETRIES, _RETRY_SECONDS = 5, 3.0
 
 
 class RedfishError(Exception):
@@ -80,49 +85,87 @@ class Redfish:
     def inserted_images(self) -> list[str]:
         """Return the URL of each image in a virtual CD drive. It is empty if the BMC does not report it."""
         with self._system() as system:
-            return [drive.image or "" for drive in self._drives(system) if drive.inserted]
+            return [drive.image or "" for drive in _loaded(self._drives(system))]
+
+    def check_can_boot(self) -> None:
+        """Raise RedfishError if the BMC is known not to boot a virtual CD. Changes nothing."""
+        with self._system() as system:
+            self._drives(system)
+            self._dell_extension(system)
 
     def insert(self, url: str) -> None:
         """Empty the virtual CD drives, and insert an image into the first one that accepts it."""
-        self.eject()
         with self._system() as system:
-            *first, last = self._drives(system)
-            for drive in first:
-                # Some drives are only for the BMC's own console.
-                with contextlib.suppress(exceptions.MissingActionError, exceptions.HTTPError):
-                    return drive.insert_media(url)  # type: ignore[no-any-return]
-            last.insert_media(url)
-            return None
+            drives, rejections = self._drives(system), []
+            for drive in drives:
+                if drive.inserted:
+                    _empty(drive)
+            for drive in vendors.bootable_drives(system, drives):
+                try:
+                    return _retry_while_busy(partial(drive.insert_media, url))
+                except exceptions.MissingActionError:
+                    continue
+                except exceptions.HTTPError as error:
+                    rejections.append(error)
+                    if not vendors.may_be_wrong_drive(error):
+                        break
+            if rejections:
+                raise rejections[0]
+            raise RedfishError(f"no virtual CD drive of {self._origin} accepts a URL", "update its firmware or license")
 
     def eject(self, containing: str = "") -> None:
         """Eject the virtual CDs whose URL contains a text or is not reported."""
         with self._system() as system:
-            for drive in self._drives(system):
-                if drive.inserted and containing in (drive.image or containing):
+            for drive in _loaded(self._drives(system)):
+                if containing in (drive.image or containing):
                     drive.eject_media()
 
     def boot_once(self, *, from_cd: bool) -> None:
         """Select the virtual CD or the disk for the next boot only."""
         with self._system() as system:
-            target, once = sushy.BootSource.CD if from_cd else sushy.BootSource.HDD, sushy.BOOT_SOURCE_ENABLED_ONCE
+            if from_cd and (extension := self._dell_extension(system)):
+                self._boot_dell_from_cd(extension)
+                return
+            target = sushy.BootSource.CD if from_cd else sushy.BootSource.HDD
+            override = partial(system.set_system_boot_options, target, enabled=sushy.BOOT_SOURCE_ENABLED_ONCE)
+            mode = system.boot.mode if system.boot else None
             try:
-                system.set_system_boot_options(target, enabled=once)
+                _retry_while_busy(partial(override, mode=mode if vendors.forgets_boot_mode(system) else None))
             except exceptions.BadRequestError:
-                if not (system.boot and system.boot.mode):
+                if mode is None:
                     raise
-                system.set_system_boot_options(target, enabled=once, mode=system.boot.mode)  # AMI firmware needs it
+                override(mode=mode)  # AMI firmware needs it
 
     def set_power(self, *, on: bool) -> None:
         """Request power on, or cut the power without a shutdown. The BMC applies it some seconds later."""
         with self._system() as system:
             system.reset_system(sushy.ResetType.ON if on else sushy.ResetType.FORCE_OFF)
 
+    def _dell_extension(self, system: Any) -> Any:
+        """Return sushy's Dell extension if the server needs it to boot its virtual CD, or else None."""
+        manager = vendors.nonstandard_idrac(system)
+        if manager is None:
+            return None
+        actions = manager.json.get("Actions", {}).get("Oem", {})
+        if not any(name.endswith("#OemManager.ImportSystemConfiguration") for name in actions):
+            version = self._printable(manager.firmware_version)
+            message = f"the iDRAC firmware {version} at {self._origin} cannot select the virtual CD for a boot"
+            raise RedfishError(message, "update the firmware, or boot the ISO yourself")
+        return manager.get_oem_extension("Dell")
+
+    def _boot_dell_from_cd(self, extension: Any) -> None:
+        response = extension.set_virtual_boot_device(sushy.VirtualMediaType.CD, system=_NoRestart())
+        task = response.json() if response.content else {}
+        if task.get("TaskStatus") == "Critical" or task.get("TaskState") in ("Exception", "Killed"):
+            detail = self._printable(" ".join(item.get("Message", "") for item in task.get("Messages", ())))
+            raise RedfishError(f"{self._origin} did not select the virtual CD: {detail}", "check its job queue")
+
     def _drives(self, system: Any) -> list[Any]:
         """Return the virtual CD drives. Newer BMCs list them below the system, and older ones below its managers."""
         owners = [system] if "VirtualMedia" in system.json else system.managers
         drives = (drive for it in owners if "VirtualMedia" in it.json for drive in it.virtual_media.get_members())
         if optical := [drive for drive in drives if _OPTICAL.intersection(drive.media_types)]:
-            return optical
+            return vendors.network_drives(system, optical)
         raise RedfishError(f"{self._origin} has no virtual CD drive", "enable virtual media, which may need a license")
 
     @contextlib.contextmanager
@@ -177,7 +220,7 @@ class Redfish:
         if getattr(error, "status_code", None) == HTTPStatus.UNAUTHORIZED:
             return RedfishError(f"{self._origin} rejects the credentials", "check the user name and password secrets")
         detail = self._printable(getattr(error, "detail", None) or error)
-        hint = "check the BMC's log, the user's privileges, and that the BMC can reach the Image Factory"
+        hint = "check the BMC's log, the user's privileges, and that the BMC can reach the Image Factory or isoMirror"
         return RedfishError(f"{self._origin} reports: {detail}", hint)
 
     def _explain_tls_failure(self) -> RedfishError:
@@ -195,6 +238,41 @@ class Redfish:
     def _printable(self, value: object) -> str:
         text = str(value).replace(self._password, "[secret]") if self._password else str(value)
         return "".join(filter(str.isprintable, " ".join(text.split())))[:_MAX_MESSAGE]
+
+
+def _loaded(drives: list[Any]) -> list[Any]:
+    """Return the drives with an image, unless someone has attached it in the BMC's console."""
+    return [drive for drive in drives if drive.inserted and drive.connected_via is not sushy.ConnectedVia.APPLET]
+
+
+def _empty(drive: Any) -> None:
+    """Eject an image, and give the BMC time to finish. If the drive stays full, inserting into it says why."""
+    with contextlib.suppress(exceptions.MissingActionError, exceptions.HTTPError):
+        drive.eject_media()
+        for _ in range(_RETRIES):
+            drive.refresh()
+            if not drive.inserted:
+                return
+            time.sleep(_RETRY_SECONDS)
+
+
+def _retry_while_busy(request: Callable[[], object]) -> None:
+    for retries_left in range(_RETRIES, -1, -1):
+        try:
+            request()
+        except exceptions.HTTPError as error:
+            if not (retries_left and vendors.is_busy(error)):
+                raise
+            time.sleep(_RETRY_SECONDS)
+        else:
+            return
+
+
+class _NoRestart:
+    """The system for sushy's Dell extension, which would boot whatever is on the disks to finish a pending job."""
+
+    def __getattr__(self, name: str) -> NoReturn:
+        raise RedfishError("the iDRAC has a pending configuration job", "run or delete it in the iDRAC's job queue")
 
 
 class _VerifyingAdapter(HTTPAdapter):
