@@ -71,6 +71,8 @@ config:
     kubelet:
       # metrics-server needs kubelet serving certificates that the cluster CA has signed.
       servingCertificates: { approver: v0.10.0, metricsServer: v0.8.1 }
+    # With Cilium's kube-proxy replacement, NodePorts bypass this firewall. Restrict them on the routers.
+    # Ceph on the host network and node-exporter need `workloads` here (docs/how-to/networking.md#firewall).
     firewall: # ingress to the nodes; required traffic between nodes is always allowed
       talosApi: [10.10.200.0/24] # operators, and the hosts that run Pulumi
       kubernetesApi: [10.10.200.0/24]

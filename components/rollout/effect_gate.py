@@ -13,8 +13,8 @@ from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.health.conditions import Unmet
 from talos_stacks.health.polling import all_of, poll_until
 from talos_stacks.health.probes import NODE_PROBE, ONE_SLOW_TRY
-from talos_stacks.lifecycle.inspection.effects import GATED, Inspection, inspect_node
-from talos_stacks.lifecycle.inspection.probes import RunningNode
+from talos_stacks.lifecycle.inspection.effects import GATED, SECURE_BOOT, Inspection, inspect_node
+from talos_stacks.lifecycle.inspection.probes import SECURE_BOOT_OFF, RunningNode
 from talos_stacks.lifecycle.node.early_config import running_early_config
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode
 from talos_stacks.lifecycle.node.spec import Task
@@ -29,6 +29,8 @@ RETRY_SECONDS = 35.0
 """How long a failure must last to be final. Talos retries a failed volume every 30 s (block/volume_manager.go)."""
 _CONCURRENCY = 20
 _NO_FAULTS = Inspection({}, {})
+_BEFORE_REJOINING = Inspection({SECURE_BOOT.name: [SECURE_BOOT_OFF]}, {})
+"""A node that was reset or replaced may have run without Secure Boot, which must not block its repair."""
 _WAITING_FOR = "its config to take effect"
 
 
@@ -46,6 +48,8 @@ class EffectGate(RolloutPart):
         """Note the faults that a node has before a change."""
         self._after.pop(node.name, None)
         before = _NO_FAULTS if is_new else (await self._inspect_all([node]))[node.name]
+        if is_new and node.name in self._state.configured:
+            before = _BEFORE_REJOINING
         if before.unknown:  # then the gate can only warn, so one lost call must not decide
             before = (await self._inspect_all([node]))[node.name]
         self._before[node.name] = before

@@ -39,9 +39,14 @@ class HardwareGate(RolloutPart):
         self._trust = NodeTrust(self._topology, self._state)
         self._slots = asyncio.Semaphore(_CONCURRENCY)
         self._checked: set[tuple[str, bool]] = set()
+        self._reinstalled: set[str] = set()
         self._reported: set[str] = set()
         self._errors_of_new_nodes = Once(self._check_new_nodes)
         self._errors_of_running_nodes = Once(self._check_running_nodes)
+
+    def expect_wipe(self, node: Node) -> None:
+        """Note that a new node's earlier installation is wiped once the check has passed."""
+        self._reinstalled.add(node.name)
 
     async def check_all(self, node: Node, *, is_new: bool) -> None:
         """Check all new nodes or all running ones, once per update. Raises RunError with every fault."""
@@ -145,7 +150,10 @@ class HardwareGate(RolloutPart):
         try:
             if applied and isinstance(configs := await settled_configs(client), Unmet):
                 return configs  # A dry run would stop the timer of a trial.
-            return await check_fit(client, self._topology, node, config, applied=applied, dry_run=bool(dry_run))
+            reinstalls = not applied and node.name in self._reinstalled
+            return await check_fit(
+                client, self._topology, node, config, applied=applied, dry_run=bool(dry_run), reinstalls=reinstalls
+            )
         except TalosError as error:
             if error.code in (Code.UNIMPLEMENTED, Code.UNKNOWN) and not dry_run:
                 return None  # This is not Talos. The relay rejects it, and says why.

@@ -110,11 +110,19 @@ class ServerGate(RolloutPart):
             raise pulumi.RunError(str(error)) from None
 
     async def _boot(self, nodes: Sequence[Node]) -> str:
-        from talos_stacks.lifecycle.servers.run import boot_together
+        from talos_stacks.lifecycle.servers.run import boot_together, run_all
 
         credentials = await self._credentials()
         allowed = await asyncio.gather(*(self._trust.allows_unverified(node, credentials) for node in nodes))
-        return await boot_together({await self._control(it): bool(ok) for it, ok in zip(nodes, allowed, strict=True)})
+        servers = {await self._control(node): bool(ok) for node, ok in zip(nodes, allowed, strict=True)}
+        if failure := await boot_together(servers):
+            return failure
+        _, errors = await run_all(map(self._note_wipe, filter(self._trust.is_unconfigured, nodes)))
+        return "\n".join(errors)
+
+    async def _note_wipe(self, node: Node) -> None:
+        if await (await self._control(node)).disk_to_wipe():
+            self._hardware.expect_wipe(node)
 
     async def _eject(self, node: Node) -> None:
         urn, kubeconfig = await self._registry.applies[node.name].urn.future(), self._state.kubeconfig_resource

@@ -28,5 +28,13 @@ class ImageFactory(JsonClient):
         """Wait until an image can be downloaded. The Image Factory builds it on the first request."""
         await self._request("HEAD", url)
 
+    async def range_status(self, url: str) -> int | None:
+        """Return the status of a request for an image's first byte, or None without a response. Follows no redirect."""
+        try:
+            async with self._http.stream("GET", url, headers={"Range": "bytes=0-0"}, follow_redirects=False) as answer:
+                return answer.status_code
+        except (httpx.HTTPError, OSError):
+            return None
+
     def _error(self, status: int | None, message: str, body: Mapping[str, Any]) -> Exception:
         return FactoryError(message)

@@ -8,6 +8,7 @@ from typing import Literal
 from talos_stacks.ports import KUBERNETES_API_PORT, TALOS_API_PORT
 from talos_stacks.topology import Node, Topology
 from talos_stacks.topology.settings import Firewall
+from talos_stacks.topology.workload_ports import resolve_names
 
 Subnets = tuple[IPv4Network | IPv6Network, ...]
 _ALLOW_ALL = {
@@ -58,6 +59,12 @@ class Ingress:
         # The nodes, pods such as metrics-server, and external monitoring.
         yield Opening("kubelet", (10250,), _unique(network.nodes, network.pod_subnets, firewall.kubelet))
         yield from self._pod_network()
+        for name, workload in sorted(firewall.workloads.items()):
+            sources = _unique(network.nodes, network.pod_subnets, workload.sources)
+            if workload.tcp:
+                yield Opening(f"workload-{name}-tcp", resolve_names(workload.tcp), sources)
+            if workload.udp:
+                yield Opening(f"workload-{name}-udp", resolve_names(workload.udp), sources, "udp")
 
     def _pod_network(self) -> Iterator[Opening]:
         """Yield the CNI ports. Traffic between pods on different nodes comes from a node address."""

@@ -5,6 +5,7 @@ from dataclasses import dataclass, field
 
 from talos_stacks.machineconfig.ingress import Ingress, Opening, Subnets
 from talos_stacks.topology import Node, Topology
+from talos_stacks.topology.workload_ports import port_range
 
 
 @dataclass(frozen=True)
@@ -36,10 +37,10 @@ def _rules_for(opening: Opening) -> Iterator[IngressRule]:
         for subnet in _outermost(opening.subnets):
             yield IngressRule(f"{opening.name}-{subnet}", opening.protocol, (None, None), subnet)
     for ports in opening.ports:
-        first, _, last = str(ports).partition("-")
+        numbers = port_range(ports)
         for subnet in _outermost(opening.subnets):
             name = f"{opening.name}-{ports}-{subnet}"
-            yield IngressRule(name, opening.protocol, (int(first), int(last or first)), subnet)
+            yield IngressRule(name, opening.protocol, (numbers[0], numbers[-1]), subnet)
 
 
 def _outermost(subnets: Subnets) -> Iterator[str]:

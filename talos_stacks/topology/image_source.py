@@ -40,6 +40,9 @@ class MetaValue(Model):
 class SecureBootCustomization(Model):
     """The keys that a Secure Boot image enrolls in the firmware."""
 
+    enroll_keys: Literal["off", "manual", "if-safe", "force"] | None = None
+    """When the boot image enrolls its keys in firmware that is in setup mode. The Image Factory's default, if-safe,
+    does so only in a VM, so unattended bare metal needs force."""
     include_well_known_certificates: Flag = False
     """Also enroll the well-known UEFI certificates."""
 

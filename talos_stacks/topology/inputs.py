@@ -146,6 +146,9 @@ class BmcArgs:
     power_off: bool | None = field(default=None, metadata={"key": "powerOff"})
     """Power the server off when its node is removed, instead of leaving it in maintenance mode. Without DHCP, it is
     always powered off, because it loses its address."""
+    iso_mirror: str | None = field(default=None, metadata={"key": "isoMirror"})
+    """A web server from which the BMC reads the ISO, at the same path as on the Image Factory. A BMC that streams
+    the ISO needs range requests, which the Image Factory does not serve."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -393,7 +396,8 @@ class FilesystemVolumeArgs:
 class FirewallArgs:
     """The ingress firewall on every node. Traffic that is not allowed here is dropped. Nodes can always reach each
     other's Talos API, trustd, kubelet and pod network, and control plane nodes can reach etcd. Load balancers and
-    pods can reach the Kubernetes API."""
+    pods can reach the Kubernetes API. With Cilium's kube-proxy replacement, traffic to Services, including
+    NodePorts, bypasses the firewall."""
 
     talos_api: str | Sequence[str] = field(metadata={"key": "talosApi"})
     """The networks that may reach the Talos API. Include operators and wherever Pulumi runs, or nobody can change
@@ -402,6 +406,8 @@ class FirewallArgs:
     """The networks that may reach the Kubernetes API directly, without going through the load balancers."""
     kubelet: str | Sequence[str] | None = None
     """The networks that may reach the kubelets, such as an external monitoring system."""
+    workloads: Mapping[str, WorkloadPortsArgs] | None = None
+    """Further ports to open, under names of your choice."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -1082,6 +1088,11 @@ class SecretsArgs:
 class SecureBootCustomizationArgs:
     """The keys that a Secure Boot image enrolls in the firmware."""
 
+    enroll_keys: Literal["off", "manual", "if-safe", "force"] | None = field(
+        default=None, metadata={"key": "enrollKeys"}
+    )
+    """When the boot image enrolls its keys in firmware that is in setup mode. The Image Factory's default, if-safe,
+    does so only in a VM, so unattended bare metal needs force."""
     include_well_known_certificates: bool | None = field(default=None, metadata={"key": "includeWellKnownCertificates"})
     """Also enroll the well-known UEFI certificates."""
 
@@ -1300,6 +1311,19 @@ class WaiverArgs:
     value."""
     reason: str
     """Why the finding is acceptable, for future readers."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class WorkloadPortsArgs:
+    """Ports that are open on every node, for NodePorts, host ports and pods on the host network."""
+
+    tcp: Sequence[int | str] | None = None
+    """The TCP ports: numbers, ranges such as 8000-8100, or the names http, https, node-ports, node-exporter, ceph
+    and metallb."""
+    udp: Sequence[int | str] | None = None
+    """The UDP ports, in the same forms."""
+    sources: str | Sequence[str] | None = None
+    """The networks that may reach the ports, besides the node networks and the pods."""
 
 
 @dataclass(frozen=True, kw_only=True)

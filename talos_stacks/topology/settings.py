@@ -30,6 +30,7 @@ from talos_stacks.topology.types import (
     distinct,
     sorted_tuple,
 )
+from talos_stacks.topology.workload_ports import WorkloadPorts
 
 _SHORTEST_TRIAL = 10  # seconds
 
@@ -325,7 +326,8 @@ class Firewall(Model):
     """The ingress firewall on every node. Traffic that is not allowed here is dropped.
 
     Nodes can always reach each other's Talos API, trustd, kubelet and pod network, and control plane nodes can reach
-    etcd. Load balancers and pods can reach the Kubernetes API.
+    etcd. Load balancers and pods can reach the Kubernetes API. With Cilium's kube-proxy replacement, traffic to
+    Services, including NodePorts, bypasses the firewall.
     """
 
     talos_api: Networks = Field(min_length=1, examples=["192.0.2.0/24"])
@@ -335,6 +337,8 @@ class Firewall(Model):
     """The networks that may reach the Kubernetes API directly, without going through the load balancers."""
     kubelet: Networks = ()
     """The networks that may reach the kubelets, such as an external monitoring system."""
+    workloads: dict[Name, WorkloadPorts] = Field(default_factory=dict)
+    """Further ports to open, under names of your choice."""
 
 
 class Waiver(Model):

@@ -40,7 +40,8 @@ stack:
   remoteAccess: {talosEndpoints: [vpn-1.example.net, "vpn-2.example.net:50001"], kubernetesUrl: "https://vpn.example.net:6443"}
   talosAccess: {on-call: "os:operator"}
   kubelet: {servingCertificates: {approver: v0.10.0, metricsServer: v0.8.1}}
-  firewall: {talosApi: [10.10.200.0/24], kubernetesApi: [10.10.200.0/24], kubelet: [10.10.210.0/28]}
+  firewall: {talosApi: [10.10.200.0/24], kubernetesApi: [10.10.200.0/24], kubelet: [10.10.210.0/28],
+    workloads: {web: {tcp: [http, https], udp: [443], sources: [10.10.220.0/24]}}}
   imageFactory: https://factory.example.net
   manifests:
     folders: [runtime-classes]
@@ -345,6 +346,7 @@ elsewhere:
   nodes.*.bmc.ca: as above
   nodes.*.bmc.dhcp: as above
   nodes.*.bmc.fingerprint: as above
+  nodes.*.bmc.isoMirror: as above
   nodes.*.bmc.passwordSecret: as above
   nodes.*.bmc.powerOff: as above
   nodes.*.bmc.usernameSecret: as above
@@ -371,6 +373,7 @@ elsewhere:
   images.*.customization.bootloader: as above
   images.*.customization.meta.*.key: as above
   images.*.customization.meta.*.value: as above
+  images.*.customization.secureboot.enrollKeys: as above
   images.*.customization.secureboot.includeWellKnownCertificates: as above
   images.*.installer: excludes the other keys of an image; see changes/test_pinned_images.py
   nodes.*.disks.*.ambiguous: is rejected; see tests/topology/invalid

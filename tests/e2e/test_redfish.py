@@ -117,6 +117,18 @@ def test_discover_boots_servers_and_doctor_checks_their_bmcs(stack: Rehearsal) -
 
 
 @pytest.mark.exhaustive
+def test_update_installs_from_the_iso_of_discover_and_ejects_it(stack: Rehearsal) -> None:
+    stack.start()
+    for node in stack.topology["nodes"]:
+        del node["installDisk"]
+    stack.save()
+    stack.cli("discover", "--boot", "--write")
+    stack.cli("up", "--yes")
+    assert actions(stack, CONTROL_PLANE) == actions(stack, WORKER) == [*BOOT, *INSTALL]
+    assert_joined(stack)
+
+
+@pytest.mark.exhaustive
 def test_update_that_is_killed_during_the_boot_resumes_without_booting_again(stack: Rehearsal) -> None:
     stack.start()
     for name in (CONTROL_PLANE, WORKER):

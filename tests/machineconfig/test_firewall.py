@@ -5,7 +5,9 @@ from typing import Any
 
 import pytest
 
-from tests.machineconfig.stacks import DUAL, errors_and_warnings
+from talos_stacks.machineconfig.ingress import Ingress
+from talos_stacks.topology import TopologyError, load
+from tests.machineconfig.stacks import DUAL, errors_and_warnings, raw
 
 ACTION = "apiVersion: v1alpha1\nkind: NetworkDefaultActionConfig\ningress: %s\n"
 RULE = (
@@ -114,3 +116,35 @@ def test_kubespan_traffic_bypasses_the_firewall(tmp_path: Path) -> None:
 def test_secret_subnets_are_not_checked(tmp_path: Path) -> None:
     rule = RULE % ("api", "50000", "tcp", "{{ secret('net') | flow }}")
     assert refused(tmp_path, ACTION % "block", rule) == ()
+
+
+def with_workload(**workload: Any) -> dict[str, Any]:
+    return {"firewall": FIREWALL["firewall"] | {"workloads": {"web": workload}}}
+
+
+def test_workload_ports_are_open_to_the_cluster_and_their_sources() -> None:
+    topology = load(raw(**with_workload(tcp=["https", 81, "8000-8100"], udp=[53], sources="10.9.0.0/24")))
+    *_, tcp, udp = Ingress(topology, topology.workers[0]).rules
+    assert (tcp.ports, udp.ports, udp.protocol) == ((443, 81, "8000-8100"), (53,), "udp")
+    assert [*map(str, tcp.subnets)] == [NODES, "10.244.0.0/16", "10.9.0.0/24"]
+
+
+@pytest.mark.parametrize(
+    ("ports", "problem"),
+    [
+        *(([port], "is not a port") for port in (0, 65536, "90-80", "htps", True)),
+        (["node-ports", 30080], "has port 30080 twice"),
+        (["1024-4000"], "includes port 2379"),
+        ([], "has no ports"),
+    ],
+)
+def test_invalid_workload_ports_are_rejected(ports: list[object], problem: str) -> None:
+    with pytest.raises(TopologyError, match=problem):
+        load(raw(**with_workload(tcp=ports)))
+
+
+@pytest.mark.parametrize(("port", "warns"), [("https", True), ("node-ports", False), (30443, False)])
+def test_load_balancers_need_an_open_node_port(tmp_path: Path, port: object, warns: bool) -> None:
+    files = {"all/70-x.yaml": "cluster: {externalCloudProvider: {enabled: true}}\n"}
+    errors, warnings = errors_and_warnings(tmp_path, files, network__cni="flannel", **with_workload(tcp=[port]))
+    assert not errors and any("tcp: [node-ports]" in line for line in warnings) == warns

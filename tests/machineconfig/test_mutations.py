@@ -29,6 +29,7 @@ from tests.machineconfig.stacks import (
 from tests.topology.stacks import clusters
 
 TESTED_ELSEWHERE = {
+    "firewall-node-ports",
     *("kubeadm-encryption", "kubeadm-etcd", "kubeadm-snapshot", "message-size", "secret-in-clear", "size"),
     *("delete-misses", "extension-waits", "talos-warns", "talosctl-refuses", "kms-only", "bus-path", "node-fault"),
     *("unknown-argument", "unverified-argument", "etcd-image", "runtime-value", "resource-quantity"),

@@ -43,7 +43,7 @@ async def read_system(client: Client) -> System:
     version = await client.version()
     board = await _read_board(client)
     sockets = (await read_specs(client, "hardware", "Processors.hardware", specs.ProcessorSpec)).values()
-    security = await _read_single(client, "runtime", "SecurityStates", specs.SecurityStateSpec)
+    security = await read_security_state(client)
     has_efi = security.secure_boot or security.booted_with_uki or await _has_entry(client, "/sys/firmware", "efi")
     return System(
         talos=version.tag,
@@ -66,6 +66,11 @@ async def read_identity(client: Client) -> tuple[str, str]:
     """Return the UUID and the serial number, either of which may be empty. Raises TalosError."""
     board = await _read_board(client)
     return board.uuid, board.serial_number.strip()
+
+
+async def read_security_state(client: Client) -> specs.SecurityStateSpec:
+    """Return how the machine has booted. Secure Boot counts as off in the firmware's setup mode. Raises TalosError."""
+    return await _read_single(client, "runtime", "SecurityStates", specs.SecurityStateSpec)
 
 
 async def _read_board(client: Client) -> specs.SystemInformationSpec:

@@ -1,6 +1,6 @@
 """Predict on which disks Talos would install itself and provision its volumes.
 
-Source: Talos v1.13.9, locate.go and disk.go in controllers/block/internal/volumes, and imager/quirks/partitions.go.
+Source: Talos v1.13.9, locate.go, disk.go and format.go in block/internal/volumes, and imager/quirks/partitions.go.
 """
 
 import math
@@ -32,7 +32,18 @@ def select_disks(expression: str, disks: Iterable[Disk], system_disk: str = "") 
     return None if any(result is None for _, result in results) else [disk for disk, result in results if result]
 
 
-def disk_faults(config: Configuration, hardware: Hardware, *, is_new: bool) -> Iterator[Fault]:
+def erased_disks(config: Configuration, hardware: Hardware, *, reinstalls: bool) -> list[str]:
+    """Return the disks that a config may erase. An installation stays, unless a wipe precedes the config."""
+    if hardware.system_disk:
+        return [hardware.system_disk] if reinstalls else []
+    selector = install_disk(config)
+    matches = select_disks(selector.expression, hardware.disks) if selector else None
+    return [disk.dev_path for disk in matches or ()]
+
+
+def disk_faults(
+    config: Configuration, hardware: Hardware, *, is_new: bool, reinstalls: bool = False
+) -> Iterator[Fault]:
     """Yield the faults of the install disk and of the volumes that do not exist yet."""
     if not hardware.disks:
         return
@@ -42,7 +53,7 @@ def disk_faults(config: Configuration, hardware: Hardware, *, is_new: bool) -> I
         matches = select_disks(selector.expression, hardware.disks)
         yield from _install_faults(selector, None if creates_disks and not matches else matches, target)
         target = target or (matches[0].dev_path if matches and len(matches) == 1 else "")
-    layout = _Layout(hardware, target)
+    layout = _Layout(hardware, target, is_erased=reinstalls or target != hardware.system_disk)
     for volume in sorted(volume_settings(config), key=lambda it: (not it.is_system, it.grows, it.max_size or math.inf)):
         if volume.selector and volume.id not in layout.labels and (target or volume.selector != "system_disk"):
             yield from (replace(fault, blocks=False) if creates_disks else fault for fault in layout.provision(volume))
@@ -78,12 +89,13 @@ def _names(disks: Iterable[Disk]) -> str:
 class _Layout:
     """The formats and the free space of the disks after the installation. Free space is never underestimated."""
 
-    def __init__(self, hardware: Hardware, system_disk: str) -> None:
+    def __init__(self, hardware: Hardware, system_disk: str, *, is_erased: bool) -> None:
         self._disks, self._system_disk = hardware.disks, system_disk
-        erased = {system_disk} - {hardware.system_disk}
+        erased = {system_disk} if system_disk and is_erased else set()
         contents = [item for item in hardware.contents if not erased & {item.dev_path, item.parent_dev_path}]
         self.labels = {item.partition_label for item in contents}
         self._formats = {item.dev_path: item.name for item in contents}
+        self._users = {system_disk: "Talos"}
         self._free = {
             disk.dev_path: disk.size
             - (_BOOT_PARTITIONS if disk.dev_path in erased else _PARTITION_TABLE * disk.sector_size)
@@ -95,10 +107,16 @@ class _Layout:
         """Reserve the volume's space on the one suitable disk, or yield why there is not exactly one."""
         subject, request = f"volume {volume.id}", repr(volume)
         matches = select_disks(volume.selector, self._disks, self._system_disk)
+        if not volume.is_partition and matches and len(matches) == 1:
+            if conflict := self._take_whole_disk(volume, matches[0].dev_path):
+                hint = "select another disk, or wipe a data disk whose contents are not needed"
+                yield Fault(subject, f"needs a whole disk, but {conflict}", hint, request)
+            return
         suitable = [disk for disk in matches or () if not self._obstacle(volume, disk.dev_path)]
         if len(suitable) == 1:
             path = suitable[0].dev_path
             self._free[path] -= volume.max_size or self._free[path]
+            self._users.setdefault(path, subject)
         elif matches and not suitable:
             obstacles = "; ".join(self._obstacle(volume, disk.dev_path) for disk in matches)
             hint = "lower minSize, select another disk, or wipe this one if its data is not needed"
@@ -106,8 +124,18 @@ class _Layout:
         else:
             yield _selector_fault(subject, volume.selector, suitable or matches, request)
 
+    def _take_whole_disk(self, volume: VolumeSettings, path: str) -> str:
+        """Reserve a disk, or return what prevents that. Talos reuses the format that it would create."""
+        if path in self._users:
+            return f"{self._users[path]} uses {path}"
+        wanted, found = "luks" if volume.key_types else volume.filesystem or "xfs", self._formats.get(path, "")
+        if found not in ("", "swap", wanted):
+            return f"{path} is formatted as {found} instead of {wanted}"
+        self._users[path], self._free[path] = f"volume {volume.id}", 0
+        return ""
+
     def _obstacle(self, volume: VolumeSettings, path: str) -> str:
-        if not volume.is_partition:  # Talos takes the whole disk, and reuses a filesystem on it
+        if not volume.is_partition:  # Talos does not choose among several whole disks
             return ""
         if (content := self._formats.get(path, "")) not in ("", "gpt"):
             return f"{path} is formatted as {content}"

@@ -26,6 +26,7 @@ class Effect:
 
 _LINK = "{name,mtu,vlan.*,bond.members}"
 _BOND_OPTIONS = "bond.{mode,lacpRate,miimon,xmitHashPolicy}"
+SECURE_BOOT = Effect("Secure Boot state", "images.secureBoot", "`SecurityState`", probes.probe_secure_boot)
 GATED = (
     Effect(
         "volumes and encryption",
@@ -42,6 +43,7 @@ GATED = (
         "`LinkStatus`, `AddressStatus` and `RouteStatus`",
         probes.probe_links,
     ),
+    SECURE_BOOT,
     Effect("kernel arguments", "images.extraKernelArgs", "`/proc/cmdline`", probes.probe_kernel_arguments),
     Effect(
         "extension services", "images.extensions", "The state of each `ext-` service", probes.probe_extension_services
@@ -68,7 +70,7 @@ CHECKED_ELSEWHERE = (
     Effect(
         "Talos image",
         "versions.talos architecture imageFactory nodes.image images.{architecture,customization.*,installer}"
-        " images.{installerName,keepExtensionOrder,overlay.*,schematicId,secureBoot,tag,talos}",
+        " images.{installerName,keepExtensionOrder,overlay.*,schematicId,tag,talos}",
         "The version, and the schematic ID in `ExtensionStatus`",
     ),
     Effect(

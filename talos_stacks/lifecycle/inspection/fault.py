@@ -21,6 +21,8 @@ class Fault:
     """False if the fault is only a warning: the check is inconclusive, or the preview has announced it."""
     is_pending: bool = field(default=False, compare=False)
     """Talos may still be working on it, for example by formatting a large disk."""
+    destroys_data: bool = field(default=False, compare=False)
+    """Only a waiver that names both the node and the subject accepts it."""
 
     def __str__(self) -> str:
         return f"{self.subject}: {self.problem}; {self.hint}"
@@ -33,5 +35,11 @@ class Fault:
 def without_waived(topology: Topology, node: Node, faults: Iterable[Fault]) -> list[Fault]:
     """Return the distinct faults that the stack file does not waive."""
     waivers = (waiver for waiver in topology.waivers if waiver.check == NODE_FAULT and not waiver.path)
-    subjects = {waiver.value for waiver in waivers if waiver.node in (None, node.name)}
-    return [fault for fault in dict.fromkeys(faults) if not subjects & {None, fault.subject}]
+    scopes = {(waiver.node, waiver.value) for waiver in waivers}
+
+    def is_waived(fault: Fault) -> bool:
+        if fault.destroys_data:
+            return (node.name, fault.subject) in scopes
+        return any(name in (None, node.name) and subject in (None, fault.subject) for name, subject in scopes)
+
+    return [fault for fault in dict.fromkeys(faults) if not is_waived(fault)]

@@ -5,9 +5,10 @@ from dataclasses import dataclass
 
 from talos_stacks.clients.talos import Client, Code, TalosError
 from talos_stacks.clients.talos.hardware import Hardware, is_drive, is_physical, read_hardware
-from talos_stacks.lifecycle.inspection.disks import INSTALL_DISK, disk_faults, format_size
+from talos_stacks.lifecycle.inspection.disk_contents import data_fault
+from talos_stacks.lifecycle.inspection.disks import INSTALL_DISK, disk_faults, erased_disks, format_size
 from talos_stacks.lifecycle.inspection.fault import Fault, without_waived
-from talos_stacks.lifecycle.inspection.links import port_faults
+from talos_stacks.lifecycle.inspection.links import carrier_faults, port_faults
 from talos_stacks.machineconfig.disk_settings import install_disk, volume_settings
 from talos_stacks.machineconfig.link_settings import link_settings
 from talos_stacks.machinery import Configuration, parse_configuration
@@ -47,7 +48,14 @@ class Fit:
 
 
 async def check_fit(
-    client: Client, topology: Topology, node: Node, config: str, *, applied: str = "", dry_run: bool = True
+    client: Client,
+    topology: Topology,
+    node: Node,
+    config: str,
+    *,
+    applied: str = "",
+    dry_run: bool = True,
+    reinstalls: bool = False,
 ) -> Fit:
     """Dry-run a config, and compare it with the machine's disks and links. Raises TalosError.
 
@@ -58,15 +66,25 @@ async def check_fit(
         config: The config to check.
         applied: The config of a running node. The faults that it has too are left out.
         dry_run: Whether the machine may receive the config.
+        reinstalls: Whether an earlier installation is wiped first.
     """
     rejection = await _dry_run(client, config) if dry_run else ""
     hardware = await read_hardware(client)
 
-    def faults_of(text: str) -> list[Fault]:
-        parsed = parse_configuration(text, lenient=True)
-        return [*disk_faults(parsed, hardware, is_new=not applied), *port_faults(parsed, hardware.links)]
+    kubeadm_nodes = topology.migration.kubeadm.nodes if topology.migration else ()
+    replaces_system = any(old.address == node.address for old in kubeadm_nodes)
 
-    known = faults_of(applied) if applied else []
+    def faults_of(text: str) -> Iterator[Fault]:
+        parsed = parse_configuration(text, lenient=True)
+        yield from disk_faults(parsed, hardware, is_new=not applied, reinstalls=reinstalls)
+        for path in erased_disks(parsed, hardware, reinstalls=reinstalls):
+            if fault := data_fault(hardware, path, node.name, replaces_system=replaces_system):
+                yield fault
+        yield from port_faults(parsed, hardware.links)
+        if not applied:
+            yield from carrier_faults(parsed, hardware.links, node.address)
+
+    known = list(faults_of(applied)) if applied else []
     faults = [fault for fault in faults_of(config) if fault not in known]
     is_explained = "no disks matched" in rejection and any(fault.subject == INSTALL_DISK for fault in faults)
     if rejection and not is_explained:

@@ -6,6 +6,7 @@ a selector without a match.
 
 import json
 from collections.abc import Collection, Iterator, Mapping, Sequence
+from ipaddress import IPv4Address, IPv6Address
 from typing import Any
 
 from talos_stacks.clients.talos.hardware import Link, Links, is_physical, selector_fields
@@ -36,6 +37,41 @@ def port_faults(config: Configuration, links: Links) -> Iterator[Fault]:
                 yield Fault(f"link {name}", problem, _PORT_HINT, selector)
         elif name not in created and not _resolve(reference, links):
             yield Fault(f"link {name}", "does not exist", _PORT_HINT)
+
+
+def carrier_faults(config: Configuration, links: Links, address: IPv4Address | IPv6Address) -> Iterator[Fault]:
+    """Yield the unplugged ports below the link with the node's address. Only maintenance mode brings every port up."""
+    live = {name for name, link in links.items() if is_physical(link) and link.link_state}
+    if not live:  # the machine responds, so its driver does not report the carrier
+        return
+    settings = [link for link in link_settings(config) if not link.is_ignored]
+    aliases = dict(_predict_aliases(config, links))
+    for link in settings:
+        if address not in (own.ip for own in link.addresses):
+            continue
+        references = _lowest_links(link.parent or link.reference, settings)
+        ports: set[str] = set()
+        for reference in references:
+            name = _describe(reference)
+            ports.update((aliases[name][1] or ()) if name in aliases else _resolve(reference, links))
+        dead = sorted(name for name in ports - live if is_physical(links[name]))
+        subject = f"link {link.created_name or _describe(link.reference)}"
+        problem = f"has no carrier on {', '.join(dead)}"
+        if dead and not ports & live:
+            hint = f"connect it, or use {' or '.join(sorted(live))}"
+            yield Fault(subject, f"{problem}, so {address} would be unreachable", hint, "carrier")
+        elif dead and len(references) > 1:
+            yield Fault(subject, problem, "check the cable and the switch port", "carrier", blocks=False)
+
+
+def _lowest_links(reference: LinkReference, settings: Sequence[LinkSettings]) -> list[LinkReference]:
+    """Follow a link through VLANs, bridges and bonds to its ports."""
+    for link in settings:
+        below = (link.parent,) if link.parent else link.members
+        if below and link.created_name == reference:
+            others = [other for other in settings if other is not link]
+            return [port for part in below for port in _lowest_links(part, others)]
+    return [reference]
 
 
 def link_faults(settings: Sequence[LinkSettings], links: Links, addresses: Pairs, routes: Pairs) -> Iterator[Fault]:

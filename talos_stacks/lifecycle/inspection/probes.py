@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from talos_stacks.clients.kubernetes.nodes import Node as KubernetesNode
 from talos_stacks.clients.talos import Client, hardware
 from talos_stacks.clients.talos.errors import redact
+from talos_stacks.clients.talos.system import read_security_state
 from talos_stacks.health import controllers
 from talos_stacks.health.manifest_status import manifest_faults
 from talos_stacks.lifecycle.inspection.disks import INSTALL_DISK, MOVE_HINT, select_disks
@@ -17,6 +18,11 @@ from talos_stacks.machineconfig.schematic import installed_schematic
 from talos_stacks.machinery import Configuration
 from talos_stacks.topology import Node, Topology
 
+SECURE_BOOT_OFF = Fault(
+    "secureBoot",
+    "Talos reports that Secure Boot is off",
+    "enroll the image's keys and turn it on in the firmware (docs/how-to/bare-metal.md#secure-boot)",
+)
 _VOLUME_HINT = "see docs/how-to/troubleshooting.md#a-failed-volume"
 _STARTUP_TAINTS = ("not-ready", "uninitialized")
 """How the keys of taints end that a CNI or a cloud controller removes once it runs."""
@@ -105,6 +111,13 @@ async def probe_kernel_arguments(running: RunningNode) -> AsyncIterator[Fault]:
         if not is_deleted and not {word, word.removesuffix("=")} & set(actual):
             hint = "the boot loader did not take it from the image; the next Talos upgrade writes it again"
             yield Fault(f"kernel argument {key}", "is not in /proc/cmdline", hint, word)
+
+
+async def probe_secure_boot(running: RunningNode) -> AsyncIterator[Fault]:
+    """Require Secure Boot if the image is for it. Such an image also boots on firmware that verifies nothing."""
+    is_wanted = running.topology.image_of(running.node).secure_boot
+    if is_wanted and not (await read_security_state(running.client)).secure_boot:
+        yield SECURE_BOOT_OFF
 
 
 async def probe_extension_services(running: RunningNode) -> AsyncIterator[Fault]:

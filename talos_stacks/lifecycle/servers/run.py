@@ -5,6 +5,7 @@ import contextlib
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
+from http import HTTPStatus
 from typing import ParamSpec, TypeVar
 
 from talos_stacks import progress
@@ -60,12 +61,13 @@ class ServerControl:
         credentials: Credentials | None,
         wait_options: WaitOptions,
     ) -> None:
-        """Without the cluster's ``credentials``, it recognizes no running node, and so never cuts the power."""
+        """Without the cluster's ``credentials``, it never cuts the power, and its ISO starts no installed node."""
         bmc = bmc_of(node)
         assert bmc is not None  # noqa: S101 - callers select the nodes with a BMC
         self._topology, self._node, self._redfish = topology, node, connect(bmc, secrets)
         self._credentials, self._wait_options = credentials, wait_options
-        self._iso = BootIso.of(topology, node)
+        self._discovery_iso = BootIso.of(topology, node, halts=True)
+        self._iso = BootIso.of(topology, node) if credentials else self._discovery_iso
         self._is_confirmed = credentials is not None and is_power_cycle_confirmed(node.name)
         self._how_to_restart = "power it off and run this command again" + (
             f", or run `talos-stacks up --power-cycle {node.name}`" if credentials else ""
@@ -89,7 +91,7 @@ class ServerControl:
             if step is BootStep.POWER_CYCLE:
                 await self._reject_running_node(server)
             if step is not BootStep.WAIT:
-                await self._build_iso()
+                await self._prepare_boot()
             return step
 
     async def boot(self, step: BootStep) -> None:
@@ -103,16 +105,24 @@ class ServerControl:
             if await self._wait_for_talos() is Answer.CONFIGURED and step is not BootStep.WAIT:
                 await self._drop_old_config()
 
+    async def disk_to_wipe(self) -> str:
+        """Return the disk with an earlier installation if the server runs its ISO, or else an empty string."""
+        async with self._errors():
+            if await self._answer(self._node) is not Answer.MAINTENANCE:
+                return ""
+            async with self._client(self._node, Answer.MAINTENANCE) as client:
+                disk = await read_system_disk(client)
+            return disk if disk and await self._has_iso() else ""
+
     async def prepare_installation(self, check_hardware: Callable[[], Awaitable[None]]) -> None:
         """Make a server that runs its ISO install Talos, and boot from its disk afterward.
 
         Talos never installs over an earlier installation, so that is wiped once ``check_hardware`` has passed.
         """
+        disk = await self.disk_to_wipe()
         async with self._errors():
-            if await self._answer(self._node) is not Answer.MAINTENANCE or not await self._has_iso():
+            if await self._answer(self._node) is not Answer.MAINTENANCE or await self._is_ejected():
                 return
-            async with self._client(self._node, Answer.MAINTENANCE) as client:
-                disk = await read_system_disk(client)
             if disk:
                 await check_hardware()
                 await self._wipe(disk)
@@ -122,8 +132,8 @@ class ServerControl:
     async def eject(self) -> None:
         """Eject the node's ISO, if it is inserted."""
         async with self._errors():
-            if await self._has_iso():
-                await in_thread(self._redfish.eject, self._iso.schematic.id)
+            if iso := await self._inserted_iso():
+                await in_thread(self._redfish.eject, iso.schematic.id)
                 await self._wait_for_bmc("the ISO to be ejected", self._is_ejected)
                 self._report("ejected the ISO")
 
@@ -139,10 +149,11 @@ class ServerControl:
 
     async def _start_iso(self) -> None:
         self._report("booting its server from the ISO")
-        await in_thread(self._redfish.insert, self._iso.url)
+        await in_thread(self._redfish.insert, self._iso.mirror_url or self._iso.url)
         await self._wait_for_bmc("the ISO to be inserted", self._has_iso)
         await in_thread(self._redfish.boot_once, from_cd=True)
-        await in_thread(self._redfish.set_power, on=True)
+        if await self._is_off():  # the job of an iDRAC may have powered it on
+            await in_thread(self._redfish.set_power, on=True)
         await self._wait_for_bmc("the server to power on", self._is_on)
 
     async def _power_off(self) -> None:
@@ -161,7 +172,7 @@ class ServerControl:
 
     async def _wipe(self, disk: str) -> None:
         self._report(f"wiping the earlier installation on {disk}")
-        await self._build_iso()
+        await self._prepare_boot()
         await self._verify_identity(Answer.MAINTENANCE)
         async with self._client(self._node, Answer.MAINTENANCE) as client:
             try:
@@ -181,19 +192,35 @@ class ServerControl:
                     return
         raise OperationError("Talos is still installed after the wipe; wipe the server's system disk yourself")
 
-    async def _build_iso(self) -> None:
-        """Have the ISO built first, because a BMC would give up on the download."""
+    async def _prepare_boot(self) -> None:
+        """Reject a boot that cannot work. Have the ISO built first, because a BMC would give up on the download."""
+        await in_thread(self._redfish.check_can_boot)
         schematic = self._iso.schematic
         async with ImageFactory(self._topology.image_factory, timeout=self._wait_options.timeout) as factory:
             if not schematic.existing_id and (answer := await factory.register(schematic.yaml)) != schematic.id:
                 raise FactoryError(f"it returned the ID {answer} for the schematic")
             await factory.build(self._iso.url)
+            self._check_download(await factory.range_status(self._iso.mirror_url or self._iso.url))
+
+    def _check_download(self, status: int | None) -> None:
+        """Only a missing file is an error: some BMCs need no ranges, and a mirror may serve only their network."""
+        if status == HTTPStatus.PARTIAL_CONTENT:
+            return
+        if self._iso.mirror_url and status == HTTPStatus.NOT_FOUND:
+            raise OperationError(f"bmc.isoMirror lacks {self._iso.mirror_url}; copy {self._iso.url} there")
+        source = "bmc.isoMirror" if self._iso.mirror_url else "the Image Factory"
+        problem = f"answers a range request with status {status}" if status else "does not respond to this host"
+        message = f"{source} {problem}, so the BMC may be unable to read the ISO; see {GUIDE}#use-a-mirror"
+        self._wait_options.report(progress.warning(self._node, message))
 
     async def _wait_for_talos(self) -> Answer:
         hint = (
             f"check its console ({GUIDE}#if-a-server-does-not-boot); to keep waiting, run this command again; to boot"
             f" it again, {self._how_to_restart}"
         )
+
+        if self._iso is self._discovery_iso:
+            hint = f"this ISO halts if Talos is already on a disk; {hint}"
 
         async def probe() -> Answer | Unmet:
             answer = await self._answer(self._node)
@@ -245,7 +272,11 @@ class ServerControl:
         return self._iso.is_among(await in_thread(self._redfish.inserted_images))
 
     async def _is_ejected(self) -> bool:
-        return not await self._has_iso()
+        return await self._inserted_iso() is None
+
+    async def _inserted_iso(self) -> BootIso | None:
+        images = await in_thread(self._redfish.inserted_images)
+        return next((iso for iso in (self._iso, self._discovery_iso) if iso.is_among(images)), None)
 
     async def _is_off(self) -> bool:
         return (await in_thread(self._redfish.read)).is_off

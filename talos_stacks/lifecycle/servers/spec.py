@@ -44,17 +44,20 @@ class BootIso:
 
     schematic: Schematic
     url: str
+    mirror_url: str | None = None
 
     @classmethod
-    def of(cls, topology: Topology, node: Node) -> Self:
+    def of(cls, topology: Topology, node: Node, *, halts: bool = False) -> Self:
         """Extend the node's schematic with kernel arguments. The installed system has the node's own schematic.
 
-        A stock ISO halts if Talos is on a disk, which would rule out reinstalling a server.
+        A stock ISO halts if Talos is on a disk, which would rule out reinstalling a server. Without the halt,
+        it starts the node whose config is on that disk.
         """
         image = topology.image_of(node)
         schematic = Schematic.of(image)
         if not schematic.existing_id:
-            added = ("-talos.halt_if_installed", *_address_arguments(topology, node))
+            added = [] if halts else ["-talos.halt_if_installed"]
+            added += _address_arguments(topology, node)
             schematic = replace(schematic, extra_kernel_args=(*schematic.extra_kernel_args, *added))
         iso = disk_image(
             topology.image_factory,
@@ -65,6 +68,8 @@ class BootIso:
             architecture=topology.architecture_of(node),
             secure_boot=image.secure_boot,
         )
+        if (bmc := bmc_of(node)) and bmc.iso_mirror:
+            return cls(schematic, iso.url, bmc.iso_mirror + iso.url[iso.url.rindex("/image/") :])
         return cls(schematic, iso.url)
 
     def is_among(self, images: Iterable[str]) -> bool:

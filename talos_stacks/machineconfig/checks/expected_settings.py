@@ -268,6 +268,8 @@ def _firewall(facts: NodeFacts) -> Iterator[Setting]:
     for rule in facts.ingress.rules:
         is_cni_rule = topology.network.cni_ports and rule.name.startswith("pod-network")
         key, subnets = ("network.cniPorts", rule.subnets) if is_cni_rule else keys.get(rule.name, ("", ()))
+        if rule.name.startswith("workload-"):
+            key, subnets = "firewall.workloads", rule.subnets
         for subnet in subnets:  # by content, because rules can have any name and can be split up
             values = {"portSelector": {"protocol": rule.protocol, "ports": rule.ports}, "ingress": [{"subnet": subnet}]}
             forms = (_document(f"NetworkRuleConfig/{rule.name}", values), _document("NetworkRuleConfig", values))

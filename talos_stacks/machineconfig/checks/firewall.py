@@ -16,6 +16,7 @@ from talos_stacks.machineconfig.firewall import (
 from talos_stacks.ports import KUBERNETES_API_PORT, TALOS_API_PORT
 from talos_stacks.sharing import once_per_object
 from talos_stacks.topology import Topology
+from talos_stacks.topology.workload_ports import NODE_PORTS, port_range
 
 _EPHEMERAL_PORTS = range(32768, 61000)
 """The source ports that the kernel assigns to outgoing connections."""
@@ -61,6 +62,19 @@ def check_required_ports(final: FinalConfig) -> Iterator[Finding]:
     if without_rule:
         message = f"the default action blocks {', '.join(without_rule)}, because no rule allows it"
         yield final.finding(message, _HINT, title=DEFAULT_ACTION_KIND, path=("ingress",))
+
+
+def check_closed_node_ports(final: FinalConfig) -> Iterator[Finding]:
+    """Warn about a firewall that keeps the load balancers of the cloud controller manager from every NodePort."""
+    has_load_balancers = final.find("cluster", "externalCloudProvider", "enabled")
+    is_backend = not (final.node.is_controlplane and final.topology.workers)
+    if not (has_load_balancers and is_backend and final.topology.network.kube_proxy):
+        return
+    firewall = _firewall(final)
+    if firewall and firewall.blocks and not firewall.rules_for(port_range(NODE_PORTS), "tcp"):
+        message = f"the firewall blocks the NodePorts {NODE_PORTS}, so Services of type LoadBalancer get no traffic"
+        hint = "add `workloads: { load-balancers: { tcp: [node-ports] } }` to firewall"
+        yield final.finding(message, hint, title=DEFAULT_ACTION_KIND, path=("ingress",))
 
 
 def check_dropped_replies(final: FinalConfig) -> Iterator[Finding]:

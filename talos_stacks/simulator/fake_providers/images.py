@@ -55,7 +55,8 @@ def read_metadata(url: str) -> dict[str, Any]:
     match = _IMAGE.fullmatch(parts.path)
     if not match:
         return {"url": url}
-    fields = {name: match[name] for name in ("schematic", "version", "platform")}
+    fields: dict[str, Any] = {name: match[name] for name in ("schematic", "version", "platform")}
+    fields["secure_boot"] = bool(match["secureboot"])
     return {"url": url, **fields, "extensions": _extensions(f"{parts.scheme}://{parts.netloc}", match["schematic"])}
 
 

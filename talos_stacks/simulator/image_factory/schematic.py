@@ -26,7 +26,7 @@ _SCHEMA: Mapping[str, Any] = {
         "meta": [{"key": int, "value": str}],
         "systemExtensions": {"officialExtensions": [str]},
         "bootloader": str,
-        "secureboot": {"includeWellKnownCertificates": bool},
+        "secureboot": {"enrollKeys": str, "includeWellKnownCertificates": bool},
     },
 }
 """All schematic keys and their types, in canonical order."""

@@ -53,7 +53,7 @@ def redirect_bmcs(stack: StackFile, config: dict[str, Any], run: Run, passphrase
             own[name]["bmc"] = None
             continue
         own[name]["bmc"] = {
-            **{key: value for key, value in bmc.items() if key != "ca"},
+            **{key: value for key, value in bmc.items() if key not in ("ca", "isoMirror")},
             "url": f"{access['url']}/redfish/v1/Systems/{addresses.get(name, name)}",  # a renamed node keeps its server
             "fingerprint": access["fingerprint"],
         }

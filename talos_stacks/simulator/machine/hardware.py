@@ -29,6 +29,7 @@ class Hardware:
         memory: The memory in MiB.
         architecture: The CPU architecture, as Talos and Go name it.
         uefi: Whether the firmware is UEFI, for which Talos installs systemd-boot rather than GRUB.
+        secure_boot: Whether the machine was created from a Secure Boot image, whose keys count as enrolled.
         tpm: Whether the machine lists a TPM 2.0 device. Nothing is sealed with it.
         boot_media: Whether the machine can boot Talos from an ISO or the network when its disk is empty. On any
             platform but ``metal``, the disk comes from an image: Talos is preinstalled, and nothing boots after a wipe.
@@ -51,6 +52,7 @@ class Hardware:
     boot_media: bool = True
     dhcp: bool = True
     uefi: bool = False
+    secure_boot: bool = False
     tpm: bool = False
     model: str = "Simulated machine"
 

@@ -77,7 +77,9 @@ _IMAGE = _keys(
     "talos architecture keepExtensionOrder extensions extraKernelArgs secureBoot schematicId installerName installer"
     " tag",
     overlay=_keys("image name options"),
-    customization=_keys("bootloader", meta=_keys("key value"), secureboot=_keys("includeWellKnownCertificates")),
+    customization=_keys(
+        "bootloader", meta=_keys("key value"), secureboot=_keys("enrollKeys includeWellKnownCertificates")
+    ),
 )
 _CLUSTER = _keys(
     "architecture talosAccess allowSchedulingOnControlPlanes bootstrapNode data",
@@ -100,7 +102,7 @@ _CLUSTER = _keys(
         charts={ANY_NAME: _keys("repository chart version digest namespace podSecurity apiVersions values")},
         gitops=_keys("tool repository path revision knownHosts prune"),
     ),
-    firewall=_keys("talosApi kubernetesApi kubelet"),
+    firewall=_keys("talosApi kubernetesApi kubelet", workloads={ANY_NAME: _keys("tcp udp sources")}),
     images={ANY_NAME: _IMAGE},
     zones={ANY_NAME: _ZONE_NETWORK | _keys("network registryMirrorsOf storage data", nodes=_NODE)},
     roles={ANY_NAME: _keys("machineType labels taints workersAtOnce", nodes=_NODE)},

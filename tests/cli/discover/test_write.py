@@ -119,7 +119,9 @@ def test_open_choice_is_rejected_by_check_and_asked_once_for_identical_machines(
     monkeypatch.setattr("sys.stdin", Keyboard("3", "2"))
     code, _, err = run(*WRITE)
     assert code == 0 and err.count("Which disk should Talos ERASE") == 1
-    assert "office-worker-02: installDisk: /dev/sdb has xfs, which `up` will erase" in err
+    assert (
+        "office-worker-02: installDisk: /dev/sdb has xfs, which the installation would erase, so `up` will stop" in err
+    )
     shared = {"machineType": "worker", "nodes": {"installDisk": {"busPath": "/pci/sdb"}, "interface": "eno2"}}
     assert cluster_in(path)["roles"] == {"worker-poweredge-r640": shared}
 
@@ -244,3 +246,11 @@ def test_bad_arguments_are_explained(run, booted, tmp_path, arguments, message):
     write_project(tmp_path, STACK)
     code, _, err = run("discover", *arguments)
     assert code == 1 and message in err
+
+
+def test_disk_with_data_is_never_chosen_and_a_logical_volume_never_offered(run, booted, tmp_path):
+    path = write_project(tmp_path, STACK)
+    booted.append(machine(21, USB, disk("sda"), disk("dm-0", transport="dm"), contents=[content("/dev/sda", "zfs")]))
+    code, _, err = run(*WRITE)
+    assert code == 2 and "for /dev/sda" in err and "for /dev/dm-0" not in err
+    assert cluster_in(path)["nodes"][-1]["installDisk"] is None

@@ -31,12 +31,13 @@ MISSING_LINK = json.dumps({"machine": {"network": {"interfaces": [{"interface": 
 class Update:
     """The gates of one update. ``desired`` and ``applied`` have the patches of each node."""
 
-    def __init__(self, lab, desired, applied=None, timeout=60):
+    def __init__(self, lab, desired, applied=None, timeout=60, **stack):
         nodes = [
             {"name": name, "role": "controlplane", "address": f"{lab.network}.{octet}", "installDisk": {"serial": "S"}}
             for name, octet in OCTETS.items()
         ]
-        topology = lab_topology(nodes=nodes, network={"nodes": f"{lab.network}.0/24", "vip": lab.vip, "interface": "e"})
+        network = {"nodes": f"{lab.network}.0/24", "vip": lab.vip, "interface": "e"}
+        topology = lab_topology(nodes=nodes, network=network, **stack)
         self.a, self.b, self.c = topology.nodes
 
         def text(name, patches):
@@ -167,3 +168,16 @@ async def test_unattended_installation_without_a_disk_ends_the_wait_and_has_no_e
     with pytest.raises(NotReady, match="the installation failed: no disk matched the selector"):
         await update.probe.wait_until_installed(update.a)
     assert await update.probe.etcd_exists() is False
+
+
+async def test_secure_boot_is_required_of_a_new_node_but_not_of_a_running_or_rejoining_one(lab):
+    await run(lab, "a")
+    images = {"default": {"secureBoot": True}}
+    for is_new in (False, True):
+        update = Update(lab, {}, {"a": ()}, timeout=10, images=images)
+        await update.effects.record(update.a, is_new=is_new)
+        await update.effects.wait(update.a)
+    update = Update(lab, {}, images=images)
+    await update.effects.record(update.a, is_new=True)
+    with pytest.raises(NotReady, match="Secure Boot is off"):
+        await update.effects.wait(update.a)

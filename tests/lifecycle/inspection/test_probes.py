@@ -6,7 +6,7 @@ import pytest
 
 from talos_stacks.clients.kubernetes.nodes import Node
 from talos_stacks.clients.talos import Code, TalosError
-from talos_stacks.clients.talos.gen.resources_pb2 import SystemDiskSpec
+from talos_stacks.clients.talos.gen.resources_pb2 import SecurityStateSpec, SystemDiskSpec
 from talos_stacks.clients.talos.hardware import VolumeStatus
 from talos_stacks.clients.talos.models import Resource, Service
 from talos_stacks.lifecycle.inspection.effects import Inspection, inspect_node
@@ -21,10 +21,11 @@ ENCRYPTED = config(volume("a", "true", encryption=ENCRYPTION, filesystem={"type"
 READY = {"phase": "READY", "location": "/dev/sda1", "encryption_provider": "LUKS2"}
 
 
-async def inspect(wanted, *, status=None, services=(), cmdline=b"", node=None, error=None, **stack):
+async def inspect(wanted, *, status=None, services=(), cmdline=b"", node=None, error=None, secure_boot=False, **stack):
     topology = lab_topology(**stack)
     specs = {
         "VolumeStatuses": {"u-a": VolumeStatus(**status)} if status else {},
+        "SecurityStates": {"securitystate": SecurityStateSpec(secure_boot=secure_boot)},
         "Disks": {disk.dev_path: disk for disk in DISKS},
         "SystemDisks": {"system-disk": SystemDiskSpec(dev_path="/dev/vda")},
     }
@@ -100,3 +101,10 @@ async def test_missing_label_blocks_and_a_workers_taint_is_only_reported():
     faults = (await inspect(wanted, node=node)).all_faults
     assert {fault.subject: fault.blocks for fault in faults} == {"label b": True, "taint unset": False}
     assert problems((await inspect(wanted)).all_faults) == ["Node: is not registered"]
+
+
+async def test_secure_boot_that_is_off_blocks_only_a_new_node_or_one_that_had_it():
+    images = {"default": {"secureBoot": True}}
+    on, off = [await inspect(config(), images=images, secure_boot=state) for state in (True, False)]
+    assert problems(off.new_since(NEW_NODE)) == ["secureBoot: Talos reports that Secure Boot is off"]
+    assert off.new_since(on) and not off.new_since(off) and not on.all_faults

@@ -4,6 +4,7 @@ import hashlib
 import ssl
 from http.server import BaseHTTPRequestHandler, HTTPServer
 from types import SimpleNamespace
+from unittest.mock import AsyncMock
 
 import bcrypt
 import pytest
@@ -11,11 +12,14 @@ from sushy_tools.emulator.main import app
 from werkzeug.serving import make_server
 
 from talos_stacks.cli.commands.doctor.bmcs import diagnose_bmcs
+from talos_stacks.clients.image_factory import ImageFactory
 from talos_stacks.clients.redfish import RedfishError
 from talos_stacks.health.polling import WaitOptions
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.servers.run import ServerControl, connect
 from talos_stacks.lifecycle.servers.spec import POWER_CYCLE
+from talos_stacks.lifecycle.servers.steps import BootStep
+from talos_stacks.machineconfig.schematic import Schematic
 from talos_stacks.machinery.pki import SERVER_AUTH
 from talos_stacks.simulator.machine.pki import new_ca, server_context
 from talos_stacks.topology import load
@@ -143,3 +147,28 @@ async def test_bmc_of_a_configured_node_is_not_contacted(lab, emulator, bmc):
 async def test_doctor_blocks_on_a_configured_node_that_is_off(lab, bmc):
     (diagnosis,) = await diagnose_bmcs(topology_in(lab, bmc(OFF)), SECRETS, [])
     assert diagnosis.state == "bad" and "replace small-worker" in diagnosis.hint
+
+
+async def test_mirror_is_checked_before_a_boot_and_discovery_keeps_the_halt(lab, emulator, bmc, monkeypatch):
+    statuses, paths, lines = [206, 200, 302, 404], [], []
+
+    class Mirror(BaseHTTPRequestHandler):
+        def do_GET(self):
+            paths.append(self.path)
+            self.send_response(statuses.pop(0) if self.headers["Range"] else 400)
+            self.end_headers()
+
+    monkeypatch.setenv("no_proxy", "*")
+    with serve_in_thread(HTTPServer(("127.0.0.1", 0), Mirror)) as url:
+        topology = topology_in(lab, bmc(OFF) | {"isoMirror": f"{url}/talos/"})
+        stock = Schematic.of(topology.images["default"]).id
+        monkeypatch.setattr(ImageFactory, "register", AsyncMock(return_value=stock))
+        monkeypatch.setattr(ImageFactory, "build", AsyncMock())
+        control = ServerControl(topology, topology.nodes[1], SECRETS, None, WaitOptions(report=lines.append))
+        for warnings in range(3):
+            assert await control.plan(may_boot=True) is BootStep.BOOT
+            assert len(lines) == warnings
+        with pytest.raises(OperationError, match=f"isoMirror lacks {url}/talos/image/.*; copy https://"):
+            await control.plan(may_boot=True)
+    assert set(paths) == {f"/talos/image/{stock}/{topology.versions.talos}/metal-amd64.iso"}
+    assert set(emulator.requests) == {"GET"}

@@ -85,3 +85,17 @@ def test_cluster_can_be_booted_but_not_deployed_without_what_discover_writes():
     assert [node.name for node in load_for_boot(cluster).nodes] == [node["name"] for node in cluster["nodes"]]
     with pytest.raises(TopologyError, match="installDisk: is empty; select a disk, or run `talos-stacks discover"):
         load(cluster)
+
+
+def test_iso_enrolls_its_keys_on_request():
+    cluster, keys = cluster_with({}), {"includeWellKnownCertificates": True, "enrollKeys": "force"}
+    cluster["images"] = {"default": {"secureBoot": True, "customization": {"secureboot": keys}}}
+    # The ID depends on the order of the Image Factory's struct.
+    assert iso_of(cluster).schematic.yaml.endswith("enrollKeys: force\n        includeWellKnownCertificates: true\n")
+
+
+@pytest.mark.parametrize("url", ["nfs://host/a", "http://host/a?token=hunter22", "http://a:hunter22@host", "host", 5])
+def test_mirror_must_be_a_plain_url(url):
+    with pytest.raises(TopologyError, match="isoMirror") as raised:
+        load(cluster_with({"isoMirror": url}))
+    assert "hunter22" not in str(raised.value)

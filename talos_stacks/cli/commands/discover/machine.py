@@ -10,7 +10,7 @@ from talos_stacks.cli.project.inventory import Record
 from talos_stacks.clients.talos.hardware import Disk, Hardware, Link, is_drive, is_physical
 from talos_stacks.clients.talos.system import System
 
-NOT_LOCAL = ("", "iscsi")
+NOT_LOCAL = ("", "dm", "iscsi")
 """The transports of RAID and device-mapper devices, and of the volumes of pods."""
 _BOOT_LABELS = ("TALOS", "VENTOY", "VTOYEFI")
 """The volume labels of Talos's ISO (pkg/imager/iso/iso.go) after a copy to FAT, and of a Ventoy stick."""

@@ -10,6 +10,7 @@ from talos_stacks.cli.commands.discover.display import describe_disk
 from talos_stacks.cli.commands.discover.machine import Machine
 from talos_stacks.clients.talos.hardware import Disk
 from talos_stacks.findings import join_names
+from talos_stacks.lifecycle.inspection.disk_contents import data_fault, foreign_formats
 from talos_stacks.migration.yaml_writer import Blank
 from talos_stacks.topology.node_ranges import machine_types, mapping
 
@@ -101,6 +102,8 @@ class _DiskSettings:
         if problem:
             fix = "correct it, or remove it and run discover again"
             self._member.problems.append(f"{key}: {json.dumps(selector)} {problem}; {fix}")
+        elif installs and matches:
+            self._warn_about_data(key, matches[0])
         self._taken += matches or []
         self._is_undecided |= installs and (matches is None or bool(problem))
         return True
@@ -120,10 +123,17 @@ class _DiskSettings:
         system = [disk for disk in self._machine.drives if disk.dev_path == self._machine.hardware.system_disk]
         options = system or self._free_disks()
         disk = system[0] if system and self._machine.is_configured else disks.obvious_choice(options)
+        if disk and not system and foreign_formats(self._machine.hardware, disk.dev_path):
+            disk = None
         disk = disk or self._ask("Which disk should Talos ERASE and install to on {}?", options)
-        if disk and not system and (contents := self._machine.contents(disk)):
-            self._member.warnings.append(f"{key}: {disk.dev_path} has {'+'.join(contents)}, which `up` will erase")
+        if disk:
+            self._warn_about_data(key, disk)
         return self._selector(key, disk, options)
+
+    def _warn_about_data(self, key: str, disk: Disk) -> None:
+        hardware = self._machine.hardware
+        if not hardware.system_disk and (fault := data_fault(hardware, disk.dev_path, self._member.node["name"])):
+            self._member.warnings.append(f"{key}: {fault.problem}, so `up` will stop; {fault.hint}")
 
     def _select_data_disk(self, key: str, is_last: bool) -> object:
         options = [disk for disk in self._free_disks() if disk.dev_path != self._machine.hardware.system_disk]

@@ -55,6 +55,8 @@ async def _diagnose(topology: Topology, node: Node, bmc: Bmc, secrets: Mapping[s
     redfish, responds = connect(bmc, secrets), await in_thread(is_reachable, node)
     try:
         server, images = await in_thread(redfish.read), await in_thread(redfish.inserted_images)
+        if not responds:
+            await in_thread(redfish.check_can_boot)
     except RedfishError as error:  # no update needs the BMC of a running node
         return result("notice" if responds and not is_new else "bad", error.message, error.hint)
     if responds:

@@ -14,6 +14,7 @@ from talos_stacks.machineconfig.placeholder import has_placeholder, with_all_mar
 from talos_stacks.pulumi_cli.tools import PULUMI, find_tool
 from talos_stacks.pulumi_state import StateIndex, tokens
 from talos_stacks.topology import Node
+from talos_stacks.topology.platforms.bare_metal.node import bmc_of
 
 _CONCURRENCY = 64
 _TIMEOUT_SECONDS = 5.0
@@ -43,7 +44,9 @@ async def _check_all(prepared: PreparedStack, new: set[str]) -> list[list[Diagno
             if config is None:
                 return [Diagnosis("hardware", "notice", f"{node.name}: only `up` can check it, with its secrets")]
             try:
-                fit = await check_fit(client, topology, node, config, dry_run=node.name in new)
+                is_new = node.name in new
+                reinstalls = is_new and bmc_of(node) is not None
+                fit = await check_fit(client, topology, node, config, dry_run=is_new, reinstalls=reinstalls)
                 return list(_diagnose(node, fit, config))
             except TalosError as error:
                 return [Diagnosis("hardware", "notice", f"not checked: {error}")]

@@ -11,6 +11,7 @@ from talos_stacks.cli.commands.status.desired import APPLIED, DIFFERS, STAGED, T
 from talos_stacks.clients.talos.models import Stage
 from talos_stacks.health.members import describe_unknown_member
 from talos_stacks.health.node_status import NodeReport
+from talos_stacks.lifecycle.inspection.probes import SECURE_BOOT_OFF
 from talos_stacks.lifecycle.node.annotations import marker_in
 from talos_stacks.lifecycle.rotation.spec import KINDS
 from talos_stacks.topology import Node, Topology
@@ -72,7 +73,7 @@ class Status:
             nodes,
             findings,
             tuple(_pending_changes(desired, observed)),
-            (*notes, *_held_notes(desired, observed)),
+            (*notes, *_held_notes(desired, observed), *_secure_boot_notes(observed)),
         )
 
 
@@ -113,6 +114,13 @@ def _pending_changes(desired: DesiredState, observed: ClusterObservation) -> Ite
     yield from (f"{name}: remove it from the cluster" for name in leaving)
     yield from (f"{name}: delete its VM" for name in desired.leftover_machines)
     yield from _pending_migrations(desired.topology, observed)
+
+
+def _secure_boot_notes(observed: ClusterObservation) -> Iterator[str]:
+    """A node without Secure Boot is healthy, and must not hold up the stacks that follow this one."""
+    for name, inspection in observed.inspections.items():
+        if SECURE_BOOT_OFF in inspection.all_faults:
+            yield f"{name}: {SECURE_BOOT_OFF}"
 
 
 def _held_notes(desired: DesiredState, observed: ClusterObservation) -> Iterator[str]:
@@ -208,7 +216,7 @@ def _node_findings(topology: Topology, observed: ClusterObservation) -> Iterator
         if report.installation:
             yield f"{node.name}: {report.installation}"
         if inspection := observed.inspections.get(node.name):
-            yield from (f"{node.name}: {fault}" for fault in inspection.all_faults)
+            yield from (f"{node.name}: {fault}" for fault in inspection.all_faults if fault != SECURE_BOOT_OFF)
             yield from (f"{node.name}: cannot check its {name}: {error}" for name, error in inspection.unknown.items())
         if report.time is False:
             yield f"{node.name}: its clock is not synchronized"

@@ -229,6 +229,7 @@ class Server(OpenStackResource):
                 "mac": mac(str(get(state, "networks", 0, "port"))),
                 "talos_version": image["version"],
                 "schematic": image["schematic"],
+                "secure_boot": image.get("secure_boot", False),
             }
         )
 

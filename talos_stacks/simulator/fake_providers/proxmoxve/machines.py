@@ -28,6 +28,7 @@ def hardware(uuid: str, planned: Properties, image: Mapping[str, Any]) -> dict[s
         "mac": get(planned, "networkDevices", 0, "macAddress", default=""),
         "talos_version": image["version"],
         "schematic": image["schematic"],
+        "secure_boot": image.get("secure_boot", False),
         "memory": get(planned, "memory", "dedicated", default=512),
     }
 

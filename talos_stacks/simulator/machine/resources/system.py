@@ -27,7 +27,7 @@ def _memory_stats(session: ResourceContext) -> Iterator[Item]:
 
 
 def _security_state(session: ResourceContext) -> Iterator[Item]:
-    is_secure = kernel.is_secure_boot(session.entry.image)
+    is_secure = session.hardware.secure_boot or kernel.is_secure_boot(session.entry.image)
     spec = specs.SecurityStateSpec(secure_boot=is_secure, booted_with_uki=is_secure or session.hardware.uefi)
     yield Item.of("securitystate", spec)
 

@@ -7,9 +7,10 @@ from urllib.parse import urlsplit
 from pydantic import Field, model_validator
 
 from talos_stacks.topology.model import Model, reject
-from talos_stacks.topology.types import Flag, Interface, matching, parse_https, secret_name, typed
+from talos_stacks.topology.types import Flag, Interface, matching, parse_https, parse_url, secret_name, typed
 
 _SYSTEM = r"/redfish/v1/Systems/[^/]+"
+_MIRROR = r"https?://[^\s?#]+"
 _FINGERPRINT = r"[0-9A-Fa-f]{2}(:?[0-9A-Fa-f]{2}){31}"
 _parse_fingerprint = matching(_FINGERPRINT, "a SHA-256 fingerprint", "use the 64 digits that `doctor` shows")
 _CERTIFICATES = r"(\s*-----BEGIN CERTIFICATE-----[A-Za-z0-9+/=\s]+-----END CERTIFICATE-----)+\s*"
@@ -20,6 +21,13 @@ def _parse_url(raw: object) -> str:
     if not re.fullmatch(f"(/redfish/v1|{_SYSTEM})?/?", urlsplit(url).path):
         reject("is not the URL of a BMC or a Redfish system", "use https://HOST or https://HOST/redfish/v1/Systems/ID")
     return url
+
+
+def _parse_mirror(raw: object) -> str:
+    what, form = "the URL of a mirror", "use http://HOST/PATH or https://HOST/PATH, without a query"
+    if not (parse_url(raw, what, form).hostname and re.fullmatch(_MIRROR, str(raw))):
+        reject(f"is not {what}", form, hidden="?" in str(raw))
+    return str(raw).rstrip("/")
 
 
 def _parse_ca(raw: object) -> str:
@@ -48,6 +56,9 @@ class Bmc(Model):
     power_off: Flag = False
     """Power the server off when its node is removed, instead of leaving it in maintenance mode. Without DHCP, it is
     always powered off, because it loses its address."""
+    iso_mirror: Annotated[str, *typed(_parse_mirror, "http://10.0.0.5/talos", _MIRROR)] | None = None
+    """A web server from which the BMC reads the ISO, at the same path as on the Image Factory. A BMC that streams the
+    ISO needs range requests, which the Image Factory does not serve."""
 
     @property
     def origin(self) -> str:

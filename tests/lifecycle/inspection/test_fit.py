@@ -1,0 +1,128 @@
+"""What the hardware check accepts on a new machine: the data on its disks, and the carrier of its ports."""
+
+from ipaddress import ip_address
+from unittest.mock import AsyncMock
+
+import pytest
+
+from talos_stacks.clients.talos.gen.resources_pb2 import DiscoveredVolumeSpec as Content
+from talos_stacks.lifecycle.inspection import fit
+from talos_stacks.lifecycle.inspection.disk_contents import DISK_DATA, data_fault
+from talos_stacks.lifecycle.inspection.links import carrier_faults
+from talos_stacks.topology import load
+from tests.e2e.support.small import small_cluster
+from tests.lifecycle.inspection.support import GIB, config, hardware, interfaces, ports, problems
+from tests.simulator.machine.devices import ENCRYPTION, document, volume
+
+MAIN = "version: v1alpha1\nmachine: {type: worker, install: {disk: /dev/vda}}"
+ADDRESS = {"addresses": ["10.0.0.2/24"]}
+
+
+def whole(name, disk="/dev/vda"):
+    return [Content(dev_path=disk, name=name)]
+
+
+def partitions(formats, size=0):
+    return whole("gpt") + [
+        Content(dev_path=f"/dev/vda{number}", parent_dev_path="/dev/vda", partition_label=label, name=name, size=size)
+        for number, (label, name) in enumerate(formats.items(), 1)
+    ]
+
+
+@pytest.fixture
+def errors(monkeypatch):
+    async def check(contents, *documents, system_disk="", waivers=(), **options):
+        monkeypatch.setattr(fit, "read_hardware", AsyncMock(return_value=hardware(system_disk, contents)))
+        topology = load(small_cluster("bare-metal") | {"waivers": [*waivers]})
+        text = "\n---\n".join((MAIN, *documents))
+        result = await fit.check_fit(AsyncMock(), topology, topology.nodes[1], text, **options)
+        return "\n".join(problems(result.errors))
+
+    return check
+
+
+@pytest.mark.parametrize(
+    "contents",
+    [
+        *map(whole, ("bluestore", "lvm2-pv", "iso9660", "luks")),
+        *map(partitions, ({"EFI": "vfat", "root": "ext4"}, {"": ""}, {"u-local": "xfs"})),
+    ],
+)
+async def test_data_on_the_install_disk_blocks(errors, contents):
+    assert "which the installation would erase" in await errors(contents)
+
+
+@pytest.mark.parametrize("node", [None, "small-controlplane", "small-worker"])
+@pytest.mark.parametrize("value", [None, "installDisk", DISK_DATA])
+async def test_only_a_waiver_for_that_node_and_fault_allows_erasing(errors, node, value):
+    waiver = {"check": "node-fault", "reason": "the pool is gone", "node": node, "value": value}
+    is_allowed = not await errors(whole("bluestore"), waivers=[waiver])
+    assert is_allowed == ((node, value) == ("small-worker", DISK_DATA))
+
+
+@pytest.mark.parametrize("system_disk", ["", "/dev/vda"])
+@pytest.mark.parametrize("reinstalls", [False, True])
+async def test_reset_node_rejoins_on_its_own_disk(errors, system_disk, reinstalls):
+    left = partitions({"EFI": "vfat", "BIOS": "", "EPHEMERAL": "luks", "r-osd": "bluestore"})
+    assert await errors(left + whole("bluestore", "/dev/sda"), system_disk=system_disk, reinstalls=reinstalls) == ""
+
+
+def test_migration_in_place_erases_an_operating_system_but_no_storage_disk():
+    disks = (partitions({"": "ext4"}), partitions({"": "bluestore"}), whole("lvm2-pv"))
+    faults = (data_fault(hardware(contents=contents), "/dev/vda", "a", replaces_system=True) for contents in disks)
+    assert [fault.blocks for fault in faults] == [False, True, True]
+
+
+async def test_space_of_an_installation_is_free_if_a_wipe_follows(errors):
+    full = partitions({"EPHEMERAL": "xfs"}, 12 * GIB)
+    volumes = document("VolumeConfig", name="EPHEMERAL", provisioning={"maxSize": "4GiB"}), volume("a", "system_disk")
+    assert "0.0 GiB free" in await errors(full, *volumes, system_disk="/dev/vda")
+    assert await errors(full, *volumes, system_disk="/dev/vda", reinstalls=True) == ""
+
+
+def disk_volume(name, serial="NVME1", **values):
+    provisioning = {"diskSelector": {"match": f'disk.serial == "{serial}"'}}
+    return document("UserVolumeConfig", name=name, volumeType="disk", provisioning=provisioning, **values)
+
+
+@pytest.mark.parametrize(
+    ("volumes", "found", "expected"),
+    [
+        ([disk_volume("a")], "xfs", ""),
+        ([disk_volume("a", encryption=ENCRYPTION)], "luks", ""),
+        ([disk_volume("a", filesystem={"type": "ext4"})], "ext4", ""),
+        ([disk_volume("a")], "gpt", "/dev/nvme0n1 is formatted as gpt instead of xfs"),
+        ([disk_volume("a", encryption=ENCRYPTION)], "xfs", "/dev/nvme0n1 is formatted as xfs instead of luks"),
+        ([disk_volume("a", "SYS1")], "", "Talos uses /dev/vda"),
+        ([disk_volume("a"), disk_volume("b")], "", "volume u-a uses /dev/nvme0n1"),
+    ],
+)
+async def test_whole_disk_volume_needs_an_unused_disk_of_its_format(errors, volumes, found, expected):
+    assert (await errors(whole(found, "/dev/nvme0n1"), *volumes)).rpartition(", but ")[2] == expected
+
+
+def vlan_on_bond(*members):
+    return interfaces({"interface": "bond0", "bond": {"interfaces": members}, "vlans": [{"vlanId": 7, **ADDRESS}]})
+
+
+ALIASED = config(
+    document("LinkAliasConfig", name="net0", selector={"match": 'link.bus_path == "0000:18:00.2"'}),
+    document("BondConfig", name="bond0", links=["net0"], addresses=[{"address": "10.0.0.2/24"}]),
+)
+
+
+@pytest.mark.parametrize(
+    ("wanted", "blocks"),
+    [
+        (interfaces({"interface": "eno1", **ADDRESS}, {"interface": "eno2"}), []),
+        (interfaces({"interface": "eno2", **ADDRESS}), [True]),
+        (vlan_on_bond("eno1", "eno2"), [False]),
+        (vlan_on_bond("eno2"), [True]),
+        (ALIASED, [True]),
+    ],
+)
+def test_address_needs_a_port_with_a_carrier_if_any_port_reports_one(wanted, blocks):
+    links, address = ports(), ip_address("10.0.0.2")
+    assert not list(carrier_faults(wanted, links, address))
+    links["eno1"].link_state = True
+    assert [fault.blocks for fault in carrier_faults(wanted, links, address)] == blocks
