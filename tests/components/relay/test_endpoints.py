@@ -13,7 +13,7 @@ from talos_stacks.machinery import client_certificate, generate_secrets
 from talos_stacks.machinery.secrets import encode_pem
 from talos_stacks.pulumi_state import StateResource
 
-NODE, RELAY, STALE = SimpleNamespace(name="a"), "127.0.0.1:2", "127.0.0.1:1"
+NODE, RELAY, STALE = SimpleNamespace(name="a", hold=False), "127.0.0.1:2", "127.0.0.1:1"
 INPUTS = {"node": "fd00::1", "machineConfigurationInput": "old"}
 
 

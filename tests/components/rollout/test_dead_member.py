@@ -28,7 +28,7 @@ DEAD = SimpleNamespace(is_reporting=False, is_foreign=False)
 async def test_node_is_deleted_only_if_talos_and_its_kubelet_are_silent(monkeypatch, name, responds, node, is_deleted):
     topology, member, machine_node = lab_topology(), AsyncMock(), AsyncMock()
     machine_node.read.side_effect = [node]
-    monkeypatch.setattr(dead_member, "not_ready", AsyncMock(return_value=[] if responds else [name]))
+    monkeypatch.setattr(dead_member, "find_failing", AsyncMock(return_value=[] if responds else [name]))
     monkeypatch.setattr("talos_stacks.lifecycle.node.etcd_member.EtcdMembership", lambda *_: member)
     monkeypatch.setattr("talos_stacks.lifecycle.node.kubernetes_node.MachineNode", lambda *_: machine_node)
     is_gone = await dead_member.remove_dead_member(topology, topology.node(name), Credentials(b"", b"", b""))

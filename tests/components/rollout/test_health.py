@@ -15,6 +15,7 @@ async def test_slow_node_does_not_count_as_unhealthy(monkeypatch):
         return {node.name for node, _ in checks} & failing
 
     monkeypatch.setattr(health, "not_ready", not_ready)
+    monkeypatch.setattr(health, "find_failing", not_ready)
     topology = lab_topology()
     probe = health.HealthProbe(topology, (), AsyncMock(return_value=CREDENTIALS), WaitOptions())
     (await probe.leases()).find_cut_off = AsyncMock(return_value=frozenset())
