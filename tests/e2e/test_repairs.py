@@ -107,11 +107,8 @@ def test_cloud_gets_no_second_cluster_while_ids_are_missing(rehearsal: Rehearsal
 
 
 @pytest.mark.exhaustive
-def test_quota_is_raised_during_the_alarm_and_a_lost_disk_is_restored(rehearsal: Rehearsal, tmp_path) -> None:
-    identity, snapshot = tmp_path / "identity", str(tmp_path / "snapshot.db.age")
-    identity.write_text(keys.new_identity())
-    backup = {"recipients": [keys.recipient_of(identity.read_text())], "to": "backups"}
-    use_small_cluster(rehearsal, "bare-metal", backup=backup)
+def test_quota_is_raised_during_the_alarm(rehearsal: Rehearsal) -> None:
+    use_small_cluster(rehearsal, "bare-metal")
     with rehearsal.deployed():
         since = len(rehearsal.journal())
         rehearsal.call(etcd_api.raise_alarm, etcd_api.talos_identity(rehearsal.run.folder), ADDRESS, "NOSPACE")
@@ -121,6 +118,15 @@ def test_quota_is_raised_during_the_alarm_and_a_lost_disk_is_restored(rehearsal:
         assert rehearsal.machines_with("boot", since) == [CONTROL_PLANE]
         assert "cleared the NOSPACE alarm" in rehearsal.cli("etcd", "disarm")
 
+
+@pytest.mark.exhaustive
+def test_only_control_plane_is_restored_to_an_empty_disk(rehearsal: Rehearsal, tmp_path) -> None:
+    identity, snapshot = tmp_path / "identity", str(tmp_path / "snapshot.db.age")
+    identity.write_text(keys.new_identity())
+    backup = {"recipients": [keys.recipient_of(identity.read_text())], "to": "backups"}
+    use_small_cluster(rehearsal, "bare-metal", backup=backup, nodes=small_cluster("bare-metal")["nodes"][:1])
+    with rehearsal.deployed():
+        since = len(rehearsal.journal())
         rehearsal.cli("etcd", "snapshot", "--out", snapshot)
         rehearsal.call(reset_node, rehearsal.talosconfig(), ADDRESS, False)
         eventually(lambda: rehearsal.machines_with("maintenance", since), what="maintenance mode")
