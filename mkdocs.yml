@@ -41,6 +41,7 @@ nav:
       - how-to/openstack.md
       - how-to/scaleway.md
       - how-to/deploy.md
+      - how-to/rehearse.md
       - how-to/networking.md
       - how-to/network-changes.md
       - how-to/change-address.md
@@ -102,5 +103,6 @@ nav:
       - reference/upgrade-notes.md
   - For maintainers:
       - maintainers/verification.md
+      - maintainers/guarantees.md
       - maintainers/test-on-real-machines.md
       - maintainers/build.md

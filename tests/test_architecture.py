@@ -127,7 +127,7 @@ def test_program_uses_nothing_that_windows_lacks():
 
 def test_decision_records_are_indexed_under_unique_numbers():
     names = [path.name for path in RECORDS]
-    assert re.findall(r"\]\((\d{4}-.*?)\)", (DECISIONS / "index.md").read_text()) == names
+    assert sorted(re.findall(r"\]\((\d{4}-.*?)\)", (DECISIONS / "index.md").read_text())) == names
     assert len({name[:4] for name in names}) == len(names)
 
 

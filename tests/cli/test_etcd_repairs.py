@@ -2,11 +2,12 @@
 
 from dataclasses import replace
 from pathlib import Path
-from unittest.mock import AsyncMock
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 
 from talos_stacks.cli.deployed import state
+from talos_stacks.cli.errors import CliError
 from talos_stacks.clients.talos import Client
 from talos_stacks.lifecycle.snapshots.encryption import SnapshotFile
 from talos_stacks.pulumi_cli.stack import PulumiStack
@@ -75,6 +76,24 @@ async def test_truncated_copy_of_a_database_is_not_stored(commands, monkeypatch)
     monkeypatch.setattr(Client, "download", first_pages)
     assert "truncated after 8192 bytes" in await fail(commands, "etcd", "snapshot", "--copy-from", "cp1")
     assert not list((commands.folder / "backups").iterdir())
+
+
+@pytest.mark.parametrize("command", ["reset", "etcd rejoin"])
+async def test_member_is_not_erased_if_the_snapshot_cannot_be_stored(commands, command):
+    commands.cluster["backup"]["to"] = "Pulumi.yaml/snapshots"
+    assert "Pulumi.yaml/snapshots" in await fail(commands, *command.split(), "cp2", "--yes")
+    assert not commands.lab.events("node-cordoned") and not commands.lab.events("reset")
+
+
+async def test_restore_asks_again_if_the_current_data_cannot_be_saved(commands, monkeypatch):
+    snapshot = str(commands.folder / "old.db.age")
+    await succeed(commands, "etcd", "snapshot", "--out", snapshot)
+    commands.cluster["backup"]["to"] = "Pulumi.yaml/snapshots"
+    (commands.folder / "backups").touch()
+    confirm = Mock(side_effect=[None, CliError("declined")])
+    monkeypatch.setattr("talos_stacks.cli.commands.etcd.restore.confirm", confirm)
+    assert "declined" in await fail(commands, "etcd", "restore", snapshot, "--discard-current")
+    assert "could not be saved" in confirm.call_args.args[1] and not commands.lab.events("reset")
 
 
 async def test_rejoin_repairs_the_corrupt_member_and_no_other(commands):

@@ -78,6 +78,14 @@ async def test_nothing_is_rebooted_without_valid_names_and_confirmation(commands
     assert code == 1 and message in err and reboots(commands.lab) == before
 
 
+async def test_held_node_is_left_out_and_cannot_be_named(commands: Commands) -> None:
+    commands.cluster["nodes"][-1]["hold"] = True
+    _, _, err = await commands.run("reboot", "--all")
+    assert "3 nodes of demo will be rebooted:\n  batches: [cp1] [cp2] [cp3]\n" in err
+    code, _, err = await commands.run("reboot", "w1", "--yes")
+    assert code == 1 and "w1 is held" in err
+
+
 async def test_node_with_an_unfinished_upgrade_is_not_rebooted(commands: Commands) -> None:
     nodes, marker = (await api(commands.lab)).nodes, Marker(Phase.INSTALLED, "boot", "image")
     await nodes.patch("w1", {"metadata": {"annotations": {ANNOTATION: marker.text}}})

@@ -2,7 +2,7 @@
 
 import os
 import platform
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from importlib import metadata
 from pathlib import Path
 
@@ -28,24 +28,26 @@ def write(path: Path, measurements: Sequence[Measurement], speed: float) -> None
 
 def _creation_section(measurements: Sequence[Measurement], speed: float) -> str:
     head = ["nodes", "resources", "state", "up", "critical path: install", "critical path: join", "up / critical path"]
-    rows = []
+    rows, costs = [], {}
     for result in measurements:
         if creation := result.creation:
             path = creation.critical_path
             row = [str(result.nodes), str(result.state.resources), f"{result.state.megabytes:.1f} MB"]
             row += [f"{seconds:.1f} s" for seconds in (creation.up.wall, path.installing, path.joining)]
-            rows.append([*row, f"**{creation.ratio:.2f}**", *(_use([creation.up], kind) for kind in _CREATION_KINDS)])
-    return _section(f"simulated at {speed:g} times real speed", [*head, *_CREATION_KINDS], rows)
+            rows.append([*row, f"**{creation.ratio:.2f}**"])
+            costs[result.nodes] = [creation.up]
+    return _section(f"simulated at {speed:g} times real speed", head, rows, _process_table(_CREATION_KINDS, costs))
 
 
 def _preview_section(measurements: Sequence[Measurement]) -> str:
     head = ["nodes", "resources", "preview", "baseline", "preview / baseline"]
-    rows, rounds = [], 0
+    rows, costs, rounds = [], {}, 0
     for result in measurements:
         if previews := result.previews:
             rounds = len(previews.cluster)
             rows.append(_preview_row(result, previews))
-    return _section(f"medians of {rounds}", [*head, *_PREVIEW_KINDS], rows)
+            costs[result.nodes] = previews.cluster
+    return _section(f"medians of {rounds}", head, rows, _process_table(_PREVIEW_KINDS, costs))
 
 
 def _preview_row(result: Measurement, previews: Previews) -> list[str]:
@@ -53,13 +55,18 @@ def _preview_row(result: Measurement, previews: Previews) -> list[str]:
         str(result.nodes),
         f"{result.state.resources}, {result.state.custom} custom",
         *(f"{wall(previews.cluster):.2f} s", f"{wall(previews.baseline):.2f} s", f"**{previews.ratio:.2f}**"),
-        *(_use(previews.cluster, kind) for kind in _PREVIEW_KINDS),
     ]
 
 
-def _section(method: str, head: Sequence[str], rows: Sequence[Sequence[str]]) -> str:
+def _process_table(kinds: Sequence[str], costs: Mapping[int, list[Cost]]) -> str:
+    """Return a row for each kind of process, with a column for each number of nodes."""
+    head = ["CPU time, peak memory", *(f"{nodes} nodes" for nodes in costs)]
+    return _table(head, [[kind, *(_use(runs, kind) for runs in costs.values())] for kind in kinds])
+
+
+def _section(method: str, head: Sequence[str], rows: Sequence[Sequence[str]], processes: str) -> str:
     """Return the environment and the results, or an empty string if there are no results."""
-    return f"{_environment(method)}\n\n{_table(head, rows)}" if rows else ""
+    return f"{_environment(method)}\n\n{_table(head, rows)}\n\n{processes}" if rows else ""
 
 
 def _environment(method: str) -> str:
@@ -69,7 +76,7 @@ def _environment(method: str) -> str:
     plugin = "the real Talos plugin" if uses_real_plugins() else "the lab's fake Talos plugin"
     return (
         f"With {plugin}, {', '.join(versions)}; {os.cpu_count()} cores, {memory:.0f} GB; {method}; "
-        f"final load average {os.getloadavg()[0]:.1f}. For each process: CPU time and peak memory."
+        f"final load average {os.getloadavg()[0]:.1f}."
     )
 
 

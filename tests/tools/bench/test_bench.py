@@ -90,6 +90,7 @@ def test_measuring_one_part_keeps_the_other_table(tmp_path: Path) -> None:
     report.write(document, [measured(500, preview=5)], speed=20)
     text = document.read_text()
     assert "**3.00**" in text and "**4.00**" not in text and "**5.00**" in text
+    assert "| 13 nodes |\n| --- | --- |\n| engine | 1.0 s, 640 MB |\n" in text
 
 
 def test_upgrade_critical_path_is_longest_sequence_of_machines() -> None:
