@@ -1,7 +1,7 @@
 """Syncing manifests from the control planes' lists to Kubernetes, and the cases in which nothing may be pruned."""
 
 import json
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from types import SimpleNamespace
 from typing import Any
 from unittest.mock import AsyncMock
@@ -9,7 +9,7 @@ from unittest.mock import AsyncMock
 import pytest
 import yaml
 
-from talos_stacks.clients.kubernetes import Client, inventory
+from talos_stacks.clients.kubernetes import Client, inventory, rollouts
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.health.conditions import API_RESPONDS, KUBELET, Condition, Unmet
@@ -226,6 +226,24 @@ async def test_rollouts_are_only_awaited_with_a_ready_node(cluster: Cluster) -> 
         OperationError, match=r"waited .* for the manifests' workloads.*Deployment default/web: 0 of 1 pods"
     ):
         await cluster.sync()
+
+
+async def test_stuck_daemon_set_is_not_awaited_if_every_dead_node_is_held(cluster: Cluster, monkeypatch) -> None:
+    agent = {"apiVersion": "apps/v1", "kind": "DaemonSet", "metadata": {"name": "agent"}, "spec": {}}
+    cluster.control_planes["cp1"].lists["99-own"] = [agent]
+    for name, ready in (("a", "True"), ("b", "Unknown"), ("c", "Unknown")):
+        status = {"conditions": [{"type": "Ready", "status": ready}]}
+        cluster.store.objects[f"{NODES}/{name}"] = {"metadata": {"name": name}, "status": status}
+    monkeypatch.setattr(rollouts, "read_pending_reason", AsyncMock(return_value="1 of 3 pods are updated"))
+
+    async def sync(*held: str) -> None:
+        manifests = replace(cluster.manifests, held=held)
+        await sync_manifests(manifests, NO_CREDENTIALS, cluster.messages.append, prunes=True)
+
+    with pytest.raises(OperationError, match="DaemonSet default/agent"):
+        await sync("b")
+    await sync("b", "c")
+    assert any("not waiting for a rollout that a held node can stop" in line for line in cluster.messages)
 
 
 async def test_empty_manifest_list_is_reported_and_changes_nothing(cluster: Cluster) -> None:
