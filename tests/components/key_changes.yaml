@@ -86,7 +86,7 @@ stack:
     - {name: cp-01, role: controlplane, zone: a, address: 10.10.1.111}
     - {name: cp-02, role: controlplane, zone: b, address: 10.10.2.112}
     - {name: cp-03, role: controlplane, zone: c, address: 10.10.3.113}
-    - {name: worker-01, role: worker, zone: c, address: 10.10.3.21, image: own, retire: false, diskEncryption: {tpm: false, kms: https://kms.example.net, nodeID: true, passphrase: diskPassphrase}, data: {rack: 4}, otherLinks: {<<: *links, storage: {port: {mac: BC:24:11:00:00:09, busPath: "0000:19:00.0", driver: ixgbe}}}}
+    - {name: worker-01, role: worker, zone: c, address: 10.10.3.21, image: own, retire: false, hold: false, diskEncryption: {tpm: false, kms: https://kms.example.net, nodeID: true, passphrase: diskPassphrase}, data: {rack: 4}, otherLinks: {<<: *links, storage: {port: {mac: BC:24:11:00:00:09, busPath: "0000:19:00.0", driver: ixgbe}}}}
 
 platforms:
   bare-metal:

@@ -42,7 +42,7 @@ NOT_IN_MACHINE_CONFIG = (
         "waivers.*",
         "zones.*.storage",
     ),
-    *("nodes.*.bmc.*", "nodes.*.replaces", "nodes.*.retire"),
+    *("nodes.*.bmc.*", "nodes.*.replaces", "nodes.*.retire", "nodes.*.hold"),
     # Expanded into other keys of the nodes.
     *("nodes.*.count", "nodes.*.from", "roles.*.nodes", "zones.*.nodes"),
     # For the user's templates: find_unused_data reports what none of them reads.

@@ -80,7 +80,7 @@ CHECKED_ELSEWHERE = (
     ),
     Effect(
         "membership",
-        "nodes.{name,retire,replaces} roles.machineType bootstrap.* bootstrapNode kubeadm.*",
+        "nodes.{name,retire,hold,replaces} roles.machineType bootstrap.* bootstrapNode kubeadm.*",
         "The etcd member list, and the Nodes",
     ),
     Effect("time", "network.timeServers zones.timeServers", "`TimeStatus`"),
