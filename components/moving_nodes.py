@@ -9,6 +9,7 @@ from talos_stacks.clients.talos import Credentials
 from talos_stacks.findings import join_names
 from talos_stacks.lifecycle.address_move.spec import MANUAL, Move
 from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.lifecycle.node.routes import routes_during_moves
 from talos_stacks.pulumi_cli.invocation import invocations, is_partial_update
 from talos_stacks.topology import Node, Topology
 
@@ -56,7 +57,8 @@ class MovingNodes:
         control = MachineControl(self._power.is_running, self._update) if self._power.is_running else None
         work = asyncio.create_task(AddressMoves(self._topology, self._state, texts, credentials, control).run(moves))
         try:
-            await _unless_orphaned(work)
+            with routes_during_moves(self._topology, {move.node.name: move.old_address for move in moves}):
+                await _unless_orphaned(work)
         except OperationError as error:
             raise pulumi.RunError(str(error)) from None
         return self._machines

@@ -346,3 +346,14 @@ def test_kubernetes_upgrade_covers_nodes_that_joined_or_were_held_since_the_last
         "held",
         "joined",
     )
+
+
+def test_move_is_one_tried_reboot_and_erases_nothing(nodes: FakeNodes) -> None:
+    stack, name = read("lab", nodes.checkout), "lab-worker-01"
+    move = Step(
+        "update", "talos-lifecycle", "Membership", name, (), {"address": "127.0.10.9"}, {"address": "127.0.10.21"}
+    )
+    summary = build_preview(stack, PulumiPreview((move,), (), ()), nodes.state(stack), query_reapplied=True)
+    assert summary.rollout.steps[name][0] == NodeStep(StepKind.MOVE, drains=True, reboots=True, is_tried=True)
+    assert summary.has_changes and summary.rollout.rebooted == (name,) and not summary.rollout.erased
+    assert json_format.to_json(summary)["moving"] == [{"node": name, "from": "127.0.10.9", "to": "127.0.10.21"}]

@@ -45,7 +45,8 @@ def test_only_vm_moves_to_another_subnet_and_keeps_its_id(tmp_path: Path) -> Non
         move_to_another_subnet(stack)
         shown = stack.cli("up", "--yes")
         assert f"Drained and rebooted: {NODE}" in shown and f"{NODE}: 10.30.0.111 -> 10.31.0.150" in shown
-        assert "Unreachable" not in shown and "also still has" not in shown and "lock you out" not in shown
+        for false_alarm in ("Unreachable", "also still has", "lock you out", "could not be queried"):
+            assert false_alarm not in shown
         assert [it["id"] for it in stack.state() if it["type"].endswith(":VmLegacy")] == ["111"]
         assert stack.steps() == {}
         assert_moved_with_one_boot(stack, since)

@@ -152,3 +152,11 @@ def test_health_checks_without_objects_in_the_lab_are_named_and_left_out(rehears
     assert "fewest replicas  1 of 2" in output
     for text in (output, page(rehearsal)):
         assert "healthChecks[0] is rehearsed without its selectors" in text and "your Kafka objects" in text
+
+
+@pytest.mark.exhaustive
+def test_move_keeps_its_plan(rehearsal: Rehearsal) -> None:
+    del rehearsal.topology["nodes"][1:]
+    commit_project(rehearsal)
+    rehearsal.topology["nodes"][0]["address"] = "127.0.10.31"
+    assert "moved to 127.0.10.31" in rehearse(rehearsal)

@@ -2,7 +2,7 @@
 
 import hashlib
 import tempfile
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
 
@@ -14,6 +14,7 @@ from talos_stacks.cli.output.terminal import print_progress
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.findings import WARNING_PREFIX
 from talos_stacks.lifecycle.node.losses import describe_losses
+from talos_stacks.lifecycle.node.routes import routes_during_moves
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.pulumi_cli import locks
 from talos_stacks.pulumi_cli.lock_holders import can_read_locks, require_unlocked
@@ -55,19 +56,34 @@ class CommandLock:
                 yield check
 
 
-def loss_lines(context: ClusterContext, drained: Collection[str], erased: Collection[str] = ()) -> list[str]:
+def loss_lines(
+    context: ClusterContext,
+    drained: Collection[str],
+    erased: Collection[str] = (),
+    old_addresses: Mapping[str, str] | None = None,
+) -> list[str]:
     """Return the lines that warn of what is lost when these nodes are drained and erased."""
     topology = context.topology
     kubeadm = topology.migration.kubeadm.nodes if topology.migration else ()
     known: list[Node | KubeadmNode] = [*topology.nodes, *topology.retiring, *kubeadm]
     machines = {node.name: NodeRef.of(node) for node in known if node.name in drained}
-    lines = run_async(lambda: describe_losses([*machines.values()], erased, context.members, context.credentials))
+    moving = old_addresses or {}
+    servers = [
+        *(NodeRef(node.name, moving[node.name]) for node in context.members if node.name in moving),
+        *context.members,
+    ]
+    with routes_during_moves(topology, moving):
+        lines = run_async(lambda: describe_losses([*machines.values()], erased, servers, context.credentials))
     return [f"{WARNING_PREFIX}{lines[0]}", *lines[1:]] if lines else []
 
 
-def stack_loss_lines(stack: StackFile, drained: Collection[str], erased: Collection[str]) -> list[str]:
+def stack_loss_lines(
+    stack: StackFile, drained: Collection[str], erased: Collection[str], old_addresses: Mapping[str, str] | None = None
+) -> list[str]:
     """Return ``loss_lines`` for a command that has not read the state. A failure does not stop that command."""
     try:
-        return loss_lines(ClusterContext.of(stack, load_topology(stack), state.read(stack)), drained, erased)
+        return loss_lines(
+            ClusterContext.of(stack, load_topology(stack), state.read(stack)), drained, erased, old_addresses
+        )
     except CliError as error:
         return [f"{WARNING_PREFIX}it is unknown which pods and local volumes will be lost: {error}"]

@@ -10,7 +10,7 @@ from dataclasses import replace
 from urllib.parse import urlsplit
 
 from talos_stacks import progress
-from talos_stacks.clients.talos import ApplyMode, Credentials
+from talos_stacks.clients.talos import ApplyMode, Credentials, address_map
 from talos_stacks.clients.talos.hardware import read_addresses
 from talos_stacks.clients.talos.pool import Addressable, ClientPool
 from talos_stacks.health.conditions import WORKER, Condition, Unmet, control_plane
@@ -109,6 +109,8 @@ class NodeMove:
         tried = with_network_of(location.active, parse_configuration(self._config, location.version)).text
         if needs_lease:
             seconds = max(seconds, math.ceil(config_trial.SETTLE + renewal_timeout(tried)))
+        if not address_map.is_proxied(move.old_address):  # A proxy must not hide that this host loses its route.
+            address_map.record_direct(move.new.address)
         trial = AddressTrial(move, tried, self._config, seconds, self._credentials, self._wait_options)
         try:
             if not await trial.run(self._wait_for_lease if needs_lease else None):

@@ -1,6 +1,8 @@
 """Point this process's clients at the routes of a stack."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator, Mapping
+from contextlib import contextmanager
+from dataclasses import replace
 from ipaddress import IPv4Address, IPv6Address
 
 from talos_stacks.clients.talos import address_map
@@ -16,3 +18,15 @@ def use_routes(topology: Topology, left: Iterable[IPv4Address | IPv6Address] = (
         kubernetes=access.kubernetes_url.host_port if access.kubernetes_url else "",
     )
     address_map.use(port_forwards.forwarded_addresses(topology, left), proxies)
+
+
+@contextmanager
+def routes_during_moves(topology: Topology, old_addresses: Mapping[str, str]) -> Iterator[None]:
+    """Also know the control planes that move by their old addresses, as proxies and as API servers."""
+    forwards, proxies = address_map.in_use(), address_map.proxies_in_use()
+    old = [old_addresses[node.name] for node in topology.controlplanes if node.name in old_addresses]
+    address_map.use(forwards, replace(proxies, control_planes=[*proxies.control_planes, *old]))
+    try:
+        yield
+    finally:
+        address_map.use(forwards, proxies)

@@ -18,7 +18,7 @@ from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.clients.talos.kubernetes_images import COMPONENTS
 from talos_stacks.health.reconfigure import reconfigure_hint
-from talos_stacks.lifecycle.node.routes import use_routes
+from talos_stacks.lifecycle.node.routes import routes_during_moves, use_routes
 from talos_stacks.lifecycle.rollout.steps import RolloutPlan
 from talos_stacks.machineconfig.impact import FORMAT, Effect, Impact, effects, with_apply_mode
 from talos_stacks.machineconfig.manual_edits import manual_edits
@@ -135,6 +135,11 @@ class Preview:
         return edits
 
     @property
+    def old_addresses(self) -> dict[str, str]:
+        """The address that each moving node leaves."""
+        return {name: old for name, (old, _) in self.moving.items()}
+
+    @property
     def has_changes(self) -> bool:
         """Whether anything will change, or a node could not be checked."""
         node_changes = (
@@ -188,8 +193,9 @@ def build_preview(
     changes_nodes = reapplied or summary.rollout.steps or any(step.is_machine_update for step in digest.steps)
     if query_nodes or (query_reapplied and can_query and changes_nodes):
         use_routes(topology)
-        old_addresses = {name: old for name, (old, _) in summary.moving.items()}
-        answers = running_configs.fetch_at_either_address(nodes, old_addresses, accepted_credentials(nodes, state))
+        with routes_during_moves(topology, summary.old_addresses):
+            credentials = accepted_credentials(nodes, state)
+            answers = running_configs.fetch_at_either_address(nodes, summary.old_addresses, credentials)
         compared = [answer for answer in answers if query_nodes or answer.error or answer.node.name in reapplied]
         summary = _with_manual_edits(summary, prepared, state, compared)
         current |= {

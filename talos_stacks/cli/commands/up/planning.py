@@ -110,5 +110,5 @@ def _describe(stack: StackFile, preview: PulumiPreview, changes: Preview) -> lis
     if changes.rollout.drained:
         from talos_stacks.cli.deployed.outages import stack_loss_lines  # slow to import
 
-        lines += stack_loss_lines(stack, changes.rollout.drained, changes.rollout.erased)
+        lines += stack_loss_lines(stack, changes.rollout.drained, changes.rollout.erased, changes.old_addresses)
     return lines
