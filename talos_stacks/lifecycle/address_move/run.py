@@ -97,10 +97,12 @@ class NodeMove:
         await self._wait_for_lease()
 
     async def restore(self) -> None:
-        """Uncordon the node, and wait for the workload."""
+        """Replace the pods that have the old address, uncordon the node, and wait for the workload."""
         task = self._task_at(self._move.new)
         async with operation_context(task.timeout, self._credentials, self._report) as context:
-            await NodeOutage(task, *context).restore(self._prior)
+            outage = NodeOutage(task, *context)
+            await outage.node.replace_daemon_pods(self._move.old_address)
+            await outage.restore(self._prior)
         self._report(progress.activity(self._move.new, f"has moved from {self._move.old_address}"))
 
     async def _try_address(self, location: Location, *, needs_lease: bool) -> None:

@@ -8,6 +8,7 @@ from typing import TypeVar
 
 from talos_stacks.clients.kubernetes import Client, DrainError, KubernetesError, drain, nodes
 from talos_stacks.clients.kubernetes.drain import has_workload_pods
+from talos_stacks.clients.kubernetes.host_network import delete_daemon_pods_at
 from talos_stacks.clients.kubernetes.nodes import Node
 from talos_stacks.clients.kubernetes.volumes import volumes_to_detach
 from talos_stacks.clients.talos import Credentials, CredentialsError, NotReady, TalosError
@@ -232,6 +233,15 @@ class MachineNode:
         client = await self._api()
         if node := await self._find(client):
             await nodes.delete(client, node.name)
+
+    async def replace_daemon_pods(self, old_address: str) -> None:
+        """Have the DaemonSets recreate their pods that still have the machine's old address."""
+
+        async def delete(client: Client) -> None:
+            if node := await self._find(client):
+                await delete_daemon_pods_at(client, node.name, old_address)
+
+        await self._with_retries(delete)
 
     async def delete_old_name(self) -> None:
         """Delete the Node with the machine's old name, if it has registered another under a new name."""
