@@ -159,4 +159,5 @@ def test_move_keeps_its_plan(rehearsal: Rehearsal) -> None:
     del rehearsal.topology["nodes"][1:]
     commit_project(rehearsal)
     rehearsal.topology["nodes"][0]["address"] = "127.0.10.31"
-    assert "moved to 127.0.10.31" in rehearse(rehearsal)
+    rehearse(rehearsal)
+    assert "moved to 127.0.10.31" in page(rehearsal)
