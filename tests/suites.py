@@ -94,6 +94,7 @@ INTEGRATION = (
     "tests/cli/test_diff_fuzz.py",
     "tests/cli/test_diff_secrets.py",
     "tests/migration/talos/test_projects.py",
+    "tests/migration/talos/test_raise.py",
     "tests/migration/talos/test_round_trip.py",
     "tests/migration/talos/test_talos_provider.py",
     "tests/components/test_every_key.py",

@@ -2,6 +2,7 @@
 
 from collections.abc import Sequence
 
+from talos_stacks.machineconfig.contracts.parts import kept_fields, kept_kinds
 from talos_stacks.machineconfig.model import Patch
 from talos_stacks.machineconfig.paths import Path
 from talos_stacks.machinery import Bundle, GenerateArgs
@@ -14,7 +15,8 @@ def generate_args(
     topology: Topology, node: Node, patches: Sequence[Patch], bundle: Bundle, *, lenient: bool = False
 ) -> GenerateArgs:
     """Return the generation arguments for a node. The Pulumi program never sets ``lenient``."""
-    reads_plaintext = "encrypted-only" in topology.versions.without_defaults
+    declined = topology.versions.without_defaults
+    reads_plaintext = "encrypted-only" in declined
     return GenerateArgs(
         cluster_name=topology.name,
         cluster_endpoint=topology.endpoint.url,
@@ -27,6 +29,8 @@ def generate_args(
         encryption=topology.api_server.encryption or ("writes" if reads_plaintext else ""),
         tolerant=True,
         lenient=lenient,
+        kept_fields=kept_fields(declined),
+        omitted_kinds=frozenset(kept_kinds(declined)),
     )
 
 

@@ -13,7 +13,7 @@ from talos_stacks.machineconfig.checks.machine import KERNEL_ARGUMENTS, USE_UKI_
 from talos_stacks.machineconfig.checks.node_patches import NodePatches
 from talos_stacks.machineconfig.deletes import PATCH
 from talos_stacks.machineconfig.model import Patch
-from talos_stacks.releases.talos_features import uses_documents, uses_uki_cmdline
+from talos_stacks.releases.talos_features import uses_uki_cmdline
 from talos_stacks.topology import Node, Topology
 
 ARGUMENTS_SOURCE = "generated/kernel-arguments.yaml"
@@ -22,7 +22,7 @@ ARGUMENTS_SOURCE = "generated/kernel-arguments.yaml"
 def grub_arguments(topology: Topology, node: Node) -> tuple[str, ...]:
     """Return the arguments of the node's image that GRUB may need. Secure Boot never uses GRUB."""
     image = topology.image_of(node)
-    is_exempt = image.secure_boot or uses_documents(topology.versions.contract) or not topology.installs(node)
+    is_exempt = image.secure_boot or "install-document" in topology.versions.documents or not topology.installs(node)
     return () if is_exempt else image.extra_kernel_args
 
 

@@ -46,6 +46,12 @@ def placeholder(name: str, quoted: int = 0) -> str:
     return f"{_PREFIX}{code}{'' if len(code) % 4 else 'zz'}L{quoted}"
 
 
+def read_placeholder(text: str) -> tuple[str, bool] | None:
+    """Return the secret's name and whether it is quoted, if a text is exactly one placeholder."""
+    match = _PLACEHOLDER.fullmatch(text)
+    return (_secret_name(match), match[2] != "0") if match else None
+
+
 def placeholders_like(bundle: Bundle) -> Bundle:
     """Return placeholder secrets with the same shape as ``bundle``: its empty values stay empty."""
     placeholders = placeholder_bundle()

@@ -40,6 +40,18 @@ DocumentPath = tuple[str, Path]
 """A document title and a path. It refers to a value, or to a map or document that is redacted as a whole."""
 
 _SECRET_KEYS = frozenset(("key", "auth", "token", "secret", "psk"))
+_NAMES_A_KEY = frozenset(
+    (
+        "registerWithTaints",
+        "taints",
+        "tolerations",
+        "matchExpressions",
+        "matchFields",
+        "configMapKeyRef",
+        "secretKeyRef",
+    )
+)
+"""The Kubernetes structures whose ``key`` is the name of a taint, a label or an entry."""
 _KEYWORD = r"secret|(?<!by)pass(?:word|wd|phrase)?(?![a-z])|token|credential|private[-_.]?key|preshared|api[-_.]?key"
 _SENSITIVE_KEY = re.compile(_KEYWORD, re.I)
 _SECRET_SECTIONS = frozenset(("auth", "environment"))
@@ -261,7 +273,7 @@ def looks_secret(path: Path, value: object) -> bool:
     last = keys[-1] if keys else ""
     if (
         is_machine_secret(path)
-        or last in _SECRET_KEYS
+        or (last in _SECRET_KEYS and not (last == "key" and _NAMES_A_KEY.intersection(keys[-2:])))
         or _SENSITIVE_KEY.search(last)
         or _SECRET_SECTIONS & set(keys)
         or keys[-2:] == _POD_ENV_VALUE

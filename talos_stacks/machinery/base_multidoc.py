@@ -57,13 +57,12 @@ def node_documents(
         labels = {_CONTROL_PLANE_ROLE: "", "node.kubernetes.io/exclude-from-external-load-balancers": ""}
         node = {"labels": labels, "taints": {_CONTROL_PLANE_ROLE: "NoSchedule"}}
         authority = {"issuingCA": _pem_pair(bundle.k8s)}
-    subnets = {"podSubnets": ["10.244.0.0/16"], "serviceSubnets": ["10.96.0.0/12"]}
     kubelet = image_field("ghcr.io/siderolabs/kubelet", kubernetes)
     return [
         document("KubeClusterConfig", clusterName=cluster_name, endpoint=parse_go_url(endpoint).text),
         document("KubeNodeConfig", **node),
         document("KubeletConfig", **kubelet, defaultRuntimeSeccompProfileEnabled=True),
-        document("KubeNetworkConfig", dnsDomain="cluster.local", **subnets),
+        document("KubeNetworkConfig", **default_pod_network()),
         document("KubeAPIServerCAConfig", **authority),
         document("KubePrismConfig", port=7445),
     ]
@@ -89,6 +88,11 @@ def control_plane_documents(endpoint: str, kubernetes: str, bundle: Bundle) -> l
         document("KubeFlannelCNIConfig", backendType="vxlan", backendPort=4789),
         document("KubeCoreDNSConfig", enabled=True),
     ]
+
+
+def default_pod_network() -> dict[str, Any]:
+    """Return the domain and the subnets that Talos generates, and that it assumes if a config has none."""
+    return {"dnsDomain": "cluster.local", "podSubnets": ["10.244.0.0/16"], "serviceSubnets": ["10.96.0.0/12"]}
 
 
 def image_field(name: str, kubernetes: str) -> dict[str, str]:

@@ -81,7 +81,7 @@ def to_v1alpha1_fields(main: Mapping[str, Any], others: Iterable[tuple[str, Mapp
     for move in FIELD_MAPPINGS:
         value = get(by_kind.get(move.kind), *move.key)
         if value is not None and (written := move.convert(value)) is not None:
-            _set_field(fields, move.field, written)
+            set_field(fields, move.field, written)
     _add_implied_fields(fields, by_kind)
     for kind, values in mapped:
         _append_manifest(fields, kind, values)
@@ -91,10 +91,10 @@ def to_v1alpha1_fields(main: Mapping[str, Any], others: Iterable[tuple[str, Mapp
 def _add_implied_fields(fields: Fields, by_kind: Mapping[str, Mapping[str, Any]]) -> None:
     """Add the settings implied by omissions, and normalize the worker's CA and the install disk."""
     cluster = fields.setdefault("cluster", {})
-    if "KubeAPIServerConfig" in by_kind:  # only control plane nodes have this document
-        if "KubeFlannelCNIConfig" not in by_kind:
-            _set_field(cluster, ("network", "cni", "name"), "none")
-        if _CONTROL_PLANE not in by_kind.get("KubeNodeConfig", {}).get("taints", {}):
+    if "KubeAPIServerConfig" in by_kind or get(fields, "machine", "type") in ("controlplane", "init"):
+        if "KubeNetworkConfig" in by_kind and "KubeFlannelCNIConfig" not in by_kind:
+            set_field(cluster, ("network", "cni", "name"), "none")
+        if "KubeNodeConfig" in by_kind and _CONTROL_PLANE not in by_kind["KubeNodeConfig"].get("taints", {}):
             cluster["allowSchedulingOnControlPlanes"] = True
     if "ca" not in cluster and cluster.get("acceptedCAs"):
         cluster["ca"], *cluster["acceptedCAs"] = cluster["acceptedCAs"]
@@ -112,7 +112,8 @@ def _append_manifest(fields: Fields, kind: str, values: Mapping[str, Any]) -> No
         fields["cluster"].setdefault("extraManifests", []).append(values.get("url", ""))
 
 
-def _set_field(fields: Fields, path: Path, value: Any) -> None:
+def set_field(fields: Fields, path: Path, value: Any) -> None:
+    """Set a field, and add its missing parents."""
     for key in path[:-1]:
         fields = fields.setdefault(key, {})
     fields[path[-1]] = value

@@ -9,12 +9,14 @@ from talos_stacks.machinery.contract import Contract, contract_of, generator_rel
 from talos_stacks.machinery.documents import Document
 from talos_stacks.machinery.encryption import apply_encryption_mode
 from talos_stacks.machinery.errors import ConfigError
+from talos_stacks.machinery.fields import set_field
 from talos_stacks.machinery.patches import Patch, apply_patches_shared, read_patch
 from talos_stacks.machinery.secrets import Bundle
 from talos_stacks.machinery.sections import SectionedConfig, write_sections
 from talos_stacks.machinery.structure import Release
 from talos_stacks.machinery.urls import parse_go_url
-from talos_stacks.releases.talos_features import can_generate
+from talos_stacks.machinery.values import get
+from talos_stacks.releases.talos_features import LAST_V1ALPHA1_CONTRACT, can_generate
 
 MACHINE_TYPES = ("controlplane", "worker")
 
@@ -31,6 +33,8 @@ class GenerateArgs:
         tolerant: Whether to ignore a ``$patch: delete`` that matches nothing. Talos rejects it.
         lenient: Whether to drop unknown keys and values of the wrong type from patches, so that the rest of the config
             can be checked.
+        kept_fields: The fields to generate as the last contract without documents does.
+        omitted_kinds: The documents that would replace those fields.
     """
 
     cluster_name: str
@@ -44,6 +48,8 @@ class GenerateArgs:
     encryption: str = ""
     tolerant: bool = False
     lenient: bool = False
+    kept_fields: tuple[tuple[str, ...], ...] = ()
+    omitted_kinds: frozenset[str] = frozenset()
 
     @property
     def contract(self) -> Contract:
@@ -136,9 +142,12 @@ def unpatched_documents_shared(args: GenerateArgs) -> list[Document]:
 @lru_cache(maxsize=64)
 def _shared_base(args: GenerateArgs) -> Sequence[Document]:
     kubernetes, bundle = args.kubernetes_version.removeprefix("v"), args.machine_secrets
-    documents = base_documents(
-        args.machine_type, args.cluster_name, args.cluster_endpoint, kubernetes, bundle, args.contract
-    )
+    inputs = (args.machine_type, args.cluster_name, args.cluster_endpoint, kubernetes, bundle)
+    documents = [one for one in base_documents(*inputs, args.contract) if one.kind not in args.omitted_kinds]
+    older = base_documents(*inputs, LAST_V1ALPHA1_CONTRACT)[0].values if args.kept_fields else {}
+    for path in args.kept_fields:
+        if value := get(older, *path):
+            set_field(documents[0].values, path, value)
     if args.encryption and args.machine_type == "controlplane":
         return apply_encryption_mode(documents, args.encryption, bundle, args.release)
     return documents

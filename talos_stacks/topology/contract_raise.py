@@ -1,11 +1,25 @@
 """What `talos-stacks raise-contract` writes into a stack file: its record, and the defaults that a cluster declines."""
 
 import hashlib
+from collections.abc import Collection
 from typing import Literal, get_args
 
 from talos_stacks.releases.talos_features import uses_documents, uses_uki_cmdline
 from talos_stacks.releases.versions import Contract, read_contract
 
+PartName = Literal[
+    "api-server-documents",
+    "controller-manager-document",
+    "discovery-documents",
+    "encryption-document",
+    "install-document",
+    "kube-proxy-document",
+    "kubelet-document",
+    "link-documents",
+    "resolver-document",
+    "scheduler-document",
+]
+"""The documents that a cluster can decline, to keep that part of its configs in v1alpha1 fields."""
 DefaultName = Literal[
     "uki-cmdline",
     "workload-isolation",
@@ -14,11 +28,14 @@ DefaultName = Literal[
     "api-server-probes",
     "encrypted-only",
     "dhcp-client-id",
+    PartName,
 ]
 
 
-def declinable_defaults(contract: Contract) -> tuple[str, ...]:
-    """Return the defaults that a cluster with a contract can do without."""
+def declinable_defaults(contract: Contract, declined: Collection[str] = ()) -> tuple[str, ...]:
+    """Return the defaults that a cluster with a contract can do without, if it does without ``declined``."""
+    if uses_documents(contract) and "install-document" in declined:
+        return get_args(DefaultName)
     uki_cmdline, *of_documents = get_args(DefaultName)
     return tuple(of_documents) if uses_documents(contract) else (uki_cmdline,) if uses_uki_cmdline(contract) else ()
 

@@ -1261,6 +1261,16 @@ class VersionsArgs:
                 "api-server-probes",
                 "encrypted-only",
                 "dhcp-client-id",
+                "api-server-documents",
+                "controller-manager-document",
+                "discovery-documents",
+                "encryption-document",
+                "install-document",
+                "kube-proxy-document",
+                "kubelet-document",
+                "link-documents",
+                "resolver-document",
+                "scheduler-document",
             ]
         ]
         | None

@@ -1,11 +1,11 @@
 """The smaller sections of the stack file: versions, secrets, images, API server, rollout, firewall and waivers."""
 
-from typing import Annotated, Any, Literal
+from typing import Annotated, Any, Literal, get_args
 
 from pydantic import AfterValidator, Field, StrictStr, ValidationInfo, field_validator
 
-from talos_stacks.releases.talos_features import encrypts_in_steps
-from talos_stacks.topology.contract_raise import DefaultName
+from talos_stacks.releases.talos_features import encrypts_in_steps, uses_documents
+from talos_stacks.topology.contract_raise import DefaultName, PartName
 from talos_stacks.topology.extensions import ALIASES
 from talos_stacks.topology.health_checks import HealthCheck, OrPresetName
 from talos_stacks.topology.image_source import Customization, InstallerName, InstallerTag, Repository, SchematicId
@@ -55,6 +55,13 @@ class Versions(Model):
     allow_untested: Flag = False
     """Allow the Talos and Kubernetes minor versions that follow the newest supported ones. The upgrade needs `backup`,
     and the first node of each role soaks."""
+
+    @property
+    def documents(self) -> tuple[str, ...]:
+        """The parts of a config that `withoutDefaults` could keep in v1alpha1 fields, but that are in documents."""
+        if not uses_documents(self.contract):
+            return ()
+        return tuple(name for name in get_args(PartName) if name not in self.without_defaults)
 
     @property
     def encryption_in_steps(self) -> bool:

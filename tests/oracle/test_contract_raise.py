@@ -10,7 +10,15 @@ from talos_stacks.cli.main import main
 from talos_stacks.machineconfig.generation import generate_args
 from talos_stacks.machineconfig.paths import leaves
 from talos_stacks.machinery import Bundle, generate_configuration, generate_secrets
-from tests.cli.raise_contract.support import MANY_FIELDS, MORE_KEYS, UNAVOIDABLE, configs_of, make_project, stack_text
+from tests.cli.raise_contract.support import (
+    MANY_FIELDS,
+    MORE_KEYS,
+    UNAVOIDABLE,
+    WITHOUT_NEW_FORM,
+    configs_of,
+    make_project,
+    stack_text,
+)
 from tests.oracle.library import query_library
 
 _OLD_GETTERS = r"""Machine\.(Env|Install|Network\.Devices|Sysctls|Udev)|Cluster\.SecretboxEncryptionSecret
@@ -74,3 +82,17 @@ def test_library_reads_the_same_settings_after_each_step(library: str, contracts
             moved = [name for name in changed if matches(_OLD_GETTERS, name) and not matches(_NOT_CARRIED, name)]
             assert [name for name in moved if old.get(name) and str(old[name]) not in carried] == []
         before = after
+
+
+def test_library_reads_the_same_settings_from_parts_that_keep_their_old_form(tmp_path: Path) -> None:
+    make_project(tmp_path, {"main": stack_text("v1.13") + MORE_KEYS}, WITHOUT_NEW_FORM)
+    bundle = generate_secrets("v1.6")
+    before = getters("1.14.1", configs(tmp_path, bundle))
+    assert main(["raise-contract", "--project", str(tmp_path), "--stack", "main", "--yes"]) == 0
+    texts = configs(tmp_path, bundle)
+    verdicts = query_library("1.14.1", [{"read": text, "modes": ["metal"]} for text in texts])
+    assert [answer.get("error") or answer["judgements"]["metal"].get("error") for answer in verdicts] == [None] * 2
+    moved = r"Cluster\.SecretboxEncryptionSecret|K8sEtcdEncryptionConfig|K8sExternalManifestConfigs\.\d+\.Name"
+    for old, new in zip(before, getters("1.14.1", texts), strict=True):
+        ignored = f"{moved}|{_IGNORED_BY_WORKERS}" if old["Machine.Type"] == "worker" else moved
+        assert [name for name in old | new if old.get(name) != new.get(name) and not matches(ignored, name)] == []

@@ -4,6 +4,7 @@ from collections.abc import Iterator
 
 from talos_stacks.findings import Finding, Path, did_you_mean, show
 from talos_stacks.machineconfig.final_config import FinalConfig
+from talos_stacks.machineconfig.placeholder import has_placeholder
 from talos_stacks.machinery.arguments import managed_arguments
 from talos_stacks.machinery.checks.names import TAINT_EFFECTS, key_problem
 from talos_stacks.machinery.contract import release_of
@@ -115,6 +116,8 @@ def check_registration_taints(final: FinalConfig) -> Iterator[Finding]:
         fields = entry if isinstance(entry, dict) else {"key": entry}
         taints.append((path, str(fields.get("key") or ""), str(fields.get("effect") or "")))
     for path, key, effect in taints:
+        if has_placeholder(key + effect):
+            continue
         if problem := key_problem(key):
             message = f"the kubelet cannot register the node: taint key {show(key)} {problem}"
             yield final.finding(message, "fix the key", path=path)

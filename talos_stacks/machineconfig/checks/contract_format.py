@@ -12,10 +12,12 @@ from talos_stacks.machineconfig.checks.moved_fields import (
     hint_for_older_contract,
 )
 from talos_stacks.machineconfig.checks.node_patches import NodePatches, PatchPart
+from talos_stacks.machineconfig.contracts.parts import kept_kinds, part_of
 from talos_stacks.machineconfig.deletes import PATCH, deletes_document
 from talos_stacks.machineconfig.documents import Entry
 from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.layers import ANY_ROLE_FOLDERS
+from talos_stacks.machineconfig.link_settings import LINK_KINDS
 from talos_stacks.machinery.checks.conflicts import conflicting_fields
 from talos_stacks.machinery.checks.cross_document import CONTROL_PLANE_KINDS
 from talos_stacks.machinery.fields import FIELD_MAPPINGS, Path
@@ -32,7 +34,9 @@ _REPLACED = tuple(row for row in MOVED_FIELDS if row.kind and row.convert != "dr
 def check_contract_format(node_patches: NodePatches) -> Iterator[Finding]:
     """Reject a setting in the wrong format for the contract: v1alpha1 fields up to v1.13, documents from v1.14."""
     contract = node_patches.topology.versions.contract
+    declined = node_patches.topology.versions.without_defaults
     if uses_documents(contract):
+        yield from _declined_documents(node_patches)
         conflicting = {field: advice for field, advice in CONFLICTING.items() if _conflicts(node_patches, field)}
         for table, problem in (
             (REPLACED, "is replaced by a document"),
@@ -41,7 +45,7 @@ def check_contract_format(node_patches: NodePatches) -> Iterator[Finding]:
         ):
             for field, advice in table.items():
                 for part, entry in _entries_at(node_patches, field):
-                    if hint := hint_for(advice, entry):
+                    if part_of(field) not in declined and (hint := hint_for(advice, entry)):
                         message = f"{format_path(field)} {problem} in contract {contract}"
                         yield node_patches.finding(part, entry, message, _with_layer(hint, part))
     elif uses_documents(node_patches.topology.talos_of(node_patches.node)):  # otherwise, see unknown-kind
@@ -50,6 +54,16 @@ def check_contract_format(node_patches: NodePatches) -> Iterator[Finding]:
             for entry in part.document.root.keys if kind in _KINDS else ():
                 if hint := hint_for_older_contract(kind, entry):
                     yield node_patches.finding(part, entry, f"{kind} cannot be used with contract {contract}", hint)
+
+
+def _declined_documents(node_patches: NodePatches) -> Iterator[Finding]:
+    """Yield the documents of the parts that stay in v1alpha1 fields. Only links can have both forms."""
+    kinds = kept_kinds(node_patches.topology.versions.without_defaults)
+    for part in node_patches.of_kind(*kinds.keys() - LINK_KINDS):
+        kind = part.document.kind
+        message = f"{kind} cannot be used while versions.withoutDefaults has {kinds[kind]}"
+        hints = filter(None, (hint_for_older_contract(kind, entry) for entry in part.document.root.keys))
+        yield node_patches.finding(part, None, message, next(hints, "use the v1alpha1 field"))
 
 
 def fields_replaced_by(kind: str) -> list[Path]:

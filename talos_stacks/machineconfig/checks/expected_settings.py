@@ -17,6 +17,7 @@ from talos_stacks.machineconfig.impact import IMAGES, NO_KEXEC
 from talos_stacks.machineconfig.paths import MAIN
 from talos_stacks.machineconfig.templates.context import NodeFacts
 from talos_stacks.machinery import Configuration
+from talos_stacks.machinery.base_multidoc import default_pod_network
 from talos_stacks.machinery.values import get
 from talos_stacks.topology.endpoint import Endpoint
 from talos_stacks.topology.role import ROLES
@@ -154,17 +155,19 @@ def _reboot_mode(facts: NodeFacts) -> Iterator[Setting]:
 def _on_any_link(facts: NodeFacts, fields: Mapping[str, Any], values: Mapping[str, Any]) -> tuple[Form, ...]:
     in_fields = (_field(_INTERFACES, [fields]), _field(_INTERFACES, [{"vlans": [fields]}]))
     in_documents = tuple(_document(kind, values) for kind in _LINK_KINDS)
-    return (*in_documents, *in_fields) if facts.in_documents else (*in_fields, *in_documents)
+    return (*in_documents, *in_fields) if facts.has_link_documents else (*in_fields, *in_documents)
 
 
 def _network(facts: NodeFacts) -> Iterator[Setting]:
     """Require the node's link, addresses, gateways and VIPs."""
     if facts.link is None:
         return
-    patch = "all/21-links" if facts.in_documents else "all/20-network"
+    patch = "all/21-links" if facts.has_link_documents else "all/20-network"
     if facts.leases:
         forms = _by_contract(facts, _field(_INTERFACES, [{"dhcp": True}]), _document("DHCPv4Config", {}))
-        yield _setting("platform.dhcp", "all/22-addresses" if facts.in_documents else patch, *forms, is_implied=True)
+        yield _setting(
+            "platform.dhcp", "all/22-addresses" if facts.has_link_documents else patch, *forms, is_implied=True
+        )
     else:
         for address in facts.addresses:
             links = _on_any_link(facts, {"addresses": [address]}, {"addresses": [{"address": address}]})
@@ -194,7 +197,7 @@ def _named_link(facts: NodeFacts, patch: str) -> Iterator[Setting]:
         return
     mtu = {"mtu": link.mtu} if link.mtu else {}
     vlan_mtu = {"mtu": link.vlan.mtu} if link.vlan and link.vlan.mtu else {}
-    if not facts.in_documents:
+    if not facts.has_link_documents:
         ports = [{"busPath": port} for port in link.bond.members] if link.bond else []
         bond = {"bond": {"deviceSelectors": ports, **facts.bond_options}} if link.bond else {}
         vlans = {"vlans": [{"vlanId": link.vlan.id, **vlan_mtu}]} if link.vlan else {}
@@ -363,7 +366,8 @@ def _certificates(facts: NodeFacts) -> Iterator[Setting]:
         ):
             # Talos adds the endpoint's host by itself.
             if others := [name for name in names if str(name) != facts.topology.endpoint.host]:
-                yield _setting(key, "controlplane/60-certificates", _field("cluster.apiServer.certSANs", others))
+                form = _field("cluster.apiServer.certSANs", others)
+                yield _setting(key, "controlplane/60-certificates", form, is_implied=key == "network.vip")
 
 
 def _etcd(facts: NodeFacts) -> Iterator[Setting]:
@@ -418,7 +422,9 @@ def _cluster_values(facts: NodeFacts) -> Iterator[Setting]:
         ("podSubnets", network.pod_subnets),
         ("serviceSubnets", network.service_subnets),
     ):
-        yield _exact(f"network.{name}", "all/30-cluster-network", _field(f"cluster.network.{name}", value))
+        form = _field(f"cluster.network.{name}", value)
+        default = default_pod_network()[name] if topology.secrets.import_from else ""  # an imported config may omit it
+        yield _exact(f"network.{name}", "all/30-cluster-network", form, default=default)
     form = _field("cluster.discovery.enabled", network.discovery)
     yield _exact("network.discovery", "all/35-discovery", form, default=False)
     for image in IMAGES:
@@ -430,7 +436,7 @@ def _cluster_values(facts: NodeFacts) -> Iterator[Setting]:
     yield _exact("network.kubeProxy", patch, _field("cluster.proxy.disabled", not network.kube_proxy), default=False)
     form = _field("cluster.allowSchedulingOnControlPlanes", topology.allow_scheduling_on_control_planes)
     yield _exact("allowSchedulingOnControlPlanes", "controlplane/65-scheduling", form, default=False)
-    if not facts.in_documents:
+    if "api-server-documents" not in topology.versions.documents:
         for flag, text in facts.api_server_arguments.items():
             yield _exact("apiServer.oidc", "controlplane/55-oidc", _field(f"cluster.apiServer.extraArgs.{flag}", text))
     elif topology.api_server.oidc:
@@ -461,8 +467,9 @@ def _node_values(facts: NodeFacts) -> Iterator[Setting]:
 def _install_disk(facts: NodeFacts) -> Iterator[Setting]:
     """Yield the disk and its selector. Errors at either can come from the same patch, so both have both forms."""
     disk, platform = facts.node.selected_disk, facts.topology.platform
+    has_document = "install-document" in facts.topology.versions.documents
     key, hint = ("installDisk", "the node's installDisk") if disk else ("platform.kind", "")
-    patch = f"platform/{platform.kind}/15-install" if disk and not facts.in_documents else "all/15-install"
+    patch = f"platform/{platform.kind}/15-install" if disk and not has_document else "all/15-install"
 
     def install(field: str, value: object, **options: Any) -> Setting:
         both = (_field(f"machine.install.{name}", None) for name in ("disk", "diskSelector"))
@@ -470,12 +477,12 @@ def _install_disk(facts: NodeFacts) -> Iterator[Setting]:
 
     if disk is None:
         yield install("disk", platform.system_disk, default=_GENERATED_DISK)
-        if not facts.in_documents:
+        if not has_document:
             yield install("diskSelector", "", display=f"disk: {platform.system_disk}")
         return
 
     def in_document(config: Configuration) -> bool:  # an imported node can have it with an older contract
-        return facts.in_documents or any(config.of_kind("UnattendedInstallConfig"))
+        return has_document or any(config.of_kind("UnattendedInstallConfig"))
 
     def matches_only_device(config: Configuration) -> object:
         return in_document(config) and disk.ambiguous and disk.path and config.find("machine", "install", "disk")
@@ -483,7 +490,7 @@ def _install_disk(facts: NodeFacts) -> Iterator[Setting]:
     def has_expression(config: Configuration) -> bool:
         return in_document(config) and not matches_only_device(config)
 
-    if not facts.in_documents:
+    if not has_document:
         selector = "" if disk.path else facts.disk_selector(disk)
         options = {"display": disk.path or selector, "when": lambda config: not in_document(config)}
         yield install("disk", disk.path or _GENERATED_DISK, default=_GENERATED_DISK, **options)

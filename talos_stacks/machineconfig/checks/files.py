@@ -9,10 +9,10 @@ from typing import Any
 
 from talos_stacks.findings import Finding
 from talos_stacks.machineconfig.checks.components import COMPONENTS
+from talos_stacks.machineconfig.contracts.parts import part_of
 from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.paths import MAIN, Path, format_config_path, leaves
 from talos_stacks.machinery.arguments import MANAGED_ARGUMENTS
-from talos_stacks.releases.talos_features import uses_documents
 
 _FILES = ("machine", "files")
 _ALLOWED_OUTSIDE_VAR = ("/etc/cri/conf.d/20-customization.part", "/etc/kubernetes/manifests")
@@ -126,7 +126,7 @@ def component_files(final: FinalConfig) -> Iterator[tuple[str, tuple[str, str]]]
 
 
 def _mount_hint(final: FinalConfig, reference: _FileReference) -> str:
-    if uses_documents(final.topology.versions.contract):
+    if part_of(("cluster", reference.component)) in final.topology.versions.documents:
         return "remove it: contract v1.14 and later do not support extra volumes"
     return f"mount it with cluster.{reference.component}.extraVolumes"
 

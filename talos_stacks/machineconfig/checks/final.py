@@ -153,11 +153,11 @@ def _subnet_findings(final: FinalConfig, path: tuple[str, ...], component: str, 
             message = f"{field} is not set, so {component} may pick the VIP {vip}, which moves between nodes"
             yield final.finding(message, f'set it to ["{network}", "{exclusion}"], or do not delete it', path=path)
         return
-    if not _matches(address, subnets):
+    if not matches_subnets(address, subnets):
         message = f"{field} leaves {component} without an address: {', '.join(subnets)} does not match {address}"
         hint = f"include the node's network {network}, and do not exclude {address}"
         yield final.finding(message, hint, path=path, value=_responsible_subnet(address, subnets, "!"))
-    if vip is not None and final.node.is_controlplane and _matches(vip, subnets):
+    if vip is not None and final.node.is_controlplane and matches_subnets(vip, subnets):
         message = f"{field} lets {component} pick the VIP {vip}, which moves between nodes"
         yield final.finding(message, f'add "{exclusion}"', path=path, value=_responsible_subnet(vip, subnets, ""))
 
@@ -166,12 +166,12 @@ def _responsible_subnet(address: _Address, subnets: Iterable[str], prefix: str) 
     """Return the subnet with ``prefix`` ("!" or "") that contains an address, or else the first with that prefix."""
     candidates = [subnet for subnet in subnets if subnet.startswith("!") is bool(prefix)]
     return next(
-        (subnet for subnet in candidates if _matches(address, [subnet.removeprefix("!")])),
+        (subnet for subnet in candidates if matches_subnets(address, [subnet.removeprefix("!")])),
         candidates[0] if candidates else "",
     )
 
 
-def _matches(address: _Address, subnets: Iterable[str]) -> bool:
+def matches_subnets(address: _Address, subnets: Iterable[str]) -> bool:
     """Filter as Talos does: the address must be in an included subnet, if there are any, and in no "!" subnet."""
     parsed = [(subnet.startswith("!"), network) for subnet in subnets if (network := _network_of(subnet)) is not None]
     includes = [network for excluded, network in parsed if not excluded]

@@ -3,9 +3,10 @@
 from collections.abc import Collection, Iterable, Iterator
 
 from talos_stacks.findings import Finding, nearest
-from talos_stacks.machineconfig.checks.deduplicate import CONTRACT_FORMAT
+from talos_stacks.machineconfig.checks.deduplicate import CONTRACT_FORMAT, MANAGED_FIELD
 from talos_stacks.machineconfig.layers import is_imported_patch
 from talos_stacks.machineconfig.paths import MAIN, format_config_path
+from talos_stacks.machinery.fields import v1alpha1_field_of
 from talos_stacks.topology import Topology, Waiver
 
 TOKEN_ISSUER, ETCD_UPGRADE = "token-issuer", "etcd-upgrade"
@@ -25,16 +26,44 @@ _NARROWED = {
 """Checks that earlier releases applied to more configs, with the end of their field's path.
 
 Their waivers also accept that a stack key does not reach that field, and cause only a warning if they are unused."""
+_HARMLESS_CHECKS = (
+    CONTRACT_FORMAT,
+    "control-plane-only",
+    "delete-misses",
+    "document-and-field",
+    "installer",
+    "list-doubles",
+)
+"""The checks of where and how a patch sets something. Talos's own validation still rejects a real conflict."""
+_HARMLESS_FIELDS = {
+    MANAGED_FIELD: ("clusterName", "controlPlane"),
+    "machine-secrets": ("id", "secret", "secretboxEncryptionSecret", "serviceAccount"),
+}
+"""The keys of ``cluster`` that a stack file may have to spell differently, and the secrets that are never rotated."""
 
 
 def is_waived(topology: Topology, finding: Finding) -> bool:
     """Return whether the stack file waives a finding. A finding without a check id cannot be waived.
 
-    An imported patch needs no waiver for the format of a setting, because it replaces what the contract generates.
+    An imported patch needs no waiver for a setting that works, and that a new cluster would only write differently.
     """
-    if finding.check == CONTRACT_FORMAT and is_imported_patch(topology, finding.location.file):
+    if is_imported_patch(topology, finding.location.file) and _is_harmless(topology, finding):
         return True
     return any(_covers(waiver, finding) for waiver in topology.waivers)
+
+
+def _is_harmless(topology: Topology, finding: Finding) -> bool:
+    location = finding.location
+    field = v1alpha1_field_of(location.document, location.path) or location.path
+    if finding.check == "vip":  # the stack key is for a VIP that all control planes share
+        return not topology.network.vips
+    if finding.check == "api-certificate":  # clients use the endpoint, whose name Talos adds
+        return finding.value in map(str, topology.network.vips) and finding.value != topology.endpoint.host
+    if finding.check == MANAGED_FIELD and field == ("machine", "install", "disk"):  # a selector takes precedence
+        disks = (topology.node(name).selected_disk for name in location.nodes)
+        return location.path == field and all(disk and not disk.path for disk in disks)
+    is_listed = any(field[:2] == ("cluster", key) for key in _HARMLESS_FIELDS.get(finding.check, ()))
+    return is_listed or finding.check in _HARMLESS_CHECKS
 
 
 def check_waivers(

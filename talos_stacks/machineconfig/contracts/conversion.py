@@ -19,6 +19,7 @@ from talos_stacks.machineconfig.contracts.moves import (
     Put,
     as_list,
     as_map,
+    as_public,
     as_text,
     copies,
     decode_pem,
@@ -53,6 +54,8 @@ def convert(values: Mapping[str, Any], contract: Contract) -> list[Move]:
     rules = _DOCUMENT_RULES if uses_documents(contract) else _HOSTNAME_RULES if uses_hostname_document(contract) else {}
     moves = []
     for field, converter in rules.items():
+        if field == "cluster.extraManifests.*" and get(values, "cluster", "extraManifestHeaders"):
+            continue  # the headers apply only to the URLs in the field
         for path, value in all_at(values, *field.split(".")):
             try:
                 if PATCH not in path or PATCH in field:
@@ -125,7 +128,7 @@ def _named(keys: str, name_key: str = "name") -> _Conversion:
     """Convert each entry of a list to a document that is named after one of its keys."""
 
     def converter(row: MovedField, entry: Any, _: Path) -> Iterator[Put]:
-        name = as_text(get(entry, name_key))
+        name = as_text(as_public(get(entry, name_key)))
         yield Put(row.kind, (), {}, name)
         yield from copies(row.kind, entry, keys, name=name, skip=name_key)
 
@@ -220,11 +223,11 @@ def _external_manifest(url: Any) -> Put:
 
 def _static_pod(row: MovedField, pod: Any, _: Path) -> list[Put]:
     name = "-".join(as_text(get(pod, "metadata", key) or "default") for key in ("namespace", "name"))
-    return [Put(row.kind, ("pod",), pod, name)]
+    return [Put(row.kind, ("pod",), pod, as_public(name))]
 
 
 def _nameservers(row: MovedField, servers: Any, _: Path) -> list[Put]:
-    return [Put(row.kind, row.key, [{"address": server} for server in as_list(servers)])]
+    return [Put(row.kind, row.key, [{"address": server} for server in as_list(as_public(servers))])]
 
 
 def _time(row: MovedField, value: Any, _: Path) -> Iterator[Put]:
@@ -243,7 +246,7 @@ def _mirror(row: MovedField, value: Any, path: Path) -> Iterator[Put]:
     kind, name = row.kind, str(path[-1])
     yield from copies(kind, value, "skipFallback", name=name, skip="endpoints overridePath")
     option = {"overridePath": True} if is_true(value.get("overridePath")) else {}
-    if not (urls := as_list(value.get("endpoints"))):
+    if not (urls := as_list(as_public(value.get("endpoints")))):
         raise NotMechanicalError
     yield Put(kind, ("endpoints",), [{"url": url, **option} for url in urls], name)
 

@@ -93,7 +93,9 @@ NEW_DEFAULTS = (
 
 def without_defaults(topology: Topology, node: Node, patches: tuple[Patch, ...]) -> tuple[Patch, ...]:
     """Add the patches for ``versions.withoutDefaults``. They come before the project's, which can override them."""
-    names = topology.versions.without_defaults
+    names = set(topology.versions.without_defaults)
+    if "api-server-documents" in names:  # the fields have no probes
+        names.discard("api-server-probes")
     text = "".join(
         default.patch + default.control_plane_patch * node.is_controlplane
         for default in NEW_DEFAULTS

@@ -11,6 +11,7 @@ from talos_stacks.machineconfig.contracts.moves import (
     Put,
     as_list,
     as_map,
+    as_public,
     as_text,
     copies,
     is_true,
@@ -38,6 +39,7 @@ _ATTRIBUTES = {
 def convert_interface(value: Any, _: Path) -> Iterator[Put]:
     """Yield the documents for one interface, with its ports, VLANs, DHCP client and VIP."""
     device = as_map(value, f"interface deviceSelector vlans {' '.join(KIND_BY_INTERFACE_KEY)} {_COMMON}")
+    as_public({key: item for key, item in device.items() if key != "wireguard"})
     if "deviceSelector" in device:
         alias = _alias(device["deviceSelector"])
         yield alias
@@ -115,5 +117,5 @@ def _prefix(value: Any) -> str:
     """Return an address with its prefix length, which only the field may omit."""
     try:
         return ip_interface(as_text(value)).with_prefixlen
-    except ValueError:  # a template's expression, or a secret
+    except ValueError:  # a template's expression
         return as_text(value)

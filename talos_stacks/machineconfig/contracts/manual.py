@@ -20,7 +20,7 @@ from talos_stacks.releases.talos_features import uses_documents
 from talos_stacks.releases.versions import Contract
 
 _REPLACEMENTS = {row.path: row.manual for row in MOVED_FIELDS if row.manual}
-_WIPE = ("machine", "install", "wipe")
+WIPE = ("machine", "install", "wipe")
 _ALIAS = "a selector with busPath or permanentAddr: a LinkAliasConfig names only one link"
 
 
@@ -55,11 +55,13 @@ def _rejected_fields(contract: Contract) -> tuple[tuple[Path, str], ...]:
     return (*fields, *(others if uses_documents(contract) else ()))
 
 
-def manual_steps(values: Mapping[str, Any], moves: list[Move], contract: Contract) -> list[ManualStep]:
+def manual_steps(
+    values: Mapping[str, Any], moves: list[Move], contract: Contract, *, has_proxy: bool = True
+) -> list[ManualStep]:
     """Return the fields of a patch that ``moves`` leave or that they would not keep in effect."""
     if not uses_documents(contract):
         return []
-    steps = [*_lossy_fields(values)]
+    steps = [*_lossy_fields(values, has_proxy=has_proxy)]
     for path, value in leaves(values):
         is_moved = any(path[: len(move.source)] == move.source for move in moves)
         if is_moved or PATCH in path or value in (None, {}, []):
@@ -72,14 +74,14 @@ def manual_steps(values: Mapping[str, Any], moves: list[Move], contract: Contrac
     return [*dict.fromkeys(steps)]
 
 
-def _lossy_fields(values: Mapping[str, Any]) -> Iterator[ManualStep]:
-    for component in ("apiServer", "proxy"):
+def _lossy_fields(values: Mapping[str, Any], *, has_proxy: bool) -> Iterator[ManualStep]:
+    for component in ("apiServer", "proxy") if has_proxy else ("apiServer",):
         for path, _ in all_at(values, "cluster", component, "extraArgs", "*"):
             for prefix, replacement in MOVED_FLAGS[component].items():
                 if str(path[-1]).startswith(prefix) and path[-1] != PATCH:
                     yield ManualStep(path, replacement)
-    if get(values, *_WIPE) is True:  # a patch that sets it also resets the selector
-        yield ManualStep(_WIPE, _REPLACEMENTS[_WIPE])
+    if get(values, *WIPE) is True:  # a patch that sets it also resets the selector
+        yield ManualStep(WIPE, _REPLACEMENTS[WIPE])
     for steps in (("deviceSelector",), ("bond", "deviceSelectors", "*")):
         for path, selector in all_at(values, *INTERFACES, "*", *steps):
             if not is_unique_selector(selector):

@@ -8,6 +8,7 @@ from collections.abc import Callable, Mapping
 from typing import Any
 from urllib.parse import urlsplit
 
+from talos_stacks.findings import Path
 from talos_stacks.machineconfig.contracts.conversion import (
     CONTROL_PLANE_ROLE,
     HOSTNAME,
@@ -23,7 +24,7 @@ from talos_stacks.machineconfig.disk_settings import REAL_DISK_CEL
 from talos_stacks.machineconfig.link_settings import LINK_KINDS
 from talos_stacks.machineconfig.oidc import jwt_authenticators
 from talos_stacks.machineconfig.paths import MAIN, Documents
-from talos_stacks.machinery.base_multidoc import AUDIT_POLICY
+from talos_stacks.machinery.base_multidoc import AUDIT_POLICY, default_pod_network
 from talos_stacks.machinery.checks.cross_document import CONTROL_PLANE_KINDS
 from talos_stacks.machinery.encryption import ENCRYPTION_KIND, IDENTITY, encryption_config
 from talos_stacks.machinery.fields import SECRETBOX_KEY
@@ -40,6 +41,7 @@ _FORMATS = {"KubeClusterConfig": uses_documents, "HostnameConfig": uses_hostname
 _MERGED_KINDS = ("SysctlConfig", "SysfsConfig", "ResolverConfig", "StaticHostConfig", *LINK_KINDS)
 """The kinds that add to the v1alpha1 fields. Any other document hides them."""
 _IGNORED_BY_WORKERS = (*CONTROL_PLANE_KINDS, "KubeInlineManifestConfig", "KubeExternalManifestConfig")
+_COMPONENTS = ("apiServer", "controllerManager", "scheduler", "proxy")
 _IMPLIED_FIELDS = {
     "machine.features.kubePrism.enabled": False,
     "machine.features.kubernetesTalosAPIAccess.enabled": False,
@@ -47,6 +49,7 @@ _IMPLIED_FIELDS = {
     "cluster.discovery.enabled": False,
 }
 """What an omission means in a whole config. In a patch, it keeps the earlier value."""
+_HOST_DNS = ("machine", "features", "hostDNS")
 _DEFAULTS: Mapping[str, Mapping[str, Any]] = {
     "BondConfig": {"updelay": 0, "downdelay": 0, "miimon": 0},
     "DHCPv4Config": {"clientIdentifier": "mac", "routeMetric": 1024},
@@ -74,7 +77,7 @@ def in_same_format(old: Documents, new: Documents) -> tuple[Documents, Documents
     formats = {format_of(old), format_of(new)}
     if len(formats) == 1:
         return old, new
-    one, other = map(_without_behavior if uses_documents.contract in formats else _with_hostname_document, (old, new))
+    one, other = map(_without_behavior if uses_documents.contract in formats else with_hostname_document, (old, new))
     return one, other
 
 
@@ -82,17 +85,17 @@ def _without_behavior(documents: Documents) -> Documents:
     return {title: values for title, values in meaning(documents).items() if title != BEHAVIOR}
 
 
-def _with_hostname_document(documents: Documents) -> Documents:
+def with_hostname_document(documents: Documents) -> Documents:
     """Move only the hostname. Talos before 1.14 reboots even for a change of a feature that it ignores."""
     main = documents.get(MAIN, {})
     moves = [Move(HOSTNAME, ())] if get(main, *HOSTNAME) else []
     return {**documents, MAIN: _pruned(without_sources(main, moves)), "HostnameConfig": _hostname(documents)}
 
 
-def meaning(documents: Documents) -> Meaning:
-    """Return the canonical form of a node's whole config, on a Talos release that supports both compared contracts."""
-    main = _with_implied_fields(documents.get(MAIN, {}))
-    moves = convert(main, NEWEST_TALOS)
+def in_documents(documents: Documents, stays: Callable[[Path], bool] = lambda _: False) -> Meaning:
+    """Return a node's whole config in the newest format, without headers. ``stays`` selects fields that do not move."""
+    main = with_implied_fields(documents)
+    moves = [move for move in convert(main, NEWEST_TALOS) if not stays(move.source)]
     result = _documents_of(moves)
     for title, values in documents.items():
         own = {key: deep_copy(value) for key, value in values.items() if key not in ("apiVersion", "kind", "name")}
@@ -100,16 +103,31 @@ def meaning(documents: Documents) -> Meaning:
             put_into(result.setdefault(title, {}), (), own)
         elif title != MAIN:
             result[title] = own
-    result |= {MAIN: without_sources(main, moves), "HostnameConfig": _hostname(documents)}
+    result |= {MAIN: _pruned(without_sources(main, moves)), "HostnameConfig": _hostname(documents)}
+    for kind in ("KubeNodeConfig", *(() if stays(_HOST_DNS) else ("ResolverConfig",))):
+        result.setdefault(kind, {})
+    if not _is_control_plane(documents):
+        return {title: values for title, values in result.items() if _kind(title) not in _IGNORED_BY_WORKERS}
+    _complete_control_plane(result, documents)
+    if not stays(("cluster", "secretboxEncryptionSecret")):
+        result.setdefault(ENCRYPTION_KIND, {"config": _encryption(result[MAIN].get("cluster") or {})})
+    if not stays(("cluster", "apiServer")):
+        _complete_api_server(result, documents)
+    return result
+
+
+def meaning(documents: Documents) -> Meaning:
+    """Return the canonical form of a node's whole config, on a Talos release that supports both compared contracts."""
+    result = in_documents(documents)
     result[BEHAVIOR] = {
         "ukiCmdline": "UnattendedInstallConfig" in documents
-        or bool(get(main, "machine", "install", "grubUseUKICmdline")),
+        or bool(get(documents, MAIN, "machine", "install", "grubUseUKICmdline")),
         "defaultDhcp": not any(_kind(title) in LINK_KINDS for title in documents if _is_link_or_dhcp(title)),
     }
-    if get(main, "machine", "type") in ("controlplane", "init"):
-        _complete_control_plane(result, documents)
+    if _is_control_plane(documents):
+        _normalize_control_plane(result, documents)
     else:
-        _complete_worker(result, documents)
+        _normalize_worker(result)
     for step in _STEPS:
         step(result)
     return {title: _pruned({**_DEFAULTS.get(_kind(title), {}), **values}) for title, values in result.items()}
@@ -123,8 +141,13 @@ def _is_link_or_dhcp(title: str) -> bool:
     return _kind(title) not in (ALIAS_KIND, "Layer2VIPConfig")
 
 
-def _with_implied_fields(values: Mapping[str, Any]) -> dict[str, Any]:
-    main = deep_copy(dict(values))
+def _is_control_plane(documents: Documents) -> bool:
+    return get(documents, MAIN, "machine", "type") in ("controlplane", "init")
+
+
+def with_implied_fields(documents: Documents) -> dict[str, Any]:
+    """Return the v1alpha1 document with the values that its omissions mean, and without what the node ignores."""
+    main: dict[str, Any] = deep_copy(dict(documents.get(MAIN, {})))
     for field, default in _IMPLIED_FIELDS.items():
         *parents, key = field.split(".")
         if (parent := get(main, *parents)) is not None:
@@ -132,12 +155,16 @@ def _with_implied_fields(values: Mapping[str, Any]) -> dict[str, Any]:
     cluster = main.get("cluster") or {}
     if "discovery" in cluster and get(cluster, "discovery", "registries", "kubernetes", "disabled") is None:
         put_into(cluster, ("discovery", "registries", "kubernetes", "disabled"), False)
+    if "KubeNetworkConfig" not in documents:
+        cluster["network"] = default_pod_network() | {
+            key: value for key, value in (cluster.get("network") or {}).items() if value
+        }
     if "network" in cluster and not get(cluster, "network", "cni", "name"):
         put_into(cluster, ("network", "cni", "name"), "flannel")
     if "allowSchedulingOnControlPlanes" in cluster:
         cluster.pop("allowSchedulingOnMasters", None)
-    if get(main, "machine", "type") not in ("controlplane", "init"):
-        for key in ("allowSchedulingOnControlPlanes", "allowSchedulingOnMasters", "apiServer", "proxy"):
+    if not _is_control_plane(documents):
+        for key in ("allowSchedulingOnControlPlanes", "allowSchedulingOnMasters", *_COMPONENTS):
             cluster.pop(key, None)
     return main
 
@@ -156,10 +183,8 @@ def _hostname(documents: Documents) -> dict[str, Any]:
     return {"hostname": values["hostname"]} if values.get("hostname") else {"auto": values.get("auto")}
 
 
-def _complete_worker(result: Meaning, documents: Documents) -> None:
-    for title in [title for title in result if _kind(title) in _IGNORED_BY_WORKERS]:
-        del result[title]
-    node = result.setdefault("KubeNodeConfig", {})
+def _normalize_worker(result: Meaning) -> None:
+    node = result["KubeNodeConfig"]
     result[BEHAVIOR]["managedTaints"] = sorted(node.get("taints") or ())
     for taint in (get(result, "KubeletConfig", "config") or {}).pop("registerWithTaints", None) or ():
         value = f"{get(taint, 'value') or ''}:{get(taint, 'effect')}"
@@ -167,33 +192,40 @@ def _complete_worker(result: Meaning, documents: Documents) -> None:
     node["taints"] = {key: value.removeprefix(":") for key, value in (node.get("taints") or {}).items()}
 
 
+def _normalize_control_plane(result: Meaning, documents: Documents) -> None:
+    server, endpoint = result["KubeAPIServerConfig"], get(result, "KubeClusterConfig", "endpoint") or ""
+    server["certExtraSANs"] = sorted({*(server.get("certExtraSANs") or ()), urlsplit(endpoint).hostname or ""})
+    order = [title for title in result if _kind(title) == "KubeAuthorizerConfig"]
+    has_proxy = get(result, "KubeProxyConfig", "enabled") is not False
+    result[BEHAVIOR] |= {"authorizerOrder": order, "kubeProxyConfigFile": has_proxy and "KubeProxyConfig" in documents}
+
+
 def _complete_control_plane(result: Meaning, documents: Documents) -> None:
     """Add what Talos derives from the v1alpha1 fields of a control plane, and what documents state explicitly."""
-    endpoint = get(result, "KubeClusterConfig", "endpoint") or ""
-    server = result.setdefault("KubeAPIServerConfig", {})
-    server["certExtraSANs"] = sorted({*(server.get("certExtraSANs") or ()), urlsplit(endpoint).hostname or ""})
-    authorizers = {title: values for title, values in result.items() if _kind(title) == "KubeAuthorizerConfig"}
-    order = [*authorizers]
-    if "KubeAPIServerConfig" not in documents:
-        server["startupProbes"] = False
-        result["KubeAuthenticationConfig"] = {"configuration": _authentication(server)}
-        for position, kind in enumerate(("Node", "RBAC")):
-            if all(values.get("type") != kind for values in authorizers.values()):
-                order.insert(position, f"KubeAuthorizerConfig/{kind.lower()}")
-                result[order[position]] = {"type": kind}
     if "KubeNodeConfig" not in documents:
-        node = result.setdefault("KubeNodeConfig", {})
+        node = result["KubeNodeConfig"]
         put_into(node, ("labels", CONTROL_PLANE_ROLE), "")
         taints = {CONTROL_PLANE_ROLE: "NoSchedule", **(node.get("taints") or {})}
         node["taints"] = {key: value for key, value in taints.items() if not isinstance(value, dict)}
     if "KubeServiceAccountConfig" not in documents:
+        endpoint = get(result, "KubeClusterConfig", "endpoint") or ""
         put_into(result.setdefault("KubeServiceAccountConfig", {}), ("issuer", "issuerURL"), endpoint)
-    result.setdefault(ENCRYPTION_KIND, {"config": _encryption(result[MAIN].get("cluster") or {})})
     result.setdefault("KubeCoreDNSConfig", {})
+
+
+def _complete_api_server(result: Meaning, documents: Documents) -> None:
+    server = result.setdefault("KubeAPIServerConfig", {})
     if not get(result, "KubeAuditPolicyConfig", "configuration"):
         result["KubeAuditPolicyConfig"] = {"configuration": AUDIT_POLICY}
-    has_proxy = get(result, "KubeProxyConfig", "enabled") is not False
-    result[BEHAVIOR] |= {"authorizerOrder": order, "kubeProxyConfigFile": has_proxy and "KubeProxyConfig" in documents}
+    if "KubeAPIServerConfig" in documents:
+        return
+    server["startupProbes"] = False
+    result["KubeAuthenticationConfig"] = {"configuration": _authentication(server)}
+    authorizers = [(title, result.pop(title)) for title in list(result) if _kind(title) == "KubeAuthorizerConfig"]
+    for position, kind in enumerate(("Node", "RBAC")):
+        if all(values.get("type") != kind for _, values in authorizers):
+            authorizers.insert(position, (f"KubeAuthorizerConfig/{kind.lower()}", {"type": kind}))
+    result.update(authorizers)
 
 
 def _authentication(server: dict[str, Any]) -> dict[str, Any]:

@@ -8,6 +8,7 @@ from typing import Any
 
 from talos_stacks.findings import Path
 from talos_stacks.machineconfig.deletes import PATCH
+from talos_stacks.machineconfig.placeholder import has_placeholder
 
 
 @dataclass(frozen=True)
@@ -74,6 +75,13 @@ def as_text(value: Any) -> str:
     if isinstance(value, Mapping | list) or value is None:
         raise NotMechanicalError
     return str(value)
+
+
+def as_public(value: Any) -> Any:
+    """Return a value without secrets, for a key that takes only a certain format. Raises NotMechanicalError."""
+    if has_placeholder(str(value)):
+        raise NotMechanicalError
+    return value
 
 
 def is_true(value: Any) -> bool:

@@ -1,7 +1,7 @@
 """Rewrite the text of one patch for a newer contract."""
 
 import re
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any
 
@@ -9,6 +9,7 @@ from talos_stacks.findings import Path
 from talos_stacks.machineconfig.contracts.both_forms import as_template
 from talos_stacks.machineconfig.contracts.conversion import Move, convert, put_into
 from talos_stacks.machineconfig.contracts.manual import ManualStep, is_rejected, manual_steps
+from talos_stacks.machineconfig.contracts.parts import part_of
 from talos_stacks.machineconfig.contracts.writing import write_documents
 from talos_stacks.machineconfig.deletes import PATCH
 from talos_stacks.machineconfig.render import has_content
@@ -41,6 +42,14 @@ class RewriteOptions:
     """The document kind of each link that is not a plain one. A patch that only adds to a bond does not show it."""
     keeps_deprecated: bool = False
     """Whether fields stay that the contract still accepts."""
+    kept_parts: Collection[str] = ()
+    """The parts of the config that stay in v1alpha1 fields."""
+    has_proxy: bool = True
+    """Whether kube-proxy runs. If not, it does not matter that it would ignore its flags."""
+
+    def stays(self, path: Path) -> bool:
+        """Return whether a field keeps its form, although it could be converted."""
+        return part_of(path) in self.kept_parts or (self.keeps_deprecated and not is_rejected(path, self.contract))
 
 
 @dataclass
@@ -96,11 +105,12 @@ def _rewrite_document(text: str, first_line: int, options: RewriteOptions, resul
     values = _values_of(root)
     moves = [_with_link_kinds(move, options) for move in convert(values, options.contract)]
     lines = {entry.path: first_line + entry.line for entry in root.walk()}
-    result.manual += [(lines[step.path], step) for step in manual_steps(values, moves, options.contract)]
-    required = [move for move in moves if is_rejected(move.source, options.contract)]
-    if not (moves := required if options.keeps_deprecated else moves):
+    steps = manual_steps(values, moves, options.contract, has_proxy=options.has_proxy)
+    result.manual += [(lines[step.path], step) for step in steps if part_of(step.path) not in options.kept_parts]
+    if not (moves := [move for move in moves if not options.stays(move.source)]):
         return as_template(text)
-    result.is_changed, result.is_required = True, result.is_required or bool(required)
+    result.is_changed = True
+    result.is_required |= any(is_rejected(move.source, options.contract) for move in moves)
     (span,) = read_spans(text)
     if any(part.has_anchor for part in span.walk()):  # an alias cannot refer to another document
         text = dump_commented(values, comments_of(text)) + text[line_end(text, span.end) :]

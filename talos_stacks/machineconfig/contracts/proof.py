@@ -60,5 +60,7 @@ def find_differences(old: Mapping[str, Meaning], new: Mapping[str, Meaning]) -> 
     found: dict[tuple[str, str], Difference] = {}
     for name in new:
         for change in compare(old[name], new[name]):
+            if change.display_path == "KubeClusterConfig:clusterName" and change.kind == "added":
+                continue  # a worker's fields may omit the name, and the document requires it
             found.setdefault((change.display_path, change.kind), Difference(change)).nodes.append(name)
     return [*found.values()]

@@ -47,6 +47,11 @@ class NodeFacts:
         return uses_documents(self.topology.versions.contract)
 
     @cached_property
+    def has_link_documents(self) -> bool:
+        """Whether the stack file's links are documents rather than entries of machine.network.interfaces."""
+        return "link-documents" in self.topology.versions.documents
+
+    @cached_property
     def site(self) -> Site:
         """The node's network settings: those of its zone, with defaults from ``network``."""
         return self.topology.site_of(self.node)
@@ -96,10 +101,10 @@ class NodeFacts:
     @property
     def addressing(self) -> dict[str, object]:
         """The addresses, routes and VIP for the primary interface or VLAN, except those that DHCP supplies."""
-        vip: dict[str, object] = {"vip": {"ip": self.vip}} if self.vip and not self.in_documents else {}
+        vip: dict[str, object] = {"vip": {"ip": self.vip}} if self.vip and not self.has_link_documents else {}
         if self.leases:
             return vip
-        if self.in_documents:
+        if self.has_link_documents:
             default = {"routes": [{"gateway": gateway} for gateway in self.gateways]} if self.gateways else {}
             return {"addresses": [{"address": address} for address in self.addresses], **default}
         routes = [{"network": _DEFAULT_DESTINATION[gateway.version], "gateway": gateway} for gateway in self.gateways]
@@ -109,7 +114,7 @@ class NodeFacts:
     def bond_options(self) -> dict[str, object]:
         """The options of the node's bond under Talos's names. They include the members only in the document format."""
         bond = self.link.bond if self.link else None
-        return bond_settings(bond, self.ports if self.in_documents else None) if bond else {}
+        return bond_settings(bond, self.ports if self.has_link_documents else None) if bond else {}
 
     @property
     def ports(self) -> list[dict[str, str]]:
@@ -120,13 +125,13 @@ class NodeFacts:
     @cached_property
     def other_interfaces(self) -> list[dict[str, Any]]:
         """The node's additional links as machine.network.interfaces entries. Empty in the document format."""
-        return [] if self.in_documents else as_interfaces(self.node)
+        return [] if self.has_link_documents else as_interfaces(self.node)
 
     @cached_property
     def other_links(self) -> list[dict[str, Any]]:
         """The documents for the node's additional links. Empty in the v1alpha1 format."""
         primary = self.topology.interface_of(self.node)
-        return [*as_documents(self.node, primary)] if self.in_documents else []
+        return [*as_documents(self.node, primary)] if self.has_link_documents else []
 
     @property
     def addressed_link(self) -> str:
@@ -152,7 +157,7 @@ class NodeFacts:
     @property
     def vip_documents(self) -> tuple[IPv4Address | IPv6Address, ...]:
         """The VIPs that need their own document, because a machine.network interface has room for only one."""
-        return self.vips if self.in_documents else self.vips[1:]
+        return self.vips if self.has_link_documents else self.vips[1:]
 
     @property
     def node_subnets(self) -> tuple[str, ...]:

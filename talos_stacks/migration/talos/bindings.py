@@ -23,6 +23,12 @@ _KUBERNETES_IMAGES = (
 )
 _LINK_NAME_KEYS = ("interface", "name", "link", "parent")
 _KUBERNETES, _VIP = "cluster.versions.kubernetes", "cluster.network.vip"
+VARIABLES = (
+    *(_KUBERNETES, _VIP, "cluster.allow_scheduling_on_control_planes", "cluster.endpoint.url"),
+    *("cluster.network.cni", "cluster.network.kube_proxy"),
+    *(f"facts.{name}" for name in ("address_with_prefix", "gateway", "install_expression", "installer", "link_name")),
+)
+"""The template variables that the expressions use."""
 
 
 @dataclass(frozen=True)

@@ -21,7 +21,12 @@ DISKS = frozenset({("machine", "install", "disk"), ("machine", "install", "diskS
 """The install disk fields."""
 REPLACED_MAPS = frozenset({("cluster", "apiServer", "auditPolicy")})
 """Maps that a patch replaces rather than merges."""
-_MERGED_KINDS = frozenset(mapping.kind for mapping in FIELD_MAPPINGS)
+SPLIT_KINDS = (
+    *("KubeNodeConfig", "KubeletConfig", "KubeAPIServerConfig", "KubeControllerManagerConfig", "KubeSchedulerConfig"),
+    *("ResolverConfig", "SysctlConfig", "SysfsConfig"),
+)
+"""The documents with independent settings, which are shared and put into files one by one."""
+_MERGED_KINDS = frozenset(("VolumeConfig", "TimeSyncConfig", *(mapping.kind for mapping in FIELD_MAPPINGS)))
 """The documents that hold values from the stack file or machine secrets. A patch changes them field by field."""
 ORDERED_KINDS = ("KubeAuthorizerConfig", "KubeAdmissionControlConfig")
 """The generated documents whose order matters. They are replaced and shared all together."""
@@ -134,7 +139,7 @@ def _is_appended(old: list[Any], new: list[Any]) -> bool:
 
 
 def _common(trees: Sequence[Mapping[str, Any]], parent: Path = ()) -> dict[str, Any]:
-    """Return what is equal in all trees. Documents with a kind are compared as a whole."""
+    """Return what is equal in all trees. Most documents with a kind are compared as a whole."""
     common: dict[str, Any] = {}
     first, *others = trees
     for key, value in first.items():
@@ -145,9 +150,10 @@ def _common(trees: Sequence[Mapping[str, Any]], parent: Path = ()) -> dict[str, 
             continue  # a node that is added later needs the arguments of its image
         if not has_node_fields and all(other == value for other in values):
             common[key] = value
-        elif field_path is None or field_path in (*REPLACED_MAPS, *_NODE_FIELDS):
+        elif key_path[0] not in (MAIN, *SPLIT_KINDS) or field_path in (*REPLACED_MAPS, *_NODE_FIELDS):
             continue
-        elif all(isinstance(other, dict) and other != DELETE for other in (value, *values)):
+        elif all(isinstance(other, dict) and "$patch" not in other for other in (value, *values)):
             inner = _common([value, *values], key_path)
-            common |= {key: inner} if inner else {}
+            if inner.keys() - (() if parent else _IDENTITY_KEYS):
+                common[key] = inner
     return common

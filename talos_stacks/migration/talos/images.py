@@ -98,14 +98,21 @@ def _image(machine: Machine, host: str, platform: str, known: KnownSecrets) -> d
 def _contents(machine: Machine, schematic_id: str, known: KnownSecrets) -> dict[str, Any]:
     """Return the keys that result in a schematic ID: the contents if they are known and public, or else the ID."""
     for candidate in (*machine.images, {}):
-        for image in (dict(candidate), {"keepExtensionOrder": True, **candidate}):
-            try:
-                is_match = Schematic.of(Image.model_validate(image)).id == schematic_id
-            except ValueError:  # not expressible in a stack file
-                continue
-            if is_match and not known.names_in(image) and not looks_secret((), image.get("extraKernelArgs")):
-                return image
+        image = image_with_id(candidate, schematic_id)
+        if image is not None and not known.names_in(image) and not looks_secret((), image.get("extraKernelArgs")):
+            return image
     return {"schematicId": schematic_id}
+
+
+def image_with_id(candidate: Mapping[str, Any], schematic_id: str) -> dict[str, Any] | None:
+    """Return an image with the order of extensions that results in a schematic ID, or None if neither order does."""
+    for image in (dict(candidate), {"keepExtensionOrder": True, **candidate}):
+        try:
+            if Schematic.of(Image.model_validate(image)).id == schematic_id:
+                return image
+        except ValueError:  # not expressible in a stack file
+            continue
+    return None
 
 
 def _has_tpm_key(machine: Machine) -> bool:

@@ -83,6 +83,8 @@ def _is_for_control_planes(setting: PatchSetting, machine: Machine, *, is_remova
         label = str(setting.path[-1])
         if is_removal or label == _CONTROL_PLANE_LABEL or not worker_may_set(label):
             return True
+    if setting.is_within(_LABELS, ("machine", "nodeAnnotations"), ("machine", "kubelet")):
+        return _level_in_project(setting, machine) in ("role", "node")
     return (
         any(setting.overlaps(PatchSetting(MAIN, path, None)) for path in _CONTROL_PLANE_FIELDS)
         or (setting.title == MAIN and is_machine_secret(setting.path))

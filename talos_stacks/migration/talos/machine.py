@@ -7,11 +7,12 @@ from functools import cached_property
 from ipaddress import IPv4Address, IPv4Interface, IPv4Network, IPv6Network, ip_network
 from typing import Any
 
-from talos_stacks.findings import Finding, Location, show
+from talos_stacks.findings import Finding, Location, join_names, show
 from talos_stacks.machineconfig.link_settings import LinkSettings, link_settings
 from talos_stacks.machineconfig.schematic import FactoryInstaller, Schematic
 from talos_stacks.machinery import ConfigError, Configuration
 from talos_stacks.machinery.generate import check_cluster_endpoint
+from talos_stacks.migration.talos.node_address import own_address
 from talos_stacks.migration.talos.source_patches import SourcePatch
 from talos_stacks.releases.versions import ImageRef, Version, image_version, parse_tag, release_of
 from talos_stacks.topology.image_source import OFFICIAL_INSTALLER
@@ -58,6 +59,8 @@ class Machine:
     """The installer of what the node runs, if the source knows that apart from the config."""
     patches: tuple[SourcePatch, ...] = field(default=(), repr=False)
     """The project's patches that may have contributed to the config, in merge order."""
+    files: tuple[str, ...] = ()
+    """The files that the import built the config from."""
 
     @property
     def name(self) -> str:
@@ -66,13 +69,8 @@ class Machine:
 
     @cached_property
     def address(self) -> IPv4Address | None:
-        """The first static address, preferring those in the kubelet's subnets. None if DHCP assigns the address."""
-        if self.said_address:
-            return self.said_address
-        routed = sorted(self._links, key=lambda link: not link.gateways)
-        addresses = [one.ip for link in routed for one in link.addresses if isinstance(one, IPv4Interface)]
-        allowed = [ip for ip in addresses if any(ip in network for network in self.kubelet_networks)]
-        return next(iter([*allowed, *addresses]), None)
+        """The given address, or else the static one that the config shows to be the node's own."""
+        return self.said_address or own_address(self.configuration, self.kubelet_networks)
 
     @property
     def addresses(self) -> list[str]:
@@ -178,10 +176,11 @@ class Machine:
         if self.is_control_plane:
             yield from self._cluster_errors()
         if not self.address:
-            label = self.name or "NAME"
+            label, static = self.name or "NAME", self.addresses[1:]
+            doubt = f" that is clearly its main one (it has {join_names(static)})" if static else ""
             yield Finding(
                 location,
-                f"{label} has no static address",
+                f"{label} has no static address{doubt}",
                 f"pass --control-plane {label}=ADDRESS or --worker {label}=ADDRESS",
             )
 

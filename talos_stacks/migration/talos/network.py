@@ -28,11 +28,12 @@ def network_of(
     reserved = [*defaults, *(subnet for subnets in inside.values() for subnet in subnets)]
     subnets = _node_subnets(machines, reserved)
     servers = [_servers(machine.configuration, contract) for machine in machines]
+    vips = {machine.vip for machine in machines if machine.is_control_plane}
     settings = {
         "nodes": [*map(str, subnets)],
         "interface": _shared_interface(machines),
         "gateway": _gateway(machines, subnets),
-        "vip": next((machine.vip for machine in machines if machine.is_control_plane and machine.vip), None),
+        "vip": vips.pop() if len(vips) == 1 else None,
         "cni": cni if cni == "flannel" else "none",
         "kubeProxy": not (cluster.get("proxy") or {}).get("disabled"),
         **{key: [*map(str, subnets)] for key, subnets in inside.items()},

@@ -1,39 +1,32 @@
 """Import a running cluster: generate a stack file, patches and secrets that reproduce its machine configs."""
 
 import copy
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any
 
 from talos_stacks.findings import Finding, FindingsError, Location
-from talos_stacks.machineconfig import NodeFacts, Plan, PlanError, make_plan
-from talos_stacks.machineconfig.diff import normalize_configs
-from talos_stacks.machineconfig.generation import generate_args
+from talos_stacks.machineconfig import Plan, PlanError, make_plan
 from talos_stacks.machineconfig.link_settings import INTERFACES, LINK_KINDS
 from talos_stacks.machineconfig.paths import MAIN, Documents
-from talos_stacks.machineconfig.placeholder import machine_secrets, resolve_patch_secrets
-from talos_stacks.machineconfig.plan import unchecked_plan
+from talos_stacks.machineconfig.placeholder import machine_secrets
 from talos_stacks.machineconfig.redaction import kind_of
 from talos_stacks.machineconfig.sources import Sources
-from talos_stacks.machinery import Bundle, generate_configuration
+from talos_stacks.machinery import Bundle
 from talos_stacks.machinery.values import get
-from talos_stacks.migration.talos.bindings import Bindings
-from talos_stacks.migration.talos.derive_patches import DISKS, Difference, difference
 from talos_stacks.migration.talos.install_disk import UNKNOWN_DISK
 from talos_stacks.migration.talos.known_secrets import KnownSecrets
-from talos_stacks.migration.talos.levels import ALL, levels_of, patches_at, with_ignored_settings
 from talos_stacks.migration.talos.machine import Machine
+from talos_stacks.migration.talos.patch_files import PatchFiles
 from talos_stacks.migration.talos.required_values import blanks_in, with_placeholders
 from talos_stacks.migration.talos.secrets import secrets_of
-from talos_stacks.migration.talos.settings import PatchSetting
 from talos_stacks.migration.talos.stack import check_machines, stack_of
-from talos_stacks.migration.talos.topics import split_by_topic
 from talos_stacks.migration.talos.validation import exposed_secrets, settle
 from talos_stacks.migration.talos.waivers import can_waive, merge_waivers, waivers_for
 from talos_stacks.migration.talos.warnings import copied_files, import_warnings
-from talos_stacks.migration.talos.writing import PatchWriter, SecretCollector, stack_file
+from talos_stacks.migration.talos.writing import SecretCollector, stack_file
 from talos_stacks.migration.yaml_writer import Blank
 from talos_stacks.ports import KUBERNETES_API_PORT
 from talos_stacks.topology import load
@@ -85,7 +78,7 @@ class _Import:
         self._known = KnownSecrets({**known_secrets, **private})
         self._cluster = stack_of(machines, self._bundle, self._known)
         self._secrets = SecretCollector(self._known)
-        self._written: list[PatchSetting] = []
+        self._patches = PatchFiles(machines, project, self._bundle, self._secrets)
 
     def run(self, stack: str) -> ImportedCluster:
         cluster = self._cluster
@@ -94,11 +87,13 @@ class _Import:
             del cluster["endpoint"]  # so that it follows the VIP
         exposed = exposed_secrets(cluster, self._known)
         self._prefer_built_in_links()
-        files = self._write_patches()
+        unknown_disks = [node["name"] for node in cluster["nodes"] if node.get("installDisk") == UNKNOWN_DISK]
+        self._patches.write(load(with_placeholders(cluster)), unknown_disks=unknown_disks)
+        files = self._patches.texts
         plan, waived = self._waive_findings(files)
         self._cluster["waivers"] = merge_waivers(self._cluster["waivers"], self._machines)
         warnings += import_warnings(plan, self._machines)
-        warnings += copied_files(self._written, self._secrets.values.values())
+        warnings += copied_files(self._patches.settings, self._secrets.values.values())
         sources = [patch for machine in self._machines for patch in machine.patches]
         return ImportedCluster(
             {f"Pulumi.{stack}.yaml": stack_file(cluster, list(dict.fromkeys(sources)), self._secrets), **files},
@@ -117,50 +112,10 @@ class _Import:
         for node in trial["nodes"]:
             has_name = "interface" in node or "interface" in network
             node["customLinks"] = not has_name and node["role"] == "controlplane" and "vip" in network
-        for node, (facts, ours, theirs) in zip(self._cluster["nodes"], self._render(trial), strict=True):
+        rendered = self._patches.render(load(with_placeholders(trial)))
+        for node, (facts, ours, theirs) in zip(self._cluster["nodes"], rendered, strict=True):
             if not facts.node.custom_links and _links(ours) == _links(theirs):
                 del node["customLinks"]
-
-    def _write_patches(self) -> dict[str, str]:
-        files: dict[str, str] = {}
-        cluster, names = self._cluster["name"], [machine.name for machine in self._machines]
-        for groups in levels_of(self._machines):
-            remaining = self._differences(for_all=ALL in groups)
-            for level, members in groups.items():
-                change, writer = patches_at(level, members, remaining), PatchWriter(cluster, self._secrets)
-                (self._project / "patches" / level).mkdir(parents=True, exist_ok=True)
-                for name, settings in sorted(split_by_topic(change, members[0].patches, cluster, names).items()):
-                    file = f"patches/{level}/{name}"
-                    files[file] = writer.text(settings)
-                    (self._project / file).write_text(files[file], encoding="utf-8")
-                    self._written += [placed.setting for placed in settings]
-        return files
-
-    def _differences(self, *, for_all: bool) -> dict[str, Difference]:
-        """Return the patches that each node still needs, by node name."""
-        rendered = list(self._render(self._cluster))
-        changes = {
-            node["name"]: difference(ours, theirs, DISKS if node.get("installDisk") == UNKNOWN_DISK else ())
-            for node, (_, ours, theirs) in zip(self._cluster["nodes"], rendered, strict=True)
-        }
-        workers = [changes[machine.name] for machine in self._machines if for_all and not machine.is_control_plane]
-        for facts, _, theirs in rendered:
-            change = changes[facts.node.name]
-            change = with_ignored_settings(change, theirs, workers) if facts.node.is_controlplane else change
-            changes[facts.node.name] = replace(change, added=Bindings(facts, self._known).apply(change.added))
-        return changes
-
-    def _render(self, cluster: Mapping[str, Any]) -> Iterator[tuple[NodeFacts, Documents, Documents]]:
-        """Yield each node with its generated config and its actual one. Raises PlanError if rendering fails."""
-        plan, errors = unchecked_plan(load(with_placeholders(cluster)), self._project / "patches")
-        if errors:
-            raise PlanError(errors, plan)
-        for machine in self._machines:
-            node = plan.topology.node(machine.name)
-            patches = [resolve_patch_secrets(patch, self._secrets.values) for patch in plan.patches[node.name]]
-            text = generate_configuration(generate_args(plan.topology, node, patches, self._bundle, lenient=True))
-            ours, theirs = normalize_configs([text, machine.configuration.text], str(plan.topology.talos_of(node)))
-            yield NodeFacts(plan.topology, node), ours, theirs
 
     def _waive_findings(self, files: Collection[str]) -> tuple[Plan, list[Finding]]:
         """Add waivers until the checks pass. One finding can hide another, so this takes several rounds."""

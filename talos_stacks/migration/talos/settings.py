@@ -6,20 +6,23 @@ from typing import Any
 
 from talos_stacks.findings import Path
 from talos_stacks.machineconfig.paths import MAIN, Documents
-from talos_stacks.migration.talos.derive_patches import DELETE, REPLACED_MAPS
+from talos_stacks.machinery.documents import V1ALPHA1_KIND
+from talos_stacks.machinery.fields import v1alpha1_field_of
+from talos_stacks.migration.talos.derive_patches import REPLACED_MAPS, SPLIT_KINDS
 
 
 @dataclass(frozen=True)
 class PatchSetting:
-    """A scalar, a list or a deletion in the main document, or a whole document with a kind, whose path is empty."""
+    """A scalar, a list or a deletion in a document, or a whole document, whose path is empty."""
 
     title: str
     path: Path
     value: Any = field(repr=False)
 
     def is_within(self, *paths: Path) -> bool:
-        """Return whether the setting is at or below one of some fields of the main document."""
-        return self.title == MAIN and any(self.path[: len(path)] == path for path in paths)
+        """Return whether the setting is at or below one of some v1alpha1 fields, or what replaces them."""
+        own = self.path if self.title == MAIN else v1alpha1_field_of(self.title, self.path)
+        return own is not None and any(own[: len(path)] == path for path in paths)
 
     def overlaps(self, other: "PatchSetting") -> bool:
         """Return whether one of two settings contains the other."""
@@ -35,6 +38,8 @@ def patch_of(settings: Iterable[PatchSetting]) -> Documents:
     """Return the patch that has some settings. Lists at the same path are joined."""
     patch: dict[str, Any] = {}
     for setting in settings:
+        if setting.title != MAIN and setting.path:
+            patch.setdefault(setting.title, {"apiVersion": V1ALPHA1_KIND, "kind": setting.title})
         *parents, last = (setting.title, *setting.path)
         section: dict[Any, Any] = patch
         for key in parents:
@@ -44,8 +49,10 @@ def patch_of(settings: Iterable[PatchSetting]) -> Documents:
 
 
 def _settings(title: str, path: Path, value: Any) -> Iterator[PatchSetting]:
-    if title == MAIN and isinstance(value, dict) and value not in ({}, DELETE) and path not in REPLACED_MAPS:
-        for key, item in value.items():
-            yield from _settings(title, (*path, key), item)
-    else:
+    is_split = title in (MAIN, *SPLIT_KINDS) and isinstance(value, dict) and path not in REPLACED_MAPS
+    keys = [key for key in value if path or key not in ("apiVersion", "kind")] if is_split else []
+    if not keys or "$patch" in keys:
         yield PatchSetting(title, path, value)
+        return
+    for key in keys:
+        yield from _settings(title, (*path, key), value[key])

@@ -95,7 +95,9 @@ def _version_errors(machines: Sequence[Machine]) -> Iterator[Finding]:
     """Yield each problem once, for the first node that has it."""
     for attribute, image in (("talos", "machine.install.image"), ("kubernetes", "machine.kubelet.image")):
         if machine := next((machine for machine in machines if getattr(machine, attribute) is None), None):
-            hint = "add the version as its tag" + (", or use `import cluster`" if attribute == "talos" else "")
+            hint = "add the version as its tag" + (
+                ", pass --talos-version, or use `import cluster`" if attribute == "talos" else ""
+            )
             tag = ImageRef.parse(str(machine.configuration.find(*image.split(".")) or "")).tag
             detail = f" in its tag {show(tag)}" if tag else ""
             yield Finding(Location(file=machine.source), f"{image} has no version{detail}", hint)

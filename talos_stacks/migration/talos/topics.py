@@ -8,6 +8,7 @@ from itertools import pairwise
 from talos_stacks.machineconfig.link_settings import LINK_KINDS
 from talos_stacks.machineconfig.paths import MAIN
 from talos_stacks.machineconfig.redaction import kind_of
+from talos_stacks.machinery.fields import v1alpha1_field_of
 from talos_stacks.migration.talos.derive_patches import ORDERED_KINDS, Difference
 from talos_stacks.migration.talos.settings import PatchSetting, settings_in
 from talos_stacks.migration.talos.source_patches import SourceDocument, SourcePatch, source_of
@@ -107,10 +108,11 @@ def _numbers(orders: Sequence[tuple[str, str]]) -> Mapping[str, int] | None:
 
 
 def _topic(setting: PatchSetting) -> str:
-    subject = ".".join(map(str, setting.path)) if setting.title == MAIN else kind_of(setting.title)
+    field = setting.path if setting.title == MAIN else v1alpha1_field_of(setting.title, setting.path)
+    subject = ".".join(map(str, field)) if field else kind_of(setting.title)
     if topic := next((topic for topic, pattern in _TOPICS.items() if re.match(pattern, subject)), None):
         return topic
-    own = str(setting.path[:2][-1]) if setting.title == MAIN else subject.removeprefix("Kube").removesuffix("Config")
+    own = str(field[:2][-1]) if field else subject.removeprefix("Kube").removesuffix("Config")
     return _slug(own)
 
 

@@ -17,8 +17,6 @@ _UNWAIVABLE = frozenset(
 """Checks that cannot be waived, because no node could run with a config that fails them."""
 _IMAGE_CHECKS = ("missing-extension", "tpm-key")
 """Checks that depend on a node's image. Their waivers name the node, because another node's image may change."""
-_FORM_CHECKS = ("document-and-field", "control-plane-only")
-"""Checks of where a setting is. Their waivers name no value, which may follow the stack file."""
 _REASON = "the cluster was configured this way before the import"
 
 
@@ -34,7 +32,7 @@ def waivers_for(finding: Finding, machines: Sequence[Machine], known: KnownSecre
     is_whole_role = all(machine.name in nodes for machine in machines if machine.is_control_plane in roles)
     is_shared = is_whole_role and not finding.location.file.startswith("patches/node/")
     scopes = [{}] if not nodes or (is_shared and finding.check not in _IMAGE_CHECKS) else [{"node": n} for n in nodes]
-    value = {} if finding.check in _FORM_CHECKS or known.names_in(finding.value) else {"value": finding.value}
+    value = {} if known.names_in(finding.value) else {"value": finding.value}
     for scope in scopes:
         yield {"check": finding.check, **scope, "path": waiver_path(finding), **value, "reason": _REASON}
 

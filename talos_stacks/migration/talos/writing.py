@@ -21,6 +21,8 @@ from talos_stacks.migration.talos.topics import Placed
 from talos_stacks.migration.yaml_writer import SecretReference, block
 
 _TOP_LEVEL_KEYS = ("machine", "cluster")
+_PUBLIC_KEYS = frozenset(("acceptedCAs", "publicKey"))
+"""The keys whose values are encoded like secrets, but are public."""
 _TYPE_KEYS = (("apiVersion",), ("kind",))
 _RESERVED_NAMES = (MACHINE_SECRETS_KEY, "cluster", "foundation")
 """The config keys that the program reads for another purpose."""
@@ -42,7 +44,7 @@ class SecretCollector:
 
     def __init__(self, known: KnownSecrets | None = None) -> None:
         self.values: dict[str, str] = {}
-        self._known = known or KnownSecrets({})
+        self.known = known or KnownSecrets({})
 
     def extract(self, title: str, path: Path, value: Any) -> Any:
         """Return a copy with each possible secret replaced by a reference to a stack secret."""
@@ -52,27 +54,28 @@ class SecretCollector:
             return [self.extract(title, (*path, index), item) for index, item in enumerate(value)]
         if path in _TYPE_KEYS or path[-1] == "$patch" or not isinstance(value, str | int) or value == "":
             return value
-        is_secret = self._known.names_in(value) or (isinstance(value, str) and looks_secret(path, value))
+        is_text = isinstance(value, str) and value not in ("true", "false") and not _PUBLIC_KEYS.intersection(path)
+        is_secret = self.known.names_in(value) or (is_text and looks_secret(path, value))
         return replace(self._hide(title, path, str(value)), is_number=isinstance(value, int)) if is_secret else value
 
     def public_comments(self, lines: Iterable[str]) -> list[str]:
         """Return the lines of a comment that have no secret. A setting that is commented out can have one."""
-        return [line for line in lines if line and not self._known.names_in(line) and not manifest_looks_secret(line)]
+        return [line for line in lines if line and not self.known.names_in(line) and not manifest_looks_secret(line)]
 
     def _key(self, title: str, path: Path, key: str) -> str | SecretReference:
         """Hide a key of a free-form map. A field of Talos's own may equal a secret by chance, but reveals nothing."""
         parent: Type | None = V1ALPHA1 if title == MAIN else DOCUMENTS.get(kind_of(title))
         for step in path:
             parent = child_type_of(parent, step)
-        is_secret = not isinstance(parent, Struct) and key != "$patch" and self._known.names_in(key)
+        is_secret = not isinstance(parent, Struct) and key != "$patch" and self.known.names_in(key)
         return self._hide(title, (*path, "key"), key) if is_secret else key
 
     def _hide(self, title: str, path: Path, value: str) -> SecretReference:
         """Store a value under its name in the encrypted file, or else under a name made of its path."""
-        if name := self._known.name_of(value):
+        if name := self.known.name_of(value):
             return SecretReference(self._register(name.lower() if name.isupper() else name, value))
         parts = [*([] if title == MAIN else title.split("/", 1)), *(key for key in path if key not in _TOP_LEVEL_KEYS)]
-        description = " ".join(str(part) for part in parts if not self._known.names_in(part))
+        description = " ".join(str(part) for part in parts if not self.known.names_in(part))
         return SecretReference(self._register(description, value))
 
     def _register(self, description: str, value: str) -> str:
@@ -85,6 +88,11 @@ class SecretCollector:
         return free
 
 
+def cluster_condition(cluster: str) -> str:
+    """Return the first line of an imported patch, which keeps other stacks from using it."""
+    return f'{{% if cluster.name == "{cluster}" %}}'
+
+
 class PatchWriter:
     """Writes the patches of one level, with each comment of the project's patches at most once."""
 
@@ -94,7 +102,7 @@ class PatchWriter:
 
     def text(self, settings: Sequence[Placed]) -> str:
         """Return the text of one file."""
-        lines = [f'{{% if cluster.name == "{self._cluster}" %}}']
+        lines = [cluster_condition(self._cluster)]
         for index, (title, values) in enumerate(patch_of(placed.setting for placed in settings).items()):
             sources = [placed.source for placed in settings if placed.source and placed.setting.title == title]
             lines += ["---"] if index else []

@@ -99,7 +99,7 @@ def check_declined_defaults(topology: Topology) -> Iterator[Finding]:
     """Reject an entry of `versions.withoutDefaults` that the contract does not have, or cannot do without."""
     contract = topology.versions.contract
     for index, name in enumerate(topology.versions.without_defaults):
-        if name not in declinable_defaults(contract):
+        if name not in declinable_defaults(contract, topology.versions.without_defaults):
             message = f"is not a default that contract {contract} can do without"
             yield Finding.at(("versions", "withoutDefaults", index), name, message, "remove it")
 

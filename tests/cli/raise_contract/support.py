@@ -93,6 +93,30 @@ machine:
       - { deviceSelector: { hardwareAddr: "52:54:00:00:00:07" }, addresses: [10.7.0.2/24] }
 """,
 }
+WITHOUT_NEW_FORM = {
+    "all/70-machine.yaml": """\
+machine:
+  kubelet:
+    extraMounts: [{ source: /var/lib/data, destination: /var/lib/data, type: bind, options: [bind, rshared, rw] }]
+    extraConfig: { maxPods: 200 }
+  install: { wipe: true }
+cluster:
+  discovery: { registries: { kubernetes: { disabled: false } } }
+""",
+    "controlplane/70-kubernetes.yaml": """\
+cluster:
+  apiServer: { extraVolumes: [{ hostPath: /var/a, mountPath: /a }] }
+  controllerManager: { extraVolumes: [{ hostPath: /var/a, mountPath: /a }] }
+  scheduler: { extraVolumes: [{ hostPath: /var/a, mountPath: /a }] }
+  proxy: { extraArgs: { metrics-bind-address: "0.0.0.0:10249" } }
+""",
+    "node/w1/70-links.yaml": """\
+machine:
+  network:
+    interfaces: [{ interface: eth7, ignore: true }]
+""",
+}
+"""Settings that the documents of contract v1.14 lack."""
 
 
 def stack_text(contract: str, talos: str = "v1.14.1", name: str = "main") -> str:

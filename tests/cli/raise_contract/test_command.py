@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from talos_stacks.machineconfig import PlanError
 from talos_stacks.machineconfig.contracts.both_forms import both_forms, without_unused_form
 from talos_stacks.machineconfig.immutable_fields import changed_bootstrap_fields
 from talos_stacks.machineconfig.impact import FORMAT, Impact, effects_of_texts
@@ -14,6 +15,7 @@ from tests.cli.raise_contract.support import (
     MANY_FIELDS,
     MORE_KEYS,
     UNAVOIDABLE,
+    WITHOUT_NEW_FORM,
     configs_of,
     make_project,
     stack_text,
@@ -166,22 +168,23 @@ def test_template_of_an_import_is_rewritten(tmp_path: Path, raise_: Raise) -> No
     assert read_files(tmp_path / "patches") == {"all/70-main-pods.yaml.j2": new.encode()}
 
 
-def test_fields_without_a_mechanical_replacement_are_listed_at_once(tmp_path: Path, raise_: Raise) -> None:
-    patch = """\
-machine:
-  kubelet:
-    extraMounts: [{ source: /var/lib/data, destination: /var/lib/data, type: bind, options: [bind, rshared, rw] }]
-cluster:
-  proxy:
-    extraArgs: { metrics-bind-address: "0.0.0.0:10249" }
-"""
-    make_project(tmp_path, {"main": stack_text("v1.13")}, {"controlplane/70-a.yaml": patch})
-    code, output = raise_(*UNAVOIDABLE)
-    assert code == 2
-    assert "70-a.yaml:3: machine.kubelet.extraMounts is replaced by a user volume" in output
-    assert (
-        "70-a.yaml:6: cluster.proxy.extraArgs.metrics-bind-address is replaced by config in a KubeProxyConfig" in output
-    )
+def test_part_with_a_setting_that_has_no_new_form_keeps_its_old_one(tmp_path: Path, raise_: Raise) -> None:
+    before = read_files(make_project(tmp_path, {"main": stack_text("v1.13")}, WITHOUT_NEW_FORM) / "patches")
+    code, output = raise_()
+    assert (code, read_files(tmp_path / "patches")) == (0, before), output
+    assert "kubelet-document: patches/all/70-machine.yaml:3: machine.kubelet.extraMounts is replaced by a" in output
+
+    (tmp_path / "patches/all/80-pods.yaml").write_text(KUBELET_DOCUMENT)
+    with pytest.raises(PlanError, match=r"withoutDefaults has kubelet-document; use machine\.kubelet\.extraConfig"):
+        configs_of(tmp_path)
+
+
+def test_deletion_of_a_secret_field_is_not_masked(tmp_path: Path, raise_: Raise) -> None:
+    patch = "cluster: { aescbcEncryptionSecret: { $patch: delete }, discovery: { $patch: delete } }\n"
+    stack = stack_text("v1.13").replace("interface: eth0", "interface: eth0, discovery: false")
+    stack += "    waivers: [{ check: machine-secrets, reason: unused }]\n"
+    make_project(tmp_path, {"main": stack}, {"all/70-a.yaml": patch})
+    assert "+$patch: delete\n" in raise_(*UNAVOIDABLE)[1]
 
 
 def test_change_of_a_certificate_cannot_be_accepted(tmp_path: Path, raise_: Raise) -> None:

@@ -143,19 +143,13 @@ EXAMPLES: Mapping[str, ExampleCluster] = {
                 auditPolicy: {{apiVersion: audit.k8s.io/v1, kind: Policy, rules: [{{level: None, users: [{name}]}}]}}
             """,
         ),
-        waived=frozenset({"control-plane-only"}),
     ),
-    "workers_without_cluster_name": ExampleCluster(
-        worker=("cluster: {clusterName: {$patch: delete}}",), waived=frozenset({"topology-owned"})
-    ),
+    "workers_without_cluster_name": ExampleCluster(worker=("cluster: {clusterName: {$patch: delete}}",)),
     "an_endpoint_without_a_port": ExampleCluster(
         all=("cluster: {controlPlane: {endpoint: 'https://k8s.example.net'}}",),
-        waived=frozenset({"topology-owned", "api-certificate"}),
     ),
     "pod_subnet_with_host_bits": ExampleCluster(all=("cluster: {network: {podSubnets: [10.244.7.0/16]}}",)),
-    "a_cluster_named_after_its_domain": ExampleCluster(
-        all=("cluster: {clusterName: home.example.net}",), waived=frozenset({"topology-owned"})
-    ),
+    "a_cluster_named_after_its_domain": ExampleCluster(all=("cluster: {clusterName: home.example.net}",)),
     "template_syntax_in_file_content": ExampleCluster(
         all=("machine: {files: [{path: /var/etc/one, op: create, permissions: 0o644, content: '{% if x %}${HOME}'}]}",)
     ),

@@ -58,7 +58,7 @@ def write_project(tool: str, project: dict[str, Any], root: Path, monkeypatch: p
     else:
         (programs / tool).symlink_to(talhelper())
     if "encrypted" in project:
-        _encrypt(project["encrypted"], folder, programs, monkeypatch)
+        encrypt(project["encrypted"], folder, programs, monkeypatch)
     source = folder if tool == "topf" else folder / config
     return Project(tool, folder, ["import", tool, str(source), *project.get("options", ())])
 
@@ -72,7 +72,7 @@ def _without_nulls(values: dict[str, Any]) -> dict[str, Any]:
     return {key: value for key, value in values.items() if value is not None}
 
 
-def _encrypt(files: dict[str, str], folder: Path, programs: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def encrypt(files: dict[str, str], folder: Path, programs: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Encrypt the keys that match each file's pattern, with the real sops and a new age key."""
     sops, keygen, key = find_program("sops"), find_program("age-keygen"), programs / "age.key"
     if not (sops and keygen):

@@ -101,7 +101,6 @@ encrypted_values_everywhere:
     motto.sops.yaml: ^data$
     motd.txt: .
   plaintext: ['vm.swappiness: "17"']
-  waived: [control-plane-only]
 settings_in_variables_and_files_in_folders:
   cluster: { clusterName: "${NAME}", worker: { filenameTmpl: "{{ .Hostname }}/config.yaml" } }
   nodes: { worker-1: { ipAddress: "${WORKER}", nodeLabels: { example.net/cluster: "${NAME}" } } }

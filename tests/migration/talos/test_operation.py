@@ -132,7 +132,9 @@ def test_dropping_secure_boot_is_rejected_after_import(tmp_path: Path) -> None:
 
 def test_waivers_accept_only_the_imported_finding(tmp_path: Path) -> None:
     module = "machine: {{kernel: {{modules: [{{name: {}}}]}}}}\n"
-    imported = import_example(ExampleCluster(all=(module.format("zfs"), "cluster: {clusterName: a.b}")), tmp_path)
+    imported = import_example(
+        ExampleCluster(all=(module.format("zfs"), "machine: {kubelet: {extraArgs: {cluster-domain: b}}}")), tmp_path
+    )
     assert {"missing-extension", "topology-owned"} <= imported.waived
     (imported.patches / "all/80-later.yaml").write_text(module.format("drbd") + "cluster: {network: {dnsDomain: a}}")
     with pytest.raises(PlanError) as caught:
@@ -238,7 +240,7 @@ def in_talos_114(*, old_secrets: bool, disk: str = 'disk.serial == "S1"') -> dic
 def test_talos_114_documents_follow_the_version_keys(old_secrets: bool, tmp_path: Path) -> None:
     imported = import_example(in_talos_114(old_secrets=old_secrets), tmp_path)
     assert not [name for name in imported.result.secrets if name.lower().endswith("cakey")]
-    assert imported.waived == ({"machine-secrets"} if old_secrets else set())  # no rotation reaches their documents
+    assert not imported.waived
     plan = imported.plan(versions(talos="v1.14.2", kubernetes="v1.34.0"))
     config = imported.config(plan)
     assert config.find("machine", "kubelet", "image") == "mirror.example.net/kubelet:v1.34.0"
@@ -249,7 +251,7 @@ def test_talos_114_documents_follow_the_version_keys(old_secrets: bool, tmp_path
 @pytest.mark.parametrize("match", ['disk.model == "X"', "disk.size > 9u * GB && !disk.rotational"])
 def test_disk_expression_beside_an_older_ca_follows_the_stack_file(match: str, tmp_path: Path) -> None:
     imported = import_example(in_talos_114(old_secrets=True, disk=match), tmp_path)
-    assert imported.waived == {"machine-secrets"} and not imported.result.blanks
+    assert not imported.waived and not imported.result.blanks
     config = imported.config(imported.plan(lambda it: it["nodes"][0].update(installDisk={"serial": "S7"})))
     assert config.find("machine", "install", "diskSelector") == {"match": 'disk.serial == "S7"'}
 
@@ -332,3 +334,16 @@ def test_known_secrets_are_in_no_file_or_reported(tmp_path: Path) -> None:
     written = f"{result.files} {list(result.secrets)}"
     assert not [text for text in ("hush", "Hush", "dXNlcj", "1437", "10.1.0.53") if text in written]
     assert result.exposed == {"DISK": "nodes[0].installDisk.serial"}
+
+
+@pytest.mark.parametrize("secrets", [{}, {"A_LONG_NAME_FOR_THE_KEY_OF_THE_TAINT": "example.net/batch"}])
+def test_taint_key_is_secret_only_if_it_was_encrypted(secrets: dict[str, str], tmp_path: Path) -> None:
+    taint = "machine: {kubelet: {extraConfig: {registerWithTaints: [{key: example.net/batch, effect: NoSchedule}]}}}"
+    imported = import_example(ExampleCluster(worker=(taint,)), tmp_path, secrets)
+    assert (list(imported.result.secrets.values()), imported.waived) == (list(secrets.values()), set())
+
+
+def test_vip_of_only_some_control_planes_stays_in_their_patches(tmp_path: Path) -> None:
+    without = configurations(ExampleCluster(own=(STATIC.replace("{more}", ""), NAME)))
+    imported = import_example(configurations(ExampleCluster()) | {"cp-2": without["cp-2"]}, tmp_path)
+    assert "vip" not in imported.cluster["network"] and not imported.waived

@@ -1,7 +1,8 @@
 """The options, file output and report that all `import` subcommands share."""
 
 import argparse
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import replace
 from functools import partial
 from ipaddress import IPv4Address
 from pathlib import Path
@@ -18,12 +19,13 @@ from talos_stacks.cli.options import add_output_option, resolve_project
 from talos_stacks.cli.output.terminal import colorize, print_json, print_progress, print_result
 from talos_stacks.cli.project.stackfile import StackFile, read
 from talos_stacks.cli.project.write_files import write_stack_files
-from talos_stacks.findings import format_path, plural
+from talos_stacks.findings import Finding, format_path, plural
 from talos_stacks.machineconfig.diff import compare
 from talos_stacks.machineconfig.placeholder import machine_secrets
 from talos_stacks.machinery.secrets import write_secrets_yaml
 from talos_stacks.migration.secrets_source import MACHINE_SECRETS_KEY
 from talos_stacks.migration.talos import DISKS, ImportedCluster, Machine, NodeSpec, import_cluster
+from talos_stacks.releases.versions import Version, parse_tag
 
 _EXIT_FINDINGS = 2
 EXIT_CODES = """exit codes:
@@ -54,23 +56,35 @@ def add_import_options(parser: argparse.ArgumentParser, *, with_machines: bool =
                 metavar="NAME=ADDRESS",
                 help=f"a {machine_type} node whose name or address is not in the input; repeatable",
             )
+        parser.add_argument(
+            "--talos-version",
+            type=_parse_version,
+            metavar="VERSION",
+            help="the version that the nodes run, if their configs have no installer or an outdated one",
+        )
     parser.add_argument("--out", type=Path, metavar="DIR", help="the project to write to (default: write nothing)")
     parser.add_argument("--force", action="store_true", help="overwrite existing files that differ")
     add_output_option(parser)
 
 
 def import_machines(
-    options: argparse.Namespace, machines: Sequence[Machine], secrets: SourceSecrets | None = None
+    options: argparse.Namespace,
+    machines: Sequence[Machine],
+    secrets: SourceSecrets | None = None,
+    unused: Iterable[Finding] = (),
 ) -> int:
     """Create a stack from the machines, write it, and report how it differs from them.
 
-    None of the ``secrets`` is written or printed in plaintext.
+    None of the ``secrets`` is written or printed in plaintext. ``unused`` names the files that are not imported.
     """
     secrets = secrets or SourceSecrets()
+    if version := getattr(options, "talos_version", None):
+        machines = [replace(machine, running_talos=version, running_tag="") for machine in machines]
     with secrets.masked_errors():
         imported = import_cluster(machines, options.name, resolve_project(options) / "patches", secrets.values)
         differences = [diff for diff in _differences(options.name, imported, machines) if diff.differs]
     secrets.reject_exposed(imported.exposed)
+    imported = replace(imported, warnings=(*imported.warnings, *unused))
     if options.out is not None:
         # Without its secrets, the stack file would create a new cluster, so the backend must be available.
         if backend.run_in_project(options.out, "whoami").returncode:
@@ -106,6 +120,12 @@ def _parse_node(machine_type: str, text: str) -> NodeSpec:
         return NodeSpec(name, machine_type, IPv4Address(address) if address else None)
     except ValueError:
         raise argparse.ArgumentTypeError(f"{text!r} has no valid address; use the form cp-01=10.0.0.11") from None
+
+
+def _parse_version(text: str) -> Version:
+    if not (version := parse_tag(f"v{text.removeprefix('v')}")):
+        raise argparse.ArgumentTypeError(f"{text!r} is not a version; use the form v1.13.9")
+    return version
 
 
 def _differences(stack: str, imported: ImportedCluster, machines: Sequence[Machine]) -> Iterator[NodeDifference]:

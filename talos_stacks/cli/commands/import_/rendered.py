@@ -1,7 +1,6 @@
 """Import from tools that render machine configs. The tool itself is run, so its rules need no reimplementation."""
 
 import argparse
-import os
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
@@ -14,14 +13,13 @@ from talos_stacks.cli.commands.import_.common import first_ipv4
 from talos_stacks.cli.commands.import_.encrypted import documents_in, read_source
 from talos_stacks.cli.commands.import_.programs import Program
 from talos_stacks.cli.commands.import_.source_secrets import Secret, SourceSecrets
+from talos_stacks.cli.commands.import_.talos_files import files_in
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.texts import read_text_file
 from talos_stacks.machineconfig.paths import leaves
 from talos_stacks.machinery import ConfigError
 from talos_stacks.machinery.yaml.load import load
 from talos_stacks.migration.talos import Machine, NodeSpec, images_in, machines_per_file, node_name
-
-_SEARCH_DEPTH = 3
 
 
 def add_plaintext_option(parser: argparse.ArgumentParser) -> None:
@@ -82,7 +80,7 @@ def machines_of_hosts(
 
 def _per_address(machine: Machine, addresses: Sequence[IPv4Address]) -> list[Machine]:
     """Return a machine per address. talhelper sends a config without a name or an address to several machines."""
-    if len(addresses) < 2 or machine.configuration.hostname or machine.address:
+    if len(addresses) < 2 or machine.configuration.hostname or machine.addresses[1:]:
         return [replace(machine, said_address=next(iter(addresses), None))]
     return [
         replace(machine, source=f"{machine.source} ({ip})", said_address=ip, label=f"{machine.name}-{number}")
@@ -103,19 +101,9 @@ def with_declared(machine: Machine, declared: Sequence[NodeSpec]) -> Machine:
 
 def images_near(folder: Path) -> Iterator[dict[str, Any]]:
     """Yield the schematics in a project's YAML files. Projects often keep the file behind a schematic ID there."""
-    for _, text in yaml_files_in(folder):
+    for _, text in files_in(folder):
         if "customization:" in text or "overlay:" in text:
             yield from images_in(documents_in(text))
-
-
-def yaml_files_in(folder: Path) -> Iterator[tuple[Path, str]]:
-    """Yield the readable YAML files in a folder and its nearest subfolders, each with its text."""
-    for parent, folders, files in os.walk(folder):
-        is_deepest = len(Path(parent).relative_to(folder).parts) >= _SEARCH_DEPTH
-        folders[:] = [] if is_deepest else sorted(name for name in folders if not name.startswith("."))
-        for path in (Path(parent, name) for name in sorted(files) if ".yaml" in name or ".yml" in name):
-            if os.access(path, os.R_OK) and path.is_file():
-                yield path, path.read_text(encoding="utf-8-sig", errors="replace")
 
 
 def parse_yaml_map(text: str, path: Path) -> dict[str, Any]:

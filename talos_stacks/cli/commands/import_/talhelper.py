@@ -19,6 +19,7 @@ from talos_stacks.cli.commands.import_.rendered import (
     run_renderer,
 )
 from talos_stacks.cli.commands.import_.source_secrets import Secret, SourceSecrets, is_setting
+from talos_stacks.cli.commands.import_.talos_files import unused_files
 from talos_stacks.cli.commands.import_.variables import names_in, parse_variables, substitute
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import Parsers, add_command
@@ -77,7 +78,8 @@ def run(options: argparse.Namespace) -> int:
         machines = machines_of_hosts(texts, hosts, [*images_in(config), *images_near(folder)], options.declared)
     patches = _patches_by_host(template, config, sources)
     machines = [replace(machine, patches=patches.get(machine.label, ())) for machine in machines]
-    return import_machines(options, machines, secrets)
+    used = [options.file, bundles[0], *(folder / file for file in sources)]
+    return import_machines(options, machines, secrets, unused_files(folder, machines, used))
 
 
 def _patches_by_host(

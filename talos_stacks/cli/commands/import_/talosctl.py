@@ -1,23 +1,26 @@
 """`talos-stacks import talosctl`: import from machine config files, such as those of `talosctl gen config`."""
 
 import argparse
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from pathlib import Path
 
 from talos_stacks.cli.commands.import_.common import EXIT_CODES, add_import_options, import_machines
-from talos_stacks.cli.commands.import_.encrypted import documents_in, is_encrypted
-from talos_stacks.cli.commands.import_.rendered import images_near, yaml_files_in
+from talos_stacks.cli.commands.import_.encrypted import SourceFile, is_encrypted, read_source
+from talos_stacks.cli.commands.import_.rendered import add_plaintext_option, images_near
+from talos_stacks.cli.commands.import_.source_secrets import SourceSecrets
+from talos_stacks.cli.commands.import_.talos_files import FileKind, files_in, kind_of_file, unused_files
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import Parsers, add_command
 from talos_stacks.cli.project.texts import read_text_file
-from talos_stacks.machinery.values import get
+from talos_stacks.machinery import ConfigError, Configuration
 from talos_stacks.migration.talos import SourcePatch, machines_in
+from talos_stacks.migration.talos.files import settings_of
 
-_NOT_MACHINE_CONFIGS = {"secrets.yaml", "talosconfig.yaml", "kubeconfig.yaml"}
-_ABOUT = """Read a directory of machine configs. A config with a hostname belongs to that node. One without, such as
-controlplane.yaml or worker.yaml from `talosctl gen config`, applies to all nodes of its type. Any other
-file is a patch for the node whose hostname it sets, or whose name the file has.
+_ABOUT = """Read a directory of machine configs, with its subdirectories. A config or a patch belongs to one
+node if it sets a hostname or a static address, or has the node's name. Any other config, such as
+controlplane.yaml or worker.yaml from `talosctl gen config`, applies to all nodes of its type. The
+report names each Talos file that is not used.
 
 If the files do not name every node and its address, add them with --control-plane and --worker."""
 _EPILOG = f"""examples:
@@ -43,38 +46,83 @@ def add(parsers: Parsers) -> None:
         " (default: those below the configs' directory, and in patches/ next to it)",
     )
     add_import_options(parser)
+    add_plaintext_option(parser)
 
 
 def run(options: argparse.Namespace) -> int:
     """Read the machine configs and create the stack."""
-    machines = machines_in(read_config_files(options.folder), options.declared)
+    decrypted = _decrypted_configs(options.folder)
+    secrets = SourceSecrets([one for source in decrypted.values() for one in source.secrets], options.plaintext)
+    with secrets.masked_errors():
+        machines = machines_in(read_config_files(options.folder, decrypted), options.declared)
     folders = [options.folder, *(options.patches or [options.folder.resolve().parent / "patches"])]
     if missing := [str(folder) for folder in options.patches if not folder.is_dir()]:
         raise CliError(f"--patches: {', '.join(missing)} is not a directory")
     patches = tuple(patch for folder in folders for patch in _patches_in(folder))
     images = tuple(image for folder in folders for image in images_near(folder))
-    return import_machines(options, [replace(machine, patches=patches, images=images) for machine in machines])
+    unused = unused_files(options.folder, machines, [Path(file) for machine in machines for file in machine.files])
+    machines = tuple(replace(machine, patches=patches, images=images) for machine in machines)
+    return import_machines(options, machines, secrets, unused)
 
 
 def _patches_in(folder: Path) -> Iterator[SourcePatch]:
     """Yield the files that may be patches. A full config has only the comments that talosctl generated."""
-    for path, text in yaml_files_in(folder):
-        if not is_encrypted(text) and not any(get(values, "machine", "token") for values in documents_in(text)):
+    for path, text in files_in(folder):
+        if not is_encrypted(text) and kind_of_file(text) == "patch":
             yield SourcePatch(path.name, text)
 
 
-def read_config_files(folder: Path) -> dict[str, str]:
-    """Return the content of a directory's YAML files, by path. Raises CliError if there are none."""
+def _decrypted_configs(folder: Path) -> dict[Path, SourceFile]:
+    """Decrypt the machine configs below a folder with SOPS, unless it has any in plaintext."""
+    configs = {path: text for path, text in files_in(folder) if kind_of_file(text) == "config"}
+    return {path: read_source(path, folder) for path in configs} if all(map(is_encrypted, configs.values())) else {}
+
+
+def read_config_files(folder: Path, decrypted: Mapping[Path, SourceFile] | None = None) -> dict[str, str]:
+    """Return the machine configs and the plain patches below a directory, by path. Raises CliError if there are none.
+
+    A config in a subdirectory is left out if one nearer to the top is for another cluster or for the same node.
+    """
     if not folder.is_dir():
         raise CliError(f"{folder} is not a directory")
-    if (folder / "machines").is_dir():  # the layout of `talos-stacks export`
-        folder /= "machines"
-    files = [
-        path
-        for suffix in ("yaml", "yml")
-        for path in folder.glob(f"*.{suffix}")
-        if path.name not in _NOT_MACHINE_CONFIGS
-    ]
-    if not files:
-        raise CliError(f"{folder} has no machine configs: it contains no .yaml or .yml file")
-    return {str(path): read_text_file(path) for path in sorted(files)}
+    texts: dict[str, str] = {}
+    configs: dict[Path, Configuration] = {}
+    for path, text, kind in _plain_files(folder, decrypted or {}):
+        try:
+            config = settings_of(text)
+        except ConfigError:
+            if kind == "config" and (path.parent == folder or not configs):
+                texts[str(path)] = text  # so that its errors are reported
+            continue
+        if kind == "config":
+            if _is_superseded(path, config, configs):
+                continue
+            configs[path] = config
+        texts[str(path)] = text
+    if not any(kind_of_file(text) == "config" for text in texts.values()):
+        raise CliError(
+            f"{folder} has no machine configs; write them there with `talosctl gen config`, or use `import cluster`"
+        )
+    return texts
+
+
+def _plain_files(folder: Path, decrypted: Mapping[Path, SourceFile]) -> Iterator[tuple[Path, str, FileKind]]:
+    """Yield the configs and patches that are neither encrypted nor named as templates, from the top down."""
+    for path, found in sorted(files_in(folder), key=lambda file: len(file[0].parts)):
+        if path.suffix in (".yaml", ".yml", ".json", ".patch"):
+            text = found
+            if path in decrypted:
+                text = decrypted[path].text
+            elif path.parent == folder or kind_of_file(found):
+                text = read_text_file(path)  # which rejects another encoding
+            if (kind := kind_of_file(text)) in ("config", "patch") and not is_encrypted(text):
+                yield path, text, kind
+
+
+def _is_superseded(path: Path, config: Configuration, others: Mapping[Path, Configuration]) -> bool:
+    for other_path, other in others.items():
+        is_same_node = (config.hostname or path.name) == (other.hostname or other_path.name)
+        is_other_cluster = config.key_pair("machine", "ca").crt != other.key_pair("machine", "ca").crt
+        if len(other_path.parts) < len(path.parts) and (is_same_node or is_other_cluster):
+            return True
+    return False

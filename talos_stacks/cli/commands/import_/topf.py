@@ -20,6 +20,7 @@ from talos_stacks.cli.commands.import_.rendered import (
     run_renderer,
 )
 from talos_stacks.cli.commands.import_.source_secrets import Secret, SourceSecrets, is_setting
+from talos_stacks.cli.commands.import_.talos_files import unused_files
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import Parsers, add_command
 from talos_stacks.migration.talos import Machine, SourcePatch, images_in
@@ -80,7 +81,9 @@ def run(options: argparse.Namespace) -> int:
         images = [*_named_images(config, folder), *images_near(folder)]
         machines = machines_of_hosts(texts, hosts, images, options.declared)
     patches = {path: source.as_patch(path.name, _PATCH_FOLDERS[path.parts[0]]) for path, source in sources.items()}
-    return import_machines(options, [_with_patches(machine, patches) for machine in machines], secrets)
+    machines = [_with_patches(machine, patches) for machine in machines]
+    applied = (root / path for path, patch in patches.items() if any(patch in one.patches for one in machines))
+    return import_machines(options, machines, secrets, unused_files(folder, machines, [file, bundle, *applied]))
 
 
 def _with_patches(machine: Machine, patches: Mapping[Path, SourcePatch]) -> Machine:

@@ -17,9 +17,10 @@ _SUMMARY = "move a stack to the next contract"
 _ABOUT = """Raise versions.contract by one minor version. This changes the stack file and your patches, and needs no
 state and no network. Commit the result, and roll it out with `up`.
 
-Patches are rewritten where that is mechanical, and keep their comments. Templates and other fields are listed
-with their replacement. Other stacks that share a patch keep their configs. Each new default of the contract is
-declined in versions.withoutDefaults, or needs --accept.
+Patches are rewritten where that is mechanical, and keep their comments. A part of the config with a setting that
+has no new form keeps its old one. Your own templates are listed with their new form. Other stacks that share a
+patch keep their configs. Each new default of the contract is declined in versions.withoutDefaults, or needs
+--accept.
 
 Nothing is written unless every node's config is proven to mean the same as before. If the command is
 interrupted, all stacks still work; run it again with --to."""

@@ -10,7 +10,7 @@ from talos_stacks.cli.errors import CliError
 
 @dataclass(frozen=True)
 class File:
-    """A path in the project, and its content. None stands for a deleted file."""
+    """A path in the project, and its content. None stands for a file that does not exist."""
 
     name: str
     content: bytes | None = field(repr=False)
@@ -49,5 +49,5 @@ def _steps(old: File, new: File) -> Iterator[tuple[File, File]]:
     """Split a change into a rename and a write. A file has a template's content only under a template's name."""
     between = File(new.name, old.content) if new.name.endswith(".j2") else File(old.name, new.content)
     for before, after in ((old, between), (between, new)):
-        if before != after and before.content is not None:
+        if before != after and (before.content, after.content) != (None, None):
             yield before, after

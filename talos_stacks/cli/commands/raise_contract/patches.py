@@ -1,6 +1,6 @@
 """Decide what a raise does with each of the project's patch files."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from pathlib import Path
@@ -17,13 +17,17 @@ from talos_stacks.machineconfig.contracts.both_forms import (
     form_for,
     without_unused_form,
 )
+from talos_stacks.machineconfig.contracts.manual import ManualStep
 from talos_stacks.machineconfig.contracts.meaning import Meaning
+from talos_stacks.machineconfig.contracts.parts import part_of
 from talos_stacks.machineconfig.contracts.patch_rewrite import Rewrite, RewriteOptions, rewrite_patch, suggest_template
 from talos_stacks.machineconfig.layers import ANY_ROLE_FOLDERS, layer_folders
 from talos_stacks.machineconfig.link_settings import KIND_BY_INTERFACE_KEY
 from talos_stacks.machineconfig.model import Patch, project_path
 from talos_stacks.machineconfig.sources import Sources
 from talos_stacks.machinery import ConfigError
+from talos_stacks.migration.talos.writing import cluster_condition
+from talos_stacks.releases.compatibility import OLDEST_CONTRACT
 from talos_stacks.releases.versions import Contract
 
 _LOGICAL_LINKS = (*KIND_BY_INTERFACE_KEY.values(), "VLANConfig")
@@ -38,6 +42,13 @@ class Task:
     is_required: bool
     replacement: str = field(default="", repr=False)
     """The new form of the whole file, if it is known."""
+    part: str = ""
+    """The part of the config that can stay in v1alpha1 fields instead."""
+
+    @classmethod
+    def of_step(cls, location: str, step: ManualStep) -> "Task":
+        """Return the task for a field that cannot be converted."""
+        return cls(location, str(step), step.is_required, part=part_of(step.path))
 
 
 @dataclass
@@ -60,8 +71,8 @@ class PatchPlanner:
     """The old configs by node name."""
     others: Sequence[OtherStack]
 
-    def plan(self, *, keeps_deprecated: bool) -> PatchChanges:
-        """Return the changes. With ``keeps_deprecated``, only fields that the contract rejects are replaced."""
+    def plan(self, common: RewriteOptions, skipped: Collection[str]) -> PatchChanges:
+        """Return the changes of all files but ``skipped``."""
         topology, sources, changes = self.rendered.topology, Sources(self.project / "patches"), PatchChanges()
         nodes_by_folder: dict[str, list[str]] = {}
         for node in topology.nodes:
@@ -70,14 +81,14 @@ class PatchPlanner:
         workers = {node.name for node in topology.workers}
         for folder, nodes in nodes_by_folder.items():
             titles = (title.partition("/") for name in nodes for title in self.meanings[name])
-            options = RewriteOptions(
-                topology.versions.contract,
+            options = replace(
+                common,
                 reaches_workers=folder.startswith(ANY_ROLE_FOLDERS) or not workers.isdisjoint(nodes),
                 link_kinds={name: kind for kind, _, name in titles if kind in _LOGICAL_LINKS},
-                keeps_deprecated=keeps_deprecated,
             )
             for source, path in sources.own_files(folder).items():
-                self._plan_file(source, sources.text(path), options, changes)
+                if project_path(source) not in skipped:
+                    self._plan_file(source, sources.text(path), options, changes)
         return changes
 
     def _plan_file(self, source: str, text: str, options: RewriteOptions, changes: PatchChanges) -> None:
@@ -85,7 +96,8 @@ class PatchPlanner:
         text = text if text.endswith("\n") else f"{text}\n"
         original = text if name.endswith(".j2") else as_template(text)
         # An import writes templates whose only logic is this condition, so that no other stack uses them.
-        is_imported = original.startswith(f'{{% if cluster.name == "{self.rendered.topology.name}" %}}\n')
+        start = f"{cluster_condition(self.rendered.topology.name)}\n"
+        is_imported = (form_for(original, OLDEST_CONTRACT) or form_for(original, contract)).startswith(start)
         users = [other for other in self.others if other.uses(source.rpartition("/")[0]) and not is_imported]
         oldest = min([contract, *(other.contract for other in users)])
         shared = without_unused_form(original, min(oldest, self.old_contract))
@@ -149,7 +161,7 @@ class PatchPlanner:
 
 
 def _manual_tasks(patch: Patch, rewrite: Rewrite) -> list[Task]:
-    return [Task(f"{patch.file}:{patch.line(line)}", str(step), step.is_required) for line, step in rewrite.manual]
+    return [Task.of_step(f"{patch.file}:{patch.line(line)}", step) for line, step in rewrite.manual]
 
 
 def _file(old: File, template: str) -> File:

@@ -1,11 +1,12 @@
 """Build the raised project in a scratch folder, and prove that each node's config keeps its meaning."""
 
 import tempfile
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from talos_stacks.cli.commands.raise_contract.files import Edit, File, write
+from talos_stacks.cli.commands.raise_contract.imported import derivable_files, replacing_edits
 from talos_stacks.cli.commands.raise_contract.other_stacks import OtherStack, other_stacks
 from talos_stacks.cli.commands.raise_contract.patches import PatchChanges, PatchPlanner, Task
 from talos_stacks.cli.commands.raise_contract.stack_file import (
@@ -18,16 +19,19 @@ from talos_stacks.cli.deployed.cluster_context import load_topology
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.editing import edited_content
 from talos_stacks.cli.project.stackfile import StackFile, read
-from talos_stacks.findings import Finding, did_you_mean
+from talos_stacks.findings import Finding, did_you_mean, join_names
 from talos_stacks.machineconfig import Plan, PlanError, make_plan
-from talos_stacks.machineconfig.contracts.defaults import NewDefault
+from talos_stacks.machineconfig.contracts.defaults import NEW_DEFAULTS, NewDefault
 from talos_stacks.machineconfig.contracts.meaning import Meaning
+from talos_stacks.machineconfig.contracts.patch_rewrite import RewriteOptions
 from talos_stacks.machineconfig.contracts.proof import Difference, find_differences, meanings_of
 from talos_stacks.machineconfig.plan import unchecked_plan
 from talos_stacks.machineconfig.sources import Sources
 from talos_stacks.machinery import ConfigError
 from talos_stacks.machinery.yaml.editing import dump_commented
+from talos_stacks.migration.talos.rederive import Rederivation
 from talos_stacks.releases.compatibility import NEWEST_TALOS
+from talos_stacks.releases.talos_features import uses_documents
 from talos_stacks.releases.versions import Contract, read_contract
 from talos_stacks.topology.contract_raise import declinable_defaults
 from talos_stacks.topology.stackfile import CLUSTER
@@ -49,6 +53,8 @@ class RaisePlan:
     """What `check` would report about the result, and the other stacks that it would change."""
     warnings: Sequence[str] = ()
     """The warnings that are new."""
+    kept: Sequence[Task] = ()
+    """The fields for which a part of the config stays in its old form."""
 
     @property
     def is_raise(self) -> bool:
@@ -64,6 +70,11 @@ class RaisePlan:
         """The number of things that the user must change or accept first."""
         unaccepted = [difference for difference in self.differences if not self.is_accepted(difference)]
         return len(self.errors) + len(unaccepted) + sum(task.is_required for task in self.tasks)
+
+    @property
+    def problems(self) -> int:
+        """The number of obstacles other than new defaults."""
+        return self.obstacles - sum(bool(one.default) and not self.is_accepted(one) for one in self.differences)
 
     @property
     def is_proven(self) -> bool:
@@ -101,9 +112,7 @@ def plan_raise(stack: StackFile, contract: Contract, accepted: Sequence[str]) ->
     start = RaisePlan(stack.name, prepare(stack).plan, contract, accepted)
     try:
         planner = _Planner(stack, start, meanings_of(start.old), [*other_stacks(stack)])
-        plan = planner.prove(keeps_deprecated=False)
-        if not plan.is_proven:  # a field that only is deprecated can stay, if a template depends on its form
-            plan = min(plan, planner.prove(keeps_deprecated=True), key=lambda candidate: candidate.obstacles)
+        plan = planner.best_plan()
     except ConfigError as error:
         raise CliError(f"{stack.path.name}: {error}") from None
     if plan.is_proven and plan.is_raise:
@@ -127,28 +136,77 @@ class _Planner:
     others: Sequence[OtherStack]
     _scratch: Path = field(init=False)
 
-    def prove(self, *, keeps_deprecated: bool) -> RaisePlan:
+    def best_plan(self) -> RaisePlan:
+        """Return the first plan in which at most new defaults are left to accept, or else the closest one."""
+        plans = []
+        for imported in self._rederivations():
+            for keeps_deprecated in (False, True):  # such a field can stay, if a template depends on its form
+                has_proxy = self.start.old.topology.network.kube_proxy
+                options = RewriteOptions(self.start.contract, keeps_deprecated=keeps_deprecated, has_proxy=has_proxy)
+                plans.append(self._prove(options, imported))
+                if not plans[-1].problems:
+                    return plans[-1]
+        return min(plans, key=lambda plan: plan.problems)
+
+    def _rederivations(self) -> Iterator[Rederivation | None]:
+        """Yield the ways to treat an import's patches. None rewrites each alone, which can do before v1.14."""
+        old = self.start.old
+        files = derivable_files(self.stack.folder, old) if self.start.is_raise else {}
+        if not (files and uses_documents(self.start.contract)):
+            yield None
+        if files:
+            yield Rederivation(old, files)
+            if any(not one.is_built_in and one.file not in files for own in old.patches.values() for one in own):
+                yield Rederivation(old, files, undoes_others=True)
+
+    def _prove(self, options: RewriteOptions, imported: Rederivation | None) -> RaisePlan:
         """Apply the raise to a copy of the project, and compare the result with the original."""
-        stack, start, old = self.stack, self.start, self.start.old.topology
+        stack, start = self.stack, self.start
         content = stack.path.read_bytes()
-        text = dump_commented({"config": {CLUSTER: stack.cluster}}, {})  # without shared files and aliases
-        if start.is_raise:
-            kept = [name for name in old.versions.without_defaults if name in declinable_defaults(start.contract)]
-            text = with_contract(text, stack.cluster, old, start.contract)
-            text = text if len(kept) == len(old.versions.without_defaults) else with_declined_defaults(text, kept)
+        original = dump_commented({"config": {CLUSTER: stack.cluster}}, {})  # without shared files and aliases
         with tempfile.TemporaryDirectory() as folder:
             self._scratch = Path(folder)
-            Sources(stack.patches).copy_to(self._scratch / "patches")
-            planner = PatchPlanner(stack.folder, old.versions.contract, self._render(text), self.meanings, self.others)
-            patches = planner.plan(keeps_deprecated=keeps_deprecated)
+            Sources(stack.patches).copy_to(self._patches)
+            text, patches = self._rewrite(original, options, imported)
+            if kept := [task for task in patches.tasks if task.is_required and task.part]:
+                options = replace(options, kept_parts={task.part for task in kept})
+                text, patches = self._rewrite(original, options, imported)
             if any(task.is_required for task in patches.tasks):
-                return replace(start, tasks=patches.tasks)
+                return replace(start, tasks=patches.tasks, kept=kept)
             write(self._scratch, patches.edits)
+            if imported:
+                try:
+                    patches.edits += self._derive(text, options, imported)
+                except (ConfigError, PlanError) as error:
+                    return replace(start, errors=[f"the imported patches cannot be converted: {error}"])
             plan, text = self._settle(patches, text)
             raised = edited_content(stack, self._read(text).cluster)
         file = File(_written_name(stack), content)
         edits = [Edit(file, file, File(file.name, raised))] * start.is_raise
-        return replace(plan, edits=[*edits, *patches.edits])
+        return replace(plan, edits=[*edits, *patches.edits], kept=kept)
+
+    def _rewrite(self, text: str, options: RewriteOptions, imported: Rederivation | None) -> tuple[str, PatchChanges]:
+        """Return the raised stack file, the edits of the patches that are not derived again, and all tasks."""
+        stack, old = self.stack, self.start.old.topology
+        if self.start.is_raise:
+            text = with_contract(text, stack.cluster, old, options.contract, options.kept_parts)
+        planner = PatchPlanner(stack.folder, old.versions.contract, self._render(text), self.meanings, self.others)
+        patches = planner.plan(options, imported.files if imported else ())
+        for step, nodes in imported.unconverted(options.contract).items() if imported else ():
+            task = Task.of_step(join_names(nodes, limit=3), step)
+            if task.part not in options.kept_parts:
+                patches.tasks.append(task)
+        return text, patches
+
+    def _derive(self, text: str, options: RewriteOptions, imported: Rederivation) -> Iterator[Edit]:
+        """Derive the patches for a stack without any new default, so that they neither take nor decline one."""
+        old = imported.old.topology.versions.contract
+        declinable = set(declinable_defaults(options.contract)) - set(declinable_defaults(old))
+        defaults = (default.name for default in NEW_DEFAULTS if default.name in declinable)
+        declined = sorted({*load_topology(self._read(text)).versions.without_defaults, *defaults})
+        topology = load_topology(self._read(with_declined_defaults(text, declined)))
+        files = imported.derive(topology, self._scratch, options)
+        return replacing_edits(self.stack.folder, imported.files, files, options.contract)
 
     def _settle(self, patches: PatchChanges, text: str) -> tuple[RaisePlan, str]:
         """Decline the new defaults, move the waivers, and check and compare the result."""

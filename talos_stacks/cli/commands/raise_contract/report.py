@@ -14,6 +14,7 @@ from talos_stacks.findings import join_names, plural, show
 from talos_stacks.machineconfig import Plan
 from talos_stacks.machineconfig.contracts.both_forms import condition
 from talos_stacks.machineconfig.contracts.proof import Difference
+from talos_stacks.machineconfig.deletes import PATCH
 from talos_stacks.machineconfig.documents import parse
 from talos_stacks.machineconfig.placeholder import with_all_markers
 from talos_stacks.machineconfig.provenance.trace import MISSING
@@ -42,6 +43,10 @@ def _lines(plan: RaisePlan) -> Iterator[str]:
     required = [task for task in plan.tasks if task.is_required]
     optional = (task for task in plan.tasks if not task.is_required)
     yield from section("deprecated, but works as it is:", _task_lines(optional))
+    yield from section(
+        "parts that versions.withoutDefaults keeps in their old form, and what the new one would take:",
+        (f"{task.part}: {task.location}: {task.message}" for task in plan.kept),
+    )
     yield from section("change these by hand first:", _task_lines(required))
     if required:
         yield "  Until the stack is raised, a patch needs both forms. Put them in a file that ends in .yaml.j2:"
@@ -79,9 +84,10 @@ def _verdict(plan: RaisePlan, acceptable: list[Difference]) -> str:
 
 def _edit_lines(edit: Edit) -> Iterator[str]:
     if edit.new.content is None:
-        yield f"{colorize('delete', 'bold')} {edit.old.name}, which sets nothing that the contract needs"
+        yield f"{colorize('delete', 'bold')} {edit.old.name}, which the contract does not need"
         return
-    yield f"{colorize('update', 'bold')} {edit.old.name}{f', now {edit.new.name}' * (edit.new.name != edit.old.name)}"
+    action = "create" if edit.old.content is None else "update"
+    yield f"{colorize(action, 'bold')} {edit.old.name}{f', now {edit.new.name}' * (edit.new.name != edit.old.name)}"
     yield from diff_lines(edit.old.content or b"", edit.new.content, context=2 * edit.old.name.startswith("patches/"))
 
 
@@ -123,5 +129,5 @@ def _plaintext_secrets(plan: Plan) -> set[str]:
         entry.text
         for document in (document for text in texts for document in parse(text))
         for entry in (*find_plaintext_secrets(document), *(e for e in document.entries if is_machine_secret(e.path)))
-        if entry.text.strip()
+        if entry.text.strip() and entry.path[-1] != PATCH
     }

@@ -1,6 +1,6 @@
 """The changes of a raise in the stack file's text."""
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from typing import Any
 
 from talos_stacks.findings import Finding, Path
@@ -10,7 +10,7 @@ from talos_stacks.machinery.yaml.editing import remove_value, set_value
 from talos_stacks.releases.talos_features import uses_documents
 from talos_stacks.releases.versions import Contract
 from talos_stacks.topology import Topology
-from talos_stacks.topology.contract_raise import proven_since, raise_record
+from talos_stacks.topology.contract_raise import declinable_defaults, proven_since, raise_record
 from talos_stacks.topology.stackfile.document import StackDocument
 from talos_stacks.trees import walk
 
@@ -19,13 +19,19 @@ def _cluster_path(text: str) -> Path:
     return StackDocument.parse("the stack file", text.encode()).cluster_path
 
 
-def with_contract(text: str, raw_cluster: Any, topology: Topology, contract: Contract) -> str:
+def with_contract(
+    text: str, raw_cluster: Any, topology: Topology, contract: Contract, kept_parts: Collection[str] = ()
+) -> str:
     """Set the contract and the record of the raise, which also covers earlier raises that may not be deployed yet."""
     cluster = _cluster_path(text)
     since = proven_since(topology.versions.contract_proof, topology.name, topology.versions.contract)
     text = set_value(text, (*cluster, "versions", "contract"), str(contract))
     text = set_value(text, (*cluster, "versions", "contractProof"), raise_record(topology.name, since, contract))
-    for path, disk in walk(raw_cluster) if uses_documents(contract) else ():
+    old = topology.versions.without_defaults
+    declined = [name for name in (*old, *sorted(kept_parts)) if name in declinable_defaults(contract, kept_parts)]
+    if declined != list(old):
+        text = with_declined_defaults(text, declined)
+    for path, disk in walk(raw_cluster) if uses_documents(contract) and "install-document" not in kept_parts else ():
         if path[-1:] == ("installDisk",) and isinstance(disk, dict) and disk.get("ambiguous") and "path" not in disk:
             # A bare condition, such as a size, would also match loop devices.
             selector = {key: value for key, value in disk.items() if key != "ambiguous"}

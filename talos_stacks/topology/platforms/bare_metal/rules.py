@@ -57,13 +57,13 @@ def check_duplicate_disks(topology: Topology) -> Iterator[Finding]:
 
 def check_ambiguous_disks(topology: Topology) -> Iterator[Finding]:
     """Allow only an install disk to be ambiguous, and only with the keys that the contract's config format has."""
-    contract = topology.versions.contract
+    contract, in_document = topology.versions.contract, "install-document" in topology.versions.documents
     for index, node in enumerate(topology.nodes):
         if isinstance(node, BareMetalNode):
             for name in (name for name, disk in node.disks.items() if disk.ambiguous):
                 hint = "identify the disk, or move the selector to installDisk"
                 yield Finding.at(("nodes", index, "disks", name, "ambiguous"), True, "is only for installDisk", hint)
-            key, other = ("size", "match") if uses_documents(contract) else ("match", "the other keys")
+            key, other = ("size", "match") if in_document else ("match", "the other keys")
             # An imported node can have the document that takes an expression, whatever the contract.
             has_document = node.install_disk.match and topology.secrets.import_from
             if not (has_document and uses_documents(topology.talos_of(node))) and (

@@ -1,0 +1,164 @@
+"""Derive the patches of an import again for a newer contract.
+
+They are the difference between the nodes' configs and what one contract generates, so converting each file alone
+would not give the difference to what another contract generates.
+"""
+
+import re
+from collections.abc import Callable, Collection, Iterator, Mapping
+from dataclasses import dataclass
+from functools import cached_property
+from pathlib import Path
+from typing import Any
+
+from talos_stacks.findings import Path as ConfigPath
+from talos_stacks.machineconfig import Patch, Plan
+from talos_stacks.machineconfig.built_in import is_built_in_path
+from talos_stacks.machineconfig.contracts.both_forms import as_plain, as_template
+from talos_stacks.machineconfig.contracts.manual import ManualStep
+from talos_stacks.machineconfig.contracts.patch_rewrite import RewriteOptions, rewrite_patch
+from talos_stacks.machineconfig.contracts.whole_config import carry_over, unconverted_fields
+from talos_stacks.machineconfig.diff import normalize_configs
+from talos_stacks.machineconfig.documents import parse
+from talos_stacks.machineconfig.generation import generate_args
+from talos_stacks.machineconfig.paths import Documents, leaves
+from talos_stacks.machineconfig.placeholder import (
+    has_placeholder,
+    placeholder_bundle,
+    read_placeholder,
+    with_all_markers,
+)
+from talos_stacks.machineconfig.plan import unchecked_plan
+from talos_stacks.machinery import ConfigError, generate_configuration, parse_configuration, read_patches
+from talos_stacks.machinery.contract import DEFAULT_RELEASE
+from talos_stacks.machinery.yaml.emit import dump
+from talos_stacks.migration.talos.bindings import VARIABLES
+from talos_stacks.migration.talos.machine import Machine
+from talos_stacks.migration.talos.patch_files import PatchFiles
+from talos_stacks.migration.talos.source_patches import SourcePatch
+from talos_stacks.migration.talos.writing import SecretCollector, cluster_condition
+from talos_stacks.migration.yaml_writer import SecretReference
+from talos_stacks.releases.versions import Contract
+from talos_stacks.topology import Node, Topology
+
+_STRING = r'"(?:\\.|[^"\\\n])*"'
+_WORD = "|".join(map(re.escape, (*VARIABLES, "secret", "string", "if", "else", "not")))
+_OWN_EXPRESSION = re.compile(
+    rf"(?<=[ \n])\{{\{{ (?:(?:{_STRING}|(?:{_WORD})\b|[ ()~|=])+? \| flow|secret\({_STRING}\)) \}}\}}(?=[:\n]| +#)"
+    r"|\{\{ '\{' \}\}"
+)
+"""An expression as an import writes it: a whole key or value, or an escape in a comment."""
+_LEVELS = {"all": "all", "controlplane": "role", "worker": "role", "node": "node"}
+
+
+def is_derivable(cluster: str, template: str, renderings: Collection[Patch]) -> bool:
+    """Return whether a patch has only the logic that an import writes, so that deriving it again loses nothing."""
+    start, end = f"{cluster_condition(cluster)}\n", "{% endif %}\n"
+    if not template:  # an interrupted raise has created the file
+        return True
+    if not (template.startswith(start) and template.endswith(end)):
+        return False
+    plain = _OWN_EXPRESSION.sub("", template.removesuffix(end)).removeprefix(start)
+    return as_template(plain) == plain and all(map(_has_only_text_secrets, renderings))
+
+
+def _has_only_text_secrets(patch: Patch) -> bool:
+    """Return whether each secret is a whole string. A config has a sample instead of any other type of value."""
+    try:
+        read_patches([patch.text], DEFAULT_RELEASE)
+    except ConfigError:
+        return False
+    texts = (entry.text for document in parse(patch.text) for entry in document.entries)
+    return all(read_placeholder(text) for text in texts if has_placeholder(text))
+
+
+def is_import_folder(folder: str) -> bool:
+    """Return whether an import writes to a folder of patches/."""
+    return folder.partition("/")[0] in _LEVELS
+
+
+@dataclass(frozen=True)
+class Rederivation:
+    """The imported patches of the stack ``old``. ``files`` has their templates, by path in the project."""
+
+    old: Plan
+    files: Mapping[str, str]
+    undoes_others: bool = False
+    """Whether the files undo other patches of the project, which must then be part of the compared configs."""
+
+    def unconverted(self, contract: Contract) -> dict[ManualStep, list[str]]:
+        """Return the fields that the files set and that cannot move to documents, each with its nodes."""
+        steps: dict[ManualStep, list[str]] = {}
+        for name, (unpatched, patched) in self._configs.items():
+            for step in unconverted_fields(patched, contract, str(self.old.topology.node(name).address)):
+                if _values_at(patched, step.path) != _values_at(unpatched, step.path):
+                    steps.setdefault(step, []).append(name)
+        return steps
+
+    def derive(self, topology: Topology, project: Path, options: RewriteOptions) -> Mapping[str, str]:
+        """Replace the files in a scratch project, and return the new ones. Raises ConfigError or PlanError."""
+        for file in self.files:
+            (project / file).unlink()
+        new, _ = unchecked_plan(topology, project / "patches")
+        machines = []
+        for node in topology.nodes:
+            generated = _config(new, node, self._is_base)
+            documents = carry_over(*self._configs[node.name], generated, options.contract, options.stays)
+            config = parse_configuration(dump(documents), str(topology.talos_of(node)))
+            machines.append(Machine(node.name, config, node.name, patches=tuple(self._sources(node, options))))
+        written = PatchFiles(machines, project, placeholder_bundle(), _References(), self._is_base)
+        written.write(topology, taken=[path.relative_to(project).as_posix() for path in project.rglob("*.j2")])
+        for file, text in written.texts.items():
+            if with_all_markers(text) != text:
+                raise ConfigError(f"{file} would need the value of a secret")
+        return written.texts
+
+    def _is_base(self, patch: Patch) -> bool:
+        if patch.is_built_in or is_built_in_path(patch.source):
+            return True
+        return self.undoes_others and patch.file not in self.files and not patch.is_secret
+
+    @cached_property
+    def _configs(self) -> dict[str, tuple[Documents, Documents]]:
+        """Each node's old config without the files and with them."""
+        return {
+            node.name: (
+                _config(self.old, node, self._is_base),
+                _config(self.old, node, lambda patch: self._is_base(patch) or patch.file in self.files),
+            )
+            for node in self.old.topology.nodes
+        }
+
+    def _sources(self, node: Node, options: RewriteOptions) -> Iterator[SourcePatch]:
+        """Yield a node's files in the new format. They lend their names and comments to the new ones."""
+        for patch in self.old.patches[node.name]:
+            if patch.file in self.files:
+                topic = patch.source.rpartition("/")[2].partition(f"-{self.old.topology.name}-")[2]
+                text = as_plain(rewrite_patch(patch.text, options).template) or ""
+                if not topic.startswith("without."):
+                    yield SourcePatch(topic, text, _LEVELS[patch.source.partition("/")[0]])
+
+
+def _config(plan: Plan, node: Node, counts: Callable[[Patch], bool]) -> Documents:
+    patches = [patch for patch in plan.patches.get(node.name, ()) if counts(patch)]
+    text = generate_configuration(generate_args(plan.topology, node, patches, placeholder_bundle()))
+    return normalize_configs([text], str(plan.topology.talos_of(node)))[0]
+
+
+def _values_at(config: Documents, field: ConfigPath) -> list[tuple[ConfigPath, Any]]:
+    return [(path, value) for path, value in leaves(config) if path[1 : len(field) + 1] == field]
+
+
+class _References(SecretCollector):
+    """Writes the references that the old files had. A raise cannot add a secret to the stack."""
+
+    def extract(self, title: str, path: ConfigPath, value: Any) -> Any:
+        """Return a copy with a reference in place of each placeholder."""
+        if isinstance(value, dict):
+            return {self.extract(title, path, key): self.extract(title, path, item) for key, item in value.items()}
+        if isinstance(value, list):
+            return [self.extract(title, path, item) for item in value]
+        if isinstance(value, str) and (found := read_placeholder(value)):
+            name, is_quoted = found
+            return SecretReference(name, is_number=not is_quoted)
+        return value

@@ -1,0 +1,123 @@
+"""Whatever an import writes, `raise-contract` brings to the newest contract without an edit."""
+
+import os
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+
+from talos_stacks.cli.commands.raise_contract.files import write
+from talos_stacks.cli.commands.raise_contract.plan import RaisePlan, plan_raise, target_contract
+from talos_stacks.cli.commands.raise_contract.report import report_text
+from talos_stacks.cli.project.stackfile import read
+from talos_stacks.machineconfig import make_plan
+from talos_stacks.machineconfig.contracts.meaning import meaning
+from talos_stacks.machineconfig.contracts.proof import find_differences
+from talos_stacks.machineconfig.diff import normalize_configs
+from talos_stacks.machinery import Configuration
+from talos_stacks.migration.talos import SourcePatch
+from talos_stacks.releases.versions import Contract
+from tests.migration.talos.clusters import NAME, PLAIN, STATIC, ExampleCluster
+from tests.migration.talos.generated import ACCEPTED_CA, OTHER_CA, random_configs
+from tests.migration.talos.imported import Imported, import_example
+from tests.oracle.library import query_library
+from tests.projects import read_files
+
+CI_SEEDS = (*range(8), 11, 38)
+DOCUMENTS = Contract(1, 14)
+CLUSTER = ExampleCluster(image=f"factory.talos.dev/metal-installer/{PLAIN}:v1.14.1")
+PODS = "machine:\n  kubelet:\n    extraConfig:\n      maxPods: 200 # large nodes\n"
+
+
+def next_plan(project: Path) -> RaisePlan:
+    (project / "Pulumi.yaml").write_text("name: talos-stacks\nruntime: python\n")
+    stack = read("prod", project)
+    return plan_raise(stack, target_contract(stack, None), ())
+
+
+def raise_fully(imported: Imported) -> dict[str, Configuration]:
+    """Raise a stack, accepting only new defaults. Return its checked configs, with the real secrets."""
+    project, contract = imported.patches.parent, None
+    while contract != DOCUMENTS:
+        step = next_plan(project)
+        assert not step.problems, report_text(step)
+        write(project, step.edits)
+        contract = step.contract
+    plan = make_plan(read("prod", project).cluster, patches=imported.patches)
+    return {node.name: imported.config(plan, node.name) for node in plan.topology.nodes}
+
+
+@pytest.mark.parametrize(
+    "seed", [pytest.param(n, marks=[] if n in CI_SEEDS else pytest.mark.exhaustive) for n in range(60)]
+)
+def test_random_cluster_needs_no_waiver_and_keeps_its_meaning(seed: int, tmp_path: Path) -> None:
+    texts = random_configs(seed)
+    imported = import_example(texts, tmp_path)
+    assert not imported.result.waived, "\n".join(map(str, imported.result.waived))
+    raised = {name: config.text for name, config in raise_fully(imported).items()}
+    old, new = (
+        {name: meaning(normalize_configs([side[name]], "v1.14.1")[0]) for name in texts} for side in (texts, raised)
+    )
+    assert [difference.path for difference in find_differences(old, new) if not difference.default] == []
+    assert b"hush" not in b"".join(read_files(tmp_path).values())
+    for answer in query_library("1.14.1", [{"read": text, "modes": ["metal"]} for text in raised.values()]):
+        assert (answer.get("error") or answer["judgements"]["metal"].get("error")) is None
+
+
+def test_settings_keep_their_files_levels_and_comments(tmp_path: Path) -> None:
+    own = (STATIC, NAME, "machine: {{kubelet: {{extraArgs: {{node-labels: 'host={name}'}}}}}}")
+    imported = import_example(replace(CLUSTER, own=own, all=(PODS,)), tmp_path, patches=(SourcePatch("pods", PODS),))
+    file = imported.patches / "all/71-prod-pods.yaml.j2"
+    file.write_text(file.read_text().replace("{% endif", "# ask first\n{% endif"))
+    raise_fully(imported)
+    lines = ["# ask first", "apiVersion: v1alpha1", "kind: KubeletConfig", "config:", "  maxPods: 200 # large nodes"]
+    assert file.read_text().splitlines()[1:-1] == lines
+
+
+def test_later_edits_and_patches_of_the_owner_are_kept(tmp_path: Path) -> None:
+    imported = import_example(replace(CLUSTER, all=(PODS,)), tmp_path)
+    edited, added = (imported.patches / f"all/{name}" for name in ("71-prod-kubelet.yaml.j2", "80-label.yaml"))
+    edited.write_text(edited.read_text().replace("200", "{{ 100 * 2 }}"))
+    added.write_text("machine: { nodeLabels: { example.net/rack: r7 } }\n")
+    raise_fully(imported)
+    assert "kind: KubeletConfig\nconfig:\n  maxPods: {{ 100 * 2 }}\n" in edited.read_text()
+    assert [name for name, text in read_files(imported.patches).items() if b"r7" in text] == ["all/80-label.yaml"]
+
+
+def test_patch_of_the_project_that_the_import_undid_stays_undone(tmp_path: Path) -> None:
+    (tmp_path / "patches/all").mkdir(parents=True)
+    (tmp_path / "talos-stacks.json").write_text("{}")
+    (tmp_path / "patches/all/70-large.yaml").write_text(PODS)
+    assert "maxPods" not in raise_fully(import_example(CLUSTER, tmp_path))["cp-1"].text
+
+
+def test_secret_that_is_a_number_or_an_address_keeps_its_value(tmp_path: Path) -> None:
+    patch = "machine: {network: {nameservers: [10.1.0.53], interfaces: [{interface: eth1, mtu: 1437}]}}"
+    imported = import_example(replace(CLUSTER, all=(patch,)), tmp_path, {"MTU": "1437", "DNS": "10.1.0.53"})
+    text = raise_fully(imported)["cp-1"].text
+    assert "mtu: 1437" in text and "10.1.0.53" in text
+
+
+def test_secret_that_needs_another_encoding_is_left_to_the_owner(tmp_path: Path) -> None:
+    import_example(replace(CLUSTER, controlplane=(ACCEPTED_CA,)), tmp_path, {"CA": OTHER_CA})
+    report = report_text(next_plan(tmp_path))
+    assert "by hand first:\n  cp-1 and cp-2: cluster.acceptedCAs is replaced by acceptedCAs in a Kube" in report
+
+
+@pytest.mark.parametrize("is_switched", [False, True])
+def test_interrupted_raise_resumes(is_switched: bool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    imported = import_example(replace(CLUSTER, all=("cluster: {network: {cni: {name: none}}}", PODS)), tmp_path)
+    edits, move = next_plan(tmp_path).edits, os.replace
+
+    def interrupt(source: Path, target: Path) -> None:
+        if Path(target).name != "Pulumi.prod.yaml" or is_switched:
+            move(source, target)
+        if Path(target).name == "Pulumi.prod.yaml":
+            raise KeyboardInterrupt
+
+    with monkeypatch.context() as patched, pytest.raises(KeyboardInterrupt):
+        patched.setattr(os, "replace", interrupt)
+        write(tmp_path, edits)
+    raise_fully(imported)
+    files = read_files(tmp_path)
+    assert [files.get(edit.new.name) for edit in edits] == [edit.new.content for edit in edits]
