@@ -33,7 +33,7 @@ def secrets(checkout: Path, files: Mapping[str, str], monkeypatch: pytest.Monkey
 
 def set_stdin(monkeypatch: pytest.MonkeyPatch, content: bytes) -> None:
     buffer = io.BytesIO(content)
-    stream = SimpleNamespace(buffer=buffer, isatty=lambda: False, read=lambda: buffer.read().decode())
+    stream = SimpleNamespace(buffer=buffer, isatty=lambda: False, read=lambda size: buffer.read(size).decode())
     monkeypatch.setattr("sys.stdin", stream)
 
 

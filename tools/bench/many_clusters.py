@@ -57,7 +57,7 @@ def _deployed_clusters(count: int) -> Iterator[BenchLab]:
     with tempfile.TemporaryDirectory(prefix="talos-stacks-bench-") as folder:
         stage = BenchLab(Path(folder), first)
         for topology in others:
-            topologies.write_stack(stage.project, topology)
+            topologies.write_stack(stage.project, topology, topology["name"])
         try:
             stage.add(names[1:])
             with ThreadPoolExecutor(_CREATIONS_AT_ONCE) as pool:

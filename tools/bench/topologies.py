@@ -61,7 +61,7 @@ def write(folder: Path, topology: dict[str, Any]) -> None:
     write_stack(folder, topology)
 
 
-def write_stack(folder: Path, topology: dict[str, Any]) -> None:
+def write_stack(folder: Path, topology: dict[str, Any], stack: str = STACK) -> None:
     """Write the stack file of a project."""
     config = {"config": {"talos-stacks:cluster": topology}}
-    (folder / f"Pulumi.{topology['name']}.yaml").write_text(yaml.safe_dump(config, sort_keys=False))
+    (folder / f"Pulumi.{stack}.yaml").write_text(yaml.safe_dump(config, sort_keys=False))

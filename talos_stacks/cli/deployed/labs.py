@@ -7,7 +7,6 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from talos_stacks.cli.project.stack import StackRef
-from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.internal_variables import LAB_COPIES_VARIABLE
 from talos_stacks.project import simulated_stack
 from talos_stacks.pulumi_cli.processes import command_line
@@ -18,7 +17,7 @@ def is_inside_lab(stack: StackRef) -> bool:
     return simulated_stack() == stack.name
 
 
-def pulumi_config_file(stack: StackFile) -> Path:
+def pulumi_config_file(stack: StackRef) -> Path:
     """Return the file that Pulumi reads and `pulumi config` writes. Inside a lab, that is the lab's copy."""
     copies = os.environ.get(LAB_COPIES_VARIABLE)
     return Path(copies, stack.path.name) if copies else stack.path
