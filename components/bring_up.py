@@ -121,6 +121,7 @@ class _Children:
         self._parent, self._deployed, self._args, self._order = parent, deployed, args, args.order
         self._migration = args.order if isinstance(args.order, MigrationOrder) else None
         self._registry = args.rollout.registry
+        self._changing = topology.without_held_nodes()
         self._timeout = f"{topology.rollout.timeout}s"
         self._reporter = reporter = ConfigImpactReporter(topology, args.causes)
         trust = NodeTrust(topology, deployed)
@@ -159,7 +160,8 @@ class _Children:
             bootstrap_id = bootstraps[0].id if bootstraps else bootstrap_id
             control_planes = [registry.applies[node.name] for node in topology.controlplanes]
             # The Secrets wait for one control plane only, because the others may need them to become healthy.
-            secrets = self._add_secrets(self._control_planes, depends_on=bootstraps or control_planes[:1])
+            current = [machine_input(args.machines[node.name]) for node in self._changing.controlplanes]
+            secrets = self._add_secrets(current, depends_on=bootstraps or control_planes[:1])
             manifests = self._add_manifests(after=[*bootstraps, *control_planes, *secrets])
             resources += [*bootstraps, *secrets, manifests]
             if topology.talos_access:
@@ -294,7 +296,8 @@ class _Children:
     def _add_manifests(self, *, after: Sequence[pulumi.Resource]) -> Manifests:
         """The manifests follow the applies of the control planes, whose configs declare them."""
         hooks = _merge_hooks(manifest_hooks(), self._args.rollout.manifest_gate())
-        args, options = self._args, self._lifecycle_options(depends_on=list(after), hooks=hooks)
+        ignored = ["talos"] if self._changing.bootstrap.hold else None  # No control plane gets the new version yet.
+        args, options = self._args, self._lifecycle_options(depends_on=list(after), hooks=hooks, ignore_changes=ignored)
         return Manifests(
             args.plan, args.machines, args.configurations, self._deployed.is_bootstrapped, options, secrets=args.secrets
         )
@@ -304,7 +307,7 @@ class _Children:
         args = self._args
         if not args.secrets:
             return []
-        config, timeout = args.configurations[args.topology.controlplanes[0].name], args.topology.rollout.timeout
+        config, timeout = args.configurations[self._changing.controlplanes[0].name], args.topology.rollout.timeout
         return [ManifestSecrets(args.secrets, config, control_planes, timeout, self._lifecycle_options(**options))]
 
     def _add_talos_access(self, manifests: Manifests) -> TalosAccess:
@@ -334,7 +337,7 @@ class _Children:
         )
 
     def _add_kubeconfig(self, after: list[pulumi.Resource]) -> pulumi.Output[str]:
-        node, components = self._args.topology.bootstrap, self._args.protected_components
+        node, components = self._changing.bootstrap, self._args.protected_components
         kubeconfig = cluster.Kubeconfig(
             "kubeconfig",
             node=self._args.machines[node.name].address,

@@ -39,6 +39,7 @@ from .moving_nodes import MovingNodes, check_invocation
 from .nodes import PLATFORMS
 from .nodes.base import FoundationNetwork, NodeArgs, PlatformArgs, PlatformModule, ProvisionedNode
 from .nodes.disks import check_disk_sizes
+from .nodes.held import HeldMachine
 from .nodes.imports import ResourceImporter, prepend_hook
 from .nodes.obstacles import ObstacleCheck
 from .nodes.reboots import RebootWarnings
@@ -140,6 +141,9 @@ class Cluster(pulumi.ComponentResource):
         plan, readers = self._plan, self._readers
         module = PLATFORMS[plan.topology.platform.kind]()
         previous = await read_previous(plan, readers)
+        if plan.topology.held and not previous.deployed.is_bootstrapped:
+            pulumi.log.warn("`hold` has no effect until the cluster is in the state, so this update needs every node")
+            plan = replace(plan, topology=plan.topology.ignoring_holds())
         change = await check_changes(self, plan, module, previous)
         await require_direct_routes(plan.topology, previous.deployed, change.replacements.rejoining)
         await protect_steps(change.irreversible_steps, plan.topology, previous.deployed)
@@ -398,16 +402,11 @@ async def create_machines(
     for node in change.unprotected:
         _unprotect(node, change, shared)
     retained = retain_components(previous.resources, topology, cluster=cluster, platform=shared.platform)
-    machines, configs = {}, {}
+    machines = {node.name: _held_machine(node, change, shared) for node in topology.held}
+    configs = {name: pulumi.Output.secret(deployed.nodes[name].text) for name in machines}
     old_addresses = {move.node.name: move.old_address for move in change.moves}
-    for node in topology.nodes:
+    for node in (node for node in topology.nodes if not node.hold):
         name, is_member = node.name, node.name in deployed.memberships
-        if node.hold:
-            machines[name], configs[name] = (
-                _held_machine(node, change, shared),
-                pulumi.Output.secret(deployed.nodes[name].text),
-            )
-            continue
         args = replace(
             _node_args(node, topology, shared, gates),
             protected=node.is_controlplane and name not in blank and not is_member,
@@ -511,13 +510,21 @@ def _unprotect(node: Node, change: CheckedChange, shared: SharedResources) -> No
         f"{node.name}: its VM is protected in the state, so this update only lifts the protection; run `up` once"
         " more to delete the VM"
     )
-    _held_machine(node, change, shared)
+    _unchanged_machine(node, change, shared)
 
 
 def _held_machine(node: Node, change: CheckedChange, shared: SharedResources) -> ProvisionedNode:
-    """Register a node's machine as the state has it."""
+    held = HeldMachine(node.name, change.previous.resources)
+    machine = _unchanged_machine(node, change, shared, held.transform)
+    held.require_all()
+    return machine
+
+
+def _unchanged_machine(
+    node: Node, change: CheckedChange, shared: SharedResources, *checks: pulumi.ResourceTransformation
+) -> ProvisionedNode:
     args = _node_args(node, change.plan.topology, shared, pulumi.ResourceHookBinding())
-    options = pulumi.ResourceOptions(parent=shared.platform, transformations=[keep_unchanged])
+    options = pulumi.ResourceOptions(parent=shared.platform, transformations=[*checks, keep_unchanged])
     return change.module.provision(node.name, args, options)
 
 

@@ -41,6 +41,7 @@ INTEGRATION = (
     # Each of these tests runs several updates.
     "tests/components/platforms/test_disk_identity.py",
     "tests/components/platforms/test_failed_updates.py",
+    "tests/components/platforms/test_held_machines.py",
     "tests/components/platforms/test_machines.py",
     "tests/components/platforms/test_openstack.py",
     "tests/components/platforms/test_openstack_quota.py",

@@ -46,7 +46,7 @@ ERRORS: tuple[ChangeRule[Finding], ...] = (
     ChangeRule(migration.check_up_to, before_bootstrap=True),
     ChangeRule(migration.check_versions, before_bootstrap=True),
     ChangeRule(migration.check_vip_handover, before_bootstrap=True),
-    ChangeRule(held_nodes.check_deployed, before_bootstrap=True),
+    ChangeRule(held_nodes.check_deployed),
     ChangeRule(held_nodes.check_lockout),
     ChangeRule(node_changes.check_missing_nodes),
     ChangeRule(node_changes.check_retiring_nodes),

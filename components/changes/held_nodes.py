@@ -11,6 +11,7 @@ from talos_stacks.releases.versions import image_version, read_contract
 from talos_stacks.topology import Node
 
 from .change import StackChange
+from .token_issuer import rejects_new_tokens
 
 _MANUAL = "docs/how-to/nodes.md#hold-a-node"
 
@@ -18,7 +19,7 @@ _MANUAL = "docs/how-to/nodes.md#hold-a-node"
 def check_deployed(change: StackChange) -> Iterator[Finding]:
     """Reject holding a node that is not part of a running cluster."""
     for node in change.topology.held:
-        if not change.state.is_bootstrapped or node.name not in change.state.configured & change.state.memberships:
+        if node.name not in change.state.configured & change.state.memberships:
             hint = "remove `hold`, or leave the node's entry out until its machine is ready"
             yield _at(change, node, f"cannot be applied: {node.name} has not joined the cluster", hint)
         elif change.platform.creates_machines and node.name not in change.state.machines:
@@ -35,7 +36,7 @@ def check_lockout(change: StackChange) -> Iterator[Finding]:
     for node in change.topology.held:
         if node.name in change.state.nodes:
             for step in _needs_of(change, node):
-                hint = f"repair {node.name} and end its hold, or retire it, before that change ({_MANUAL})"
+                hint = f"make that change once {node.name} is no longer held ({_MANUAL})"
                 yield _at(change, node, f"keeps {node.name} out of {step}, which needs it", hint)
 
 
@@ -74,6 +75,8 @@ def _needs_of_control_plane(change: StackChange, node: Node) -> Iterator[str]:
     applied, final = state.nodes[node.name], change.render(node)
     if final and provider_names(applied.configuration) != provider_names(final.configuration):
         yield "the change of the encryption at rest"
+    if rejects_new_tokens(change, node.name):
+        yield "the change of the service account issuer"
     running = image_version(state.kubernetes_images_of(node.name).get("kube-apiserver", ""))
     desired, is_last = topology.versions.kubernetes, all(peer.hold for peer in topology.controlplanes)
     if running and (running.contract < desired.contract or (is_last and running != desired)):

@@ -78,6 +78,11 @@ def check_new_issuer(change: StackChange) -> Iterator[Finding]:
     )
 
 
+def rejects_new_tokens(change: StackChange, name: str) -> bool:
+    """Return whether a control plane that keeps its config would reject the tokens of those that change."""
+    return any(old.rejected_part(new) for final, old, new in _compare(change) if final.node.name == name)
+
+
 def _compare(change: StackChange) -> Iterator[tuple[FinalConfig, _TokenSettings, _TokenSettings]]:
     """Yield each existing control plane's new config and its old and new settings, unless those are secrets."""
     for old, node in change.existing_nodes:

@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING
 import pulumi
 
 from talos_stacks.clients.talos import Credentials
+from talos_stacks.health.cluster import wait_to_join
 from talos_stacks.health.polling import WaitOptions
 from talos_stacks.lifecycle.node.blank_machines import blank_machines
 from talos_stacks.lifecycle.node.spec import NodeRef
@@ -436,6 +437,11 @@ class Rollout:
     async def _prepare_join(self, args: pulumi.ResourceHookArgs, node: Node) -> None:
         if self._topology.migration:
             await self._migration.wait_until_can_join(node)
+        if node.is_controlplane and any(held.is_controlplane for held in self._whole.held):
+            # No other gate waits for a held member, and etcd adds none while one is down.
+            await wait_to_join(
+                node, self._context.control_planes, await self._credentials(), wait_options=self._wait_options
+            )
         if node.is_controlplane:
             await self._firewalls.open_control_planes()
         await self._prepare_apply(args, node)

@@ -168,13 +168,22 @@ class Topology(Model):
         """The nodes that updates leave as they are, in file order."""
         return tuple(node for node in self.nodes if node.hold)
 
+    def ignoring_holds(self) -> Topology:
+        """Return a copy in which no node is held."""
+        released = {node.name: node.model_copy(update={"hold": False}) for node in self.held}
+        copy = self.model_copy(update={"nodes": tuple(released.get(node.name, node) for node in self.nodes)})
+        copy._written = tuple(released.get(node.name, node) for node in self._written)
+        return copy
+
     def without_held_nodes(self) -> Topology:
         """Return a copy with the nodes that a rollout changes or waits for. It always needs a control plane."""
         has_other = any(not node.hold for node in self.controlplanes)
         nodes = tuple(node for node in self.nodes if not node.hold or (node.is_controlplane and not has_other))
         if len(nodes) == len(self.nodes):
             return self
-        return self.model_copy(update={"nodes": nodes, "bootstrap_node": None})
+        return self.model_copy(
+            update={"nodes": nodes, "bootstrap_node": None if self.bootstrap.hold else self.bootstrap_node}
+        )
 
     @property
     def retiring(self) -> tuple[Node, ...]:

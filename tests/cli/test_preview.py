@@ -12,6 +12,7 @@ import yaml
 from talos_stacks.cli.commands.preview import json_format, markdown
 from talos_stacks.cli.commands.preview.changes import Preview, ValueChange, VersionChange, build_preview
 from talos_stacks.cli.commands.preview.pulumi_preview import PulumiPreview, Step, run_preview
+from talos_stacks.cli.commands.preview.rollout import plan_of
 from talos_stacks.cli.commands.preview.text import lines, sections
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.stackfile import read
@@ -357,3 +358,10 @@ def test_move_is_one_tried_reboot_and_erases_nothing(nodes: FakeNodes) -> None:
     assert summary.rollout.steps[name][0] == NodeStep(StepKind.MOVE, drains=True, reboots=True, is_tried=True)
     assert summary.has_changes and summary.rollout.rebooted == (name,) and not summary.rollout.erased
     assert json_format.to_json(summary)["moving"] == [{"node": name, "from": "127.0.10.9", "to": "127.0.10.21"}]
+
+
+def test_plan_promises_no_drain_if_the_stack_turns_drains_off():
+    old, new = ({"version": version, "schematic": ""} for version in ("v1.13.9", "v1.13.10"))
+    step = Step("update", "talos-lifecycle", "Release", "a1", (), old, new)
+    summary = Preview("lab", rollout=plan_of([step], zoned_topology(["a1"], drain={"timeout": 0})))
+    assert list(lines(summary))[:2] == ["Cordoned and rebooted: a1", "No drain: rollout.drain.timeout is 0"]

@@ -24,12 +24,12 @@ def update(lab: Rehearsal, *arguments: str) -> History:
 
 def test_upgrades_and_config_take_one_reboot_and_a_held_node_catches_up(rehearsal: Rehearsal) -> None:
     rehearsal.topology["rollout"] = {"timeout": 120}
+    rehearsal.node(DEAD)["hold"] = True  # as in the base of a rehearsal
     rehearsal.save()
     rehearsal.start()
     rehearsal.up()
     before = rehearsal.configurations()[DEAD]
     rehearsal.power(DEAD, "off")
-    rehearsal.node(DEAD)["hold"] = True
     rehearsal.topology["versions"]["talos"] = "v1.13.10"
     rehearsal.patch("all/70-test.yaml", ENVIRONMENT)
     history = update(rehearsal)
@@ -37,7 +37,7 @@ def test_upgrades_and_config_take_one_reboot_and_a_held_node_catches_up(rehearsa
     assert sum(entry["event"] == "vip-released" for entry in history.events) == 1
     assert rehearsal.configurations()[DEAD] == before
     notes = json.loads(rehearsal.cli_result("status", "--output", "json").stdout)["notes"]
-    assert f"{DEAD} is held; when the hold ends, `up` will install v1.13.10, update its machine config" in notes
+    assert f"{DEAD} is held; when the hold ends, `up` will install v1.13.10 and update its machine config" in notes
 
     rehearsal.power(DEAD, "on")
     assert rehearsal.cli("preview", "--refresh").startswith(f"Held: {DEAD}, which misses a Talos upgrade and a config")
@@ -103,3 +103,19 @@ def test_worker_joins_while_a_change_waits_for_a_dead_one(rehearsal: Rehearsal) 
     rehearsal.patch("worker/70-test.yaml", "machine: {sysctls: {vm.swappiness: '10'}}")
     assert "`hold: true`" in rehearsal.up(fails=True)
     assert rehearsal.machines()["new"]["joined"]
+
+
+@pytest.mark.exhaustive
+def test_dead_first_control_plane_can_be_held_and_still_counts_for_quorum(rehearsal: Rehearsal) -> None:
+    with rehearsal.deployed() as lab:
+        first = lab.topology["nodes"][0]
+        lab.power(first["name"], "off")
+        first["hold"] = True
+        lab.topology["versions"]["kubernetes"] = "v1.36.3"
+        lab.patch("all/70-test.yaml", "machine: {sysctls: {vm.swappiness: '10'}}")
+        assert len(update(lab).changed) == 4
+        lab.topology["rollout"] = {"timeout": 15}
+        lab.topology["nodes"].append(first | {"name": "new", "address": "127.0.10.14", "hold": False})
+        lab.save()
+        assert "before another joins" in lab.up(fails=True)
+        assert lab.machines()["new"]["stage"] == "maintenance"

@@ -32,6 +32,8 @@ class Images:
         settings, boot = self._settings, self._args.disk_image(node, self._settings.image_format)
         location = settings.image_datastore if settings.shares_images else settings.host_of(node)
         name = f"{location}-{boot.file_name}"
+        if node.hold and (kept := self._keep_files_of(node)):
+            return kept[0]
         if name not in self.files:
             host, registered = settings.image_host_of(node), self._args.registered[self._args.schematics[node.name]]
             file_name = self._file_name(name, location, host, boot)
@@ -50,6 +52,24 @@ class Images:
                 opts=pulumi.ResourceOptions.merge(self._opts, pulumi.ResourceOptions(ignore_changes=["overwrite"])),
             )
         return self.files[name]
+
+    def _keep_files_of(self, node: Node) -> list[download.File]:
+        """Register the deployed files of a host that only held nodes use, because that host may be down."""
+        host = self._settings.image_host_of(node)
+        if any(self._settings.image_host_of(other) == host and not other.hold for other in self._args.topology.nodes):
+            return []
+        deployed = {name: inputs for name, inputs in self._deployed.items() if inputs["nodeName"] == host}
+        for name in sorted(deployed.keys() - self.files.keys()):
+            inputs = deployed[name]
+            self.files[name] = download.File(
+                name,
+                node_name=host,
+                datastore_id=inputs["datastoreId"],
+                content_type=inputs["contentType"],
+                url=inputs["url"],
+                opts=pulumi.ResourceOptions.merge(self._opts, pulumi.ResourceOptions(ignore_changes=["*"])),
+            )
+        return [self.files[name] for name in deployed]
 
     def _file_name(self, name: str, location: str, host: str, boot: DiskImage) -> str:
         """Return a unique name. A file from an earlier release keeps its plain name until it is downloaded again."""

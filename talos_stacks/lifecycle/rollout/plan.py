@@ -43,6 +43,8 @@ class NodeState:
     kubernetes: Mapping[str, str] = field(default_factory=dict)
     """The image of each component."""
     config: str = field(default="", repr=False)
+    edited_config: str = field(default="", repr=False)
+    """The config that the node runs instead, if that is known. Reverting it alone shares no drain."""
     has_data: bool = True
     """False for a node that was reset, or whose old machine has already been removed."""
     is_kubeadm: bool = False
@@ -69,7 +71,8 @@ def plan_rollout(deployed: Mapping[str, NodeState], desired: Desired) -> Rollout
     held = {
         node.name: tuple(step.kind for step in steps.pop(node.name, ())) for node in (topology.held if topology else ())
     }
-    return RolloutPlan({name: node_steps for name, node_steps in steps.items() if node_steps}, order, held)
+    evicts = topology is None or bool(topology.rollout.drain.timeout)
+    return RolloutPlan({name: node_steps for name, node_steps in steps.items() if node_steps}, order, held, evicts)
 
 
 def upgrades_kubernetes(old: NodeState, new: NodeState) -> bool:
@@ -116,6 +119,8 @@ def _changes(name: str, old: NodeState, new: NodeState, desired: Desired) -> Ite
     if config and config.reboots and is_drained and can_share and _can_precede_kubernetes(old, new, changes):
         yield replace(_in_same_drain(config), reboots=not (upgrades and _can_boot_with_upgrade(old, new, changes)))
         config = None
+    elif old.edited_config:
+        config, _ = _config_step(name, replace(old, config=old.edited_config), new, topology)
     if upgrades_kubernetes(old, new):
         yield Step(StepKind.KUBERNETES)
     if config:

@@ -45,6 +45,8 @@ class RolloutPlan:
     order: RolloutOrder = field(default=RolloutOrder(()))
     held: Mapping[str, tuple[StepKind, ...]] = field(default_factory=dict)
     """The steps that each held node misses."""
+    evicts: bool = True
+    """False if a drain only cordons the Node, because ``rollout.drain.timeout`` is 0."""
 
     def nodes_with(self, *kinds: StepKind) -> tuple[str, ...]:
         """Return the nodes that take a step of these kinds."""

@@ -275,6 +275,8 @@ def _step(operation: str, resource: Resource) -> Step:
 
 def _ignoring(paths: Any, old: dict[str, Any], new: dict[str, Any]) -> dict[str, Any]:
     """Return the new inputs with the old value at each path, such as ``disks[0].ssd``, whose parent both have."""
+    if "*" in paths:
+        return copy.deepcopy(old)
     new = copy.deepcopy(new, {id(UNKNOWN): UNKNOWN})
     for path in paths:
         *parents, key = (int(step) if step.isdigit() else step for step in re.findall(r"\w+", path))

@@ -111,3 +111,9 @@ def test_held_node_takes_no_step_and_lists_what_it_misses(deployed):
     topology = topology.model_copy(update={"nodes": (topology.nodes[0].model_copy(update={"hold": True}),)})
     plan = plan_rollout({NAME: deployed}, Desired({NAME: LIVE(UPGRADE(deployed))}, topology))
     assert (plan.steps, plan.held) == ({}, {NAME: (StepKind.UPGRADE, StepKind.CONFIG)})
+
+
+def test_reverting_a_manual_edit_has_its_own_drain(deployed):
+    edited = replace(deployed, edited_config=REBOOT(deployed).config)
+    plan = plan_rollout({NAME: edited}, Desired({NAME: UPGRADE(deployed)}, lab_topology()))
+    assert describe(plan.steps[NAME]) == "upgrade drains reboots, config drains reboots"

@@ -17,6 +17,7 @@ from talos_stacks.cli.options import (
     selected_stack,
 )
 from talos_stacks.cli.output.terminal import print_json, print_result
+from talos_stacks.cli.output.wrapping import wrap
 
 _FORMATTERS = {"text": text.lines, "markdown": markdown.lines}
 _ABOUT = """Run `pulumi preview` and summarize it in rollout order: which nodes get a new Talos or Kubernetes version,
@@ -65,7 +66,7 @@ def run(options: argparse.Namespace) -> int:
         print_json(json_format.to_json(summary))
     else:
         for line in _FORMATTERS[options.output](summary):
-            print_result(line)
+            print_result(wrap(line) if options.output == "text" else line)
     if summary.errors:
         return 1
     return 2 if summary.has_changes else 0

@@ -187,7 +187,7 @@ def build_preview(
     reapplied = {step.name for step in digest.steps if step.kind == _APPLY and step.op == "update"}
     reapplied.update(name for name, changes in planned.items() if changes)
     summary = replace(summary, changed=_merge_config_changes(planned), reapplied=frozenset(reapplied))
-    current = dict(state.configurations)
+    current, running = state.configurations, {}
     # Ports that open only during an update are still closed. Its gates then warn about the edits.
     can_query = topology.platform.port_forward_mode != "during-up"
     changes_nodes = reapplied or summary.rollout.steps or any(step.is_machine_update for step in digest.steps)
@@ -198,11 +198,9 @@ def build_preview(
             answers = running_configs.fetch_at_either_address(nodes, summary.old_addresses, credentials)
         compared = [answer for answer in answers if query_nodes or answer.error or answer.node.name in reapplied]
         summary = _with_manual_edits(summary, prepared, state, compared)
-        current |= {
-            answer.node.name: answer.text for answer in answers if answer.text and answer.node.name in reapplied
-        }
+        running = {answer.node.name: answer.text for answer in answers if answer.text and answer.node.name in reapplied}
     configs = {node.name: (current[node.name], prepared.final(node)) for node in topology.nodes if node.name in current}
-    return replace(summary, rollout=plan_of(digest.steps, topology, configs))
+    return replace(summary, rollout=plan_of(digest.steps, topology, configs, running))
 
 
 def _with_manual_edits(

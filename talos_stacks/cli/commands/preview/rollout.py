@@ -17,9 +17,12 @@ Nodes = dict[str, NodeState]
 
 
 def plan_of(
-    steps: Sequence[Step], topology: Topology | None = None, configs: Mapping[str, tuple[str, str]] | None = None
+    steps: Sequence[Step],
+    topology: Topology | None = None,
+    configs: Mapping[str, tuple[str, str]] | None = None,
+    running: Mapping[str, str] | None = None,
 ) -> RolloutPlan:
-    """Return the plan. ``configs`` has each node's old and new config, which Pulumi masks."""
+    """Return the plan. ``configs`` has each node's old and new config, and ``running`` those that the nodes have."""
     deployed: Nodes = {}
     desired: Nodes = {}
     for name, (old, new) in (configs or {}).items():
@@ -27,6 +30,9 @@ def plan_of(
             deployed[name], desired[name] = _according_to(old), _according_to(new)
         else:
             deployed[name], desired[name] = NodeState(config=old), NodeState(config=new)
+    for name, text in (running or {}).items():
+        if text != deployed[name].config:
+            _set(deployed, name, edited_config=text)
     machines = {}
     for step in steps:
         if step.is_machine_update and topology:

@@ -45,15 +45,20 @@ def lines(preview: Preview) -> Iterator[str]:
 
 def headline(plan: RolloutPlan) -> Iterator[tuple[str, str]]:
     """Yield who is erased, rebooted or held, each as a title and its nodes."""
+    drained = "Drained" if plan.evicts else "Cordoned"
     if plan.erased:
-        yield "Drained and erased", ", ".join(plan.erased)
+        yield f"{drained} and erased", ", ".join(plan.erased)
     rebooted: dict[str, list[str]] = {}
     for name in plan.rebooted:
         drains, reboots = sum(step.drains for step in plan.steps[name]), sum(step.reboots for step in plan.steps[name])
-        title = "Drained and rebooted" if reboots == 1 else f"Drained {_TIMES[drains]} and rebooted {_TIMES[reboots]}"
+        title = f"{drained} and rebooted"
+        if reboots > 1:
+            title = f"{drained} {_TIMES[drains]} and rebooted {_TIMES[reboots]}"
         rebooted.setdefault(title, []).append(name)
     for title, names in rebooted.items():
         yield title, f"all {len(names)} nodes" if len(names) == len(plan.order.positions) > 2 else format_nodes(names)
+    if plan.drained and not plan.evicts:
+        yield "No drain", "rollout.drain.timeout is 0"
     if control_planes := plan.order.needed_for_api(plan.rebooted):
         yield "The Kubernetes API is unavailable", f"during the reboot of {join_names(control_planes)}"
     for name, kinds in plan.held.items():

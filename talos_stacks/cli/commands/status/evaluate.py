@@ -1,6 +1,6 @@
 """Turn a cluster's observed state into table rows, findings and pending changes."""
 
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from typing import Any
@@ -9,6 +9,7 @@ from talos_stacks.cli.commands.status import gateway
 from talos_stacks.cli.commands.status.collect import ClusterObservation
 from talos_stacks.cli.commands.status.desired import APPLIED, DIFFERS, STAGED, TRIED, DesiredState
 from talos_stacks.clients.talos.models import Stage
+from talos_stacks.findings import join_names
 from talos_stacks.health.members import describe_unknown_member
 from talos_stacks.health.node_status import NodeReport
 from talos_stacks.lifecycle.inspection.probes import SECURE_BOOT_OFF
@@ -89,12 +90,12 @@ def rollout_blockers(desired: DesiredState, observed: ClusterObservation) -> Ite
     for node in topology.nodes:
         row = _node_row(node, observed, desired)
         if actions := ", ".join(desired.pending_changes(node, observed.machines[node.name])):
-            yield f"{node.name}: `up` has yet to {actions}"
+            yield f"{node.name}: `up` has yet to {actions}" + ("; it is held" if node.hold else "")
         if row["configState"] in (STAGED, TRIED):
             yield f"{node.name}: its machine config {_CONFIG_PROBLEMS[row['configState']]}"
         if row["kubernetesReady"] is False:
             yield f"{node.name}: its Node is not ready"
-    yield from _cluster_findings(topology, observed)
+    yield from _cluster_findings(topology, observed, [node.name for node in desired.topology.held])
 
 
 def _distinct_versions(versions: Iterable[str | None]) -> str:
@@ -125,7 +126,7 @@ def _secure_boot_notes(observed: ClusterObservation) -> Iterator[str]:
 
 def _held_notes(desired: DesiredState, observed: ClusterObservation) -> Iterator[str]:
     for node in desired.topology.held:
-        actions = ", ".join(desired.pending_changes(node, observed.machines[node.name]))
+        actions = join_names(desired.pending_changes(node, observed.machines[node.name]))
         yield f"{node.name} is held" + (
             f"; when the hold ends, `up` will {actions}" if actions else ", and misses nothing"
         )
@@ -252,11 +253,11 @@ _CONFIG_PROBLEMS = {
 }
 
 
-def _cluster_findings(topology: Topology, observed: ClusterObservation) -> Iterator[str]:
+def _cluster_findings(topology: Topology, observed: ClusterObservation, ignored: Collection[str] = ()) -> Iterator[str]:
     if not topology.migration and all(observed.machines[node.name].maintenance for node in topology.controlplanes):
         return  # there is no etcd and no Kubernetes to report on
     etcd = observed.etcd.etcd
-    already_reported = {name for name, report in observed.machines.items() if report.unknown}
+    already_reported = {name for name, report in observed.machines.items() if report.unknown or name in ignored}
     # kubeadm's members can only be queried with the keys in the state. Without those, they appear as unknown members.
     kubeadm_names = {node.name for node in topology.migration.control_planes} if topology.migration else set()
     expected = [
@@ -268,7 +269,7 @@ def _cluster_findings(topology: Topology, observed: ClusterObservation) -> Itera
         if reason.unknown not in already_reported and reason not in expected:
             yield f"etcd: {reason.message}; {reason.hint}"
     for view in etcd.not_voting:
-        if view.up is not None and etcd.members:
+        if view.up is not None and etcd.members and view.name not in ignored:
             yield f"etcd: {view.name} is not a voting member: {view.problem or 'it is not in the member list'}"
     for alarm in observed.etcd.alarms or ():
         yield f"etcd: a {alarm.kind} alarm is active; see `talos-stacks etcd status`"

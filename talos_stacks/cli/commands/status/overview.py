@@ -36,6 +36,7 @@ _EMPTY: Mapping[str, Any] = {
     **dict.fromkeys(("stack", "state", "error", "talos", "kubernetes", "nodes", "healthyNodes", "etcd")),
     **dict.fromkeys(("pending", "drift", "snapshot", "nextCertificate")),
     "findings": (),
+    "notes": (),
 }
 """The keys of a row. None means that the value is unknown, or does not apply."""
 
@@ -86,6 +87,7 @@ def _read_row(export: Export, stack: StackFile) -> Row:
         "snapshot": _read_snapshot(stack, desired.topology),
         "nextCertificate": {"name": certificate, "expires": expiry},
         "findings": status.findings,
+        "notes": status.notes,
     }
     if observed.is_unreachable:
         return row | {"state": "unreachable", "error": f"no node of {stack.name} is reachable"}
@@ -131,6 +133,7 @@ def _format_rows(rows: Sequence[Row]) -> Iterator[str]:
     for row, line in zip(rows, lines, strict=True):
         yield f"{line}: {row['error'].splitlines()[0]}" if row["state"] == "unreadable" else line
     details = [colorize(f"{row['stack']}: {line}", "yellow") for row in rows for line in _details(row)]
+    details += [f"{row['stack']}: {note}" for row in rows for note in row["notes"]]
     if details:
         yield from ("", *details)
 
