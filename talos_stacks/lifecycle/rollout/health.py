@@ -216,7 +216,10 @@ class HealthProbe:
         """
         topology, credentials = self._topology, await self._credentials()
         kubeadm = topology.migration.control_planes if topology.migration else ()
-        others = [*kubeadm, *(node for node in self._leaving if isinstance(node, Node) and node.hold)]
+        others: list[Node | KubeadmNode] = [
+            *kubeadm,
+            *(node for node in self._leaving if isinstance(node, Node) and node.hold),
+        ]
         await self.wait_until_installed(*topology.nodes)
         async with etcd.retrying_failed_joins(topology.controlplanes, credentials, wait_options=self._wait_options):
             await wait_for_healthy_cluster(

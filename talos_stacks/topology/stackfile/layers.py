@@ -98,7 +98,7 @@ def _references(layer: Layer) -> Iterator[tuple[Path, object]]:
     value = mapping(layer.values).get(EXTENDS, [])
     if isinstance(value, list):
         yield from (((EXTENDS, index), name) for index, name in enumerate(value))
-    elif value is not None:
+    else:
         yield (EXTENDS,), value
 
 
