@@ -48,7 +48,8 @@ def recorded_cases() -> list[GenerateCase | ParseCase]:
 def stack_cases() -> list[GenerateCase | ParseCase]:
     """Return every node of the example stacks and of two dual-stack ones, with its patches and fake secrets."""
     pairs = []
-    dual = {"dual-stack": stack_of(**DUAL), "dual-stack-1.14": stack_of(**DUAL, versions=IN_DOCUMENTS)}
+    newest = IN_DOCUMENTS | {"talos": str(LIBRARIES[NEWEST_TALOS])}
+    dual = {"dual-stack": stack_of(**DUAL), "dual-stack-1.14": stack_of(**DUAL, versions=newest)}
     for stack, topology in (stacks.stacks() | dual).items():
         for name, node_patches in stacks.patches_of(topology).items():
             # The library's generator has no encryption modes, so a separate set of cases covers them.
