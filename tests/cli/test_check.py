@@ -332,13 +332,18 @@ def test_unknown_top_level_key_is_reported(checkout: Path, run: Run) -> None:
     ]
 
 
-def test_stack_file_and_patch_errors_are_reported_together(checkout: Path, run: Run) -> None:
-    edit(checkout, "config:\n", "config:\n  talos-stacks:clutser: x\n")
+def test_all_stack_file_errors_are_reported_and_then_all_patch_errors(checkout: Path, run: Run) -> None:
+    valid, invalid = "kubernetes: v1.36.2", "kubernetes: v1.99.0\n      color: blue"
     (checkout / "patches/worker/70-taint.yaml").write_text(TAINT)
     (checkout / "patches/node/lab-worker-01").mkdir(parents=True)
     (checkout / "patches/node/lab-worker-01/70-x.yaml.j2").write_text("{{ nothing }}\n")
-    findings = run("check")[1].splitlines()[1:]
-    assert ["nothing is not defined" in line or "(lab-worker-02)" in line for line in findings] == [True, True]
+    edit(checkout, valid, invalid)
+    in_stack_file = json.loads(run("check", "--output", "json")[1])["findings"]
+    edit(checkout, invalid, valid)
+    in_patches = json.loads(run("check", "--output", "json")[1])["findings"]
+    assert {finding["path"] for finding in in_stack_file} == {"versions.kubernetes", "versions.color"}
+    assert {Path(finding["file"]).name for finding in in_patches} == {"70-taint.yaml", "70-x.yaml.j2"}
+    assert all(finding["line"] and finding["hint"] for finding in (*in_stack_file, *in_patches))
 
 
 def test_talos_warning_is_not_a_finding(checkout: Path, run: Run) -> None:

@@ -189,9 +189,9 @@ def test_deletion_of_a_secret_field_is_not_masked(tmp_path: Path, raise_: Raise)
 
 def test_change_of_a_certificate_cannot_be_accepted(tmp_path: Path, raise_: Raise) -> None:
     patch = f"{CONDITION}machine: {{ certSANs: [new.example.net] }}\n{{% endif %}}\n"
-    make_project(tmp_path, {"main": stack_text("v1.13")}, {"all/70-names.yaml.j2": patch})
+    before = read_files(make_project(tmp_path, {"main": stack_text("v1.13")}, {"all/70-names.yaml.j2": patch}))
     code, output = raise_(*UNAVOIDABLE, "--accept", "machine.certSANs")
-    assert code == 2
+    assert (code, read_files(tmp_path)) == (2, before)
     assert "certificates that would change; correct the patch that sets them:\n  machine" in output
 
 

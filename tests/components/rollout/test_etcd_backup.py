@@ -10,10 +10,13 @@ from talos_stacks.components.registry import ProgramRegistry
 from talos_stacks.components.rollout import etcd_backup
 from talos_stacks.components.state.deployed import DeployedState
 
+from talos_stacks.components import cluster
 from talos_stacks.lifecycle.snapshots import precaution
 from talos_stacks.lifecycle.snapshots.errors import NoHealthyVoterError, SnapshotError
 from talos_stacks.machinery import generate_secrets
+from tests.components.mocked import requests
 from tests.components.rollout.support import CREDENTIALS, lab_topology
+from tests.e2e.support.small import small_cluster
 from tests.topology.stacks import valid
 
 REMOVAL = "removal of cp-3"
@@ -71,7 +74,18 @@ async def test_snapshot_is_retried_with_each_ca_of_an_unfinished_rotation(update
     assert len({call.args[2].crt for call in update.snapshot.await_args_list}) == 2 and not update.warnings
 
 
-async def test_snapshot_that_cannot_be_stored_stops_the_update(update):
+@pytest.mark.parametrize(("step", "error"), [(REMOVAL, pulumi.RunError), (KUBERNETES_UPGRADE, SnapshotError)])
+async def test_snapshot_that_cannot_be_stored_stops_the_update(update, step, error):
     update.snapshot.side_effect = SnapshotError("cannot write backups")
-    with pytest.raises(pulumi.RunError, match=r"cannot write backups\n.*remove `backup`"):
-        await run(REMOVAL)
+    with pytest.raises(error, match=r"cannot write backups\n.*remove `backup`"):
+        await run(step)
+
+
+def test_snapshot_precedes_the_resources_of_secrets_and_nodes(monkeypatch):
+    monkeypatch.setattr(cluster, "irreversible_steps", lambda *_: [REMOVAL])
+    monkeypatch.setattr(cluster, "create_shared", create_shared := AsyncMock())
+    monkeypatch.setattr(cluster, "require_direct_routes", AsyncMock())
+    monkeypatch.setattr(etcd_backup, "snapshot_before", AsyncMock(side_effect=SnapshotError("cannot write backups")))
+    with pytest.raises(pulumi.RunError, match="cannot write backups"):
+        requests(small_cluster("bare-metal") | {"backup": valid("kubeadm")["backup"]}, preview=False)
+    create_shared.assert_not_called()

@@ -1,16 +1,21 @@
 """The preflight before the first Talos upgrade of an update, against a fake cluster."""
 
+from types import SimpleNamespace
 from unittest.mock import AsyncMock
 
+import pulumi
 import pytest
 from talos_stacks.components.rollout import upgrade_preflight
 from talos_stacks.components.rollout.context import RolloutContext
+from talos_stacks.components.rollout.hooks import Rollout
+from talos_stacks.components.rollout.prepull import InstallerPullError
 from talos_stacks.components.rollout.upgrade_preflight import UpgradePreflight
 
 from talos_stacks.clients.talos import NotReady
 from talos_stacks.health import etcd
 from talos_stacks.health.polling import WaitOptions
 from talos_stacks.health.quorum import Decision
+from talos_stacks.lifecycle.snapshots.errors import SnapshotError
 from talos_stacks.lifecycle.talos_upgrade import disruption_budgets, interrupted
 from tests.components.rollout.support import CONTROL_PLANES, CREDENTIALS, lab_topology
 
@@ -56,6 +61,18 @@ async def test_upgrade_starts_if_any_control_plane_can_reboot(monkeypatch):
     cluster = FakeCluster(monkeypatch, CONTROL_PLANES[2])
     await run_preflight()
     assert cluster.snapshots == ["upgrade"]
+
+
+@pytest.mark.parametrize(("step", "error"), [("pull_installers", InstallerPullError), ("back_up_etcd", SnapshotError)])
+async def test_failed_pull_or_snapshot_lets_no_node_upgrade(probe, monkeypatch, step, error):
+    FakeCluster(monkeypatch, *CONTROL_PLANES)
+    monkeypatch.setattr(upgrade_preflight, step, AsyncMock(side_effect=error("failed")))
+    pulumi.runtime.settings.reset_options()
+    topology = lab_topology(rollout={"drain": {"timeout": 0}})
+    (gate,) = Rollout(topology, {}, pulumi.Output.from_input(CREDENTIALS), probe=probe).release_gates.before_update
+    for node in topology.nodes:
+        with pytest.raises(error):
+            await gate(SimpleNamespace(name=node.name))
 
 
 async def test_budget_used_up_by_an_interrupted_upgrade_does_not_block(monkeypatch):
