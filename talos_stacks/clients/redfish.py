@@ -8,6 +8,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from functools import partial
 from http import HTTPStatus
+from itertools import count
 from typing import Any, NoReturn
 from urllib.parse import urlsplit
 
@@ -24,6 +25,7 @@ _CONNECT_TIMEOUT = 10
 _READ_TIMEOUT = 180
 """Seconds. Some BMCs download the whole image before they answer the request to insert it."""
 _OPTICAL = frozenset((sushy.VirtualMediaType.CD, sushy.VirtualMediaType.DVD))
+_FIRMWARE_HINT = "update the firmware, or boot the ISO yourself"
 _MAX_MESSAGE = 400
 _RETRIES, _RETRY_SECONDS = 5, 3.0
 
@@ -83,15 +85,17 @@ class Redfish:
             )
 
     def inserted_images(self) -> list[str]:
-        """Return the URL of each image in a virtual CD drive. It is empty if the BMC does not report it."""
+        """Return the URL or file name of each image in a virtual CD drive. It is empty if the BMC reports neither."""
         with self._system() as system:
-            return [drive.image or "" for drive in _loaded(self._drives(system))]
+            return [_image(drive) for drive in _loaded(self._drives(system))]
 
     def check_can_boot(self) -> None:
         """Raise RedfishError if the BMC is known not to boot a virtual CD. Changes nothing."""
         with self._system() as system:
             self._drives(system)
-            self._dell_extension(system)
+            has_cd = sushy.BootSource.CD in system.get_allowed_system_boot_source_values()
+            if not (self._dell_extension(system) or has_cd):
+                raise RedfishError(f"{self._origin} does not offer the boot source Cd", _FIRMWARE_HINT)
 
     def insert(self, url: str) -> None:
         """Empty the virtual CD drives, and insert an image into the first one that accepts it."""
@@ -114,10 +118,10 @@ class Redfish:
             raise RedfishError(f"no virtual CD drive of {self._origin} accepts a URL", "update its firmware or license")
 
     def eject(self, containing: str = "") -> None:
-        """Eject the virtual CDs whose URL contains a text or is not reported."""
+        """Eject the virtual CDs whose URL or file name contains a text or is not reported."""
         with self._system() as system:
             for drive in _loaded(self._drives(system)):
-                if containing in (drive.image or containing):
+                if containing in (_image(drive) or containing):
                     drive.eject_media()
 
     def boot_once(self, *, from_cd: bool) -> None:
@@ -127,19 +131,28 @@ class Redfish:
                 self._boot_dell_from_cd(extension)
                 return
             target = sushy.BootSource.CD if from_cd else sushy.BootSource.HDD
-            override = partial(system.set_system_boot_options, target, enabled=sushy.BOOT_SOURCE_ENABLED_ONCE)
-            mode = system.boot.mode if system.boot else None
+            override = partial(system.set_system_boot_options, target)
+            once, mode = sushy.BOOT_SOURCE_ENABLED_ONCE, system.boot.mode if system.boot else None
+            full = {"enabled": once, "mode": mode}
+            is_once = system.boot and system.boot.enabled is once
+            changed = {"enabled": None if is_once else once, "mode": None}
+            values = full if vendors.needs_full_override(system) else changed
             try:
-                _retry_while_busy(partial(override, mode=mode if vendors.forgets_boot_mode(system) else None))
+                _retry_while_busy(partial(override, **values))
             except exceptions.BadRequestError:
-                if mode is None:
+                if values == full:
                     raise
-                override(mode=mode)  # AMI firmware needs it
+                override(**full)  # AMI firmware under another maker's name
 
     def set_power(self, *, on: bool) -> None:
         """Request power on, or cut the power without a shutdown. The BMC applies it some seconds later."""
         with self._system() as system:
-            system.reset_system(sushy.ResetType.ON if on else sushy.ResetType.FORCE_OFF)
+            try:
+                _retry_while_busy(partial(system.reset_system, sushy.ResetType.ON if on else sushy.ResetType.FORCE_OFF))
+            except exceptions.HTTPError:  # BMCs reject a request for the state that the server has reached meanwhile
+                system.refresh()
+                if system.power_state is not (sushy.PowerState.ON if on else sushy.PowerState.OFF):
+                    raise
 
     def _dell_extension(self, system: Any) -> Any:
         """Return sushy's Dell extension if the server needs it to boot its virtual CD, or else None."""
@@ -150,7 +163,7 @@ class Redfish:
         if not any(name.endswith("#OemManager.ImportSystemConfiguration") for name in actions):
             version = self._printable(manager.firmware_version)
             message = f"the iDRAC firmware {version} at {self._origin} cannot select the virtual CD for a boot"
-            raise RedfishError(message, "update the firmware, or boot the ISO yourself")
+            raise RedfishError(message, _FIRMWARE_HINT)
         return manager.get_oem_extension("Dell")
 
     def _boot_dell_from_cd(self, extension: Any) -> None:
@@ -245,6 +258,12 @@ def _loaded(drives: list[Any]) -> list[Any]:
     return [drive for drive in drives if drive.inserted and drive.connected_via is not sushy.ConnectedVia.APPLET]
 
 
+def _image(drive: Any) -> str:
+    """Return the URL of a drive's image, or else its name if that is the name of a file."""
+    name = drive.image_name or ""
+    return str(drive.image or (name if name.lower().endswith(".iso") else ""))
+
+
 def _empty(drive: Any) -> None:
     """Eject an image, and give the BMC time to finish. If the drive stays full, inserting into it says why."""
     with contextlib.suppress(exceptions.MissingActionError, exceptions.HTTPError):
@@ -257,11 +276,11 @@ def _empty(drive: Any) -> None:
 
 
 def _retry_while_busy(request: Callable[[], object]) -> None:
-    for retries_left in range(_RETRIES, -1, -1):
+    for retries in count():
         try:
             request()
         except exceptions.HTTPError as error:
-            if not (retries_left and vendors.is_busy(error)):
+            if retries >= vendors.retries_for(error):
                 raise
             time.sleep(_RETRY_SECONDS)
         else:

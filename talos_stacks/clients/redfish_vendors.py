@@ -1,6 +1,6 @@
 """The differences between BMCs that sushy leaves to its caller.
 
-Source: Ironic, redfish/boot.py, redfish/management.py and drac/boot.py in drivers/modules.
+Source: Ironic, redfish/boot.py, redfish/management.py, redfish/power.py and drac/boot.py in drivers/modules.
 """
 
 from http import HTTPStatus
@@ -38,14 +38,18 @@ def nonstandard_idrac(system: Any) -> Any:
     return None
 
 
-def forgets_boot_mode(system: Any) -> bool:
-    """Return whether a boot override without a mode may switch the server to legacy BIOS."""
-    return _is_made_by(system, "supermicro")
+def needs_full_override(system: Any) -> bool:
+    """Return whether a boot override must repeat the unchanged values. Supermicro may fall back to legacy BIOS."""
+    return any(_is_made_by(system, vendor) for vendor in ("supermicro", "ami", "megatrends", "asrockrack"))
 
 
-def is_busy(error: Any) -> bool:
-    """Return whether a request may work shortly: an iDRAC is still ejecting, or an iLO waits for the self-test."""
-    return isinstance(error, exceptions.ServerSideError) or "UnableToModifyDuringSystemPOST" in str(error)
+def retries_for(error: Any) -> int:
+    """Return how often to repeat a failed request, at intervals of three seconds."""
+    is_in_self_test = "UnableToModifyDuringSystemPOST" in str(error)  # iLO
+    is_settling = error.status_code == HTTPStatus.CONFLICT and "ActionParameterValueConflict" in str(error)  # iDRAC 10
+    if is_in_self_test or is_settling:
+        return 20
+    return 5 if isinstance(error, exceptions.ServerSideError) else 0  # an iDRAC may still be ejecting
 
 
 def may_be_wrong_drive(error: Any) -> bool:

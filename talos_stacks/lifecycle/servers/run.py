@@ -132,8 +132,9 @@ class ServerControl:
     async def eject(self) -> None:
         """Eject the node's ISO, if it is inserted."""
         async with self._errors():
-            if iso := await self._inserted_iso():
-                await in_thread(self._redfish.eject, iso.schematic.id)
+            if images := await self._own_images():
+                for image in images:
+                    await in_thread(self._redfish.eject, image or self._iso.schematic.id)
                 await self._wait_for_bmc("the ISO to be ejected", self._is_ejected)
                 self._report("ejected the ISO")
 
@@ -272,11 +273,11 @@ class ServerControl:
         return self._iso.is_among(await in_thread(self._redfish.inserted_images))
 
     async def _is_ejected(self) -> bool:
-        return await self._inserted_iso() is None
+        return not await self._own_images()
 
-    async def _inserted_iso(self) -> BootIso | None:
+    async def _own_images(self) -> set[str]:
         images = await in_thread(self._redfish.inserted_images)
-        return next((iso for iso in (self._iso, self._discovery_iso) if iso.is_among(images)), None)
+        return {image for image in images if self._iso.is_among([image]) or self._discovery_iso.is_among([image])}
 
     async def _is_off(self) -> bool:
         return (await in_thread(self._redfish.read)).is_off

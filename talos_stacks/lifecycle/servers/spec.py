@@ -74,7 +74,8 @@ class BootIso:
 
     def is_among(self, images: Iterable[str]) -> bool:
         """Return whether one of a BMC's inserted images may be this ISO. Some BMCs shorten the URL, or omit it."""
-        return any(not image or self.schematic.id in image for image in images)
+        file_name = self.url.rpartition("/")[2]
+        return any(image in ("", file_name) or self.schematic.id in image for image in images)
 
 
 def _address_arguments(topology: Topology, node: Node) -> Iterator[str]:

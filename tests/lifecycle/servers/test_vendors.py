@@ -8,6 +8,10 @@ import requests
 
 from talos_stacks.clients import redfish
 from talos_stacks.clients.redfish import Redfish, RedfishError
+from talos_stacks.health.polling import WaitOptions
+from talos_stacks.lifecycle.servers.run import ServerControl
+from talos_stacks.topology import load
+from tests.lifecycle.servers.support import SECRETS, cluster_with
 
 SYSTEM, MANAGER, ISO = "/redfish/v1/Systems/1", "/redfish/v1/Managers/1", "http://mirror.invalid/talos.iso"
 IMPORT = {"Oem": {"#OemManager.ImportSystemConfiguration": {"target": "/import"}}}
@@ -28,9 +32,10 @@ class FakeBmc:
         self.writes, self.answers, self.ejecting = [], [], {}
         boot = {"BootSourceOverrideMode": "UEFI", "BootSourceOverrideTarget@Redfish.AllowableValues": ["Cd", "UsbCd"]}
         links = {"VirtualMedia": link("/media"), "Links": {"ManagedBy": [link(MANAGER)]}}
+        power = {"PowerState": "Off", "Actions": {"#ComputerSystem.Reset": {"target": "/reset"}}}
         self.resources = {
             "/redfish/v1": {"RedfishVersion": "1.6.0"},
-            SYSTEM: {"Manufacturer": vendor, "PowerState": "Off", "Boot": boot, **links},
+            SYSTEM: {"Manufacturer": vendor, "Boot": boot, **power, **links},
             MANAGER: {"ManagerType": "BMC", "FirmwareVersion": firmware, "Actions": actions},
             "/media": {"Members": [link(f"/{slot}") for slot in slots]},
         }
@@ -117,9 +122,61 @@ def test_console_media_is_not_taken_for_the_iso(fake):
     assert bmc.client.inserted_images() == bmc.writes == []
 
 
-@pytest.mark.parametrize(("vendor", "mode"), [("Supermicro", "UEFI"), ("HPE", None)])
-def test_override_outlasts_the_self_test_and_only_supermicro_gets_its_mode(fake, vendor, mode):
+@pytest.mark.parametrize(("vendor", "mode"), [("Supermicro", "UEFI"), ("ASRockRack", "UEFI"), ("HPE", None)])
+def test_override_outlasts_the_self_test_and_has_the_mode_only_where_needed(fake, vendor, mode):
     bmc = fake(vendor)
-    bmc.answers = [failure(400, "UnableToModifyDuringSystemPOST")] * 2
+    bmc.answers = [failure(400, "UnableToModifyDuringSystemPOST")] * 13
     bmc.client.boot_once(from_cd=True)
-    assert [body["Boot"].get("BootSourceOverrideMode") for _, body in bmc.writes] == [mode] * 3
+    assert [body["Boot"].get("BootSourceOverrideMode") for _, body in bmc.writes] == [mode] * 14
+
+
+@pytest.mark.parametrize(("vendor", "enabled"), [("Supermicro", "Once"), ("Lenovo", None)])
+def test_unchanged_override_frequency_is_repeated_only_where_needed(fake, vendor, enabled):
+    bmc = fake(vendor)
+    bmc.resources[SYSTEM]["Boot"]["BootSourceOverrideEnabled"] = "Once"
+    bmc.client.boot_once(from_cd=True)
+    assert [body["Boot"].get("BootSourceOverrideEnabled") for _, body in bmc.writes] == [enabled]
+
+
+def test_bmc_without_the_boot_source_is_rejected_unless_it_has_its_own_action(fake):
+    bmc = fake("Dell Inc.", "5.10")
+    bmc.resources[SYSTEM]["Boot"]["BootSourceOverrideTarget@Redfish.AllowableValues"] = ["Pxe", "Hdd"]
+    bmc.client.check_can_boot()
+    bmc.resources[SYSTEM]["Manufacturer"] = "HPE"
+    with pytest.raises(RedfishError, match="does not offer the boot source Cd"):
+        bmc.client.check_can_boot()
+    assert bmc.writes == []
+
+
+def test_power_on_is_repeated_until_an_idrac_has_settled(fake):
+    bmc = fake("Dell Inc.", "1.20")
+    bmc.answers = [failure(409, "ActionParameterValueConflict")] * 20
+    bmc.client.set_power(on=True)
+    assert bmc.writes == [("/reset", {"ResetType": "On"})] * 21
+
+
+@pytest.mark.parametrize("status", [400, 409])
+def test_rejected_power_request_is_an_error_only_in_another_state(fake, status):
+    bmc = fake("Dell Inc.")
+    bmc.answers = [failure(status, "not now")] * 2
+    bmc.client.set_power(on=False)
+    with pytest.raises(RedfishError, match="not now"):
+        bmc.client.set_power(on=True)
+
+
+@pytest.mark.parametrize(
+    ("reported", "is_own"),
+    [
+        ({"ImageName": "ubuntu.iso"}, False),
+        ({"Image": "http://other.invalid/metal-amd64.iso", "ImageName": "metal-amd64.iso"}, False),
+        ({"ImageName": "metal-amd64.iso"}, True),
+        ({"Image": "metal-amd64.iso"}, True),
+        ({}, True),
+    ],
+)
+async def test_media_without_a_url_is_recognized_by_its_file_name(fake, reported, is_own):
+    bmc = fake("HPE")
+    bmc.resources["/2"] |= {"Inserted": True, **reported}
+    topology = load(cluster_with({"url": f"https://bmc.invalid{SYSTEM}"}))
+    await ServerControl(topology, topology.nodes[1], SECRETS, None, WaitOptions(timeout=60)).eject()
+    assert bmc.paths == (["/2/Eject"] if is_own else [])
