@@ -143,8 +143,21 @@ def test_invalid_workload_ports_are_rejected(ports: list[object], problem: str) 
         load(raw(**with_workload(tcp=ports)))
 
 
-@pytest.mark.parametrize(("port", "warns"), [("https", True), ("node-ports", False), (30443, False)])
-def test_load_balancers_need_an_open_node_port(tmp_path: Path, port: object, warns: bool) -> None:
+@pytest.mark.parametrize(
+    ("port", "warns"), [("https", True), ("node-ports", False), ("29000-33000", False), (32400, True)]
+)
+def test_load_balancers_need_every_node_port(tmp_path: Path, port: object, warns: bool) -> None:
     files = {"all/70-x.yaml": "cluster: {externalCloudProvider: {enabled: true}}\n"}
     errors, warnings = errors_and_warnings(tmp_path, files, network__cni="flannel", **with_workload(tcp=[port]))
     assert not errors and any("tcp: [node-ports]" in line for line in warnings) == warns
+
+
+@pytest.mark.parametrize("runs_pods", [False, True])
+def test_control_planes_need_node_ports_only_as_backends(tmp_path: Path, runs_pods: bool) -> None:
+    files = {
+        "all/70-x.yaml": "cluster: {externalCloudProvider: {enabled: true}}\n",
+        "worker/70-x.yaml": RULE % ("services", "30000-32767", "tcp", NODES),
+    }
+    stack = FIREWALL | {"allowSchedulingOnControlPlanes": runs_pods}
+    errors, warnings = errors_and_warnings(tmp_path, files, network__cni="flannel", **stack)
+    assert not errors and any("tcp: [node-ports]" in line for line in warnings) == runs_pods

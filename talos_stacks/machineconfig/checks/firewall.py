@@ -65,14 +65,17 @@ def check_required_ports(final: FinalConfig) -> Iterator[Finding]:
 
 
 def check_closed_node_ports(final: FinalConfig) -> Iterator[Finding]:
-    """Warn about a firewall that keeps the load balancers of the cloud controller manager from every NodePort."""
+    """Warn about a firewall that keeps the load balancers of the cloud controller manager from NodePorts."""
     has_load_balancers = final.find("cluster", "externalCloudProvider", "enabled")
-    is_backend = not (final.node.is_controlplane and final.topology.workers)
+    is_backend = not final.node.is_controlplane or final.topology.allow_scheduling_on_control_planes
     if not (has_load_balancers and is_backend and final.topology.network.kube_proxy):
         return
     firewall = _firewall(final)
-    if firewall and firewall.blocks and not firewall.rules_for(port_range(NODE_PORTS), "tcp"):
-        message = f"the firewall blocks the NodePorts {NODE_PORTS}, so Services of type LoadBalancer get no traffic"
+    if firewall is None or not firewall.blocks:
+        return
+    opened = (ports for rule in firewall.rules if rule.protocol == "tcp" for ports in rule.ports)
+    if set(port_range(NODE_PORTS)).difference(*opened):  # Kubernetes assigns them at random
+        message = f"the firewall blocks NodePorts in {NODE_PORTS}, which Services of type LoadBalancer need"
         hint = "add `workloads: { load-balancers: { tcp: [node-ports] } }` to firewall"
         yield final.finding(message, hint, title=DEFAULT_ACTION_KIND, path=("ingress",))
 
