@@ -48,7 +48,7 @@ class EffectGate(RolloutPart):
         """Note the faults that a node has before a change."""
         self._after.pop(node.name, None)
         before = _NO_FAULTS if is_new else (await self._inspect_all([node]))[node.name]
-        if is_new and node.name in self._state.configured:
+        if is_new and node.name in self._state.nodes:
             before = _BEFORE_REJOINING
         if before.unknown:  # then the gate can only warn, so one lost call must not decide
             before = (await self._inspect_all([node]))[node.name]

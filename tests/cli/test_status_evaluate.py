@@ -1,5 +1,6 @@
 """How `talos-stacks status` evaluates the observed state."""
 
+from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from types import SimpleNamespace
 from typing import Any
@@ -7,6 +8,7 @@ from typing import Any
 from talos_stacks.cli.commands.status.collect import ClusterObservation
 from talos_stacks.cli.commands.status.desired import DesiredState
 from talos_stacks.cli.commands.status.evaluate import (
+    Status,
     _cluster_findings,
     _expiry_findings,
     _file_findings,
@@ -18,6 +20,8 @@ from talos_stacks.clients.talos.models import EtcdMember
 from talos_stacks.health.etcd_maintenance import EtcdReport
 from talos_stacks.health.members import EtcdCluster, NodeView
 from talos_stacks.health.node_status import NodeReport
+from talos_stacks.lifecycle.inspection.effects import SECURE_BOOT, Inspection
+from talos_stacks.lifecycle.inspection.probes import SECURE_BOOT_OFF
 from talos_stacks.topology import load
 from tests.topology.stacks import valid
 
@@ -118,3 +122,16 @@ def test_date_in_the_past_is_reported_as_expired() -> None:
     now, day = datetime.now(UTC), timedelta(days=1)
     findings = _expiry_findings({"past": now - day, "soon": now + day})
     assert [finding.partition(" on ")[0] for finding in findings] == ["past expired", "soon expires"]
+
+
+def test_node_without_secure_boot_is_a_note_and_blocks_nothing() -> None:
+    topology = load(valid())
+    desired, name = DesiredState(topology, None, {}), topology.nodes[0].name
+    reports = {node.name: NodeReport(version=str(topology.versions.talos)) for node in topology.nodes}
+    on = ClusterObservation(reports, EtcdReport(EtcdCluster.of([]), {}, None), {})
+    off = replace(on, inspections={name: Inspection({SECURE_BOOT.name: [SECURE_BOOT_OFF]}, {})})
+    status = Status.of("lab", desired, off)
+    (note,) = status.notes
+    assert note.startswith(f"{name}: secureBoot: Talos reports that Secure Boot is off")
+    assert replace(status, notes=()) == Status.of("lab", desired, on)
+    assert list(rollout_blockers(desired, off)) == list(rollout_blockers(desired, on))

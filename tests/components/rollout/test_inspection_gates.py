@@ -31,7 +31,7 @@ MISSING_LINK = json.dumps({"machine": {"network": {"interfaces": [{"interface": 
 class Update:
     """The gates of one update. ``desired`` and ``applied`` have the patches of each node."""
 
-    def __init__(self, lab, desired, applied=None, timeout=60, **stack):
+    def __init__(self, lab, desired, applied=None, timeout=60, replaced=(), **stack):
         nodes = [
             {"name": name, "role": "controlplane", "address": f"{lab.network}.{octet}", "installDisk": {"serial": "S"}}
             for name, octet in OCTETS.items()
@@ -45,7 +45,8 @@ class Update:
 
         self.configs = {name: text(name, desired) for name in OCTETS}
         state = DeployedState(
-            {name: AppliedConfig(name, f"{lab.network}.{OCTETS[name]}", text(name, applied)) for name in applied or ()}
+            {name: AppliedConfig(name, f"{lab.network}.{OCTETS[name]}", text(name, applied)) for name in applied or ()},
+            replaced_nodes=frozenset(replaced),
         )
         registry = NodeRegistry(configs={name: pulumi.Output.from_input(it) for name, it in self.configs.items()})
         access = AsyncMock(return_value=lab.credentials()), WaitOptions(timeout=timeout)
@@ -173,8 +174,8 @@ async def test_unattended_installation_without_a_disk_ends_the_wait_and_has_no_e
 async def test_secure_boot_is_required_of_a_new_node_but_not_of_a_running_or_rejoining_one(lab):
     await run(lab, "a")
     images = {"default": {"secureBoot": True}}
-    for is_new in (False, True):
-        update = Update(lab, {}, {"a": ()}, timeout=10, images=images)
+    for is_new, replaced in ((False, []), (True, []), (True, ["a"])):
+        update = Update(lab, {}, {"a": ()}, timeout=10, replaced=replaced, images=images)
         await update.effects.record(update.a, is_new=is_new)
         await update.effects.wait(update.a)
     update = Update(lab, {}, images=images)
