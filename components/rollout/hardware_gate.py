@@ -152,7 +152,14 @@ class HardwareGate(RolloutPart):
                 return configs  # A dry run would stop the timer of a trial.
             reinstalls = not applied and node.name in self._reinstalled
             return await check_fit(
-                client, self._topology, node, config, applied=applied, dry_run=bool(dry_run), reinstalls=reinstalls
+                client,
+                self._topology,
+                node,
+                config,
+                applied=applied,
+                dry_run=bool(dry_run),
+                reinstalls=reinstalls,
+                rejoins=node.name in self._state.nodes,
             )
         except TalosError as error:
             if error.code in (Code.UNIMPLEMENTED, Code.UNKNOWN) and not dry_run:

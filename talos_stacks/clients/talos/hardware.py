@@ -17,6 +17,8 @@ Link = specs.LinkStatusSpec
 VolumeStatus = specs.VolumeStatusSpec
 Links = Mapping[str, Link]
 """Links by kernel name."""
+MBR = "mbr"
+"""The format of a disk with partitions that only the kernel has found. Talos reads only GPT, and reports no format."""
 _ETHERNET = 1
 
 
@@ -35,6 +37,10 @@ class Hardware:
 async def read_hardware(client: Client) -> Hardware:
     """Read the disks, their contents and the links. Raises TalosError."""
     contents = await read_specs(client, "runtime", "DiscoveredVolumes.block", specs.DiscoveredVolumeSpec)
+    for device in (await read_specs(client, "runtime", "BlockDevices.block", specs.DeviceSpec)).values():
+        disk = contents.get(device.parent)
+        if disk is not None and not disk.name and not device.partition_name:  # MBR has no partition names
+            disk.name = MBR
     disks, system_disk = await read_disks(client), await read_system_disk(client)
     return Hardware(disks, system_disk, tuple(contents.values()), await read_links(client))
 

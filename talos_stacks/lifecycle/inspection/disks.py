@@ -7,7 +7,7 @@ import math
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 
-from talos_stacks.clients.talos.hardware import Disk, Hardware, selector_fields
+from talos_stacks.clients.talos.hardware import MBR, Disk, Hardware, selector_fields
 from talos_stacks.lifecycle.inspection.fault import Fault
 from talos_stacks.machineconfig.disk_settings import InstallDisk, VolumeSettings, install_disk, volume_settings
 from talos_stacks.machinery import Configuration
@@ -19,6 +19,7 @@ MOVE_HINT = (
 )
 _BOOT_PARTITIONS = 2202 << 20  # bytes: the boot loader, META and STATE
 _PARTITION_TABLE = 67  # sectors
+_WIPE_HINT = "select another disk, or wipe a data disk whose contents are not needed"
 _SELECT_HINT = "select one disk by its serial, wwid or busPath"
 
 
@@ -34,11 +35,11 @@ def select_disks(expression: str, disks: Iterable[Disk], system_disk: str = "") 
 
 def erased_disks(config: Configuration, hardware: Hardware, *, reinstalls: bool) -> list[str]:
     """Return the disks that a config may erase. An installation stays, unless a wipe precedes the config."""
-    if hardware.system_disk:
-        return [hardware.system_disk] if reinstalls else []
+    if hardware.system_disk and not reinstalls:
+        return []
     selector = install_disk(config)
     matches = select_disks(selector.expression, hardware.disks) if selector else None
-    return [disk.dev_path for disk in matches or ()]
+    return sorted({hardware.system_disk, *(disk.dev_path for disk in matches or ())} - {""})
 
 
 def disk_faults(
@@ -109,14 +110,15 @@ class _Layout:
         matches = select_disks(volume.selector, self._disks, self._system_disk)
         if not volume.is_partition and matches and len(matches) == 1:
             if conflict := self._take_whole_disk(volume, matches[0].dev_path):
-                hint = "select another disk, or wipe a data disk whose contents are not needed"
-                yield Fault(subject, f"needs a whole disk, but {conflict}", hint, request)
+                yield Fault(subject, f"needs a whole disk, but {conflict}", _WIPE_HINT, request)
             return
         suitable = [disk for disk in matches or () if not self._obstacle(volume, disk.dev_path)]
         if len(suitable) == 1:
             path = suitable[0].dev_path
             self._free[path] -= volume.max_size or self._free[path]
             self._users.setdefault(path, subject)
+            if self._formats.get(path) == MBR:
+                yield Fault(subject, f"{path} has MBR partitions, which Talos would overwrite", _WIPE_HINT, request)
         elif matches and not suitable:
             obstacles = "; ".join(self._obstacle(volume, disk.dev_path) for disk in matches)
             hint = "lower minSize, select another disk, or wipe this one if its data is not needed"
@@ -137,6 +139,6 @@ class _Layout:
     def _obstacle(self, volume: VolumeSettings, path: str) -> str:
         if not volume.is_partition:  # Talos does not choose among several whole disks
             return ""
-        if (content := self._formats.get(path, "")) not in ("", "gpt"):
+        if (content := self._formats.get(path, "")) not in ("", "gpt", MBR):
             return f"{path} is formatted as {content}"
         return f"{path} has {format_size(self._free[path])} free" if self._free[path] < volume.min_size else ""

@@ -56,6 +56,7 @@ async def check_fit(
     applied: str = "",
     dry_run: bool = True,
     reinstalls: bool = False,
+    rejoins: bool = False,
 ) -> Fit:
     """Dry-run a config, and compare it with the machine's disks and links. Raises TalosError.
 
@@ -67,6 +68,7 @@ async def check_fit(
         applied: The config of a running node. The faults that it has too are left out.
         dry_run: Whether the machine may receive the config.
         reinstalls: Whether an earlier installation is wiped first.
+        rejoins: Whether the node was reset or is being replaced.
     """
     rejection = await _dry_run(client, config) if dry_run else ""
     hardware = await read_hardware(client)
@@ -78,7 +80,7 @@ async def check_fit(
         parsed = parse_configuration(text, lenient=True)
         yield from disk_faults(parsed, hardware, is_new=not applied, reinstalls=reinstalls)
         for path in erased_disks(parsed, hardware, reinstalls=reinstalls):
-            if fault := data_fault(hardware, path, node.name, replaces_system=replaces_system):
+            if fault := data_fault(hardware, path, node.name, replaces_system=replaces_system, rejoins=rejoins):
                 yield fault
         yield from port_faults(parsed, hardware.links)
         if not applied:

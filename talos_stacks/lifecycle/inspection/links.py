@@ -60,7 +60,7 @@ def carrier_faults(config: Configuration, links: Links, address: IPv4Address | I
         if dead and not ports & live:
             hint = f"connect it, or use {' or '.join(sorted(live))}"
             yield Fault(subject, f"{problem}, so {address} would be unreachable", hint, "carrier")
-        elif dead and len(references) > 1:
+        elif dead and references != [link.parent or link.reference]:  # they are members
             yield Fault(subject, problem, "check the cable and the switch port", "carrier", blocks=False)
 
 

@@ -254,3 +254,21 @@ def test_disk_with_data_is_never_chosen_and_a_logical_volume_never_offered(run, 
     code, _, err = run(*WRITE)
     assert code == 2 and "for /dev/sda" in err and "for /dev/dm-0" not in err
     assert cluster_in(path)["nodes"][-1]["installDisk"] is None
+
+
+def test_question_for_identical_machines_names_the_data_on_each(run, booted, tmp_path, monkeypatch):
+    write_project(tmp_path, STACK)
+    booted += [two_disks(21), two_disks(22, contents=[content("/dev/sdb", "bluestore")])]
+    monkeypatch.setattr("sys.stdin", Keyboard("1"))
+    assert "B21, empty; has bluestore on office-worker-02\n" in run(*WRITE)[2]
+
+
+def test_new_machine_does_not_inherit_a_disk_with_data_from_its_twins(run, booted, tmp_path, monkeypatch):
+    path = write_project(tmp_path, STACK)
+    booted += [two_disks(21), two_disks(22)]
+    monkeypatch.setattr("sys.stdin", Keyboard("1", "2"))
+    assert run(*WRITE)[0] == 0
+    booted[:] = [two_disks(23, contents=[content("/dev/sda", "bluestore")])]
+    assert run(*WRITE)[0] == 0
+    disks = [node.install_disk for node in load(cluster_in(path)).workers]
+    assert [(it.bus_path, it.serial) for it in disks] == [("/pci/sda", None), ("/pci/sda", None), (None, "B23")]

@@ -1,11 +1,14 @@
 """What the hardware check accepts on a new machine: the data on its disks, and the carrier of its ports."""
 
 from ipaddress import ip_address
+from types import SimpleNamespace
 from unittest.mock import AsyncMock
 
 import pytest
 
+from talos_stacks.clients.talos.gen import resources_pb2 as specs
 from talos_stacks.clients.talos.gen.resources_pb2 import DiscoveredVolumeSpec as Content
+from talos_stacks.clients.talos.hardware import read_hardware
 from talos_stacks.lifecycle.inspection import fit
 from talos_stacks.lifecycle.inspection.disk_contents import DISK_DATA, data_fault
 from talos_stacks.lifecycle.inspection.links import carrier_faults
@@ -31,10 +34,10 @@ def partitions(formats, size=0):
 
 @pytest.fixture
 def errors(monkeypatch):
-    async def check(contents, *documents, system_disk="", waivers=(), **options):
+    async def check(contents, *documents, system_disk="", waivers=(), main=MAIN, **options):
         monkeypatch.setattr(fit, "read_hardware", AsyncMock(return_value=hardware(system_disk, contents)))
         topology = load(small_cluster("bare-metal") | {"waivers": [*waivers]})
-        text = "\n---\n".join((MAIN, *documents))
+        text = "\n---\n".join((main, *documents))
         result = await fit.check_fit(AsyncMock(), topology, topology.nodes[1], text, **options)
         return "\n".join(problems(result.errors))
 
@@ -44,8 +47,9 @@ def errors(monkeypatch):
 @pytest.mark.parametrize(
     "contents",
     [
-        *map(whole, ("bluestore", "lvm2-pv", "iso9660", "luks")),
+        *map(whole, ("bluestore", "lvm2-pv", "iso9660", "luks", "mbr")),
         *map(partitions, ({"EFI": "vfat", "root": "ext4"}, {"": ""}, {"u-local": "xfs"})),
+        *map(partitions, ({"LOG": "zfs"}, {"EFI": "vfat", "STATE": "lvm2-pv"})),
     ],
 )
 async def test_data_on_the_install_disk_blocks(errors, contents):
@@ -64,13 +68,62 @@ async def test_only_a_waiver_for_that_node_and_fault_allows_erasing(errors, node
 @pytest.mark.parametrize("reinstalls", [False, True])
 async def test_reset_node_rejoins_on_its_own_disk(errors, system_disk, reinstalls):
     left = partitions({"EFI": "vfat", "BIOS": "", "EPHEMERAL": "luks", "r-osd": "bluestore"})
-    assert await errors(left + whole("bluestore", "/dev/sda"), system_disk=system_disk, reinstalls=reinstalls) == ""
+    left += whole("bluestore", "/dev/sda")
+    assert await errors(left, system_disk=system_disk, reinstalls=reinstalls, rejoins=True) == ""
 
 
-def test_migration_in_place_erases_an_operating_system_but_no_storage_disk():
-    disks = (partitions({"": "ext4"}), partitions({"": "bluestore"}), whole("lvm2-pv"))
-    faults = (data_fault(hardware(contents=contents), "/dev/vda", "a", replaces_system=True) for contents in disks)
-    assert [fault.blocks for fault in faults] == [False, True, True]
+@pytest.mark.parametrize(("label", "name"), [("r-osd", "bluestore"), ("u-longhorn", "xfs")])
+async def test_volume_of_an_unknown_installation_blocks_its_wipe(errors, label, name):
+    found = partitions({"META": "talosmeta", "EPHEMERAL": "xfs", "s-a": "swap", label: name})
+    assert f"/dev/vda has {name}, which" in await errors(found, system_disk="/dev/vda", reinstalls=True)
+    assert await errors(found, system_disk="/dev/vda") == ""
+
+
+async def test_every_disk_that_talos_may_choose_after_a_wipe_is_checked(errors):
+    found = partitions({"META": "talosmeta"}) + whole("bluestore", "/dev/sda")
+    main = MAIN.replace("disk: /dev/vda", "diskSelector: {type: hdd}")
+    assert "/dev/sda has bluestore" in await errors(found, main=main, system_disk="/dev/vda", reinstalls=True)
+    assert await errors(found, main=main, system_disk="/dev/vda") == ""
+
+
+async def test_partitions_that_only_the_kernel_knows_are_an_mbr():
+    formats = {"sda": "", "sdb": "", "sdc": "iso9660", "sdd": ""}
+    listed = {
+        "DiscoveredVolumes": {disk: Content(name=name) for disk, name in formats.items()},
+        "BlockDevices": {
+            "sda1": specs.DeviceSpec(parent="sda"),
+            "sdc1": specs.DeviceSpec(parent="sdc"),
+            "sdd1": specs.DeviceSpec(parent="sdd", partition_name="STATE"),
+        },
+    }
+
+    async def resources(_, kind):
+        items = listed.get(kind.partition(".")[0], {})
+        return {name: SimpleNamespace(spec=spec.SerializeToString()) for name, spec in items.items()}
+
+    found = await read_hardware(SimpleNamespace(resources=resources))
+    assert [item.name for item in found.contents] == ["mbr", "", "iso9660", ""]
+
+
+async def test_volume_does_not_get_a_disk_that_talos_mistakes_for_blank(errors):
+    found = whole("mbr", "/dev/sda")
+    assert "Talos would overwrite" in await errors(found, volume("a", 'disk.dev_path == "/dev/sda"'))
+    assert "matches 2 disks" in await errors(found, volume("a", "!system_disk"))
+
+
+@pytest.mark.parametrize(
+    ("contents", "blocks"),
+    [
+        (partitions({"esp": "vfat", "root": "lvm2-pv"}, GIB), False),
+        (partitions({"grub": "", "root": "ext4"}, 1 << 20), False),
+        (whole("mbr"), False),
+        (partitions({"esp": "vfat", "osd": "bluestore"}, GIB), True),
+        *((partitions({"": name}, GIB), True) for name in ("xfs", "lvm2-pv", "")),
+        (whole("lvm2-pv"), True),
+    ],
+)
+def test_migration_in_place_erases_an_operating_system_but_no_storage_disk(contents, blocks):
+    assert data_fault(hardware(contents=contents), "/dev/vda", "a", replaces_system=True).blocks == blocks
 
 
 async def test_space_of_an_installation_is_free_if_a_wipe_follows(errors):
@@ -118,6 +171,7 @@ ALIASED = config(
         (interfaces({"interface": "eno2", **ADDRESS}), [True]),
         (vlan_on_bond("eno1", "eno2"), [False]),
         (vlan_on_bond("eno2"), [True]),
+        (interfaces({"interface": "bond0", "bond": {"deviceSelectors": [{"driver": "ice"}]}, **ADDRESS}), [False]),
         (ALIASED, [True]),
     ],
 )

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from typing import Any, TypeAlias
 
 from talos_stacks.cli.commands.discover import disks
-from talos_stacks.cli.commands.discover.display import describe_disk
+from talos_stacks.cli.commands.discover.display import describe_disk, plain
 from talos_stacks.cli.commands.discover.machine import Machine
 from talos_stacks.clients.talos.hardware import Disk
 from talos_stacks.findings import join_names
@@ -42,7 +42,7 @@ def fill_in(cluster: Mapping[str, Any], group: Sequence[Member], ask: Ask, *, is
 
     def choose(machine: Machine, question: str, options: Sequence[Disk]) -> Disk | None:
         if question not in answers:
-            index = ask(question.format(names), tuple(describe_disk(machine, disk) for disk in options))
+            index = ask(question.format(names), tuple(_describe_option(group, machine, disk) for disk in options))
             answers[question] = None if index is None else _position(machine, options[index])
         return next((disk for disk in options if _position(machine, disk) == answers[question]), None)
 
@@ -50,6 +50,19 @@ def fill_in(cluster: Mapping[str, Any], group: Sequence[Member], ask: Ask, *, is
         _DiskSettings(member, choose, is_shared=is_shared).complete(_volume_disks(cluster, member.node))
         if not (member.machine.is_configured or member.node.get("customLinks")):  # a running node keeps its network
             _complete_link(cluster, member)
+
+
+def _describe_option(group: Sequence[Member], machine: Machine, disk: Disk) -> str:
+    """Describe a disk, and any other data at its position in the machines that the answer also applies to."""
+    owners: dict[str, list[str]] = {}
+    for member in group:
+        for twin in member.machine.drives:
+            formats = member.machine.contents(twin)
+            is_same_position = _position(member.machine, twin) == _position(machine, disk)
+            if is_same_position and formats and formats != machine.contents(disk):
+                owners.setdefault("+".join(formats), []).append(member.node["name"])
+    notes = (plain(f"has {found} on {join_names(names, limit=3)}") for found, names in owners.items())
+    return "; ".join([describe_disk(machine, disk), *notes])
 
 
 def _position(machine: Machine, disk: Disk) -> str:
@@ -97,7 +110,8 @@ class _DiskSettings:
             return False
         matches = disks.matching_disks(self._machine, selector)
         problem = "" if matches is None else self._mismatch(matches, installs=installs)
-        if problem and self._member.is_new:
+        erases_data = installs and any(map(self._has_data, matches or ()))
+        if (problem or erases_data) and self._member.is_new:
             return False
         if problem:
             fix = "correct it, or remove it and run discover again"
@@ -123,12 +137,16 @@ class _DiskSettings:
         system = [disk for disk in self._machine.drives if disk.dev_path == self._machine.hardware.system_disk]
         options = system or self._free_disks()
         disk = system[0] if system and self._machine.is_configured else disks.obvious_choice(options)
-        if disk and not system and foreign_formats(self._machine.hardware, disk.dev_path):
+        if disk and self._has_data(disk):
             disk = None
         disk = disk or self._ask("Which disk should Talos ERASE and install to on {}?", options)
         if disk:
             self._warn_about_data(key, disk)
         return self._selector(key, disk, options)
+
+    def _has_data(self, disk: Disk) -> bool:
+        hardware = self._machine.hardware
+        return not hardware.system_disk and bool(foreign_formats(hardware, disk.dev_path))
 
     def _warn_about_data(self, key: str, disk: Disk) -> None:
         hardware = self._machine.hardware

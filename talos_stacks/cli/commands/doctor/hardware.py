@@ -46,7 +46,9 @@ async def _check_all(prepared: PreparedStack, new: set[str]) -> list[list[Diagno
             try:
                 is_new = node.name in new
                 reinstalls = is_new and bmc_of(node) is not None
-                fit = await check_fit(client, topology, node, config, dry_run=is_new, reinstalls=reinstalls)
+                fit = await check_fit(
+                    client, topology, node, config, dry_run=is_new, reinstalls=reinstalls, rejoins=not is_new
+                )
                 return list(_diagnose(node, fit, config))
             except TalosError as error:
                 return [Diagnosis("hardware", "notice", f"not checked: {error}")]

@@ -777,6 +777,30 @@ class SystemDiskSpec(_message.Message):
 Global___SystemDiskSpec: _TypeAlias = SystemDiskSpec  # noqa: Y015
 
 @_typing.final
+class DeviceSpec(_message.Message):
+    """runtime: BlockDevices.block.talos.dev, a disk or a partition as the kernel lists it. `parent` is the ID of the disk."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    PARTITION_NAME_FIELD_NUMBER: _builtins.int
+    PARENT_FIELD_NUMBER: _builtins.int
+    partition_name: _builtins.str
+    parent: _builtins.str
+    def __init__(
+        self,
+        *,
+        partition_name: _builtins.str = ...,
+        parent: _builtins.str = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["parent", b"parent", "partition_name", b"partition_name"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___DeviceSpec: _TypeAlias = DeviceSpec  # noqa: Y015
+
+@_typing.final
 class DiscoveredVolumeSpec(_message.Message):
     """runtime: DiscoveredVolumes.block.talos.dev, a disk or a partition. `name` is its format, such as gpt, xfs or luks."""
 

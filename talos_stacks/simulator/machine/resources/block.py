@@ -29,6 +29,15 @@ def _system_disk(session: ResourceContext) -> Iterator[Item]:
         yield Item("system-disk", spec.SerializeToString(), json.dumps({"diskID": spec.disk_id, "devPath": path}))
 
 
+def _devices(session: ResourceContext) -> Iterator[Item]:
+    for disk in session.hardware.block_devices:
+        yield Item.of(_id(disk.name), specs.DeviceSpec())
+        for partition in session.machine.partitions.on(disk.name):
+            if partition.number:
+                spec = specs.DeviceSpec(partition_name=partition.label, parent=_id(disk.name))
+                yield Item.of(_id(partition.path), spec)
+
+
 def _discovered_volumes(session: ResourceContext) -> Iterator[Item]:
     partitions = session.machine.partitions
     for disk in session.hardware.block_devices:
@@ -70,6 +79,7 @@ BLOCK = (
     ResourceType("Disks.block.talos.dev", "runtime", (), _disks, columns=_DISK_COLUMNS),
     ResourceType("SystemDisks.block.talos.dev", "runtime", (), _system_disk, columns=(("Disk", "{.diskID}"),)),
     ResourceType("DiscoveredVolumes.block.talos.dev", "runtime", (), _discovered_volumes, columns=_DISCOVERED_COLUMNS),
+    ResourceType("BlockDevices.block.talos.dev", "runtime", (), _devices),
     VOLUME_STATUS,
     ResourceType("UnattendedInstallStatuses.runtime.talos.dev", "runtime", (), _install_status, since=14),
 )
