@@ -1,7 +1,7 @@
 """Read the bootstrap manifests that a machine config declares, and the settings behind Talos's built-in ones."""
 
 import json
-from collections.abc import Container, Iterator, Mapping
+from collections.abc import Container, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -20,6 +20,8 @@ _SETTINGS = (
 _KINDS = frozenset(
     (*("KubeCoreDNSConfig", "KubeFlannelCNIConfig", "KubeNetworkConfig", "KubeProxyConfig"), "KubeTalosAPIAccessConfig")
 )
+_DEFAULT_PORT = 7445
+_DEFAULT_SERVER = f"https://127.0.0.1:{_DEFAULT_PORT}"
 
 
 class ManifestLoader(_Loader):  # type: ignore[misc]
@@ -46,6 +48,9 @@ def declared(configuration: str) -> Declared:
     """Read a machine config, in the v1alpha1 or the multi-document form."""
     documents = [item for item in yaml.load_all(configuration, Loader=_Loader) if isinstance(item, dict)]
     settings = [item for document in documents for item in _settings(document)]
+    # The default is left out, so that it keeps the digest that earlier releases stored.
+    if (server := _api_server(documents)) != _DEFAULT_SERVER:
+        settings.append(server)
     manifests = dict(pair for document in documents for pair in _manifests(document))
     return Declared(manifests, json.dumps(settings, sort_keys=True, default=str))
 
@@ -86,11 +91,24 @@ def _settings(document: Mapping[str, Any]) -> Iterator[Any]:
     if document.get("kind") in _KINDS:
         yield document
     elif document.get("kind") is None:
-        for path in _SETTINGS:
-            value: Any = document
-            for key in path:
-                value = value.get(key) if isinstance(value, dict) else None
-            yield value
+        yield from (_value_at(document, *path) for path in _SETTINGS)
+
+
+def _api_server(documents: Iterable[Mapping[str, Any]]) -> str:
+    """Return the URL that Talos gives to kube-proxy: KubePrism's, or else the cluster endpoint."""
+    by_kind = {document.get("kind"): document for document in documents}
+    v1alpha1 = by_kind.get(None)
+    kubeprism = by_kind.get("KubePrismConfig") or _value_at(v1alpha1, "machine", "features", "kubePrism") or {}
+    if "KubePrismConfig" in by_kind or kubeprism.get("enabled"):
+        return f"https://127.0.0.1:{kubeprism.get('port') or _DEFAULT_PORT}"
+    cluster = by_kind.get("KubeClusterConfig") or _value_at(v1alpha1, "cluster", "controlPlane")
+    return str(_value_at(cluster, "endpoint"))
+
+
+def _value_at(value: Any, *path: str) -> Any:
+    for key in path:
+        value = value.get(key) if isinstance(value, dict) else None
+    return value
 
 
 def parse_objects(text: str) -> list[Any] | None:

@@ -30,6 +30,19 @@ def test_settings_change_only_with_builtin_manifest_inputs() -> None:
     assert declared(OLDER + "---\n{kind: KubeProxyConfig, enabled: false}\n").settings != before
 
 
+def test_settings_follow_the_api_address_of_kube_proxy():
+    old = "machine: {features: {kubePrism: {enabled: true, port: 7445}}}"
+    assert declared(old).settings == "[null, null, null, null, null, null]"  # as earlier releases stored it
+    assert (
+        len({declared(text).settings for text in (old, old.replace("7445", "7446"), old.replace("true", "false"))}) == 3
+    )
+    first, second = (f"{{kind: KubeClusterConfig, endpoint: 'https://{host}:6443'}}" for host in "ab")
+    kubeprism = "\n---\n{kind: KubePrismConfig, port: 7445}"
+    assert declared(first + kubeprism).settings == declared(second + kubeprism).settings == "[]"
+    texts = (first, second, first + kubeprism, first + kubeprism.replace("7445", "7446"))
+    assert len({declared(text).settings for text in texts}) == 4
+
+
 def test_object_names_are_listed_and_invalid_yaml_has_none() -> None:
     several = "{kind: List, items: [{kind: Secret, metadata: {name: a, namespace: b}}]}"
     assert objects_of(f"{several}\n---\n{{kind: Namespace, metadata: {{name: b}}}}\n") == ["Secret b/a", "Namespace b"]
