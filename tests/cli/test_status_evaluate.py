@@ -56,6 +56,19 @@ def test_dead_node_blocks_later_stacks_unless_it_is_held() -> None:
     assert is_blocking(hold=False) and not is_blocking(hold=True)
 
 
+def test_etcd_member_of_a_held_node_does_not_block_later_stacks():
+    def blockers(hold):
+        cluster = valid()
+        cluster["nodes"][0]["hold"] = hold
+        topology = load(cluster)
+        view = NodeView(topology.nodes[0].name, "192.168.1.121", up=None, problem="etcd has no leader")
+        reports = {node.name: NodeReport(version=str(topology.versions.talos)) for node in topology.nodes}
+        observed = ClusterObservation(reports, EtcdReport(EtcdCluster.of([view]), {}, None), {})
+        return [line for line in rollout_blockers(DesiredState(topology, None, {}), observed) if "no leader" in line]
+
+    assert blockers(hold=False) and not blockers(hold=True)
+
+
 def test_leftover_and_failed_vms_are_reported() -> None:
     topology = load(valid())
     first = topology.nodes[0].name

@@ -53,6 +53,16 @@ def test_flag_that_invalidates_tokens_is_rejected_both_ways(patches, flags, part
     assert all(f"no longer accepts the {part}" in error for error in (added, removed))
 
 
+def test_held_control_plane_blocks_only_the_step_whose_tokens_it_would_reject(patches):
+    def hold(cluster):
+        cluster["nodes"][0]["hold"] = True
+
+    write_flags(patches, f"service-account-issuer: {[OLD, NEW]}")
+    assert errors_for(hold, patches=patches) == []
+    write_flags(patches, f"service-account-issuer: {[NEW, OLD]}")
+    assert "out of the change of the service account issuer" in "\n".join(errors_for(hold, patches=patches))
+
+
 def test_issuer_changes_in_steps_without_a_finding(patches):
     deployed = lab_plan()
     for issuers in ([OLD, NEW], [NEW, OLD], [NEW]):

@@ -153,6 +153,7 @@ async def test_kubeconfig_and_snapshot_are_downloaded(talosctl: Talosctl, tmp_pa
 async def test_control_plane_leaves_etcd_and_resets(cluster: Lab, talosctl: Talosctl) -> None:
     machine, address = cluster.named("cp3"), cluster.named("cp3").hardware.address
     await until(lambda: all_healthy(cluster), "every member is connected")
+    await talosctl("etcd", "forfeit-leadership", "-n", address)  # or the next call would meet an election
     await talosctl("etcd", "leave", "-n", address)
     assert " cp3 " not in await talosctl("etcd", "members")
     output = await talosctl("reset", "-n", address, "--graceful=false", "--reboot", "--timeout", "60s")
