@@ -18,7 +18,7 @@ from talos_stacks.machinery import Bundle, generate_secrets
 from tests.compatibility.pins import assert_pinned_keys
 from tests.projects import files_added_by_git
 
-SECRETS = generate_secrets()
+SECRETS = generate_secrets("v1.6")
 
 
 @pytest.fixture(autouse=True)

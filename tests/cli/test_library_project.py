@@ -23,7 +23,7 @@ def secrets_outputs(bundle):
 
 
 def test_state_is_read_from_cluster_component_only():
-    unrelated, bundle = generate_secrets("v1.13"), generate_secrets("v1.13")
+    unrelated, bundle = generate_secrets("v1.6"), generate_secrets("v1.6")
     resources = [
         resource("pulumi:pulumi:Stack", outputs={"kubeconfig": "of another cluster"}),
         resource(SECRETS, outputs=secrets_outputs(unrelated)),

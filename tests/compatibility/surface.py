@@ -83,7 +83,7 @@ def urns():
         cluster, foundation = config.get("talos-stacks:cluster"), config.get("talos-stacks:foundation")
         secrets = _SECRETS.get(stack)
         if stack == "takeover":
-            secrets = secrets | {"machineSecrets": write_secrets_yaml(generate_secrets("v1.13"))}
+            secrets = secrets | {"machineSecrets": write_secrets_yaml(generate_secrets("v1.6"))}
         state = [
             {"urn": urn, "type": urn_type(urn)}
             for urn in pinned("urns")

@@ -175,7 +175,7 @@ def plain(value: Any) -> Any:
 
 @cache
 def _machine_secrets() -> dict[str, Any]:
-    bundle = generate_secrets("v1.13")
+    bundle = generate_secrets("v1.6")
     admin = client_certificate(bundle.os)
     client = {"caCertificate": bundle.os.crt, "clientCertificate": admin.crt, "clientKey": admin.key}
     encoded = {name: base64.b64encode(text.encode()).decode() for name, text in client.items()}

@@ -230,7 +230,7 @@ def with_kubeadm(raw: Any) -> None:
 
 @cache
 def migration_secrets() -> dict[str, str]:
-    return SECRETS | {"machineSecrets": write_secrets_yaml(generate_secrets("v1.13"))}
+    return SECRETS | {"machineSecrets": write_secrets_yaml(generate_secrets("v1.6"))}
 
 
 def test_kubeadm_migration_reuses_the_openstack_credentials() -> None:

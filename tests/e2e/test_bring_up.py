@@ -63,6 +63,7 @@ def test_talos_api_is_never_reached_through_the_vip(cluster: Rehearsal) -> None:
     assert targets and "127.0.10.5" not in targets
 
 
+@pytest.mark.exhaustive
 def test_adding_a_node_changes_only_that_node(cluster: Rehearsal) -> None:
     cluster.topology["nodes"].append(cluster.topology["nodes"][-1] | WORKER_3)
     cluster.save()
@@ -73,6 +74,7 @@ def test_adding_a_node_changes_only_that_node(cluster: Rehearsal) -> None:
     assert cluster.machines_with("configuration", since) == ["lab-worker-03"]
 
 
+@pytest.mark.exhaustive
 def test_retiring_a_worker_changes_only_that_worker(cluster: Rehearsal) -> None:
     cluster.topology["nodes"][-1]["retire"] = True
     cluster.save()

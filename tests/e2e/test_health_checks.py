@@ -45,13 +45,15 @@ def assert_rebuilt(lab: Rehearsal) -> None:
 
 
 def test_reboots_lose_the_last_replica_only_without_the_check(lab: Rehearsal) -> None:
+    no_drain = {"drain": {"timeout": 0}}  # Rook's budgets would hold the second drain back
+    lab.topology["rollout"] |= no_drain
     change_environment(lab, "one")
     output, redundancy = update(lab)
     assert "waiting for CephCluster rook-ceph/rook-ceph to be healthy (status.ceph.health is HEALTH_WARN" in output
     assert redundancy == "1 of 2" and "rollouts do not wait" not in output
     assert_rebuilt(lab)
 
-    lab.topology["rollout"] = {"drain": {"timeout": 0}}  # Rook's budgets would hold the second drain back
+    lab.topology["rollout"] = no_drain
     change_environment(lab, "two")
     output, redundancy = update(lab)
     assert redundancy == "0 of 2" and [entry["invariant"] for entry in lab.journal("violation")] == [LAST_REPLICA]

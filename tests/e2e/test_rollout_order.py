@@ -60,6 +60,7 @@ def previewed_batches(lab: Rehearsal, change: str) -> list[list[str]]:
     return [batch["machines"] for batch in batches if batch["change"] == change and batch["zone"]]
 
 
+@pytest.mark.exhaustive
 def test_upgrade_and_reboot_follow_the_previewed_batches(rehearsal: Rehearsal) -> None:
     deploy(rehearsal)
     rehearsal.topology["images"]["new"] = {"talos": "v1.13.10"}

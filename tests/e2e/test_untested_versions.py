@@ -28,7 +28,7 @@ def test_upgrade_warns_then_takes_a_snapshot_and_soaks_the_first_node(tmp_path: 
         cluster.topology["versions"] = known | {"talos": talos, "kubernetes": kubernetes, "allowUntested": True}
         cluster.save()
         output = cluster.up()
-        expected = [f"{talos} is untested", f"{kubernetes} is untested", ".age", "passed its soak"]
+        expected = [f"{talos} is untested", f"{kubernetes} is untested", ".age", "installing", "passed its soak"]
         positions = [output.find(text) for text in expected]
         assert -1 not in positions and positions == sorted(positions), output
         assert installations(cluster, since) == {(name, talos): 1 for name in NODES}

@@ -10,7 +10,7 @@ from talos_stacks.machinery.identity import certificate_expiry
 from talos_stacks.machinery.pki import client_certificate
 
 ISSUED = datetime(2030, 1, 1, 12, tzinfo=UTC)
-CA = generate_secrets(now=ISSUED).os
+CA = generate_secrets("v1.6", now=ISSUED).os
 YEAR = timedelta(days=365)
 OLD = client_certificate(CA, now=ISSUED)
 

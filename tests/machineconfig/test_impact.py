@@ -11,7 +11,7 @@ from talos_stacks.machineconfig.impact import Effect, Impact, effects, effects_o
 from talos_stacks.machinery import GenerateArgs, generate_configuration, generate_secrets
 from talos_stacks.simulator.machine.configuration import needs_reboot, validate_config
 
-SECRETS = generate_secrets("v1.12")
+SECRETS = generate_secrets("v1.6")
 
 
 def text(*patches: str, role: str = "controlplane") -> str:

@@ -11,7 +11,7 @@ from talos_stacks.machinery import KeyPair, generate_secrets
 from talos_stacks.machinery.identity import BACKDATED, ROLES, issue_identity
 
 NOW = datetime(2030, 1, 1, 12, tzinfo=UTC)
-CA = generate_secrets(now=NOW - timedelta(days=1)).os
+CA = generate_secrets("v1.6", now=NOW - timedelta(days=1)).os
 
 
 @pytest.mark.parametrize("role", ROLES)

@@ -46,7 +46,7 @@ def test_removing_import_from_keeps_the_secrets():
 
 
 def test_secrets_file_has_the_same_cas_as_its_configs(tmp_path):
-    secrets = generate_secrets("v1.13")
+    secrets = generate_secrets("v1.6")
     (tmp_path / "own.yaml").write_text(write_secrets_yaml(secrets))
     source = secrets_source(lab_plan(import_from("own.yaml")).topology, tmp_path, {})
     args = GenerateArgs("demo", "https://192.0.2.1:6443", "worker", secrets, talos_version="v1.13")

@@ -33,7 +33,7 @@ async def test_machine_installs_reboots_and_requires_mutual_tls(lab: Lab) -> Non
 
 async def test_client_of_another_cluster_cannot_connect(lab: Lab) -> None:
     machine = await start_machine(lab, "a", 11)
-    original, lab.secrets = lab.secrets, generate_secrets("v1.13")
+    original, lab.secrets = lab.secrets, generate_secrets("v1.6")
     foreign_tls = lab.admin()
     lab.secrets = original
     with pytest.raises(ssl.SSLCertVerificationError):
