@@ -57,6 +57,7 @@ ERRORS: tuple[ChangeRule[Finding], ...] = (
     ChangeRule(contract.check_contract),
     ChangeRule(contract.check_supported_by_nodes),
     ChangeRule(cluster_settings.check_subnets),
+    ChangeRule(cluster_settings.check_load_balancers),
     ChangeRule(token_issuer.check_tokens_stay_valid),
     ChangeRule(secrets_encryption.check_secrets_stay_readable),
     ChangeRule(disk_encryption.check_disk_keys),

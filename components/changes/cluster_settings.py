@@ -1,8 +1,11 @@
-"""Rules for the cluster's subnets, name and endpoint."""
+"""Rules for the cluster's subnets, name, endpoint and load balancers."""
 
 from collections.abc import Iterator
+from dataclasses import replace
 
-from talos_stacks.findings import Finding
+from talos_stacks.findings import Finding, merge_by_node
+from talos_stacks.machineconfig.checks.firewall import NODE_PORTS_CHECK, check_closed_node_ports, closes_node_ports
+from talos_stacks.machineconfig.firewall import RuleSet
 from talos_stacks.machineconfig.immutable_fields import changed_bootstrap_fields
 
 from .change import StackChange
@@ -22,6 +25,19 @@ def check_subnets(change: StackChange) -> Iterator[Finding]:
                     f"is not what this cluster was created with; {field.consequence}",
                     "restore the previous value",
                 )
+
+
+def check_load_balancers(change: StackChange) -> Iterator[Finding]:
+    """Reject a change of ``firewall`` that closes the NodePorts which the platform's load balancers can reach now."""
+    if not (change.topology.firewall and change.topology.network.kube_proxy):
+        return
+    findings: list[Finding] = []
+    for old, node in change.existing_nodes:
+        final = change.render(node) if "externalCloudProvider" in old.text else None  # rendering and parsing are slow
+        closed = list(check_closed_node_ports(final)) if final else []
+        if closed and not closes_node_ports(RuleSet.of(old.configuration)):
+            findings += closed
+    yield from merge_by_node(replace(finding, check=NODE_PORTS_CHECK) for finding in findings)
 
 
 def check_name(change: StackChange) -> Iterator[Finding]:

@@ -28,9 +28,11 @@ def test_upgrade_warns_then_takes_a_snapshot_and_soaks_the_first_node(tmp_path: 
         cluster.topology["versions"] = known | {"talos": talos, "kubernetes": kubernetes, "allowUntested": True}
         cluster.save()
         output = cluster.up()
-        expected = [f"{talos} is untested", f"{kubernetes} is untested", ".age", "installing", "passed its soak"]
+        expected = [f"{talos} is untested", f"{kubernetes} is untested", ".age", "passed its soak"]
         positions = [output.find(text) for text in expected]
         assert -1 not in positions and positions == sorted(positions), output
+        events = [entry.get("method", entry["event"]) for entry in cluster.journal()[since:]]
+        assert events.index("EtcdSnapshot") < events.index("installer-started")
         assert installations(cluster, since) == {(name, talos): 1 for name in NODES}
         assert all(f"kubelet:{kubernetes}" in config for config in cluster.configurations().values())
         assert cluster.journal("violation") == []

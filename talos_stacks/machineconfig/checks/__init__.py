@@ -188,7 +188,7 @@ FINAL_CHECKS: tuple[Check[FinalConfig], ...] = (
     Check("mount", mounts.check_mounts, warning=True, ignores_placeholders=True),
     Check("firewall-locks-out", firewall.check_required_ports),
     Check("firewall-drops-answers", firewall.check_dropped_replies),
-    Check("firewall-node-ports", firewall.check_closed_node_ports, warning=True),
+    Check(firewall.NODE_PORTS_CHECK, firewall.check_closed_node_ports, warning=True),
     Check("vlan-mtu", links.check_vlan_mtu, ignores_placeholders=True),
     Check("default-route-twice", links.check_default_routes, ignores_placeholders=True),
     Check("link-name", links.check_link_names),

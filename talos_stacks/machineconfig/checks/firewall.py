@@ -18,6 +18,7 @@ from talos_stacks.sharing import once_per_object
 from talos_stacks.topology import Topology
 from talos_stacks.topology.workload_ports import NODE_PORTS, port_range
 
+NODE_PORTS_CHECK = "firewall-node-ports"
 _EPHEMERAL_PORTS = range(32768, 61000)
 """The source ports that the kernel assigns to outgoing connections."""
 _WIDE_RANGE = 256
@@ -71,13 +72,16 @@ def check_closed_node_ports(final: FinalConfig) -> Iterator[Finding]:
     if not (has_load_balancers and is_backend and final.topology.network.kube_proxy):
         return
     firewall = _firewall(final)
-    if firewall is None or not firewall.blocks:
-        return
-    opened = (ports for rule in firewall.rules if rule.protocol == "tcp" for ports in rule.ports)
-    if set(port_range(NODE_PORTS)).difference(*opened):  # Kubernetes assigns them at random
+    if firewall and closes_node_ports(firewall):
         message = f"the firewall blocks NodePorts in {NODE_PORTS}, which Services of type LoadBalancer need"
         hint = "add `workloads: { load-balancers: { tcp: [node-ports] } }` to firewall"
         yield final.finding(message, hint, title=DEFAULT_ACTION_KIND, path=("ingress",))
+
+
+def closes_node_ports(firewall: RuleSet) -> bool:
+    """Return whether the default action blocks any NodePort. Kubernetes assigns them at random."""
+    opened = (ports for rule in firewall.rules if rule.protocol == "tcp" for ports in rule.ports)
+    return firewall.blocks and bool(set(port_range(NODE_PORTS)).difference(*opened))
 
 
 def check_dropped_replies(final: FinalConfig) -> Iterator[Finding]:

@@ -2,7 +2,17 @@
 
 import pytest
 
-from tests.components.changes.support import change_of, errors_for, network, versions, warnings
+from tests.components.changes.support import (
+    change_of,
+    combined,
+    errors_for,
+    lab_plan,
+    network,
+    unchanged,
+    versions,
+    waive,
+    warnings,
+)
 
 
 @pytest.mark.parametrize(
@@ -48,3 +58,20 @@ def test_new_cluster_name_warns_of_the_effect_on_the_platform():
         " unless this is intended"
     ]
     assert warnings(change_of(rename, bootstrapped=False)) == []
+
+
+def test_firewall_cannot_cut_off_load_balancers_that_reach_the_nodes(patches):
+    def firewall(**settings):
+        return lambda cluster: cluster.update(firewall={"talosApi": ["127.0.0.0/8"], **settings})
+
+    def errors_between(old, new):
+        return errors_for(new, deployed=lab_plan(old, patches), patches=patches)
+
+    closed, opened = firewall(), firewall(workloads={"load-balancers": {"tcp": ["node-ports"]}})
+    assert errors_between(unchanged, closed) == []
+    (patches / "all/90-cloud.yaml").write_text("cluster: {externalCloudProvider: {enabled: true}}\n")
+    for old in (unchanged, opened):
+        (error,) = errors_between(old, closed)
+        assert "blocks NodePorts" in error and "tcp: [node-ports]" in error
+    assert errors_between(unchanged, opened) == errors_between(closed, closed) == []
+    assert errors_between(unchanged, combined(closed, waive("firewall-node-ports"))) == []

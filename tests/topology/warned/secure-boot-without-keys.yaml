@@ -1,4 +1,4 @@
-# images.default.secureBoot: true has no effect on VMs created with Talos v1.13.9, whose disk images do not enroll keys; create them with Talos v1.14.0 or later, or enroll the keys in each VM
+# images.default.secureBoot: true fails the health gate of new VMs with Talos v1.13.9, whose disk images do not enroll keys; create them with Talos v1.14.0 or later, or enroll the keys in each VM
 config:
   talos-stacks:cluster:
     name: demo

@@ -225,7 +225,7 @@ def check_secure_boot_keys(topology: Topology) -> Iterator[Finding]:
     for name, image in topology.images.items():
         talos = topology.talos_in(image)
         if image.secure_boot and name in used and not enrolls_secure_boot_keys(talos):
-            message = f"has no effect on VMs created with Talos {talos}, whose disk images do not enroll keys"
+            message = f"fails the health gate of new VMs with Talos {talos}, whose disk images do not enroll keys"
             hint = (
                 f"create them with Talos {enrolls_secure_boot_keys.contract}.0 or later, or enroll the keys in each VM"
             )
