@@ -50,7 +50,7 @@ from .plan import check_changes as check_change_rules
 from .providers import talos_provider
 from .recovery import Recovery
 from .registry import current_program
-from .resources.node import LifecycleProvider
+from .resources.node import LifecycleProvider, removal_config
 from .rollout.dependencies import MachineOrder, NodeOrder
 from .rollout.direct_route import require_direct_routes
 from .rollout.etcd_backup import protect_steps
@@ -331,6 +331,7 @@ async def create_shared(
         with_kubeadm_access=topology.migration is not None,
         cloud=module.cloud(topology, plan.config),
         health_checks=health_checks_of(topology),
+        removal=removal_config(topology, StateIndex(previous.resources), change.replaced),
     )
     state, retiring = previous.resources, change.unprotected
     schematics = {**plan.schematics, **{node.name: Schematic.of(topology.image_of(node)) for node in retiring}}

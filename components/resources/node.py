@@ -1,6 +1,7 @@
 """The talos-lifecycle provider, and its resources for a single node."""
 
 import json
+from collections.abc import Collection
 from dataclasses import replace
 
 import pulumi
@@ -10,17 +11,20 @@ from talos_stacks.health.workload.spec import HealthChecks
 from talos_stacks.lifecycle.kubeadm_removal.spec import KubeadmRemoval as KubeadmRemovalInputs
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.node.task_inputs import ControlPlanes, outage_fields, task_fields
+from talos_stacks.lifecycle.node_removal.spec import REMOVAL
 from talos_stacks.lifecycle.node_removal.spec import Membership as MembershipInputs
 from talos_stacks.lifecycle.rollout.order import by_zone
 from talos_stacks.lifecycle.talos_upgrade.spec import TalosInstallation
 from talos_stacks.machineconfig import NodeFacts
 from talos_stacks.machineconfig.schematic import installed_release
-from talos_stacks.pulumi_state import tokens
+from talos_stacks.pulumi_state import StateIndex, tokens
 from talos_stacks.topology import KubeadmNode, Node, Topology
 from talos_stacks.topology.platforms.bare_metal.node import bmc_of
 
 from ..nodes.base import ProvisionedNode
 from ..providers import PACKAGE, deferred
+
+_PROVIDER = tokens.PROVIDER_PREFIX + PACKAGE
 
 
 def machine_input(machine: ProvisionedNode) -> NodeRef:
@@ -54,6 +58,7 @@ class LifecycleProvider(pulumi.ProviderResource):
         with_kubeadm_access: bool = False,
         cloud: pulumi.Output[str] | None = None,
         health_checks: HealthChecks | None = None,
+        removal: str = "",
     ) -> None:
         """Configure the provider.
 
@@ -64,6 +69,7 @@ class LifecycleProvider(pulumi.ProviderResource):
             with_kubeadm_access: Also pass the etcd and Kubernetes CAs, which give access to kubeadm control planes.
             cloud: The endpoint and credentials of the cloud in which kubeadm nodes may be stopped.
             health_checks: What must be healthy before and after a node is drained.
+            removal: The result of `removal_config`.
         """
         config = {
             "ca": credentials.apply(lambda value: value.ca.decode()),
@@ -81,6 +87,8 @@ class LifecycleProvider(pulumi.ProviderResource):
             config["cloud"] = cloud
         hidden: dict[str, pulumi.Input[str]] = {key: pulumi.Output.secret(value) for key, value in config.items()}
         shown = {"healthChecks": health_checks.text} if health_checks else {}
+        if removal:
+            shown[REMOVAL] = removal
         super().__init__(PACKAGE, name, {**hidden, **shown, **route_config()}, opts)
 
 
@@ -120,18 +128,45 @@ class Membership(pulumi.CustomResource):
         opts: pulumi.ResourceOptions,
     ) -> None:
         """``control_planes`` does not include those that are retiring."""
-        node, reset = topology.node(machine.name), topology.rollout.reset
-        inputs = MembershipInputs(
-            **task_fields(topology, node, control_planes) | {"machine": machine_input(machine)},
+        node = topology.node(machine.name)
+        inputs = replace(
+            _membership(topology, node, control_planes),
+            machine=machine_input(machine),
             is_held=node.hold,
-            labels=tuple(reset.system_labels_to_wipe),
-            reboot=reset.reboot and not _powers_off(node),
             is_new_machine=machine.succeeds_lost_machine,
             moved_from=machine.moved_from,
             retiring=tuple(by_zone(topology, topology.retiring)) if node.is_controlplane else (),
-            powered_off=tuple(old.name for old in topology.retiring if node.is_controlplane and _powers_off(old)),
         )
         super().__init__(tokens.MEMBERSHIP, node.name, inputs.properties(), opts)
+
+
+def removal_config(topology: Topology, state: StateIndex, rejoining: Collection[str]) -> str:
+    """Return the current removal settings for the provider, or "" if it does not need them.
+
+    Pulumi deletes a Membership with the inputs of the previous update. Once such inputs have been out of date, the
+    provider keeps this configuration, because dropping it would be a change in the next preview.
+    """
+    nodes, memberships = (*topology.nodes, *topology.retiring), state.existing(tokens.MEMBERSHIP)
+    is_outdated = any(
+        memberships[node.name].input(name) != value
+        for node in nodes
+        if node.name in memberships and (node.retire or node.name in rejoining)
+        for name, value in _membership(topology, node).removal_settings.items()
+    )
+    if not (is_outdated or any(REMOVAL in provider.inputs for provider in state.existing(_PROVIDER).values())):
+        return ""
+    powered_off = tuple(sorted(node.name for node in nodes if _powers_off(node)))
+    shared = replace(_membership(topology, nodes[0]), reboot=topology.rollout.reset.reboot, powered_off=powered_off)
+    return json.dumps(shared.removal_settings)
+
+
+def _membership(topology: Topology, node: Node, control_planes: ControlPlanes = ()) -> MembershipInputs:
+    reset = topology.rollout.reset
+    return MembershipInputs(
+        **task_fields(topology, node, control_planes),
+        labels=tuple(reset.system_labels_to_wipe),
+        reboot=reset.reboot and not _powers_off(node),
+    )
 
 
 def _powers_off(node: Node) -> bool:

@@ -88,6 +88,26 @@ def test_retiring_a_worker_changes_only_that_worker(cluster: Rehearsal) -> None:
     cluster.save()
 
 
+@pytest.mark.exhaustive
+def test_removal_follows_the_settings_of_its_own_update(cluster):
+    cluster.topology["nodes"].append(cluster.topology["nodes"][-1] | WORKER_3)
+    cluster.save()
+    cluster.up()
+    cluster.topology["rollout"] = {"drain": {"timeout": 0}}
+    cluster.save()
+    result = cluster.cli_result("replace", WORKER_3["name"], "--yes")
+    assert result.returncode == 0 and "goes down without a drain" in result.stdout + result.stderr
+    cluster.topology["rollout"] = {"reset": {"systemLabelsToWipe": ["STATE"], "reboot": False}}
+    cluster.topology["nodes"][-1]["retire"] = True
+    cluster.save()
+    assert "without a drain" not in cluster.up("--refresh")
+    reset = cluster.journal("reset")[-1]
+    assert (reset["machine"], reset["labels"], reset["reboot"]) == (WORKER_3["name"], ["STATE"], False)
+    cluster.topology["nodes"].pop()
+    cluster.save()
+    assert resource_steps(cluster) == {}
+
+
 def test_pulumi_destroy_is_blocked_and_destroy_command_resets_nodes(cluster: Rehearsal) -> None:
     before = urns(cluster)
     options = ("--parallel", "100", "--continue-on-error")

@@ -12,6 +12,8 @@ REMOVED = "removed"
 """The ``etcd`` output of a running control plane that is no longer an etcd member."""
 KUBEADM = "kubeadm"
 """The ``stage`` output of a node whose address belongs to the kubeadm machine that it is to replace."""
+REMOVAL = "removal"
+"""The provider's configuration key with the current ``removal_settings``, as JSON. They replace the stored ones."""
 _NEW_MACHINE = "newMachine"
 _MOVED_FROM = "movedFrom"
 
@@ -23,8 +25,8 @@ class Membership(Task):
     ``labels`` are the system partitions to wipe; without any, the whole system disk is wiped. With ``reboot`` the
     machine reboots after the reset, and otherwise it powers off. ``is_new_machine`` is true only in the update that
     creates a machine in place of one that was deleted. ``retiring`` names the nodes that leave permanently, in order.
-    ``powered_off`` names those that do not reboot. The provider learns both from the control planes that stay, because
-    the state of a retiring node is older. ``moved_from`` is set only in the update that gives the node another address.
+    The provider learns them from the control planes that stay, because the state of a retiring node is older.
+    ``powered_off`` names the exceptions from ``reboot``. ``moved_from`` is set only in the update that moves the node.
     """
 
     labels: tuple[str, ...] = field(metadata=wire("systemLabelsToWipe", list, decode=tuple, encode=list))
@@ -38,7 +40,13 @@ class Membership(Task):
     )
     moved_from: str = field(default="", metadata=wire(_MOVED_FROM, str, optional=True))
 
+    @property
+    def removal_settings(self) -> dict[str, Any]:
+        """The properties that control the drain and the reset."""
+        return {name: value for name, value in self.properties().items() if name in _REMOVAL_SETTINGS}
 
+
+_REMOVAL_SETTINGS = ("timeout", "drainTimeout", "goOnUndrained", "systemLabelsToWipe", "reboot", "poweredOff")
 _IDENTITY = ("address", "machineType")
 """The properties that identify the machine. All others only configure its removal."""
 

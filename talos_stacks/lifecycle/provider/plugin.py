@@ -26,6 +26,7 @@ from pulumi.provider.experimental.provider import (
 
 from talos_stacks.health.workload.spec import HealthChecks
 from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.lifecycle.node_removal.spec import REMOVAL
 from talos_stacks.lifecycle.provider.log import EngineLog
 from talos_stacks.lifecycle.provider.resources import resource_of
 from talos_stacks.lifecycle.provider.resources.base import Call
@@ -75,7 +76,7 @@ class Plugin(Provider):
         self._keys = {name: config[name] for name in _KEYS if config.get(name)}
         self._credentials = {
             name: config[name]
-            for name in (*_CREDENTIALS, *_KUBEADM, _CLOUD, _ADDRESS_MAP, _REMOTE_ACCESS, _HEALTH_CHECKS)
+            for name in (*_CREDENTIALS, *_KUBEADM, _CLOUD, _ADDRESS_MAP, _REMOTE_ACCESS, _HEALTH_CHECKS, REMOVAL)
             if config.get(name)
         }
         return ConfigureResponse(supports_preview=True)
@@ -148,7 +149,8 @@ class Plugin(Provider):
     def _call(self, urn: str) -> Call:
         self._use_routes()
         cloud, checks = self._credentials.get(_CLOUD, ""), HealthChecks.parse(self._credentials.get(_HEALTH_CHECKS, ""))
-        return Call(self._load_credentials, partial(self._log.info, urn), self._keys, cloud, checks)
+        removal = json.loads(self._credentials.get(REMOVAL, "{}"))
+        return Call(self._load_credentials, partial(self._log.info, urn), self._keys, cloud, checks, removal)
 
     def _load_credentials(self) -> Any:
         from talos_stacks.clients.talos import Credentials

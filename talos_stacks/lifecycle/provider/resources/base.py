@@ -25,6 +25,7 @@ class Call:
         keys: A cloud's ``accessKey`` and ``secretKey``, if the provider has them.
         cloud: The OpenStack configuration for stopping kubeadm servers, if there is one.
         health_checks: The stack's current health checks of the workload.
+        removal: The stack's current settings for a removal, if a Membership may have stored others.
     """
 
     identity: Callable[[], "Credentials"]
@@ -32,6 +33,7 @@ class Call:
     keys: Mapping[str, str] = field(default_factory=dict, repr=False)
     cloud: str = field(default="", repr=False)
     health_checks: HealthChecks = field(default_factory=HealthChecks)
+    removal: Values = field(default_factory=dict)
 
     @property
     def credentials(self) -> "Credentials":

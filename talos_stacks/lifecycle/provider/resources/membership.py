@@ -27,7 +27,6 @@ class MembershipResource(Resource):
         self._node_at: dict[str, str] = {}
         self._control_planes: list[dict[str, Any]] = []
         self._retiring: tuple[str, ...] = ()
-        self._powered_off: set[str] = set()
         self._retirements = RetirementQueue()
 
     def diff(self, state: Values, inputs: Values) -> DiffResponse:
@@ -58,9 +57,10 @@ class MembershipResource(Resource):
         """Remove the node from the cluster. If its machine was only renamed, delete just the old Node."""
         from talos_stacks.lifecycle.node_removal.run import is_up, remove_node, remove_old_name
 
-        membership = Membership.of({**state, "controlPlanes": self._merge_control_planes(state["controlPlanes"])})
+        control_planes = self._merge_control_planes(state["controlPlanes"])
+        membership = Membership.of({**state, **call.removal, "controlPlanes": control_planes})
         name = membership.machine.name
-        reboot = membership.reboot and name not in self._powered_off
+        reboot = membership.reboot and name not in membership.powered_off
         membership = replace(membership, health_checks=call.health_checks, retiring=self._retiring, reboot=reboot)
         if self._node_at.get(membership.machine.address, name) != name:
             await remove_old_name(membership, call.credentials, call.report)
@@ -75,7 +75,6 @@ class MembershipResource(Resource):
         if isinstance(control_planes := inputs.get("controlPlanes"), list):
             self._control_planes = control_planes
         self._retiring = tuple(inputs.get("retiring") or self._retiring)
-        self._powered_off.update(inputs.get("poweredOff") or ())
 
     def _merge_control_planes(self, recorded: list[dict[str, Any]]) -> list[dict[str, Any]]:
         """Return the current control planes, plus the stored ones, which may also be being removed.
