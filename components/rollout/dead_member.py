@@ -4,16 +4,20 @@ A retiring node is otherwise removed last. Until then, every health gate would w
 DaemonSet's rolling update for its Node.
 """
 
+from typing import TYPE_CHECKING
+
 import pulumi
 
 from talos_stacks import progress
 from talos_stacks.clients.talos import Credentials, NotReady, TalosError
-from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.health.conditions import API_RESPONDS
 from talos_stacks.health.polling import WaitOptions, find_failing
 from talos_stacks.lifecycle.node.spec import Task
 from talos_stacks.lifecycle.node.task_inputs import task_fields
 from talos_stacks.topology import Node, Topology
+
+if TYPE_CHECKING:
+    from talos_stacks.lifecycle.node.kubernetes_node import MachineNode
 
 
 async def remove_dead_member(topology: Topology, node: Node, credentials: Credentials) -> bool:
@@ -22,13 +26,20 @@ async def remove_dead_member(topology: Topology, node: Node, credentials: Creden
     Returns whether its Node is gone. A failure is only a warning, because this update may repair the other members.
     """
     from talos_stacks.lifecycle.node.etcd_member import EtcdMembership  # not needed in a preview
+    from talos_stacks.lifecycle.node.kubernetes_node import MachineNode
     from talos_stacks.lifecycle.node_removal.run import dead_after
 
     task = Task(**task_fields(topology, node, topology.controlplanes))
     wait_options = WaitOptions(timeout=dead_after(topology.rollout.timeout), report=pulumi.log.info)
-    if not await find_failing([(node, [API_RESPONDS])], credentials, wait_options=wait_options):
-        return False
     async with wait_options.client_pool(credentials) as client_pool:
+        machine_node = MachineNode(task, client_pool, wait_options)
+        renewed = await machine_node.last_heartbeat()
+        if not await find_failing([(node, [API_RESPONDS])], credentials, wait_options=wait_options):
+            return False
+        # Its Node's Ready condition would be no evidence: that outlasts the machine while Kubernetes cannot write.
+        if 0 < renewed < await machine_node.last_heartbeat():
+            pulumi.log.warn(f"{node.name} does not respond, but its kubelet renews its Lease, so it is not dead")
+            return False
         member = EtcdMembership(task, client_pool, wait_options)
         if node.is_controlplane and await member.is_member():
             pulumi.log.info(
@@ -38,15 +49,13 @@ async def remove_dead_member(topology: Topology, node: Node, credentials: Creden
                 await member.force_remove()
             except (NotReady, TalosError) as error:
                 pulumi.log.warn(f"{error}; {node.name} remains an etcd member for now")
-        return await _delete_node(task, client_pool, wait_options)
+        return await _delete_node(task, machine_node)
 
 
-async def _delete_node(task: Task, client_pool: ClientPool, wait_options: WaitOptions) -> bool:
+async def _delete_node(task: Task, machine_node: "MachineNode") -> bool:
     """Delete the Node, unless its kubelet still reports and so may run pods. Return whether the Node is gone."""
     from talos_stacks.clients.kubernetes import KubernetesError  # not needed in a preview
-    from talos_stacks.lifecycle.node.kubernetes_node import MachineNode
 
-    machine_node = MachineNode(task, client_pool, wait_options)
     try:
         node = await machine_node.read()
         if node and (node.is_reporting or node.is_foreign):

@@ -68,6 +68,18 @@ class MachineNode:
         except (NotReady, KubernetesError):
             return None
 
+    async def last_heartbeat(self) -> float:
+        """Return when the kubelet last renewed its Lease, or 0 if Kubernetes cannot tell."""
+
+        async def read(client: Client) -> float:
+            node = await self._find(client)
+            return await nodes.last_heartbeat(client, node.name) if node else 0.0
+
+        try:
+            return await self._with_retries(read, QUICK_PROBE)
+        except (NotReady, KubernetesError):
+            return 0.0
+
     async def set_marker(self, marker: Marker) -> None:
         """Record the progress of an installation in the Node's annotations."""
         await self.annotate({ANNOTATION: marker.text})
