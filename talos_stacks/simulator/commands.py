@@ -117,7 +117,7 @@ def _run(options: argparse.Namespace) -> int:
         raise LabError(f"name the stack with --stack: talos-stacks lab run --stack {shlex.join(command)}")
     run = _compatible_lab(options)
     if lifecycle.is_running(run):
-        lifecycle.report_ignored_variables(run, _print_error)
+        _apply_variables(run)
     else:
         lifecycle.reject_crashed(run)
         _start(options)
@@ -130,10 +130,17 @@ def _run(options: argparse.Namespace) -> int:
 
 def _shell(options: argparse.Namespace) -> int:
     run = _running_lab(options)
-    lifecycle.report_ignored_variables(run, _print_error)
+    _apply_variables(run)
     _print(f"==> this shell runs in {run}, with {join_names(report.available_commands())}; type exit to leave")
     with current_credentials(run):
         return execute(run, [os.environ.get("SHELL") or "/bin/sh"])
+
+
+def _apply_variables(run: Run) -> None:
+    """Report the variables that a running lab ignores. On request, restore the checks that a rehearsal left out."""
+    lifecycle.report_ignored_variables(run, _print_error)
+    if run.settings().get("fits_checks") and settings.is_enabled("LAB_HEALTH_CHECKS"):
+        lifecycle.choose_health_checks(run, read(run.stack, Path(run.settings()["root"])))
 
 
 def _status(options: argparse.Namespace) -> int:

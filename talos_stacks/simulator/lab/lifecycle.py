@@ -86,6 +86,12 @@ def switch(run: Run, stack: StackFile, log: Log) -> None:
             _init_pulumi_stacks(run, stack)
 
 
+def choose_health_checks(run: Run, stack: StackFile) -> None:
+    """Fit the health checks of the lab's updates to the lab, or with LAB_HEALTH_CHECKS=all keep them as written."""
+    run.save(fits_checks=not is_enabled("LAB_HEALTH_CHECKS"))
+    project.write(stack, run, stack.path.parent)
+
+
 def _update(run: Run, stack: StackFile, log: Log) -> None:
     run.save(root=str(stack.path.parent))
     _write_environment(run, stack, ensure_tool(PULUMI, log))

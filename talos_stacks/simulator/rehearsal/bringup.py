@@ -28,7 +28,6 @@ from talos_stacks.simulator.rehearsal.outcome import Failure, Kind, Outcome, Sta
 from talos_stacks.simulator.rehearsal.starting_point import RunningLab, StartingPoint, choose
 from talos_stacks.simulator.rehearsal.update import deploy
 from talos_stacks.simulator.run import Run
-from talos_stacks.simulator.settings import is_enabled
 from talos_stacks.simulator.stackfile import StackError, StackFile, read
 
 _SETTLE_TIMEOUT = 30.0  # seconds
@@ -122,7 +121,7 @@ class _Rehearsal:
         lifecycle.start(
             run, committed or self.stack, self.log, self.snapshot, upcoming=upcoming, replace=point.replaces_lab
         )
-        run.save(fits_checks=not is_enabled("LAB_HEALTH_CHECKS"))
+        lifecycle.choose_health_checks(run, committed or self.stack)
         run.engine_log.unlink(missing_ok=True)
         for name in (layer.name for layer in (committed or self.stack).deploy_order):
             if was_killed(run, name):
@@ -170,7 +169,7 @@ class _Rehearsal:
         outcome = replace(outcome, change_start=start, warnings=(*outcome.warnings, *result.warnings))
         if not result.code:
             return 0, outcome
-        next_step = failure_hint(run, self.target)
+        next_step = failure_hint(run, self.target, self.snapshot)
         if is_change and result.code != INTERRUPTED and not has_changes(entries[start:]):
             next_step = f"If the real cluster does not exist yet, create a new one: {self._without_base()}\n{next_step}"
         return result.code, replace(outcome, failure=Failure(Stage.UPDATE, result.cause, next_step))
@@ -217,7 +216,7 @@ def check(stack: StackFile) -> None:
         raise LabError("nothing was started")
 
 
-def failure_hint(run: Run, target: str = "") -> str:
+def failure_hint(run: Run, target: str = "", snapshot: str = "") -> str:
     """Return how to investigate and retry a failed rehearsal."""
     if not lifecycle.is_running(run):
         return "The lab was stopped during the rehearsal."
@@ -225,7 +224,7 @@ def failure_hint(run: Run, target: str = "") -> str:
         f"The lab is still running: `talos-stacks lab status --stack {run.stack}` shows its machines,"
         f" and {run.journal} has their events."
     )
-    retry = f"To retry: {_command(run, target)}"
+    retry = f"To retry: {_command(run, target)}" + (f" --snapshot {quote(snapshot)}" if snapshot else "")
     return "\n".join([status, recovery_hint(run), retry] if was_killed(run) else [status, retry])
 
 

@@ -10,7 +10,8 @@ from typing import Any
 import pytest
 from ruamel.yaml import YAML
 
-from talos_stacks.simulator.lab import plugins, project
+from talos_stacks.simulator import commands
+from talos_stacks.simulator.lab import lifecycle, plugins, project
 from talos_stacks.simulator.lab.server import Simulator
 from talos_stacks.simulator.run import Run
 from talos_stacks.simulator.stackfile import FACTORY_ADDRESS, StackError, read
@@ -59,6 +60,17 @@ def write_copy(run: Run, checkout: Path) -> dict[str, object]:
     document = YAML(typ="safe").load((run.project / "Pulumi.trial.yaml").read_text())
     assert isinstance(document, dict)
     return document
+
+
+def test_copy_follows_the_choice_of_health_checks_at_once(run, checkout, monkeypatch):
+    (checkout / "Pulumi.trial.yaml").write_text(f"{STACK}    rollout: {{healthChecks: [{{kind: Kafka}}]}}\n")
+    run.save(root=str(checkout))
+    write_copy(run, checkout)
+    lifecycle.choose_health_checks(run, read("trial", checkout))
+    assert "Kafka" not in (run.project / "Pulumi.trial.yaml").read_text()
+    monkeypatch.setenv("LAB_HEALTH_CHECKS", "all")
+    commands._apply_variables(run)
+    assert "Kafka" in (run.project / "Pulumi.trial.yaml").read_text()
 
 
 def test_copy_follows_shared_files_and_drops_their_imports(run: Run, checkout: Path) -> None:

@@ -169,7 +169,9 @@ class KubeApi:
         except EtcdError as error:
             return failure(500, str(error))
         except (ValueError, KeyError, TypeError):
-            return failure(400, "invalid request body")
+            return failure(
+                400, "invalid request body; the lab reads JSON, as from `kubectl create --validate=false -f`"
+            )
 
     async def _health(self, path: str) -> Response:
         if path == "/livez" or await self.ready():
