@@ -213,7 +213,8 @@ def _unknown_names(tree: Tree[Token], variables: frozenset[str]) -> Iterator[str
     if tree.data == "member_dot_arg" and name in _LOOPS:
         arguments = _subtrees(children[1]) if len(children) > 1 else []
         if len(arguments) != 2 or len(loop := _path(arguments[0])) != 1:
-            yield f"{name} takes a variable name and an expression"
+            hint = ", so put a condition into filter() before it" if (name, len(arguments)) == ("map", 3) else ""
+            yield f"{name} takes a variable name and an expression{hint}"
             return
         yield from _unknown_names(arguments[1], variables.union(loop))
         children = children[:1]

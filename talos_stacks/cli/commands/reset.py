@@ -70,9 +70,10 @@ def run(options: argparse.Namespace) -> int:
         if node.is_controlplane:
             back_up_before(step, context)
         run_async(lambda: remove_node(membership, context.credentials, print_progress))
-    print_result(
-        f"{node.name} was reset; run `talos-stacks up --refresh --stack {context.stack.name}` to configure it again"
-    )
+    advice = f"run `talos-stacks up --refresh --stack {context.stack.name}` to configure it again"
+    if node.hold:
+        advice = f"remove its `hold`, and {advice}"
+    print_result(f"{node.name} was reset; {advice}")
     return 0
 
 

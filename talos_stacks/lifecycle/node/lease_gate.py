@@ -85,7 +85,8 @@ class LeaseGate:
     async def abandon(self, machine: Addressable) -> None:
         """Remove the annotation after a change that failed or was reverted, if the node still works."""
         if self._required.pop(machine.name, None):
-            await self._find_problems([machine])
+            async with self._connect(is_quiet=True) as reader:  # or this wait would pass for the step that failed
+                await self._find_problem(reader, machine)
 
     async def find_cut_off(self, machines: Sequence[Addressable]) -> frozenset[str]:
         """Return the names of the nodes whose running kubelet does not renew its Lease; none if Kubernetes is down."""
@@ -176,9 +177,10 @@ class LeaseGate:
             await nodes.annotate(await reader.api(), self._node_names[machine.name], {UNVERIFIED: None})
 
     @contextlib.asynccontextmanager
-    async def _connect(self) -> AsyncIterator[LeaseReader]:
-        async with self._wait_options.client_pool(self._credentials) as client_pool:
-            yield LeaseReader(self._control_planes, client_pool, self._wait_options)
+    async def _connect(self, *, is_quiet: bool = False) -> AsyncIterator[LeaseReader]:
+        wait_options = replace(self._wait_options, report=lambda _: None) if is_quiet else self._wait_options
+        async with wait_options.client_pool(self._credentials) as client_pool:
+            yield LeaseReader(self._control_planes, client_pool, wait_options)
 
     def _warn(self, machine: Addressable, message: str) -> None:
         warn(self._wait_options.report, f"{label(machine)}: {message}")

@@ -120,6 +120,15 @@ async def test_tried_route_that_cuts_workers_off_is_reverted_and_stops_the_rollo
     assert lab.named(name).session.text == before and await unverified(lab) == []
 
 
+async def test_cleanup_after_a_failed_step_reports_no_wait_of_its_own(lab):
+    update = Update(lab)
+    node = update.topology.node("w1")
+    await update.scheduler.acquire(node, AsyncMock())
+    update.messages.clear()
+    await update.scheduler.fail(node)
+    assert update.messages == [] and await unverified(lab) == []
+
+
 async def test_untried_route_fails_the_gate_and_its_repair_goes_first(lab):
     with pytest.raises(NotReady, match="the kubelet of w2 has not renewed its Lease"):
         await Update(lab, timeout=4).change("w2", dead_route(lab, "8/29"))
