@@ -12,6 +12,7 @@ from talos_stacks import progress
 from talos_stacks.clients.talos import Credentials, NotReady, TalosError
 from talos_stacks.health.conditions import API_RESPONDS
 from talos_stacks.health.polling import WaitOptions, find_failing
+from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.spec import Task
 from talos_stacks.lifecycle.node.task_inputs import task_fields
 from talos_stacks.topology import Node, Topology
@@ -25,12 +26,16 @@ async def remove_dead_member(topology: Topology, node: Node, credentials: Creden
 
     Returns whether its Node is gone. A failure is only a warning, because this update may repair the other members.
     """
-    from talos_stacks.lifecycle.node.etcd_member import EtcdMembership  # not needed in a preview
+    from talos_stacks.health.lease import renewal_timeout  # not needed in a preview
+    from talos_stacks.lifecycle.node.etcd_member import EtcdMembership
     from talos_stacks.lifecycle.node.kubernetes_node import MachineNode
     from talos_stacks.lifecycle.node_removal.run import dead_after
 
     task = Task(**task_fields(topology, node, topology.controlplanes))
-    wait_options = WaitOptions(timeout=dead_after(topology.rollout.timeout), report=pulumi.log.info)
+    silence = dead_after(topology.rollout.timeout)
+    if node.is_controlplane:
+        silence = max(silence, renewal_timeout(""))  # long enough to see a kubelet with default settings renew
+    wait_options = WaitOptions(timeout=silence, report=pulumi.log.info)
     async with wait_options.client_pool(credentials) as client_pool:
         machine_node = MachineNode(task, client_pool, wait_options)
         renewed = await machine_node.last_heartbeat()
@@ -53,7 +58,7 @@ async def remove_dead_member(topology: Topology, node: Node, credentials: Creden
 
 
 async def _delete_node(task: Task, machine_node: "MachineNode") -> bool:
-    """Delete the Node, unless its kubelet still reports and so may run pods. Return whether the Node is gone."""
+    """Delete the Node, unless its kubelet still reports or it has a last replica. Return whether the Node is gone."""
     from talos_stacks.clients.kubernetes import KubernetesError  # not needed in a preview
 
     try:
@@ -61,11 +66,14 @@ async def _delete_node(task: Task, machine_node: "MachineNode") -> bool:
         if node and (node.is_reporting or node.is_foreign):
             return False
         if node:
+            await machine_node.require_other_replicas()
             pulumi.log.info(
                 progress.activity(task.machine, "is retiring and does not respond, so its Node is deleted first")
             )
             await machine_node.delete()
     except (NotReady, KubernetesError) as error:
         pulumi.log.warn(f"{error}; the Node of {task.machine.name} is deleted at the end of the update instead")
+        return False
+    except OperationError:  # The removal at the end of the update reports it.
         return False
     return True

@@ -62,6 +62,27 @@ def test_reboots_lose_the_last_replica_only_without_the_check(lab: Rehearsal) ->
 
 
 @pytest.mark.exhaustive
+def test_dead_node_with_a_last_replica_does_not_retire_beside_another_change(rehearsal, monkeypatch):
+    monkeypatch.setenv("LAB_STORAGE", "longhorn")
+    dead = "lab-controlplane-03"
+    del rehearsal.topology["nodes"][3:]
+    rehearsal.topology["rollout"] = {"timeout": 60}
+    rehearsal.save()
+    with rehearsal.deployed():
+        rehearsal.node(dead)["retire"] = True
+        rehearsal.patch("all/90-change.yaml", "machine: {sysctls: {vm.swappiness: '11'}}")
+        rehearsal.save()
+        assert "unknown member" not in rehearsal.cli("etcd", "status")
+        rehearsal.fault(dead, "detached-replica")
+        rehearsal.power(dead, "off")
+        output = rehearsal.up(fails=True)
+        assert "it has the last replica" in output and "its Node is deleted first" not in output
+        rehearsal.clear(dead, "detached-replica")
+        rehearsal.up()
+        assert rehearsal.steps() == {}
+
+
+@pytest.mark.exhaustive
 def test_provider_runs_the_current_checks_for_upgrades_replacements_and_removals(lab: Rehearsal) -> None:
     lab.topology["versions"]["talos"] = "v1.13.10"
     assert update(lab)[1] == "1 of 2"

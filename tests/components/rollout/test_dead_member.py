@@ -8,6 +8,7 @@ from talos_stacks.components.rollout import dead_member
 
 from talos_stacks.clients.kubernetes import KubernetesError
 from talos_stacks.clients.talos import Credentials
+from talos_stacks.lifecycle.errors import OperationError
 from tests.components.rollout.support import lab_topology
 
 DEAD = SimpleNamespace(is_reporting=False, is_foreign=False)
@@ -37,9 +38,15 @@ async def test_member_stays_if_its_kubelet_is_seen_to_renew_its_lease(monkeypatc
     assert member.force_remove.called == is_removed
 
 
-async def remove(monkeypatch, name, responds, node, renewals=(10, 10)):
+async def test_node_with_a_last_replica_is_not_deleted(monkeypatch):
+    is_gone, _, machine_node = await remove(monkeypatch, "lab-worker-01", False, DEAD, replicas=OperationError("last"))
+    assert not is_gone and not machine_node.delete.called
+
+
+async def remove(monkeypatch, name, responds, node, renewals=(10, 10), replicas=None):
     topology, member, machine_node = lab_topology(), AsyncMock(), AsyncMock()
     machine_node.last_heartbeat.side_effect = renewals
+    machine_node.require_other_replicas.side_effect = replicas
     machine_node.read.side_effect = [node]
     monkeypatch.setattr(dead_member, "find_failing", AsyncMock(return_value=[] if responds else [name]))
     monkeypatch.setattr("talos_stacks.lifecycle.node.etcd_member.EtcdMembership", lambda *_: member)

@@ -196,10 +196,10 @@ def _confirm(
     """Describe the restore and ask for confirmation. Raises CliError without it."""
     names = [node.name for node in context.topology.controlplanes]
     if unknown := [observation for observation in observations if observation.machine.name not in names]:
-        raise CliError(
-            f"{unknown[0].machine.name} is an etcd member but is not in {context.stack.path.name}; add it back, or"
-            " power it off permanently and name it with --lost"
-        )
+        name, problem = unknown[0].machine.name, f"is not in {context.stack.path.name}; add it back"
+        if any(node.name == name for node in context.topology.retiring):
+            problem = "is retiring; remove its `retire` until the restore is done"
+        raise CliError(f"{name} is an etcd member but {problem}, or power it off permanently and name it with --lost")
     lines = [f"{options.snapshot}: {database.size} bytes, sha256 {database.sha256[:16]}", *map(str, observations)]
     lines.append("all of these nodes will lose their etcd data, which is replaced with the snapshot")
     lines += [*notes, *_warnings(context, observations)]

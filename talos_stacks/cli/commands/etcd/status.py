@@ -61,8 +61,9 @@ def run(options: argparse.Namespace) -> int:
 
 
 async def _inspect(context: ClusterContext) -> EtcdReport:
+    members = context.members if context.state else context.topology.members  # only the state says who has retired
     async with COMMAND_PROBE.client_pool(context.credentials) as client_pool:
-        return await etcd_maintenance.collect_report(client_pool, context.topology.members)
+        return await etcd_maintenance.collect_report(client_pool, members)
 
 
 def _rows(overview: EtcdReport) -> list[dict[str, Any]]:

@@ -44,13 +44,15 @@ class Longhorn(Operator):
             yield self._replica(_DETACHED, name, since, {"currentState": "stopped"})
 
     def nodes(self) -> Iterator[Object]:
-        """Yield Longhorn's Nodes."""
-        for name, node in self._storage.nodes.items():
-            ready = condition("Ready", is_true=node.is_up)
-            schedulable = condition("Schedulable", is_true=node.hostname not in self._storage.cordoned)
+        """Yield Longhorn's Nodes. One with a replica outlives its Kubernetes Node (node/validator.go)."""
+        for name in dict.fromkeys((*self._storage.nodes, *self._storage.detached)):
+            node = self._storage.nodes.get(name)
+            hostname = node.hostname if node else name
+            ready = condition("Ready", is_true=bool(node and node.is_up))
+            schedulable = condition("Schedulable", is_true=hostname not in self._storage.cordoned)
             disk = {"diskUUID": self._disk(name, self._now), "conditions": [ready]}
             status = {"conditions": [ready, schedulable], "diskStatus": {"default-disk": disk}}
-            yield self._object(node.hostname, {"name": node.hostname}, status)
+            yield self._object(hostname, {"name": hostname}, status)
 
     def pods(self) -> Iterator[Object]:
         """Yield the instance managers."""
