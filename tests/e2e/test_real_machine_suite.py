@@ -40,6 +40,11 @@ def lab(tmp_path_factory):
 
 
 @pytest.fixture
+def new_lab(tmp_path_factory):
+    yield from machines(tmp_path_factory.mktemp("machines"), "v1.35.0")
+
+
+@pytest.fixture
 def lab_with_pods(tmp_path, monkeypatch):
     monkeypatch.setenv("LAB_KUBERNETES", "real")
     monkeypatch.setenv("LAB_SPEED", "60")
@@ -145,10 +150,11 @@ def test_run_skips_recording_steps_by_default(lab):
 
 
 @pytest.mark.skipif(not find_program("kubectl"), reason="kubectl is not on PATH")
-def test_complete_run_passes_and_records_no_secrets(lab, tmp_path):
-    result = run_suite(lab, REAL_ERASE="yes", REAL_RECORD=str(tmp_path))
+@pytest.mark.timeout(2400)
+def test_complete_run_passes_and_records_no_secrets(new_lab, tmp_path):
+    result = run_suite(new_lab, REAL_ERASE="yes", REAL_RECORD=str(tmp_path))
     assert passed_steps(result) == list(STEPS)
-    assert_safe(lab)
+    assert_safe(new_lab)
     texts = {file.stem: file.read_text() for file in (tmp_path / "v1.13").iterdir()}
     assert {"maintenance", "controlplane-healthy", "worker-healthy", "controlplane-quorum-lost"} <= texts.keys()
     assert not [state for state, text in texts.items() if "LS0tLS1CRUdJTi" in text]  # A PEM block in base64.
