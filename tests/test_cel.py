@@ -34,7 +34,7 @@ def test_expression_reads_the_object(text: str, result: bool) -> None:
         ("status.ready ==\n  = 3", "syntax error at line 2, column 3"),
         ("status.conditions.all(c, d.status == 'True')", "unknown variable d"),
         ("status.conditions.all(c, true) && c.type == 'Up'", "unknown variable c"),
-        ("status.items.map(x, x > 0, x) == []", "put a condition into filter"),
+        ("status.items.map(x, x > 0, x) == []", r"map takes .*, so put a condition into filter\(\) before it"),
         ("status.conditions.all(true)", "all takes a variable name and an expression"),
         ("has()", "has needs an argument"),
         pytest.param("(" * 300 + "true" + ")" * 300, "it is nested too deeply", id="nested"),
