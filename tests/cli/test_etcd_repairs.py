@@ -68,6 +68,17 @@ async def test_full_database_is_defragmented_although_a_member_is_dead(commands)
     await until(lambda: is_healthy(lab, dead.name), "the member is back")
 
 
+async def test_retiring_node_is_defragmented_while_it_is_a_member(commands):
+    nodes, lab = commands.cluster["nodes"], commands.lab
+    nodes[2]["retire"] = True
+    commands.cluster["rollout"]["acceptQuorumLoss"] = True
+    await raise_alarm(lab, "NOSPACE", "cp3")
+    talosconfig = await commands.write_talosconfig("os:operator")
+    output = await succeed(commands, "etcd", "defragment", "--disarm", "--talosconfig", str(talosconfig))
+    assert all(f"\n{name}: " in f"\n{output}" for name in CONTROL_PLANES), output
+    await member(lab, "cp3").put("writable", b"again")
+
+
 async def test_truncated_copy_of_a_database_is_not_stored(commands, monkeypatch):
     async def first_pages(client, path):
         yield (await client.read(path))[:8192]

@@ -10,8 +10,8 @@ from talos_stacks.cli.output.terminal import print_progress, print_result, warn
 from talos_stacks.health import etcd_maintenance
 from talos_stacks.health.etcd_alarms import NOSPACE
 from talos_stacks.health.etcd_maintenance import EtcdReport
+from talos_stacks.health.members import NodeView
 from talos_stacks.health.polling import label
-from talos_stacks.topology import Node
 
 _ABOUT = """Defragment the etcd members one at a time, the leader last. A member serves no requests meanwhile, so
 each starts only when etcd keeps quorum without it, and must be healthy again before the next starts.
@@ -43,7 +43,7 @@ def run(options: argparse.Namespace) -> int:
 
 async def _defragment(context: ClusterContext, *, disarm: bool) -> None:
     overview = await _inspect(context)
-    control_planes, accept_loss = list(context.topology.controlplanes), context.topology.rollout.accept_quorum_loss
+    control_planes, accept_loss = overview.etcd.control_planes, context.topology.rollout.accept_quorum_loss
     is_full = any(alarm.kind == NOSPACE for alarm in overview.alarms or ())
     if is_full:
         serving = {view.name for view in etcd_maintenance.serving_members(overview.etcd)}
@@ -72,7 +72,7 @@ async def _inspect(context: ClusterContext) -> EtcdReport:
     return overview
 
 
-def _leader_last(control_planes: list[Node], overview: EtcdReport) -> list[Node]:
+def _leader_last(control_planes: list[NodeView], overview: EtcdReport) -> list[NodeView]:
     """Return the control planes that have an etcd member, the leader last."""
     member_ids = {membership.view.name: membership.info.id for membership in overview.etcd.members if membership.view}
     nodes = [node for node in control_planes if node.name in member_ids]

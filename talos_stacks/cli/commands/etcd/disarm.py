@@ -7,6 +7,7 @@ from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, add_talosconfig_option
 from talos_stacks.cli.output.confirm import add_yes_option, confirm
 from talos_stacks.cli.output.terminal import print_result
+from talos_stacks.clients.talos.pool import has_talos
 from talos_stacks.health import etcd_maintenance
 from talos_stacks.health.etcd_alarms import CORRUPT, NOSPACE
 from talos_stacks.health.etcd_maintenance import EtcdReport
@@ -39,7 +40,7 @@ def run(options: argparse.Namespace) -> int:
 async def report_with_alarms(context: ClusterContext) -> EtcdReport:
     """Query the members. Raises CliError unless they have a leader and list their alarms."""
     async with context.wait_options.client_pool(context.credentials) as client_pool:
-        overview = await etcd_maintenance.collect_report(client_pool, context.topology.controlplanes)
+        overview = await etcd_maintenance.collect_report(client_pool, list(filter(has_talos, context.members)))
     if overview.etcd.has_quorum is False:
         raise CliError("etcd has lost quorum; see `talos-stacks etcd status`")
     if overview.alarms is None:
