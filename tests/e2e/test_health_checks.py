@@ -55,9 +55,12 @@ def test_reboots_lose_the_last_replica_only_without_the_check(lab: Rehearsal) ->
 
     lab.topology["rollout"] = no_drain
     change_environment(lab, "two")
+    lab.save()
+    unconfirmed = lab.cli_result("up")
+    assert unconfirmed.returncode and "--yes" in unconfirmed.stderr
     output, redundancy = update(lab)
     assert redundancy == "0 of 2" and [entry["invariant"] for entry in lab.journal("violation")] == [LAST_REPLICA]
-    for text in (output, lab.cli_result("doctor").stdout):
+    for text in (unconfirmed.stdout + unconfirmed.stderr, output, lab.cli_result("doctor").stdout):
         assert "the cluster runs Rook-Ceph, but rollouts do not wait" in text
 
 

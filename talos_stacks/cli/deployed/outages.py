@@ -16,6 +16,7 @@ from talos_stacks.findings import WARNING_PREFIX
 from talos_stacks.lifecycle.node.losses import describe_losses
 from talos_stacks.lifecycle.node.routes import routes_during_moves
 from talos_stacks.lifecycle.node.spec import NodeRef
+from talos_stacks.lifecycle.node.unchecked_systems import describe_unchecked_systems
 from talos_stacks.pulumi_cli import locks
 from talos_stacks.pulumi_cli.lock_holders import can_read_locks, require_unlocked
 from talos_stacks.pulumi_cli.stack import PulumiStack
@@ -80,10 +81,11 @@ def loss_lines(
 def stack_loss_lines(
     stack: StackFile, drained: Collection[str], erased: Collection[str], old_addresses: Mapping[str, str] | None = None
 ) -> list[str]:
-    """Return ``loss_lines`` for a command that has not read the state. A failure does not stop that command."""
+    """Return ``loss_lines`` and the systems that no health check protects. A failure does not stop the command."""
     try:
-        return loss_lines(
-            ClusterContext.of(stack, load_topology(stack), state.read(stack)), drained, erased, old_addresses
-        )
+        context = ClusterContext.of(stack, load_topology(stack), state.read(stack))
+        lines = loss_lines(context, drained, erased, old_addresses)
+        unchecked = run_async(lambda: describe_unchecked_systems(context.topology, context.credentials))
     except CliError as error:
         return [f"{WARNING_PREFIX}it is unknown which pods and local volumes will be lost: {error}"]
+    return [*lines, *(f"{WARNING_PREFIX}{message}; {hint}" for message, hint in unchecked or ())]
