@@ -27,7 +27,7 @@ _DEFAULT_HINTS = {
     Code.UNAVAILABLE: "check that the machine is powered on and has this address, and that the port is reachable",
     Code.DEADLINE_EXCEEDED: "check that the machine is powered on and reachable, and check its console",
     Code.UNAUTHENTICATED: "use the credentials of the node's cluster; a node in maintenance mode accepts none",
-    Code.PERMISSION_DENIED: "use credentials with the role os:admin",
+    Code.PERMISSION_DENIED: "use credentials with a role that allows this call, such as os:admin",
     Code.UNIMPLEMENTED: "the node's Talos version lacks this call, or the node is in maintenance mode",
 }
 
