@@ -190,3 +190,12 @@ async def test_corrupt_member_can_be_removed(commands):
     await raise_alarm(commands.lab, "CORRUPT", "cp3")
     await succeed(commands, "reset", "cp3", "--yes")
     assert len(await member(commands.lab, "cp1").members()) == 2 and not await member(commands.lab, "cp1").alarms()
+
+
+@pytest.mark.exhaustive
+async def test_lab_takes_a_snapshot_of_a_large_database(commands):
+    etcd, snapshot = member(commands.lab, "cp1"), commands.folder / "large"
+    for _ in range(60):
+        await etcd.put("filling", bytes(1_000_000))
+    await succeed(commands, "etcd", "snapshot", "--out", str(snapshot))
+    assert len(await plaintext(snapshot)) > 55_000_000

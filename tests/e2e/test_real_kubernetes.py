@@ -21,7 +21,7 @@ from tests.e2e.support.killing import Progress, kill_and_recover, kill_when, rec
 from tests.e2e.support.kubernetes_api import config_maps, overwrite_config_map, pin_pods, secrets_in, unpin_pods
 from tests.e2e.support.pod_monitor import monitor_pods
 from tests.e2e.support.probing import monitor_readyz
-from tests.e2e.support.rehearsal import CHECKOUT, Json, Rehearsal
+from tests.e2e.support.rehearsal import CHECKOUT, ENVIRONMENT, Json, Rehearsal
 from tests.e2e.support.talos_api import installed_extensions
 from tests.e2e.support.upgrades import NODES, add_load_balancer
 
@@ -264,6 +264,21 @@ def test_restore_rehearsal_reads_canary_from_snapshot(cluster: Rehearsal, kubeco
     assert cluster.journal("etcd-restored") and cluster.journal("violation") == []
     assert not list(cluster.run.home.glob(".*.snapshot")), "the decrypted snapshot must be deleted"
     cluster.down()  # Its API servers would take CPU from the next test.
+
+
+@pytest.mark.exhaustive
+def test_lab_keeps_the_secrets_of_its_own_snapshot(rehearsal, tmp_path, monkeypatch):
+    monkeypatch.delitem(ENVIRONMENT, "LAB_IMPORT")
+    identity, snapshot = tmp_path / "identity", str(tmp_path / "own.db.age")
+    identity.write_text(keys.new_identity())
+    del rehearsal.topology["nodes"][1:3]
+    rehearsal.topology["versions"]["kubernetes"] = "v1.33.4"
+    rehearsal.topology["backup"] = {"recipients": [keys.recipient_of(identity.read_text())], "to": "backups"}
+    rehearsal.save()
+    with rehearsal.deployed():
+        rehearsal.cli("etcd", "snapshot", "--out", snapshot)
+        rehearsal.cli("etcd", "restore", snapshot, "--identity", str(identity), "--discard-current", "--yes")
+        assert rehearsal.journal("etcd-restored") and rehearsal.journal("left-out") == []
 
 
 def upgrade_with_kills(cluster: Rehearsal) -> int:

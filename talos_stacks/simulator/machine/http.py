@@ -17,7 +17,7 @@ import h11
 
 from talos_stacks.clients.talos.address_map import format_host_port
 
-_MAX_BODY = 64 * 1024 * 1024  # bytes
+_MAX_REQUEST_BODY = 64 * 1024 * 1024  # bytes; a response may be a whole etcd snapshot
 _READ_SIZE = 64 * 1024  # bytes
 _ACCEPT_ITERATIONS = 3  # event loop iterations from the kernel accepting a connection until the server tracks it
 _Head: TypeAlias = h11.Request | h11.Response
@@ -171,7 +171,7 @@ async def _receive(connection: h11.Connection, reader: asyncio.StreamReader) -> 
             head = event
         elif isinstance(event, h11.Data):
             body += event.data
-            if len(body) > _MAX_BODY:
+            if isinstance(head, h11.Request) and len(body) > _MAX_REQUEST_BODY:
                 raise h11.RemoteProtocolError("the body is too long", error_status_hint=413)
         elif not isinstance(event, h11.InformationalResponse):  # the end of the message or of the connection
             return head, bytes(body)

@@ -224,7 +224,9 @@ def failure_hint(run: Run, target: str = "", snapshot: str = "") -> str:
         f"The lab is still running: `talos-stacks lab status --stack {run.stack}` shows its machines,"
         f" and {run.journal} has their events."
     )
-    retry = f"To retry: {_command(run, target)}" + (f" --snapshot {quote(snapshot)}" if snapshot else "")
+    if snapshot:  # a restore needs a new lab
+        return f"{status}\nTo retry, run `talos-stacks lab down --stack {run.stack}` and then this command again."
+    retry = f"To retry: {_command(run, target)}"
     return "\n".join([status, recovery_hint(run), retry] if was_killed(run) else [status, retry])
 
 

@@ -72,6 +72,11 @@ def test_lab_stopped_after_the_update_is_reported(
     assert capsys.readouterr().out.endswith("\nThe lab was stopped during the rehearsal.\n")
 
 
+def test_failed_restore_is_retried_in_a_new_lab(run):
+    hint = bringup.failure_hint(run, snapshot="/deleted/plaintext")
+    assert "talos-stacks lab down --stack trial" in hint and "plaintext" not in hint
+
+
 def test_unreadable_base_is_rejected_with_the_next_step(
     run: Run, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

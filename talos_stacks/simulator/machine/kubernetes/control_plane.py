@@ -67,10 +67,15 @@ class ControlPlane(ControlPlaneProcesses):
         session = self._session
         await session.static_pods.start()
         assert session.etcd  # noqa: S101 - etcd is healthy by now
-        if session.machine.restored and not is_enabled("LAB_IMPORT"):
+        if session.machine.restored and not is_enabled("LAB_IMPORT") and await self._is_foreign(session.etcd.local()):
             session.record(JournalEvent.LEFT_OUT, objects=await _delete_unusable_objects(session.etcd.local()))
         session.machine.restored = False
         await self.supervise()
+
+    async def _is_foreign(self, etcd: EtcdClient) -> bool:
+        """Return whether the data lacks this cluster's bootstrap token, and so comes from other machine secrets."""
+        token_id = str(self._session.settings.cluster.get("token", "")).partition(".")[0]
+        return await etcd.get(f"{_SECRETS}kube-system/bootstrap-token-{token_id}") is None
 
     def close(self) -> None:
         """Kill every process and delete the files."""
