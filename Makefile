@@ -131,12 +131,12 @@ talhelper: setup
 
 .PHONY: bench
 bench: setup tools ## benchmark preview, creation, upgrade and status with up to 500 nodes; takes half an hour
-	@$(BIN)/python -m tools.bench
 	@$(BIN)/python -m tools.bench.day_two
 	@$(BIN)/python -m tools.bench.many_clusters
 	@$(BIN)/python -m tools.bench.snapshot --output docs/reference/performance.md
 	@$(BIN)/python -m tools.bench.render --write $(if $(AGAINST),--against "$(AGAINST)") \
 		--talhelper "$$($(BIN)/python -m tests.migration.talos.programs | tail -n 1)"
+	@$(BIN)/python -m tools.bench # last, because its load would count against the next benchmark
 
 .PHONY: golden
 golden: setup ## regenerate the golden renderings in tests/golden
