@@ -25,6 +25,9 @@ EXIT = Parameter(7, "the installer's exit code, a whole number from 1 to 255", l
 STAGE = Parameter(
     8, "1 (booting), 2 (installing), 5 (rebooting), 7 (resetting) or 8 (upgrading)", lambda n: n in (1, 2, 5, 7, 8)
 )
+_POSITION = "the position of a disk, a whole number; 0 is the install disk"
+FIRST_DISK = Parameter(1, _POSITION, lambda n: n >= 0 and n == int(n))
+SECOND_DISK = Parameter(2, _POSITION, FIRST_DISK.is_valid)
 STALLS = Parameter(0.5, "the fraction of each second that etcd is paused, above 0 and at most 1", lambda n: 0 < n <= 1)
 
 KINDS: Mapping[str, Mapping[str, Parameter]] = {
@@ -42,6 +45,7 @@ KINDS: Mapping[str, Mapping[str, Parameter]] = {
     "installer-fails": {"exit": EXIT},  # the installer exits before changing anything
     "half-installed": {},  # the first installation fails after partitioning, and the boot media then halts
     "volume-fails": {},  # user volumes that are not ready yet fail
+    "disks-swap": {"first": FIRST_DISK, "second": SECOND_DISK},  # two disks swap their names at the next boot
     "rolls-back": {},  # a newly installed version fails to boot, and Talos rolls back
     "hangs": {"stage": STAGE},  # the machine hangs in this stage
     "budget-at-zero": {},  # the node runs a pod whose PodDisruptionBudget allows no eviction

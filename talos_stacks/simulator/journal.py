@@ -33,7 +33,9 @@ class JournalEvent(StrEnum):
     CORDONED = "cordoned"
     DEFECT = "defect"
     DELETED = "deleted"
+    DISKS_SWAPPED = "disks-swapped"
     DRAIN_FAILED = "drain-failed"
+    ERASED = "erased"
     ETCD_BOOTSTRAP = "etcd-bootstrap"
     ETCD_DEFRAGMENTED = "etcd-defragmented"
     ETCD_DOWN = "etcd-down"
@@ -91,6 +93,17 @@ class JournalEvent(StrEnum):
     WIPED = "wiped"
 
 
+class Erasure(StrEnum):
+    """How data was erased: the field ``what`` of an ``erased`` entry. The values are stored, so they never change."""
+
+    DELETION = "deletion"
+    DETACHMENT = "detachment"
+    """A volume was removed from its VM. The lab does not keep its contents."""
+    INSTALLATION = "installation"
+    RESET = "reset"
+    WIPE = "wipe"
+
+
 class Details(TypedDict, total=False):
     """The fields of an entry that only some events have."""
 
@@ -98,6 +111,7 @@ class Details(TypedDict, total=False):
     addresses: list[str]
     beside: str
     cluster: str
+    cluster_name: str
     code: str | int
     component: str
     disks: list[str]
@@ -131,6 +145,7 @@ class Details(TypedDict, total=False):
     running: str
     schematic: str
     sequence: str
+    serials: list[str]
     server: str
     to: str
     uuid: str
@@ -139,6 +154,7 @@ class Details(TypedDict, total=False):
     volume: str
     what: str
     why: str
+    writes: bool
 
 
 class Entry(Details):

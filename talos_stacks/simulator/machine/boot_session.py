@@ -110,8 +110,7 @@ class BootSession:
     @property
     def hostname(self) -> str:
         """The hostname from the configuration, else from the platform, else the one that Talos generates."""
-        hardware = self.hardware
-        return self.settings.hostname or (hardware.name if hardware.preinstalled else hardware.stable_name)
+        return self.settings.hostname or self.hardware.default_hostname
 
     @property
     def address(self) -> str:

@@ -107,6 +107,11 @@ class Hardware:
         return self.platform != "metal"
 
     @property
+    def default_hostname(self) -> str:
+        """The hostname if none is configured: from the platform, else the one that Talos generates."""
+        return self.name if self.preinstalled else self.stable_name
+
+    @property
     def stable_name(self) -> str:
         """The hostname that Talos generates if none is configured."""
         digest = hashlib.sha256(self.uuid.encode()).hexdigest()

@@ -1,7 +1,7 @@
 """The first installation of Talos, by the install sequence or by an UnattendedInstallConfig."""
 
 from talos_stacks.clients.talos.gen.resources_pb2 import UnattendedInstallStatusSpec as Status
-from talos_stacks.simulator.journal import JournalEvent
+from talos_stacks.simulator.journal import Erasure, JournalEvent
 from talos_stacks.simulator.machine import durations
 from talos_stacks.simulator.machine.block import install_disk
 from talos_stacks.simulator.machine.boot_session import BootSession
@@ -52,6 +52,8 @@ async def _run_installer(session: BootSession, disk: Disk | None) -> str:
         return f"open {disk.name}: read-only file system"
     if machine.fault("full-disk"):
         return "no space left on device"
+    if used := [path for path in (disk.name, machine.partitions.system_disk) if machine.partitions.on(path)]:
+        machine.record_erasure(Erasure.INSTALLATION, used)
     machine.partitions.make_system_disk(disk.name)
     if machine.fault("half-installed"):
         return "failed to install the boot loader"

@@ -7,7 +7,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Any
 
-from talos_stacks.simulator.journal import JournalEvent
+from talos_stacks.simulator.journal import Erasure, JournalEvent
 from talos_stacks.simulator.machine import boot, durations, kernel
 from talos_stacks.simulator.machine.api.dispatch import serve
 from talos_stacks.simulator.machine.api.handlers import HANDLERS
@@ -43,6 +43,7 @@ class Machine(MachineState):
     async def delete(self) -> None:
         """Power the machine off and delete it, with its disk."""
         self.simulation.forget(self)
+        self.record_erasure(Erasure.DELETION, [disk.name for disk in self.hardware.disks])
         self.record(JournalEvent.DELETED)
         await self.power_off()
         shutil.rmtree(self.directory, ignore_errors=True)
@@ -54,6 +55,7 @@ class Machine(MachineState):
         disks = [replace(system, size=attached[0].size)]
         for disk in current:
             if disk.identity in self._attached and disk.identity not in pending:
+                self.record_erasure(Erasure.DETACHMENT, [disk.name])
                 self.partitions.wipe_disks([disk.name])
             else:
                 disks.append(replace(pending.pop(disk.identity, disk), name=disk.name))
@@ -108,8 +110,24 @@ class Machine(MachineState):
         self.stage = "booting"
         if self.fault("etcd-lost"):
             self.wipe_etcd()
+        if self.fault("disks-swap"):
+            self._swap_disk_names()
         await self.simulation.clock.sleep(durations.BOOT + self.fault_value("reboot-late", "seconds"))
         self.record(JournalEvent.BOOT, version=self.version)
+
+    def _swap_disk_names(self) -> None:
+        """Give two disks each other's paths, and end the fault. It waits for a boot at which both disks exist."""
+        disks = self.hardware.disks
+        positions = [int(self.fault_value("disks-swap", key)) for key in ("first", "second")]
+        if max(positions) >= len(disks):
+            return
+        first, second = (disks[position].name for position in positions)
+        paths = {first: second, second: first}
+        renamed = tuple(replace(disk, name=paths.get(disk.name, disk.name)) for disk in disks)
+        self.hardware = replace(self.hardware, disks=renamed)
+        self.partitions.rename_disks(paths)
+        self.record(JournalEvent.DISKS_SWAPPED, disks=[first, second])
+        self.simulation.faults.clear(self.name, "disks-swap")
 
     async def _halt(self) -> None:
         """Halt as an ISO with ``talos.halt_if_installed`` does. Without a BMC, clearing the fault wipes the disk."""

@@ -5,7 +5,7 @@ from collections.abc import Collection
 from pathlib import Path
 
 from talos_stacks.simulator.image_factory.schematic import kernel_arguments_in
-from talos_stacks.simulator.journal import JournalEvent
+from talos_stacks.simulator.journal import Details, Erasure, JournalEvent
 from talos_stacks.simulator.machine import kernel
 from talos_stacks.simulator.machine.block.partitions import Partitions
 from talos_stacks.simulator.machine.block.volume_config import SYSTEM_VOLUMES
@@ -94,11 +94,33 @@ class MachineState(PoweredMachine):
         """Return why an image cannot be pulled, or an empty string."""
         return f"{image}: not found" if self.fault("image-missing") else self.simulation.registry.pull_error(image)
 
-    def wipe(self, disks: Collection[str] = ()) -> None:
-        """Erase Talos from ``disks``, or else from every disk with a system volume (Talos's ``GetSystemDiskPaths``)."""
-        self.partitions.wipe_disks(
-            disks or {partition.disk for partition in self.partitions if partition.label in SYSTEM_VOLUMES}
+    def identity(self, settings: Settings) -> Details:
+        """Return the journal fields that say which node a configuration makes of this machine, if any."""
+        if not settings.complete:
+            return Details(cluster_name="", hostname="")
+        return Details(cluster_name=settings.cluster_name, hostname=settings.hostname or self.hardware.default_hostname)
+
+    def record_erasure(self, how: Erasure, disks: Collection[str], labels: Collection[str] = ()) -> None:
+        """Record that ``disks`` are about to be erased, or only their partitions with ``labels``."""
+        erased = [disk for disk in self.hardware.disks if disk.name in disks]
+        details = Details(
+            what=how,
+            uuid=self.hardware.uuid,
+            disks=[disk.name for disk in erased],
+            serials=[disk.serial for disk in erased],
+            labels=sorted(labels),
         )
+        stored = parse_config(self.disk.configuration) if self.disk.configuration else Settings(())
+        self.record(JournalEvent.ERASED, **details | self.identity(stored))
+
+    @property
+    def system_disks(self) -> set[str]:
+        """The paths of the disks with a system volume (Talos's ``GetSystemDiskPaths``)."""
+        return {partition.disk for partition in self.partitions if partition.label in SYSTEM_VOLUMES}
+
+    def wipe(self, disks: Collection[str] = ()) -> None:
+        """Erase Talos from ``disks``, or else from the system disks."""
+        self.partitions.wipe_disks(disks or self.system_disks)
         self.disk = SystemDisk()
         self.cluster = self.role = ""
         self.wiring = self.first_wiring = None

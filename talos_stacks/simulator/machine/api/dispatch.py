@@ -41,6 +41,13 @@ class Call:
 
 RpcHandler = Callable[[Call], Awaitable[Message]] | Callable[[Call], AsyncIterator[Message]]
 _LIFECYCLE_SERVICES = ("/machine.LifecycleService/", "/machine.ImageService/")
+_WRITES = frozenset(
+    {
+        *("ApplyConfiguration", "Bootstrap", "Reboot", "Shutdown", "ServiceRestart", "Reset", "BlockDeviceWipe"),
+        *("ImagePull", "Pull", "Upgrade", "Rollback", "EtcdRemoveMemberByID", "EtcdLeaveCluster"),
+        *("EtcdForfeitLeadership", "EtcdRecover", "EtcdDefragment", "EtcdAlarmDisarm"),
+    }
+)
 METHODS: Mapping[str, Handler] = {
     path: handler
     for module in (machine_grpc, storage_grpc, cluster_grpc, image_grpc, lifecycle_grpc, cosi_grpc)
@@ -75,7 +82,7 @@ async def _handle(session: BootSession, path: str, implementation: RpcHandler | 
         if lost and not drops_response:
             return _abort_connection(stream)
         await session.clock.sleep(machine.fault_value("delay", "seconds"))
-        await _respond(session, path, implementation, stream)
+        await _respond(session, path, implementation, stream, extra)
         if lost:
             _abort_connection(stream)
     except GRPCError as error:
@@ -90,8 +97,9 @@ async def _handle(session: BootSession, path: str, implementation: RpcHandler | 
 
 
 async def _respond(
-    session: BootSession, path: str, implementation: RpcHandler | None, stream: Stream[Any, Any]
+    session: BootSession, path: str, implementation: RpcHandler | None, stream: Stream[Any, Any], details: Details
 ) -> None:
+    """Answer or relay a call. For a write to this machine, add who received it to the journal's ``details``."""
     roles = _roles(session, stream)
     chunks = tuple([chunk async for chunk in stream])
     if not chunks:
@@ -106,6 +114,8 @@ async def _respond(
     _authorize(session, path, roles)
     if implementation is None:
         raise GRPCError(Status.UNIMPLEMENTED, f"method {path.rpartition('/')[2]} is not simulated")
+    if path.rpartition("/")[2] in _WRITES and not getattr(chunks[0], "dry_run", False):
+        details.update(Details(writes=True) | session.machine.identity(session.settings))
     result = implementation(Call(session, chunks[0], roles, chunks))
     if inspect.isawaitable(result):
         return await stream.send_message(await result)

@@ -7,7 +7,7 @@ from grpclib import GRPCError, Status
 
 from talos_stacks.clients.talos.gen import machine_pb2
 from talos_stacks.clients.talos.gen.resources_pb2 import VolumeStatusSpec
-from talos_stacks.simulator.journal import JournalEvent
+from talos_stacks.simulator.journal import Erasure, JournalEvent
 from talos_stacks.simulator.machine import drain, releases, sequences
 from talos_stacks.simulator.machine.api.dispatch import Call, RpcHandler
 from talos_stacks.simulator.machine.boot_session import BootSession
@@ -42,6 +42,7 @@ async def _reset(session: BootSession, request: machine_pb2.ResetRequest, labels
             return await session.fail_sequence(f"failed to leave cluster: {error}", actor)
     session.simulation.discovery.remove(machine.hardware.uuid)
     await session.stop_services()
+    machine.record_erasure(Erasure.RESET, _erased_disks(session, request, labels), labels)
     if labels:
         _wipe(session, labels)
     elif request.mode != machine_pb2.ResetRequest.USER_DISKS:
@@ -50,6 +51,16 @@ async def _reset(session: BootSession, request: machine_pb2.ResetRequest, labels
     # Talos v1.13.9, v1alpha1_sequencer.go: only a reset of single partitions uses kexec, and it has no mode.
     reboot = REBOOT if labels else POWER_CYCLE
     return session.end(reboot if request.reboot else SHUTDOWN, actor)
+
+
+def _erased_disks(session: BootSession, request: machine_pb2.ResetRequest, labels: frozenset[str]) -> set[str]:
+    machine = session.machine
+    disks = set(request.user_disks_to_wipe)
+    if labels:
+        disks |= {partition.disk for partition in machine.partitions if partition.label in labels}
+    elif request.mode != machine_pb2.ResetRequest.USER_DISKS:
+        disks |= machine.system_disks
+    return disks
 
 
 def _check_user_disks(session: BootSession, request: machine_pb2.ResetRequest) -> None:

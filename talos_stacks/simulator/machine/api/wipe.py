@@ -5,6 +5,7 @@ from collections.abc import Mapping
 from grpclib import GRPCError, Status
 
 from talos_stacks.clients.talos.gen import storage_pb2
+from talos_stacks.simulator.journal import Erasure
 from talos_stacks.simulator.machine import releases
 from talos_stacks.simulator.machine.api.dispatch import Call, RpcHandler
 from talos_stacks.simulator.machine.apid.roles import ADMIN
@@ -19,6 +20,7 @@ async def wipe_block_devices(call: Call) -> storage_pb2.BlockDeviceWipeResponse:
     if not session.configured and releases.minor(session.entry.version) < releases.MAINTENANCE_WIPE:
         raise GRPCError(Status.UNIMPLEMENTED, "API is not implemented in maintenance mode")
     paths = [_validate(session, device) for device in call.request.devices]
+    machine.record_erasure(Erasure.WIPE, paths)
     if machine.partitions.system_disk in paths:
         machine.wipe(paths)
     else:

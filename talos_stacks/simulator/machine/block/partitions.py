@@ -1,6 +1,6 @@
 """The partitions on a machine's disks, which survive reboots. Free space is never fragmented."""
 
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass
 from itertools import count
 
@@ -77,6 +77,11 @@ class Partitions:
         self.wipe_disks([disk, self.system_disk])
         for label, size, filesystem in _BOOT_PARTITIONS:
             self.add(disk, label, size).filesystem = filesystem
+
+    def rename_disks(self, paths: Mapping[str, str]) -> None:
+        """Follow disks to their new paths."""
+        for partition in self:
+            partition.disk = paths.get(partition.disk, partition.disk)
 
     def drop(self, labels: Collection[str]) -> None:
         """Delete partitions, as wiping a volume does (internal/pkg/partition/wipe.go)."""

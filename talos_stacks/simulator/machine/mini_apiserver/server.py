@@ -7,7 +7,7 @@ from typing import Any
 
 from talos_stacks.machinery.pki import CLIENT_AUTH, SERVER_AUTH
 from talos_stacks.ports import KUBERNETES_API_PORT
-from talos_stacks.simulator.journal import JournalEvent
+from talos_stacks.simulator.journal import Details, JournalEvent
 from talos_stacks.simulator.machine import durations
 from talos_stacks.simulator.machine.context import BootContext
 from talos_stacks.simulator.machine.etcd_client import EtcdError
@@ -144,7 +144,18 @@ class KubeApi:
         container = self.containers.get(API_SERVER)
         directives = dict(container.pod.flags).get("strict-transport-security-directives") if container else None
         response = await self._route(request)
+        self._record_write(request, response)
         return replace(response, headers={"strict-transport-security": directives}) if directives else response
+
+    def _record_write(self, request: Request, response: Response) -> None:
+        """Record a user's request that may have changed something. Kubelets are not users."""
+        path = request.path.partition("?")[0]
+        is_read = request.method == "GET" or path in rbac.REVIEWS or "dryRun" in request.query
+        if is_read or not request.name or request.name.startswith("system:node:"):
+            return
+        session = self._session
+        details = Details(method=f"{request.method} {path}", code=response.status, writes=True)
+        session.record(JournalEvent.CALL, **details | session.machine.identity(session.settings))
 
     async def _route(self, request: Request) -> Response:
         path = request.path.partition("?")[0]
