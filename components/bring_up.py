@@ -12,6 +12,7 @@ from pulumiverse_talos import cluster, machine
 
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.clients.talos.kubernetes import with_server
+from talos_stacks.deployed.state import MIGRATED, DeployedState
 from talos_stacks.health.polling import WaitOptions
 from talos_stacks.lifecycle.node.task_inputs import ControlPlanes
 from talos_stacks.machineconfig.provenance.lookup import SourceLookup
@@ -40,7 +41,6 @@ from .rollout.etcd_backup import kubernetes_snapshot_gate
 from .rollout.first_manifests import wait_for_first_manifests
 from .rollout.hooks import Rollout
 from .rollout.migration_order import MigrationOrder
-from .state.deployed import MIGRATED, DeployedState
 from .state.previous import StateReader
 
 _merge_hooks = pulumi.ResourceHookBinding.merge
@@ -167,7 +167,7 @@ class _Children:
             if topology.talos_access:
                 resources.append(self._add_talos_access(manifests))
         kubeconfig = self._add_kubeconfig([*resources, *registry.applies.values(), *registry.memberships.values()])
-        # The next update reads these facts, which are in no machine config. See state/deployed.py.
+        # The next update reads these facts, which are in no machine config. See DeployedState.
         self._parent.register_outputs(
             {
                 "contract": str(topology.versions.contract),

@@ -11,6 +11,7 @@ from typing import Any, TypedDict
 import pulumi
 import pulumiverse_talos as talos
 
+from talos_stacks.deployed.state import DeployedState, is_rotation_due
 from talos_stacks.internal_variables import CHECK_DELETION, ONLY_STATE
 from talos_stacks.lifecycle.address_move.spec import Move
 from talos_stacks.lifecycle.node.blank_machines import blank_machines
@@ -61,7 +62,6 @@ from .sdk_patches import run_blocking
 from .secrets_rotation import SecretsRotation
 from .state.address_mapping import AddressMapping
 from .state.cert_renewal import CertRenewal
-from .state.deployed import DeployedState, is_rotation_due
 from .state.failed_creates import replace_failed_creates
 from .state.failed_updates import require_refresh_after_failure
 from .state.previous import PreviousState, StateReader, renamed_cluster_error

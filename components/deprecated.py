@@ -8,6 +8,7 @@ import pulumi
 
 from talos_stacks.clients.talos import ApplyMode, Code, Credentials, TalosError, address_map
 from talos_stacks.clients.talos.errors import NO_RESPONSE
+from talos_stacks.deployed.state import DeployedState
 from talos_stacks.health.conditions import Unmet
 from talos_stacks.health.polling import WaitOptions, poll_until
 from talos_stacks.machineconfig import Patch, Schematic
@@ -31,7 +32,6 @@ from .rollout.amendment import Amendment
 from .rollout.dependencies import NodeOrder
 from .rollout.upgrade_config import with_extensions
 from .state.address_mapping import AddressMapping
-from .state.deployed import DeployedState
 
 PATCHES = PROJECT / "patches"
 _NEEDS_REBOOT = "can't be applied in immediate mode"

@@ -6,6 +6,7 @@ from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 import pulumi
 
 from talos_stacks.clients.talos import Credentials
+from talos_stacks.deployed.state import DeployedState
 from talos_stacks.findings import join_names
 from talos_stacks.lifecycle.address_move.spec import MANUAL, Move
 from talos_stacks.lifecycle.errors import OperationError
@@ -15,7 +16,6 @@ from talos_stacks.topology import Node, Topology
 
 from .nodes.base import ProvisionedNode
 from .rollout.machine_change import PowerBehavior
-from .state.deployed import DeployedState
 
 Provision = Callable[[Node, pulumi.ResourceHookBinding], ProvisionedNode]
 """Registers a node's machine with these hooks."""

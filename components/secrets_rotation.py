@@ -10,6 +10,7 @@ from pulumiverse_talos import machine
 
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.clients.talos.kubernetes import Identity
+from talos_stacks.deployed.state import DeployedState
 from talos_stacks.lifecycle.rollout.order import by_zone
 from talos_stacks.lifecycle.rotation.spec import ALREADY_ROTATED, CA_KINDS, KINDS
 from talos_stacks.machinery import Bundle, KeyPair
@@ -19,7 +20,6 @@ from talos_stacks.topology import Topology
 from .machine_secrets import MachineSecrets
 from .providers import PACKAGE
 from .resources.node import route_config
-from .state.deployed import DeployedState
 
 Pair = dict[str, str]
 """``crt`` and ``key`` in PEM format. A client pair is empty while the original client certificate is still valid."""

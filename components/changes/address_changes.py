@@ -4,13 +4,13 @@ from collections.abc import Iterator
 from ipaddress import ip_address
 from urllib.parse import urlsplit
 
+from talos_stacks.deployed.state import InstalledTalos, is_rotation_due
 from talos_stacks.findings import Finding
 from talos_stacks.lifecycle.address_move.spec import MANUAL, Move
 from talos_stacks.lifecycle.rollout.steps import PLAN_NOTE
 from talos_stacks.machineconfig.address_move import has_static_address
 from talos_stacks.machineconfig.config_images import kubernetes_images
 
-from ..state.deployed import InstalledTalos, is_rotation_due
 from .change import StackChange
 
 _SUCCESSOR = "add a node at the new address, move the local volumes' data there, and then retire this one"

@@ -3,6 +3,7 @@
 from dataclasses import dataclass, field
 from functools import cached_property
 
+from talos_stacks.deployed.state import AppliedConfig, DeployedState
 from talos_stacks.lifecycle.address_move.spec import Move
 from talos_stacks.machineconfig import Plan
 from talos_stacks.machineconfig.final_config import FinalConfig, build_final_config
@@ -10,7 +11,6 @@ from talos_stacks.migration.secrets_source import SecretsSource
 from talos_stacks.topology import Node, Topology
 
 from ..nodes.base import PlatformModule
-from ..state.deployed import AppliedConfig, DeployedState
 
 
 @dataclass(frozen=True)

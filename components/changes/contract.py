@@ -2,13 +2,13 @@
 
 from collections.abc import Iterator
 
+from talos_stacks.deployed.state import AppliedConfig
 from talos_stacks.findings import Finding
 from talos_stacks.machineconfig.contracts.meaning import format_for, format_of
 from talos_stacks.releases.versions import Contract, image_version, parse_tag, read_contract
 from talos_stacks.topology.contract_raise import proven_since
 
 from ..messages import node_list
-from ..state.deployed import AppliedConfig
 from .change import StackChange
 
 _KEY = ("versions", "contract")

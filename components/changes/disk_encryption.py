@@ -2,11 +2,11 @@
 
 from collections.abc import Iterator
 
+from talos_stacks.deployed.state import AppliedConfig
 from talos_stacks.findings import NOTHING, Finding
 from talos_stacks.machineconfig.immutable_fields import changed_bootstrap_fields
 from talos_stacks.topology import Node
 
-from ..state.deployed import AppliedConfig
 from .change import StackChange
 
 _LUKS = "luks2"

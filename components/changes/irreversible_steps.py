@@ -3,12 +3,12 @@
 from collections.abc import Collection, Iterator, Mapping
 
 from talos_stacks.clients.talos.kubernetes_images import tag
+from talos_stacks.deployed.state import AppliedConfig, InstalledTalos, kubernetes_images
 from talos_stacks.lifecycle.rotation.spec import KINDS
 from talos_stacks.machinery.encryption import provider_names
 from talos_stacks.releases.versions import ImageRef, read_contract
 from talos_stacks.topology import Node
 
-from ..state.deployed import AppliedConfig, InstalledTalos, kubernetes_images
 from .change import StackChange
 from .untested_versions import untested_upgrades
 

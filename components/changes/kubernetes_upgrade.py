@@ -4,6 +4,7 @@ from collections import defaultdict
 from collections.abc import Iterator, Mapping
 
 from talos_stacks.clients.talos.kubernetes_images import CONTROL_PLANE, Argument, arguments, tag
+from talos_stacks.deployed.state import kubernetes_images
 from talos_stacks.findings import Finding, join_names, plural
 from talos_stacks.lifecycle.rollout.order import RolloutOrder
 from talos_stacks.lifecycle.rollout.steps import PLAN_NOTE
@@ -13,7 +14,6 @@ from talos_stacks.releases.versions import Contract, Version, image_version, par
 from talos_stacks.topology import Node
 
 from ..messages import node_list
-from ..state.deployed import kubernetes_images
 from .change import StackChange
 
 _PATH = ("versions", "kubernetes")

@@ -14,7 +14,7 @@ _MANUAL = "docs/how-to/migrate-from-kubeadm.md#go-back"
 
 def check_section_removed(change: StackChange) -> Iterator[Finding]:
     """Reject removing the ``kubeadm`` section too early, which would make its control planes unknown etcd members."""
-    remaining = sorted(change.state.kubeadm_control_planes - change.state.removed_kubeadm_nodes)
+    remaining = change.state.remaining_kubeadm_control_planes
     if remaining and not change.topology.migration:
         members = "is still a voting etcd member" if len(remaining) == 1 else "are still voting etcd members"
         message = f"is missing, but {join_names(remaining)} {members}"

@@ -2,11 +2,11 @@
 
 from collections.abc import Iterator, Sequence
 
+from talos_stacks.deployed.state import AppliedConfig
 from talos_stacks.findings import NOTHING, Finding, join_names
 from talos_stacks.topology import Node
 
 from ..messages import name_list
-from ..state.deployed import AppliedConfig
 from .change import StackChange
 from .node_removal import describe_removal_steps
 

@@ -3,6 +3,7 @@
 from collections import defaultdict
 from collections.abc import Iterator
 
+from talos_stacks.deployed.state import ConfigImages, kubernetes_images
 from talos_stacks.findings import NOTHING, Finding, Path, join_names
 from talos_stacks.machineconfig import NodeFacts, Plan
 from talos_stacks.machineconfig.final_config import FinalConfig, build_final_config
@@ -11,7 +12,6 @@ from talos_stacks.releases.versions import image_version
 from talos_stacks.topology import Node
 
 from ..messages import node_list
-from ..state.deployed import ConfigImages, kubernetes_images
 from .change import StackChange
 
 _UNPIN = "docs/reference/import.md#unpin-an-earlier-import"

@@ -4,6 +4,7 @@ from collections import defaultdict
 from collections.abc import Iterator
 
 from talos_stacks.clients.talos.kubernetes_images import tag
+from talos_stacks.deployed.state import InstalledTalos
 from talos_stacks.findings import Finding, Path
 from talos_stacks.lifecycle.rollout.order import RolloutOrder
 from talos_stacks.lifecycle.rollout.steps import PLAN_NOTE
@@ -12,7 +13,6 @@ from talos_stacks.releases.versions import parse_tag
 from talos_stacks.topology import Node
 
 from ..messages import api_outage_suffix, node_list
-from ..state.deployed import InstalledTalos
 from .change import StackChange
 
 

@@ -13,6 +13,7 @@ from typing import Any
 
 import pulumi
 
+from talos_stacks.deployed.state import DeployedState
 from talos_stacks.machineconfig.manual_edits import is_revert_requested
 from talos_stacks.machinery.go_formats import parse_go_duration
 from talos_stacks.machinery.identity import certificate_expiry
@@ -20,7 +21,6 @@ from talos_stacks.pulumi_cli.replace_targets import is_targeted, replace_targets
 from talos_stacks.pulumi_state import StateResource, reveal
 from talos_stacks.topology import Node
 
-from ..state.deployed import DeployedState
 from .server import Relay
 from .trust import NodeTrust
 

@@ -4,12 +4,11 @@ Anyone on the network path can pose as such a machine, so nothing that the machi
 """
 
 from talos_stacks.clients.talos import Credentials
+from talos_stacks.deployed.state import DeployedState
 from talos_stacks.health.reconfigure import is_confirmed
 from talos_stacks.lifecycle.node.blank_machines import blank_machines
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.topology import Node, Topology
-
-from ..state.deployed import DeployedState
 
 
 def is_importing(topology: Topology, state: DeployedState) -> bool:

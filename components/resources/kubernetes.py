@@ -4,6 +4,7 @@ from collections.abc import Mapping
 
 import pulumi
 
+from talos_stacks.deployed.state import kubernetes_images
 from talos_stacks.lifecycle.kubernetes_upgrade.spec import KubernetesTarget, NodeImages
 from talos_stacks.lifecycle.rollout.order import RolloutOrder
 from talos_stacks.pulumi_state import tokens
@@ -11,7 +12,6 @@ from talos_stacks.topology import Topology
 
 from ..nodes.base import ProvisionedNode
 from ..providers import deferred
-from ..state.deployed import kubernetes_images
 from .node import machine_input
 
 

@@ -8,6 +8,7 @@ from ipaddress import ip_address
 
 from talos_stacks.clients.kubernetes import KubernetesError
 from talos_stacks.clients.talos import Credentials, NotReady, TalosError
+from talos_stacks.deployed.state import DeployedState
 from talos_stacks.findings import join_names
 from talos_stacks.health.cluster import wait_for_other_control_planes
 from talos_stacks.health.lease import renewal_timeout
@@ -24,7 +25,6 @@ from talos_stacks.machineconfig.firewall import RULE_KIND, RuleSet, with_sources
 from talos_stacks.machinery import parse_configuration
 from talos_stacks.topology import Node, Topology
 
-from ..state.deployed import DeployedState
 from .amendment import Amendment
 from .context import log_progress
 from .dead_member import remove_dead_member

@@ -2,7 +2,7 @@
 
 import pulumi
 
-from ..state.deployed import DeployedState
+from talos_stacks.deployed.state import DeployedState
 
 _AUTO = "auto"
 _PROVIDER_MODES = {"auto": _AUTO, "reboot": _AUTO, "no_reboot": "no_reboot", "staged": "staged"}

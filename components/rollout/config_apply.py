@@ -2,6 +2,7 @@
 
 import pulumi
 
+from talos_stacks.deployed.state import ConfigImages
 from talos_stacks.health import vip
 from talos_stacks.lifecycle.node.spec import NodeRef, Outage
 from talos_stacks.lifecycle.node.task_inputs import outage_fields
@@ -11,7 +12,6 @@ from talos_stacks.machineconfig.manual_edits import is_revert_requested
 from talos_stacks.topology import Node
 
 from ..changes.config_impact import ApplyInputs, config_in
-from ..state.deployed import ConfigImages
 from .context import NodeTurn, RolloutContext, RolloutPart
 from .image_drift import check_image_drift
 

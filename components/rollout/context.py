@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 import pulumi
 
 from talos_stacks import progress
+from talos_stacks.deployed.state import DeployedState
 from talos_stacks.health.polling import WaitOptions
 from talos_stacks.lifecycle.node.spec import PriorState
 from talos_stacks.lifecycle.rollout.health import GetCredentials
@@ -14,7 +15,6 @@ from talos_stacks.lifecycle.rollout.steps import Step, StepKind
 from talos_stacks.machineconfig.provenance.lookup import SourceLookup
 from talos_stacks.topology import KubeadmNode, Node, Topology
 
-from ..state.deployed import DeployedState
 from .registry import NodeRegistry
 
 

@@ -10,6 +10,7 @@ from itertools import islice, takewhile
 
 import pulumi
 
+from talos_stacks.deployed.state import DeployedState
 from talos_stacks.lifecycle.rollout.order import RolloutOrder
 from talos_stacks.lifecycle.rollout.steps import StepKind
 from talos_stacks.lifecycle.rollout.unhealthy_first import HEAD_START, HealthSurvey
@@ -20,7 +21,6 @@ from talos_stacks.pulumi_state import StateResource, tokens, urn_type
 from talos_stacks.topology import Node, Topology
 
 from ..sdk_patches import parallel_steps
-from ..state.deployed import DeployedState
 from .hooks import Rollout
 from .registry import wait_for_steps
 from .replacement_order import ReplacementOrder

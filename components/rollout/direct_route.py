@@ -4,12 +4,12 @@ from collections.abc import Collection
 
 import pulumi
 
+from talos_stacks.deployed.state import DeployedState
 from talos_stacks.health.reconfigure import is_confirmed
 from talos_stacks.lifecycle.node.direct_route import describe_missing_route, without_direct_route
 from talos_stacks.topology import Topology
 
 from ..relay.trust import NodeTrust
-from ..state.deployed import DeployedState
 from .etcd_backup import admin_candidates
 
 

@@ -10,6 +10,7 @@ import pulumi
 
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.clients.talos.pool import Addressable
+from talos_stacks.deployed.state import DeployedState
 from talos_stacks.health.polling import WaitOptions
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.snapshots.errors import SnapshotError
@@ -19,7 +20,6 @@ from talos_stacks.topology import Topology
 from ..changes.irreversible_steps import KUBERNETES_UPGRADE, MIGRATION, TALOS_UPGRADE
 from ..project_folder import project_folder
 from ..registry import current_program
-from ..state.deployed import DeployedState
 from .context import log_progress
 
 _GATED_STEPS = frozenset((MIGRATION, TALOS_UPGRADE, KUBERNETES_UPGRADE))

@@ -9,6 +9,7 @@ import pulumi
 from talos_stacks import progress
 from talos_stacks.clients.talos import Code, NotReady, TalosError
 from talos_stacks.clients.talos.pool import ClientPool
+from talos_stacks.deployed.state import InstalledTalos
 from talos_stacks.health.conditions import API_RESPONDS, Unmet, in_maintenance
 from talos_stacks.health.polling import label, poll_until
 from talos_stacks.health.try_mode import settled_configs
@@ -16,7 +17,6 @@ from talos_stacks.once import Once
 from talos_stacks.topology import Node
 
 from ..relay.trust import NodeTrust
-from ..state.deployed import InstalledTalos
 from .context import RolloutContext, RolloutPart
 
 if TYPE_CHECKING:

@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING
 import pulumi
 
 from talos_stacks.clients.talos import Credentials
+from talos_stacks.deployed.state import DeployedState
 from talos_stacks.health.cluster import wait_to_join
 from talos_stacks.health.polling import WaitOptions
 from talos_stacks.lifecycle.node.blank_machines import blank_machines
@@ -33,7 +34,6 @@ from talos_stacks.topology import KubeadmNode, Node, Topology
 
 from ..changes.config_impact import config_in
 from ..relay.trust import NodeTrust
-from ..state.deployed import DeployedState
 from .config_apply import ConfigApplySteps
 from .context import RolloutContext, log_progress
 from .dead_member import remove_dead_member

@@ -7,6 +7,7 @@ from collections.abc import Sequence
 import pulumi
 
 from talos_stacks.clients.talos import Credentials, TalosError
+from talos_stacks.deployed.state import DeployedState
 from talos_stacks.health.polling import WaitOptions, label
 from talos_stacks.lifecycle.node.blank_machines import blank_machines
 from talos_stacks.machineconfig import NodeFacts
@@ -14,7 +15,6 @@ from talos_stacks.migration.talos.drift import RunningNode, config_differences, 
 from talos_stacks.once import Once
 from talos_stacks.topology import Node, Topology
 
-from ..state.deployed import DeployedState
 from .hooks import Rollout
 
 CHANGE_IMPORTED = "TALOS_STACKS_CHANGE_IMPORTED"

@@ -3,6 +3,7 @@
 from collections.abc import Collection
 from dataclasses import astuple, replace
 
+from talos_stacks.deployed.state import DeployedState
 from talos_stacks.lifecycle.rollout.plan import Desired, NodeState, plan_rollout, upgrades_kubernetes
 from talos_stacks.lifecycle.rollout.steps import RolloutPlan, StepKind
 from talos_stacks.machineconfig.config_images import kubernetes_images
@@ -12,7 +13,6 @@ from talos_stacks.once import Once
 from talos_stacks.releases.versions import image_version
 from talos_stacks.topology import Node, Topology
 
-from ..state.deployed import DeployedState
 from .registry import NodeRegistry
 
 

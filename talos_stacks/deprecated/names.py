@@ -6,9 +6,7 @@ _REGROUPED = {
         "manifests new preview render replace reset rotate_ca rotate_token schema status take update wipe"
     ),
     ("cli", "cli.project"): ("all_stacks foundations keys projectfile revisions stack stackfile texts write_files"),
-    ("cli", "cli.deployed"): (
-        "audit backend cluster_context labs leftovers plugins pulumi rotation_state running_configs state"
-    ),
+    ("cli", "cli.deployed"): ("audit backend cluster_context labs leftovers plugins pulumi running_configs state"),
     ("cli", "cli.configs"): ("compare difference render_input render_output rendered_configs secrets_file"),
     ("cli", "cli.output"): ("confirm diagram html_report table terminal"),
     ("simulator", "simulator.rehearsal"): (
@@ -41,6 +39,9 @@ MODULES = {
         for name in ("compatibility", "kubernetes_removals", "talos_features", "versions")
     },
     "talos_stacks.cli.commands.preview.batches": "talos_stacks.cli.commands.preview.rollout",
+    "talos_stacks.cli.deployed.rotation_state": "talos_stacks.deployed.rotation_state",
+    "talos_stacks.cli.rotation_state": "talos_stacks.deployed.rotation_state",
+    "talos_stacks.components.state.deployed": "talos_stacks.deployed.state",
     "talos_stacks.git_ignore": "talos_stacks.project.git_ignore",
     "talos_stacks.key_readers": "talos_stacks.project.key_readers",
     "talos_stacks.project_lock": "talos_stacks.project.lock",
@@ -53,7 +54,7 @@ MODULES = {
     "components.nodes.shape": "talos_stacks.components.nodes.base",
     "components.nodes.sick_first": "talos_stacks.lifecycle.rollout.unhealthy_first",
     "components.order": "talos_stacks.components.rollout.dependencies",
-    "components.record": "talos_stacks.components.state.deployed",
+    "components.record": "talos_stacks.deployed.state",
     "components.renewal": "talos_stacks.components.state.cert_renewal",
     "components.sdk": "talos_stacks.components.sdk_patches",
     "components.takeover": "talos_stacks.components.rollout.migration_order",
@@ -150,11 +151,11 @@ NAMES = {
     "components.plan.contradictions": "talos_stacks.components.plan.check_environment",
     "components.plan.described": "talos_stacks.components.plan.read_config_object",
     "components.plan.refuse": "talos_stacks.components.plan.validation_error",
-    "components.record.Applied": "talos_stacks.components.state.deployed.AppliedConfig",
-    "components.record.Images": "talos_stacks.components.state.deployed.ConfigImages",
-    "components.record.Record": "talos_stacks.components.state.deployed.DeployedState",
-    "components.record.Running": "talos_stacks.components.state.deployed.InstalledTalos",
-    "components.record.TAKEN_OVER": "talos_stacks.components.state.deployed.MIGRATED",
+    "components.record.Applied": "talos_stacks.deployed.state.AppliedConfig",
+    "components.record.Images": "talos_stacks.deployed.state.ConfigImages",
+    "components.record.Record": "talos_stacks.deployed.state.DeployedState",
+    "components.record.Running": "talos_stacks.deployed.state.InstalledTalos",
+    "components.record.TAKEN_OVER": "talos_stacks.deployed.state.MIGRATED",
     "components.takeover.Takeover": "talos_stacks.components.rollout.migration_order.MigrationOrder",
     "components.turns.Gate": "talos_stacks.lifecycle.rollout.scheduler.NodeStep",
     "components.turns.Turns": "talos_stacks.lifecycle.rollout.scheduler.RolloutScheduler",
@@ -201,6 +202,7 @@ NAMES = {
     "talos_stacks.cli.state.replacement_urns": "talos_stacks.cli.deprecated.replacement_urns",
     "stackfile.without_cluster": "talos_stacks.topology.stackfile.missing_cluster_error",
     "talos_stacks.cli.doctor.platforms.base.Problem": "talos_stacks.cli.commands.doctor.platforms.base.PlatformProblem",
+    "talos_stacks.cli.deployed.state.State": "talos_stacks.deprecated.retired_state.State",
     "talos_stacks.cli.foundations.foundation_errors": "talos_stacks.deprecated.retired.foundation_errors",
     "talos_stacks.cli.import_.rendered.machines_from_config": "talos_stacks.deprecated.retired.machines_from_config",
     "talos_stacks.cli.import_.rendered.read_yaml_map": "talos_stacks.deprecated.retired.read_yaml_map",
@@ -238,9 +240,7 @@ NAMES = {
     "talos_stacks.components.rollout.extension_config.configure_extensions": (
         "talos_stacks.components.deprecated.configure_extensions"
     ),
-    "talos_stacks.components.secrets_rotation.is_rotation_due": (
-        "talos_stacks.components.state.deployed.is_rotation_due"
-    ),
+    "talos_stacks.components.secrets_rotation.is_rotation_due": ("talos_stacks.deployed.state.is_rotation_due"),
     "talos_stacks.components.state.endpoint_migration.EndpointMigration": (
         "talos_stacks.components.deprecated.EndpointMigration"
     ),

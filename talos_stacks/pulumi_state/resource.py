@@ -53,6 +53,8 @@ class StateResource:
     """Whether a replacement has deleted it, and has yet to create its successor."""
     created: str = ""
     """When Pulumi created or last replaced it, in RFC 3339 format. Empty if the state does not say."""
+    is_imported: bool = False
+    """Whether the program imported it."""
 
     @classmethod
     def of(cls, entry: Resource) -> "StateResource":
@@ -78,6 +80,7 @@ class StateResource:
             is_superseded=bool(entry.get("delete")),
             is_pending_replacement=bool(entry.get("pendingReplacement")),
             created=entry.get("created") or "",
+            is_imported=bool(entry.get("importID")),
         )
 
     @property

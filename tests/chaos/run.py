@@ -17,12 +17,12 @@ import pulumi
 from talos_stacks.components.resources.node import talos_installation
 from talos_stacks.components.rollout.address_moves import AddressMoves
 from talos_stacks.components.rollout.hooks import Rollout
-from talos_stacks.components.state.deployed import AppliedConfig, DeployedState, InstalledTalos
 
 from talos_stacks.cli.commands.preview.json_format import plan_json
 from talos_stacks.clients.kubernetes import Client, nodes
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.clients.talos.pool import ClientPool
+from talos_stacks.deployed.state import AppliedConfig, DeployedState, InstalledTalos
 from talos_stacks.health.polling import WaitOptions
 from talos_stacks.lifecycle.node.kubernetes_node import ready_api
 from talos_stacks.lifecycle.node.spec import NodeRef

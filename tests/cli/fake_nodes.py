@@ -6,11 +6,12 @@ from pathlib import Path
 
 from talos_stacks.cli.configs.rendered_configs import prepare
 from talos_stacks.cli.deployed.running_configs import RunningConfig
-from talos_stacks.cli.deployed.state import State
 from talos_stacks.cli.project.stackfile import StackFile, read
 from talos_stacks.clients.talos import Credentials
+from talos_stacks.deployed.state import DeployedState
 from talos_stacks.machinery import Bundle
 from talos_stacks.topology import Node
+from tests.cli.states import deployed_state
 
 
 @dataclass
@@ -23,9 +24,9 @@ class FakeNodes:
     secrets: dict[str, str] = field(default_factory=dict)
     texts: dict[str, str] = field(default_factory=dict)
 
-    def state(self, stack: StackFile) -> State:
+    def state(self, stack: StackFile) -> DeployedState:
         """Return the stack's state, with the current secrets."""
-        return State(self.bundle, self.credentials, dict(self.secrets))
+        return deployed_state(self.bundle, self.credentials, dict(self.secrets))
 
     def apply(self) -> None:
         """Give every node the machine config that the files render to now."""

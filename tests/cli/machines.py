@@ -4,18 +4,19 @@ import asyncio
 import io
 import json
 from contextlib import redirect_stderr, redirect_stdout
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
 import pytest
 import yaml
 
-from talos_stacks.cli.deployed import state
 from talos_stacks.cli.main import main
+from talos_stacks.deployed.state import AppliedConfig
 from talos_stacks.lifecycle.snapshots import keys
 from talos_stacks.machinery import client_certificate, talosconfig
 from talos_stacks.simulator.machine.etcd_client import EtcdClient
+from tests.cli.states import deployed_state
 from tests.simulator.machine.lab import Lab
 
 IDENTITY = keys.new_identity()
@@ -67,12 +68,19 @@ class Commands:
         self.config["snapshotIdentity"] = IDENTITY
 
     def patch_state(self, monkeypatch: pytest.MonkeyPatch) -> None:
-        """Make the commands read the fake state."""
-        credentials = self.lab.credentials()
-        stack_state = state.State(self.lab.secrets, credentials, self.config, client_certificate=credentials.crt)
+        """Make the commands read a state in which the nodes of the stack file are deployed as they are now."""
+        nodes = {node["name"]: self._applied(node) for node in self.cluster["nodes"]}
+        without_nodes = deployed_state(self.lab.secrets, self.lab.credentials(), self.config)
+        stack_state = replace(without_nodes, nodes=nodes, memberships=frozenset(nodes), is_bootstrapped=True)
         monkeypatch.setattr("talos_stacks.cli.deployed.state.read", lambda _: stack_state)
         monkeypatch.setenv("NO_COLOR", "1")
         monkeypatch.setenv("XDG_STATE_HOME", str(self.folder / "state"))
+
+    def _applied(self, node: dict[str, str]) -> AppliedConfig:
+        name = node["name"]
+        text = f"machine:\n    type: {node['role']}\n    network:\n        hostname: {name}\n"
+        text += f"cluster:\n    clusterName: {self.cluster['name']}\n"
+        return AppliedConfig(f"::::::{name}", node["address"], f"version: v1alpha1\n{text}")
 
     async def write_talosconfig(self, role: str = "os:reader") -> Path:
         """Write a talosconfig with a role, and return its path."""

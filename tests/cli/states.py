@@ -1,9 +1,13 @@
-"""Pulumi states as the CLI exports them."""
+"""Pulumi states as the CLI exports them, and as the commands read them."""
 
 import base64
 import json
+from dataclasses import replace
 from typing import Any
 
+from talos_stacks.clients.talos import Credentials
+from talos_stacks.deployed.secrets import DeployedSecrets
+from talos_stacks.deployed.state import AppliedConfig, DeployedState
 from talos_stacks.machinery import Bundle, KeyPair
 
 SIGNATURE = "4dabf18193072939515e22adb298388d"
@@ -54,3 +58,17 @@ def exported(bundle: Bundle, client: KeyPair) -> dict[str, Any]:
         {"type": "talos:machine/secrets:Secrets", "outputs": outputs},
     ]
     return {"version": 3, "deployment": {"resources": resources}}
+
+
+def deployed_state(bundle: Bundle, credentials: Credentials, config=None) -> DeployedState:
+    """Return a state that has secrets, and no nodes."""
+    secrets = DeployedSecrets(bundle, credentials, credentials.crt)
+    return DeployedState(secrets=secrets, config={} if config is None else config)
+
+
+def with_configs(state: DeployedState, configs: dict[str, str]) -> DeployedState:
+    """Return the state with these nodes and applied configs. A node that it has keeps its address."""
+    nodes = {
+        name: AppliedConfig(f"::::::{name}", state.addresses.get(name, ""), text) for name, text in configs.items()
+    }
+    return replace(state, nodes=nodes)

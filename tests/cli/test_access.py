@@ -15,6 +15,7 @@ from talos_stacks.cli.deployed import audit, state
 from talos_stacks.cli.main import main
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.machinery import Bundle, generate_secrets
+from tests.cli.states import deployed_state
 from tests.compatibility.pins import assert_pinned_keys
 from tests.projects import files_added_by_git
 
@@ -25,7 +26,7 @@ SECRETS = generate_secrets("v1.6")
 def folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     """Use a temporary state directory for the audit log, and a fake Pulumi state."""
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
-    monkeypatch.setattr(state, "read", lambda _: state.State(SECRETS, Credentials(b"", b"", b""), {}))
+    monkeypatch.setattr(state, "read", lambda _: deployed_state(SECRETS, Credentials(b"", b"", b""), {}))
     return tmp_path
 
 

@@ -1,6 +1,5 @@
 import json
 import subprocess
-from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -11,6 +10,7 @@ from talos_stacks.cli.errors import CliError
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.machinery import Bundle, KeyPair, generate_secrets, talosconfig
 from tests.cli.fake_nodes import FakeNodes
+from tests.cli.states import with_configs
 from tests.cli.support import Run
 
 PATCH = "machine:\n  sysctls:\n    vm.max_map_count: '262144'\n"
@@ -303,7 +303,7 @@ class TestRunningNodes:
         monkeypatch: pytest.MonkeyPatch,
     ) -> None:
         monkeypatch.setattr(
-            "talos_stacks.cli.deployed.state.read", lambda stack: replace(fake_nodes.state(stack), applied=applied)
+            "talos_stacks.cli.deployed.state.read", lambda stack: with_configs(fake_nodes.state(stack), applied)
         )
         monkeypatch.setattr(
             "talos_stacks.cli.deployed.running_configs.fetch_configs",

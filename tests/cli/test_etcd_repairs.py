@@ -1,12 +1,10 @@
 """The repairs of Talos's etcd guides with real etcd, while Kubernetes rejects writes or is down."""
 
-from dataclasses import replace
 from pathlib import Path
 from unittest.mock import AsyncMock, Mock
 
 import pytest
 
-from talos_stacks.cli.deployed import state
 from talos_stacks.cli.errors import CliError
 from talos_stacks.clients.talos import Client
 from talos_stacks.lifecycle.snapshots.encryption import SnapshotFile
@@ -173,11 +171,7 @@ async def test_corrupt_cluster_is_restored_from_a_copied_database(commands):
 @pytest.mark.exhaustive
 async def test_control_planes_pass_the_rollout_gates_during_an_alarm(commands, monkeypatch):
     """A higher quota needs these reboots, while no Node, Lease or mirror pod can be written."""
-    deployed, since = (
-        replace(state.read(None), applied=dict.fromkeys(CONTROL_PLANES, "")),
-        len(commands.lab.events("boot")),
-    )
-    monkeypatch.setattr(state, "read", lambda _: deployed)
+    since = len(commands.lab.events("boot"))
     monkeypatch.setattr("talos_stacks.lifecycle.node.lease_gate.renewal_timeout", lambda _: 2.0)
     await raise_alarm(commands.lab, "NOSPACE", "cp1")
     await succeed(commands, "reboot", *CONTROL_PLANES, "--yes")

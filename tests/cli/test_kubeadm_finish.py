@@ -10,14 +10,15 @@ from typing import Any
 import pytest
 
 from talos_stacks.cli.commands.preview.pulumi_preview import PulumiPreview, Step
-from talos_stacks.cli.deployed.state import State
 from talos_stacks.clients.kubernetes import Client
 from talos_stacks.clients.talos.models import EtcdMember
+from talos_stacks.deployed.state import DeployedState
 from talos_stacks.health.members import NodeView
 from talos_stacks.machinery import Bundle, client_certificate, generate_secrets
 from talos_stacks.machinery.clients import kubeconfig_of
 from talos_stacks.migration.kubeadm.leftovers import NODES, TOKENS
 from tests.cli.fake_nodes import FakeNodes
+from tests.cli.states import deployed_state, with_configs
 from tests.cli.support import Run
 from tests.clients.kubernetes.store import Store
 from tests.compatibility.pins import assert_pinned_keys
@@ -34,7 +35,7 @@ class Cluster:
     """A fake cluster: its Kubernetes objects, Pulumi state and etcd members."""
 
     store: Store
-    state: State
+    state: DeployedState
     members: list[str]
     fake_nodes: FakeNodes
 
@@ -55,7 +56,10 @@ def cluster(fake_nodes: FakeNodes, monkeypatch: pytest.MonkeyPatch) -> Cluster:
     bundle = replace(fake_nodes.bundle, bootstrap_token="ownown.0123456789abcdef")
     configurations = dict.fromkeys(CONTROL_PLANES, UNENCRYPTED)
     fake = Cluster(
-        store, State(bundle, fake_nodes.credentials, {}, configurations=configurations), [*CONTROL_PLANES], fake_nodes
+        store,
+        with_configs(deployed_state(bundle, fake_nodes.credentials), configurations),
+        [*CONTROL_PLANES],
+        fake_nodes,
     )
 
     async def api(*_: object) -> Client:
@@ -118,7 +122,8 @@ def test_token_is_replaced_only_without_other_pending_changes(
         rotated.append(kind)
         cluster.store.objects.pop(f"{TOKENS}/bootstrap-token-ownown")
         cluster.store.put(f"{TOKENS}/bootstrap-token-newnew", "", **new)
-        cluster.update_state(bundle=replace(cluster.state.bundle, bootstrap_token="newnew.0123456789abcdef"))
+        bundle = replace(cluster.state.bundle, bootstrap_token="newnew.0123456789abcdef")
+        cluster.update_state(secrets=replace(cluster.state.secrets, bundle=bundle))
 
     monkeypatch.setattr(
         "talos_stacks.cli.commands.kubeadm.finish.run_preview", lambda _: PulumiPreview(tuple(steps), (), ())
@@ -149,7 +154,7 @@ def test_nothing_is_deleted_before_the_migration_is_complete(
     elif blocker == "member":
         cluster.members.append("master-3")
     else:
-        cluster.update_state(rotating=("token",))
+        cluster.update_state(started_rotations={"token": 1})
     code, _, err = run("kubeadm", "finish", "--stack", "lab", "--yes")
     assert code == 1 and "the migration is not complete, so nothing was deleted" in err and message in err
     assert cluster.store.calls == []
@@ -160,11 +165,13 @@ def test_nothing_is_deleted_before_the_migration_is_complete(
 def test_secrets_are_rewritten_once_when_all_control_planes_have_the_key(cluster: Cluster, run: Run) -> None:
     secret = "/api/v1/namespaces/shop/secrets/password"
     cluster.store.put(secret, "Secret", metadata={"namespace": "shop"})
-    cluster.update_state(configurations={**dict.fromkeys(CONTROL_PLANES, ENCRYPTED), CONTROL_PLANES[0]: UNENCRYPTED})
+    cluster.state = with_configs(
+        cluster.state, {**dict.fromkeys(CONTROL_PLANES, ENCRYPTED), CONTROL_PLANES[0]: UNENCRYPTED}
+    )
     code, out, _ = run("kubeadm", "finish", "--stack", "lab", "--yes")
     assert code == 2 and "some control planes encrypt Secrets, and others do not; `talos-stacks up --stack lab`" in out
     assert f"PATCH {secret}" not in cluster.store.calls
-    cluster.update_state(configurations=dict.fromkeys(CONTROL_PLANES, ENCRYPTED))
+    cluster.state = with_configs(cluster.state, dict.fromkeys(CONTROL_PLANES, ENCRYPTED))
     _, out, _ = run("kubeadm", "finish", "--stack", "lab")
     assert "Secrets created before encryption at rest are not encrypted" in out
     _, out, err = run("kubeadm", "finish", "--stack", "lab", "--yes")

@@ -31,7 +31,7 @@ def test_state_is_read_from_cluster_component_only():
         resource(f"{CLUSTER}${SECRETS}", outputs=secrets_outputs(bundle)),
     ]
     result = state.from_resources(STACK, resources, {})
-    assert (result.bundle.cluster_id, result.kubeconfig) == (bundle.cluster_id, "of this cluster")
+    assert (result.bundle.cluster_id, result.admin_kubeconfig) == (bundle.cluster_id, "of this cluster")
 
 
 def test_destroy_keeps_protection_of_user_resources(monkeypatch):

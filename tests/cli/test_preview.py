@@ -22,6 +22,7 @@ from talos_stacks.lifecycle.rollout.steps import Step as NodeStep
 from talos_stacks.machineconfig.impact import Impact
 from talos_stacks.topology.platforms import PLATFORMS
 from tests.cli.fake_nodes import FakeNodes
+from tests.cli.states import with_configs
 from tests.compatibility.pins import assert_pinned_keys
 from tests.components.rollout.support import WORKERS, zoned_topology
 
@@ -56,7 +57,7 @@ def nodes(fake_nodes: FakeNodes, monkeypatch: pytest.MonkeyPatch) -> FakeNodes:
     fake_nodes.apply()
     recorded = dict(fake_nodes.texts)
     state = fake_nodes.state
-    monkeypatch.setattr(fake_nodes, "state", lambda stack: replace(state(stack), configurations=recorded))
+    monkeypatch.setattr(fake_nodes, "state", lambda stack: with_configs(state(stack), recorded))
     return fake_nodes
 
 
@@ -250,7 +251,7 @@ def test_removed_document_has_its_effect(fake_nodes):
     fake_nodes.apply()
     patch.unlink()
     stack = read("lab", fake_nodes.checkout)
-    summary = build_preview(stack, NO_STEPS, replace(fake_nodes.state(stack), configurations=fake_nodes.texts))
+    summary = build_preview(stack, NO_STEPS, with_configs(fake_nodes.state(stack), fake_nodes.texts))
     assert {(change.text[0], change.impact) for change in summary.changed} == {("-", Impact.REBOOT)}
 
 
@@ -330,7 +331,7 @@ def test_new_vlan_id_is_one_row_for_all_nodes(fake_nodes: FakeNodes) -> None:
     patch.write_text(vlan)
     fake_nodes.apply()
     stack = read("lab", fake_nodes.checkout)
-    state = replace(fake_nodes.state(stack), configurations=dict(fake_nodes.texts))
+    state = with_configs(fake_nodes.state(stack), dict(fake_nodes.texts))
     patch.write_text(vlan.replace("110", "111"))
     (change,) = build_preview(stack, NO_STEPS, state).changed
     assert change.text == "~ VLANConfig/eth1.111:vlanID: 110 -> 111" and len(change.machines) == len(fake_nodes.texts)

@@ -4,7 +4,6 @@ import asyncio
 import json
 import os
 import re
-from dataclasses import replace
 from pathlib import Path
 from types import SimpleNamespace
 from unittest.mock import AsyncMock
@@ -14,7 +13,6 @@ import pytest
 from talos_stacks.cli.commands.preview.changes import Preview
 from talos_stacks.cli.commands.preview.pulumi_preview import PulumiPreview, Step
 from talos_stacks.cli.commands.pulumi import run_pulumi
-from talos_stacks.cli.deployed import state
 from talos_stacks.lifecycle.node import losses
 from talos_stacks.lifecycle.node.annotations import ANNOTATION, CORDON, SOAK, Marker, Phase
 from talos_stacks.lifecycle.rollout import soak
@@ -25,7 +23,7 @@ from talos_stacks.pulumi_cli.statefiles import lock_folder
 from talos_stacks.pulumi_state import DeployedCluster, StateIndex
 from tests.cli.machines import Commands
 from tests.clients.kubernetes.server import pod
-from tests.lifecycle.kubernetes_upgrade.support import MACHINES, api
+from tests.lifecycle.kubernetes_upgrade.support import api
 from tests.simulator.machine.lab import Lab, until
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module"), pytest.mark.usefixtures("no_violation")]
@@ -35,8 +33,6 @@ pytestmark = [pytest.mark.asyncio(loop_scope="module"), pytest.mark.usefixtures(
 def commands(cluster: Lab, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Commands:
     runner = Commands(cluster, tmp_path / "checkout")
     runner.patch_state(monkeypatch)
-    deployed = replace(state.read(None), applied=dict.fromkeys(MACHINES, ""))
-    monkeypatch.setattr(state, "read", lambda _: deployed)
     monkeypatch.setattr("talos_stacks.cli.commands.reboot.pulumi_executable", lambda: Path("pulumi"))
     monkeypatch.setattr(PulumiStack, "backend_url", lambda _: f"file://{tmp_path}")
     monkeypatch.setattr("sys.stdin.isatty", lambda: False)

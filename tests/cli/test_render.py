@@ -4,11 +4,12 @@ from pathlib import Path
 
 import pytest
 
-from talos_stacks.cli.deployed.state import State
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.clients.talos import Credentials
+from talos_stacks.deployed.state import DeployedState
 from talos_stacks.machineconfig.placeholder import placeholder
 from talos_stacks.machinery import Bundle, client_certificate
+from tests.cli.states import deployed_state
 from tests.cli.support import ROOT, Run
 
 SECRET = "hunter2-registry"
@@ -20,13 +21,13 @@ def tree(folder: Path) -> dict[str, bytes]:
 
 
 @pytest.fixture
-def state(bundle: Bundle, monkeypatch: pytest.MonkeyPatch) -> State:
+def state(bundle: Bundle, monkeypatch: pytest.MonkeyPatch) -> DeployedState:
     client = client_certificate(bundle.os)
-    stack_state = State(
+    stack_state = deployed_state(
         bundle, Credentials(bundle.os.crt.encode(), client.crt.encode(), client.key.encode()), {"own": SECRET}
     )
 
-    def read(stack: StackFile) -> State:
+    def read(stack: StackFile) -> DeployedState:
         return stack_state
 
     monkeypatch.setattr("talos_stacks.cli.deployed.state.read", read)
@@ -81,7 +82,7 @@ def _name(files: dict[str, bytes], part: str) -> str:
     return next(name.rpartition("/")[2] for name in files if part in name)
 
 
-def test_show_secrets_writes_private_files(run: Run, checkout: Path, state: State, bundle: Bundle) -> None:
+def test_show_secrets_writes_private_files(run: Run, checkout: Path, state: DeployedState, bundle: Bundle) -> None:
     (checkout / "patches/worker/70-own.yaml.j2").write_text(PATCH)
     code, out, err = run("render", "--stack", "lab", "--show-secrets")
     assert code == 0 and SECRET not in out + err
@@ -148,7 +149,7 @@ def test_rendering_one_node_keeps_the_others(run: Run, checkout: Path) -> None:
     assert {name.partition("/")[0] for name in after} == {name.partition("/")[0] for name in before}
 
 
-def test_partial_rendering_with_other_options_is_rejected(run: Run, checkout: Path, state: State) -> None:
+def test_partial_rendering_with_other_options_is_rejected(run: Run, checkout: Path, state: DeployedState) -> None:
     assert run("render", "--stack", "lab")[0] == 0
     before = tree(checkout / "out")
     code, _, err = run("render", "--stack", "lab", "--node", "lab-worker-01", "--show-secrets")
@@ -162,7 +163,7 @@ def test_nothing_is_written_if_a_stack_has_errors(run: Run, checkout: Path) -> N
     assert "patches/worker/70-own.yaml.j2:3" in err and "ip6" in err
 
 
-def test_finding_shows_a_placeholder_instead_of_the_secret(run: Run, checkout: Path, state: State) -> None:
+def test_finding_shows_a_placeholder_instead_of_the_secret(run: Run, checkout: Path, state: DeployedState) -> None:
     patch = 'machine:\n  network:\n    hostname: {{ secret("own") | flow }}\n'
     (checkout / "patches/worker/70-own.yaml.j2").write_text(patch)
     for arguments in (("render",), ("render", "--show-secrets")):
@@ -211,7 +212,7 @@ def test_manually_edited_file_is_restored(arguments: tuple[str, ...], run: Run, 
     assert tree(checkout / "out") == before
 
 
-def test_file_modes_are_restored(run: Run, checkout: Path, state: State) -> None:
+def test_file_modes_are_restored(run: Run, checkout: Path, state: DeployedState) -> None:
     for _ in range(2):
         assert run("render", "--stack", "lab", "--show-secrets")[0] == 0
         modes = {stat.S_IMODE(path.stat().st_mode) for path in (checkout / "out/lab").rglob("*") if path.is_file()}

@@ -5,7 +5,6 @@ import re
 import shutil
 import time
 from collections.abc import AsyncIterator
-from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from unittest.mock import AsyncMock, Mock
@@ -20,6 +19,7 @@ from talos_stacks.clients.talos.gen.machine_pb2 import ApplyConfigurationRequest
 from talos_stacks.lifecycle.node.annotations import ANNOTATION, Marker, Phase
 from talos_stacks.pulumi_cli.lock_holders import LockHolder
 from tests.cli.machines import Commands
+from tests.cli.states import with_configs
 from tests.cli.support import ROOT
 from tests.compatibility.pins import assert_pinned_keys
 from tests.lifecycle.kubernetes_upgrade.support import MACHINES, api
@@ -48,7 +48,7 @@ def commands(up: Lab, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Comman
     runner = Commands(up, tmp_path / "checkout")
     runner.patch_state(monkeypatch)
     applied = {name: configuration(up, name) for name in ("cp1", "cp2", "cp3", "w1")}
-    stack_state = replace(state.read(None), configurations=applied)  # type: ignore[arg-type]  # nothing is read
+    stack_state = with_configs(state.read(None), applied)
     monkeypatch.setattr("talos_stacks.cli.deployed.backend.decrypted_resources", lambda _: ())
     monkeypatch.setattr("talos_stacks.cli.deployed.state.from_resources", lambda *_: stack_state)
     monkeypatch.setattr("talos_stacks.cli.deployed.state.read", lambda _: stack_state)

@@ -72,7 +72,8 @@ def test_etcd_member_of_a_held_node_does_not_block_later_stacks():
 def test_leftover_and_failed_vms_are_reported() -> None:
     topology = load(valid())
     first = topology.nodes[0].name
-    state: Any = SimpleNamespace(configurations={}, rotating=(), machines={first: "no valid host", "retired": ""})
+    errors = {first: "no valid host", "retired": ""}
+    state: Any = SimpleNamespace(configurations={}, rotating=(), machines=errors, creation_errors=errors)
     desired = DesiredState(topology, state, dict.fromkeys((node.name for node in topology.nodes), ""))
     reports = {node.name: NodeReport("no connection") for node in topology.nodes}
     observed = ClusterObservation(reports, EtcdReport(EtcdCluster.of([]), {}, None), {})

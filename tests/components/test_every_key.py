@@ -14,8 +14,8 @@ from google.protobuf.json_format import MessageToDict
 from talos_stacks.components.changes.analysis import ERRORS, WARNINGS, analyze, describe
 from talos_stacks.components.changes.change import StackChange
 from talos_stacks.components.nodes import PLATFORMS
-from talos_stacks.components.state.deployed import DeployedState
 
+from talos_stacks.deployed.state import DeployedState
 from talos_stacks.machineconfig import Plan, PlanError, make_plan
 from talos_stacks.migration.secrets_source import SecretsSource
 from talos_stacks.topology.platforms import PLATFORMS as KINDS

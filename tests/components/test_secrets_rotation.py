@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 import yaml
-from talos_stacks.components.state.deployed import DeployedState, is_rotation_due
 
+from talos_stacks.deployed.state import DeployedState, is_rotation_due
 from talos_stacks.topology import load
 from tests.components.mocked import Inputs, Request, plain, registered, requests
 

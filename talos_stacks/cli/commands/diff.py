@@ -17,7 +17,6 @@ from talos_stacks.cli.configs.secrets_file import SecretDifference, diff_secrets
 from talos_stacks.cli.deployed import running_configs, state
 from talos_stacks.cli.deployed.cluster_context import accepted_credentials
 from talos_stacks.cli.deployed.running_configs import RunningConfig
-from talos_stacks.cli.deployed.state import State
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import (
     SINGLE_STACK,
@@ -33,6 +32,7 @@ from talos_stacks.cli.options import (
 from talos_stacks.cli.output.terminal import colorize, print_json, print_result, warn
 from talos_stacks.cli.project import revisions
 from talos_stacks.cli.project.stackfile import StackFile, read
+from talos_stacks.deployed.state import DeployedState
 from talos_stacks.findings import FindingsError, plural
 from talos_stacks.health.reconfigure import reconfigure_hint
 from talos_stacks.lifecycle.node.routes import use_routes
@@ -192,10 +192,10 @@ def _compare_nodes(options: argparse.Namespace) -> Comparison:
     return diffs, [], [_describe_error(answer, stack, stack_state) for answer in answers if answer.error]
 
 
-def _describe_error(answer: RunningConfig, stack: StackFile, stack_state: State | None) -> str:
+def _describe_error(answer: RunningConfig, stack: StackFile, stack_state: DeployedState | None) -> str:
     name, error = answer.node.name, answer.error
     if answer.in_maintenance and stack_state:
-        was_configured = name in stack_state.applied
+        was_configured = name in stack_state.nodes
         fix = (
             reconfigure_hint(name, stack=stack.name)
             if was_configured

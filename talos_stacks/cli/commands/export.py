@@ -8,10 +8,10 @@ from talos_stacks.cli.commands.render import patch_files
 from talos_stacks.cli.configs.rendered_configs import PreparedStack, prepare
 from talos_stacks.cli.configs.secrets_file import SECRETS_FILE, format_secrets
 from talos_stacks.cli.deployed import state
-from talos_stacks.cli.deployed.state import State
 from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, selected_stack
 from talos_stacks.cli.output.terminal import print_progress, print_result
 from talos_stacks.cli.project.write_files import write_all
+from talos_stacks.deployed.state import DeployedState
 from talos_stacks.findings import plural
 from talos_stacks.machineconfig.templates.context import NodeFacts
 from talos_stacks.machinery import client_certificate, talosconfig
@@ -63,7 +63,7 @@ def run(options: argparse.Namespace) -> int:
     return 0
 
 
-def _files(prepared: PreparedStack, stack_state: State) -> Iterator[tuple[str, str]]:
+def _files(prepared: PreparedStack, stack_state: DeployedState) -> Iterator[tuple[str, str]]:
     topology, ca = prepared.plan.topology, stack_state.bundle.os
     yield README, _readme(prepared)
     yield "secrets.yaml", write_secrets_yaml(stack_state.bundle)

@@ -46,7 +46,7 @@ def run(options: argparse.Namespace) -> int:
     if bool(options.nodes) == options.all:
         raise CliError("name the nodes to reboot, or use --all, but not both")
     context = load_context(options)
-    deployed = context.state.applied if context.state else {}
+    deployed = context.state.nodes if context.state else {}
     names = _select_nodes(context, options.nodes, deployed)
     lock = CommandLock(context, _STOPPED, pulumi_executable())
     cluster, batches = context.topology.name, list(RolloutOrder.of(context.topology).batches(names))

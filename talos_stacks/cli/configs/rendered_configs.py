@@ -24,7 +24,7 @@ from talos_stacks.machinery import Bundle, ConfigError, GenerateArgs, generate_c
 from talos_stacks.topology import Node
 
 if TYPE_CHECKING:  # the state module imports the Talos client, which is slow
-    from talos_stacks.cli.deployed.state import State
+    from talos_stacks.deployed.state import DeployedState
 
 
 @dataclass(frozen=True)
@@ -62,7 +62,7 @@ class PreparedStack:
         """Whether all secrets are placeholders."""
         return self.values is None
 
-    def with_secrets(self, state: "State") -> "PreparedStack":
+    def with_secrets(self, state: "DeployedState") -> "PreparedStack":
         """Return a copy with the real secrets. Raises CliError if one is missing or makes a config invalid."""
         if errors := tuple(_secret_errors(self.plan, state)):
             raise _stack_error(self.file, errors)
@@ -137,12 +137,12 @@ class PreparedStack:
         return generate_args(self.plan.topology, node, self.patches(node), self.bundle)
 
 
-def prepare(stack: StackFile, state: "State | None" = None) -> PreparedStack:
+def prepare(stack: StackFile, state: "DeployedState | None" = None) -> PreparedStack:
     """Render and validate a stack. Without `state`, secrets are placeholders. Raises CliError with all errors."""
     return prepare_with(lambda: make_plan(stack.cluster, patches=stack.patches), stack, state)
 
 
-def prepare_with(planning: Callable[[], Plan], stack: StackFile, state: "State | None") -> PreparedStack:
+def prepare_with(planning: Callable[[], Plan], stack: StackFile, state: "DeployedState | None") -> PreparedStack:
     """Prepare a stack from ``planning``, which returns the validated plan or raises PlanError."""
     try:
         plan = planning()
@@ -156,7 +156,7 @@ def _stack_error(stack: StackFile, errors: Sequence[str]) -> CliError:
     return CliError("\n".join([f"{stack.path.name}: {plural(len(errors), 'error')}", *errors]))
 
 
-def _secret_errors(plan: Plan, state: "State") -> Iterator[str]:
+def _secret_errors(plan: Plan, state: "DeployedState") -> Iterator[str]:
     """Report secrets that are missing or make a config invalid. The reason is hidden, as it could contain the value."""
     for name, file in plan.secrets.items():
         if name not in state.config:

@@ -7,12 +7,12 @@ from dataclasses import dataclass, field
 from typing import Any, TypeVar
 
 from talos_stacks.cli.deployed import running_configs, state
-from talos_stacks.cli.deployed.state import State
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import selected_stack
 from talos_stacks.cli.output.terminal import print_progress
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.clients.talos import Credentials, CredentialsError, NotReady, TalosError
+from talos_stacks.deployed.state import DeployedState
 from talos_stacks.health.polling import WaitOptions
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.routes import use_routes
@@ -31,10 +31,10 @@ class ClusterContext:
     stack: StackFile
     topology: Topology
     credentials: Credentials = field(repr=False)
-    state: State | None = field(repr=False)
+    state: DeployedState | None = field(repr=False)
 
     @classmethod
-    def of(cls, stack: StackFile, topology: Topology, identity: State | Credentials) -> "ClusterContext":
+    def of(cls, stack: StackFile, topology: Topology, identity: DeployedState | Credentials) -> "ClusterContext":
         """Create a context from a Pulumi state, or from credentials alone."""
         if isinstance(identity, Credentials):
             return cls(stack, topology, identity, None)
@@ -43,7 +43,7 @@ class ClusterContext:
     @property
     def members(self) -> tuple[NodeRef, ...]:
         """The nodes that may be etcd members, including kubeadm and retiring control planes."""
-        return tuple(map(NodeRef.of, possible_members(self.topology, self.state.applied if self.state else None)))
+        return tuple(map(NodeRef.of, possible_members(self.topology, self.state.nodes if self.state else None)))
 
     @property
     def wait_options(self) -> WaitOptions:
@@ -59,7 +59,7 @@ def load_context(options: argparse.Namespace) -> ClusterContext:
     return ClusterContext.of(stack, topology, identity)
 
 
-def accepted_credentials(nodes: Sequence[Node], stack_state: State) -> Credentials:
+def accepted_credentials(nodes: Sequence[Node], stack_state: DeployedState) -> Credentials:
     """Return the Talos credentials. During a CA rotation, return those that most nodes accept."""
     if not stack_state.candidate_credentials:
         return stack_state.credentials

@@ -25,7 +25,7 @@ def describe_leftovers(stack: StackFile, topology: Topology) -> list[str]:
     """Return the lines that warn about load balancers and volumes. A broken cluster can still be destroyed."""
     leftovers = None
     with suppress(CliError, CredentialsError):
-        leftovers = asyncio.run(_query(topology, state.read(stack).kubeconfig))
+        leftovers = asyncio.run(_query(topology, state.read(stack).admin_kubeconfig))
     if leftovers is None:
         return ["Kubernetes could not be queried; any load balancers and volumes that it created will stay", _ADVICE]
     return ["these will stay, unless they are stored on the nodes:", *leftovers, _ADVICE] if leftovers else []

@@ -14,6 +14,7 @@ from talos_stacks.simulator.lab.hardware import read_hardware
 from talos_stacks.simulator.machine import Machine
 from talos_stacks.topology import load
 from tests.cli.discover.support import CONTROL_PLANE, HEAD, Keyboard, cluster_in, write_project
+from tests.cli.states import deployed_state
 from tests.compatibility.pins import assert_pinned_keys
 from tests.contract import recordings
 from tests.contract.metal_machine import MAINTENANCE, answers, recorded_machine
@@ -79,7 +80,7 @@ async def test_only_nodes_of_the_stack_get_its_credentials(lab, run, tmp_path, m
     for name, octet in (("cp", 10), ("foreign", 11)):
         await configure(lab, await lab.in_maintenance(name, octet), install(disk="/dev/sda"))
     write_project(tmp_path, HEAD + CONTROL_PLANE, lab.network)
-    monkeypatch.setattr(state, "read", lambda _: state.State(lab.secrets, lab.credentials(), {}))
+    monkeypatch.setattr(state, "read", lambda _: deployed_state(lab.secrets, lab.credentials(), {}))
     arguments = ("discover", f"{lab.network}.8/29", f"{lab.network}.12", "--output", "json")
     code, out, _ = await asyncio.to_thread(run, *arguments)
     (node,), (foreign, silent) = json.loads(out)["machines"], json.loads(out)["unread"]

@@ -9,8 +9,8 @@ from talos_stacks.components.changes.analysis import ERRORS, WARNINGS, analyze, 
 from talos_stacks.components.changes.change import StackChange
 from talos_stacks.components.nodes.bare_metal import BareMetal
 from talos_stacks.components.nodes.base import PlatformMessages
-from talos_stacks.components.state.deployed import DeployedState
 
+from talos_stacks.deployed.state import DeployedState
 from talos_stacks.findings import Finding
 from talos_stacks.machineconfig import Plan, make_plan
 from talos_stacks.machineconfig.final_config import build_final_config

@@ -3,8 +3,7 @@
 from dataclasses import replace
 from pathlib import Path
 
-from talos_stacks.components.state.deployed import AppliedConfig
-
+from talos_stacks.deployed.state import AppliedConfig
 from talos_stacks.machinery import GenerateArgs, generate_configuration, generate_secrets
 from talos_stacks.machinery.secrets import write_secrets_yaml
 from talos_stacks.migration.secrets_source import SecretsSource, secrets_source

@@ -1,8 +1,8 @@
 """Changing the etcd version of a running cluster, with Talos or with its image."""
 
 import pytest
-from talos_stacks.components.state.deployed import InstalledTalos
 
+from talos_stacks.deployed.state import InstalledTalos
 from tests.components.changes.support import (
     change_of,
     errors,

@@ -5,8 +5,8 @@ from dataclasses import replace
 import pytest
 from talos_stacks.components.changes.change import StackChange
 from talos_stacks.components.changes.irreversible_steps import irreversible_steps
-from talos_stacks.components.state.deployed import DeployedState
 
+from talos_stacks.deployed.state import DeployedState
 from talos_stacks.machineconfig import make_plan
 from tests.components.changes.support import PLATFORM, change_of, edit_node, unchanged, versions
 from tests.topology.stacks import valid

@@ -2,8 +2,8 @@
 
 import pytest
 from talos_stacks.components.changes.change import StackChange
-from talos_stacks.components.state.deployed import AppliedConfig, DeployedState, InstalledTalos
 
+from talos_stacks.deployed.state import AppliedConfig, DeployedState, InstalledTalos
 from talos_stacks.machineconfig import NodeFacts, make_plan
 from talos_stacks.machineconfig.ingress import Ingress
 from tests.components.changes.support import PLATFORM, ROOT, errors, notes, unchanged

@@ -3,8 +3,8 @@
 import re
 
 import pytest
-from talos_stacks.components.state.deployed import InstalledTalos
 
+from talos_stacks.deployed.state import InstalledTalos
 from talos_stacks.releases.compatibility import upgrade_path_error
 from tests.components.changes.support import (
     Edit,

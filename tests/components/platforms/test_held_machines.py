@@ -2,8 +2,8 @@
 
 import pulumi
 import pytest
-from talos_stacks.components.state.deployed import AppliedConfig, DeployedState
 
+from talos_stacks.deployed.state import AppliedConfig, DeployedState
 from talos_stacks.topology import Topology
 from tests.components.platforms.deployment import Deployment
 from tests.components.platforms.sites import KINDS, Site

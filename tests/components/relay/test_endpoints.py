@@ -7,8 +7,8 @@ from unittest.mock import AsyncMock, Mock
 import pulumi
 import pytest
 from talos_stacks.components.relay.endpoints import RelayEndpoints
-from talos_stacks.components.state.deployed import AppliedConfig, DeployedState
 
+from talos_stacks.deployed.state import AppliedConfig, DeployedState
 from talos_stacks.machinery import client_certificate, generate_secrets
 from talos_stacks.machinery.secrets import encode_pem
 from talos_stacks.pulumi_state import StateResource

@@ -5,8 +5,8 @@ from unittest.mock import AsyncMock
 
 import pytest
 from talos_stacks.components.relay.trust import NodeTrust
-from talos_stacks.components.state.deployed import AppliedConfig, DeployedState
 
+from talos_stacks.deployed.state import AppliedConfig, DeployedState
 from talos_stacks.health.reconfigure import RECONFIGURE
 from talos_stacks.pulumi_state import StateResource
 from talos_stacks.topology import load

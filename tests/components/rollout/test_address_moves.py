@@ -2,9 +2,9 @@
 
 import pytest
 from talos_stacks.components.rollout.address_moves import AddressMoves
-from talos_stacks.components.state.deployed import AppliedConfig, DeployedState
 
 from talos_stacks.clients.talos import Client
+from talos_stacks.deployed.state import AppliedConfig, DeployedState
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.machineconfig import make_plan
 from talos_stacks.machineconfig.generation import generate_args

@@ -3,7 +3,8 @@
 import pulumi
 import pytest
 from talos_stacks.components.rollout.apply_mode import choose_apply_mode
-from talos_stacks.components.state.deployed import AppliedConfig, DeployedState
+
+from talos_stacks.deployed.state import AppliedConfig, DeployedState
 
 
 def deployed(mode, **fields):

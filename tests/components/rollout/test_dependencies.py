@@ -12,8 +12,8 @@ from talos_stacks.components.rollout import dependencies
 from talos_stacks.components.rollout.dependencies import MachineOrder, NodeOrder
 from talos_stacks.components.rollout.planner import Planner
 from talos_stacks.components.rollout.registry import NodeRegistry
-from talos_stacks.components.state.deployed import AppliedConfig, DeployedState, InstalledTalos
 
+from talos_stacks.deployed.state import AppliedConfig, DeployedState, InstalledTalos
 from talos_stacks.machineconfig.plan import unchecked_plan
 from tests.components.mocked import requests
 from tests.components.rollout.support import CONTROL_PLANES, lab_topology, settle, zoned_topology

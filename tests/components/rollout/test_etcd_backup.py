@@ -8,9 +8,9 @@ import pytest
 from talos_stacks.components.changes.irreversible_steps import KUBERNETES_UPGRADE, TALOS_UPGRADE
 from talos_stacks.components.registry import ProgramRegistry
 from talos_stacks.components.rollout import etcd_backup
-from talos_stacks.components.state.deployed import DeployedState
 
 from talos_stacks.components import cluster
+from talos_stacks.deployed.state import DeployedState
 from talos_stacks.lifecycle.snapshots import precaution
 from talos_stacks.lifecycle.snapshots.errors import NoHealthyVoterError, SnapshotError
 from talos_stacks.machinery import generate_secrets

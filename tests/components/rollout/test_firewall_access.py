@@ -8,9 +8,9 @@ import pytest
 from talos_stacks.components.rollout.context import RolloutContext
 from talos_stacks.components.rollout.firewall_access import FirewallAccess
 from talos_stacks.components.rollout.registry import NodeRegistry
-from talos_stacks.components.state.deployed import AppliedConfig, DeployedState
 
 from talos_stacks.clients.talos import TalosError
+from talos_stacks.deployed.state import AppliedConfig, DeployedState
 from talos_stacks.health.polling import WaitOptions
 from talos_stacks.simulator.machine.firewall import can_connect
 from talos_stacks.simulator.machine.settings import Settings

@@ -11,10 +11,10 @@ import pulumi
 import pytest
 from talos_stacks.components.rollout.hooks import Rollout
 from talos_stacks.components.rollout.upgrade_preflight import UpgradePreflight
-from talos_stacks.components.state.deployed import AppliedConfig, DeployedState
 
 from talos_stacks.clients.talos import Code, NotReady, TalosError
 from talos_stacks.clients.talos.pool import ClientPool
+from talos_stacks.deployed.state import AppliedConfig, DeployedState
 from talos_stacks.health import polling
 from talos_stacks.lifecycle.node.quorum_lock import quorum_lock
 from talos_stacks.lifecycle.rollout import scheduler

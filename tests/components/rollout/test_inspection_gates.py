@@ -10,9 +10,9 @@ from talos_stacks.components.rollout.context import RolloutContext
 from talos_stacks.components.rollout.effect_gate import EffectGate
 from talos_stacks.components.rollout.hardware_gate import HardwareGate
 from talos_stacks.components.rollout.registry import NodeRegistry
-from talos_stacks.components.state.deployed import AppliedConfig, DeployedState
 
 from talos_stacks.clients.talos import NotReady
+from talos_stacks.deployed.state import AppliedConfig, DeployedState
 from talos_stacks.health import installation
 from talos_stacks.health.polling import WaitOptions
 from talos_stacks.lifecycle.rollout.health import HealthProbe

@@ -1,7 +1,6 @@
 """Reading the deployed cluster from the Pulumi state."""
 
-from talos_stacks.components.state.deployed import ConfigImages
-
+from talos_stacks.deployed.state import ConfigImages
 from tests.components.changes.support import deployed_resources, lab_plan, read_state
 
 

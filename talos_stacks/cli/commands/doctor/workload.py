@@ -21,7 +21,7 @@ def check_workload(subject: CheckTarget) -> Iterator[Diagnosis]:
         deployed = state.read(subject.stack)
     except CliError:  # there is no cluster yet, or `check_backend` reports it
         return
-    if not deployed.kubeconfig:
+    if not deployed.admin_kubeconfig:
         return
     use_routes(subject.topology)
     systems = asyncio.run(describe_unchecked_systems(subject.topology, deployed.credentials))

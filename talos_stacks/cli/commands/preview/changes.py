@@ -12,11 +12,11 @@ from talos_stacks.cli.configs.difference import cause_finder, format_change
 from talos_stacks.cli.configs.rendered_configs import PreparedStack, prepare
 from talos_stacks.cli.deployed import running_configs
 from talos_stacks.cli.deployed.cluster_context import accepted_credentials
-from talos_stacks.cli.deployed.state import State
 from talos_stacks.cli.deployed.state import read as read_state
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.clients.talos.kubernetes_images import COMPONENTS
+from talos_stacks.deployed.state import DeployedState
 from talos_stacks.health.reconfigure import reconfigure_hint
 from talos_stacks.lifecycle.node.routes import routes_during_moves, use_routes
 from talos_stacks.lifecycle.rollout.steps import RolloutPlan
@@ -167,7 +167,12 @@ def summarize(
 
 
 def build_preview(
-    stack: StackFile, digest: PulumiPreview, state: State, *, query_nodes: bool = False, query_reapplied: bool = False
+    stack: StackFile,
+    digest: PulumiPreview,
+    state: DeployedState,
+    *,
+    query_nodes: bool = False,
+    query_reapplied: bool = False,
 ) -> Preview:
     """Create a preview with the machine config changes of deployed nodes. ``query_nodes`` adds manual edits.
 
@@ -204,7 +209,7 @@ def build_preview(
 
 
 def _with_manual_edits(
-    summary: Preview, prepared: PreparedStack, state: State, answers: Sequence[running_configs.RunningConfig]
+    summary: Preview, prepared: PreparedStack, state: DeployedState, answers: Sequence[running_configs.RunningConfig]
 ) -> Preview:
     edited = {
         answer.node.name: _reverting_changes(

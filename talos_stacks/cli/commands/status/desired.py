@@ -7,11 +7,11 @@ from datetime import datetime
 
 from talos_stacks.cli.configs.rendered_configs import PreparedStack, prepare_with
 from talos_stacks.cli.deployed.cluster_context import ClusterContext
-from talos_stacks.cli.deployed.state import State
 from talos_stacks.cli.errors import CliError
 from talos_stacks.clients.talos.errors import CredentialsError
 from talos_stacks.clients.talos.kubernetes import Identity
 from talos_stacks.clients.talos.kubernetes_images import images
+from talos_stacks.deployed.state import DeployedState
 from talos_stacks.findings import Finding
 from talos_stacks.health.node_status import NodeReport
 from talos_stacks.health.reconfigure import RECONFIGURE
@@ -37,7 +37,7 @@ class DesiredState:
 
     topology: Topology
     """The topology, including retiring nodes that are still in the state."""
-    state: State | None = field(repr=False)
+    state: DeployedState | None = field(repr=False)
     """None if the credentials come from a talosconfig. The applied configs are then unknown."""
     finals: Mapping[str, str] = field(repr=False)
     """The rendered machine configs, by node. Empty if the files have errors, which does not prevent a status."""
@@ -86,7 +86,7 @@ class DesiredState:
     @property
     def failed_machines(self) -> dict[str, str]:
         """The provider's error for each node whose VM exists although its creation failed."""
-        machines = self.state.machines if self.state else {}
+        machines = self.state.creation_errors if self.state else {}
         return {node.name: error for node in self.topology.nodes if (error := machines.get(node.name))}
 
     @property
@@ -144,9 +144,9 @@ class DesiredState:
         pairs = {"talosCA": bundle.os, "kubernetesCA": bundle.k8s, "aggregatorCA": bundle.k8s_aggregator}
         expiries = {name: _expiry(pair.crt) for name, pair in {**pairs, "etcdCA": bundle.etcd}.items()}
         expiries["talosClient"] = _expiry(self.state.client_certificate.decode())
-        if self.state.kubeconfig:
+        if self.state.admin_kubeconfig:
             with suppress(CredentialsError):  # a kubeconfig from another source may have no client certificate
-                expiries["kubeconfig"] = _expiry(Identity.of(self.state.kubeconfig).crt.decode())
+                expiries["kubeconfig"] = _expiry(Identity.of(self.state.admin_kubeconfig).crt.decode())
         return expiries
 
     @property

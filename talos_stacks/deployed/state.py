@@ -1,4 +1,4 @@
-"""The deployed cluster according to the Pulumi state, read before an update registers anything. See ADR 21."""
+"""The deployed cluster according to the Pulumi state. An update reads it before it registers anything (ADR 21)."""
 
 import re
 from collections.abc import Mapping, Sequence, Set
@@ -6,8 +6,8 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from typing import Any
 
-import pulumi
-
+from talos_stacks.clients.talos import Credentials
+from talos_stacks.deployed.secrets import DeployedSecrets
 from talos_stacks.lifecycle.address_move.spec import Move, find_moves
 from talos_stacks.lifecycle.kubeadm_removal.spec import BACK
 from talos_stacks.lifecycle.rotation.spec import KINDS
@@ -17,7 +17,7 @@ from talos_stacks.machineconfig.config_images import ConfigImages as ConfigImage
 from talos_stacks.machineconfig.config_images import differ_by_images_only
 from talos_stacks.machineconfig.config_images import kubernetes_images as kubernetes_images
 from talos_stacks.machineconfig.schematic import installed_release, installed_schematic
-from talos_stacks.machinery import Configuration, KeyPair, parse_configuration
+from talos_stacks.machinery import Bundle, Configuration, KeyPair, parse_configuration
 from talos_stacks.machinery.secrets import encode_pem
 from talos_stacks.pulumi_state import MIGRATED as MIGRATED
 from talos_stacks.pulumi_state import DeployedCluster, StateIndex, StateResource, tokens, urn_name
@@ -102,7 +102,7 @@ class InstalledTalos:
 
 @dataclass(frozen=True)
 class DeployedState(DeployedCluster):
-    """The deployed cluster with what only an update needs: the decrypted configs, the versions and the rotations.
+    """The deployed cluster with what needs the decrypted state: the configs, the versions and the rotations.
 
     Node names are the keys of all mappings and sets, except for the rotation counters.
     """
@@ -128,12 +128,26 @@ class DeployedState(DeployedCluster):
     kubernetes_resource: StateResource | None = field(default=None, repr=False)
     member_addresses: Mapping[str, str] = field(default_factory=dict)
     """The address in each Membership, which is the first resource to record a move."""
+    member_roles: Mapping[str, str] = field(default_factory=dict)
+    """The machine type in each Membership."""
+    has_imported_secrets: bool = False
+    """Whether the machine secrets were imported, so that machines of another stack may accept them too."""
+    creation_errors: Mapping[str, str] = field(default_factory=dict)
+    """For each node that has a VM, the provider's error if the creation of that VM failed."""
+    secrets: DeployedSecrets | None = field(default=None, repr=False)
+    """Only commands read this and the next two fields. The program has them as outputs of its resources."""
+    config: Mapping[str, str] = field(default_factory=dict, repr=False)
+    """The decrypted secrets in the stack's config, by key."""
+    admin_kubeconfig: str = field(default="", repr=False)
+    """The kubeconfig from the last update."""
 
     @classmethod
     def of(cls, state: StateIndex, platform: StateIndex | None = None) -> "DeployedState":
         """Read the state of ``BringUp`` and its children. ``platform`` is the state of ``Cluster``, with the VMs."""
         departures = state.recorded(tokens.DEPARTURE)
         kubeconfig, rotated = state.only(tokens.KUBECONFIG), state.only(tokens.ROTATED_SECRETS)
+        memberships = state.recorded(tokens.MEMBERSHIP)
+        cluster = platform or state
         return cls(
             nodes={name: AppliedConfig.of(item) for name, item in state.recorded(tokens.CONFIGURATION_APPLY).items()},
             releases={
@@ -149,25 +163,92 @@ class DeployedState(DeployedCluster):
             removed_kubeadm_nodes=frozenset(name for name, item in departures.items() if not item.outputs.get(BACK)),
             kubeadm_control_planes=frozenset(
                 node["node"]
-                for item in (*state.recorded(tokens.MEMBERSHIP).values(), *departures.values())
+                for item in (*memberships.values(), *departures.values())
                 for node in item.inputs.get("controlPlanes") or ()
                 if node.get("kubeadm")
             ),
             kubeconfig=(kubeconfig.urn, _server_url(kubeconfig)) if kubeconfig else None,
             kubeconfig_resource=kubeconfig,
             kubernetes_resource=state.only(tokens.KUBERNETES),
-            member_addresses={
-                name: _string(item.input("address")) for name, item in state.recorded(tokens.MEMBERSHIP).items()
-            },
+            member_addresses={name: _string(item.input("address")) for name, item in memberships.items()},
+            member_roles={name: _string(item.input("machineType")) for name, item in memberships.items()},
+            has_imported_secrets=(cluster.only(tokens.SECRETS) or _NO_RESOURCE).is_imported,
+            creation_errors={name: machine.creation_error for name, machine in cluster.machines.items()},
             started_rotations=_rotation_counts(rotated.inputs if rotated else {}),
             completed_rotations=_rotation_counts(state.outputs(tokens.ROTATION)),
             rotated_talos_cas=[KeyPair(**pair) for pair in (rotated or _NO_RESOURCE).output("talosPairs") or ()],
             **vars(DeployedCluster.of(state, platform)),
         )
 
-    def read(self, args: pulumi.StateMigrationArgs) -> None:
+    def read(self, args: Any) -> None:
         """Fill an empty instance in a state migration. Only the deprecated ``BringUp`` needs this; use `of`."""
         vars(self).update(vars(self.of(StateIndex(args.old_state))))
+
+    @property
+    def bundle(self) -> Bundle:
+        """The newest machine secrets."""
+        return self._secrets.bundle
+
+    @property
+    def credentials(self) -> Credentials:
+        """The os:admin credentials."""
+        return self._secrets.credentials
+
+    @property
+    def candidate_credentials(self) -> tuple[Credentials, ...]:
+        """During a Talos CA rotation, the credentials that nodes may accept, the older first."""
+        return self._secrets.candidate_credentials
+
+    @property
+    def client_certificate(self) -> bytes:
+        """The Talos client certificate that is stored in the state."""
+        return self._secrets.client_certificate
+
+    @property
+    def _secrets(self) -> DeployedSecrets:
+        assert self.secrets is not None  # noqa: S101 - commands always read them
+        return self.secrets
+
+    @property
+    def rotating(self) -> tuple[str, ...]:
+        """The rotations that have not reached all nodes: `talos`, `kubernetes` or `token`."""
+        return tuple(
+            kind for kind in KINDS if self.started_rotations.get(kind, 0) > self.completed_rotations.get(kind, 0)
+        )
+
+    @cached_property
+    def configurations(self) -> Mapping[str, str]:
+        """The text of each node's last applied machine config."""
+        return {name: node.text for name, node in self.nodes.items()}
+
+    @property
+    def remaining_kubeadm_control_planes(self) -> list[str]:
+        """The kubeadm control planes that still share etcd with the Talos nodes."""
+        return sorted(self.kubeadm_control_planes - self.removed_kubeadm_nodes)
+
+    @property
+    def is_import_unfinished(self) -> bool:
+        """Whether the stack has imported its secrets, and has yet to complete its first update."""
+        return self.has_imported_secrets and self.kubeconfig is None and not self.kubeadm_control_planes
+
+    @property
+    def unclaimed(self) -> frozenset[str]:
+        """The nodes that an unfinished import has not configured. Their machines may belong to another stack."""
+        if not self.is_import_unfinished:
+            return frozenset()
+        return frozenset(self.memberships - self.nodes.keys())
+
+    @cached_property
+    def locations(self) -> Mapping[str, str]:
+        """The address of each node that has a config or a Membership."""
+        return {**self.member_addresses, **self.addresses}
+
+    def role_of(self, name: str) -> str:
+        """Return the role that a node was installed with, or "" if that is unknown."""
+        applied = self.nodes.get(name)
+        if applied is None or not applied.text:
+            return self.member_roles.get(name, "")
+        return "controlplane" if applied.is_controlplane else "worker"
 
     @property
     def ca_certificates(self) -> frozenset[str]:
