@@ -7,15 +7,26 @@ import socket
 from collections.abc import Collection, Iterable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
+from datetime import datetime
 
-from talos_stacks.pulumi_cli.processes import command_line, current_user
+from talos_stacks.pulumi_cli.processes import (
+    ProcessStart,
+    command_line,
+    current_user,
+    owner_and_start_time,
+    process_start,
+)
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack, project_name
 from talos_stacks.pulumi_cli.stack_errors import LOCK_ENTRY, LOCK_ENTRY_FORMAT
 from talos_stacks.pulumi_cli.statefiles import SCHEME, StateFiles
 
 _UNCHANGED = "nothing was changed"
-_HOLDER_COMMAND = re.compile(r"pulumi|talos.stacks\b.* (reboot|wipe|reset|recover)\b")
-"""Matches the command lines of the programs that take a stack's lock."""
+START_KEY = "processStart"
+"""The key that commands add to Pulumi's lock format. Pulumi ignores it."""
+_TIME_PRECISION = 2.0
+"""Seconds by which a process can seem younger than its lock, because both times are rounded."""
+_LOCKING_PROGRAM = re.compile(r"(^|[ /\\])(pulumi(\.exe)?|talos[-_]stacks[\w.-]*)( |$)")
+"""Matches the programs whose locks lack ``START_KEY``: Pulumi, and any command of talos-stacks before 0.4.0."""
 
 
 @dataclass(frozen=True)
@@ -26,18 +37,43 @@ class LockHolder:
     pid: int
     text: str
     user: str = field(default_factory=lambda: current_user().name)
+    since: float | None = None
+    """The Unix time at which it took the lock."""
+    start: ProcessStart | None = None
 
     def is_alive(self) -> bool | None:
-        """Return whether the process is still running, or None if it may be on another machine.
+        """Return whether the process is still running, or None if it may be on another machine or in a container.
 
         Host names are not unique: CI runners share the name of their image, and workstations keep a default name.
         """
         if self.host != socket.gethostname():
             return None
-        if self.pid != os.getpid() and _HOLDER_COMMAND.search(command_line(self.pid)):
-            return True
+        is_running = self._has_same_start(self.start) if self.start else self._is_older_than_lock()
+        if is_running is not False:
+            return is_running
         is_ci = os.environ.get("CI", "").lower() not in ("", "0", "false")
         return None if is_ci or self.user != current_user().name else False
+
+    def _has_same_start(self, start: ProcessStart) -> bool | None:
+        own = process_start(os.getpid())
+        if own is None or (own.boot == start.boot and own.namespace != start.namespace):
+            return None
+        return process_start(self.pid) == start and bool(command_line(self.pid))  # a zombie has no command line
+
+    def _is_older_than_lock(self) -> bool | None:
+        """Judge a lock that has only a PID and a time. A process that started after that time has reused the PID."""
+        command = command_line(self.pid)
+        if not command or self.pid == os.getpid():
+            return False
+        if _LOCKING_PROGRAM.search(command):  # It may only seem younger, because the clock was set forward.
+            return True
+        process = owner_and_start_time(self.pid)
+        if process is None or self.since is None:
+            return None
+        owner, started = process
+        if started > self.since + _TIME_PRECISION:
+            return False
+        return True if owner == self.user else None
 
 
 _UNKNOWN_HOLDER = LockHolder("", 0, "the backend does not name the holder", user="")
@@ -45,10 +81,11 @@ _UNKNOWN_HOLDER = LockHolder("", 0, "the backend does not name the holder", user
 
 def holders_in_error(text: str) -> list[LockHolder]:
     """Return the holders in Pulumi's error about a locked stack. With Pulumi Cloud, the holder is unknown."""
-    entries = LOCK_ENTRY.finditer(text)
-    return [LockHolder(entry["host"], int(entry["pid"]), entry[0], entry["user"]) for entry in entries] or [
-        _UNKNOWN_HOLDER
+    holders = [
+        LockHolder(entry["host"], int(entry["pid"]), entry[0], entry["user"], _parse_time(entry["since"]))
+        for entry in LOCK_ENTRY.finditer(text)
     ]
+    return holders or [_UNKNOWN_HOLDER]
 
 
 def holders_in_files(locks: Iterable[bytes]) -> list[LockHolder]:
@@ -93,9 +130,19 @@ def require_unlocked(stack: PulumiStack, consequence: str = _UNCHANGED, ignoring
 def _parse_file(content: bytes) -> LockHolder:
     try:
         lock = json.loads(content)
-        return LockHolder(lock["hostname"], lock["pid"], LOCK_ENTRY_FORMAT.format_map(lock), lock["username"])
+        text = LOCK_ENTRY_FORMAT.format_map(lock)
+        start = ProcessStart(*lock[START_KEY]) if lock.get(START_KEY) else None
+        since = _parse_time(lock["timestamp"])
+        return LockHolder(lock["hostname"], int(lock["pid"]), text, lock["username"], since, start)
     except (ValueError, LookupError, TypeError):
         return _UNKNOWN_HOLDER
+
+
+def _parse_time(text: str) -> float | None:
+    try:
+        return datetime.fromisoformat(text).timestamp()
+    except ValueError:
+        return None
 
 
 def can_read_locks(url: str) -> bool:

@@ -1,13 +1,17 @@
-"""Inspect, signal and wait for processes by PID. PIDs are reused, so check a process's command line first."""
+"""Inspect, signal and wait for processes by PID. PIDs are reused, so check a process's start or command line first."""
 
 import contextlib
 import os
 import signal
 import subprocess
+import sys
 import time
 from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
 from typing import NamedTuple
+
+_START_FIELD = 19
+"""The index of ``starttime`` in /proc/PID/stat, after the process's name. Source: proc_pid_stat(5)."""
 
 
 class User(NamedTuple):
@@ -15,6 +19,16 @@ class User(NamedTuple):
 
     name: str
     home: Path
+
+
+class ProcessStart(NamedTuple):
+    """What tells a process from all others with its PID. Setting the clock does not change it."""
+
+    time: str
+    """Clock ticks since the boot on Linux, and elsewhere the Unix time that the kernel noted."""
+    boot: str = ""
+    namespace: str = ""
+    """The PID namespace of the process that read these values. A container has its own."""
 
 
 def current_user() -> User:
@@ -39,6 +53,31 @@ def command_line(pid: int) -> str:
         return process.name()
     except (psutil.Error, ValueError, TypeError):  # the PID may come from a damaged file
         return ""
+
+
+def process_start(pid: int) -> ProcessStart | None:
+    """Return the start of a process, or None if it has exited or cannot be inspected."""
+    import psutil  # slow to import
+
+    try:
+        if sys.platform == "linux":  # psutil would add the boot time, which moves with the clock
+            fields = Path(f"/proc/{pid}/stat").read_bytes().rpartition(b")")[2].split()
+            boot = Path("/proc/sys/kernel/random/boot_id").read_text(encoding="ascii").strip()
+            return ProcessStart(fields[_START_FIELD].decode(), boot, str(Path("/proc/self/ns/pid").readlink()))
+        return ProcessStart(str(psutil.Process(pid).create_time()))
+    except (psutil.Error, OSError, IndexError):
+        return None
+
+
+def owner_and_start_time(pid: int) -> tuple[str, float] | None:
+    """Return a process's user and the Unix time of its start by the present clock, or None if they cannot be read."""
+    import psutil  # slow to import
+
+    try:
+        process = psutil.Process(pid)
+        return process.username(), process.create_time()
+    except psutil.Error:
+        return None
 
 
 def terminate(processes: Iterable[int]) -> None:

@@ -8,8 +8,14 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from datetime import UTC, datetime
 
-from talos_stacks.pulumi_cli.lock_holders import LockHolder, current_holders, holders_in_files, require_unlocked
-from talos_stacks.pulumi_cli.processes import current_user
+from talos_stacks.pulumi_cli.lock_holders import (
+    START_KEY,
+    LockHolder,
+    current_holders,
+    holders_in_files,
+    require_unlocked,
+)
+from talos_stacks.pulumi_cli.processes import current_user, process_start
 from talos_stacks.pulumi_cli.stack import PulumiStack, project_name
 from talos_stacks.pulumi_cli.state_store import remove_lock, write_lock
 from talos_stacks.pulumi_cli.statefiles import lock_folder
@@ -22,7 +28,8 @@ def hold_stack_lock(stack: PulumiStack, consequence: str) -> Iterator[Callable[[
     Yields a function that raises that error if an update has started anyway, because someone has removed the lock.
     """
     holder = {"pid": os.getpid(), "username": current_user().name, "hostname": socket.gethostname()}
-    content = json.dumps({**holder, "timestamp": f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%SZ}"}).encode()
+    times = {"timestamp": f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%SZ}", START_KEY: process_start(os.getpid())}
+    content = json.dumps({**holder, **times}).encode()
     (own,) = holders_in_files([content])
     url, path = stack.backend_url(), _lock_path(stack, own)
 
