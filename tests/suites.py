@@ -75,6 +75,7 @@ INTEGRATION = (
     "tests/clients/talos/test_proxying.py",
     "tests/cli/test_reboot.py",
     "tests/cli/test_reset_wipe.py",
+    "tests/cli/test_wipe_identity.py",
     "tests/cli/test_etcd.py",
     "tests/cli/test_etcd_repairs.py",
     "tests/cli/test_status.py",

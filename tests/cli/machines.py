@@ -15,7 +15,9 @@ from talos_stacks.cli.main import main
 from talos_stacks.deployed.state import AppliedConfig
 from talos_stacks.lifecycle.snapshots import keys
 from talos_stacks.machinery import client_certificate, talosconfig
+from talos_stacks.simulator.machine.devices import Disk
 from talos_stacks.simulator.machine.etcd_client import EtcdClient
+from talos_stacks.simulator.machine.machine import Machine
 from tests.cli.states import deployed_state
 from tests.simulator.machine.lab import Lab
 
@@ -32,6 +34,11 @@ def member(lab: Lab, name: str) -> EtcdClient:
 async def is_healthy(lab: Lab, name: str) -> bool:
     session = lab.named(name).session
     return bool(session and session.etcd and session.etcd.healthy)
+
+
+def add_data_disk(machine: Machine) -> None:
+    """Give a machine /dev/sdb as its only data disk."""
+    machine.hardware = replace(machine.hardware, disks=(machine.hardware.disks[0], Disk("/dev/sdb")))
 
 
 @dataclass

@@ -21,7 +21,7 @@ from talos_stacks.pulumi_cli.stack import PulumiStack
 from talos_stacks.pulumi_cli.stack_lock import hold_stack_lock
 from talos_stacks.pulumi_cli.statefiles import lock_folder
 from talos_stacks.pulumi_state import DeployedCluster, StateIndex
-from tests.cli.machines import Commands
+from tests.cli.machines import Commands, add_data_disk
 from tests.clients.kubernetes.server import pod
 from tests.lifecycle.kubernetes_upgrade.support import api
 from tests.simulator.machine.lab import Lab, until
@@ -103,6 +103,7 @@ async def test_update_that_starts_stops_the_reboot_before_the_next_node(commands
     "command", [("reboot", "w1"), ("wipe", "w1", "/dev/sdb"), ("reset", "w1")], ids=lambda it: it[0]
 )
 async def test_command_lists_its_losses_before_it_asks_and_needs_the_lock(commands, monkeypatch, command) -> None:
+    add_data_disk(commands.lab.named("w1"))
     monkeypatch.setattr(losses, "pods_to_evict", AsyncMock(return_value=[pod("debug", "w1", owner="")]))
     code, _, err = await commands.run(*command)
     assert code == 1 and re.search(r"w1: pods that no controller recreates: default/debug\n.*nothing was done", err)

@@ -1,11 +1,8 @@
 """`talos-stacks reset`, `wipe` and `destroy` against simulated nodes with real etcd."""
 
-from dataclasses import replace
-
 import pytest
 
-from talos_stacks.simulator.machine.hardware import Disk
-from tests.cli.machines import Commands
+from tests.cli.machines import Commands, add_data_disk
 from tests.simulator.machine.lab import Lab, until
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module")]
@@ -20,6 +17,7 @@ def commands(cluster: Lab, tmp_path_factory: pytest.TempPathFactory, monkeypatch
 
 
 async def test_nothing_is_done_without_confirmation(commands: Commands) -> None:
+    add_data_disk(commands.lab.named("w1"))
     for *arguments, wiped in (
         ("reset", "w1", "STATE and EPHEMERAL will be wiped\nthis erases all of /var, including local volumes"),
         ("wipe", "w1", "/dev/sdb", "/dev/sdb will be wiped"),
@@ -74,8 +72,7 @@ async def test_control_plane_leaves_etcd_before_reset(commands: Commands) -> Non
 
 async def test_wiping_one_of_two_control_planes_needs_accept_quorum_loss(commands: Commands) -> None:
     """The third control plane is in maintenance mode since the previous test."""
-    machine = commands.lab.named("cp2")
-    machine.hardware = replace(machine.hardware, disks=(*machine.hardware.disks, Disk("/dev/sdb")))
+    add_data_disk(commands.lab.named("cp2"))
     commands.cluster["nodes"].pop(2)
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(

@@ -4,23 +4,27 @@ import argparse
 
 from talos_stacks.cli.commands.reset import find_node
 from talos_stacks.cli.deployed.cluster_context import load_context, run_async
+from talos_stacks.cli.deployed.labs import resume_command
 from talos_stacks.cli.deployed.outages import CommandLock, loss_lines
+from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, add_talosconfig_option
 from talos_stacks.cli.output.confirm import add_yes_option, confirm
 from talos_stacks.cli.output.terminal import print_progress, print_result
 from talos_stacks.findings import join_names
 from talos_stacks.lifecycle.node.task_inputs import outage_fields
-from talos_stacks.lifecycle.node.wipe import Wipe, wipe
+from talos_stacks.lifecycle.node.wipe import Wipe, plan_wipe, wipe
+from talos_stacks.lifecycle.node.wipe_plan import WipePlan
 
 _ABOUT = """Wipe data disks on a running node. The system disk is not touched; use `talos-stacks reset` for that.
 All data on the named disks is lost.
 
 The node is drained within its PodDisruptionBudgets, and the disks are wiped while it reboots. A control
 plane reboots only if etcd keeps quorum without it. The node is uncordoned once it is healthy again.
-After an interruption, run the same command again to resume."""
+The question shows each disk's serial, size and contents. Device names can change at any boot, so only
+the disks that it showed are wiped. After a failure, the same command resumes with the same disks."""
 _EPILOG = """examples:
   talos-stacks wipe talos-worker-01 /dev/sdb --stack homelab
-  talos-stacks wipe talos-worker-01 /dev/sdb /dev/sdc --stack homelab --yes"""
+  talos-stacks wipe talos-worker-01 S5GXNF0R301234 naa.5000c500a1b2c3d4 --stack homelab --yes"""
 
 
 def add(parsers: Parsers) -> None:
@@ -30,7 +34,10 @@ def add(parsers: Parsers) -> None:
     )
     parser.add_argument("node", metavar="NODE", help="the node's name in the stack file")
     parser.add_argument(
-        "disks", metavar="DISK", nargs="+", help="a device path such as /dev/sdb; see `talosctl get disks`"
+        "disks",
+        metavar="DISK",
+        nargs="+",
+        help="/dev/NAME, a serial, a WWID or a bus path; see `talosctl get disks`",
     )
     add_stack_option(parser, SINGLE_STACK)
     add_talosconfig_option(parser)
@@ -41,15 +48,47 @@ def run(options: argparse.Namespace) -> int:
     """Confirm, wipe the disks, and wait until the node is healthy again."""
     context = load_context(options)
     node = find_node(context.topology, options.node)
-    disks = join_names(options.disks)
     lock = CommandLock(context)
-    plan = f"{node.name} ({node.address}) will reboot, and {disks} will be wiped"
-    confirm(options, "\n".join([plan, *loss_lines(context, [node.name], [node.name])]), node.name)
-    spec = Wipe(
-        **outage_fields(context.topology, node, context.members),
-        disks=tuple(options.disks),
-    )
-    with lock.held():
-        run_async(lambda: wipe(spec, context.credentials, print_progress))
-    print_result(f"{node.name}: wiped {disks}; the node is schedulable again")
+    spec = Wipe(**outage_fields(context.topology, node, context.members), disks=tuple(options.disks))
+    plan = run_async(lambda: plan_wipe(spec, context.credentials, print_progress))
+    lines = _describe_plan(f"{node.name} ({node.address})", plan)
+    if not plan.resumed:
+        lines += loss_lines(context, [node.name], [node.name])
+    confirm(options, "\n".join(lines), node.name)
+    try:
+        with lock.held():
+            run_async(lambda: wipe(spec, context.credentials, print_progress, plan))
+    except (CliError, KeyboardInterrupt):
+        words = ["wipe", node.name, *(plan.stable_names or options.disks)]
+        flags = ["--talosconfig", str(options.talosconfig)] if options.talosconfig else []
+        print_progress(f"to continue, run: {resume_command(context.stack, options.project, words, flags)}")
+        raise
+    print_result(f"{node.name}: {_describe_result(plan)}; the node is schedulable again")
     return 0
+
+
+def _describe_plan(node: str, plan: WipePlan) -> list[str]:
+    disks = plan.disks
+    if not plan.targets:
+        disks = [*plan.observed.disks]
+        first = f"{node} was rebooted by an earlier run, which did not record its disks; no disk will be wiped"
+    elif plan.resumed:
+        first = f"{node} was rebooted by an earlier run, which has wiped these disks; no disk will be wiped again"
+    else:
+        first = f"{node} will reboot, and {join_names([disk.device_name for disk in disks])} will be wiped"
+    lines = [first, *(f"  {plan.observed.describe(disk)}" for disk in disks)]
+    for target in plan.targets:
+        if target.name.startswith("/dev/") and plan.observed.named(target.name) != target.candidates(plan.observed):
+            lines.append(f"  {target.name} means the disk with {target.identity}, as it did in the earlier run")
+    return lines
+
+
+def _describe_result(plan: WipePlan) -> str:
+    if not plan.targets:
+        return "resumed without a wipe; if a disk above still holds its data, run the command again with its serial"
+    if not plan.resumed:
+        return f"wiped {join_names([disk.device_name for disk in plan.disks])}"
+    result = f"an earlier run wiped {join_names(plan.stable_names)}"
+    if any(map(plan.observed.content_ids, plan.disks)):
+        result += "; to erase what was created there since, run the command again with that name"
+    return result

@@ -12,6 +12,7 @@ from talos_stacks.clients.talos.errors import Code, TalosError
 from talos_stacks.clients.talos.gen import resources_pb2 as specs
 
 M = TypeVar("M", bound=Message)
+Content = specs.DiscoveredVolumeSpec
 Disk = specs.DiskSpec
 Link = specs.LinkStatusSpec
 VolumeStatus = specs.VolumeStatusSpec
@@ -29,20 +30,26 @@ class Hardware:
     disks: tuple[Disk, ...]
     system_disk: str
     """The device that Talos is installed on, or an empty string."""
-    contents: tuple[specs.DiscoveredVolumeSpec, ...]
+    contents: tuple[Content, ...]
     """The format of each disk and partition."""
     links: Links
 
 
 async def read_hardware(client: Client) -> Hardware:
     """Read the disks, their contents and the links. Raises TalosError."""
-    contents = await read_specs(client, "runtime", "DiscoveredVolumes.block", specs.DiscoveredVolumeSpec)
+    contents = await read_contents(client)
+    disks, system_disk = await read_disks(client), await read_system_disk(client)
+    return Hardware(disks, system_disk, contents, await read_links(client))
+
+
+async def read_contents(client: Client) -> tuple[Content, ...]:
+    """Return the format of each disk and partition that Talos has probed."""
+    contents = await read_specs(client, "runtime", "DiscoveredVolumes.block", Content)
     for device in (await read_specs(client, "runtime", "BlockDevices.block", specs.DeviceSpec)).values():
         disk = contents.get(device.parent)
         if disk is not None and not disk.name and not device.partition_name:  # MBR has no partition names
             disk.name = MBR
-    disks, system_disk = await read_disks(client), await read_system_disk(client)
-    return Hardware(disks, system_disk, tuple(contents.values()), await read_links(client))
+    return tuple(contents.values())
 
 
 async def read_disks(client: Client) -> tuple[Disk, ...]:

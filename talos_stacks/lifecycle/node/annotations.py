@@ -2,9 +2,10 @@
 
 import json
 import time
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass
 from enum import Enum
+from typing import Any
 
 ANNOTATION = "talos-stacks.dev/release"
 CORDON = "talos-stacks.dev/cordoned"
@@ -13,6 +14,8 @@ UNVERIFIED = "talos-stacks.dev/unverified"
 COMMAND = "talos-stacks.dev/command"
 _COMMAND_LIFETIME = 24 * 3600
 """Seconds after which the same command is a new request, and no longer resumes an interrupted one."""
+_DISKS = "disks"
+"""The key in ``COMMAND`` with the disks of unfinished wipes. It never expires, and outlasts the command's marker."""
 
 
 class Phase(Enum):
@@ -69,8 +72,31 @@ class CommandMarker:
 
 def command_marker_in(annotations: Mapping[str, str]) -> CommandMarker | None:
     """Return the command's marker in a Node's annotations, or None if it is missing, invalid or expired."""
+    fields = _command_fields(annotations)
+    fields.pop(_DISKS, None)
     try:
-        marker = CommandMarker(**json.loads(annotations[COMMAND]))
+        marker = CommandMarker(**fields)
         return marker if time.time() - marker.at < _COMMAND_LIFETIME else None
-    except (LookupError, ValueError, TypeError):
+    except TypeError:
         return None
+
+
+def recorded_disks_in(annotations: Mapping[str, str]) -> list[Any]:
+    """Return the JSON value of each disk whose wipe did not finish."""
+    disks = _command_fields(annotations).get(_DISKS)
+    return disks if isinstance(disks, list) else []
+
+
+def command_annotation(marker: CommandMarker | None, disks: Sequence[Any]) -> dict[str, str | None]:
+    """Return the change that leaves a Node with this marker and these disks of unfinished wipes."""
+    fields = asdict(marker) if marker else {}
+    if disks:
+        fields[_DISKS] = disks
+    return {COMMAND: json.dumps(fields, sort_keys=True) if fields else None}
+
+
+def _command_fields(annotations: Mapping[str, str]) -> dict[str, Any]:
+    try:
+        return dict(json.loads(annotations[COMMAND]))
+    except (LookupError, ValueError, TypeError):
+        return {}

@@ -10,7 +10,7 @@ from talos_stacks.clients.talos import Credentials, NotReady
 from talos_stacks.health.conditions import BOOTED
 from talos_stacks.health.polling import Report, warn
 from talos_stacks.health.probes import QUICK_PROBE
-from talos_stacks.lifecycle.node.annotations import COMMAND, command_marker_in
+from talos_stacks.lifecycle.node.annotations import COMMAND, command_annotation, command_marker_in, recorded_disks_in
 from talos_stacks.lifecycle.node.kubernetes_node import any_api, lift_own_cordon, marker_and_cordon
 from talos_stacks.lifecycle.node.spec import NodeRef
 
@@ -51,7 +51,7 @@ async def _clean_up(
     api: Client, node: Node, machine: NodeRef, credentials: Credentials, report: Report, occasion: Occasion
 ) -> None:
     if occasion is Occasion.AFTER_UPDATE and COMMAND in node.annotations:
-        await nodes.annotate(api, node.name, {COMMAND: None})  # A config staged since then needs a new reboot.
+        await _remove_marker(api, node)  # A config staged since then needs a new reboot.
     upgrade, is_cordoned = marker_and_cordon(node)
     if not is_cordoned or (upgrade and occasion is Occasion.BEFORE_UPDATE):
         return
@@ -63,6 +63,10 @@ async def _clean_up(
             warn(report, f"{node.name}: stays cordoned, because it is not ready; run `talos-stacks up` once it is")
     elif await lift_own_cordon(api, node):
         report(progress.notice(node.name, "removed the cordon that an earlier run left"))
+
+
+async def _remove_marker(api: Client, node: Node) -> None:
+    await nodes.annotate(api, node.name, command_annotation(None, recorded_disks_in(node.annotations)))
 
 
 async def _is_running(machine: NodeRef, credentials: Credentials) -> bool:
@@ -83,7 +87,7 @@ async def forgetting_command(
                 for node in await nodes.nodes(api):
                     marker = command_marker_in(node.annotations)
                     if marker and marker.command == command:
-                        await nodes.annotate(api, node.name, {COMMAND: None})
+                        await _remove_marker(api, node)
 
     try:
         yield

@@ -27,7 +27,13 @@ from talos_stacks.health.probes import QUICK_PROBE
 from talos_stacks.health.quorum import MemberOperation
 from talos_stacks.health.workload.spec import SKIP, is_skipped
 from talos_stacks.lifecycle.errors import OperationError
-from talos_stacks.lifecycle.node.annotations import COMMAND, CommandMarker, command_marker_in, marker_in
+from talos_stacks.lifecycle.node.annotations import (
+    CommandMarker,
+    command_annotation,
+    command_marker_in,
+    marker_in,
+    recorded_disks_in,
+)
 from talos_stacks.lifecycle.node.etcd_member import EtcdMembership
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode
 from talos_stacks.lifecycle.node.quorum_lock import quorum_lock
@@ -108,31 +114,42 @@ class NodeOutage:
     ) -> None:
         """End the boot with this ID, unless an interrupted run of the command has already rebooted the node.
 
-        Nothing else shows whether a plain reboot or a wipe has happened, so a marker on the Node records it. The
-        command removes that marker when it ends, with ``forgetting_command``.
+        Nothing else shows whether a plain reboot has happened, so a marker on the Node records it. The command removes
+        that marker when it ends, with ``forgetting_command``.
         """
-        # With fewer than three control planes, the API server that has the marker may still be starting.
-        serves_api = self._task.is_control_plane and len(self._task.control_planes) < 3
-        probe = replace(self._wait_options, timeout=self._wait_options.timeout / 4) if serves_api else QUICK_PROBE
-        node = await self.node.read_if_reachable(probe)
+        node = await self.read_marked_node()
         marker = command_marker_in(node.annotations) if node else None
         if marker and marker.command == command and marker.boot != boot:
-            self.prior = PriorState(marker.was_ready, marker.was_serving)
-            self._wait_options.report(
-                progress.activity(self._machine, f"an interrupted `{command}` has already rebooted it")
-            )
+            self.resume(marker)
             return
 
         async def mark_and_act() -> None:
             if node or self.prior.was_serving:
-                started = CommandMarker(command, boot, time.time(), self.prior.was_ready, self.prior.was_serving)
+                disks = recorded_disks_in(node.annotations) if node else []
                 try:
-                    await self.node.annotate({COMMAND: started.text}, QUICK_PROBE)
+                    await self.node.annotate(command_annotation(self.marker(command, boot), disks), QUICK_PROBE)
                 except (NotReady, KubernetesError) as error:
                     self._warn(f"an interrupted `{command}` would start over, because it cannot be recorded: {error}")
             await action()
 
         await self.take_down(disruption, mark_and_act, until)
+
+    def marker(self, command: str, boot: str) -> CommandMarker:
+        """Return the marker of a command that is about to end the boot with this ID."""
+        return CommandMarker(command, boot, time.time(), self.prior.was_ready, self.prior.was_serving)
+
+    async def read_marked_node(self) -> Node | None:
+        """Return the Node for its markers, or None if the machine has none or Kubernetes cannot tell."""
+        # With fewer than three control planes, the API server that has the marker may still be starting.
+        serves_api = self._task.is_control_plane and len(self._task.control_planes) < 3
+        probe = replace(self._wait_options, timeout=self._wait_options.timeout / 4) if serves_api else QUICK_PROBE
+        return await self.node.read_if_reachable(probe)
+
+    def resume(self, marker: CommandMarker) -> None:
+        """Continue after the reboot of an interrupted command."""
+        self.prior = PriorState(marker.was_ready, marker.was_serving)
+        message = f"an interrupted `{marker.command}` has already rebooted it"
+        self._wait_options.report(progress.activity(self._machine, message))
 
     async def restore(self, prior: PriorState) -> None:
         """Uncordon the node once it is back, and wait until the workload has recovered from its drain."""

@@ -19,6 +19,7 @@ from talos_stacks.clients.talos.system import read_identity
 from talos_stacks.health.conditions import Unmet
 from talos_stacks.health.polling import WaitOptions, label, poll_until
 from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.lifecycle.inspection.disk_identity import DiskIdentity
 from talos_stacks.lifecycle.servers.spec import GUIDE, BootIso, is_power_cycle_confirmed
 from talos_stacks.lifecycle.servers.steps import Answer, BootStep, SilentServer, identifiers, next_step
 from talos_stacks.topology import Bmc, Node, Topology
@@ -98,6 +99,7 @@ class ServerControl:
         """Take a step from `plan`, and wait until this server responds at the node's address."""
         async with self._errors():
             if step is BootStep.POWER_CYCLE:
+                await self._reject_running_node(await in_thread(self._redfish.read))  # building the ISOs takes minutes
                 await self._power_off()
             if step is not BootStep.WAIT:
                 await self._start_iso()
@@ -119,13 +121,14 @@ class ServerControl:
 
         Talos never installs over an earlier installation, so that is wiped once ``check_hardware`` has passed.
         """
-        disk = await self.disk_to_wipe()
+        has_installation = bool(await self.disk_to_wipe())
         async with self._errors():
             if await self._answer(self._node) is not Answer.MAINTENANCE or await self._is_ejected():
                 return
-            if disk:
+            if has_installation:
+                _, checked = await self._read_installation()
                 await check_hardware()
-                await self._wipe(disk)
+                await self._wipe(checked)
             if (await in_thread(self._redfish.read)).boots_from_cd:  # some BMCs keep a one-time override
                 await in_thread(self._redfish.boot_once, from_cd=False)
 
@@ -164,17 +167,39 @@ class ServerControl:
 
     async def _drop_old_config(self) -> None:
         """Wipe the system disk of a server that was removed while it was dead. The ISO has loaded its old config."""
-        self._report("its disk has an old machine config; wiping the system disk")
+        others = {node.name for node in self._topology.nodes} - {self._node.name}
         async with self._client(self._node, Answer.CONFIGURED) as client:
+            if (hostname := await client.hostname()) in others:
+                raise OperationError(
+                    f"nothing was wiped, because its BMC manages the server of the node {hostname}; correct bmc.url"
+                    " and its address, or wipe that disk yourself"
+                )
+            self._report(f"its disk has an old machine config of {hostname}; wiping the system disk")
             with ignore_lost_connection():
                 await client.reset(graceful=False, reboot=False, mode=WipeMode.SYSTEM_DISK)
         await self._wait_for_bmc("the reset to power the server off", self._is_off)
         await self._start_blank()
 
-    async def _wipe(self, disk: str) -> None:
-        self._report(f"wiping the earlier installation on {disk}")
+    async def _read_installation(self) -> tuple[str, DiskIdentity]:
+        """Return the device name and the identity of the disk with an earlier installation."""
+        async with self._client(self._node, Answer.MAINTENANCE) as client:
+            path, disks = await read_system_disk(client), await client.disks()
+        for disk in disks:
+            if disk.device_name == path:
+                return path, DiskIdentity.of(disk, disks)
+        raise OperationError("nothing was wiped, because the earlier installation is gone; run this command again")
+
+    async def _wipe(self, checked: DiskIdentity) -> None:
+        """Wipe the disk that the hardware check saw. The server may have rebooted since, and renamed its disks."""
         await self._prepare_boot()
         await self._verify_identity(Answer.MAINTENANCE)
+        disk, identity = await self._read_installation()
+        if identity != checked:
+            raise OperationError(
+                f"nothing was wiped, because the earlier installation is now on {disk} ({identity}), but the hardware"
+                f" check saw it on the disk with {checked}; run this command again"
+            )
+        self._report(f"wiping the earlier installation on {disk} ({identity})")
         async with self._client(self._node, Answer.MAINTENANCE) as client:
             try:
                 await client.wipe_disk(disk)

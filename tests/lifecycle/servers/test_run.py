@@ -2,6 +2,8 @@
 
 import hashlib
 import ssl
+from contextlib import nullcontext
+from dataclasses import replace
 from http.server import BaseHTTPRequestHandler, HTTPServer
 from types import SimpleNamespace
 from unittest.mock import AsyncMock
@@ -13,7 +15,7 @@ from werkzeug.serving import make_server
 
 from talos_stacks.cli.commands.doctor.bmcs import diagnose_bmcs
 from talos_stacks.clients.image_factory import ImageFactory
-from talos_stacks.clients.redfish import RedfishError
+from talos_stacks.clients.redfish import Redfish, RedfishError
 from talos_stacks.health.polling import WaitOptions
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.servers.run import ServerControl, connect
@@ -21,6 +23,7 @@ from talos_stacks.lifecycle.servers.spec import POWER_CYCLE
 from talos_stacks.lifecycle.servers.steps import BootStep
 from talos_stacks.machineconfig.schematic import Schematic
 from talos_stacks.machinery.pki import SERVER_AUTH
+from talos_stacks.simulator.machine.devices import Disk
 from talos_stacks.simulator.machine.pki import new_ca, server_context
 from talos_stacks.topology import load
 from tests.lifecycle.servers.support import SECRETS, cluster_with
@@ -136,7 +139,39 @@ async def test_confirmation_does_not_cut_the_power_of_another_node(lab, emulator
     monkeypatch.setenv(POWER_CYCLE, "small-worker")
     with pytest.raises(OperationError, match="its BMC manages the server of the node small-controlplane"):
         await worker_control(lab, topology_in(lab, bmc(RUNNING))).plan(may_boot=True)
+    with pytest.raises(OperationError, match="its BMC manages the server of the node small-controlplane"):
+        await worker_control(lab, topology_in(lab, bmc(RUNNING))).boot(BootStep.POWER_CYCLE)
     assert set(emulator.requests) == {"GET"}
+
+
+async def test_booted_server_with_the_config_of_another_node_is_not_wiped(lab, bmc, monkeypatch):
+    machine = await lab.in_maintenance("worker", 21, uuid=RUNNING)
+    await lab.apply(machine, lab.configuration("small-controlplane"))
+    await until(lambda: machine.session and machine.session.found_installation, "the installed system to boot")
+    monkeypatch.setattr(ServerControl, "_start_iso", AsyncMock())
+    with pytest.raises(OperationError, match=r"nothing was wiped, because .* the node small-controlplane"):
+        await worker_control(lab, topology_in(lab, bmc(RUNNING))).boot(BootStep.BOOT)
+    assert not lab.events("reset")
+
+
+@pytest.mark.parametrize("is_same_disk", [True, False])
+async def test_only_the_checked_installation_is_wiped_after_its_name_changed(lab, bmc, monkeypatch, is_same_disk):
+    old, data = Disk("/dev/sda", serial="OLD"), Disk("/dev/sdb", serial="DATA")
+    machine = await lab.in_maintenance("worker", 21, uuid=RUNNING, disks=(old, data))
+    machine.partitions.make_system_disk(old.name)
+    for step in ("_prepare_boot", "_power_off", "_start_blank"):
+        monkeypatch.setattr(ServerControl, step, AsyncMock())
+    monkeypatch.setattr(Redfish, "inserted_images", lambda _: [""])
+
+    async def swap_names():
+        disks = replace(old, name=data.name), replace(data, name=old.name)
+        machine.hardware = replace(machine.hardware, disks=disks)
+        if is_same_disk:
+            machine.partitions.rename_disks({old.name: data.name})
+
+    with nullcontext() if is_same_disk else pytest.raises(OperationError, match="saw it on the disk with serial OLD"):
+        await worker_control(lab, topology_in(lab, bmc(RUNNING))).prepare_installation(swap_names)
+    assert [entry["serials"] for entry in lab.events("erased")] == [["OLD"]] * is_same_disk
 
 
 async def test_bmc_of_a_configured_node_is_not_contacted(lab, emulator, bmc):

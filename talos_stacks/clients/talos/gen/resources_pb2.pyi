@@ -808,13 +808,17 @@ class DiscoveredVolumeSpec(_message.Message):
 
     SIZE_FIELD_NUMBER: _builtins.int
     NAME_FIELD_NUMBER: _builtins.int
+    UUID_FIELD_NUMBER: _builtins.int
     LABEL_FIELD_NUMBER: _builtins.int
+    PARTITION_UUID_FIELD_NUMBER: _builtins.int
     PARTITION_LABEL_FIELD_NUMBER: _builtins.int
     DEV_PATH_FIELD_NUMBER: _builtins.int
     PARENT_DEV_PATH_FIELD_NUMBER: _builtins.int
     size: _builtins.int
     name: _builtins.str
+    uuid: _builtins.str
     label: _builtins.str
+    partition_uuid: _builtins.str
     partition_label: _builtins.str
     dev_path: _builtins.str
     parent_dev_path: _builtins.str
@@ -823,14 +827,16 @@ class DiscoveredVolumeSpec(_message.Message):
         *,
         size: _builtins.int = ...,
         name: _builtins.str = ...,
+        uuid: _builtins.str = ...,
         label: _builtins.str = ...,
+        partition_uuid: _builtins.str = ...,
         partition_label: _builtins.str = ...,
         dev_path: _builtins.str = ...,
         parent_dev_path: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["dev_path", b"dev_path", "label", b"label", "name", b"name", "parent_dev_path", b"parent_dev_path", "partition_label", b"partition_label", "size", b"size"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["dev_path", b"dev_path", "label", b"label", "name", b"name", "parent_dev_path", b"parent_dev_path", "partition_label", b"partition_label", "partition_uuid", b"partition_uuid", "size", b"size", "uuid", b"uuid"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -1,8 +1,9 @@
 """The partitions on a machine's disks, which survive reboots. Free space is never fragmented."""
 
 from collections.abc import Collection, Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from itertools import count
+from uuid import uuid4
 
 from talos_stacks.simulator.machine.devices import MIB, Disk
 
@@ -21,6 +22,8 @@ class Partition:
     size: int
     filesystem: str = ""
     is_encrypted: bool = False
+    uuid: str = field(default_factory=lambda: str(uuid4()), compare=False)
+    """The UUID of the partition, or of the format on a whole disk."""
 
     @property
     def path(self) -> str:

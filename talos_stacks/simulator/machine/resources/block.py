@@ -8,6 +8,9 @@ from talos_stacks.simulator.machine.block.install_disk import UNATTENDED
 from talos_stacks.simulator.machine.block.volume_config import SYSTEM_VOLUMES
 from talos_stacks.simulator.machine.resources.base import Item, ResourceContext, ResourceType
 
+_FORMATS_WITH_UUID = frozenset(("xfs", "ext4", "btrfs", "luks", "swap"))
+"""Source: the probers in blkid/internal/filesystems of siderolabs/go-blockdevice v2.0.32."""
+
 
 def locations(session: ResourceContext) -> dict[str, str]:
     """Return the block device of each system volume by label. A volume that is a directory has an empty one."""
@@ -43,18 +46,27 @@ def _discovered_volumes(session: ResourceContext) -> Iterator[Item]:
     for disk in session.hardware.block_devices:
         if disk.size:
             name = "squashfs" if disk.name.startswith("/dev/loop") else partitions.format_of(disk.name)
-            yield _discovered(disk.name, disk.size, name)
+            spec = specs.DiscoveredVolumeSpec(dev_path=disk.name, size=disk.size, name=name)
+            if name in _FORMATS_WITH_UUID:
+                spec.uuid = partitions.on(disk.name)[0].uuid
+            yield _discovered(spec)
         for partition in partitions.on(disk.name):
             if partition.number:
-                yield _discovered(partition.path, partition.size, partition.format, partition.label, disk.name)
+                yield _discovered(
+                    specs.DiscoveredVolumeSpec(
+                        dev_path=partition.path,
+                        size=partition.size,
+                        name=partition.format,
+                        partition_label=partition.label,
+                        partition_uuid=partition.uuid,
+                        parent_dev_path=disk.name,
+                    )
+                )
 
 
-def _discovered(path: str, size: int, name: str, label: str = "", parent: str = "") -> Item:
-    spec = specs.DiscoveredVolumeSpec(
-        dev_path=path, size=size, name=name, partition_label=label, parent_dev_path=parent
-    )
+def _discovered(spec: specs.DiscoveredVolumeSpec) -> Item:
     yaml_spec = {field.name: value for field, value in spec.ListFields()}
-    return Item(_id(path), spec.SerializeToString(), json.dumps(yaml_spec))
+    return Item(_id(spec.dev_path), spec.SerializeToString(), json.dumps(yaml_spec))
 
 
 def _volume_statuses(session: ResourceContext) -> Iterator[Item]:
