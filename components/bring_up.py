@@ -1,6 +1,6 @@
 """Turn machines into a cluster: apply the configs, bootstrap etcd once, wait for health and fetch the kubeconfig."""
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence, Set
 from dataclasses import dataclass, field
 from functools import cached_property, partial
 from typing import Any
@@ -15,6 +15,7 @@ from talos_stacks.clients.talos.kubernetes import with_server
 from talos_stacks.deployed.state import MIGRATED, DeployedState
 from talos_stacks.health.polling import WaitOptions
 from talos_stacks.lifecycle.node.task_inputs import ControlPlanes
+from talos_stacks.machine_identity import Roster
 from talos_stacks.machineconfig.provenance.lookup import SourceLookup
 from talos_stacks.machinery import KeyPair, parse_configuration, talosconfig
 from talos_stacks.pulumi_state import tokens
@@ -29,7 +30,7 @@ from .plan import Plan
 from .recovery import Recovery
 from .relay.endpoints import RelayEndpoints
 from .relay.server import Relay
-from .relay.trust import NodeTrust, is_importing
+from .relay.trust import NodeTrust, may_find_running_nodes
 from .resources.kubernetes import Kubernetes
 from .resources.manifests import Manifests, visible_manifests
 from .resources.node import LifecycleProvider, Membership, Release, machine_input
@@ -77,6 +78,8 @@ class BringUpArgs:
     """The Secrets to write through the Kubernetes API."""
     irreversible_steps: Sequence[str] = ()
     """The steps of this update that an etcd snapshot must precede."""
+    roster: Roster = field(default_factory=Roster)
+    """What the machines must report before they are changed."""
 
     @property
     def topology(self) -> Topology:
@@ -128,17 +131,18 @@ class _Children:
         relay = Relay(topology, args.credentials, args.authority, trust, args.recovery)
         self._endpoints = endpoints = RelayEndpoints(relay, trust, deployed)
         self._servers = args.rollout.server_gate(trust, args.plan.config)
-        self._arrival_hooks = _merge_hooks(self._import_gate(), self._servers.announce())
+        import_gate = self._import_gate()
+        self._arrival_hooks = _merge_hooks(import_gate, self._servers.announce())
         self._apply_hooks = _merge_hooks(
             _merge_hooks(self._arrival_hooks, endpoints.apply_hooks), args.rollout.configuration_gates(reporter.hook)
         )
         self._membership_hooks = _merge_hooks(
-            endpoints.replacement_hooks, replacement_hooks(topology, deployed.memberships)
+            _merge_hooks(import_gate, endpoints.replacement_hooks), replacement_hooks(topology, deployed.memberships)
         )
 
     def _import_gate(self) -> pulumi.ResourceHookBinding:
         args = self._args
-        if not is_importing(args.topology, self._deployed):
+        if not may_find_running_nodes(args.topology, self._deployed):
             return pulumi.ResourceHookBinding()
         from .rollout.import_gate import ImportGate  # not needed after the first update
 
@@ -215,7 +219,14 @@ class _Children:
             hooks=self._membership_hooks,
         )
         control_planes = [*self._control_planes, *(migration.control_planes if migration else ())]
-        self._registry.memberships[node.name] = Membership(self._args.topology, provisioned, control_planes, options)
+        roster = self._args.roster.only([node.name, *(self._departing if node.is_controlplane else ())])
+        membership = Membership(self._args.topology, provisioned, control_planes, options, roster)
+        self._registry.memberships[node.name] = membership
+
+    @cached_property
+    def _departing(self) -> Set[str]:
+        """The nodes whose Memberships this update deletes."""
+        return self._deployed.memberships - {node.name for node in self._args.topology.nodes}
 
     @cached_property
     def _control_planes(self) -> ControlPlanes:

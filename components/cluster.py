@@ -4,18 +4,22 @@ import asyncio
 import json
 import os
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from functools import cached_property
 from typing import Any, TypedDict
 
 import pulumi
 import pulumiverse_talos as talos
 
+from talos_stacks.clients.talos import Credentials
+from talos_stacks.deployed.roster import update_roster
 from talos_stacks.deployed.state import DeployedState, is_rotation_due
+from talos_stacks.health.reconfigure import confirmed_nodes
 from talos_stacks.internal_variables import CHECK_DELETION, ONLY_STATE
 from talos_stacks.lifecycle.address_move.spec import Move
 from talos_stacks.lifecycle.node.blank_machines import blank_machines
 from talos_stacks.lifecycle.node.task_inputs import health_checks_of
+from talos_stacks.machine_identity import Roster
 from talos_stacks.machineconfig.provenance.lookup import SourceLookup
 from talos_stacks.machineconfig.schematic import Schematic, installed_schematic
 from talos_stacks.migration.secrets_source import SecretsSource
@@ -232,6 +236,11 @@ class CheckedChange:
     irreversible_steps: Sequence[str]
     moves: Sequence[Move] = ()
 
+    @cached_property
+    def roster(self) -> Roster:
+        """What the machines must report before this update changes them."""
+        return update_roster(self.plan, self.previous.deployed)
+
     @property
     def schematic_ids(self) -> dict[str, str]:
         """The ID of the schematic to install, by node name."""
@@ -305,6 +314,13 @@ class SharedResources:
     importer: ResourceImporter
     replacements: ReplacementGuard
     obstacles: ObstacleCheck
+    roster: Roster = field(default_factory=Roster)
+
+    @cached_property
+    def credentials(self) -> pulumi.Output[Credentials]:
+        """The os:admin credentials, for the machines of this stack only."""
+        roster = self.roster.without(confirmed_nodes())
+        return self.secrets.credentials.apply(lambda credentials: replace(credentials, roster=roster))
 
 
 async def create_shared(
@@ -321,7 +337,12 @@ async def create_shared(
     secrets: MachineSecrets | SecretsRotation = initial
     if topology.secrets.rotations:
         secrets = SecretsRotation(
-            topology, initial, previous.deployed, below_bring_up, is_rebuilding=is_rebuilding(plan.config)
+            topology,
+            initial,
+            previous.deployed,
+            below_bring_up,
+            is_rebuilding=is_rebuilding(plan.config),
+            roster=change.roster,
         )
     # Registered early, so that its plugin starts while the rest is registered.
     lifecycle = LifecycleProvider(
@@ -357,7 +378,7 @@ async def create_shared(
         raise pulumi.RunError(DELETION_PREFIX + json.dumps(await obstacles.to_deletion(previous.machines)))
     deleted = previous.machines.keys() & {node.name for node in topology.retiring}
     obstacles.rejections.raise_for(await obstacles.to_deletion(deleted | guard.requested))
-    return SharedResources(provider, secrets, lifecycle, images, platform, importer, guard, obstacles)
+    return SharedResources(provider, secrets, lifecycle, images, platform, importer, guard, obstacles, change.roster)
 
 
 async def move_nodes(change: CheckedChange, shared: SharedResources) -> Mapping[str, ProvisionedNode]:
@@ -372,7 +393,7 @@ async def move_nodes(change: CheckedChange, shared: SharedResources) -> Mapping[
 
     configs = {node.name: _config_of(node, change.plan, shared) for node in topology.nodes}
     moving = MovingNodes(topology, change.previous.deployed, provision, _power_behavior(change.module, shared))
-    return await moving.run(change.moves, configs, shared.secrets.credentials)
+    return await moving.run(change.moves, configs, shared.credentials)
 
 
 @dataclass(frozen=True)
@@ -438,7 +459,7 @@ def bring_up(parent: BringUpParent, change: CheckedChange, shared: SharedResourc
     args = BringUpArgs(
         plan,
         secrets.client_configuration,
-        secrets.credentials,
+        shared.credentials,
         secrets.bundle.apply(lambda bundle: bundle.os),
         machines=machines.provisioned,
         configurations=machines.configs,
@@ -453,6 +474,7 @@ def bring_up(parent: BringUpParent, change: CheckedChange, shared: SharedResourc
         protected_components=[shared.images, shared.platform, *components, *machines.retained],
         secrets={**change.module.kubernetes_secrets(shared.platform), **filled_secrets(plan)},
         irreversible_steps=change.irreversible_steps,
+        roster=change.roster,
     )
     admin = register_bring_up(parent, previous.deployed, args)
 
@@ -472,7 +494,7 @@ def bring_up(parent: BringUpParent, change: CheckedChange, shared: SharedResourc
 
 
 def _create_rollout(change: CheckedChange, shared: SharedResources) -> Rollout:
-    module, credentials, deployed = change.module, shared.secrets.credentials, change.previous.deployed
+    module, credentials, deployed = change.module, shared.credentials, change.previous.deployed
     power = _power_behavior(module, shared)
     topology, causes = change.plan.topology, SourceLookup(change.plan, pulumi.get_stack(), current_program().origins)
     return Rollout(

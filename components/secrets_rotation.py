@@ -11,8 +11,10 @@ from pulumiverse_talos import machine
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.clients.talos.kubernetes import Identity
 from talos_stacks.deployed.state import DeployedState
+from talos_stacks.lifecycle.node_removal.spec import ROSTER
 from talos_stacks.lifecycle.rollout.order import by_zone
 from talos_stacks.lifecycle.rotation.spec import ALREADY_ROTATED, CA_KINDS, KINDS
+from talos_stacks.machine_identity import Roster
 from talos_stacks.machinery import Bundle, KeyPair
 from talos_stacks.pulumi_state import tokens
 from talos_stacks.topology import Topology
@@ -45,6 +47,7 @@ class SecretsRotation(pulumi.ComponentResource):
         opts: pulumi.ResourceOptions,
         *,
         is_rebuilding: bool = False,
+        roster: Roster | None = None,
     ) -> None:
         """``secrets`` are the original secrets, and ``state`` has the nodes that get the new ones.
 
@@ -58,7 +61,8 @@ class SecretsRotation(pulumi.ComponentResource):
         inputs = {**counts, ALREADY_ROTATED: True} if is_rebuilding else counts
         rotated = RotatedSecrets("rotated-secrets", inputs, secrets, child)
         history = {"tokens": rotated.tokens} | {f"{ca}Pairs": getattr(rotated, f"{ca}Pairs") for ca in CA_KINDS}
-        rotation = Rotation("rotation", {**counts, **history, **_node_inputs(topology, state)}, child)
+        nodes = _node_inputs(topology, state) | ({ROSTER: roster.text} if roster else {})
+        rotation = Rotation("rotation", {**counts, **history, **nodes}, child)
 
         # The URN of the Rotation delays these values until the rollout is done.
         self._rotated = values = pulumi.Output.all(

@@ -5,6 +5,8 @@ Users do not set these. Their own variables are in docs/reference/cli.md.
 
 DESTROY = "TALOS_STACKS_DESTROY"
 """Set when the whole cluster is destroyed, which skips drains and quorum checks."""
+DEPLOYED_ROSTER = "TALOS_STACKS_ROSTER"
+"""The identities in the state, for a destroy, in which no program tells the provider."""
 WITHOUT_ETCD = "TALOS_STACKS_WITHOUT_ETCD"
 """The blank machines of a cluster without a bootstrap, separated by spaces."""
 REVERT_EDITS = "TALOS_STACKS_REVERT_EDITS"

@@ -73,6 +73,7 @@ INTEGRATION = (
     "tests/simulator/machine/test_upgrade.py",
     # These wait for a real etcd to elect leaders and change members.
     "tests/clients/talos/test_proxying.py",
+    "tests/cli/test_identity.py",
     "tests/cli/test_reboot.py",
     "tests/cli/test_reset_wipe.py",
     "tests/cli/test_wipe_identity.py",

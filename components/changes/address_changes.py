@@ -6,7 +6,7 @@ from urllib.parse import urlsplit
 
 from talos_stacks.deployed.state import InstalledTalos, is_rotation_due
 from talos_stacks.findings import Finding
-from talos_stacks.lifecycle.address_move.spec import MANUAL, Move
+from talos_stacks.lifecycle.address_move.spec import MANUAL, Move, find_moves
 from talos_stacks.lifecycle.rollout.steps import PLAN_NOTE
 from talos_stacks.machineconfig.address_move import has_static_address
 from talos_stacks.machineconfig.config_images import kubernetes_images
@@ -23,6 +23,16 @@ def check_addresses(change: StackChange) -> Iterator[Finding]:
             problem, hint = obstacle
             message = f"is not the current address of {move.node.name} ({move.old_address}), and {problem}"
             yield _finding(change, move, message, f"{hint} ({MANUAL})")
+
+
+def check_imported_addresses(change: StackChange) -> Iterator[Finding]:
+    """Reject a new address for a node of an unfinished import, which would reset the machine at the old one."""
+    state = change.state
+    if state.is_bootstrapped or not state.is_import_unfinished or change.platform.assigns_addresses:
+        return
+    for move in find_moves(change.topology, state.addresses):
+        message = f"is not the current address of {move.node.name} ({move.old_address}), and its import is unfinished"
+        yield _finding(change, move, message, f"restore {move.old_address}, and run `up` before you move the node")
 
 
 def check_vacated_addresses(change: StackChange) -> Iterator[Finding]:

@@ -11,10 +11,14 @@ from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.topology import Node, Topology
 
 
+def may_find_running_nodes(topology: Topology, state: DeployedState) -> bool:
+    """Return whether this is the first update of a stack with the secrets of an existing Talos cluster."""
+    return state.kubeconfig is None and bool(topology.secrets.import_from) and not topology.migration
+
+
 def is_importing(topology: Topology, state: DeployedState) -> bool:
-    """Return whether this is the first update of a stack whose nodes may already run as a Talos cluster."""
-    is_other_start = topology.migration or topology.bootstrap_given is not None
-    return state.kubeconfig is None and bool(topology.secrets.import_from) and not is_other_start
+    """Return whether this is the first update of a stack whose nodes are meant to run as a Talos cluster already."""
+    return may_find_running_nodes(topology, state) and topology.bootstrap_given is None
 
 
 class NodeTrust:

@@ -15,6 +15,7 @@ from talos_stacks.lifecycle.node_removal.spec import REMOVAL
 from talos_stacks.lifecycle.node_removal.spec import Membership as MembershipInputs
 from talos_stacks.lifecycle.rollout.order import by_zone
 from talos_stacks.lifecycle.talos_upgrade.spec import TalosInstallation
+from talos_stacks.machine_identity import Roster
 from talos_stacks.machineconfig import NodeFacts
 from talos_stacks.machineconfig.schematic import installed_release
 from talos_stacks.pulumi_state import StateIndex, tokens
@@ -126,6 +127,7 @@ class Membership(pulumi.CustomResource):
         machine: ProvisionedNode,
         control_planes: ControlPlanes,
         opts: pulumi.ResourceOptions,
+        roster: Roster | None = None,
     ) -> None:
         """``control_planes`` does not include those that are retiring."""
         node = topology.node(machine.name)
@@ -136,6 +138,7 @@ class Membership(pulumi.CustomResource):
             is_new_machine=machine.succeeds_lost_machine,
             moved_from=machine.moved_from,
             retiring=tuple(by_zone(topology, topology.retiring)) if node.is_controlplane else (),
+            roster=roster,
         )
         super().__init__(tokens.MEMBERSHIP, node.name, inputs.properties(), opts)
 

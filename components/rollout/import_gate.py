@@ -8,6 +8,7 @@ import pulumi
 
 from talos_stacks.clients.talos import Credentials, TalosError
 from talos_stacks.deployed.state import DeployedState
+from talos_stacks.health.identity import find_wrong_machines
 from talos_stacks.health.polling import WaitOptions, label
 from talos_stacks.lifecycle.node.blank_machines import blank_machines
 from talos_stacks.machineconfig import NodeFacts
@@ -22,7 +23,7 @@ CHANGE_IMPORTED = "TALOS_STACKS_CHANGE_IMPORTED"
 
 
 class ImportGate:
-    """Compares all running nodes with the stack, before the first one gets its Release or its config."""
+    """Compares all running nodes with the stack, before the first one gets its Membership or its config."""
 
     def __init__(
         self, topology: Topology, state: DeployedState, rollout: Rollout, credentials: pulumi.Output[Credentials]
@@ -37,15 +38,18 @@ class ImportGate:
         self.hooks = pulumi.ResourceHookBinding(before_create=[hook])
 
     async def _before_create(self, args: pulumi.ResourceHookArgs) -> None:
-        if os.environ.get(CHANGE_IMPORTED) == "1" or await self._rollout.etcd_exists() is False:
-            return
         await self._check_all()
+        if _may_change() or await self._rollout.etcd_exists() is False:
+            return
         node = self._pending.get(args.name)
         if node and not await self._rollout.probe.wait_for_response(node):
             await self._check([node], is_required=True)
         self._pending.pop(args.name, None)
 
     async def _check(self, nodes: Sequence[Node], *, is_required: bool) -> None:
+        await self._require_identities(nodes)
+        if _may_change():
+            return
         results = await asyncio.gather(*(self._differences(node, is_required=is_required) for node in nodes))
         if lines := [f"{label(node)}: {line}" for node, lines in zip(nodes, results, strict=True) for line in lines]:
             hint = (
@@ -55,10 +59,21 @@ class ImportGate:
             )
             raise pulumi.RunError("\n".join(["the first update would change imported nodes", *lines, hint]))
 
-    async def _differences(self, node: Node, *, is_required: bool) -> list[str]:
-        """Return how a node differs. One that does not respond is left for its own turn, unless ``is_required``."""
+    async def _require_identities(self, nodes: Sequence[Node]) -> None:
+        """Another stack's machine is no outdated node, so nothing here may suggest changing it."""
+        control_planes = [node for node in nodes if node.is_controlplane]
+        workers = [node for node in nodes if not node.is_controlplane]
+        if problems := await find_wrong_machines(control_planes, workers, await self._known_credentials()):
+            raise pulumi.RunError("\n".join(["the first update would take over other machines", *problems]))
+
+    async def _known_credentials(self) -> Credentials:
         credentials = await self._credentials.future()
         assert credentials is not None  # noqa: S101 - hooks run only in updates, where secrets are known
+        return credentials
+
+    async def _differences(self, node: Node, *, is_required: bool) -> list[str]:
+        """Return how a node differs. One that does not respond is left for its own turn, unless ``is_required``."""
+        credentials = await self._known_credentials()
         try:
             async with WaitOptions(timeout=30, attempts=1).client_pool(credentials) as client_pool:
                 client = await client_pool.client(node)
@@ -72,3 +87,7 @@ class ImportGate:
         facts, desired = NodeFacts(self._topology, node), await self._rollout.registry.configs[node.name].future()
         images = image_differences(facts, running) if self._topology.installs(node) else ()
         return [*images, *config_differences(facts, running, desired or "")]
+
+
+def _may_change() -> bool:
+    return os.environ.get(CHANGE_IMPORTED) == "1"

@@ -16,18 +16,21 @@ from talos_stacks.cli.output.confirm import add_yes_option, confirm
 from talos_stacks.cli.output.terminal import print_progress
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.clients.talos import Credentials
-from talos_stacks.internal_variables import CHECK_DELETION, DESTROY
+from talos_stacks.deployed.roster import recorded_roster
+from talos_stacks.deployed.state import DeployedState
+from talos_stacks.findings import join_names
+from talos_stacks.internal_variables import CHECK_DELETION, DEPLOYED_ROSTER, DESTROY
 from talos_stacks.lifecycle.node.direct_route import describe_missing_route, without_direct_route
 from talos_stacks.pulumi_cli.shims import with_language_host
 from talos_stacks.pulumi_cli.stack import PulumiStack, combined_output
-from talos_stacks.pulumi_state import StateIndex
+from talos_stacks.pulumi_state import StateIndex, tokens
 from talos_stacks.topology import Topology
 from talos_stacks.topology.state_check import DELETION_PREFIX
 
 _ABOUT = """Destroy a cluster. This resets every reachable node, without draining it or checking etcd quorum. It
 then deletes the platform's resources, such as VMs, and removes the secrets from the state. Bare-metal
-nodes return to maintenance mode, or power off if the stack file says so. Unreachable nodes are listed and
-left as they are.
+nodes return to maintenance mode, or power off if the stack file says so. Unreachable nodes, and machines
+that are not the nodes in the state, are listed and left as they are.
 
 The data cannot be recovered, so save an etcd snapshot and a talosconfig first. Without --yes, you must
 type the stack's name. Plain `pulumi destroy` is rejected. After a failure or an interruption, run the
@@ -40,7 +43,7 @@ _EPILOG = """examples:
   talos-stacks destroy --stack homelab --yes"""
 
 _SHARED_ETCD = (
-    "the stack file has `kubeadm`, so its nodes share one etcd cluster with kubeadm nodes, which would lose quorum;"
+    "{evidence}, so its nodes share one etcd cluster with kubeadm nodes, which would lose quorum;"
     " remove the nodes one at a time with `talos-stacks reset`, or finish the migration and remove `kubeadm` first"
 )
 
@@ -58,14 +61,19 @@ def run(options: argparse.Namespace) -> int:
     stack = selected_stack(options)
     topology = load_topology(stack) if stack.has_cluster else None
     if topology and topology.kubeadm:
-        raise CliError(_SHARED_ETCD)
-    effects = list(_describe_effects(stack, topology))
-    if topology and StateIndex(backend.resources(stack)).machines:
+        raise CliError(_SHARED_ETCD.format(evidence="the stack file has `kubeadm`"))
+    resources = StateIndex(backend.decrypted_resources(stack))
+    deployed = DeployedState.of(resources.cluster)
+    _require_own_cluster(stack, resources, deployed)
+    effects = list(_describe_effects(stack, resources, deployed))
+    if topology and resources.machines:
         _require_deletable(stack)
         effects += describe_leftovers(stack, topology)
     elif topology and topology.platform.kind == "bare-metal":
-        _require_direct_routes(stack, topology)
+        _require_direct_routes(stack, topology, deployed)
     confirm(options, "\n".join(effects), stack.name)
+    if tuple(StateIndex(backend.decrypted_resources(stack))) != tuple(resources):
+        raise CliError(f"nothing was destroyed, because the state of {stack.name} has changed; run this command again")
     if protected := state.protected_urns(stack):
         pulumi.run(stack, "state", "unprotect", "--yes", *protected)
     arguments = (
@@ -76,11 +84,28 @@ def run(options: argparse.Namespace) -> int:
         "--skip-preview",
         "--non-interactive",
     )
-    pulumi.run(stack, *arguments, environment={DESTROY: stack.name})
+    roster = recorded_roster(deployed, topology.name if topology else "")
+    pulumi.run(stack, *arguments, environment={DESTROY: stack.name, DEPLOYED_ROSTER: roster.text})
     return 0
 
 
-def _require_direct_routes(stack: StackFile, topology: Topology) -> None:
+def _require_own_cluster(stack: StackFile, resources: StateIndex, deployed: DeployedState) -> None:
+    """Raise CliError if destroying the stack could harm machines that it does not manage."""
+    if remaining := deployed.remaining_kubeadm_control_planes:
+        evidence = f"the state of {stack.name} has an unfinished migration of {join_names(remaining)}"
+        raise CliError(_SHARED_ETCD.format(evidence=evidence))
+    if not deployed.is_import_unfinished:
+        return
+    machines = resources.cluster.machines
+    if adopted := [name for name, machine in machines.items() if machine.is_imported and name not in deployed.nodes]:
+        raise CliError(
+            f"nothing was destroyed: {stack.name} has adopted the VMs of {join_names(adopted)}, but its import is"
+            " unfinished, so they may belong to another stack. To forget the stack and keep everything on the platform,"
+            f" run `talos-stacks pulumi stack rm {stack.name} --force --preserve-config`"
+        )
+
+
+def _require_direct_routes(stack: StackFile, topology: Topology, deployed: DeployedState) -> None:
     """Raise CliError if resetting the endpoints could leave other machines running, with no secrets to manage them."""
 
     def credentials() -> list[Credentials]:
@@ -88,7 +113,9 @@ def _require_direct_routes(stack: StackFile, topology: Topology) -> None:
             return [state.read(stack).credentials]
         return []
 
-    if missing := run_async(lambda: without_direct_route(topology.nodes, topology, credentials)):
+    entries = (*topology.nodes, *topology.retiring)
+    nodes = [node.at_address(deployed.locations[node.name]) for node in entries if node.name in deployed.locations]
+    if missing := run_async(lambda: without_direct_route(nodes, topology, credentials)):
         raise CliError(describe_missing_route(missing, "resetting all nodes at once"))
 
 
@@ -108,9 +135,19 @@ def _require_deletable(stack: StackFile) -> None:
         raise CliError("\n  ".join(["nothing was destroyed, because these machines cannot be deleted:", *obstacles]))
 
 
-def _describe_effects(stack: StackFile, topology: Topology | None) -> Iterator[str]:
-    if topology:
-        names = ", ".join(node.name for node in topology.nodes)
-        yield f"{topology.name} will be destroyed, with all data on its nodes: {names}"
-    if "foundation" in stack.config:
+def _describe_effects(stack: StackFile, resources: StateIndex, deployed: DeployedState) -> Iterator[str]:
+    """Describe what is in the state, which is what Pulumi deletes, whatever the stack file says."""
+    erased, kept = [], []
+    for name in sorted({*deployed.locations, *deployed.machines}):
+        label = f"{name} ({deployed.locations[name]})" if name in deployed.locations else name
+        is_kept = name in deployed.unclaimed and name not in deployed.machines
+        (kept if is_kept else erased).append(label)
+    if cluster := resources.only(tokens.CLUSTER):
+        nodes = f", with all data on its nodes: {', '.join(erased)}" if erased else "; it has no machine to erase"
+        yield f"{deployed.cluster_name or cluster.name} will be destroyed{nodes}"
+    if kept:
+        yield f"these machines are left alone, because {stack.name} never configured them: {', '.join(kept)}"
+    if resources.only(tokens.FOUNDATION):
         yield "the foundation will be destroyed, with its registry and secrets; its database and buckets are kept"
+    elif not cluster:
+        yield f"the resources in the state of {stack.name} will be destroyed; it has no cluster"

@@ -14,6 +14,7 @@ from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_sta
 from talos_stacks.cli.output.batches import format_batches
 from talos_stacks.cli.output.confirm import add_yes_option, confirm
 from talos_stacks.cli.output.terminal import print_progress, print_result
+from talos_stacks.deployed.comparison import Aspect, Requirements
 from talos_stacks.findings import did_you_mean, plural
 from talos_stacks.lifecycle.rollout.order import RolloutOrder
 from talos_stacks.lifecycle.rollout.reboot import RollingReboot
@@ -45,7 +46,9 @@ def run(options: argparse.Namespace) -> int:
     """Show the batches, confirm, and reboot the nodes."""
     if bool(options.nodes) == options.all:
         raise CliError("name the nodes to reboot, or use --all, but not both")
-    context = load_context(options)
+    # The gates of a rollout query every node, at its address in the stack file.
+    workers = Aspect.ALL if options.all else Aspect.ADDRESS | Aspect.ROLE
+    context = load_context(options, Requirements(options.nodes, Aspect.ALL, workers, cluster_name=True))
     deployed = context.state.nodes if context.state else {}
     names = _select_nodes(context, options.nodes, deployed)
     lock = CommandLock(context, _STOPPED, pulumi_executable())

@@ -8,6 +8,7 @@ from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, add_talosconfig_option
 from talos_stacks.cli.output.confirm import add_yes_option, confirm
 from talos_stacks.cli.output.terminal import print_progress, print_result
+from talos_stacks.deployed.comparison import Requirements
 from talos_stacks.findings import join_names
 from talos_stacks.health.polling import warn
 from talos_stacks.lifecycle.node.direct_route import without_direct_route
@@ -50,7 +51,7 @@ def add(parsers: Parsers) -> None:
 
 def run(options: argparse.Namespace) -> int:
     """Confirm, then remove and reset the node."""
-    context = load_context(options)
+    context = load_context(options, Requirements(targets=[options.node], cluster_name=True))
     node = find_node(context.topology, options.node)
     labels = tuple(options.system_labels_to_wipe or context.topology.rollout.reset.system_labels_to_wipe)
     if labels and "STATE" not in labels:
@@ -81,7 +82,7 @@ def back_up_before(step: str, context: ClusterContext) -> None:
     """Take the etcd snapshot that precedes a step, if the stack has ``backup``. Raises CliError."""
     topology, folder = context.topology, context.stack.folder
     run_async(
-        lambda: snapshot_before(step, topology, topology.members, [context.credentials], folder, context.wait_options)
+        lambda: snapshot_before(step, topology, context.members, [context.credentials], folder, context.wait_options)
     )
 
 

@@ -10,6 +10,7 @@ from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, add_talosconfig_option
 from talos_stacks.cli.output.confirm import add_yes_option, confirm
 from talos_stacks.cli.output.terminal import print_progress, print_result
+from talos_stacks.deployed.comparison import Requirements
 from talos_stacks.findings import join_names
 from talos_stacks.lifecycle.node.task_inputs import outage_fields
 from talos_stacks.lifecycle.node.wipe import Wipe, plan_wipe, wipe
@@ -46,7 +47,7 @@ def add(parsers: Parsers) -> None:
 
 def run(options: argparse.Namespace) -> int:
     """Confirm, wipe the disks, and wait until the node is healthy again."""
-    context = load_context(options)
+    context = load_context(options, Requirements(targets=[options.node], cluster_name=True))
     node = find_node(context.topology, options.node)
     lock = CommandLock(context)
     spec = Wipe(**outage_fields(context.topology, node, context.members), disks=tuple(options.disks))

@@ -24,6 +24,7 @@ from talos_stacks.pulumi_state import Resource
 
 Resources = Sequence[Resource]
 _TIMEOUT_SECONDS = 300.0
+_OPTIONAL_TIMEOUT_SECONDS = 20.0
 _KNOWN_ERRORS = {
     stack_errors.CORRUPT_STATE: "has an unreadable state; `talos-stacks recover --stack {stack}` lists its backups",
     stack_errors.NO_STACK: (
@@ -48,6 +49,19 @@ def resources(stack: StackRef) -> Resources:
 def decrypted_resources(stack: StackRef) -> Resources:
     """Return the resources in the state, with their secrets in plaintext."""
     return _resources_in(_run_decrypting(stack, "stack", "export", "--show-secrets"))
+
+
+def decrypted_resources_if_available(stack: StackRef) -> Resources:
+    """Return no resources if there is no Pulumi, or if it fails or is slow. A repair must not wait for the backend."""
+    executable = find_tool(PULUMI)
+    if executable is None:
+        return ()
+    target = PulumiStack(executable, stack.name, stack.folder)
+    try:
+        result = target.run("stack", "export", "--show-secrets", timeout=_OPTIONAL_TIMEOUT_SECONDS)
+        return () if result.returncode else _resources_in(parse_json(result.stdout))
+    except (OSError, ValueError, subprocess.TimeoutExpired):
+        return ()
 
 
 def secret_config(stack: StackRef) -> dict[str, str]:

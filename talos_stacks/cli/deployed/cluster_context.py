@@ -1,9 +1,11 @@
-"""Load the topology and credentials for commands that contact a running cluster."""
+"""Load the stack file, the state and the credentials for commands that contact a running cluster."""
 
 import argparse
 import asyncio
-from collections.abc import Callable, Coroutine, Sequence
-from dataclasses import dataclass, field
+from collections.abc import Callable, Coroutine, Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass, field, replace
+from ipaddress import ip_address
 from typing import Any, TypeVar
 
 from talos_stacks.cli.deployed import running_configs, state
@@ -12,13 +14,19 @@ from talos_stacks.cli.options import selected_stack
 from talos_stacks.cli.output.terminal import print_progress
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.clients.talos import Credentials, CredentialsError, NotReady, TalosError
+from talos_stacks.clients.talos.pool import has_talos
+from talos_stacks.deployed.comparison import Aspect, Requirements, compare
+from talos_stacks.deployed.roster import desired_roster, recorded_roster
 from talos_stacks.deployed.state import DeployedState
+from talos_stacks.health.identity import find_proven, find_wrong_machines
 from talos_stacks.health.polling import WaitOptions
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.routes import use_routes
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.node.task_inputs import possible_members
 from talos_stacks.lifecycle.snapshots.errors import SnapshotError
+from talos_stacks.machine_identity import Roster
+from talos_stacks.machineconfig.plan import unchecked_plan
 from talos_stacks.topology import Node, Topology, TopologyError, load
 
 T = TypeVar("T")
@@ -26,37 +34,162 @@ T = TypeVar("T")
 
 @dataclass(frozen=True)
 class ClusterContext:
-    """A stack file, its topology and the Talos credentials. ``state`` is None if they come from a talosconfig."""
+    """A stack file, its topology, its state and the Talos credentials.
+
+    The topology is what is desired. ``state`` is None if the credentials come from a talosconfig, and the state cannot
+    be read.
+    """
 
     stack: StackFile
     topology: Topology
     credentials: Credentials = field(repr=False)
     state: DeployedState | None = field(repr=False)
+    requirements: Requirements = field(default_factory=Requirements)
+    arrived: frozenset[str] = frozenset()
+    """The nodes that run at their address in the stack file, although the state lacks that move or that node."""
 
     @classmethod
     def of(cls, stack: StackFile, topology: Topology, identity: DeployedState | Credentials) -> "ClusterContext":
-        """Create a context from a Pulumi state, or from credentials alone."""
+        """Create a context that only reads, from a Pulumi state or from credentials alone."""
         if isinstance(identity, Credentials):
             return cls(stack, topology, identity, None)
         return cls(stack, topology, accepted_credentials(topology.nodes, identity), identity)
 
     @property
     def members(self) -> tuple[NodeRef, ...]:
-        """The nodes that may be etcd members, including kubeadm and retiring control planes."""
-        return tuple(map(NodeRef.of, possible_members(self.topology, self.state.nodes if self.state else None)))
+        """The deployed nodes that may be etcd members, including kubeadm and retiring control planes."""
+        deployed = self.state
+        desired = [NodeRef.of(node) for node in possible_members(self.topology, deployed.nodes if deployed else None)]
+        if deployed is None or not deployed.is_bootstrapped:
+            return tuple(desired)
+        recorded = {}
+        for name, address in deployed.locations.items():
+            if deployed.role_of(name) == "controlplane" and name not in self.arrived:
+                recorded[name] = NodeRef(name, address)
+        members = []
+        for member in desired:
+            if not has_talos(member) or member.name in self.arrived:
+                members.append(member)
+            elif member.name in recorded:
+                members.append(replace(member, address=recorded.pop(member.name).address))
+        return (*members, *(member for name, member in recorded.items() if name in deployed.nodes))
 
     @property
     def wait_options(self) -> WaitOptions:
         """The wait options for nodes, with progress on stderr."""
         return WaitOptions(timeout=self.topology.rollout.timeout, report=print_progress)
 
+    def require_identities(self) -> None:
+        """Raise CliError unless the targets and the control planes are the machines that the stack expects."""
+        if not self.requirements.identity:
+            return
+        lost = self.requirements.besides
+        control_planes = [member for member in self.members if member.name not in lost]
+        workers = []
+        for node in (*self.topology.nodes, *self.topology.retiring):
+            if node.name in self.requirements.targets and NodeRef.of(node) not in control_planes:
+                (control_planes if node.is_controlplane else workers).append(NodeRef.of(node))
+        with ThreadPoolExecutor() as executor:  # The caller may run in an event loop.
+            found = executor.submit(run_async, lambda: find_wrong_machines(control_planes, workers, self.credentials))
+        if problems := found.result():
+            raise CliError("\n".join([*problems, f"nothing was changed in {self.stack.name}"]))
 
-def load_context(options: argparse.Namespace) -> ClusterContext:
-    """Read the stack file, and the credentials from --talosconfig or the Pulumi state. Raises CliError."""
+
+def load_context(options: argparse.Namespace, requirements: Requirements | None = None) -> ClusterContext:
+    """Read the stack file and the state, and compare them with each other and with the cluster. Raises CliError."""
     stack = selected_stack(options)
     topology = load_topology(stack)
-    identity = running_configs.read_talosconfig(options.talosconfig) if options.talosconfig else state.read(stack)
-    return ClusterContext.of(stack, topology, identity)
+    deployed: DeployedState | None
+    if options.talosconfig:
+        credentials = running_configs.read_talosconfig(options.talosconfig)
+        deployed = state.read_if_available(stack)
+        if deployed and not _is_issued_by(credentials, deployed):
+            raise CliError(
+                f"{options.talosconfig}: its current context is not for the cluster {deployed.cluster_name} of stack"
+                f" {stack.name}, because it trusts another Talos CA; use a talosconfig of that cluster, or omit"
+                " --talosconfig"
+            )
+    else:
+        deployed = state.read(stack)
+        credentials = accepted_credentials(topology.nodes, deployed)
+    roster = _expected_machines(stack, topology, deployed)
+    context = ClusterContext(
+        stack, topology, replace(credentials, roster=roster), deployed, requirements or Requirements()
+    )
+    if deployed:
+        context = _compare_with_state(context, deployed)
+    context.require_identities()
+    return context
+
+
+def _is_issued_by(credentials: Credentials, deployed: DeployedState) -> bool:
+    """During a rotation, a talosconfig may trust the old CA, the new one or both."""
+    trusted = b"".join(credentials.ca.split())
+    authorities = [deployed.bundle.os, *deployed.rotated_talos_cas]
+    return any("".join(authority.crt.split()).encode() in trusted for authority in authorities)
+
+
+def _expected_machines(stack: StackFile, topology: Topology, deployed: DeployedState | None) -> Roster:
+    """Return the identities in the state. Only a node without one must be what the files describe."""
+    recorded = recorded_roster(deployed, topology.name) if deployed else Roster()
+    if all(node.name in recorded.identities for node in (*topology.nodes, *topology.retiring)):
+        return recorded
+    return recorded | _desired_machines(stack, topology).without(recorded.identities)
+
+
+def _desired_machines(stack: StackFile, topology: Topology) -> Roster:
+    """An error in a patch does not matter here, so it must not block a repair."""
+    plan, _ = unchecked_plan(topology, stack.patches)
+    return desired_roster(plan)
+
+
+def _compare_with_state(context: ClusterContext, deployed: DeployedState) -> ClusterContext:
+    """Return the context with the nodes that are ahead of the state. Raises CliError with what the command rejects."""
+    topology, requirements = context.topology, context.requirements
+    differences = list(compare(topology, deployed))
+    if differences:
+        addresses = [ip_address(address) for address in deployed.locations.values() if address]
+        use_routes(topology, addresses, [member.address for member in context.members])
+    arrived = run_async(lambda: _find_arrived(context, deployed))
+    problems = list(_name_problems(context, deployed)) if requirements.cluster_name else []
+    for difference in differences:
+        has_moved = difference.aspect is Aspect.ADDRESS and difference.node in arrived
+        if requirements.rejects(difference) and not has_moved:
+            problems.append(difference.message)
+    if problems:
+        title = f"nothing was changed, because {context.stack.path.name} differs from what is deployed:"
+        raise CliError("\n  ".join([title, *problems]))
+    return replace(context, arrived=frozenset(arrived))
+
+
+async def _find_arrived(context: ClusterContext, deployed: DeployedState) -> set[str]:
+    """Return the nodes that an interrupted move or join has left at their address in the stack file."""
+    requirements = context.requirements
+    taken = set(deployed.locations.values())
+    candidates = []
+    for node in context.topology.nodes:
+        is_needed = node.is_controlplane or node.name in requirements.targets or requirements.workers
+        if deployed.is_bootstrapped and is_needed and str(node.address) not in taken:
+            candidates.append(node)
+    at_new_address = await find_proven(candidates, context.credentials)
+    # If the deployed machine still runs, the other one only resembles it, as the node of a clone does.
+    recorded = [NodeRef(name, address) for name, address in deployed.locations.items() if name in at_new_address]
+    return at_new_address - await find_proven(recorded, context.credentials)
+
+
+def _name_problems(context: ClusterContext, deployed: DeployedState) -> Iterator[str]:
+    """A patch of an imported stack can set another cluster name than the stack file."""
+    recorded = _cluster_names(context.credentials.roster.only(deployed.nodes))
+    name = context.topology.name
+    if not recorded or name in recorded:
+        return
+    if recorded.isdisjoint(_cluster_names(_desired_machines(context.stack, context.topology))):
+        old = min(recorded)
+        yield f"the cluster has the name {name} in the stack file, but is deployed as {old}; restore {old}"
+
+
+def _cluster_names(roster: Roster) -> set[str]:
+    return {identities[0].cluster for identities in roster.identities.values()} - {""}
 
 
 def accepted_credentials(nodes: Sequence[Node], stack_state: DeployedState) -> Credentials:

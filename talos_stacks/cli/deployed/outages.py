@@ -46,7 +46,13 @@ class CommandLock:
 
     @contextmanager
     def held(self) -> Iterator[Callable[[], None]]:
-        """Hold the lock. Yields a function that raises if an update has started anyway."""
+        """Hold the lock, and check the machines again. Yields a function that raises if an update has started."""
+        with self._locked() as check:
+            self._context.require_identities()
+            yield check
+
+    @contextmanager
+    def _locked(self) -> Iterator[Callable[[], None]]:
         cluster = hashlib.sha256(self._context.credentials.ca).hexdigest()[:16]
         waiting = f"waiting for another command on {self._context.topology.name} to finish"
         with locks.hold(Path(tempfile.gettempdir(), f"talos-stacks-{cluster}.reboot"), lambda: print_progress(waiting)):

@@ -22,6 +22,17 @@ def read(stack: StackFile) -> DeployedState:
         return from_resources(stack, backend.decrypted_resources(stack), config.result() if config else {})
 
 
+def read_if_available(stack: StackFile) -> DeployedState | None:
+    """Return the state of a complete cluster, or None if this computer cannot read one within seconds."""
+    resources = backend.decrypted_resources_if_available(stack)
+    if not StateIndex(resources).cluster.only(tokens.KUBECONFIG):
+        return None
+    try:
+        return from_resources(stack, resources, backend.secret_config(stack) if stack.may_have_secrets else {})
+    except CliError:
+        return None
+
+
 def from_resources(stack: StackFile, resources: backend.Resources, config: Mapping[str, str]) -> DeployedState:
     """Read decrypted resources. Raises CliError if they contain no machine secrets."""
     whole = StateIndex(resources)

@@ -12,13 +12,14 @@ from grpclib.client import ServiceMethod
 from talos_stacks.clients.talos import decode, tls
 from talos_stacks.clients.talos.connection import Connection, Request, Response
 from talos_stacks.clients.talos.credentials import Credentials
-from talos_stacks.clients.talos.errors import NO_RESPONSE, Code, RouteLostError, TalosError
+from talos_stacks.clients.talos.errors import NO_RESPONSE, Code, RouteLostError, TalosError, WrongMachineError
 from talos_stacks.clients.talos.gen import common_pb2, cosi_pb2, image_pb2, lifecycle_pb2, machine_pb2, storage_pb2
 from talos_stacks.clients.talos.gen.cosi_grpc import StateStub
 from talos_stacks.clients.talos.gen.image_grpc import ImageServiceStub
 from talos_stacks.clients.talos.gen.lifecycle_grpc import LifecycleServiceStub
 from talos_stacks.clients.talos.gen.machine_grpc import MachineServiceStub
 from talos_stacks.clients.talos.gen.storage_grpc import StorageServiceStub
+from talos_stacks.clients.talos.guard import Guard, changes_machine
 from talos_stacks.clients.talos.hedging import hedged
 from talos_stacks.clients.talos.kubernetes_images import KUBELET, Component
 from talos_stacks.clients.talos.models import (
@@ -39,6 +40,7 @@ from talos_stacks.clients.talos.models import (
     Version,
     WipeMode,
 )
+from talos_stacks.machine_identity import MachineIdentity, Roster
 from talos_stacks.ports import TALOS_API_PORT
 
 _SCHEMATIC, _MODULES = "schematic", "modules.dep"
@@ -52,6 +54,8 @@ T = TypeVar("T")
 
 class Client:
     """An async context manager for calls to one node. Every method raises TalosError.
+
+    A method that changes the machine first calls `require_identity`.
 
     Args:
         credentials: None for a node in maintenance mode, whose self-signed certificate is not verified.
@@ -79,6 +83,8 @@ class Client:
         self._context: ssl.SSLContext = credentials.context() if credentials else tls.insecure_context()
         self._name = name or relay_to or address
         self._relay_to = relay_to
+        self._roster = credentials.roster if credentials else Roster()
+        self.guard = Guard(self.require_identity, (self._name, address), credentials.lost_calls if credentials else {})
         self._timeout = timeout
         self._attempts = attempts
         self._prefers_stored_kubeconfig = False
@@ -112,12 +118,37 @@ class Client:
         response = await self._query(self._machine.Hostname, Empty())
         return self._connection.single(response.messages).hostname
 
+    async def require_identity(self) -> None:
+        """Raise WrongMachineError if the machine contradicts what the credentials' roster expects of this node."""
+        if self._name not in self._roster.identities:
+            return
+        reported = await self._identity()
+        contradictions = self._roster.contradictions(self._name, reported)
+        # A hostname from DHCP or the platform is in no config, so it only shows a machine that is another node.
+        if not reported.hostname and (other := self._roster.other_node(self._name, await self.hostname())):
+            contradictions.append(f"its hostname is {other}, not {self._name}")
+        if contradictions:
+            raise WrongMachineError(f"{self._name} ({self._relay_to or self.address})", contradictions)
+
+    async def _identity(self) -> MachineIdentity:
+        """Only os:admin may read the config. Other roles can read the cluster name, which Talos copies from it."""
+        try:
+            return decode.machine_identity(await self.machine_configuration())
+        except TalosError as error:
+            if error.code is not Code.PERMISSION_DENIED:
+                raise
+        listed = await self._list("cluster", "Infos.cluster.talos.dev")
+        if not listed:
+            return MachineIdentity()
+        return MachineIdentity(self._require(decode.cluster_name(listed[0].spec.proto_spec), "the cluster name"))
+
     async def services(self) -> dict[str, Service]:
         """Return the Talos services by ID, such as etcd, kubelet and apid."""
         response = await self._query(self._machine.ServiceList, Empty())
         listed = self._connection.single(response.messages).services
         return {service.id: decode.service(service) for service in listed}
 
+    @changes_machine
     async def restart_service(self, name: str) -> None:
         """Restart a Talos service."""
         request = machine_pb2.ServiceRestartRequest(id=name)
@@ -147,6 +178,7 @@ class Client:
         response = await self._query(method, Empty())
         return tuple(decode.disk(disk) for disk in self._connection.single(response.messages).disks)
 
+    @changes_machine
     async def wipe_disk(self, path: str, *, timeout: float = 300.0) -> None:
         """Wipe a disk's signatures, even if it has volumes. Maintenance mode allows this from Talos 1.11 on."""
         request = storage_pb2.BlockDeviceWipeRequest()
@@ -217,6 +249,7 @@ class Client:
         """Return the kernel's boot ID, which changes with every boot."""
         return (await self.read("/proc/sys/kernel/random/boot_id")).decode("ascii", "replace").strip()
 
+    @changes_machine
     async def apply(
         self,
         configuration: str,
@@ -236,24 +269,28 @@ class Client:
         response = await self._connection.call(self._machine.ApplyConfiguration, [request], timeout)
         return decode.applied(self._connection.single(response.messages))
 
+    @changes_machine
     async def bootstrap(self, *, recover: bool = False, skip_hash_check: bool = False, timeout: float = 60.0) -> None:
         """Bootstrap etcd on this node. Fails with ALREADY_EXISTS if the node has etcd data."""
         request = machine_pb2.BootstrapRequest(recover_etcd=recover, recover_skip_hash_check=skip_hash_check)
         response = await self._connection.call(self._machine.Bootstrap, [request], timeout)
         self._connection.single(response.messages)
 
+    @changes_machine
     async def reboot(self, mode: RebootMode = RebootMode.DEFAULT) -> str:
         """Request a reboot, and return the actor ID of its events."""
         request = machine_pb2.RebootRequest(mode=mode.value)
         response = await self._connection.call(self._machine.Reboot, [request], self._timeout)
         return self._connection.single(response.messages).actor_id
 
+    @changes_machine
     async def shutdown(self, *, force: bool = False) -> str:
         """Request a shutdown, and return the actor ID of its events."""
         request = machine_pb2.ShutdownRequest(force=force)
         response = await self._connection.call(self._machine.Shutdown, [request], self._timeout)
         return self._connection.single(response.messages).actor_id
 
+    @changes_machine
     async def reset(
         self,
         *,
@@ -331,6 +368,7 @@ class Client:
         specs = {item.metadata.id: decode.manifest(item.spec.proto_spec) for item in listed}
         return {name: self._require(objects, "a manifest") for name, objects in sorted(specs.items())}
 
+    @changes_machine
     async def install(self, image: str, *, timeout: float = 600.0) -> InstallResult:
         """Install a pulled image into the other boot slot, without rebooting. ``timeout`` is for each line of output.
 
@@ -342,6 +380,7 @@ class Client:
         parts = [part.progress async for part in self._connection.stream(method, request, timeout)]
         return decode.installed(parts)
 
+    @changes_machine
     async def upgrade(
         self, image: str, *, stage: bool = False, force: bool = False, timeout: float = 600.0, power_cycle: bool = False
     ) -> str:
@@ -389,6 +428,7 @@ class Client:
         response = await self._if_etcd_runs(self._query(self._machine.EtcdStatus, Empty()))
         return decode.etcd_status(self._connection.single(response.messages).member_status)
 
+    @changes_machine
     async def forfeit_leadership(self) -> None:
         """Transfer etcd leadership to another member, if this one is the leader."""
         request = machine_pb2.EtcdForfeitLeadershipRequest()
@@ -396,6 +436,7 @@ class Client:
         response = await self._if_etcd_runs(call)
         self._connection.single(response.messages)
 
+    @changes_machine
     async def remove_member(self, member: int) -> None:
         """Remove another etcd member by ID. Fails with NOT_FOUND if there is no such member."""
         request = machine_pb2.EtcdRemoveMemberByIDRequest(member_id=member)
@@ -409,12 +450,14 @@ class Client:
             async for batch in data:
                 yield batch
 
+    @changes_machine
     async def etcd_recover(self, snapshot: AsyncIterator[bytes], *, timeout: float = 600.0) -> None:
         """Upload a snapshot to bootstrap etcd from. Fails with FAILED_PRECONDITION until the node's disk is ready."""
         chunks = (common_pb2.Data(bytes=chunk) async for chunk in snapshot)
         response = await self._connection.upload(self._machine.EtcdRecover, chunks, timeout)
         self._connection.single(response.messages)
 
+    @changes_machine
     async def etcd_defragment(self, *, timeout: float = 300.0) -> None:
         """Defragment this node's etcd member, which serves no requests meanwhile."""
         response = await self._connection.call(self._machine.EtcdDefragment, [Empty()], timeout)
@@ -425,6 +468,7 @@ class Client:
         response = await self._if_etcd_runs(self._query(self._machine.EtcdAlarmList, Empty()))
         return decode.etcd_alarms(self._connection.single(response.messages).member_alarms)
 
+    @changes_machine
     async def etcd_disarm(self) -> None:
         """Disarm all etcd alarms."""
         response = await self._connection.call(self._machine.EtcdAlarmDisarm, [Empty()], self._timeout)

@@ -23,6 +23,7 @@ from talos_stacks.clients.talos.gen import (
     storage_pb2,
 )
 from talos_stacks.clients.talos.kubernetes_images import API_SERVER, CONTROLLER_MANAGER, KUBELET, SCHEDULER, Component
+from talos_stacks.machine_identity import MachineIdentity
 
 _MAX_KUBECONFIG = 1 << 20  # bytes
 _LAST_LINES = 3
@@ -128,6 +129,35 @@ def cluster_member(spec: bytes) -> models.ClusterMember | None:
         return None
     is_control_plane = member.machine_type in {resources_pb2.INIT, resources_pb2.CONTROL_PLANE}
     return models.ClusterMember(member.hostname, addresses, is_control_plane)
+
+
+def cluster_name(spec: bytes) -> str | None:
+    """Return the name in the spec of a cluster Info resource, or None if the spec cannot be read."""
+    try:
+        return resources_pb2.InfoSpec.FromString(spec).cluster_name
+    except DecodeError:
+        return None
+
+
+def machine_identity(configuration: str) -> MachineIdentity:
+    """Return the identity in a machine config. Only its fields are read, so the config may be of any Talos release."""
+    loader = getattr(yaml, "CBaseLoader", yaml.BaseLoader)  # Every value stays a string.
+    documents: dict[str, Any] = {}
+    for document in yaml.load_all(configuration, loader):
+        if isinstance(document, dict):
+            documents[document.get("kind", "")] = document
+    if "" not in documents:
+        return MachineIdentity()
+    cluster = _text(documents, "KubeClusterConfig", "clusterName") or _text(documents, "", "cluster", "clusterName")
+    hostname = _text(documents, "HostnameConfig", "hostname") or _text(documents, "", "machine", "network", "hostname")
+    is_control_plane = _text(documents, "", "machine", "type") in ("controlplane", "init")
+    return MachineIdentity(cluster, hostname, "controlplane" if is_control_plane else "worker")
+
+
+def _text(value: Any, *path: str) -> str:
+    for key in path:
+        value = value.get(key) if isinstance(value, dict) else None
+    return value if isinstance(value, str) and value not in ("null", "~") else ""
 
 
 def etcd_member(message: machine_pb2.EtcdMember) -> models.EtcdMember:

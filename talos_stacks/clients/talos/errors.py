@@ -57,6 +57,18 @@ class TalosError(Exception):
         return f"{line}; {self.hint}" if self.hint else line
 
 
+class WrongMachineError(TalosError):
+    """The machine at a node's address accepts the credentials, but is not that node. A retry is pointless."""
+
+    def __init__(self, node: str, contradictions: list[str]) -> None:
+        message = f"this is another machine, so it is left alone: {', and '.join(contradictions)}"
+        hint = "check the address, the stack and the credentials (docs/how-to/troubleshooting.md#another-machine)"
+        super().__init__(node, Code.INVALID_ARGUMENT, message, hint=hint)
+
+    def __str__(self) -> str:
+        return f"{self.node}: {self.message}; {self.hint}"
+
+
 class ProxiedError(TalosError):
     """A Talos endpoint works, and reports that it cannot reach or verify the node."""
 

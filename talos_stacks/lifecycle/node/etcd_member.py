@@ -9,6 +9,7 @@ from talos_stacks.clients.talos.errors import INTERRUPTED
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.health import etcd, etcd_alarms, quorum
 from talos_stacks.health.conditions import Unmet
+from talos_stacks.health.identity import require_own_member
 from talos_stacks.health.members import EtcdCluster, MemberState, NodeView
 from talos_stacks.health.polling import WaitOptions, label, poll_until
 from talos_stacks.lifecycle.node.spec import Task
@@ -89,6 +90,7 @@ class EtcdMembership:
             own = self._own(cluster)
             if own is None:
                 return None
+            require_own_member(self._machine, own.info, self._client_pool.credentials.roster)
             decision = quorum.check_quorum(quorum.MemberOperation.LEAVES, self._machine.name, views)
             if not decision.allowed:
                 return Unmet(decision.message, decision.hint, "etcd quorum to allow removing the member")

@@ -1,6 +1,6 @@
 """The one routine that takes a node down. Its callers supply only the action, such as a reboot or a reset.
 
-1. For a control plane, check that etcd keeps quorum without it.
+1. Require the machine to be this node. For a control plane, check that etcd keeps quorum without it.
 2. Reject the outage if it would boot an unfinished Talos upgrade.
 3. Wait for the health checks, then cordon and drain the Node. Only a Node that is not ready skips this, or a control
    plane while an etcd alarm keeps Kubernetes from writing.
@@ -22,6 +22,7 @@ from talos_stacks.clients.talos import NotReady, TalosError
 from talos_stacks.clients.talos.models import Stage
 from talos_stacks.clients.talos.pool import ClientPool, has_talos
 from talos_stacks.health import etcd, vip
+from talos_stacks.health.identity import require_identity
 from talos_stacks.health.polling import WaitOptions, label, warn
 from talos_stacks.health.probes import QUICK_PROBE
 from talos_stacks.health.quorum import MemberOperation
@@ -163,6 +164,7 @@ class NodeOutage:
             await self.node.wait_for_workload()
 
     async def _prepare(self, disruption: Disruption) -> None:
+        await require_identity(self._client_pool, self._machine)  # before the drain, which finds the Node by address
         await self._wait_for_quorum(disruption)
         # A removal has just read the Node, and its machine may not run Talos.
         is_ready = disruption in _REMOVALS or await self._is_machine_ready()

@@ -1,6 +1,6 @@
 """Point this process's clients at the routes of a stack."""
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import replace
 from ipaddress import IPv4Address, IPv6Address
@@ -9,11 +9,15 @@ from talos_stacks.clients.talos import address_map
 from talos_stacks.topology import Topology, port_forwards
 
 
-def use_routes(topology: Topology, left: Iterable[IPv4Address | IPv6Address] = ()) -> None:
-    """Fill the address map. ``left`` has the addresses of nodes that are only in the state."""
+def use_routes(topology: Topology, left: Iterable[IPv4Address | IPv6Address] = (), members: Sequence[str] = ()) -> None:
+    """Fill the address map.
+
+    ``left`` has the addresses of nodes that are only in the state, and ``members`` those of deployed control planes.
+    """
     access, nodes = topology.remote_access, (*topology.nodes, *topology.retiring)
+    desired = [str(node.address) for node in nodes if node.is_controlplane]
     proxies = address_map.Proxies(
-        control_planes=[str(node.address) for node in nodes if node.is_controlplane],
+        control_planes=list(dict.fromkeys((*members, *desired))),
         talos=[endpoint.host_port for endpoint in access.talos_endpoints],
         kubernetes=access.kubernetes_url.host_port if access.kubernetes_url else "",
     )

@@ -5,17 +5,19 @@ import contextlib
 import os
 from collections.abc import Awaitable, Callable, Mapping
 from contextlib import AbstractAsyncContextManager
+from dataclasses import replace
 from functools import partial
 
 from talos_stacks import progress
 from talos_stacks.clients.kubernetes import KubernetesError, Node
 from talos_stacks.clients.talos import Client, Credentials, NotReady, RebootMode, TalosError
-from talos_stacks.clients.talos.errors import INTERRUPTED, Code, EndpointError, ProxiedError
+from talos_stacks.clients.talos.errors import INTERRUPTED, Code, EndpointError, ProxiedError, WrongMachineError
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.clients.talos.volumes import awaits_installation, labels_to_wipe
 from talos_stacks.health import etcd
 from talos_stacks.health.conditions import Unmet, in_maintenance
-from talos_stacks.health.polling import Report, WaitOptions, label, poll_until
+from talos_stacks.health.identity import require_identity
+from talos_stacks.health.polling import Report, WaitOptions, label, poll_until, warn
 from talos_stacks.health.probes import NODE_PROBE
 from talos_stacks.internal_variables import DESTROY, WITHOUT_ETCD
 from talos_stacks.lifecycle.errors import OperationError
@@ -25,6 +27,7 @@ from talos_stacks.lifecycle.node.outage import Disruption, NodeOutage
 from talos_stacks.lifecycle.node.spec import KubeadmMachine
 from talos_stacks.lifecycle.node_removal.spec import Membership
 from talos_stacks.lifecycle.node_removal.steps import RemovalObservation, RemovalState, RemovalStep, next_step
+from talos_stacks.machine_identity import MachineIdentity, Roster
 
 _DEAD_AFTER = 30.0
 """Seconds without a response after which a machine counts as dead, if its Node is not ready either."""
@@ -49,10 +52,26 @@ def dead_after(timeout: float) -> float:
 
 async def remove_node(membership: Membership, credentials: Credentials, report: Report) -> None:
     """Remove the node, or resume its removal. Raises OperationError."""
+    credentials = replace(credentials, roster=_expected_machines(membership, credentials.roster))
     async with operation_context(membership.timeout, credentials, report) as (client_pool, wait_options):
         alone = DESTROY in os.environ or await _has_no_etcd(membership, credentials, wait_options)
         async with contextlib.nullcontext() if alone else _one_at_a_time:
-            await _Removal(membership, client_pool, wait_options, alone=alone).run()
+            try:
+                await _Removal(membership, client_pool, wait_options, alone=alone).run()
+            except WrongMachineError as error:
+                if not alone:
+                    raise
+                warn(report, f"{error.node}: {error.message}")  # Without a cluster, nothing else is left to remove.
+
+
+def _expected_machines(membership: Membership, known: Roster) -> Roster:
+    """An earlier release stored only the node's name and its machine type."""
+    roster = known | (membership.roster or Roster())
+    name = membership.machine.name
+    if name in roster.identities:
+        return roster
+    role = "controlplane" if membership.is_control_plane else "worker"
+    return roster | Roster({name: (MachineIdentity(hostname=name, role=role),)})
 
 
 async def is_up(membership: Membership, credentials: Credentials) -> bool:
@@ -118,6 +137,8 @@ class _Removal:
         while True:
             try:
                 observed = await self._observe()
+                if observed.state is RemovalState.RUNNING:
+                    await require_identity(self._client_pool, self._machine)
                 step = next_step(observed)
                 if step is RemovalStep.NOTHING:
                     break

@@ -2,11 +2,13 @@
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
+from operator import attrgetter
 from typing import Any
 
 from talos_stacks.lifecycle.node.spec import Task
 from talos_stacks.lifecycle.provider.inputs import check_inputs, wire
 from talos_stacks.lifecycle.provider.unknown import UNKNOWN
+from talos_stacks.machine_identity import Roster
 
 REMOVED = "removed"
 """The ``etcd`` output of a running control plane that is no longer an etcd member."""
@@ -14,6 +16,8 @@ KUBEADM = "kubeadm"
 """The ``stage`` output of a node whose address belongs to the kubeadm machine that it is to replace."""
 REMOVAL = "removal"
 """The provider's configuration key with the current ``removal_settings``, as JSON. They replace the stored ones."""
+ROSTER = "roster"
+"""The input with the identity of the node's machine, as JSON."""
 _NEW_MACHINE = "newMachine"
 _MOVED_FROM = "movedFrom"
 
@@ -27,6 +31,7 @@ class Membership(Task):
     creates a machine in place of one that was deleted. ``retiring`` names the nodes that leave permanently, in order.
     The provider learns them from the control planes that stay, because the state of a retiring node is older.
     ``powered_off`` names the exceptions from ``reboot``. ``moved_from`` is set only in the update that moves the node.
+    ``roster`` is about this node, and for a control plane also about the nodes that leave the state.
     """
 
     labels: tuple[str, ...] = field(metadata=wire("systemLabelsToWipe", list, decode=tuple, encode=list))
@@ -39,6 +44,9 @@ class Membership(Task):
         default=(), metadata=wire("poweredOff", list, decode=tuple, encode=list, optional=True)
     )
     moved_from: str = field(default="", metadata=wire(_MOVED_FROM, str, optional=True))
+    roster: Roster | None = field(
+        default=None, metadata=wire(ROSTER, str, decode=Roster.parse, encode=attrgetter("text"), optional=True)
+    )
 
     @property
     def removal_settings(self) -> dict[str, Any]:

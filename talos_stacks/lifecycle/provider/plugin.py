@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+import os
 from collections.abc import Coroutine, Mapping
 from functools import partial
 from typing import Any, TypeVar
@@ -25,12 +26,14 @@ from pulumi.provider.experimental.provider import (
 )
 
 from talos_stacks.health.workload.spec import HealthChecks
+from talos_stacks.internal_variables import DEPLOYED_ROSTER
 from talos_stacks.lifecycle.errors import OperationError
-from talos_stacks.lifecycle.node_removal.spec import REMOVAL
+from talos_stacks.lifecycle.node_removal.spec import REMOVAL, ROSTER
 from talos_stacks.lifecycle.provider.log import EngineLog
 from talos_stacks.lifecycle.provider.resources import resource_of
 from talos_stacks.lifecycle.provider.resources.base import Call
 from talos_stacks.lifecycle.provider.values import plain, with_changes
+from talos_stacks.machine_identity import Roster
 
 T = TypeVar("T")
 _CREDENTIALS = ("ca", "crt", "key")
@@ -60,6 +63,7 @@ class Plugin(Provider):
         self._credentials: dict[str, str] = {}
         self._keys: dict[str, str] = {}
         self._control_planes: dict[str, None] = {}
+        self._roster = Roster.parse(os.environ.get(DEPLOYED_ROSTER, ""))
         self._running: set[asyncio.Task[Any]] = set()
 
     async def check_config(self, request: CheckRequest) -> CheckResponse:
@@ -87,6 +91,8 @@ class Plugin(Provider):
         failures = list(resource_of(request.urn).failures(inputs))
         if not failures:
             self._remember_control_planes(inputs)
+            if isinstance(roster := inputs.get(ROSTER), str):
+                self._roster |= Roster.parse(roster)
         return CheckResponse(None, [CheckFailure(*failure) for failure in failures])
 
     async def diff(self, request: DiffRequest) -> DiffResponse:
@@ -150,11 +156,13 @@ class Plugin(Provider):
         self._use_routes()
         cloud, checks = self._credentials.get(_CLOUD, ""), HealthChecks.parse(self._credentials.get(_HEALTH_CHECKS, ""))
         removal = json.loads(self._credentials.get(REMOVAL, "{}"))
-        return Call(self._load_credentials, partial(self._log.info, urn), self._keys, cloud, checks, removal)
+        report = partial(self._log.info, urn)
+        return Call(self._load_credentials, report, self._keys, cloud, checks, removal, self._roster)
 
     def _load_credentials(self) -> Any:
         from talos_stacks.clients.talos import Credentials
         from talos_stacks.clients.talos.kubeadm import KubeadmCredentials
+        from talos_stacks.health.reconfigure import confirmed_nodes
 
         missing = [name for name in _CREDENTIALS if name not in self._credentials]
         if missing:
@@ -162,7 +170,8 @@ class Plugin(Provider):
         encoded = {name: value.encode() for name, value in self._credentials.items()}
         kubeadm = [encoded[name] for name in _KUBEADM if name in encoded]
         access = KubeadmCredentials.of(*kubeadm) if kubeadm else None
-        return Credentials(encoded["ca"], encoded["crt"], encoded["key"], kubeadm=access)
+        roster = self._roster.without(confirmed_nodes())
+        return Credentials(encoded["ca"], encoded["crt"], encoded["key"], kubeadm=access, roster=roster)
 
     async def _interruptible(self, work: Coroutine[Any, Any, T]) -> T:
         task = asyncio.create_task(work)

@@ -3,6 +3,7 @@
 import asyncio
 from collections.abc import Callable, Collection, Sequence
 from contextlib import AsyncExitStack
+from dataclasses import replace
 from datetime import timedelta
 from functools import cached_property
 from typing import TypeAlias
@@ -17,6 +18,7 @@ from talos_stacks.health.try_mode import ON_TRIAL, is_on_trial
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.rotation.generate import Pairs
+from talos_stacks.machine_identity import Roster
 from talos_stacks.machinery.identity import issue_identity
 from talos_stacks.machinery.secrets import KeyPair
 
@@ -31,10 +33,13 @@ Change: TypeAlias = Callable[[str], str]
 class ConfigUpdater:
     """Changes machine configs, with one client pool for each Talos CA that a node may trust."""
 
-    def __init__(self, authorities: Pairs, leaving: Collection[str], wait_options: WaitOptions) -> None:
+    def __init__(
+        self, authorities: Pairs, leaving: Collection[str], wait_options: WaitOptions, roster: Roster | None = None
+    ) -> None:
         """``leaving`` has the names of the nodes that are being removed from the cluster."""
         self._authorities = authorities
         self._leaving = leaving
+        self._roster = roster or Roster()
         self._wait_options = wait_options
         self._pools: list[ClientPool] = []
         self._skipped: set[str] = set()
@@ -43,7 +48,7 @@ class ConfigUpdater:
         """Create the client pools, newest CA first. They connect on first use."""
         all_cas = "\n".join(pair.crt for pair in self._authorities)
         for pair in reversed(self._authorities):
-            client_pool = self._wait_options.client_pool(credentials(pair, all_cas))
+            client_pool = self._wait_options.client_pool(replace(credentials(pair, all_cas), roster=self._roster))
             self._pools.append(await stack.enter_async_context(client_pool))
 
     @property

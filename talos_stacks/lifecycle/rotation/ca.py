@@ -16,6 +16,7 @@ from talos_stacks.lifecycle.rotation.apply import Change, ConfigUpdater, credent
 from talos_stacks.lifecycle.rotation.generate import CaHistory
 from talos_stacks.lifecycle.rotation.steps import CaKind, RotationStep, apply_step
 from talos_stacks.lifecycle.rotation.token import rotate_token
+from talos_stacks.machine_identity import Roster
 from talos_stacks.machinery.secrets import KeyPair
 
 
@@ -28,6 +29,7 @@ async def rotate(
     report: Report,
     *,
     leaving: Collection[str] = (),
+    roster: Roster | None = None,
 ) -> None:
     """Roll the newest CAs and bootstrap token out to all nodes, or resume doing so. Raises OperationError.
 
@@ -37,7 +39,7 @@ async def rotate(
     wait_options = WaitOptions(timeout=timeout, report=report)
     try:
         async with AsyncExitStack() as stack:
-            machines = ConfigUpdater(authorities.talos, leaving, wait_options)
+            machines = ConfigUpdater(authorities.talos, leaving, wait_options, roster)
             await machines.connect(stack)
             rotation = _CaRotation(authorities, control_planes, workers, machines, wait_options)
             # After a lost state was rebuilt, a history repeats the current secret.

@@ -1,9 +1,11 @@
 """`talos-stacks etcd defragment`: reclaim free space in the etcd database, one member at a time."""
 
 import argparse
+from contextlib import nullcontext
 
 from talos_stacks.cli.commands.etcd.disarm import clear_alarms, report_with_alarms
 from talos_stacks.cli.deployed.cluster_context import ClusterContext, load_context, run_async
+from talos_stacks.cli.deployed.outages import CommandLock
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, add_talosconfig_option
 from talos_stacks.cli.output.terminal import print_progress, print_result, warn
@@ -37,14 +39,17 @@ def add(parsers: Parsers) -> None:
 def run(options: argparse.Namespace) -> int:
     """Defragment all members."""
     context = load_context(options)
-    run_async(lambda: _defragment(context, disarm=options.disarm))
+    # While etcd is full, no update makes progress, and the lock of a failed one must not delay the repair.
+    is_full = _is_full(run_async(lambda: _inspect(context)))
+    with nullcontext() if is_full else CommandLock(context).held():
+        run_async(lambda: _defragment(context, disarm=options.disarm))
     return 0
 
 
 async def _defragment(context: ClusterContext, *, disarm: bool) -> None:
     overview = await _inspect(context)
     control_planes, accept_loss = overview.etcd.control_planes, context.topology.rollout.accept_quorum_loss
-    is_full = any(alarm.kind == NOSPACE for alarm in overview.alarms or ())
+    is_full = _is_full(overview)
     if is_full:
         serving = {view.name for view in etcd_maintenance.serving_members(overview.etcd)}
         for node in [node for node in control_planes if node.name not in serving]:
@@ -70,6 +75,10 @@ async def _inspect(context: ClusterContext) -> EtcdReport:
     if overview.damage:
         raise CliError("\n".join(map(overview.describe, overview.damage)))
     return overview
+
+
+def _is_full(overview: EtcdReport) -> bool:
+    return any(alarm.kind == NOSPACE for alarm in overview.alarms or ())
 
 
 def _leader_last(control_planes: list[NodeView], overview: EtcdReport) -> list[NodeView]:

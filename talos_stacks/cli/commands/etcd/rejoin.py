@@ -9,6 +9,7 @@ from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, add_talosconfig_option
 from talos_stacks.cli.output.confirm import add_yes_option, confirm
 from talos_stacks.cli.output.terminal import print_progress, print_result, warn
+from talos_stacks.deployed.comparison import Requirements
 from talos_stacks.health.polling import label
 from talos_stacks.lifecycle.node.rejoin import rejoin
 from talos_stacks.lifecycle.node.spec import Outage
@@ -36,7 +37,7 @@ def add(parsers: Parsers) -> None:
 
 def run(options: argparse.Namespace) -> int:
     """Confirm, then rejoin the node."""
-    context = load_context(options)
+    context = load_context(options, Requirements(targets=[options.node], cluster_name=True))
     node = find_node(context.topology, options.node)
     if not node.is_controlplane:
         raise CliError(f"{node.name} is a worker and runs no etcd; `talos-stacks etcd status` lists the members")

@@ -15,6 +15,7 @@ from talos_stacks.cli.options import (
 )
 from talos_stacks.cli.output.table import format_table
 from talos_stacks.cli.output.terminal import colorize, print_json, print_result
+from talos_stacks.deployed.comparison import READ_ONLY
 from talos_stacks.health import etcd_maintenance
 from talos_stacks.health.etcd_maintenance import EtcdReport
 from talos_stacks.health.probes import COMMAND_PROBE
@@ -44,7 +45,7 @@ def add(parsers: Parsers) -> None:
 
 def run(options: argparse.Namespace) -> int:
     """Query each control plane once."""
-    context = load_context(options)
+    context = load_context(options, READ_ONLY)
     overview = run_async(lambda: _inspect(context))
     problems = list(_find_problems(overview))
     rows = _rows(overview)

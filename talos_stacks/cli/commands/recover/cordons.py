@@ -21,6 +21,7 @@ def uncordon(target: PulumiStack) -> list[str]:
     try:
         context = load_context(argparse.Namespace(stack=target.short_name, project=target.folder, talosconfig=None))
         addresses = {str(node.address) for node in (*context.topology.nodes, *context.topology.retiring)}
+        addresses.update(context.state.locations.values() if context.state else ())
         arguments = addresses, context.members, context.credentials, lines.append, Occasion.RECOVERY
         with CommandLock(context, "no node was uncordoned", target.executable).held():
             if not run_async(lambda: remove_leftover_cordons(*arguments)):

@@ -224,6 +224,30 @@ class MemberSpec(_message.Message):
 Global___MemberSpec: _TypeAlias = MemberSpec  # noqa: Y015
 
 @_typing.final
+class InfoSpec(_message.Message):
+    """cluster: Infos.cluster.talos.dev, the cluster in the machine's active config."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    CLUSTER_ID_FIELD_NUMBER: _builtins.int
+    CLUSTER_NAME_FIELD_NUMBER: _builtins.int
+    cluster_id: _builtins.str
+    cluster_name: _builtins.str
+    def __init__(
+        self,
+        *,
+        cluster_id: _builtins.str = ...,
+        cluster_name: _builtins.str = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["cluster_id", b"cluster_id", "cluster_name", b"cluster_name"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___InfoSpec: _TypeAlias = InfoSpec  # noqa: Y015
+
+@_typing.final
 class NetIP(_message.Message):
     """Four or sixteen bytes."""
 

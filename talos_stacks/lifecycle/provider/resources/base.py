@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any
 from pulumi.provider.experimental.provider import DiffResponse, PropertyDiff, PropertyDiffKind
 
 from talos_stacks.health.workload.spec import HealthChecks
+from talos_stacks.machine_identity import Roster
 
 if TYPE_CHECKING:
     from talos_stacks.clients.talos import Credentials  # slow to import, and a preview does not need it
@@ -26,6 +27,7 @@ class Call:
         cloud: The OpenStack configuration for stopping kubeadm servers, if there is one.
         health_checks: The stack's current health checks of the workload.
         removal: The stack's current settings for a removal, if a Membership may have stored others.
+        roster: What the current update, or the command that started it, expects of the machines.
     """
 
     identity: Callable[[], "Credentials"]
@@ -34,6 +36,7 @@ class Call:
     cloud: str = field(default="", repr=False)
     health_checks: HealthChecks = field(default_factory=HealthChecks)
     removal: Values = field(default_factory=dict)
+    roster: Roster = field(default_factory=Roster)
 
     @property
     def credentials(self) -> "Credentials":

@@ -6,11 +6,13 @@ from typing import Any
 
 from pulumi.provider.experimental.provider import DiffResponse, PropertyDiffKind
 
+from talos_stacks import progress
 from talos_stacks.lifecycle.node.spec import HOLD
 from talos_stacks.lifecycle.node_removal import spec
 from talos_stacks.lifecycle.node_removal.queue import RetirementQueue
 from talos_stacks.lifecycle.node_removal.spec import Membership
 from talos_stacks.lifecycle.provider.resources.base import Call, Resource, Values, difference
+from talos_stacks.machine_identity import Roster
 
 
 class MembershipResource(Resource):
@@ -62,6 +64,11 @@ class MembershipResource(Resource):
         name = membership.machine.name
         reboot = membership.reboot and name not in membership.powered_off
         membership = replace(membership, health_checks=call.health_checks, retiring=self._retiring, reboot=reboot)
+        if name in call.roster.unclaimed:
+            call.report(progress.notice(membership.machine, "this stack never configured it, so it is left alone"))
+            return
+        stored = membership.roster or Roster()
+        membership = replace(membership, roster=(call.roster | stored).only([name]))
         if self._node_at.get(membership.machine.address, name) != name:
             await remove_old_name(membership, call.credentials, call.report)
         elif name in self._retiring:

@@ -61,6 +61,15 @@ def _version(session: ResourceContext) -> Iterator[Item]:
     yield Item("version", specs.VersionSpec(version=tag).SerializeToString(), json.dumps({"version": tag}))
 
 
+def _cluster_info(session: ResourceContext) -> Iterator[Item]:
+    """Talos copies both values from the active config (controllers/cluster/info.go)."""
+    if session.configured and session.settings.complete:
+        settings = session.settings
+        spec = specs.InfoSpec(cluster_id=str(settings.cluster.get("id") or ""), cluster_name=settings.cluster_name)
+        yaml_spec = {"clusterId": spec.cluster_id, "clusterName": spec.cluster_name}
+        yield Item("current", spec.SerializeToString(), json.dumps(yaml_spec))
+
+
 def _members(session: ResourceContext) -> Iterator[Item]:
     discovery = session.simulation.discovery
     for peer in session.peers() if session.configured else ():
@@ -133,6 +142,7 @@ RESOURCE_TYPES: tuple[ResourceType, ...] = (
     ResourceType("BootedEntries.talos.dev", "runtime", (), _booted_entry),
     ResourceType("BootIDs.runtime.talos.dev", "runtime", (), _boot_id, since=14),
     ResourceType("TimeStatuses.v1alpha1.talos.dev", "runtime", (), _time_status, columns=(("Synced", "{.synced}"),)),
+    ResourceType("Infos.cluster.talos.dev", "cluster", (), _cluster_info),
     ResourceType("Members.cluster.talos.dev", "cluster", ("member",), _members, columns=_MEMBER_COLUMNS),
     *SYSTEM,
     *BLOCK,

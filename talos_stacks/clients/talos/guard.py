@@ -1,0 +1,61 @@
+"""Check a machine's identity before each call that changes it, so that no caller can forget to."""
+
+import functools
+import time
+from collections.abc import Awaitable, Callable, Coroutine, Hashable
+from dataclasses import dataclass
+from typing import Any, Concatenate, ParamSpec, Protocol, TypeVar
+
+from talos_stacks.clients.talos.errors import INTERRUPTED, TalosError
+
+P = ParamSpec("P")
+T = TypeVar("T")
+_RETRY_SECONDS = 5.0
+
+
+@dataclass(frozen=True)
+class Guard:
+    """The check of one machine. ``lost_calls`` has the time at which a checked call was interrupted, by ``key``."""
+
+    check: Callable[[], Awaitable[None]]
+    key: Hashable
+    lost_calls: dict[Hashable, float]
+
+    async def run(self, call: Callable[[], Awaitable[T]]) -> T:
+        """Check the machine, and make the call.
+
+        One prompt retry of an interrupted call needs no second check. Otherwise a network that drops every second call
+        would pass every check and drop every change.
+        """
+        lost_at = self.lost_calls.pop(self.key, None)
+        if lost_at is not None and time.monotonic() - lost_at < _RETRY_SECONDS:
+            return await call()
+        await self.check()
+        try:
+            return await call()
+        except TalosError as error:
+            if error.code in INTERRUPTED:
+                self.lost_calls[self.key] = time.monotonic()
+            raise
+
+
+class _Guarded(Protocol):
+    guard: Guard
+
+
+C = TypeVar("C", bound=_Guarded)
+
+
+def changes_machine(
+    method: Callable[Concatenate[C, P], Coroutine[Any, Any, T]],
+) -> Callable[Concatenate[C, P], Coroutine[Any, Any, T]]:
+    """Run a client's method through its guard, unless it is a dry run."""
+
+    @functools.wraps(method)
+    async def guarded(client: C, /, *arguments: P.args, **keywords: P.kwargs) -> T:
+        call = functools.partial(method, client, *arguments, **keywords)
+        if keywords.get("dry_run"):
+            return await call()
+        return await client.guard.run(call)
+
+    return guarded

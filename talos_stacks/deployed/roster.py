@@ -1,0 +1,64 @@
+"""The identities that a stack expects of its machines, according to its state and to its files."""
+
+from collections.abc import Iterable
+
+from talos_stacks.clients.talos import decode
+from talos_stacks.deployed.state import AppliedConfig, DeployedState
+from talos_stacks.machine_identity import MachineIdentity, Roster
+from talos_stacks.machineconfig import Plan
+from talos_stacks.machineconfig.final_config import FinalConfig, build_shared_config
+from talos_stacks.machineconfig.model import Patch
+from talos_stacks.topology import Node
+
+
+def recorded_roster(state: DeployedState, cluster: str) -> Roster:
+    """Return the identity in each applied config. ``cluster`` is the likely cluster name, which saves parsing."""
+    identities = {name: (_applied_identity(applied, name, cluster),) for name, applied in state.nodes.items()}
+    return Roster(identities, state.unclaimed)
+
+
+def desired_roster(plan: Plan) -> Roster:
+    """Return the identity that the files give each node, including those that retire."""
+    nodes = (*plan.topology.nodes, *plan.topology.retiring)
+    return Roster({node.name: (_desired_identity(plan, node),) for node in nodes})
+
+
+def update_roster(plan: Plan, state: DeployedState) -> Roster:
+    """Return what machines may report during an update: their applied identity, or the one that it gives them."""
+    recorded = recorded_roster(state, plan.topology.name)
+    # A retiring node gets no config, so its entry in the stack file adds nothing to the state.
+    retiring = [node.name for node in plan.topology.retiring if node.name in state.nodes]
+    desired = desired_roster(plan).without(retiring)
+    return recorded | desired | _renamed_workers(plan, state, recorded)
+
+
+def _renamed_workers(plan: Plan, state: DeployedState, recorded: Roster) -> Roster:
+    """A new name at the address of a worker that the stack file no longer keeps is the same machine."""
+    kept = {node.name for node in plan.topology.nodes}
+    former = {address: name for name, address in state.addresses.items() if name not in kept}
+    identities = {}
+    for node in plan.topology.nodes:
+        if old_name := former.get(str(node.address)):
+            identities[node.name] = recorded.identities[old_name]
+    return Roster(identities)
+
+
+def _applied_identity(applied: AppliedConfig, name: str, cluster: str) -> MachineIdentity:
+    if f"clusterName: {cluster}\n" in applied.text and f"hostname: {name}\n" in applied.text:
+        return MachineIdentity(cluster, name, "controlplane" if applied.is_controlplane else "worker")
+    return decode.machine_identity(applied.text)
+
+
+def _desired_identity(plan: Plan, node: Node) -> MachineIdentity:
+    patches = plan.patches.get(node.name, ())
+    if _may_set_identity(patches):
+        final = build_shared_config(plan.topology, node, patches)
+        if isinstance(final, FinalConfig):
+            return decode.machine_identity(final.text)
+    return MachineIdentity(plan.topology.name, node.name, node.role)
+
+
+def _may_set_identity(patches: Iterable[Patch]) -> bool:
+    """Building a config is slow, and only imported or waived patches set these fields."""
+    own = (patch.text for patch in patches if not patch.is_built_in)
+    return any("clusterName" in text or "hostname" in text.lower() for text in own)

@@ -1,0 +1,98 @@
+"""A client changes no machine that contradicts the roster of its credentials."""
+
+import inspect
+import re
+from dataclasses import replace
+
+import pytest
+
+from talos_stacks.clients.talos import Client, Code, TalosError, decode
+from talos_stacks.clients.talos.errors import WrongMachineError
+from talos_stacks.clients.talos.guard import Guard
+from talos_stacks.health.conditions import API_RESPONDS
+from talos_stacks.health.polling import wait
+from talos_stacks.lifecycle.node.spec import NodeRef
+from talos_stacks.machine_identity import MachineIdentity, Roster
+from tests.simulator.machine.lab import running
+
+READING = {"Kubeconfig", "EtcdSnapshot", "Read", "List", "Logs", "Get"}
+HARMLESS = {"ImagePull", "Pull"}
+ARGUMENTS = {"name": "kubelet", "path": "/dev/sdb", "configuration": "", "image": "", "member": 1, "snapshot": None}
+
+
+def guarded_methods():
+    return {name: method for name, method in vars(Client).items() if "@changes_machine" in source_of(method)}
+
+
+def source_of(method):
+    return inspect.getsource(method) if inspect.isfunction(method) else ""
+
+
+def test_every_call_is_guarded_or_known_to_change_nothing():
+    """Queries go through ``_query``, which may repeat them, so every other call has to be classified."""
+    for name, method in vars(Client).items():
+        source = source_of(method)
+        if name not in guarded_methods() and "_query(" not in source:
+            calls = set(re.findall(r"(?:self\._machine|channel\))\.([A-Z]\w+)", source))
+            assert calls <= READING | HARMLESS, name
+
+
+async def test_other_machine_gets_no_change(tmp_path):
+    async for lab in running(tmp_path):
+        machine = await lab.in_maintenance("w2", 22)
+        await lab.apply(machine, lab.configuration("w2", "worker"))
+        await wait([(NodeRef("w2", f"{lab.network}.22"), [API_RESPONDS])], lab.credentials())
+        roster = Roster({"w1": (MachineIdentity("copy", "w1", "controlplane"),)})
+        async with Client(f"{lab.network}.22", replace(lab.credentials(), roster=roster), name="w1") as client:
+            assert {"reset", "reboot", "apply", "upgrade", "bootstrap"} <= guarded_methods().keys()
+            for method in guarded_methods().values():
+                names = inspect.signature(method).parameters.keys() & ARGUMENTS.keys()
+                with pytest.raises(WrongMachineError) as caught:
+                    await method(client, **{name: ARGUMENTS[name] for name in names})
+        assert caught.value.message.endswith(
+            "its cluster is demo, not copy, and its hostname is w2, not w1, and its type is worker, not controlplane"
+        )
+
+
+async def test_only_one_retry_of_a_lost_call_skips_the_check():
+    calls = []
+
+    async def check():
+        calls.append("check")
+
+    async def lost():
+        calls.append("call")
+        raise TalosError("w1", Code.UNAVAILABLE, "lost")
+
+    guard = Guard(check, "w1", {})
+    for _ in range(3):
+        with pytest.raises(TalosError):
+            await guard.run(lost)
+    assert calls == ["check", "call", "call", "check", "call"]
+
+
+@pytest.mark.parametrize(
+    ("config", "expected"),
+    [
+        ("machine: {type: init, network: {hostname: 007}}\ncluster: {clusterName: no}", ("no", "007", "controlplane")),
+        ("machine: {network: null}\ncluster: {}", ("", "", "worker")),
+        (
+            "machine: {type: worker}\n---\nkind: HostnameConfig\nhostname: a.example\n---\n"
+            "kind: KubeClusterConfig\nclusterName: prod\n---\nkind: OfALaterRelease\nhostname: b",
+            ("prod", "a.example", "worker"),
+        ),
+        ("kind: SideroLinkConfig", ("", "", "")),
+    ],
+)
+def test_identity_is_read_from_every_config_format(config, expected):
+    assert decode.machine_identity(config) == MachineIdentity(*expected)
+
+
+def test_roster_accepts_any_identity_of_a_node_and_survives_the_state():
+    old, new = MachineIdentity("old", "w1", "worker"), MachineIdentity("new", "w1", "worker")
+    roster = Roster.parse((Roster({"w1": (old,)}, frozenset({"w2"})) | Roster({"w1": (new,), "w2": ()})).text)
+    assert roster.unclaimed == {"w2"}
+    for reported in (old, new, MachineIdentity("", "W1.example.org", "worker")):
+        assert roster.contradictions("w1", reported) == []
+    assert roster.contradictions("w1", replace(new, hostname="w10")) == ["its hostname is w10, not w1"]
+    assert [roster.other_node("w1", hostname) for hostname in ("w1", "w2", "talos-abc", "")] == ["", "w2", "", ""]
