@@ -9,6 +9,7 @@ from talos_stacks.cli.commands import destroy
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project import stackfile
 from talos_stacks.clients.talos import kubernetes
+from talos_stacks.pulumi_state import tokens
 from tests.checkout import ROOT
 
 DOWN = kubernetes.KubernetesProbeError("no connection")
@@ -24,7 +25,9 @@ VOLUMES = [{"spec": {"csi": CSI, "claimRef": {"namespace": "shop", "name": "data
 def confirmation(monkeypatch, capsys):
     def run(stack, *responses):
         monkeypatch.setattr(destroy, "selected_stack", lambda _: stackfile.read(stack, ROOT))
-        for name in ("StateIndex", "_require_deletable", "backend.resources", "state.read"):
+        vm = {"urn": f"::::{tokens.CLUSTER}${tokens.PROXMOX_NODE}${tokens.PROXMOX_VM}::cp-1", "type": tokens.PROXMOX_VM}
+        monkeypatch.setattr(destroy.backend, "decrypted_resources", lambda _: [vm])
+        for name in ("_require_deletable", "state.read"):
             monkeypatch.setattr(f"talos_stacks.cli.commands.destroy.{name}", Mock())
         monkeypatch.setattr(kubernetes, "Identity", Mock())
         monkeypatch.setattr(kubernetes, "get", AsyncMock(side_effect=responses))

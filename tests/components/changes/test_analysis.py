@@ -1,5 +1,7 @@
 """Which rules run, and how their findings are combined."""
 
+from dataclasses import replace
+
 from tests.components.changes.support import (
     change_of,
     combined,
@@ -18,9 +20,19 @@ def test_unchanged_stack_file_has_no_errors_or_warnings():
     assert warnings_for(unchanged) == []
 
 
-def test_cluster_without_bootstrap_can_change_freely():
-    change = change_of(without("lab-controlplane-02", "lab-worker-01"), bootstrapped=False)
+def test_cluster_without_bootstrap_can_change_anything_but_its_configured_nodes():
+    change = change_of(
+        combined(versions(kubernetes="v1.33.4"), edit_node(4, address="127.0.10.29")), bootstrapped=False
+    )
     assert (errors(change), warnings(change)) == ([], [])
+    (error,) = errors_for(without("lab-worker-01"), bootstrapped=False)
+    assert "lab-worker-01" in error and "is missing" in error
+
+
+def test_unfinished_import_keeps_the_addresses_of_its_configured_nodes():
+    change = change_of(edit_node(4, address="127.0.10.29"), bootstrapped=False)
+    (error,) = errors(replace(change, state=replace(change.state, has_imported_secrets=True)))
+    assert "127.0.10.29 is not the current address of" in error and "its import is unfinished" in error
 
 
 def test_all_errors_are_reported_at_once():

@@ -1,6 +1,7 @@
 """A removal uses the control planes of the current update, not only those stored with the removed node."""
 
 import asyncio
+from dataclasses import replace
 from typing import Any
 
 import pytest
@@ -11,6 +12,7 @@ from talos_stacks.lifecycle.node_removal import run
 from talos_stacks.lifecycle.node_removal.spec import Membership
 from talos_stacks.lifecycle.provider.resources.base import Call, Values
 from talos_stacks.lifecycle.provider.resources.membership import MembershipResource
+from talos_stacks.machine_identity import Roster
 
 OLD = {"node": "cp-1", "address": "192.0.2.1"}
 NEW = {"node": "cp-2", "address": "192.0.2.2"}
@@ -59,6 +61,15 @@ async def test_kubeadm_control_planes_are_used_only_while_in_the_stack(used: lis
 async def test_destroy_uses_the_stored_control_planes(used: list[Any]) -> None:
     await MembershipResource().delete(properties(OLD, OLD, NEW), call())
     assert used == [NodeRef("cp-1", "192.0.2.1"), NodeRef("cp-2", "192.0.2.2")]
+
+
+async def test_machine_that_an_import_never_configured_is_left_alone(used: list[Any]) -> None:
+    await MembershipResource().delete(properties(OLD, OLD), replace(call(), roster=Roster({}, frozenset({"cp-1"}))))
+    assert used == []
+    # The update that stored this went on to configure the node.
+    stale = {**properties(OLD, OLD), "roster": Roster({}, frozenset({"cp-1"})).text}
+    await MembershipResource().delete(stale, call())
+    assert used == [NodeRef("cp-1", "192.0.2.1")]
 
 
 async def retire(monkeypatch: pytest.MonkeyPatch, *, down: str = "", failing: str = "") -> tuple[list[str], list[Any]]:

@@ -1,0 +1,78 @@
+"""`destroy` describes and guards what is in the state, whatever the stack file says."""
+
+from unittest.mock import Mock
+
+import pytest
+
+from talos_stacks.cli.commands import destroy
+from talos_stacks.internal_variables import DEPLOYED_ROSTER
+from talos_stacks.machine_identity import MachineIdentity, Roster
+from talos_stacks.pulumi_state import tokens
+from tests.cli.states import secret
+
+CONFIG = "machine:\n    type: worker\n    network:\n        hostname: {}\ncluster:\n    clusterName: real\n"
+
+
+def resource(kind, name, parent=tokens.BRING_UP, **entry):
+    return {"urn": f"urn:pulumi:lab::talos-stacks::{tokens.CLUSTER}${parent}${kind}::{name}", "type": kind, **entry}
+
+
+def membership(name, address, **inputs):
+    return resource(tokens.MEMBERSHIP, name, inputs={"address": address, "machineType": "worker", **inputs})
+
+
+def configured(name, address):
+    inputs = {"node": address, "machineConfigurationInput": secret(f"version: v1alpha1\n{CONFIG.format(name)}")}
+    return [membership(name, address), resource(tokens.CONFIGURATION_APPLY, name, inputs=inputs)]
+
+
+IMPORTED_SECRETS = resource(tokens.SECRETS, "machine-secrets", importID="secrets.yaml")
+
+
+@pytest.fixture
+def destroying(run, checkout, monkeypatch):
+    """Run the command on these states, one for each read, and return its exit code, stderr and Pulumi's calls."""
+
+    def command(resources, later=None):
+        cluster = {"urn": f"urn:pulumi:lab::talos-stacks::{tokens.CLUSTER}::copy", "type": tokens.CLUSTER}
+        states = [[cluster, *resources], [cluster, *(later or resources)]]
+        monkeypatch.setattr(destroy.backend, "decrypted_resources", Mock(side_effect=states))
+        monkeypatch.setattr(destroy.state, "protected_urns", lambda _: [])
+        monkeypatch.setattr(destroy.pulumi, "run", pulumi := Mock())
+        code, _, err = run("destroy", "--stack", "lab", "--yes")
+        return code, " ".join(err.split()), pulumi.call_args_list
+
+    return command
+
+
+def test_question_names_the_nodes_of_the_state_and_the_provider_gets_their_identities(destroying):
+    code, err, (call,) = destroying([*configured("newer", "127.0.10.99"), membership("joining", "127.0.10.98")])
+    assert code == 0
+    assert "real will be destroyed, with all data on its nodes: joining (127.0.10.98), newer (127.0.10.99)" in err
+    roster = Roster.parse(call.kwargs["environment"][DEPLOYED_ROSTER])
+    assert roster == Roster({"newer": (MachineIdentity("real", "newer", "worker"),)})
+
+
+def test_machines_of_a_refused_import_are_left_alone(destroying):
+    _, err, (call,) = destroying([IMPORTED_SECRETS, membership("copy-1", "127.0.10.11")])
+    assert "copy will be destroyed; it has no machine to erase" in err
+    assert "left alone, because lab never configured them: copy-1 (127.0.10.11)" in err
+    assert Roster.parse(call.kwargs["environment"][DEPLOYED_ROSTER]).unclaimed == {"copy-1"}
+
+
+def test_adopted_vms_of_a_refused_import_are_not_deleted(destroying):
+    vm = resource(tokens.PROXMOX_VM, "copy-1", tokens.PROXMOX_NODE, importID="pve/101")
+    code, err, calls = destroying([IMPORTED_SECRETS, vm])
+    assert (code, calls) == (1, []) and "has adopted the VMs of copy-1, but its import is unfinished" in err
+
+
+def test_migration_in_the_state_is_protected_although_the_file_has_no_kubeadm(destroying):
+    old = {"node": "master-1", "address": "127.0.10.41", "kubeadm": True}
+    code, err, calls = destroying([membership("cp-1", "127.0.10.11", controlPlanes=[old])])
+    assert (code, calls) == (1, []) and "has an unfinished migration of master-1" in err
+
+
+def test_node_that_joins_during_the_question_stops_the_command(destroying):
+    first = configured("w-1", "127.0.10.21")
+    code, err, calls = destroying(first, [*first, *configured("w-2", "127.0.10.22")])
+    assert (code, calls) == (1, []) and "the state of lab has changed" in err

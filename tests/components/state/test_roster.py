@@ -1,0 +1,48 @@
+"""What an update expects its machines to report."""
+
+import shutil
+
+from talos_stacks.clients.talos import decode
+from talos_stacks.deployed.roster import desired_roster, update_roster
+from talos_stacks.machine_identity import MachineIdentity
+from tests.components.changes.support import ROOT, change_of, deployed_resources, edit_node, lab_plan, read_state
+
+WORKER = "lab-worker-02"
+
+
+def accepted(edit, name):
+    change = change_of(edit)
+    return set(update_roster(change.plan, change.state).identities[name])
+
+
+def test_unchanged_node_has_the_identity_in_its_config():
+    change = change_of()
+    identities = update_roster(change.plan, change.state).identities
+    assert identities == {name: (decode.machine_identity(node.text),) for name, node in change.state.nodes.items()}
+
+
+def test_renamed_cluster_and_renamed_worker_accept_both_names():
+    old = MachineIdentity("lab", WORKER, "worker")
+    assert accepted(lambda cluster: cluster.update(name="new"), WORKER) == {
+        old,
+        MachineIdentity("new", WORKER, "worker"),
+    }
+    assert accepted(edit_node(4, name="other"), "other") == {old, MachineIdentity("lab", "other", "worker")}
+
+
+def test_entry_of_a_retiring_node_adds_nothing_to_the_state():
+    def copy_and_retire(cluster):
+        cluster["name"] = "copy"
+        cluster["nodes"][4]["retire"] = True
+
+    assert accepted(copy_and_retire, WORKER) == {MachineIdentity("lab", WORKER, "worker")}
+
+
+def test_cluster_name_of_a_waived_patch_counts(tmp_path):
+    patches = tmp_path / "patches"
+    shutil.copytree(ROOT / "patches", patches)
+    (patches / "all/70-name.yaml").write_text("cluster: {clusterName: Old_Name}\n")
+    waivers = [{"check": "managed-field", "reason": "imported"}]
+    plan = lab_plan(lambda cluster: cluster.update(waivers=waivers), patches)
+    assert desired_roster(plan).identities[WORKER] == (MachineIdentity("Old_Name", WORKER, "worker"),)
+    assert update_roster(plan, read_state(deployed_resources(plan))) == desired_roster(plan)
