@@ -294,7 +294,7 @@ async def check_changes(cluster: Cluster, plan: Plan, module: PlatformModule, pr
         raise validation_error(errors)
     recovery = Recovery.from_topology(topology, plan.config)
     if recovery and not deployed.is_bootstrapped:
-        await recovery.check()
+        await recovery.check(plan.secrets_source)
     # A protection that comes from the user's own options stays, and so blocks the retirement.
     unprotected = [] if cluster._protect else protected_retiring_nodes(topology, resources)
     check_invocation(stack_change.moves, guard.rejoining)

@@ -11,8 +11,11 @@ from talos_stacks.health.polling import WaitOptions
 from talos_stacks.lifecycle.snapshots import restore
 from talos_stacks.lifecycle.snapshots.encryption import SnapshotFile
 from talos_stacks.lifecycle.snapshots.errors import SnapshotError
+from talos_stacks.lifecycle.snapshots.origin import fingerprints
+from talos_stacks.lifecycle.snapshots.ownership import format_cas, has_other_cas
 from talos_stacks.lifecycle.snapshots.settings import IDENTITY, storage_for
 from talos_stacks.lifecycle.snapshots.storage import SnapshotStorage
+from talos_stacks.migration.secrets_source import SecretsSource
 from talos_stacks.topology import Node, Topology
 
 from .plan import validation_error
@@ -37,17 +40,28 @@ class Recovery:
         identity = pulumi.Output.secret(config.get_secret(IDENTITY) or "")
         return cls(topology.bootstrap_given.recover_from, storage, identity)
 
-    async def check(self) -> None:
-        """Raise ``pulumi.RunError`` if the snapshot cannot be read, decrypted or verified."""
+    async def check(self, secrets: SecretsSource | None = None) -> None:
+        """Raise ``pulumi.RunError`` if the snapshot cannot be read, decrypted or verified.
+
+        ``secrets`` are those that the stack imports. Other CAs than the snapshot's are only a warning: nothing is
+        erased, and a patch may supply the key that decrypts the Secrets.
+        """
         try:
             with self.storage.reading(self.source) as file:
-                await asyncio.to_thread(SnapshotFile(file, await self._age_identity()).check)
+                snapshot = SnapshotFile(file, await self._age_identity())
+                await asyncio.to_thread(snapshot.check)
         except SnapshotError as error:
             message = f"cannot be restored: {error}"
             hint = "remove the key to start with an empty etcd"
             raise validation_error(
                 [str(Finding.at(("bootstrap", "recoverFrom"), self.source, message, hint))]
             ) from None
+        if problem := _describe_other_secrets(snapshot.cas, secrets):
+            hint = (
+                "import the machine secrets of the snapshot's cluster, or Kubernetes cannot decrypt its Secrets"
+                " (docs/how-to/etcd.md#create-a-cluster-from-a-snapshot)"
+            )
+            pulumi.log.warn(str(Finding.at(("bootstrap", "recoverFrom"), self.source, problem, hint)))
 
     async def start(self, node: Node, credentials: Credentials, wait_options: WaitOptions) -> None:
         """Restore the snapshot on the bootstrap node. Raises NotReady, TalosError or SnapshotError."""
@@ -59,3 +73,13 @@ class Recovery:
 
     async def _age_identity(self) -> str:
         return await self.identity.future() or ""
+
+
+def _describe_other_secrets(snapshot_cas: frozenset[str], secrets: SecretsSource | None) -> str:
+    """Return why the stack's machine secrets cannot be those of the snapshot's cluster, or "" if they may be."""
+    if secrets is None:
+        return "belongs to another cluster, because this stack generates new machine secrets"
+    imported = fingerprints(secrets.kubernetes_cas.encode())
+    if has_other_cas(snapshot_cas, imported):
+        return f"has the Kubernetes CAs {format_cas(snapshot_cas)}, but the stack imports {format_cas(imported)}"
+    return ""

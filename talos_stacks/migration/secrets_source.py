@@ -32,6 +32,8 @@ class SecretsSource:
     """The Talos and Kubernetes CA certificates, encoded as in a machine config."""
     text: str = field(default="", repr=False)
     """The secrets.yaml for the provider. Empty if the provider can read the file at ``path`` directly."""
+    kubernetes_cas: str = ""
+    """The certificates of the Kubernetes CA and the aggregator CA, in PEM."""
 
 
 def secrets_source(topology: Topology, folder: Path, secrets: Mapping[str, str | None]) -> SecretsSource | None:
@@ -63,7 +65,9 @@ def secrets_source(topology: Topology, folder: Path, secrets: Mapping[str, str |
     text = "" if missing or is_usable_directly else write_secrets_yaml(imported.bundle)
     # A kubeadm PKI has no Talos CA, so a new one is generated on every read.
     cas = [imported.bundle.k8s, *([] if path.is_dir() else [imported.bundle.os])]
-    return SecretsSource(path, (), warnings, missing, frozenset(encode_pem(ca.crt) for ca in cas), text)
+    encoded = frozenset(encode_pem(ca.crt) for ca in cas)
+    kubernetes_cas = imported.bundle.k8s.crt + imported.bundle.k8s_aggregator.crt
+    return SecretsSource(path, (), warnings, missing, encoded, text, kubernetes_cas)
 
 
 def pki_files(folder: Path) -> dict[str, str]:

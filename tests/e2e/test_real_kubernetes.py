@@ -15,6 +15,7 @@ import pytest
 import yaml
 
 from talos_stacks.lifecycle.snapshots import keys
+from talos_stacks.lifecycle.snapshots.encryption import SnapshotFile
 from talos_stacks.machineconfig.charts import with_header
 from talos_stacks.topology import load
 from tests.e2e.support.killing import Progress, kill_and_recover, kill_when, recover
@@ -277,6 +278,10 @@ def test_lab_keeps_the_secrets_of_its_own_snapshot(rehearsal, tmp_path, monkeypa
     rehearsal.save()
     with rehearsal.deployed():
         rehearsal.cli("etcd", "snapshot", "--out", snapshot)
+        with Path(snapshot).open("rb") as file:
+            stored = SnapshotFile(file, identity.read_text())
+            stored.check()
+        assert len(stored.cas) == 2, "the real API server must publish the Kubernetes CA and the aggregator CA"
         rehearsal.cli("etcd", "restore", snapshot, "--identity", str(identity), "--discard-current", "--yes")
         assert rehearsal.journal("etcd-restored") and rehearsal.journal("left-out") == []
 

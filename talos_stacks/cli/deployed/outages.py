@@ -3,14 +3,14 @@
 import hashlib
 import tempfile
 from collections.abc import Callable, Collection, Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
 from talos_stacks.cli.deployed import state
 from talos_stacks.cli.deployed.cluster_context import ClusterContext, load_topology, run_async
 from talos_stacks.cli.deployed.pulumi import as_cli_error
 from talos_stacks.cli.errors import CliError
-from talos_stacks.cli.output.terminal import print_progress
+from talos_stacks.cli.output.terminal import print_progress, warn
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.findings import WARNING_PREFIX
 from talos_stacks.lifecycle.node.losses import describe_losses
@@ -29,9 +29,18 @@ class CommandLock:
     """Keeps updates and other commands away from a cluster, as far as the backend allows. Raises CliError."""
 
     def __init__(
-        self, context: ClusterContext, consequence: str = "nothing was changed", executable: Path | None = None
+        self,
+        context: ClusterContext,
+        consequence: str = "nothing was changed",
+        executable: Path | None = None,
+        *,
+        is_optional: bool = False,
     ) -> None:
-        """Check that the lock is free, so that nobody confirms in vain. ``consequence`` ends that error."""
+        """Check that the lock is free, so that nobody confirms in vain. ``consequence`` ends that error.
+
+        If the backend's lock ``is_optional``, another holder or a broken backend is only a warning.
+        """
+        self._is_optional = is_optional
         self._context, self._consequence = context, consequence
         executable = executable or find_tool(PULUMI)  # With --talosconfig, there may be no Pulumi.
         target = PulumiStack(executable, context.stack.name, context.stack.folder) if executable else None
@@ -40,7 +49,7 @@ class CommandLock:
             name = context.stack.name
             print_progress(f"warning: only Pulumi can take this backend's lock; make sure that {name} has no update")
             return
-        with as_cli_error():
+        with self._unless_optional(), as_cli_error():
             remove_killed_command_locks(self._target)
             require_unlocked(self._target, consequence)
 
@@ -55,12 +64,25 @@ class CommandLock:
     def _locked(self) -> Iterator[Callable[[], None]]:
         cluster = hashlib.sha256(self._context.credentials.ca).hexdigest()[:16]
         waiting = f"waiting for another command on {self._context.topology.name} to finish"
-        with locks.hold(Path(tempfile.gettempdir(), f"talos-stacks-{cluster}.reboot"), lambda: print_progress(waiting)):
-            if not self._target:
-                yield lambda: None
-                return
-            with as_cli_error(), hold_stack_lock(self._target, self._consequence) as check:
-                yield check
+        local_lock = Path(tempfile.gettempdir(), f"talos-stacks-{cluster}.reboot")
+        with locks.hold(local_lock, lambda: print_progress(waiting)), as_cli_error(), ExitStack() as held:
+            yield self._take_stack_lock(held)
+
+    def _take_stack_lock(self, held: ExitStack) -> Callable[[], None]:
+        if self._target:
+            with self._unless_optional(), as_cli_error():
+                return held.enter_context(hold_stack_lock(self._target, self._consequence))
+        return lambda: None
+
+    @contextmanager
+    def _unless_optional(self) -> Iterator[None]:
+        try:
+            yield
+        except CliError as error:
+            if not self._is_optional:
+                raise
+            warn(f"continuing without the stack's lock: {error}")
+            self._target = None
 
 
 def loss_lines(

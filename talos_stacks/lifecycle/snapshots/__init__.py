@@ -6,7 +6,8 @@ encryption (``encryption``), and store it in a folder or a bucket (``storage``).
 To restore one (``restore``):
 
 1. Find the state of every control plane. A leader stops the restore, unless etcd is corrupt or the operator insists.
-2. Wipe the etcd data on all control planes.
-3. Upload the snapshot to one of them, and bootstrap etcd from it. A new cluster starts at this step.
-4. Wait until the other control planes have joined.
+2. Compare the cluster that the snapshot was taken from (``origin``) with this one (``ownership``).
+3. After the confirmation, repeat step 1, and wipe the etcd data on all control planes.
+4. Upload the snapshot to one of them, and bootstrap etcd from it. A new cluster starts at this step.
+5. Wait until the other control planes have joined.
 """

@@ -12,6 +12,7 @@ import pyrage
 from talos_stacks.lifecycle.snapshots import keys
 from talos_stacks.lifecycle.snapshots.database import SnapshotVerifier
 from talos_stacks.lifecycle.snapshots.errors import SnapshotError
+from talos_stacks.lifecycle.snapshots.origin import CaScanner, ClusterIdentity, read_members
 
 _CHUNK = 256 * 1024  # bytes; each chunk costs a thread switch
 _AGE = b"age-encryption.org/v1\n"
@@ -59,15 +60,27 @@ class SnapshotFile:
         self._file = file
         self._identity = identity
         self._encrypted = False
+        self.cas: frozenset[str] = frozenset()
+        """The fingerprints of the Kubernetes CAs in the snapshot, which `check` finds."""
 
     def check(self, *, skip_hash: bool = False) -> SnapshotVerifier:
         """Read and verify the whole snapshot. Raises SnapshotError for a bad file or a wrong key."""
-        self._file.seek(0)
-        self._encrypted = self._file.read(len(_AGE)) == _AGE
+        self._encrypted = self._read_file(0, len(_AGE)) == _AGE
         database = SnapshotVerifier()
-        self._read_plaintext(database.write)
+        scanner = CaScanner()
+
+        def consume(chunk: bytes) -> None:
+            database.write(chunk)
+            scanner.write(chunk)
+
+        self._read_plaintext(consume)
         database.check(skip_hash=skip_hash)
+        self.cas = scanner.finish()
         return database
+
+    def origin(self) -> ClusterIdentity:
+        """Return the identity of the cluster that the snapshot was taken from. Call `check` first."""
+        return ClusterIdentity(self.cas, read_members(self._read_at))
 
     async def chunks(self) -> AsyncIterator[bytes]:
         """Yield the plaintext in chunks. Call `check` first."""
@@ -84,13 +97,38 @@ class SnapshotFile:
         with contextlib.suppress(BrokenPipeError), os.fdopen(writing, "wb", buffering=0) as pipe:
             self._read_plaintext(lambda chunk: _write_all(pipe, chunk))
 
+    def _read_at(self, offset: int, length: int) -> bytes:
+        """Return a part of the plaintext. pyrage cannot seek, so everything before it is decrypted and dropped."""
+        part = bytearray()
+        position = 0
+
+        def consume(chunk: bytes) -> None:
+            nonlocal position
+            if position >= offset + length:
+                raise BrokenPipeError
+            part.extend(chunk[max(offset - position, 0) : offset + length - position])
+            position += len(chunk)
+
+        with contextlib.suppress(BrokenPipeError):
+            self._read_plaintext(consume)
+        return bytes(part)
+
     def _read_plaintext(self, consume: Callable[[bytes], object]) -> None:
-        self._file.seek(0)
         if self._encrypted:
+            self._file.seek(0)
             self._decrypt(_CallbackWriter(consume))
             return
-        while chunk := self._file.read(_CHUNK):
+        offset = 0
+        while chunk := self._read_file(offset, _CHUNK):
             consume(chunk)
+            offset += len(chunk)
+
+    def _read_file(self, offset: int, length: int) -> bytes:
+        try:
+            self._file.seek(offset)
+            return self._file.read(length)
+        except OSError as error:
+            raise SnapshotError(f"cannot read the snapshot: {error.strerror or error}") from None
 
     def _decrypt(self, writer: "_CallbackWriter") -> None:
         try:

@@ -23,6 +23,7 @@ SnapshotSource = Callable[[], AsyncIterator[bytes]]
 """Returns a new stream of the plaintext snapshot."""
 LEADERLESS_SECONDS = 20.0
 """Seconds without any leader after which quorum counts as lost. An election takes up to two."""
+_ELECTION_SECONDS = 2.0
 _PAUSE = 1.0
 _RETRYABLE = frozenset({Code.FAILED_PRECONDITION, Code.UNAVAILABLE, Code.UNAUTHENTICATED, Code.DEADLINE_EXCEEDED})
 
@@ -75,12 +76,15 @@ async def prove_quorum_loss(
     *,
     wait_options: WaitOptions,
     accepts_leader: bool = False,
+    is_repeated: bool = False,
 ) -> list[EtcdDataObservation]:
     """Wait until no member has had a leader for ``LEADERLESS_SECONDS`` seconds. Return each control plane's state.
 
     ``lost`` has the nodes that the operator declares permanently lost. With ``accepts_leader`` or a CORRUPT alarm, a
     leader ends the wait. Raises SnapshotError for any other leader, or if the state of a node stays unknown.
+    A proof that ``is_repeated`` only outlasts an election.
     """
+    duration = min(LEADERLESS_SECONDS, _ELECTION_SECONDS) if is_repeated else LEADERLESS_SECONDS
     clock = asyncio.get_running_loop().time
     start_time = leaderless_since = clock()
     heartbeats = report_heartbeats(wait_options.report, "still checking for an etcd leader after {:.0f} s".format)
@@ -101,9 +105,37 @@ async def prove_quorum_loss(
                 if lost:
                     await _reject_hidden_members(client_pool, serving)
                 return observations
-            elif clock() - leaderless_since >= LEADERLESS_SECONDS:
+            elif clock() - leaderless_since >= duration:
                 return observations
             await asyncio.sleep(_PAUSE)
+
+
+def require_as_confirmed(confirmed: Sequence[EtcdDataObservation], current: Sequence[EtcdDataObservation]) -> None:
+    """Raise SnapshotError if a restore would now destroy something that the confirmation did not show."""
+    before = {label(node.machine): node for node in confirmed}
+    after = {label(node.machine): node for node in current}
+    changes = [f"{name}: is no longer found" for name in before if name not in after]
+    for name, node in after.items():
+        if name not in before:
+            changes.append(f"{name}: was not in the confirmation, now `{_describe_state(node)}`")
+        elif _loses_more(before[name], node):
+            changes.append(f"{name}: confirmed as `{_describe_state(before[name])}`, now `{_describe_state(node)}`")
+    if changes:
+        problem = "nothing was erased: the control planes have changed since the confirmation"
+        raise SnapshotError("\n".join([problem, *changes, "check `talos-stacks etcd status` before you restore again"]))
+
+
+def _loses_more(before: EtcdDataObservation, after: EtcdDataObservation) -> bool:
+    if before.status and after.status and before.status.member_id != after.status.member_id:
+        return True
+    if after.state in (EtcdDataState.HAS_LEADER, EtcdDataState.UNCONFIGURED):
+        return before.state is not after.state
+    return after.has_data and not before.has_data
+
+
+def _describe_state(node: EtcdDataObservation) -> str:
+    member = f" (member {node.status.member_id:016x})" if node.status else ""
+    return f"{node.state.value}{member}"
 
 
 async def wipe_etcd(

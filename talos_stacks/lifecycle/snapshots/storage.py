@@ -71,8 +71,10 @@ class SnapshotStorage:
     def reading(self, source: str) -> Iterator[BinaryIO]:
         """Yield the file at a path or an s3:// URL. An object is downloaded to a temporary file first."""
         if not source.startswith(S3):
-            with _translate_errors(source, "read"), (self.base / source).open("rb") as file:
-                yield file
+            with _translate_errors(source, "read"):
+                local = (self.base / source).open("rb")
+            with local:  # an error of the caller is not one of this file
+                yield local
             return
         with tempfile.TemporaryFile() as file:
             store, key = self._bucket(source, download_options())

@@ -23,6 +23,13 @@ def snapshot(pages: int = 64, filling: bytes = b"k") -> bytes:
     return database + hashlib.sha256(database).digest()
 
 
+def trust_record(certificates: str) -> bytes:
+    """Return etcd's record of the ConfigMap in which the API server publishes its CAs."""
+    key, value = b"/registry/configmaps/kube-system/extension-apiserver-authentication", certificates.encode()
+    size = bytes([len(value) & 0x7F | 0x80, len(value) >> 7])
+    return b"\x0a" + bytes([len(key)]) + key + b"\x10\x21\x18\x81\x01\x20\x02\x2a" + size + value
+
+
 @dataclass
 class Bucket:
     """The contents of the fake S3 service. With ``refuses``, uploads fail with 403."""

@@ -123,3 +123,37 @@ def test_confirmation_names_local_volumes(capsys, workloads):
     question = capsys.readouterr().err
     assert f"/var (the EPHEMERAL partition) is erased on {node.name}, including local volumes" in question
     assert ("these control planes run workloads" in question) is workloads
+
+
+def observed(state, name="cp-1", member_id=0):
+    status = Mock(member_id=member_id) if member_id else None
+    return EtcdDataObservation(etcd.UnknownMember(name, "10.0.0.1"), EtcdDataState[state], status=status)
+
+
+@pytest.mark.parametrize(
+    ("confirmed", "current"),
+    [
+        ([observed("HAS_DATA")], [observed("HAS_LEADER")]),
+        ([observed("EMPTY")], [observed("HAS_DATA")]),
+        ([observed("UNCONFIGURED")], [observed("HAS_DATA")]),
+        ([observed("HAS_DATA")], [observed("UNCONFIGURED")]),
+        ([observed("HAS_LEADER", member_id=1)], [observed("HAS_LEADER", member_id=2)]),
+        ([observed("HAS_DATA", "cp-2")], [observed("HAS_DATA", "cp-2"), observed("HAS_DATA")]),
+    ],
+)
+def test_restore_destroys_nothing_that_was_not_confirmed(confirmed, current):
+    with pytest.raises(SnapshotError, match=r"nothing was erased: .*\ncp-1 \(10.0.0.1\): "):
+        restore.require_as_confirmed(confirmed, current)
+
+
+@pytest.mark.parametrize(("before", "after"), [("HAS_LEADER", "HAS_DATA"), ("HAS_DATA", "EMPTY"), ("EMPTY", "FAILED")])
+def test_further_decay_during_the_question_does_not_stop_the_repair(before, after):
+    assert restore.require_as_confirmed([observed(before)], [observed(after)]) is None
+
+
+def test_confirmation_names_the_new_machines(capsys):
+    topology = load(valid())
+    node = topology.controlplanes[0]
+    observations = [EtcdDataObservation(node, EtcdDataState.UNCONFIGURED)]
+    _confirm(Namespace(snapshot="file", yes=True), Mock(topology=topology), observations, SnapshotVerifier())
+    assert f"the install disk is erased on {node.name} ({node.address})" in capsys.readouterr().err

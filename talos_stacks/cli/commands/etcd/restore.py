@@ -1,14 +1,17 @@
 """`talos-stacks etcd restore`: restore etcd from a snapshot."""
 
 import argparse
+import hashlib
 import json
+import os
 import time
 from collections.abc import Iterable, Iterator, Sequence
-from contextlib import ExitStack
+from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 
 from talos_stacks.cli.commands.etcd.decrypt import add_identity_option, read_identity
 from talos_stacks.cli.commands.etcd.restore_backup import RestoreBackup
+from talos_stacks.cli.commands.etcd.restore_origin import OPTION, check_origin
 from talos_stacks.cli.configs.rendered_configs import prepare
 from talos_stacks.cli.deployed import audit
 from talos_stacks.cli.deployed.cluster_context import ClusterContext, load_context, run_async
@@ -16,7 +19,7 @@ from talos_stacks.cli.deployed.outages import CommandLock
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, add_talosconfig_option
 from talos_stacks.cli.output.confirm import add_yes_option, confirm
-from talos_stacks.cli.output.terminal import print_progress, print_result
+from talos_stacks.cli.output.terminal import print_progress, print_result, warn
 from talos_stacks.health import quorum_loss
 from talos_stacks.health.polling import all_of, label
 from talos_stacks.health.quorum_loss import EtcdDataObservation, EtcdDataState
@@ -29,8 +32,9 @@ from talos_stacks.topology import Node, Topology
 
 _ABOUT = """Replace all etcd data with a snapshot: after a permanent quorum loss, after a CORRUPT alarm, or with
 --discard-current to go back in time. The snapshot is decrypted and verified, and every control plane is
-queried. Aborts without changes if one is unreachable. Use --lost for a node that will never return with
-its data. The current data is saved first, if the stack has a key for snapshots.
+queried. Aborts without changes if one is unreachable, or if the snapshot is another cluster's. Use --lost
+for a node that will never return with its data. The current data is saved first, if the stack has a key
+for snapshots.
 
 All control planes that have etcd data are then reset at once: each erases its whole EPHEMERAL partition
 and reboots with its machine config. That partition is /var, so local volumes on the control planes
@@ -68,6 +72,9 @@ def add(parsers: Parsers) -> None:
     parser.add_argument(
         "--discard-current", action="store_true", help="restore although etcd works, to go back in time"
     )
+    parser.add_argument(
+        OPTION, action="store_true", help="accept a snapshot whose CAs or etcd members are not this cluster's"
+    )
     add_identity_option(parser)
     parser.add_argument(
         "--skip-hash-check", action="store_true", help="accept a database file copied from a node, which has no hash"
@@ -88,21 +95,17 @@ async def _restore(
     options: argparse.Namespace, context: ClusterContext, control_planes: list[Node], storage: SnapshotStorage
 ) -> int:
     credentials, wait_options = context.credentials, context.wait_options
-    with storage.reading(options.snapshot) as file, ExitStack() as locks:
+    with storage.reading(options.snapshot) as file, ExitStack() as cleanup:
         snapshot = SnapshotFile(file, _age_identity(options, context))
         database = snapshot.check(skip_hash=options.skip_hash_check)
-        checkpoint = _Checkpoint(context.topology, database, _bootstrap_node(context.topology, control_planes))
+        checkpoint = _Checkpoint(context, database, _bootstrap_node(context.topology, control_planes))
         if await checkpoint.is_done(context):
             print_progress("resuming an unfinished restore of this snapshot; what was written since then is kept")
         else:
-            observations = await restore.prove_quorum_loss(
-                context.topology.controlplanes,
-                options.lost,
-                credentials,
-                wait_options=wait_options,
-                accepts_leader=options.discard_current,
-            )
-            await _clear_control_planes(options, context, observations, database, locks)
+            observations = await _prove(options, context)
+            notes = await check_origin(options, context, observations, snapshot.origin())
+            cleanup.enter_context(checkpoint.reserved())
+            await _clear_control_planes(options, context, observations, database, notes, cleanup)
             checkpoint.write()
             print_progress(f"{label(checkpoint.node)}: starting etcd from the snapshot")
             await restore.bootstrap_from_snapshot(
@@ -121,29 +124,47 @@ async def _restore(
     return 0
 
 
+async def _prove(
+    options: argparse.Namespace, context: ClusterContext, *, is_repeated: bool = False
+) -> list[EtcdDataObservation]:
+    return await restore.prove_quorum_loss(
+        context.topology.controlplanes,
+        options.lost,
+        context.credentials,
+        wait_options=context.wait_options,
+        accepts_leader=options.discard_current,
+        is_repeated=is_repeated,
+    )
+
+
 async def _clear_control_planes(
     options: argparse.Namespace,
     context: ClusterContext,
-    observations: Sequence[EtcdDataObservation],
+    confirmed: Sequence[EtcdDataObservation],
     database: SnapshotVerifier,
+    notes: Sequence[str],
     locks: ExitStack,
 ) -> None:
     """Confirm, save the current data, and leave every control plane waiting for the bootstrap."""
     credentials, wait_options = context.credentials, context.wait_options
-    configs = _first_configs(context, observations)
-    # Without a leader, no update makes progress, and the lock of a failed one must not delay the repair.
-    lock = CommandLock(context) if _has_leader(observations) else None
-    backup = RestoreBackup(context, observations, _age_identity(options, context))
-    _confirm(options, context, observations, database, backup.describe())
-    if lock:
-        locks.enter_context(lock.held())
+    configs = _first_configs(context, confirmed)
+    if _has_leader(confirmed):
+        lock = CommandLock(context)
+    else:  # No update makes progress, and the lock of a failed one must not delay the repair.
+        lock = CommandLock(context, "without an etcd leader, the restore does not wait", is_optional=True)
+    backup = RestoreBackup(context, confirmed, _age_identity(options, context))
+    _confirm(options, context, confirmed, database, [*notes, *backup.describe()])
+    locks.enter_context(lock.held())
     if not await backup.save():
         confirm(options, "WARNING: the current etcd data could not be saved, and will be lost", context.topology.name)
-    configured = [node for node in observations if node.machine.name not in configs]
+    observations = await _prove(options, context, is_repeated=True)
+    restore.require_as_confirmed(confirmed, observations)
+    configured = [node for node in observations if node.state is not EtcdDataState.UNCONFIGURED]
     await restore.wipe_etcd(configured, credentials, wait_options=wait_options)
     await all_of(
-        restore.configure(context.topology.node(name), config, credentials, wait_options=wait_options)
-        for name, config in configs.items()
+        restore.configure(node.machine, configs[node.machine.name], credentials, wait_options=wait_options)
+        for node in observations
+        if node.state is EtcdDataState.UNCONFIGURED
     )
 
 
@@ -200,7 +221,8 @@ def _confirm(
         if any(node.name == name for node in context.topology.retiring):
             problem = "is retiring; remove its `retire` until the restore is done"
         raise CliError(f"{name} is an etcd member but {problem}, or power it off permanently and name it with --lost")
-    lines = [f"{options.snapshot}: {database.size} bytes, sha256 {database.sha256[:16]}", *map(str, observations)]
+    lines = [f"{options.snapshot}: {database.size} bytes, sha256 {database.sha256[:16]}"]
+    lines += [f"{label(node.machine)}: {node.detail or node.state.value}" for node in observations]
     lines.append("all of these nodes will lose their etcd data, which is replaced with the snapshot")
     lines += [*notes, *_warnings(context, observations)]
     confirm(options, "\n".join(lines), context.topology.name)
@@ -218,6 +240,9 @@ def _warnings(context: ClusterContext, observations: Sequence[EtcdDataObservatio
                 "WARNING: these control planes run workloads, and all replicas of a volume on them are erased together;"
                 " save them first with `talosctl -n ADDRESS cp /var/PATH DIRECTORY`"
             )
+    for observation in observations:
+        if observation.state is EtcdDataState.UNCONFIGURED:
+            yield f"the install disk is erased on {label(observation.machine)}, where Talos is installed"
     if restore.is_corrupt(observations):
         yield "etcd has a CORRUPT alarm; if `talos-stacks etcd status` names only one member, rejoin that one instead"
     if _has_leader(observations):
@@ -233,32 +258,65 @@ def _warnings(context: ClusterContext, observations: Sequence[EtcdDataObservatio
 class _Checkpoint:
     """Records that this snapshot is about to start on this node, so that a rerun recognizes the restored etcd."""
 
-    def __init__(self, topology: Topology, database: SnapshotVerifier, node: Node) -> None:
+    def __init__(self, context: ClusterContext, database: SnapshotVerifier, node: Node) -> None:
         self.node = node
-        self._path = audit.log_path().with_name(f"restore-{topology.name}.json")
+        name = context.topology.name
+        # A copied stack can share any one of these with its original.
+        owner = [context.stack.name.encode(), str(node.address).encode(), context.credentials.ca.strip()]
+        digest = hashlib.sha256(b"\n".join(owner)).hexdigest()[:16]
+        self._path = audit.log_path().with_name(f"restore-{name}-{digest}.json")
+        self._reserved_path = self._path.with_suffix(f".{os.getpid()}")
+        self._old_path = self._path.with_name(f"restore-{name}.json")  # written by 0.3.0
         self._content = {"sha256": database.sha256, "node": node.name, "address": str(node.address)}
 
     async def is_done(self, context: ClusterContext) -> bool:
         """Return whether etcd has a leader on the node, and this same snapshot was about to start there."""
-        try:
-            if json.loads(self._path.read_text(encoding="utf-8")) != self._content:
-                return False
-            if time.time() - self._path.stat().st_mtime > _RESUMABLE_SECONDS:
-                return False
-        except (OSError, ValueError):
+        if not (self._matches(self._path) or self._matches(self._old_path)):
             return False
         async with context.wait_options.client_pool(context.credentials) as client_pool:
             observation = await quorum_loss.observe_node(client_pool, self.node)
         return observation.state is EtcdDataState.HAS_LEADER
 
+    @contextmanager
+    def reserved(self) -> Iterator[None]:
+        """Write the content under another name, so that `write` needs no free space. Raises CliError."""
+        try:
+            self._reserve()
+            yield
+        finally:
+            with suppress(OSError):
+                self._reserved_path.unlink()
+
     def write(self) -> None:
-        """Save the checkpoint. Raises OSError."""
-        self._path.parent.mkdir(parents=True, exist_ok=True, mode=0o700)
-        self._path.write_text(json.dumps(self._content), encoding="utf-8")
+        """Make the reserved checkpoint valid. A failure must not stop a restore that has erased the nodes."""
+        try:
+            self._reserved_path.touch()
+            self._reserved_path.replace(self._path)
+        except OSError as error:
+            warn(f"cannot write {self._path}: {error.strerror}; after an interruption, the restore starts over")
 
     def remove(self) -> None:
         """Delete the checkpoint."""
         self._path.unlink(missing_ok=True)
+        if self._matches(self._old_path):
+            self._old_path.unlink()
+
+    def _reserve(self) -> None:
+        try:
+            self._path.parent.mkdir(parents=True, exist_ok=True, mode=0o700)
+            self._reserved_path.write_text(json.dumps(self._content), encoding="utf-8")
+        except OSError as error:
+            raise CliError(
+                f"nothing was changed: cannot write the restore's checkpoint in {self._path.parent}: {error.strerror};"
+                " fix that, or set XDG_STATE_HOME to another folder"
+            ) from None
+
+    def _matches(self, path: Path) -> bool:
+        try:
+            is_recent = time.time() - path.stat().st_mtime <= _RESUMABLE_SECONDS
+            return is_recent and json.loads(path.read_text(encoding="utf-8")) == self._content
+        except (OSError, ValueError):
+            return False
 
 
 def _print_next_steps(context: ClusterContext, lost: Sequence[str]) -> None:

@@ -40,7 +40,8 @@ class Kind:
 
 NAMESPACE, SECRET = Kind("v1", "Namespace", namespaced=False), Kind("v1", "Secret")
 ROLE, ROLE_BINDING = (Kind("rbac.authorization.k8s.io/v1", name) for name in ("Role", "RoleBinding"))
-BUILT_IN = (NAMESPACE, SECRET, Kind("v1", "ConfigMap"), ROLE, ROLE_BINDING)
+CONFIG_MAP = Kind("v1", "ConfigMap")
+BUILT_IN = (NAMESPACE, SECRET, CONFIG_MAP, ROLE, ROLE_BINDING)
 DAEMON_SET = Kind("apps/v1", "DaemonSet")
 _TALOS_ACCOUNT = Kind("talos.dev/v1alpha1", "ServiceAccount")
 _DEFINITION = "/registry/apiextensions.k8s.io/customresourcedefinitions/serviceaccounts.talos.dev"

@@ -19,6 +19,7 @@ from talos_stacks.simulator.machine.mini_apiserver.rest import Target
 from talos_stacks.simulator.machine.mini_apiserver.simulated_pods import run_pods
 from talos_stacks.simulator.machine.mini_apiserver.status import failure
 from talos_stacks.simulator.machine.mini_apiserver.tokens import Tokens
+from talos_stacks.simulator.machine.mini_apiserver.trust import publish_cas
 from talos_stacks.simulator.machine.pki import server_context
 from talos_stacks.simulator.machine.pods import Container
 from talos_stacks.simulator.machine.resources.kubernetes import API_SERVER, STATIC_PODS
@@ -258,6 +259,7 @@ class KubeApi:
         return mirrors if path.endswith("/pods") else []
 
     async def _register(self, request: Request, name: str) -> Response:
+        await publish_cas(self._session, self._objects)
         await self.tokens.ensure_secret()
         if not await self.tokens.is_valid(request.headers.get("authorization", "").removeprefix("Bearer ")):
             return failure(401, "Unauthorized")

@@ -1,0 +1,53 @@
+"""Require that the snapshot of a restore belongs to the cluster."""
+
+import argparse
+import base64
+from collections.abc import Sequence
+
+from talos_stacks.cli.deployed.cluster_context import ClusterContext
+from talos_stacks.cli.errors import CliError
+from talos_stacks.health.quorum_loss import EtcdDataObservation, EtcdDataState
+from talos_stacks.lifecycle.snapshots import ownership
+from talos_stacks.lifecycle.snapshots.origin import ClusterIdentity, Member, fingerprints
+from talos_stacks.machinery import parse_configuration
+
+OPTION = "--from-other-cluster"
+
+
+async def check_origin(
+    options: argparse.Namespace,
+    context: ClusterContext,
+    observations: Sequence[EtcdDataObservation],
+    origin: ClusterIdentity,
+) -> list[str]:
+    """Return the lines about the snapshot's origin for the question. Raises CliError if it is not this cluster."""
+    name = context.topology.name
+    cluster = ClusterIdentity(await _cluster_cas(context, observations), _cluster_members(context, observations))
+    differences = list(ownership.differences(origin, cluster))
+    if not differences:
+        return [f"the snapshot was taken from the etcd members {ownership.format_members(origin.members)}"]
+    problem = f"{options.snapshot} does not prove that it belongs to the cluster {name}"
+    if options.from_other_cluster:
+        return [f"WARNING: {problem}", *differences]
+    hint = f"use a snapshot of {name}; only if you mean to replace the data of {name} with this one, add {OPTION}"
+    raise CliError("\n".join([f"nothing was changed: {problem}", *differences, hint]))
+
+
+def _cluster_members(context: ClusterContext, observations: Sequence[EtcdDataObservation]) -> tuple[Member, ...]:
+    ids = {node.machine.name: node.status.member_id for node in observations if node.status}
+    return tuple(Member(node.name, (node.address,), ids.get(node.name, 0)) for node in context.members)
+
+
+async def _cluster_cas(context: ClusterContext, observations: Sequence[EtcdDataObservation]) -> frozenset[str]:
+    """Return the Kubernetes CA and the aggregator CA from the state, or else from a control plane node."""
+    if context.state:
+        bundle = context.state.bundle
+        return fingerprints(f"{bundle.k8s.crt}{bundle.k8s_aggregator.crt}".encode())
+    configured = [node.machine for node in observations if node.state is not EtcdDataState.UNCONFIGURED]
+    if not configured:
+        return frozenset()
+    async with context.wait_options.client_pool(context.credentials) as client_pool:
+        client = await client_pool.client(configured[0])
+        configuration = parse_configuration(await client.machine_configuration())
+    encoded = [configuration.find("cluster", key, "crt") or "" for key in ("ca", "aggregatorCA")]
+    return fingerprints(b"".join(map(base64.b64decode, encoded)))

@@ -1,0 +1,164 @@
+"""What `etcd restore` proves before it erases anything, with real etcd."""
+
+import asyncio
+import errno
+from pathlib import Path
+from unittest.mock import Mock
+
+import pytest
+import pytest_asyncio
+
+from talos_stacks.cli.commands.etcd import restore
+from talos_stacks.health.polling import WaitOptions
+from talos_stacks.lifecycle.snapshots import bolt
+from talos_stacks.lifecycle.snapshots.encryption import SnapshotFile
+from talos_stacks.lifecycle.snapshots.origin import Member, fingerprints
+from talos_stacks.lifecycle.snapshots.ownership import format_cas
+from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack
+from tests.cli.machines import IDENTITY, Commands, is_healthy, member
+from tests.simulator.machine.lab import etcd, running, until
+
+pytestmark = [pytest.mark.asyncio(loop_scope="module")]
+LOST = ("--lost=cp2", "--lost=cp3")
+
+
+@pytest.fixture
+def commands(cluster, tmp_path, monkeypatch):
+    runner = Commands(cluster, tmp_path / "checkout")
+    runner.patch_state(monkeypatch)
+    monkeypatch.setattr(PulumiStack, "backend_url", lambda _: f"file://{tmp_path}")
+    monkeypatch.setattr("talos_stacks.lifecycle.snapshots.restore.LEADERLESS_SECONDS", 0.0)
+    return runner
+
+
+@pytest_asyncio.fixture(loop_scope="module")
+async def own(commands):
+    """A snapshot of the cluster."""
+    path = str(commands.folder / "own.db.age")
+    assert (await commands.run("etcd", "snapshot", "--out", path))[0] == 0
+    return path
+
+
+async def snapshot_of_another_cluster(folder: Path, secrets=None) -> str:
+    """Return a plaintext snapshot, as talosctl writes it, of a cluster whose only node is called cp1 too."""
+    folder.mkdir()
+    async for lab in running(folder, etcd()):
+        lab.secrets = secrets or lab.secrets
+        machine = await lab.in_maintenance("cp1", 11)
+        await lab.apply(machine, lab.configuration("cp1"))
+        await lab.bootstrap(machine)
+        await until(lambda: lab.events("kubelet-joined"), "the Node")  # noqa: B023
+        await member(lab, "cp1").put("owner", b"the other cluster")
+        (folder / "other.db").write_bytes(await member(lab, "cp1").snapshot())
+    return str(folder / "other.db")
+
+
+async def rejected(commands, *arguments):
+    code, out, err = await commands.run("etcd", "restore", *arguments)
+    assert code == 1 and not commands.lab.events("reset"), out + err
+    return err
+
+
+def cas_of(secrets):
+    return fingerprints((secrets.k8s.crt + secrets.k8s_aggregator.crt).encode())
+
+
+async def test_origin_is_read_from_a_snapshot_and_from_a_copied_database(commands, own):
+    lab, copy = commands.lab, commands.folder / "copy.db"
+    copy.write_bytes((lab.named("cp1").directory / "etcd/member/snap/db").read_bytes())
+    names = ("cp1", "cp2", "cp3")
+    members = tuple(Member(name, (lab.named(name).hardware.address,), lab.named(name).member) for name in names)
+    for path in (Path(own), copy):
+        with path.open("rb") as file:
+            snapshot = SnapshotFile(file, IDENTITY)
+            snapshot.check(skip_hash=True)
+            assert (snapshot.origin().cas, snapshot.origin().members) == (cas_of(lab.secrets), members)
+
+
+async def test_bucket_is_read_through_branches_and_overflow_pages(cluster):
+    values = [bytes([number]) * 9000 for number in range(1, 20)]
+    for value in values:
+        await member(cluster, "cp1").put("large", value)
+    data = await member(cluster, "cp1").snapshot()
+    records = bolt.read_bucket(lambda offset, length: data[offset : offset + length], b"key").values()
+    assert [record[-9000:] for record in records if record.startswith(b"\x0a\x05large")] == values
+
+
+async def test_snapshot_of_another_cluster_is_rejected_with_and_without_the_state(commands, tmp_path):
+    other = await snapshot_of_another_cluster(tmp_path / "other")
+    talosconfig = str(await commands.write_talosconfig("os:admin"))
+    for credentials in ((), ("--talosconfig", talosconfig)):
+        error = await rejected(commands, other, "--discard-current", "--yes", *credentials)
+        assert "does not prove that it belongs to the cluster demo" in error and "add --from-other-cluster" in error
+        assert f"but the cluster's are {format_cas(cas_of(commands.lab.secrets))};" in error
+
+
+async def test_unwritable_checkpoint_stops_the_restore_first(commands, own, monkeypatch):
+    write_text = Path.write_text
+
+    def fill_disk(path, *arguments, **options):
+        if path.name.startswith("restore-"):
+            raise OSError(errno.ENOSPC, "No space left on device")
+        return write_text(path, *arguments, **options)
+
+    monkeypatch.setattr(Path, "write_text", fill_disk)
+    error = await rejected(commands, own, "--discard-current", "--yes")
+    assert "cannot write the restore's checkpoint in" in error and "No space left" in error and own not in error
+
+
+async def test_declined_restore_leaves_nothing_to_resume(commands, own):
+    question = await rejected(commands, own, "--discard-current")
+    assert f"the snapshot was taken from the etcd members cp1 ({commands.lab.network}.11), cp2" in question
+    assert "is erased on cp1, cp2, cp3, including" in question and f"cp3 ({commands.lab.network}.13): its" in question
+    assert not list((commands.folder / "state").rglob("restore-*"))
+
+
+async def test_copied_stack_does_not_resume_the_restore_of_its_original(commands):
+    node, database = Mock(address=f"{commands.lab.network}.11"), Mock(sha256="0" * 64)
+    node.name = "cp1"
+
+    def checkpoint(stack):
+        context = Mock(credentials=commands.lab.credentials(), wait_options=WaitOptions())
+        context.topology.name, context.stack.name = "demo", stack
+        return restore._Checkpoint(context, database, node), context
+
+    (original, original_context), (copy, copy_context) = checkpoint("demo"), checkpoint("copy")
+    with original.reserved():
+        original.write()
+    assert not await copy.is_done(copy_context)
+    copy.remove()
+    assert await original.is_done(original_context)
+
+
+@pytest.mark.parametrize("options", [(), ("--discard-current",)])
+async def test_members_that_return_during_the_question_stop_the_restore(commands, own, monkeypatch, options):
+    lab, loop = commands.lab, asyncio.get_running_loop()
+
+    async def bring_back():
+        for name in ("cp2", "cp3"):
+            await lab.named(name).power_on()
+        for name in ("cp1", "cp2", "cp3"):
+            await until(lambda: is_healthy(lab, name), f"{name} is back")  # noqa: B023
+
+    async def is_leaderless():
+        return not int((await member(lab, "cp1").status()).get("leader", 0))
+
+    for name in ("cp2", "cp3"):
+        await lab.named(name).power_off()
+    await until(is_leaderless, "cp1 has no leader")
+    monkeypatch.setattr(restore, "confirm", lambda *_: asyncio.run_coroutine_threadsafe(bring_back(), loop).result())
+    # The lock of a failed update does not delay the repair.
+    monkeypatch.setattr("talos_stacks.cli.deployed.outages.require_unlocked", Mock(side_effect=PulumiError("locked")))
+    error = await rejected(commands, own, *LOST, *options)
+    assert "continuing without the stack's lock" in error
+    assert ("cp2, cp3 still responds" if options else "etcd still has a leader") in error
+
+
+async def test_snapshot_of_a_copy_with_the_same_secrets_needs_the_option(commands, tmp_path):
+    lab = commands.lab
+    other = await snapshot_of_another_cluster(tmp_path / "other", lab.secrets)
+    error = await rejected(commands, other, "--discard-current", "--yes")
+    assert f"but the cluster's are cp1 ({lab.network}.11), cp2" in error and "CAs" not in error
+    code, _, err = await commands.run("etcd", "restore", other, "--discard-current", "--yes", "--from-other-cluster")
+    assert code == 0 and "WARNING: " + other in err, err
+    assert await member(lab, "cp3").get("owner") == b"the other cluster"
