@@ -9,6 +9,7 @@ import pulumi
 
 from talos_stacks.findings import Finding, FindingsError, plural
 from talos_stacks.lifecycle.servers.spec import check_redfish_extra
+from talos_stacks.lifecycle.snapshots.settings import IDENTITY
 from talos_stacks.machineconfig import PlanError, make_plan, plan
 from talos_stacks.machineconfig.checks.secret_values import check_secret_values
 from talos_stacks.machineconfig.kubernetes_secrets import Secrets, secret_objects
@@ -126,7 +127,7 @@ def prepare(
     """
     read_stack_file()
     raw = with_shared_settings(read_config_object(config, "cluster") if topology is None else topology)
-    validation = validate_stack(raw, project_folder(), _import_secrets(config))
+    validation = validate_stack(raw, project_folder(), _validated_secrets(config))
     rendered, errors = (
         validation.plan,
         list[Finding | str]((*other_errors, *validation.errors, *check_lifecycle_plugin())),
@@ -177,11 +178,12 @@ def render_patches(topology: Mapping[str, object], config: pulumi.Config) -> Pla
 
 def read_secrets_source(topology: Topology, config: pulumi.Config) -> SecretsSource | None:
     """Read the source that ``secrets.importFrom`` names, if any."""
-    return secrets_source(topology, project_folder(), _import_secrets(config))
+    return secrets_source(topology, project_folder(), _validated_secrets(config))
 
 
-def _import_secrets(config: pulumi.Config) -> dict[str, str]:
-    return {key: value for key in (MACHINE_SECRETS_KEY, BOOTSTRAP_TOKEN_KEY) if (value := config.get(key)) is not None}
+def _validated_secrets(config: pulumi.Config) -> dict[str, str]:
+    keys = (MACHINE_SECRETS_KEY, BOOTSTRAP_TOKEN_KEY, IDENTITY)
+    return {key: value for key in keys if (value := config.get(key)) is not None}
 
 
 def _platform_requirements(

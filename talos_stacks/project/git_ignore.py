@@ -29,6 +29,11 @@ def keep_out_of_git(path: Path, *, always: bool = False) -> None:
         _append_rule(folder / ".gitignore", path.name)
 
 
+def ignore_folder(folder: Path) -> None:
+    """Make Git ignore everything in a temporary folder, even if a kill leaves it behind. Raises OSError."""
+    (folder / ".gitignore").write_bytes(b"*\n")
+
+
 def _append_rule(file: Path, name: str) -> None:
     if file.is_symlink():
         raise OSError(errno.ELOOP, "Git does not read it, because it is a link; replace it with a file", str(file))

@@ -51,10 +51,20 @@ async def test_discovery_distinguishes_control_planes_from_workers(cluster):
     assert not members["w1"].is_control_plane
 
 
-async def test_out_file_is_replaced_atomically(commands: Commands) -> None:
+async def test_snapshot_warns_if_the_stack_cannot_decrypt_it(commands: Commands) -> None:
+    assert "own key" not in (await commands.run("etcd", "snapshot"))[2]
+    commands.config["snapshotIdentity"] = own = keys.new_identity()
+    code, _, err = await commands.run("etcd", "snapshot")
+    assert code == 0 and keys.recipient_of(IDENTITY) in err and own not in err
+    assert f"lacks the stack's own key {keys.recipient_of(own)}" in err
+
+
+async def test_out_file_is_replaced_atomically_and_only_with_force(commands: Commands) -> None:
     target = commands.folder / "mine.db.age"
     target.write_bytes(b"old")
-    assert (await commands.run("etcd", "snapshot", "--out", str(target)))[0] == 0
+    code, _, err = await commands.run("etcd", "snapshot", "--out", str(target))
+    assert code == 1 and "overwrite it with --force" in err and target.read_bytes() == b"old"
+    assert (await commands.run("etcd", "snapshot", "--out", str(target), "--force"))[0] == 0
     with target.open("rb") as file:
         SnapshotFile(file, IDENTITY).check()
     assert not list(commands.folder.glob(".mine*"))

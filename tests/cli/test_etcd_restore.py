@@ -159,6 +159,14 @@ async def test_snapshot_of_a_copy_with_the_same_secrets_needs_the_option(command
     other = await snapshot_of_another_cluster(tmp_path / "other", lab.secrets)
     error = await rejected(commands, other, "--discard-current", "--yes")
     assert f"but the cluster's are cp1 ({lab.network}.11), cp2" in error and "CAs" not in error
+    question = await rejected(commands, other, "--discard-current", "--from-other-cluster")
+    assert f"WARNING: {other} does not prove" in question and "confirm it with --yes" in question
+
+
+@pytest.mark.exhaustive
+async def test_snapshot_of_a_copy_is_restored_on_purpose(commands, tmp_path):
+    lab = commands.lab
+    other = await snapshot_of_another_cluster(tmp_path / "other", lab.secrets)
     code, _, err = await commands.run("etcd", "restore", other, "--discard-current", "--yes", "--from-other-cluster")
-    assert code == 0 and "WARNING: " + other in err, err
+    assert code == 0, err
     assert await member(lab, "cp3").get("owner") == b"the other cluster"

@@ -206,6 +206,19 @@ def test_cluster_is_only_read_and_gives_the_same_files(
             assert (checkout / path.relative_to(golden.FOLDER)).read_text() == text
 
 
+def test_kubeconfig_of_another_cluster_than_the_files_is_rejected(
+    checkout: Path, run: Run, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(reading, "_client", lambda _: _api([]))
+    manifest = next(golden.CORP.glob("manifests/*apiserver*.yaml")).read_text()
+    address = re.findall(r"advertise-address.endpoint: (\S+)", manifest)[0]
+    (checkout / "other.yaml").write_text(manifest.replace(address, "10.99.0.1:6443"))
+    command = ("kubeadm", "transcribe", "other.yaml", "--kubeconfig", "admin.conf", "--name", "corp", "--out", ".")
+    code, _, err = run(*command)
+    assert code == 1 and not (checkout / "Pulumi.corp.yaml").exists()
+    assert f"API servers {address}" in err and "the files describe 10.99.0.1:6443 (other.yaml)" in err
+
+
 def _api(requests: list[str]) -> Client:
     """Return a client for a fake API with the golden cluster's objects. As in Kubernetes, list items have no kind."""
     objects = [item for path in sorted(golden.CORP.rglob("*.yaml")) for item in golden.objects(path)]

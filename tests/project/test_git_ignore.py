@@ -1,5 +1,7 @@
 """Credentials cannot be committed by `git add -A`, and the user's other files still can."""
 
+import errno
+import os
 import subprocess
 from pathlib import Path
 
@@ -53,3 +55,18 @@ def test_private_files_are_ignored_beside_other_files(tmp_path: Path) -> None:
     files = {"secrets.yaml": "", "patches/cp/01.yaml": "", "patches/mine.yaml": ""}
     write_all(files, tmp_path, force=False, private=list(files)[:2])
     assert files_added_by_git(tmp_path) == {"patches/mine.yaml"}
+
+
+def test_interrupted_write_leaves_no_key_for_git(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    staged_at_a_kill = []
+
+    def fill_disk(_: int) -> None:
+        staged_at_a_kill.append(files_added_by_git(tmp_path))
+        raise OSError(errno.ENOSPC, "No space left on device")
+
+    (tmp_path / ".secrets.yaml.new").write_text("a key that an earlier release left")
+    monkeypatch.setattr(os, "fsync", fill_disk)
+    with pytest.raises(OSError, match=r"No space left on device: .*/secrets.yaml"):
+        write_all({"secrets.yaml": "a key"}, tmp_path, force=False, private={"secrets.yaml"})
+    assert staged_at_a_kill == [set()]
+    assert {path.name for path in tmp_path.iterdir()} == {".git", ".gitignore"}

@@ -10,6 +10,7 @@ from functools import cached_property
 from pathlib import Path
 
 from talos_stacks.cli.errors import CliError
+from talos_stacks.project.git_ignore import ignore_folder
 
 FINAL = "final.yaml"
 ORIGINS = "origins.json"
@@ -107,6 +108,7 @@ def write(renderings: Sequence[Rendering], *, secret: bool) -> None:
             rendering.folder.parent.mkdir(parents=True, exist_ok=True)
             staging = Path(tempfile.mkdtemp(prefix=".rendering-", dir=rendering.folder.parent))
             staged[staging] = rendering
+            ignore_folder(staging)
             rendering.stage(staging / "new", mode)
         _swap(staged)
     finally:

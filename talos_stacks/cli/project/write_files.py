@@ -8,7 +8,7 @@ from typing import Any
 from talos_stacks.cli.errors import CliError
 from talos_stacks.machinery import ConfigError
 from talos_stacks.machinery.yaml.load import load
-from talos_stacks.project.git_ignore import keep_out_of_git
+from talos_stacks.project.git_ignore import ignore_folder, keep_out_of_git
 from talos_stacks.topology import stackfile
 from talos_stacks.topology.schema import CLUSTER_KEY
 from talos_stacks.topology.stackfile import StackFileError
@@ -43,12 +43,37 @@ def write_all(files: Mapping[str, str], folder: Path, *, force: bool, private: C
     for file, text in files.items():
         path = folder / file
         path.parent.mkdir(parents=True, exist_ok=True)
-        temporary = path.with_name(f".{path.name}.new")
-        temporary.unlink(missing_ok=True)  # do not inherit a leftover file's permissions or follow a symlink
-        descriptor = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600 if file in private else 0o666)
+        replace_file(path, text, mode=0o600 if file in private else 0o666)
+
+
+def replace_file(path: Path, text: str, *, mode: int) -> None:
+    """Replace a file atomically. No failure or kill leaves a copy that Git would stage. Raises OSError."""
+    staging = path.with_name(f".{path.name}.new")
+    _remove(staging)  # left by a killed process
+    staging.mkdir(mode=0o700)
+    try:
+        ignore_folder(staging)
+        temporary = staging / "content"
+        descriptor = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_EXCL, mode)
         with os.fdopen(descriptor, "w", encoding="utf-8", newline="\n") as stream:
             stream.write(text)
+            stream.flush()
+            os.fsync(stream.fileno())
         temporary.replace(path)
+    except OSError as error:
+        raise OSError(error.errno, error.strerror, str(path)) from None
+    finally:
+        _remove(staging)
+
+
+def _remove(staging: Path) -> None:
+    """Remove a staging folder, its content before the rule that ignores it. Release 0.3.0 left a file instead."""
+    if staging.is_symlink() or not staging.is_dir():
+        staging.unlink(missing_ok=True)
+        return
+    (staging / "content").unlink(missing_ok=True)
+    (staging / ".gitignore").unlink(missing_ok=True)
+    staging.rmdir()
 
 
 def _has_same_cluster(path: Path, text: str) -> bool:

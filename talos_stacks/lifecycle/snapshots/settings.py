@@ -7,6 +7,7 @@ from pathlib import Path
 from talos_stacks.findings import Finding
 from talos_stacks.internal_variables import REHEARSAL_FOLDER
 from talos_stacks.lifecycle.snapshots import keys
+from talos_stacks.lifecycle.snapshots.errors import SnapshotError
 from talos_stacks.lifecycle.snapshots.storage import SnapshotStorage
 from talos_stacks.topology.settings import Backup
 
@@ -31,3 +32,17 @@ def check_recipients(backup: Backup | None) -> Iterator[Finding]:
         hint = "copy it again from `talos-stacks etcd key`, or from where the key was generated"
         path = ("backup", "recipients", configured.index(text))
         yield Finding.at(path, text, "has an invalid checksum, probably from a typo", hint)
+
+
+def check_own_recipient(backup: Backup | None, identity: str | None) -> Iterator[Finding]:
+    """Yield a warning if the stack has a key, ``identity``, that cannot decrypt its snapshots."""
+    if backup is None or not identity:
+        return
+    try:
+        own = [str(key.to_public()) for key in keys.identities(identity)]
+    except SnapshotError:  # whatever decrypts with an invalid identity reports it
+        return
+    if set(own).isdisjoint(backup.recipients):
+        message = f"lacks the stack's own key {own[0]}, so {IDENTITY} cannot decrypt the snapshots"
+        hint = "add that recipient, or keep the identity of another one for `talos-stacks etcd restore --identity`"
+        yield Finding.at(("backup", "recipients"), ", ".join(backup.recipients), message, hint)

@@ -61,8 +61,13 @@ async def _decrypt(storage: SnapshotStorage, source: str, identity: str, target:
         database = snapshot.check()
         if not target.exists() and target.parent.is_dir():  # otherwise it cannot be created
             keep_out_of_git(target)
-        with os.fdopen(os.open(target, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "wb") as output:
-            async for chunk in snapshot.chunks():
-                output.write(chunk)
+        descriptor = os.open(target, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
+        try:
+            with os.fdopen(descriptor, "wb") as output:
+                async for chunk in snapshot.chunks():
+                    output.write(chunk)
+        except BaseException:
+            target.unlink()  # a part of the plaintext is of no use, and would block the next attempt
+            raise
     print_result(f"{target}: {database.size} bytes, sha256 {database.sha256[:16]}")
     return 0

@@ -10,7 +10,7 @@ from talos_stacks.lifecycle.snapshots import keys
 from talos_stacks.lifecycle.snapshots.copy import copy_database
 from talos_stacks.lifecycle.snapshots.create import StoredSnapshot, snapshot_name, take_snapshot
 from talos_stacks.lifecycle.snapshots.errors import SnapshotError
-from talos_stacks.lifecycle.snapshots.settings import local_storage, storage_for
+from talos_stacks.lifecycle.snapshots.settings import IDENTITY, check_own_recipient, local_storage, storage_for
 
 
 class RestoreBackup:
@@ -19,6 +19,7 @@ class RestoreBackup:
     def __init__(self, context: ClusterContext, observations: Sequence[EtcdDataObservation], identity: str) -> None:
         backup, folder = context.topology.backup, context.stack.folder
         self._context = context
+        self._own_identity = context.state.config.get(IDENTITY) if context.state else None
         self._sources = sorted((node for node in observations if node.has_data), key=_applied_index, reverse=True)
         self._recipients: Sequence[str] = ()
         self._storages = [local_storage(folder)]  # the bucket may run in the broken cluster
@@ -32,6 +33,8 @@ class RestoreBackup:
         """Yield what `save` will do, for the confirmation."""
         if self._sources and self._recipients:
             yield f"the current etcd data is saved in {self._storages[0].to} first"
+            for warning in check_own_recipient(self._context.topology.backup, self._own_identity):
+                yield f"WARNING: {warning}"
         elif self._sources:
             yield (
                 "WARNING: the current etcd data is not saved, because there is no key to encrypt it to; to save it,"

@@ -15,11 +15,11 @@ from talos_stacks.cli.options import (
     add_stack_option,
     add_talosconfig_option,
 )
-from talos_stacks.cli.output.terminal import print_json, print_result
+from talos_stacks.cli.output.terminal import print_json, print_result, warn
 from talos_stacks.lifecycle.snapshots.copy import copy_database
 from talos_stacks.lifecycle.snapshots.create import StoredSnapshot, snapshot_name, take_snapshot
 from talos_stacks.lifecycle.snapshots.errors import NoHealthyVoterError
-from talos_stacks.lifecycle.snapshots.settings import check_recipients, storage_for
+from talos_stacks.lifecycle.snapshots.settings import IDENTITY, check_own_recipient, check_recipients, storage_for
 from talos_stacks.lifecycle.snapshots.storage import SnapshotStorage
 from talos_stacks.topology.settings import Backup
 
@@ -42,6 +42,7 @@ def add(parsers: Parsers) -> None:
     add_stack_option(parser, SINGLE_STACK)
     add_talosconfig_option(parser)
     parser.add_argument("--out", type=Path, metavar="FILE", help="write to this file instead of `backup.to`")
+    parser.add_argument("--force", action="store_true", help="overwrite the file in --out if it exists")
     parser.add_argument(
         "--copy-from", metavar="NODE", help="read this member's database file, which needs os:admin but no quorum"
     )
@@ -50,6 +51,8 @@ def add(parsers: Parsers) -> None:
 
 def run(options: argparse.Namespace) -> int:
     """Take the snapshot and print where it was saved."""
+    if options.out and options.out.exists() and not options.force:
+        raise CliError(f"{options.out} already exists; choose another file, or overwrite it with --force")
     context = load_context(options)
     backup = _backup_settings(context)
     storage, name = storage_for(backup, context.stack.folder), snapshot_name(context.topology.name)
@@ -86,4 +89,7 @@ def _backup_settings(context: ClusterContext) -> Backup:
         )
     if errors := list(check_recipients(backup)):
         raise CliError(context.stack.format_findings(errors))
+    identity = context.state.config.get(IDENTITY) if context.state else None
+    for warning in check_own_recipient(backup, identity):
+        warn(f"{context.stack.path.name}: {warning}")
     return backup

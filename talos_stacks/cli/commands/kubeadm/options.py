@@ -2,7 +2,7 @@
 
 import argparse
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -11,6 +11,7 @@ from talos_stacks.cli.errors import CliError
 from talos_stacks.deprecated.json_keys import with_deprecated_keys
 from talos_stacks.findings import Finding, Location, format_path
 from talos_stacks.migration.kubeadm.objects import Object
+from talos_stacks.migration.kubeadm.static_pods import static_pods
 from talos_stacks.releases.compatibility import DEFAULT_TALOS
 from talos_stacks.releases.versions import Version, read_version
 from talos_stacks.topology.types import LABEL
@@ -47,7 +48,23 @@ def read_objects(options: argparse.Namespace, query: Callable[[Path], tuple[Obje
     if not options.sources and options.kubeconfig is None:
         raise CliError("there is nothing to read; name input files, or pass --kubeconfig")
     objects = from_files(options.sources)
-    return objects if options.kubeconfig is None else (*query(options.kubeconfig), *objects)
+    if options.kubeconfig is None:
+        return objects
+    running = query(options.kubeconfig)
+    _require_same_cluster(options.kubeconfig, running, objects)
+    return (*running, *objects)
+
+
+def _require_same_cluster(kubeconfig: Path, running: Sequence[Object], from_inputs: Sequence[Object]) -> None:
+    """Raise CliError if the files describe only API servers that the kubeconfig's cluster does not have."""
+    actual = {pod.address for pod in static_pods(running) if pod.address}
+    described = {pod.address: pod.file for pod in static_pods(from_inputs) if pod.address}
+    if actual and described and actual.isdisjoint(described):
+        files = ", ".join(f"{address} ({file})" for address, file in described.items())
+        raise CliError(
+            f"{kubeconfig} belongs to the cluster with the API servers {', '.join(sorted(actual))}, but the files"
+            f" describe {files}; pass the kubeconfig and the files of the same cluster"
+        )
 
 
 def finding_json(finding: Finding) -> dict[str, Any]:

@@ -7,6 +7,7 @@ from typing import Any
 
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.texts import read_text_file
+from talos_stacks.cli.project.write_files import replace_file
 from talos_stacks.machinery import ConfigError
 from talos_stacks.machinery.yaml.emit import dump
 from talos_stacks.machinery.yaml.load import load
@@ -34,7 +35,7 @@ def merge_context(path: Path, name: str, values: Mapping[str, Any]) -> None:
         keep_out_of_git(target)
         contexts = config.get("contexts") or {}
         context = {**(contexts.get(name) or {}), **values}  # keeps settings such as proxy-url
-        _replace(target, dump([{**config, "context": name, "contexts": {**contexts, name: context}}]))
+        replace_file(target, dump([{**config, "context": name, "contexts": {**contexts, name: context}}]), mode=0o600)
 
 
 def _read(path: Path) -> dict[str, Any]:
@@ -54,16 +55,3 @@ def _is_talosconfig(document: object) -> bool:
         return False
     contexts = document.get("contexts") or {}
     return isinstance(contexts, dict) and all(isinstance(context, dict | None) for context in contexts.values())
-
-
-def _replace(path: Path, text: str) -> None:
-    temporary = path.with_name(f".{path.name}.new")
-    temporary.unlink(missing_ok=True)  # left by a killed process
-    try:
-        with os.fdopen(os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "w", encoding="utf-8") as file:
-            file.write(text)
-            file.flush()
-            os.fsync(file.fileno())
-        temporary.replace(path)
-    finally:
-        temporary.unlink(missing_ok=True)
