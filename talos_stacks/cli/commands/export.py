@@ -1,27 +1,35 @@
 """`talos-stacks export`: write the files needed to manage a cluster with talosctl alone."""
 
 import argparse
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 
 from talos_stacks.cli.commands.render import patch_files
+from talos_stacks.cli.configs.compare import running_and_rendered
 from talos_stacks.cli.configs.rendered_configs import PreparedStack, prepare
 from talos_stacks.cli.configs.secrets_file import SECRETS_FILE, format_secrets
 from talos_stacks.cli.deployed import state
+from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, selected_stack
-from talos_stacks.cli.output.terminal import print_progress, print_result
+from talos_stacks.cli.output.terminal import print_progress, print_result, warn
 from talos_stacks.cli.project.write_files import write_all
 from talos_stacks.deployed.state import DeployedState
 from talos_stacks.findings import plural
+from talos_stacks.machineconfig.config_images import with_kubernetes_images
+from talos_stacks.machineconfig.diff import compare
 from talos_stacks.machineconfig.templates.context import NodeFacts
 from talos_stacks.machinery import client_certificate, talosconfig
 from talos_stacks.machinery.secrets import write_secrets_yaml
+from talos_stacks.topology import Node
 from talos_stacks.topology.port_forwards import talosctl_endpoints
 
 README = "README.md"
-_ABOUT = """Write the machine secrets, each node's machine config and patches, a talosconfig, and a README with
-the talosctl commands to manage the cluster without talos-stacks. The files contain every secret of the
-cluster, and only you can read them.
+_ABOUT = """Write the machine secrets, each node's applied machine config and its patches, a talosconfig, and a
+README with the talosctl commands to manage the cluster without talos-stacks. The files contain every
+secret of the cluster, and only you can read them.
+
+The patches come from the project's files, so a warning names each change that is not deployed. A
+rotation must be finished first.
 
 Nothing is changed, and the stack keeps working. Manage a cluster with only one tool at a time."""
 _SECRETS_HELP = f"""
@@ -30,6 +38,11 @@ The Secrets of the manifests are in Kubernetes, but in no machine config. To cha
 ```console
 kubectl apply --server-side --field-manager talos --filename {SECRETS_FILE}
 ```
+"""
+_PENDING_HELP = """
+The project had changes that were not deployed. The configs of the deployed nodes in `machines/` do not have them, but
+`patches/` and the versions below do:
+
 """
 _EPILOG = """examples:
   talos-stacks export --stack prod --out prod-files"""
@@ -49,12 +62,21 @@ def run(options: argparse.Namespace) -> int:
     """Read the state, and write all of the files or none."""
     stack = selected_stack(options)
     stack_state = state.read(stack)
+    if stack_state.rotating:
+        raise CliError(
+            f"nothing was written: a rotation of {stack.name} is not complete ({', '.join(stack_state.rotating)}), so"
+            f" nodes may reject the new secrets; finish it first with `talos-stacks up --stack {stack.name}`"
+        )
     prepared = prepare(stack, stack_state)
-    files = dict(_files(prepared, stack_state))
+    configs = _applied_configs(stack_state)
+    pending = list(_pending_changes(prepared, stack_state, configs))
+    files = {README: _readme(prepared, stack_state, pending), **dict(_files(prepared, stack_state, configs))}
     write_all(files, options.out, force=options.force, private=files)
     print_result(
         f"wrote {plural(len(files), 'file')} to {options.out}; {options.out / README} explains how to use them"
     )
+    for change in pending:
+        warn(f"not deployed: {change}")
     if lenient := [node.name for node in prepared.plan.topology.nodes if not prepared.works_with_talosctl(node)]:
         print_progress(
             f"some patches of {', '.join(lenient)} delete keys that do not exist; remove those, or talosctl fails"
@@ -63,38 +85,79 @@ def run(options: argparse.Namespace) -> int:
     return 0
 
 
-def _files(prepared: PreparedStack, stack_state: DeployedState) -> Iterator[tuple[str, str]]:
+def _applied_configs(stack_state: DeployedState) -> dict[str, str]:
+    """Return each deployed node's config. A Kubernetes upgrade sets its images before the configs are applied."""
+    return {
+        name: with_kubernetes_images(text, stack_state.kubernetes_images_of(name))
+        for name, text in stack_state.configurations.items()
+        if text
+    }
+
+
+def _pending_changes(prepared: PreparedStack, stack_state: DeployedState, configs: Mapping[str, str]) -> Iterator[str]:
+    """Yield each difference between the project's files and what is deployed. No line has a secret."""
+    nodes = {node.name: node for node in prepared.plan.topology.nodes}
+    for name in sorted(configs.keys() - nodes.keys()):
+        yield f"{name} is deployed, but {prepared.file.path.name} retires or omits it"
+    for name, node in nodes.items():
+        if name not in configs:
+            yield f"{name} has no applied config yet; machines/{name}.yaml is the one that it would get"
+            continue
+        if stack_state.addresses[name] != str(node.address):
+            yield f"{name} is at {stack_state.addresses[name]}, but {prepared.file.path.name} has {node.address}"
+        applied, rendered = running_and_rendered(prepared, node, configs[name])
+        if applied.documents != rendered.documents:
+            paths = [change.display_path for change in compare(applied.redacted, rendered.redacted)]
+            yield f"the files change the machine config of {name}: {', '.join(paths) or 'a secret'}"
+
+
+def _files(
+    prepared: PreparedStack, stack_state: DeployedState, configs: Mapping[str, str]
+) -> Iterator[tuple[str, str]]:
     topology, ca = prepared.plan.topology, stack_state.bundle.os
-    yield README, _readme(prepared)
     yield "secrets.yaml", write_secrets_yaml(stack_state.bundle)
-    addresses = talosctl_endpoints(topology, permanent=True), list(map(str, topology.talosconfig_nodes))
-    yield "talosconfig", talosconfig(topology.name, ca.crt, client_certificate(ca), *addresses)
+    deployed = {str(node.address): _address(node, stack_state) for node in topology.nodes}
+    endpoints = [deployed.get(endpoint, endpoint) for endpoint in talosctl_endpoints(topology, permanent=True)]
+    addresses = [deployed[str(address)] for address in topology.talosconfig_nodes]
+    yield "talosconfig", talosconfig(topology.name, ca.crt, client_certificate(ca), endpoints, addresses)
     if secrets := prepared.kubernetes_secrets():
         yield SECRETS_FILE, format_secrets(secrets)
+    for name, text in configs.items():
+        yield f"machines/{name}.yaml", text
     for node in topology.nodes:
-        yield f"machines/{node.name}.yaml", prepared.final(node)
+        if node.name not in configs:
+            yield f"machines/{node.name}.yaml", prepared.final(node)
         for name, patch in patch_files(prepared.patches(node)):
             yield f"patches/{node.name}/{name}", patch.text
 
 
-def _readme(prepared: PreparedStack) -> str:
+def _address(node: Node, stack_state: DeployedState) -> str:
+    """Return where a node is, or where it will be if it is not deployed."""
+    return stack_state.addresses.get(node.name, str(node.address))
+
+
+def _readme(prepared: PreparedStack, stack_state: DeployedState, pending: Sequence[str]) -> str:
     """Return a README with the day-2 commands, filled in for this cluster."""
     topology = prepared.plan.topology
     node, versions = topology.controlplanes[0], topology.versions
+    address = _address(node, stack_state)
     apply_commands = "\n".join(
-        f"talosctl apply-config --nodes {target.address} --file machines/{target.name}.yaml"
-        for target in topology.nodes
+        f"talosctl apply-config --nodes {deployed} --file machines/{name}.yaml"
+        for name, deployed in stack_state.addresses.items()
     )
+    pending_help = ""
+    if pending:
+        pending_help = _PENDING_HELP + "".join(f"- {change}\n" for change in pending)
     return f"""# {topology.name}
 
 Written by `talos-stacks export --stack {prepared.stack}`. With these files, you can manage the cluster with talosctl
 {versions.talos.contract} or newer. From then on, run neither `talos-stacks up` nor `destroy`, which would
 destroy the cluster. `talos-stacks pulumi stack rm --force` removes the stack and leaves the nodes alone.
-
+{pending_help}
 ```console
 export TALOSCONFIG=$PWD/talosconfig
-talosctl --nodes {node.address} health
-talosctl --nodes {node.address} kubeconfig
+talosctl --nodes {address} health
+talosctl --nodes {address} kubeconfig
 ```
 
 To change a machine config, edit its file and apply it. Update control planes one at a time.
@@ -106,14 +169,14 @@ To change a machine config, edit its file and apply it. Update control planes on
 To upgrade, first upgrade Talos, one node and one minor version at a time. Then upgrade Kubernetes.
 
 ```console
-talosctl upgrade --nodes {node.address} --image {NodeFacts(topology, node).installer}
-talosctl upgrade-k8s --nodes {node.address} --to {str(versions.kubernetes).removeprefix("v")}
+talosctl upgrade --nodes {address} --image {NodeFacts(topology, node).installer}
+talosctl upgrade-k8s --nodes {address} --to {str(versions.kubernetes).removeprefix("v")}
 ```
 
 To take an etcd snapshot, and to generate the config for a new node from the secrets and patches:
 
 ```console
-talosctl --nodes {node.address} etcd snapshot etcd.db
+talosctl --nodes {address} etcd snapshot etcd.db
 talosctl gen config {topology.name} {topology.endpoint.url} --with-secrets secrets.yaml \\
   --talos-version {versions.contract} --kubernetes-version {str(versions.kubernetes).removeprefix("v")} \\
   --output-types controlplane --output new.yaml \\
