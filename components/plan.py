@@ -40,6 +40,7 @@ from talos_stacks.validation import validate_stack
 from .changes.analysis import ERRORS, WARNINGS, analyze, describe
 from .changes.change import StackChange
 from .changes.firewall_lockout import check_firewall_lockout
+from .confirmed_inputs import bind_plan, bind_program, bind_rendering
 from .lost_state import is_rebuilding
 from .nodes import PLATFORMS
 from .nodes.base import SecretInputs
@@ -125,7 +126,7 @@ def prepare(
         topology: The topology in stack file form. By default it is read from the config key ``cluster``.
         opts: The cluster's resource options, which may hold the platform's provider.
     """
-    read_stack_file()
+    bind_program(read_stack_file())
     raw = with_shared_settings(read_config_object(config, "cluster") if topology is None else topology)
     validation = validate_stack(raw, project_folder(), _validated_secrets(config))
     rendered, errors = (
@@ -141,6 +142,7 @@ def prepare(
         errors += check_environment(variables, os.environ)
     if rendered is None or errors:
         raise validation_error(errors)
+    bind_plan(raw, rendered, validation.secrets_source)
     orphans = find_orphaned_patches(rendered.topology, project_folder())
     warnings: list[Finding | str] = [*validation.warnings, *orphans, *check_firewall_lockout(rendered.topology)]
     for warning in warnings:
@@ -171,6 +173,7 @@ def render_patches(topology: Mapping[str, object], config: pulumi.Config) -> Pla
         raise validation_error([*error.findings, *missing]) from None
     if errors := missing_secrets(config, rendered.secrets):
         raise validation_error(errors)
+    bind_rendering(topology, rendered)
     for warning in rendered.warnings:
         pulumi.log.warn(warning)
     return Plan(rendered.topology, rendered.schematics, rendered.patches, config, None)

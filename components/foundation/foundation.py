@@ -14,6 +14,7 @@ from talos_stacks.topology import TopologyError
 from talos_stacks.topology.platforms.scaleway import foundation
 from talos_stacks.topology.platforms.scaleway.foundation.settings import bucket_name
 
+from ..confirmed_inputs import bind_input
 from ..nodes.base import FoundationNetwork
 from ..nodes.scaleway.network import Network, attach_gateway, create_private_network, create_public_gateway
 from ..nodes.scaleway.provider import Locality, ScalewayLifecycleProvider, provider
@@ -61,6 +62,7 @@ class Foundation(pulumi.ComponentResource):
         config: pulumi.Config | None = None,
     ) -> None:
         """Create the foundation. ``config`` holds the Scaleway keys; its default is that of ``ClusterArgs``."""
+        bind_input("a setting of the foundation", wanted.model_dump(mode="json"))
         previous = PreviousState()
         reader = pulumi.ResourceOptions(state_migrations=[previous.read])
         super().__init__(tokens.FOUNDATION, name, None, pulumi.ResourceOptions.merge(opts, reader))

@@ -4,6 +4,7 @@ import argparse
 import contextlib
 import hashlib
 import json
+import re
 import sys
 from collections.abc import Sequence
 from pathlib import Path
@@ -15,6 +16,8 @@ from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack, combined_out
 from talos_stacks.pulumi_state import StateIndex
 
 _STEPS_KEY = "talosStacksSteps"
+_EDITOR_FILE = re.compile(r"\..*\.sw[a-p]|.*~|#.*#")
+"""The swap and backup files that an editor rewrites while a patch is open."""
 _ABOUT = {
     "plan": "Save what the next update will do. Normally this is Pulumi's own update plan. Pulumi rejects such a plan"
     " for a state migration, for the import of the machine secrets and for a rotation. The file then lists the steps of"
@@ -83,6 +86,7 @@ def _read_summary(file: Path) -> dict[str, Any] | None:
 
 def _summarize(stack: PulumiStack, flags: Sequence[str]) -> dict[str, Any]:
     """Run a preview, and return its steps with a digest of the files that determine their values."""
+    files = digest_files(stack.folder or find_project(), stack.short_name)
     result = stack.run("preview", "--json", *flags)
     if result.returncode:
         raise PulumiError(combined_output(stack.run("preview", *flags)))  # the same errors, as text
@@ -92,17 +96,22 @@ def _summarize(stack: PulumiStack, flags: Sequence[str]) -> dict[str, Any]:
         for step in preview.get("steps") or ()
         if step["op"] != "same"
     )
-    return {_STEPS_KEY: steps, "files": digest_files(stack.folder or find_project(), stack.short_name)}
+    return {_STEPS_KEY: steps, "files": files}
 
 
 def digest_files(folder: Path, stack: str) -> str:
     """Return a digest of a stack's file, its shared files and the patches."""
+    return hashlib.sha256(json.dumps(digest_each_file(folder, stack)).encode()).hexdigest()
+
+
+def digest_each_file(folder: Path, stack: str) -> dict[str, str]:
+    """Return the digests of a stack's file, its shared files and the patches, by their paths in the project."""
     from talos_stacks.topology.stackfile import settings_files  # slow to import, and rarely needed
 
     files = [*settings_files(stack, folder), *sorted((folder / "patches").rglob("*"))]
-    digests = {
-        file.relative_to(folder).as_posix(): hashlib.sha256(file.read_bytes()).hexdigest()
-        for file in files
-        if file.is_file()
-    }
-    return hashlib.sha256(json.dumps(digests).encode()).hexdigest()
+    digests = {}
+    for file in files:
+        with contextlib.suppress(OSError):  # the program reports an unreadable file, if it needs that file
+            if file.is_file() and not _EDITOR_FILE.fullmatch(file.name):
+                digests[file.relative_to(folder).as_posix()] = hashlib.sha256(file.read_bytes()).hexdigest()
+    return digests

@@ -10,11 +10,12 @@ import pytest
 
 from talos_stacks.cli.deployed.update import UpdateResult
 from talos_stacks.cli.output.progress.rows import Row
+from talos_stacks.internal_variables import CONFIRMED_INPUTS, INPUTS_REPORT
 from talos_stacks.pulumi_cli.processes import current_user
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack
 from talos_stacks.pulumi_state import StateIndex, tokens
 from tests.cli.support import Run
-from tests.cli.updates import Keyboard, Updates, fake_updates
+from tests.cli.updates import Keyboard, Updates, during_preview, fake_updates
 
 JOIN = {"op": "create", "urn": f"urn:pulumi:lab::talos-stacks::{tokens.CONFIGURATION_APPLY}::lab-worker-01"}
 
@@ -55,6 +56,61 @@ def test_patch_added_during_the_question_is_not_applied(
     monkeypatch.setattr("sys.stdin", Keyboard("y\n", lambda: (checkout / "patches/all/80-new.yaml").write_text("{}")))
     code, _, err = run("up")
     assert (code, updates.options) == (1, []) and "lab has changed since this preview" in err
+
+
+@pytest.mark.parametrize("file", ["Pulumi.lab.yaml", "patches/all/80-new.yaml"])
+@pytest.mark.parametrize(("steps", "options"), [([], []), ([], ["--yes"]), ([JOIN], ["--yes"])])
+def test_file_saved_during_the_preview_stops_an_update_that_asks_nothing(
+    file: str,
+    steps: list[object],
+    options: list[str],
+    run: Run,
+    updates: Updates,
+    checkout: Path,
+    fake_pulumi: Path,
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    (fake_pulumi / "preview").write_text(json.dumps({"steps": steps}))
+    during_preview(fake_pulumi, f"echo '  other:key: value' >> {checkout / file}")
+    monkeypatch.setattr("sys.stdin", Keyboard(""))
+    code, _, err = run("up", *options)
+    assert (code, updates.options) == (1, []) and f"changed: {file}" in err
+
+
+@pytest.mark.parametrize(
+    ("line", "file", "options"),
+    [
+        ("encryptionsalt: v1", "Pulumi.lab.yaml", []),
+        ("  other:key: value", "Pulumi.lab.yaml", ["--config", "other:key=value"]),
+        ("typed", "patches/all/.80-new.yaml.swp", []),
+    ],
+)
+def test_what_pulumi_or_an_editor_writes_during_the_preview_is_no_change(
+    line: str, file: str, options: list[str], run: Run, updates: Updates, checkout: Path, fake_pulumi: Path
+) -> None:
+    during_preview(fake_pulumi, f"grep -qs '{line}' {checkout / file} || echo '{line}' >> {checkout / file}")
+    assert (run("up", "--yes", *options)[0], len(updates.options)) == (0, 1)
+
+
+def test_update_gets_what_the_program_read_in_the_preview(run: Run, updates: Updates, fake_pulumi: Path) -> None:
+    during_preview(fake_pulumi, f'echo "a patch=1234" >> "${INPUTS_REPORT}"')
+    assert run("up", "--yes")[0] == run("up", "--yes", "--skip-preview")[0] == 0
+    assert [variables.get(CONFIRMED_INPUTS) for variables in updates.environments] == ["a patch=1234", None]
+
+
+def test_retry_after_a_dead_lock_keeps_to_the_previewed_files(
+    run: Run, updates: Updates, checkout: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def recover(*_: object, **__: object) -> list[str]:
+        (checkout / "patches/all/80-new.yaml").write_text("{}")
+        return []
+
+    holder = f"created by {current_user().name}@{socket.gethostname()} (pid {os.getpid() + 1}) at noon"
+    updates.results.append(UpdateResult(1, f"the stack is currently locked by 1 lock(s).\n  {holder}"))
+    monkeypatch.setattr("talos_stacks.pulumi_cli.lock_holders.command_line", lambda _: "")
+    monkeypatch.setattr("talos_stacks.pulumi_cli.recover.recover", recover)
+    code, _, err = run("up", "--yes")
+    assert (code, len(updates.options)) == (1, 1) and "changed: patches/all/80-new.yaml" in err
 
 
 @pytest.mark.parametrize("steps", [[JOIN], []], ids=["same", "different"])

@@ -1,8 +1,10 @@
 """Fakes for the commands that update a stack."""
 
 import io
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any
 
 import pytest
 
@@ -15,9 +17,11 @@ class Updates:
 
     options: list[Sequence[str]] = field(default_factory=list)
     results: list[UpdateResult] = field(default_factory=list)
+    environments: list[Mapping[str, str]] = field(default_factory=list)
 
-    def run(self, _: object, options: Sequence[str], *__: object, **___: object) -> UpdateResult:
+    def run(self, _: object, options: Sequence[str], *arguments: Any, **__: object) -> UpdateResult:
         self.options.append(options)
+        self.environments.append(arguments[-1])
         return self.results.pop(0) if self.results else UpdateResult(0)
 
 
@@ -46,3 +50,9 @@ def fake_updates(monkeypatch: pytest.MonkeyPatch) -> Updates:
         monkeypatch.delenv(name)
     monkeypatch.setenv("PULUMI_CONFIG_PASSPHRASE", "words")
     return updates
+
+
+def during_preview(fake_pulumi: Path, command: str) -> None:
+    """Make the fake Pulumi run a shell command in every preview."""
+    script = fake_pulumi / "pulumi"
+    script.write_text(script.read_text().replace('cat "$1"', f'[ "$1" = preview ] && {{ {command}; }}\ncat "$1"'))

@@ -115,6 +115,27 @@ def test_cluster_of_a_new_foundation_is_planned_and_confirmed_later(run, updates
     assert (code, updated(updates), err.count("[y/N]")) == (0, ["staging-foundation", "staging"], 2)
 
 
+def test_second_plan_after_a_foundation_keeps_to_the_confirmed_files(run, updates, checkout, monkeypatch):
+    for file in checkout.glob("Pulumi.*.yaml"):
+        file.unlink()
+    for name in ("staging", "staging-foundation"):
+        shutil.copy(ROOT / f"Pulumi.{name}.yaml", checkout)
+    file = checkout / "Pulumi.staging.yaml"
+    monkeypatch.setattr("sys.stdin", Keyboard("y\n", lambda: file.write_text(f"{file.read_text()}  other:key: 1\n")))
+    code, _, err = run("up", "--all")
+    assert (code, updated(updates)) == (1, ["staging-foundation"]) and "changed: Pulumi.staging.yaml" in err
+
+
+def test_file_that_changes_during_a_soak_is_not_applied(run, updates, checkout, monkeypatch):
+    def soak(order, name):
+        if name == "west":
+            (checkout / "patches/all/80-new.yaml").write_text("{}")
+
+    monkeypatch.setattr("talos_stacks.cli.commands.up.all_stacks.wait_for_predecessors", soak)
+    code, _, err = run("up", "--all", "--yes")
+    assert (code, updated(updates)) == (1, ["canary"]) and "west has changed since this preview" in err
+
+
 def test_preview_states_a_change_once_beside_a_stack_without_its_passphrase(run, fake_pulumi):
     for command in ("preview", "stack"):
         (fake_pulumi / f"west.{command}").write_text(NO_PASSPHRASE)

@@ -54,6 +54,8 @@ class PulumiPreview:
     errors: tuple[str, ...]
     notes: tuple[str, ...] = ()
     """Informational messages, and what the program and the providers have printed."""
+    inputs: str = field(default="", repr=False)
+    """The digests of what the program has read, if the preview is that of an update."""
 
 
 def run_preview(stack: StackFile, *options: str, environment: Mapping[str, str] | None = None) -> PulumiPreview:

@@ -9,7 +9,7 @@ from pathlib import Path
 
 from talos_stacks.cli.commands.up.confirmation import confirm_plan, require_unchanged, show_plan
 from talos_stacks.cli.commands.up.order_gate import wait_for_predecessors
-from talos_stacks.cli.commands.up.planning import PlannedUpdate, UpdateRequest, plan_update
+from talos_stacks.cli.commands.up.planning import PlannedUpdate, UpdateRequest, plan_again, plan_update
 from talos_stacks.cli.commands.up.preparation import ask, open_stack
 from talos_stacks.cli.commands.up.stack_update import apply_update
 from talos_stacks.cli.deployed.pulumi import as_cli_error, pulumi_stack
@@ -128,7 +128,8 @@ class _ProjectRollout:
 
     def _replan(self, name: str) -> PlannedUpdate:
         """Plan a cluster with its foundation's new outputs, and ask again unless that is what was confirmed."""
-        plan, confirmed = plan_update(self._request(name)), self._plans.get(name)
+        confirmed = self._plans.get(name)
+        plan = plan_again(confirmed) if confirmed else plan_update(self._request(name))
         if confirmed is None or plan.lines != confirmed.lines:
             confirm_plan(plan)
         return plan

@@ -1,11 +1,12 @@
 """Have a plan confirmed, and make sure that the update is still the confirmed one."""
 
+import sys
+
 from talos_stacks.cli.commands.preview.pulumi_preview import PulumiPreview
-from talos_stacks.cli.commands.up.fingerprint import Fingerprint
+from talos_stacks.cli.commands.up.fingerprint import Fingerprint, changed_error
 from talos_stacks.cli.commands.up.planning import PlannedUpdate
 from talos_stacks.cli.commands.up.preparation import ask
 from talos_stacks.cli.deployed import backend
-from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.output.terminal import print_result
 from talos_stacks.cli.output.wrapping import wrap
 from talos_stacks.pulumi_state import StateIndex
@@ -22,7 +23,10 @@ def confirm_plan(plan: PlannedUpdate) -> None:
     show_plan(plan)
     if plan.has_steps and not plan.request.yes:
         ask(f"Apply this to {plan.request.stack.name}?", "nothing was changed", yes=False)
+    if sys.stdin.isatty() and not plan.request.yes:  # an update without steps runs too, and nobody is asked
         require_unchanged(plan)
+    elif plan.preview:
+        plan.fingerprint.require_same_files(plan.request.stack)
 
 
 def require_unchanged(plan: PlannedUpdate) -> None:
@@ -30,15 +34,13 @@ def require_unchanged(plan: PlannedUpdate) -> None:
     if plan.preview is None:
         return
     stack = plan.request.stack
-    problem = f"{stack.name} has changed since this preview, so nothing was applied; run this command again"
+    plan.fingerprint.require_same_files(stack)
     current = Fingerprint.of(stack, StateIndex(backend.resources(stack)))
-    if current.stack_files != plan.fingerprint.stack_files:  # the steps would not show another value in a config
-        raise CliError(problem)
     if reason := current.reason_to_preview_again(plan.fingerprint):
         print_result(f"==> {reason}; checking that the change is still the same")
         again = plan.run_preview()
         if again.errors or _steps(again) != _steps(plan.preview):
-            raise CliError("\n".join([problem, *again.errors]))
+            raise changed_error(stack, *again.errors)
 
 
 def _steps(preview: PulumiPreview) -> set[tuple[str, ...]]:

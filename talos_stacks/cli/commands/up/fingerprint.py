@@ -4,12 +4,14 @@ import contextlib
 import os
 import time
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Self
 
-from talos_stacks.cli.project.stackfile import StackFile
-from talos_stacks.pulumi_cli.plans import digest_files
+from talos_stacks.cli.errors import CliError
+from talos_stacks.cli.project.stackfile import StackFile, read
+from talos_stacks.findings import join_names
+from talos_stacks.pulumi_cli.plans import digest_each_file
 from talos_stacks.pulumi_state import StateIndex, StateResource
 
 _FRESH_MINUTES = 10
@@ -20,8 +22,8 @@ _FRESH_MINUTES = 10
 class Fingerprint:
     """The inputs of a preview at one moment."""
 
-    stack_files: str
-    """A digest of the stack file and the patches."""
+    stack_files: Mapping[str, str] = field(repr=False)
+    """The digests of the stack file, its shared files and the patches, by their paths in the project."""
     modified: Mapping[Path, int] = field(repr=False)
     """The modification time of each file in the project. A program can read any of them."""
     resources: tuple[StateResource, ...] = field(repr=False)
@@ -31,7 +33,27 @@ class Fingerprint:
     @classmethod
     def of(cls, stack: StackFile, state: StateIndex) -> Self:
         """Take the fingerprint now."""
-        return cls(digest_files(stack.folder, stack.name), _modification_times(stack.folder), tuple(state), time.time())
+        return cls(
+            digest_each_file(stack.folder, stack.name), _modification_times(stack.folder), tuple(state), time.time()
+        )
+
+    def require_same_files(self, stack: StackFile) -> None:
+        """Raise CliError if a file has changed. A second preview's steps would not show another value in a config."""
+        differences = digest_each_file(stack.folder, stack.name).items() ^ self.stack_files.items()
+        if names := sorted({name for name, _ in differences}):
+            raise changed_error(stack, f"changed: {join_names(names, limit=4)}")
+
+    def after_preview(self, stack: StackFile) -> Self:
+        """Accept the stack file if its config is still that of ``stack``. Raises CliError if a file has changed.
+
+        Pulumi rewrites a stack file that lacks the key of the stack's secrets, even in a preview.
+        """
+        name, result = stack.path.name, self
+        current = digest_each_file(stack.folder, stack.name).get(name)
+        if current and current != self.stack_files.get(name) and read(stack.name, stack.folder).config == stack.config:
+            result = replace(self, stack_files={**self.stack_files, name: current})
+        result.require_same_files(stack)
+        return result
 
     def reason_to_preview_again(self, earlier: Self) -> str:
         """Return why the steps may no longer be those of the earlier preview, or "" if nothing suggests that."""
@@ -42,6 +64,12 @@ class Fingerprint:
         if self.taken - earlier.taken > _FRESH_MINUTES * 60:
             return f"the preview is over {_FRESH_MINUTES} minutes old"
         return ""
+
+
+def changed_error(stack: StackFile, *details: str) -> CliError:
+    """Return the error for an update that is no longer the previewed one."""
+    problem = f"{stack.name} has changed since this preview, so nothing was applied; run this command again"
+    return CliError("\n".join([problem, *details]))
 
 
 def _modification_times(project: Path) -> dict[Path, int]:

@@ -1,22 +1,25 @@
 """Plan an update: get the stack ready, run one preview, and describe the change in the cluster's terms."""
 
+import re
 import sys
+import tempfile
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from talos_stacks.cli.commands.preview import text
 from talos_stacks.cli.commands.preview.changes import Preview, summarize
 from talos_stacks.cli.commands.preview.pulumi_preview import PulumiPreview, run_preview
-from talos_stacks.cli.commands.up.fingerprint import Fingerprint
+from talos_stacks.cli.commands.up.fingerprint import Fingerprint, changed_error
 from talos_stacks.cli.commands.up.preparation import open_stack
 from talos_stacks.cli.commands.up.renaming import follow_new_name
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.output.terminal import print_result
-from talos_stacks.cli.project.stackfile import StackFile
-from talos_stacks.internal_variables import REVERT_EDITS
+from talos_stacks.cli.project.stackfile import StackFile, read
+from talos_stacks.internal_variables import CONFIRMED_INPUTS, INPUTS_REPORT, REVERT_EDITS
 from talos_stacks.pulumi_state import StateIndex
 
 _NOT_IN_PREVIEW = {"--continue-on-error", "--strict"}
+_SETS_CONFIG = re.compile(r"-c.*|--config(=.*)?", re.DOTALL)
 
 
 @dataclass(frozen=True)
@@ -62,7 +65,18 @@ class PlannedUpdate:
     def run_preview(self) -> PulumiPreview:
         """Run the program for a preview of this update."""
         flags = [flag for flag in self.flags if flag not in _NOT_IN_PREVIEW]
-        return run_preview(self.request.stack, *flags, environment=self.environment)
+        with tempfile.NamedTemporaryFile("r", encoding="utf-8") as report:
+            environment = {**self.environment, INPUTS_REPORT: report.name}
+            preview = run_preview(self.request.stack, *flags, environment=environment)
+            return replace(preview, inputs="\n".join(sorted(set(report.read().splitlines()))))
+
+    @property
+    def update_environment(self) -> dict[str, str]:
+        """The additional variables of the update. They hold it to the preview."""
+        environment = {**self.environment}
+        if self.preview:
+            environment[CONFIRMED_INPUTS] = self.preview.inputs
+        return environment
 
 
 def plan_update(request: UpdateRequest, state: StateIndex | None = None) -> PlannedUpdate:
@@ -82,6 +96,11 @@ def plan_update(request: UpdateRequest, state: StateIndex | None = None) -> Plan
         return plan
     print_result(f"==> previewing {stack.name}")
     sys.stdout.flush()
+    if any(map(_SETS_CONFIG.fullmatch, flags)):
+        plan.run_preview()  # Pulumi saves these values in the stack file
+        plan = replace(plan, fingerprint=Fingerprint.of(stack, state))
+    stack = read(stack.name, stack.folder)  # the request is older than the fingerprint
+    plan = replace(plan, request=replace(request, stack=stack))
     try:
         preview, changes = _preview(plan)
     except CliError as error:
@@ -93,7 +112,20 @@ def plan_update(request: UpdateRequest, state: StateIndex | None = None) -> Plan
         edited = sorted({name for edit in changes.edited for name in edit.machines})
         plan = replace(plan, environment={**plan.environment, REVERT_EDITS: ",".join(edited)})
         preview, changes = _preview(plan)
-    return replace(plan, preview=preview, changes=changes, lines=_describe(stack, preview, changes))
+    lines = _describe(stack, preview, changes)
+    fingerprint = plan.fingerprint.after_preview(stack)
+    return replace(plan, fingerprint=fingerprint, preview=preview, changes=changes, lines=lines)
+
+
+def plan_again(confirmed: PlannedUpdate) -> PlannedUpdate:
+    """Plan the same files against a state or a foundation that has changed. Raises CliError for other files."""
+    stack = confirmed.request.stack
+    plan = plan_update(confirmed.request)
+    if confirmed.preview and plan.preview:
+        confirmed.fingerprint.require_same_files(stack)
+        if plan.preview.inputs != confirmed.preview.inputs:
+            raise changed_error(stack)
+    return plan
 
 
 def _preview(plan: PlannedUpdate) -> tuple[PulumiPreview, Preview]:

@@ -14,7 +14,7 @@ from pathlib import Path
 from talos_stacks.cli.commands.up import summary
 from talos_stacks.cli.commands.up.confirmation import confirm_plan
 from talos_stacks.cli.commands.up.order_gate import with_order_warnings
-from talos_stacks.cli.commands.up.planning import PlannedUpdate, UpdateRequest, plan_update
+from talos_stacks.cli.commands.up.planning import PlannedUpdate, UpdateRequest, plan_again, plan_update
 from talos_stacks.cli.commands.up.preparation import recover_dead_update
 from talos_stacks.cli.deployed.pulumi import as_cli_error, pulumi_stack
 from talos_stacks.cli.deployed.update import PULUMI_WRAPPER, run_update
@@ -35,9 +35,15 @@ def update_stack(
 
     ``state`` is the result of ``open_stack``, if the caller has needed that to build the request.
     """
+    return _confirm_and_apply(lambda: plan_update(request, state), on_confirmed)
+
+
+def _confirm_and_apply(
+    make_plan: Callable[[], PlannedUpdate], on_confirmed: Callable[[], object] = lambda: None
+) -> int:
     try:
-        plan = plan_update(request, state)
-        confirm_plan(with_order_warnings(plan) if request.warns_of_order else plan)
+        plan = make_plan()
+        confirm_plan(with_order_warnings(plan) if plan.request.warns_of_order else plan)
     except KeyboardInterrupt:
         print_result("\nInterrupted before the update began; no node was changed.")
         return INTERRUPTED
@@ -57,7 +63,7 @@ def apply_update(plan: PlannedUpdate) -> int:
         ["--stack", stack.name, *plan.flags],
         f"==> {'updating' if plan.has_steps else 'checking the nodes and saving the outputs of'} {stack.name}",
         log,
-        {**os.environ, **plan.environment},
+        {**os.environ, **plan.update_environment},
         folder=stack.folder,
         verbose=request.verbose or "--diff" in plan.flags,  # that flag asks for Pulumi's own output
         known_warnings=plan.preview.warnings if plan.preview else (),
@@ -69,7 +75,7 @@ def apply_update(plan: PlannedUpdate) -> int:
             target = pulumi_stack(stack)
             require_dead_holders(target, holders_in_error(result.cause), force=False)
             recover_dead_update(target, yes=request.yes)
-        return update_stack(request)
+        return _confirm_and_apply(lambda: plan_again(plan))
     if not plan.has_steps and not result.code:
         print_result(f"{stack.name} is up to date.")
         return 0
