@@ -44,6 +44,7 @@ from .moving_nodes import MovingNodes, check_invocation
 from .nodes import PLATFORMS
 from .nodes.base import FoundationNetwork, NodeArgs, PlatformArgs, PlatformModule, ProvisionedNode
 from .nodes.disks import check_disk_sizes
+from .nodes.erasures import ErasureGuard
 from .nodes.held import HeldMachine
 from .nodes.imports import ResourceImporter, prepend_hook
 from .nodes.obstacles import ObstacleCheck
@@ -155,6 +156,7 @@ class Cluster(pulumi.ComponentResource):
         moved = await move_nodes(change, shared)
         machines = await create_machines(self, change, shared, moved)
         self._set_outputs(shared, bring_up(readers.bring_up, change, shared, machines))
+        shared.erasures.check_deletions()
 
     async def unplannable_changes(self) -> list[str]:
         """Wait for the state migrations, and describe what this update does that an update plan cannot hold."""
@@ -314,6 +316,7 @@ class SharedResources:
     importer: ResourceImporter
     replacements: ReplacementGuard
     obstacles: ObstacleCheck
+    erasures: ErasureGuard
     roster: Roster = field(default_factory=Roster)
 
     @cached_property
@@ -360,6 +363,7 @@ async def create_shared(
     importer = ResourceImporter(state)
     failed_creates = replace_failed_creates(state, [node.name for node in retiring])
     guard = change.replacements
+    erasures = ErasureGuard(state)
     platform = module.Platform(
         topology.platform.kind,
         PlatformArgs(
@@ -370,7 +374,7 @@ async def create_shared(
             state,
             network,
         ),
-        pulumi.ResourceOptions(parent=cluster, transformations=[guard.transform, failed_creates]),
+        pulumi.ResourceOptions(parent=cluster, transformations=[guard.transform, failed_creates, erasures.transform]),
     )
     obstacles = ObstacleCheck(module, platform)
     # Stop if the platform would keep a machine whose node this update resets. A command can ask about all.
@@ -378,7 +382,9 @@ async def create_shared(
         raise pulumi.RunError(DELETION_PREFIX + json.dumps(await obstacles.to_deletion(previous.machines)))
     deleted = previous.machines.keys() & {node.name for node in topology.retiring}
     obstacles.rejections.raise_for(await obstacles.to_deletion(deleted | guard.requested))
-    return SharedResources(provider, secrets, lifecycle, images, platform, importer, guard, obstacles, change.roster)
+    return SharedResources(
+        provider, secrets, lifecycle, images, platform, importer, guard, obstacles, erasures, change.roster
+    )
 
 
 async def move_nodes(change: CheckedChange, shared: SharedResources) -> Mapping[str, ProvisionedNode]:

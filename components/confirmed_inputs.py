@@ -7,7 +7,7 @@ Without the variables of ``talos-stacks up``, nothing is reported or compared.
 import hashlib
 import json
 import os
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 from pathlib import Path
 
 import pulumi
@@ -47,14 +47,15 @@ def bind_program(file: StackFileContents | None) -> None:
     if file is None or "environment" in file.top:  # Pulumi ESC may issue new credentials for each run
         config = {key: value for key, value in config.items() if key.rpartition(":")[2] in PARTS}
     bind_input("the stack's config", config)
-    bind_input("the program", dict(_read_python_files(Path.cwd())))
+    bind_input("the program", {path.name: _read_if_file(path) for path in Path.cwd().glob("[!.]*.py")})
 
 
 def bind_plan(topology: Mapping[str, object], plan: Plan, source: SecretsSource | None) -> None:
     """Bind a cluster's settings with their shared files, its rendered patches and manifests, and imported secrets."""
     bind_input("a setting of the cluster", topology)
     bind_input("a patch or a manifest", _digest_patches(plan))
-    bind_input("the source in secrets.importFrom", sorted(source.ca_certificates) if source else None)
+    if source:  # the provider may import the file itself
+        bind_input("the source in secrets.importFrom", [sorted(source.ca_certificates), _read_if_file(source.path)])
 
 
 def bind_rendering(topology: Mapping[str, object], plan: Plan) -> None:
@@ -74,7 +75,5 @@ def _digest_patches(plan: Plan) -> list[tuple[str, str, str]]:
     return rows
 
 
-def _read_python_files(folder: Path) -> Iterator[tuple[str, bytes]]:
-    for path in folder.glob("[!.]*.py"):
-        if os.access(path, os.R_OK) and path.is_file():
-            yield path.name, path.read_bytes()
+def _read_if_file(path: Path) -> bytes | None:
+    return path.read_bytes() if os.access(path, os.R_OK) and path.is_file() else None

@@ -7,7 +7,7 @@ from typing import Any
 import pulumi
 
 from talos_stacks.findings import NOTHING, Finding, Path
-from talos_stacks.pulumi_state import Resource, StateIndex
+from talos_stacks.pulumi_state import Resource, StateIndex, tokens
 from talos_stacks.pulumi_state.inputs import diff_inputs as diff_inputs  # a released name
 
 from .inputs import changed_inputs
@@ -32,7 +32,10 @@ class ResourceImporter:
         """
         if resource := self._state.recorded(kind).get(name):
             inputs = resource.inputs
-            return pulumi.ResourceOptions(ignore_changes=[path for path in unreadable if not _has_value(inputs, path)])
+            ignored = [path for path in unreadable if not _has_value(inputs, path)]
+            # An import that was rejected or interrupted keeps its protection until the cluster is in the state.
+            is_importing = import_id is not None and resource.is_protected and not self._state.only(tokens.KUBECONFIG)
+            return pulumi.ResourceOptions(ignore_changes=ignored, protect=is_importing or None)
         if import_id is None:
             return pulumi.ResourceOptions()
         # Protection prevents a replacement, whatever differences the provider finds.

@@ -37,7 +37,7 @@ class ReplacementGuard:
         memberships = index.existing(tokens.MEMBERSHIP)
         for name, machine in machines.items():
             urns = [machine.urn, *(memberships[name].replace_with if name in memberships else ())]
-            parts = list(_with_sources(urns, live))
+            parts = list(with_sources(urns, live))
             own = [item for item in parts if item.is_part_of_node(name)]
             targeted = [item.urn for item in own if item.is_tainted or is_targeted(item.urn, targets)]
             if name in memberships and name not in replaced_by_stack_file:
@@ -88,7 +88,7 @@ def _key(resource: StateResource) -> tuple[str, str]:
     return resource.type, resource.name
 
 
-def _with_sources(urns: Sequence[str], resources: Mapping[str, StateResource]) -> Iterator[StateResource]:
+def with_sources(urns: Sequence[str], resources: Mapping[str, StateResource]) -> Iterator[StateResource]:
     """Yield resources, and all that they take inputs from. An ignored input cannot pass a replacement on."""
     pending, seen = list(urns), set[str]()
     while pending:

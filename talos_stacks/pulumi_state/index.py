@@ -1,6 +1,6 @@
 """Look up the resources in a state."""
 
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from functools import cached_property
 from typing import Any
 
@@ -94,5 +94,22 @@ class StateIndex:
             for entry, resource in zip(self._entries, self, strict=True)
         ]
 
+    def without(self, is_removed: Callable[[StateResource], bool]) -> list[Resource]:
+        """Return the entries for a state that lacks some resources, and every dependency on them."""
+        removed = {resource.urn for resource in self if is_removed(resource)}
+        return [_without_dependencies(entry, removed) for entry in self._entries if entry["urn"] not in removed]
+
     def _where(self, is_kept: Callable[[StateResource], bool]) -> "StateIndex":
         return StateIndex(entry for entry, resource in zip(self._entries, self, strict=True) if is_kept(resource))
+
+
+def _without_dependencies(entry: Resource, removed: Collection[str]) -> Resource:
+    def keep_others(urns: Iterable[str] | None) -> list[str]:
+        return [urn for urn in urns or () if urn not in removed]
+
+    result = {**entry}
+    for key in entry.keys() & {"dependencies", "replaceWith"}:
+        result[key] = keep_others(entry[key])
+    if by_property := entry.get("propertyDependencies"):
+        result["propertyDependencies"] = {name: keep_others(urns) for name, urns in by_property.items()}
+    return result

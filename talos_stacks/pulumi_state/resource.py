@@ -110,6 +110,16 @@ class StateResource:
         return child is not None and child[1] in tokens.MACHINES
 
     @property
+    def is_volume(self) -> bool:
+        """Whether this is a volume of a node that is a resource of its own, beside the VM."""
+        return self.kind == "Volume" and _NODE_CHILD.search(self.urn) is not None
+
+    @property
+    def node_name(self) -> str:
+        """The name of the node to which a VM or a volume belongs."""
+        return urn_name(self.parent)
+
+    @property
     def creation_error(self) -> str:
         """The provider's error, on one line, if the resource exists but its creation failed."""
         return self._init_error("creating")

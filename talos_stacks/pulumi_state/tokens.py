@@ -22,6 +22,7 @@ PROXMOX_PLATFORM = "talos-stacks:proxmox:Platform"
 SCALEWAY_NODE = "talos-stacks:scaleway:Node"
 SCALEWAY_PLATFORM = "talos-stacks:scaleway:Platform"
 SECRETS_ROTATION = "talos-stacks:index:SecretsRotation"
+NODES = (BARE_METAL_NODE, OPENSTACK_NODE, PROXMOX_NODE, SCALEWAY_NODE)
 
 # The talos-lifecycle provider
 DEPARTURE = "talos-lifecycle:index:Departure"

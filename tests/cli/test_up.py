@@ -2,18 +2,21 @@
 
 import json
 import os
+import shutil
 import socket
 import time
 from pathlib import Path
+from typing import Any
 
 import pytest
 
 from talos_stacks.cli.deployed.update import UpdateResult
 from talos_stacks.cli.output.progress.rows import Row
-from talos_stacks.internal_variables import CONFIRMED_INPUTS, INPUTS_REPORT
+from talos_stacks.internal_variables import CONFIRMED_ERASURES, CONFIRMED_INPUTS, INPUTS_REPORT
 from talos_stacks.pulumi_cli.processes import current_user
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack
 from talos_stacks.pulumi_state import StateIndex, tokens
+from talos_stacks.pulumi_state.erasures import erasure_key
 from tests.cli.support import Run
 from tests.cli.updates import Keyboard, Updates, during_preview, fake_updates
 
@@ -131,6 +134,62 @@ def test_doubtful_plan_is_applied_only_if_a_second_preview_agrees(
     monkeypatch.setattr("sys.stdin", Keyboard("y\n", meanwhile))
     code, out, _ = run("up")
     assert (code, count_previews(fake_pulumi)) == (0 if steps else 1, 2) and reason in out
+
+
+def step(
+    op: str, type_token: str, name: str, resource_id: str = "", node: str = "", **values: object
+) -> dict[str, Any]:
+    """Return a step of a preview. ``node`` names the node whose VM or volume the resource is."""
+    parent = f"{tokens.OPENSTACK_NODE}$" if node else ""
+    urn = f"urn:pulumi:lab::talos-stacks::{parent}{type_token}::{name}"
+    resource = {"urn": urn, "type": type_token, "id": resource_id, "inputs": values, "outputs": values}
+    resource["parent"] = f"urn:pulumi:lab::talos-stacks::{tokens.OPENSTACK_NODE}::{node}"
+    return {"op": op, "urn": urn, "newState" if op == "create" else "oldState": resource}
+
+
+@pytest.mark.parametrize("options", [[], ["--yes", "--stack", "real"], ["--all"]])
+def test_plan_ends_with_what_the_state_has_of_each_erased_machine_and_disk(
+    options: list[str], run: Run, updates: Updates, checkout: Path, fake_pulumi: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    (checkout / "Pulumi.lab.yaml").rename(checkout / "Pulumi.real.yaml")
+    disks = [{"interface": "scsi0", "size": 20}, {"interface": "scsi1", "serial": "data", "size": 100}]
+    steps = [
+        step("delete", tokens.MEMBERSHIP, "w-1", address="192.0.2.1"),
+        step("replace", tokens.PROXMOX_VM, "w-1", "121", "w-1", disks=disks),
+        step("delete", "openstack:blockstorage/volume:Volume", "w-2-data", "v2", "w-2", size=50),
+        step("delete", tokens.MEMBERSHIP, "old-name", address="192.0.2.3"),
+        step("create", tokens.MEMBERSHIP, "new-name", address="192.0.2.3"),
+    ]
+    superseded = step("delete", tokens.OPENSTACK_SERVER, "w-3", "s3", "w-3")["oldState"] | {"delete": True}
+    (fake_pulumi / "preview").write_text(json.dumps({"steps": steps}))
+    (fake_pulumi / "stack").write_text(json.dumps({"deployment": {"resources": [steps[0]["oldState"], superseded]}}))
+    monkeypatch.setattr("sys.stdin", Keyboard("y\n"))
+    code, out, _ = run("up", *options)
+    assert code == 0 and out.partition(" erases:\n")[2].partition("\n\n")[0].splitlines() == [
+        "   w-1 (192.0.2.1): the VM with the ID 121 is deleted, with its disks scsi0 (20 GB) and data (100 GB)",
+        "   w-1 (192.0.2.1): the machine is reset, which wipes the data on its system disk",
+        "   w-2: the volume w-2-data (50 GB) with the ID v2 is deleted",
+        "   w-3: the VM with the ID s3 is deleted, with its system disk",
+    ]
+    keys = updates.environments[0][CONFIRMED_ERASURES].split()
+    assert len(keys) == 4 and erasure_key(tokens.MEMBERSHIP, "w-1", "192.0.2.1") in keys
+
+
+def test_only_an_update_without_a_preview_may_erase_what_no_plan_listed(run: Run, updates: Updates) -> None:
+    assert run("up", "--yes")[0] == run("up", "--yes", "--skip-preview")[0] == 0
+    assert [variables.get(CONFIRMED_ERASURES) for variables in updates.environments] == ["", None]
+
+
+def test_first_update_warns_of_names_and_addresses_that_another_stack_has(
+    run: Run, checkout: Path, fake_pulumi: Path
+) -> None:
+    shutil.copy(checkout / "Pulumi.lab.yaml", checkout / "Pulumi.copy.yaml")
+    (checkout / "Pulumi.broken.yaml").write_text("config: [")
+    code, out, _ = run("up", "--stack", "copy", "--yes")
+    assert code == 0 and "is the cluster name in both copy and lab" in out and "used in both copy and lab" in out
+    kubeconfig = step("same", tokens.KUBECONFIG, "kubeconfig")["oldState"]
+    (fake_pulumi / "stack").write_text(json.dumps({"deployment": {"resources": [kubeconfig]}}))
+    assert "both copy and lab" not in run("up", "--stack", "copy", "--yes")[1]
 
 
 def test_options_reach_the_preview_and_the_update(run: Run, updates: Updates, fake_pulumi: Path) -> None:

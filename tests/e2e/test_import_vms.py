@@ -1,5 +1,7 @@
 """Import existing virtual machines into a stack without disturbing them."""
 
+import shlex
+
 import pytest
 
 from tests.e2e.support.rehearsal import Rehearsal, kind_and_name
@@ -56,6 +58,30 @@ def test_proxmox_vms_are_imported_unchanged(rehearsal: Rehearsal) -> None:
         assert [entry for entry in rehearsal.journal()[since:] if entry["event"] in DISRUPTIVE_EVENTS] == []
         assert "VmLegacy small-worker" in {kind_and_name(resource["urn"]) for resource in rehearsal.state()}
         assert rehearsal.journal("violation") == []
+
+
+def test_vm_of_a_rejected_import_is_not_deleted_with_its_entry(rehearsal: Rehearsal) -> None:
+    rehearsal.topology = small_cluster("proxmox") | {"allowSchedulingOnControlPlanes": True}
+    rehearsal.save()
+    with rehearsal.deployed():
+        delete_from_state(rehearsal, "VmLegacy", "BringUp")
+        since = len(rehearsal.journal())
+        rehearsal.topology["secrets"] = {"importFrom": "machineSecrets"}
+        for node in rehearsal.topology["nodes"]:
+            node["adopt"] = True
+        rehearsal.save()
+        rehearsal.patch("worker/90-pending.yaml", "machine: {env: {PENDING: 'yes'}}\n")
+        for _ in range(2):
+            assert "would change imported nodes" in rehearsal.cli("up", "--yes", fails=True)
+        (rehearsal.project / "patches/worker/90-pending.yaml").unlink()
+        del rehearsal.topology["nodes"][1]
+        rehearsal.save()
+        output = rehearsal.cli("up", "--yes", fails=True)
+        assert "small-worker: its VM with the ID 121 is in the state, but no longer in the stack file" in output
+        hint = output.partition("`talos-stacks pulumi ")[2].partition("`")[0]
+        rehearsal.pulumi(*shlex.split(hint), "--yes")
+        rehearsal.cli("up", "--yes")
+        assert [entry for entry in rehearsal.journal()[since:] if entry["event"] in DISRUPTIVE_EVENTS] == []
 
 
 def test_openstack_server_is_imported_with_its_volume(rehearsal: Rehearsal) -> None:

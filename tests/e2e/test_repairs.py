@@ -7,6 +7,7 @@ import shutil
 import pytest
 
 from talos_stacks.lifecycle.snapshots import keys
+from talos_stacks.pulumi_state import StateIndex, tokens
 from tests.e2e.support import etcd_api
 from tests.e2e.support.rehearsal import Rehearsal, kind_and_name
 from tests.e2e.support.small import small_cluster
@@ -68,6 +69,40 @@ def test_rebuild_discards_new_secrets_and_stops_at_a_pending_change(rehearsal: R
         assert "discarded a state" in output and "has another config in machine.env" in output
         (rehearsal.project / "patches/all/90-pending.yaml").unlink()
         lost.recover()
+        lost.assert_nothing_changed()
+
+
+@pytest.mark.exhaustive
+@pytest.mark.parametrize("kind", ["bare-metal", "proxmox"])
+def test_node_that_is_left_out_after_a_rejected_rebuild_is_not_erased(rehearsal: Rehearsal, kind: str) -> None:
+    use_small_cluster(rehearsal, kind, allowSchedulingOnControlPlanes=True)
+    with rehearsal.deployed():
+        lost = LostState(rehearsal)
+        rehearsal.patch("worker/90-pending.yaml", "machine: {env: {PENDING: 'yes'}}\n")
+        assert "has another config in machine.env" in lost.recover(fails=True)
+        (rehearsal.project / "patches/worker/90-pending.yaml").unlink()
+        del rehearsal.topology["nodes"][1]
+        rehearsal.save()
+        assert "rebuilt the state" in lost.recover()
+        assert rehearsal.steps() == {}
+        assert rehearsal.machines_with("reset") == rehearsal.machines_with("deleted") == []
+
+
+@pytest.mark.exhaustive
+def test_rebuild_corrects_memberships_that_have_no_config(rehearsal: Rehearsal) -> None:
+    use_small_cluster(rehearsal, "bare-metal")
+    with rehearsal.deployed():
+        deployed = json.loads(rehearsal.pulumi("stack", "export"))
+        lost = LostState(rehearsal)
+        kinds = (tokens.CONFIGURATION_APPLY, tokens.RELEASE, tokens.BOOTSTRAP, tokens.KUBECONFIG)
+        resources = StateIndex.of_deployment(deployed["deployment"]).without(lambda item: item.type in kinds)
+        for membership in (item for item in resources if item["type"] == tokens.MEMBERSHIP):
+            membership["outputs"]["machineType"] = "worker"
+        deployed["deployment"]["resources"] = resources
+        (file := rehearsal.project / "state.json").write_text(json.dumps(deployed))
+        rehearsal.pulumi("stack", "init", rehearsal.stack)
+        rehearsal.pulumi("stack", "import", "--file", str(file))
+        assert "removed the nodes of an unfinished attempt" in lost.recover()
         lost.assert_nothing_changed()
 
 

@@ -1,16 +1,21 @@
 """Checks across all stacks of a project: patches that no stack uses, and machines that two stacks claim."""
 
+import contextlib
 import re
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from itertools import combinations
 from pathlib import Path
 
+from talos_stacks.cli.errors import CliError
+from talos_stacks.cli.project.stackfile import StackFile, read
 from talos_stacks.findings import NOTHING, Finding, Location, join_names, parse_path
 from talos_stacks.machineconfig import Plan
 from talos_stacks.machineconfig.layers import check_copied_nodes, check_folder_names, layer_folders, patch_files_in
 from talos_stacks.machineconfig.model import project_path
-from talos_stacks.topology import Topology
+from talos_stacks.project import stack_names
+from talos_stacks.topology import Topology, TopologyError, load
 from talos_stacks.topology.platforms import PLATFORMS
+from talos_stacks.topology.stackfile import StackFileError
 
 _TARGETS_NODES = re.compile(
     r"\.data\b|\b(?:node|cluster)\.(?:name|zone|image|address)\s*(?:[=!]=|\.|\b(?:not\s+)?in\b)"
@@ -44,6 +49,17 @@ def cross_stack_warnings(plans: Mapping[str, Plan | None], root: Path) -> Iterat
         yield from check_copied_nodes(root, topology, topologies.values())
     if len(valid) == len(plans):
         yield from _always_empty_patches(valid.values(), root)
+
+
+def conflicts_with_other_stacks(stack: StackFile) -> Iterator[Finding]:
+    """Report the machines and names that one stack shares with another. Invalid stacks are left out."""
+    topologies = {}
+    for name in stack_names(stack.folder):
+        with contextlib.suppress(CliError, StackFileError, TopologyError):
+            topologies[name] = load(read(name, stack.folder).cluster)
+    for name, other in topologies.items():
+        if name != stack.name and stack.name in topologies:
+            yield from _duplicate_claims({stack.name: topologies[stack.name], name: other})
 
 
 def _duplicate_claims(topologies: Mapping[str, Topology]) -> Iterator[Finding]:

@@ -8,7 +8,9 @@ from typing import Any
 import pulumi
 import pytest
 
-from talos_stacks.pulumi_state import machines_by_node, resource_kind
+from talos_stacks.internal_variables import CONFIRMED_ERASURES
+from talos_stacks.pulumi_state import StateIndex, StateResource, machines_by_node, resource_kind
+from talos_stacks.pulumi_state.erasures import has_storage, storage_key
 from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
 from tests.components.platforms.deployment import Deployment
 from tests.components.platforms.engine import Step
@@ -152,6 +154,35 @@ def test_user_can_accept_that_replacement(deployed, tmp_path, monkeypatch, reque
     targets = {"--replace": [machine["urn"]], "pattern": [f"**:{resource_kind(machine)}::*-worker"], "taint": []}
     stack.up(cluster(stack.site.kind), replace=targets[request_by])
     assert [call[0] for call in stack.site.machines.calls if call[0] != "power"] == ["delete", "create"]
+
+
+def test_machine_is_replaced_only_if_the_plan_listed_it(deployed, tmp_path, monkeypatch):
+    stack = deployed.copy(tmp_path)
+    machine = machines_by_node(stack.state.values())["small-worker"]
+    machine["taint"] = True
+    monkeypatch.setenv(CONFIRMED_ERASURES, "")
+    with pytest.raises(pulumi.RunError, match=f"small-worker: its VM with the ID {machine['id']} was not replaced"):
+        stack.up(cluster(stack.site.kind), replace=[machine["urn"]])
+    assert stack.site.machines.calls == []
+    monkeypatch.setenv(CONFIRMED_ERASURES, storage_key(StateResource.of(machine)))
+    stack.up(cluster(stack.site.kind), replace=[machine["urn"]])
+    assert [call[0] for call in stack.site.machines.calls if call[0] != "power"] == ["delete", "create"]
+
+
+def test_machine_and_volumes_are_deleted_only_if_the_plan_listed_them(deployed, tmp_path, monkeypatch):
+    stack, topology = deployed.copy(tmp_path), cluster(deployed.site.kind)
+    topology["nodes"][1]["retire"] = True
+    parts = [item for item in StateIndex(stack.state.values()) if item.is_part_of_node("small-worker")]
+    keys = [storage_key(item) for item in parts if has_storage(item)]
+    assert len(keys) == (1 if stack.site.kind == "proxmox" else 2)
+    for missing in keys:
+        monkeypatch.setenv(CONFIRMED_ERASURES, " ".join({*keys} - {missing}))
+        with pytest.raises(pulumi.RunError, match=r"small-worker: its (VM|volume) .* was not deleted"):
+            stack.up(topology)
+    assert stack.site.machines.calls == []
+    monkeypatch.setenv(CONFIRMED_ERASURES, " ".join(keys))
+    stack.up(topology)
+    assert "small-worker" not in machines_by_node(stack.state.values())
 
 
 def test_request_for_a_new_machine_does_not_cover_its_volume(tmp_path, monkeypatch):

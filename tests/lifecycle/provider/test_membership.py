@@ -6,13 +6,17 @@ from typing import Any
 
 import pytest
 
+from talos_stacks.internal_variables import CONFIRMED_ERASURES
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.spec import KubeadmMachine, NodeRef
 from talos_stacks.lifecycle.node_removal import run
 from talos_stacks.lifecycle.node_removal.spec import Membership
 from talos_stacks.lifecycle.provider.resources.base import Call, Values
+from talos_stacks.lifecycle.provider.resources.departure import DepartureResource
 from talos_stacks.lifecycle.provider.resources.membership import MembershipResource
 from talos_stacks.machine_identity import Roster
+from talos_stacks.pulumi_state import tokens
+from talos_stacks.pulumi_state.erasures import erasure_key
 
 OLD = {"node": "cp-1", "address": "192.0.2.1"}
 NEW = {"node": "cp-2", "address": "192.0.2.2"}
@@ -70,6 +74,26 @@ async def test_machine_that_an_import_never_configured_is_left_alone(used: list[
     stale = {**properties(OLD, OLD), "roster": Roster({}, frozenset({"cp-1"})).text}
     await MembershipResource().delete(stale, call())
     assert used == [NodeRef("cp-1", "192.0.2.1")]
+
+
+@pytest.mark.parametrize("listed", [[], [NEW], [{**OLD, "address": NEW["address"]}]])
+async def test_machine_that_the_plan_did_not_list_is_not_reset(
+    listed: list[dict[str, str]], used: list[Any], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    keys = [erasure_key(tokens.MEMBERSHIP, node["node"], node["address"]) for node in listed]
+    monkeypatch.setenv(CONFIRMED_ERASURES, " ".join(keys))
+    with pytest.raises(OperationError, match=r"cp-1 \(192.0.2.1\) was not reset, because the plan"):
+        await MembershipResource().delete(properties(OLD, OLD), call())
+    assert used == []
+    monkeypatch.setenv(CONFIRMED_ERASURES, " ".join([*keys, erasure_key(tokens.MEMBERSHIP, "cp-1", "192.0.2.1")]))
+    await MembershipResource().delete(properties(OLD, OLD), call())
+    assert used == [NodeRef("cp-1", "192.0.2.1")]
+
+
+async def test_kubeadm_machine_that_the_plan_did_not_list_is_not_removed(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv(CONFIRMED_ERASURES, "")
+    with pytest.raises(OperationError, match=r"cp-1 \(192.0.2.1\) was not removed, because the plan"):
+        await DepartureResource().create({**properties(OLD), "successor": NEW, "server": ""}, call())
 
 
 async def retire(monkeypatch: pytest.MonkeyPatch, *, down: str = "", failing: str = "") -> tuple[list[str], list[Any]]:

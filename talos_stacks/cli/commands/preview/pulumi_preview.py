@@ -12,7 +12,7 @@ from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.progress import EventKind
 from talos_stacks.pulumi_cli.shims import with_language_host
 from talos_stacks.pulumi_cli.stack import PulumiStack, parse_json
-from talos_stacks.pulumi_state import tokens, urn_name, urn_type
+from talos_stacks.pulumi_state import StateResource, tokens, urn_name, urn_type
 
 _NO_CHANGE_OPS = frozenset({"same", "read", "refresh"})
 _EXIT_CODE_ERROR = re.compile(r"program exited with non-zero exit code: 1$", re.I)
@@ -38,6 +38,8 @@ class Step:
     new: Mapping[str, Any] = field(repr=False)
     """The desired inputs."""
     old_inputs: Mapping[str, Any] = field(default_factory=dict, repr=False)
+    resource: StateResource | None = field(default=None, repr=False)
+    """The resource in the state, unless the step creates it."""
 
     @property
     def is_machine_update(self) -> bool:
@@ -116,4 +118,5 @@ def _parse_step(step: Mapping[str, Any]) -> Step:
         old={**(old.get("inputs") or {}), **(old.get("outputs") or {})},
         new=new.get("inputs") or {},
         old_inputs=old.get("inputs") or {},
+        resource=StateResource.of({"urn": step["urn"], "type": type_token, **old}) if old else None,
     )

@@ -5,7 +5,7 @@ from typing import Any
 
 from talos_stacks.cli.commands.recover.running_cluster import MANUAL, read_secrets
 from talos_stacks.cli.commands.up.planning import UpdateRequest, plan_update
-from talos_stacks.cli.commands.up.preparation import ask, ask_for_passphrase
+from talos_stacks.cli.commands.up.preparation import ask, ask_for_passphrase, open_stack
 from talos_stacks.cli.commands.up.stack_update import apply_update
 from talos_stacks.cli.deployed import backend, state
 from talos_stacks.cli.deployed.cluster_context import load_topology
@@ -24,7 +24,7 @@ from talos_stacks.migration.lost_state import RECOVERED_SECRETS_KEY, check_rebui
 from talos_stacks.pulumi_cli import port_forwards, recover
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack
 from talos_stacks.pulumi_cli.stack_errors import CORRUPT_STATE, NO_STACK
-from talos_stacks.pulumi_state import StateIndex, tokens
+from talos_stacks.pulumi_state import StateIndex, StateResource, tokens
 from talos_stacks.topology import Topology
 
 
@@ -48,10 +48,13 @@ def rebuild(target: PulumiStack, options: argparse.Namespace) -> int:
             f"the machine secrets are saved, but the import needs these changes in {stack.path.name}; make them, and"
             f" run this command again ({MANUAL}#virtual-machines)\n{left}"
         )
+    open_stack(stack, yes=True, may_create=False)  # recovers an attempt that was killed
+    with as_cli_error():
+        _forget_nodes(target, force=options.force)
     command = resume_command(stack, options.project, ["recover"], ["--talosconfig", str(options.talosconfig)])
     # Only the preview reports all differences between the VMs and the stack file at once.
     has_vms = any(hasattr(node, "adopt") for node in topology.nodes)
-    request = UpdateRequest(selected_stack(options), command, yes=True, skip_preview=not has_vms)
+    request = UpdateRequest(selected_stack(options), command, yes=True, skip_preview=not has_vms, may_erase=False)
     if code := apply_update(plan_update(request)):
         return code
     backend.remove_secret(stack, RECOVERED_SECRETS_KEY)
@@ -109,3 +112,20 @@ def _prepare_state(
     backend.set_secret(stack, RECOVERED_SECRETS_KEY, write_secrets_yaml(bundle))
     if force:  # the update itself removes only a lock whose holder is known to be dead
         recover.recover(target, force)
+
+
+def _forget_nodes(target: PulumiStack, *, force: bool) -> None:
+    """Remove the nodes of an earlier attempt from the state, so that the files alone decide which ones are imported.
+
+    Otherwise Pulumi would delete a node that was commented out since, and replace one whose entry was corrected.
+    """
+    deployment = target.deployment()
+    state = StateIndex.of_deployment(deployment)
+    remaining = state.without(lambda resource: resource.is_within(tokens.CLUSTER) and _belongs_to_nodes(resource))
+    if len(remaining) < len(state):
+        recover.replace_state(target, {**deployment, "resources": remaining}, force)
+        print_result("==> removed the nodes of an unfinished attempt from the state; no machine was changed")
+
+
+def _belongs_to_nodes(resource: StateResource) -> bool:
+    return any(map(resource.is_within, (tokens.BRING_UP, *tokens.NODES)))

@@ -8,6 +8,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from talos_stacks.cli.commands.up.confirmation import confirm_plan, require_unchanged, show_plan
+from talos_stacks.cli.commands.up.erasures import format_erasures
 from talos_stacks.cli.commands.up.order_gate import wait_for_predecessors
 from talos_stacks.cli.commands.up.planning import PlannedUpdate, UpdateRequest, plan_again, plan_update
 from talos_stacks.cli.commands.up.preparation import ask, open_stack
@@ -17,6 +18,7 @@ from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import reject_with_all, resolve_project
 from talos_stacks.cli.output.html_report import format_seconds
 from talos_stacks.cli.output.terminal import colorize, print_result
+from talos_stacks.cli.output.wrapping import wrap
 from talos_stacks.cli.project.environment import restore_environment
 from talos_stacks.cli.project.stack_order import StackOrder
 from talos_stacks.cli.project.stackfile import read
@@ -80,6 +82,9 @@ class _ProjectRollout:
                 for other, soak in self._order.predecessors(name).items()
             ]
             print_result(f"   {number}. {name}" + (f", after {join_names(earlier)}" if earlier else ""))
+        for name, plan in self._plans.items():
+            for line in format_erasures(plan.erasures, f"The update of {name}"):
+                print_result(wrap(line))
         ask(f"Apply this to {join_names(self._changing)}?", "no stack was changed", yes=self._options.yes)
 
     def apply(self) -> int:
@@ -108,7 +113,7 @@ class _ProjectRollout:
             foundation = self._order.stacks[name].foundation
             print_result(f"{name} is planned after the update of {foundation}, because its preview fails now:\n{error}")
         else:
-            show_plan(plan)
+            show_plan(replace(plan, erasures=()))  # those of all stacks precede the question
             if not plan.has_steps:
                 return
         self._changing.append(name)
@@ -130,7 +135,7 @@ class _ProjectRollout:
         """Plan a cluster with its foundation's new outputs, and ask again unless that is what was confirmed."""
         confirmed = self._plans.get(name)
         plan = plan_again(confirmed) if confirmed else plan_update(self._request(name))
-        if confirmed is None or plan.lines != confirmed.lines:
+        if confirmed is None or plan.lines != confirmed.lines or plan.erasures != confirmed.erasures:
             confirm_plan(plan)
         return plan
 

@@ -3,6 +3,7 @@
 import sys
 
 from talos_stacks.cli.commands.preview.pulumi_preview import PulumiPreview
+from talos_stacks.cli.commands.up.erasures import format_erasures
 from talos_stacks.cli.commands.up.fingerprint import Fingerprint, changed_error
 from talos_stacks.cli.commands.up.planning import PlannedUpdate
 from talos_stacks.cli.commands.up.preparation import ask
@@ -13,8 +14,8 @@ from talos_stacks.pulumi_state import StateIndex
 
 
 def show_plan(plan: PlannedUpdate) -> None:
-    """Print the changes and the losses."""
-    for line in plan.lines:
+    """Print the changes, the losses and the erasures."""
+    for line in (*plan.lines, *format_erasures(plan.erasures)):
         print_result(wrap(line))
 
 

@@ -9,14 +9,16 @@ from dataclasses import dataclass, field, replace
 from talos_stacks.cli.commands.preview import text
 from talos_stacks.cli.commands.preview.changes import Preview, summarize
 from talos_stacks.cli.commands.preview.pulumi_preview import PulumiPreview, run_preview
+from talos_stacks.cli.commands.up.erasures import Erasure, find_erasures
 from talos_stacks.cli.commands.up.fingerprint import Fingerprint, changed_error
 from talos_stacks.cli.commands.up.preparation import open_stack
 from talos_stacks.cli.commands.up.renaming import follow_new_name
 from talos_stacks.cli.errors import CliError
-from talos_stacks.cli.output.terminal import print_result
+from talos_stacks.cli.output.terminal import colorize, print_result
+from talos_stacks.cli.project.all_stacks import conflicts_with_other_stacks
 from talos_stacks.cli.project.stackfile import StackFile, read
-from talos_stacks.internal_variables import CONFIRMED_INPUTS, INPUTS_REPORT, REVERT_EDITS
-from talos_stacks.pulumi_state import StateIndex
+from talos_stacks.internal_variables import CONFIRMED_ERASURES, CONFIRMED_INPUTS, INPUTS_REPORT, REVERT_EDITS
+from talos_stacks.pulumi_state import StateIndex, tokens
 
 _NOT_IN_PREVIEW = {"--continue-on-error", "--strict"}
 _SETS_CONFIG = re.compile(r"-c.*|--config(=.*)?", re.DOTALL)
@@ -41,6 +43,8 @@ class UpdateRequest:
     skip_preview: bool = False
     warns_of_order: bool = False
     """Whether the plan says so if it goes ahead of the stacks in ``rollout.after``."""
+    may_erase: bool = True
+    """False if the update must stop at any erasure, with or without a preview."""
 
 
 @dataclass(frozen=True)
@@ -56,11 +60,13 @@ class PlannedUpdate:
     changes: Preview | None = None
     lines: Sequence[str] = ()
     """What the user confirms: the changes, and the pods and volumes that will be lost."""
+    erasures: Sequence[Erasure] = ()
+    """The machines and volumes that the update may erase. They are shown last, directly above the question."""
 
     @property
     def has_steps(self) -> bool:
         """Whether Pulumi may change a resource."""
-        return self.preview is None or bool(self.preview.steps)
+        return self.preview is None or bool(self.preview.steps or self.erasures)
 
     def run_preview(self) -> PulumiPreview:
         """Run the program for a preview of this update."""
@@ -76,6 +82,8 @@ class PlannedUpdate:
         environment = {**self.environment}
         if self.preview:
             environment[CONFIRMED_INPUTS] = self.preview.inputs
+        if self.preview or not self.request.may_erase:
+            environment[CONFIRMED_ERASURES] = " ".join(erasure.key for erasure in self.erasures)
         return environment
 
 
@@ -112,9 +120,7 @@ def plan_update(request: UpdateRequest, state: StateIndex | None = None) -> Plan
         edited = sorted({name for edit in changes.edited for name in edit.machines})
         plan = replace(plan, environment={**plan.environment, REVERT_EDITS: ",".join(edited)})
         preview, changes = _preview(plan)
-    lines = _describe(stack, preview, changes)
-    fingerprint = plan.fingerprint.after_preview(stack)
-    return replace(plan, fingerprint=fingerprint, preview=preview, changes=changes, lines=lines)
+    return _with_preview(plan, state, preview, changes)
 
 
 def plan_again(confirmed: PlannedUpdate) -> PlannedUpdate:
@@ -135,9 +141,22 @@ def _preview(plan: PlannedUpdate) -> tuple[PulumiPreview, Preview]:
     return preview, summarize(stack, preview, query_nodes=plan.request.refresh, query_reapplied=True)
 
 
-def _describe(stack: StackFile, preview: PulumiPreview, changes: Preview) -> list[str]:
+def _with_preview(plan: PlannedUpdate, state: StateIndex, preview: PulumiPreview, changes: Preview) -> PlannedUpdate:
+    """Add what the user confirms. Raises CliError for a forbidden erasure, or if a file has changed meanwhile."""
+    stack, erasures = plan.request.stack, find_erasures(preview.steps, state)
+    if erasures and not plan.request.may_erase:
+        problem = f"nothing was changed in {stack.name}, because this command erases nothing, but its update would:"
+        raise CliError("\n".join([problem, *(erasure.description for erasure in erasures)]))
+    lines = _describe(stack, preview, changes, erasures)
+    if not state.cluster.only(tokens.KUBECONFIG):  # the first update has not finished
+        lines += [f"{colorize('warning:', 'yellow')} {warning}" for warning in conflicts_with_other_stacks(stack)]
+    fingerprint = plan.fingerprint.after_preview(stack)
+    return replace(plan, fingerprint=fingerprint, preview=preview, changes=changes, lines=lines, erasures=erasures)
+
+
+def _describe(stack: StackFile, preview: PulumiPreview, changes: Preview, erasures: Sequence[Erasure]) -> list[str]:
     lines = [*text.lines(changes)]
-    if preview.steps and not changes.has_changes:  # in place of "no changes"
+    if (preview.steps or erasures) and not changes.has_changes:  # in place of "no changes"
         lines[-1:] = [f"{step.op} {step.kind} {step.name}" for step in preview.steps]
     if changes.rollout.drained:
         from talos_stacks.cli.deployed.outages import stack_loss_lines  # slow to import

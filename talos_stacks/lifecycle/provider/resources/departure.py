@@ -4,9 +4,12 @@ from dataclasses import replace
 
 from pulumi.provider.experimental.provider import DiffResponse, PropertyDiffKind
 
+from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.kubeadm_removal import spec
 from talos_stacks.lifecycle.kubeadm_removal.spec import BACK, KubeadmRemoval
 from talos_stacks.lifecycle.provider.resources.base import Call, Resource, Values, difference
+from talos_stacks.pulumi_state import tokens
+from talos_stacks.pulumi_state.erasures import describe_unconfirmed, erasure_key, is_confirmed
 
 
 class DepartureResource(Resource):
@@ -23,6 +26,9 @@ class DepartureResource(Resource):
         from talos_stacks.lifecycle.kubeadm_removal.run import remove_kubeadm_machine
 
         removal = replace(KubeadmRemoval.of(inputs), health_checks=call.health_checks)
+        machine = removal.machine
+        if not is_confirmed(erasure_key(tokens.DEPARTURE, machine.name, machine.address)):
+            raise OperationError(describe_unconfirmed(f"{machine.name} ({machine.address})", "removed"))
         await remove_kubeadm_machine(removal, call.credentials, call.report, call.cloud)
         return {}
 

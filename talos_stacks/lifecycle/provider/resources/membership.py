@@ -7,12 +7,15 @@ from typing import Any
 from pulumi.provider.experimental.provider import DiffResponse, PropertyDiffKind
 
 from talos_stacks import progress
+from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.spec import HOLD
 from talos_stacks.lifecycle.node_removal import spec
 from talos_stacks.lifecycle.node_removal.queue import RetirementQueue
 from talos_stacks.lifecycle.node_removal.spec import Membership
 from talos_stacks.lifecycle.provider.resources.base import Call, Resource, Values, difference
 from talos_stacks.machine_identity import Roster
+from talos_stacks.pulumi_state import tokens
+from talos_stacks.pulumi_state.erasures import describe_unconfirmed, erasure_key, is_confirmed
 
 
 class MembershipResource(Resource):
@@ -71,6 +74,8 @@ class MembershipResource(Resource):
         membership = replace(membership, roster=(call.roster | stored).only([name]))
         if self._node_at.get(membership.machine.address, name) != name:
             await remove_old_name(membership, call.credentials, call.report)
+        elif not is_confirmed(erasure_key(tokens.MEMBERSHIP, name, membership.machine.address)):
+            raise OperationError(describe_unconfirmed(f"{name} ({membership.machine.address})", "reset"))
         elif name in self._retiring:
             async with self._retirements.slot(name, self._retiring, partial(is_up, membership, call.credentials)):
                 await remove_node(membership, call.credentials, call.report)

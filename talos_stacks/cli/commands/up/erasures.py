@@ -1,0 +1,90 @@
+"""List the machines and volumes that an update erases, as the state has them."""
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+
+from talos_stacks.cli.commands.preview.pulumi_preview import Step
+from talos_stacks.cli.output.terminal import colorize
+from talos_stacks.findings import join_names
+from talos_stacks.pulumi_state import StateIndex, StateResource, tokens
+from talos_stacks.pulumi_state.erasures import erasure_key, has_storage, storage_key
+
+_DELETING_OPS = frozenset({"delete", "replace", "delete-replaced", "create-replacement"})
+"""The last two are the last step of a replacement if the preview has ``--show-replacement-steps``."""
+
+
+@dataclass(frozen=True, order=True)
+class Erasure:
+    """One machine or volume that loses its data."""
+
+    node: str
+    description: str
+    key: str
+    """Identifies it to the program and the provider."""
+
+
+def find_erasures(steps: Sequence[Step], state: StateIndex) -> list[Erasure]:
+    """Return what the steps of a preview erase, sorted by node."""
+    addresses = {name: item.input("address") for name, item in state.recorded(tokens.MEMBERSHIP).items()}
+    deleted = [step.resource for step in steps if step.resource and step.op in _DELETING_OPS]
+    deleted += [resource for resource in state if resource.is_superseded]  # a preview has no step for these
+    erasures = {*_reset_machines(steps), *_kubeadm_machines(steps)}
+    for resource in filter(has_storage, deleted):
+        node = resource.node_name
+        description = f"{_label(node, addresses.get(node))}: {_describe_storage(resource)}"
+        erasures.add(Erasure(node, description, storage_key(resource)))
+    return sorted(erasures)
+
+
+def format_erasures(erasures: Sequence[Erasure], update: str = "This update") -> list[str]:
+    """Return the lines that end a plan."""
+    if not erasures:
+        return []
+    return [colorize(f"{update} erases:", "bold"), *(f"   {erasure.description}" for erasure in erasures)]
+
+
+def _reset_machines(steps: Sequence[Step]) -> Iterator[Erasure]:
+    memberships = [step for step in steps if (step.package, step.kind) == ("talos-lifecycle", "Membership")]
+    joining_addresses = {step.new.get("address") for step in memberships if step.op == "create"}
+    for step in memberships:
+        address = step.old.get("address")
+        is_renamed = step.op == "delete" and address in joining_addresses
+        if step.op not in _DELETING_OPS or is_renamed:
+            continue
+        action = "the machine is reset, which wipes the data on its system disk"
+        if step.old.get("stage"):
+            action = "the machine had no config at the last refresh; if it has one now, it is reset"
+        key = erasure_key(tokens.MEMBERSHIP, step.name, address)
+        yield Erasure(step.name, f"{_label(step.name, address)}: {action}", key)
+
+
+def _kubeadm_machines(steps: Sequence[Step]) -> Iterator[Erasure]:
+    for step in steps:
+        if (step.package, step.kind) == ("talos-lifecycle", "Departure") and step.op != "delete":
+            address = step.new.get("address") or step.old.get("address")
+            description = f"{_label(step.name, address)}: the kubeadm machine leaves the cluster with its local data"
+            yield Erasure(step.name, description, erasure_key(tokens.DEPARTURE, step.name, address))
+
+
+def _label(node: str, address: object) -> str:
+    return f"{node} ({address})" if address else node
+
+
+def _describe_storage(resource: StateResource) -> str:
+    if resource.is_volume:
+        size = _format_size(resource.output("size") or resource.output("sizeInGb"))
+        return f"the volume {resource.name}{size} with the ID {resource.id} is deleted"
+    return f"the VM with the ID {resource.id} is deleted, with {_describe_disks(resource)}"
+
+
+def _describe_disks(machine: StateResource) -> str:
+    """Name the disks that are part of a VM. On OpenStack and Scaleway, that is only the system disk."""
+    names = []
+    for disk in filter(None, machine.output("disks") or ()):
+        name = disk.get("serial") or disk.get("interface")
+        names.append(f"{name}{_format_size(disk.get('size'))}")
+    return f"its disks {join_names(names)}" if len(names) > 1 else "its system disk"
+
+
+def _format_size(gigabytes: object) -> str:
+    return f" ({gigabytes:.0f} GB)" if isinstance(gigabytes, int | float) else ""
