@@ -84,13 +84,20 @@ async def test_bucket_is_read_through_branches_and_overflow_pages(cluster):
     assert [record[-9000:] for record in records if record.startswith(b"\x0a\x05large")] == values
 
 
-async def test_snapshot_of_another_cluster_is_rejected_with_and_without_the_state(commands, tmp_path):
+async def test_snapshot_of_another_cluster_is_rejected_with_and_without_the_state(commands, tmp_path, monkeypatch):
+    monkeypatch.setattr("talos_stacks.cli.deployed.state.read_if_available", lambda _: None)
     other = await snapshot_of_another_cluster(tmp_path / "other")
     talosconfig = str(await commands.write_talosconfig("os:admin"))
     for credentials in ((), ("--talosconfig", talosconfig)):
         error = await rejected(commands, other, "--discard-current", "--yes", *credentials)
         assert "does not prove that it belongs to the cluster demo" in error and "add --from-other-cluster" in error
         assert f"but the cluster's are {format_cas(cas_of(commands.lab.secrets))};" in error
+
+
+async def test_old_checkout_without_a_control_plane_cannot_restore(commands, own):
+    del commands.cluster["nodes"][1:3]
+    error = await rejected(commands, own, "--discard-current", "--yes", "--lost=cp3")
+    assert "cp2 is deployed as a controlplane" in error and "cp3 is deployed" not in error
 
 
 async def test_unwritable_checkpoint_stops_the_restore_first(commands, own, monkeypatch):

@@ -20,6 +20,7 @@ from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, add_talosconfig_option
 from talos_stacks.cli.output.confirm import add_yes_option, confirm
 from talos_stacks.cli.output.terminal import print_progress, print_result, warn
+from talos_stacks.deployed.comparison import Aspect, Requirements
 from talos_stacks.health import quorum_loss
 from talos_stacks.health.polling import all_of, label
 from talos_stacks.health.quorum_loss import EtcdDataObservation, EtcdDataState
@@ -84,7 +85,7 @@ def add(parsers: Parsers) -> None:
 
 def run(options: argparse.Namespace) -> int:
     """Verify the snapshot and the quorum loss, then restore."""
-    context = load_context(options)
+    context = load_context(options, Requirements(control_planes=Aspect.ALL, cluster_name=True, besides=options.lost))
     control_planes = _remaining_control_planes(context, options.lost)
     backup = context.topology.backup
     storage = storage_for(backup, Path()) if backup else SnapshotStorage("", Path())
