@@ -7,12 +7,12 @@ import pytest
 import yaml
 
 from talos_stacks.cli.main import main
-from tests.compatibility.releases import FORMAT_1, FORMAT_2, FORMAT_3, FORMAT_4, unpack
+from tests.compatibility.releases import FORMAT_1, FORMAT_2, FORMAT_3, FORMAT_4, FORMAT_5, unpack
 
 STACKS = [
     *((FORMAT_1, stack) for stack in ("homelab", "lab", "prod")),
-    *product((FORMAT_2, FORMAT_3, FORMAT_4), ("homelab", "lab", "openstack", "prod", "staging", "takeover")),
-    (FORMAT_4, "racks"),
+    *product((FORMAT_2, FORMAT_3, FORMAT_4, FORMAT_5), ("homelab", "lab", "openstack", "prod", "staging", "takeover")),
+    *product((FORMAT_4, FORMAT_5), ("racks",)),
 ]
 
 

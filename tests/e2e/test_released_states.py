@@ -6,13 +6,18 @@ import sys
 import pytest
 import yaml
 
-from tests.compatibility.releases import FORMAT_1, FORMAT_2, FORMAT_3, FORMAT_4, RELEASES, unpack
+from tests.compatibility.releases import FORMAT_1, FORMAT_2, FORMAT_3, FORMAT_4, FORMAT_5, RELEASES, unpack
 from tests.e2e.support.rehearsal import Rehearsal, first_json, kind_and_name
 from tests.waiting import eventually
 
 pytestmark = pytest.mark.stack
 
 DISRUPTIONS = {"boot", "etcd-bootstrap", "etcd-down", "etcd-left", "installed", "reboot", "reset", "wiped"}
+
+
+def newest_in_ci(releases):
+    """Return the releases as parameters, of which all but the last are exhaustive."""
+    return [*(pytest.param(release, marks=pytest.mark.exhaustive) for release in releases[:-1]), releases[-1]]
 
 
 @pytest.fixture
@@ -57,13 +62,13 @@ def changed_resources(lab):
     return sorted(name for name in changes if not name.startswith(others))
 
 
-@pytest.mark.parametrize("release", RELEASES)
+@pytest.mark.parametrize("release", newest_in_ci(RELEASES))
 def test_up_on_a_running_cluster_disrupts_no_node(release, open_stack):
     lab, state = open_stack(release, "lab")
     lab.command(sys.executable, "-m", "tests.e2e.support.restore_machines", str(state))
     eventually(lambda: len(lab.journal("kubelet-joined")) >= 5, within=120, what="a Node for each machine")
-    assert preview(lab) == [] or release not in (FORMAT_3, FORMAT_4)
-    if release == FORMAT_4:  # Its first update made the Kubernetes resource depend on the applies.
+    assert preview(lab) == [] or release not in (FORMAT_3, FORMAT_4, FORMAT_5)
+    if release in (FORMAT_4, FORMAT_5):  # Its first update made the Kubernetes resource depend on the applies.
         assert preview(lab, "--target", "**:ConfigurationApply::lab-worker-01") == []
     before = len(lab.journal())
     lab.up()
@@ -91,11 +96,13 @@ def test_format_3_previews_without_changes(stack, open_stack):
 
 
 @pytest.mark.parametrize("stack", ["homelab", "openstack", "staging"])
-def test_format_4_previews_without_changes(stack, open_stack):
-    lab, _ = open_stack(FORMAT_4, stack)
+@pytest.mark.parametrize("release", newest_in_ci([FORMAT_4, FORMAT_5]))
+def test_later_formats_preview_without_changes(release, stack, open_stack):
+    lab, _ = open_stack(release, stack)
     assert changed_resources(lab) == []
 
 
-def test_health_checks_bmcs_and_a_raised_contract_preview_without_changes(open_stack):
-    lab, _ = open_stack(FORMAT_4, "racks")
+@pytest.mark.parametrize("release", newest_in_ci([FORMAT_4, FORMAT_5]))
+def test_health_checks_bmcs_and_a_raised_contract_preview_without_changes(release, open_stack):
+    lab, _ = open_stack(release, "racks")
     assert preview(lab) == []
