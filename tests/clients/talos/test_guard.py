@@ -39,10 +39,10 @@ def test_every_call_is_guarded_or_known_to_change_nothing():
 
 async def test_other_machine_gets_no_change(tmp_path):
     async for lab in running(tmp_path):
-        machine = await lab.in_maintenance("w2", 22)
-        await lab.apply(machine, lab.configuration("w2", "worker"))
-        await wait([(NodeRef("w2", f"{lab.network}.22"), [API_RESPONDS])], lab.credentials())
-        roster = Roster({"w1": (MachineIdentity("copy", "w1", "controlplane"),)})
+        machine = await lab.in_maintenance("cp2", 22)
+        await lab.apply(machine, lab.configuration("cp2", "controlplane"))
+        await wait([(NodeRef("cp2", f"{lab.network}.22"), [API_RESPONDS])], lab.credentials())
+        roster = Roster({"w1": (MachineIdentity("copy", "w1", "worker"),)})
         async with Client(f"{lab.network}.22", replace(lab.credentials(), roster=roster), name="w1") as client:
             assert {"reset", "reboot", "apply", "upgrade", "bootstrap"} <= guarded_methods().keys()
             for method in guarded_methods().values():
@@ -50,7 +50,7 @@ async def test_other_machine_gets_no_change(tmp_path):
                 with pytest.raises(WrongMachineError) as caught:
                     await method(client, **{name: ARGUMENTS[name] for name in names})
         assert caught.value.message.endswith(
-            "its cluster is demo, not copy, and its hostname is w2, not w1, and its type is worker, not controlplane"
+            "its cluster is demo, not copy, and its hostname is cp2, not w1, and its type is controlplane, not worker"
         )
 
 

@@ -42,7 +42,7 @@ def test_cluster_name_of_a_waived_patch_counts(tmp_path):
     patches = tmp_path / "patches"
     shutil.copytree(ROOT / "patches", patches)
     (patches / "all/70-name.yaml").write_text("cluster: {clusterName: Old_Name}\n")
-    waivers = [{"check": "managed-field", "reason": "imported"}]
+    waivers = [{"check": "topology-owned", "reason": "imported"}]
     plan = lab_plan(lambda cluster: cluster.update(waivers=waivers), patches)
     assert desired_roster(plan).identities[WORKER] == (MachineIdentity("Old_Name", WORKER, "worker"),)
     assert update_roster(plan, read_state(deployed_resources(plan))) == desired_roster(plan)
