@@ -14,7 +14,6 @@ import pulumiverse_talos as talos
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.deployed.roster import update_roster
 from talos_stacks.deployed.state import DeployedState, is_rotation_due
-from talos_stacks.health.reconfigure import confirmed_nodes
 from talos_stacks.internal_variables import CHECK_DELETION, ONLY_STATE
 from talos_stacks.lifecycle.address_move.spec import Move
 from talos_stacks.lifecycle.node.blank_machines import blank_machines
@@ -322,7 +321,7 @@ class SharedResources:
     @cached_property
     def credentials(self) -> pulumi.Output[Credentials]:
         """The os:admin credentials, for the machines of this stack only."""
-        roster = self.roster.without(confirmed_nodes())
+        roster = self.roster.for_updates()
         return self.secrets.credentials.apply(lambda credentials: replace(credentials, roster=roster))
 
 

@@ -1,8 +1,14 @@
 """Which machine a node is. An address or a certificate does not say: stacks can share both. See ADR 68."""
 
 import json
+import os
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import astuple, dataclass, field
+
+MANUAL = "docs/how-to/troubleshooting.md#another-machine"
+ACCEPT_MACHINE = "TALOS_STACKS_ACCEPT_MACHINE"
+"""The environment variable that names, separated by commas, the nodes whose machines an update may reconfigure whatever
+they report. No error suggests it, because pasting it would defeat the check."""
 
 
 @dataclass(frozen=True)
@@ -21,6 +27,11 @@ class MachineIdentity:
             yield f"its hostname is {self.hostname}, not {expected.hostname}"
         if self.role and expected.role and self.role != expected.role:
             yield f"its type is {self.role}, not {expected.role}"
+
+
+def accepted_nodes() -> list[str]:
+    """Return the nodes in ``ACCEPT_MACHINE``."""
+    return os.environ.get(ACCEPT_MACHINE, "").replace(",", " ").split()
 
 
 def is_same_host(one: str, other: str) -> bool:
@@ -62,6 +73,10 @@ class Roster:
         """Return a roster that expects nothing of these nodes."""
         identities = {name: entries for name, entries in self.identities.items() if name not in names}
         return Roster(identities, self.unclaimed)
+
+    def for_updates(self) -> "Roster":
+        """Return the roster without the nodes whose machines the user has accepted. It is never used for a reset."""
+        return self.without(accepted_nodes())
 
     def __or__(self, other: "Roster") -> "Roster":
         """Return a roster that accepts what either accepts."""

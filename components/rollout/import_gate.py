@@ -11,6 +11,7 @@ from talos_stacks.deployed.state import DeployedState
 from talos_stacks.health.identity import find_wrong_machines
 from talos_stacks.health.polling import WaitOptions, label
 from talos_stacks.lifecycle.node.blank_machines import blank_machines
+from talos_stacks.machine_identity import MANUAL, accepted_nodes
 from talos_stacks.machineconfig import NodeFacts
 from talos_stacks.migration.talos.drift import RunningNode, config_differences, image_differences
 from talos_stacks.once import Once
@@ -32,6 +33,10 @@ class ImportGate:
         # A node with one of these resources has passed the gate in an interrupted update.
         configured = (name for name, applied in state.nodes.items() if applied.resource.exists)
         known = {*blank_machines(topology, ()), *state.releases, *configured}
+        self._is_new_cluster = topology.bootstrap_given is not None
+        self._may_change = os.environ.get(CHANGE_IMPORTED) == "1" and not self._is_new_cluster
+        if self._is_new_cluster:
+            known.update(accepted_nodes())
         self._pending = {node.name: node for node in topology.nodes if node.name not in known}
         self._check_all = Once(lambda: self._check(list(self._pending.values()), is_required=False))
         hook = pulumi.ResourceHook("compare with the imported node", self._before_create)
@@ -39,7 +44,7 @@ class ImportGate:
 
     async def _before_create(self, args: pulumi.ResourceHookArgs) -> None:
         await self._check_all()
-        if _may_change() or await self._rollout.etcd_exists() is False:
+        if self._may_change or await self._rollout.etcd_exists() is False:
             return
         node = self._pending.get(args.name)
         if node and not await self._rollout.probe.wait_for_response(node):
@@ -48,10 +53,16 @@ class ImportGate:
 
     async def _check(self, nodes: Sequence[Node], *, is_required: bool) -> None:
         await self._require_identities(nodes)
-        if _may_change():
+        if self._may_change:
             return
         results = await asyncio.gather(*(self._differences(node, is_required=is_required) for node in nodes))
-        if lines := [f"{label(node)}: {line}" for node, lines in zip(nodes, results, strict=True) for line in lines]:
+        lines = [f"{label(node)}: {line}" for node, lines in zip(nodes, results, strict=True) for line in lines]
+        if lines and self._is_new_cluster:
+            title = "bootstrap.recoverFrom creates a new cluster, but these machines already run with its secrets"
+            raise pulumi.RunError(
+                "\n".join([title, *lines, f"give the nodes the addresses of blank machines ({MANUAL})"])
+            )
+        if lines:
             hint = (
                 "make the stack match the nodes (`talos-stacks diff --talosconfig FILE` shows the configs), or import"
                 " them with `talos-stacks import cluster`; to change them instead, run"
@@ -87,7 +98,3 @@ class ImportGate:
         facts, desired = NodeFacts(self._topology, node), await self._rollout.registry.configs[node.name].future()
         images = image_differences(facts, running) if self._topology.installs(node) else ()
         return [*images, *config_differences(facts, running, desired or "")]
-
-
-def _may_change() -> bool:
-    return os.environ.get(CHANGE_IMPORTED) == "1"

@@ -10,14 +10,9 @@ RECONFIGURE = "TALOS_STACKS_RECONFIGURE"
 UNVERIFIED = "claims to be in maintenance mode, but may be an impostor at the address of a configured node"
 
 
-def confirmed_nodes() -> list[str]:
-    """Return the nodes that may get their config, whatever their machines report. That permits no erasure."""
-    return os.environ.get(RECONFIGURE, "").replace(",", " ").split()
-
-
 def is_confirmed(name: str) -> bool:
     """Return whether the user has confirmed that this node is in maintenance mode."""
-    return name in confirmed_nodes()
+    return name in os.environ.get(RECONFIGURE, "").replace(",", " ").split()
 
 
 def reconfigure_hint(*names: str, stack: str = "") -> str:

@@ -60,6 +60,12 @@ def test_machines_of_a_refused_import_are_left_alone(destroying):
     assert Roster.parse(call.kwargs["environment"][DEPLOYED_ROSTER]).unclaimed == {"copy-1"}
 
 
+def test_copy_that_has_imported_the_original_cluster_gets_a_warning(destroying, checkout):
+    (checkout / "Pulumi.original.yaml").write_text((checkout / "Pulumi.lab.yaml").read_text())
+    _, err, _ = destroying([IMPORTED_SECRETS, *configured("lab-worker-01", "127.0.10.21")])
+    assert "warning" in err.lower() and "original" in err
+
+
 def test_adopted_vms_of_a_refused_import_are_not_deleted(destroying):
     vm = resource(tokens.PROXMOX_VM, "copy-1", tokens.PROXMOX_NODE, importID="pve/101")
     code, err, calls = destroying([IMPORTED_SECRETS, vm])

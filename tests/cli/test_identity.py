@@ -149,12 +149,14 @@ async def test_machine_that_resembles_a_running_node_is_not_taken_for_it(command
 
 
 async def test_node_of_an_interrupted_move_can_be_reset_and_again_in_maintenance_mode(commands, monkeypatch):
+    """It also has a new mainboard."""
+    machine = commands.lab.named("w1")
+    machine.hardware = replace(machine.hardware, uuid="uuid-of-a-new-mainboard")
     record(monkeypatch, w1={"address": f"{commands.lab.network}.29"})
     code, _, err = await commands.run("reset", "w1", "--yes")
     assert code == 0, err
     assert [event["machine"] for event in commands.lab.events("reset")] == ["w1"]
 
-    machine = commands.lab.named("w1")
     await until(lambda: machine.session and machine.session.stage == "maintenance", "maintenance mode")
     record(monkeypatch, w1={"address": f"{commands.lab.network}.21"})
     code, out, err = await commands.run("reset", "w1", "--yes")

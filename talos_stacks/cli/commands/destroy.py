@@ -14,11 +14,12 @@ from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, selected_stack
 from talos_stacks.cli.output.confirm import add_yes_option, confirm
 from talos_stacks.cli.output.terminal import print_progress
+from talos_stacks.cli.project.all_stacks import conflicts_with_other_stacks
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.deployed.roster import recorded_roster
 from talos_stacks.deployed.state import DeployedState
-from talos_stacks.findings import join_names
+from talos_stacks.findings import WARNING_PREFIX, join_names
 from talos_stacks.internal_variables import CHECK_DELETION, DEPLOYED_ROSTER, DESTROY
 from talos_stacks.lifecycle.node.direct_route import describe_missing_route, without_direct_route
 from talos_stacks.pulumi_cli.shims import with_language_host
@@ -71,6 +72,8 @@ def run(options: argparse.Namespace) -> int:
         effects += describe_leftovers(stack, topology)
     elif topology and topology.platform.kind == "bare-metal":
         _require_direct_routes(stack, topology, deployed)
+    if deployed.has_imported_secrets:  # Two stacks can then manage the same machines.
+        effects += [f"{WARNING_PREFIX}{finding}" for finding in conflicts_with_other_stacks(stack)]
     confirm(options, "\n".join(effects), stack.name)
     if tuple(StateIndex(backend.decrypted_resources(stack))) != tuple(resources):
         raise CliError(f"nothing was destroyed, because the state of {stack.name} has changed; run this command again")
@@ -137,11 +140,14 @@ def _require_deletable(stack: StackFile) -> None:
 
 def _describe_effects(stack: StackFile, resources: StateIndex, deployed: DeployedState) -> Iterator[str]:
     """Describe what is in the state, which is what Pulumi deletes, whatever the stack file says."""
-    erased, kept = [], []
+    erased: list[str] = []
+    kept: list[str] = []
     for name in sorted({*deployed.locations, *deployed.machines}):
         label = f"{name} ({deployed.locations[name]})" if name in deployed.locations else name
-        is_kept = name in deployed.unclaimed and name not in deployed.machines
-        (kept if is_kept else erased).append(label)
+        if name in deployed.unclaimed and name not in deployed.machines:
+            kept.append(label)
+        else:
+            erased.append(label)
     if cluster := resources.only(tokens.CLUSTER):
         nodes = f", with all data on its nodes: {', '.join(erased)}" if erased else "; it has no machine to erase"
         yield f"{deployed.cluster_name or cluster.name} will be destroyed{nodes}"

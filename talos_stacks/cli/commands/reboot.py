@@ -39,7 +39,6 @@ def add(parsers: Parsers) -> None:
     parser.add_argument("--all", action="store_true", help="reboot every node")
     add_stack_option(parser, SINGLE_STACK)
     add_yes_option(parser)
-    parser.set_defaults(talosconfig=None)  # Only the Pulumi backend knows whether an update runs.
 
 
 def run(options: argparse.Namespace) -> int:

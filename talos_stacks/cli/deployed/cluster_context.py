@@ -2,7 +2,7 @@
 
 import argparse
 import asyncio
-from collections.abc import Callable, Coroutine, Iterator, Sequence
+from collections.abc import Callable, Coroutine, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field, replace
 from ipaddress import ip_address
@@ -47,6 +47,8 @@ class ClusterContext:
     requirements: Requirements = field(default_factory=Requirements)
     arrived: frozenset[str] = frozenset()
     """The nodes that run at their address in the stack file, although the state lacks that move or that node."""
+    deployed_name: str = ""
+    """The cluster's name in the state, if the files give it another one."""
 
     @classmethod
     def of(cls, stack: StackFile, topology: Topology, identity: DeployedState | Credentials) -> "ClusterContext":
@@ -54,6 +56,11 @@ class ClusterContext:
         if isinstance(identity, Credentials):
             return cls(stack, topology, identity, None)
         return cls(stack, topology, accepted_credentials(topology.nodes, identity), identity)
+
+    @property
+    def name(self) -> str:
+        """The name of the deployed cluster."""
+        return self.deployed_name or self.topology.name
 
     @property
     def members(self) -> tuple[NodeRef, ...]:
@@ -83,12 +90,18 @@ class ClusterContext:
         """Raise CliError unless the targets and the control planes are the machines that the stack expects."""
         if not self.requirements.identity:
             return
-        lost = self.requirements.besides
-        control_planes = [member for member in self.members if member.name not in lost]
-        workers = []
+        requirements = self.requirements
+        control_planes = [member for member in self.members if member.name not in requirements.besides]
+        workers: list[NodeRef] = []
         for node in (*self.topology.nodes, *self.topology.retiring):
-            if node.name in self.requirements.targets and NodeRef.of(node) not in control_planes:
-                (control_planes if node.is_controlplane else workers).append(NodeRef.of(node))
+            # A command that requires the control planes of the stack file to be the deployed ones uses all of them.
+            is_used = node.name in requirements.targets or (node.is_controlplane and requirements.control_planes)
+            if not is_used or node.name in requirements.besides:
+                continue
+            if not node.is_controlplane:
+                workers.append(NodeRef.of(node))
+            elif NodeRef.of(node) not in control_planes:
+                control_planes.append(NodeRef.of(node))
         with ThreadPoolExecutor() as executor:  # The caller may run in an event loop.
             found = executor.submit(run_async, lambda: find_wrong_machines(control_planes, workers, self.credentials))
         if problems := found.result():
@@ -100,7 +113,7 @@ def load_context(options: argparse.Namespace, requirements: Requirements | None 
     stack = selected_stack(options)
     topology = load_topology(stack)
     deployed: DeployedState | None
-    if options.talosconfig:
+    if getattr(options, "talosconfig", None):
         credentials = running_configs.read_talosconfig(options.talosconfig)
         deployed = state.read_if_available(stack)
         if deployed and not _is_issued_by(credentials, deployed):
@@ -151,7 +164,12 @@ def _compare_with_state(context: ClusterContext, deployed: DeployedState) -> Clu
         addresses = [ip_address(address) for address in deployed.locations.values() if address]
         use_routes(topology, addresses, [member.address for member in context.members])
     arrived = run_async(lambda: _find_arrived(context, deployed))
-    problems = list(_name_problems(context, deployed)) if requirements.cluster_name else []
+    name = _other_cluster_name(context, deployed)
+    problems = []
+    if name and requirements.cluster_name:
+        problems.append(
+            f"the cluster has the name {topology.name} in the stack file, but is deployed as {name}; restore {name}"
+        )
     for difference in differences:
         has_moved = difference.aspect is Aspect.ADDRESS and difference.node in arrived
         if requirements.rejects(difference) and not has_moved:
@@ -159,7 +177,7 @@ def _compare_with_state(context: ClusterContext, deployed: DeployedState) -> Clu
     if problems:
         title = f"nothing was changed, because {context.stack.path.name} differs from what is deployed:"
         raise CliError("\n  ".join([title, *problems]))
-    return replace(context, arrived=frozenset(arrived))
+    return replace(context, arrived=frozenset(arrived), deployed_name=name)
 
 
 async def _find_arrived(context: ClusterContext, deployed: DeployedState) -> set[str]:
@@ -177,15 +195,14 @@ async def _find_arrived(context: ClusterContext, deployed: DeployedState) -> set
     return at_new_address - await find_proven(recorded, context.credentials)
 
 
-def _name_problems(context: ClusterContext, deployed: DeployedState) -> Iterator[str]:
-    """A patch of an imported stack can set another cluster name than the stack file."""
+def _other_cluster_name(context: ClusterContext, deployed: DeployedState) -> str:
+    """Return the deployed name unless the files have it. A patch of an imported stack can set it too."""
     recorded = _cluster_names(context.credentials.roster.only(deployed.nodes))
-    name = context.topology.name
-    if not recorded or name in recorded:
-        return
-    if recorded.isdisjoint(_cluster_names(_desired_machines(context.stack, context.topology))):
-        old = min(recorded)
-        yield f"the cluster has the name {name} in the stack file, but is deployed as {old}; restore {old}"
+    if not recorded or context.topology.name in recorded:
+        return ""
+    if recorded & _cluster_names(_desired_machines(context.stack, context.topology)):
+        return ""
+    return min(recorded)
 
 
 def _cluster_names(roster: Roster) -> set[str]:

@@ -6,6 +6,8 @@ from collections.abc import Iterator
 
 from grpclib.const import Status
 
+from talos_stacks.machine_identity import MANUAL
+
 Code = Status  # gRPC status codes
 
 NO_RESPONSE = frozenset({Code.UNAVAILABLE, Code.DEADLINE_EXCEEDED})
@@ -62,7 +64,7 @@ class WrongMachineError(TalosError):
 
     def __init__(self, node: str, contradictions: list[str]) -> None:
         message = f"this is another machine, so it is left alone: {', and '.join(contradictions)}"
-        hint = "check the address, the stack and the credentials (docs/how-to/troubleshooting.md#another-machine)"
+        hint = f"check the address, the stack and the credentials ({MANUAL})"
         super().__init__(node, Code.INVALID_ARGUMENT, message, hint=hint)
 
     def __str__(self) -> str:

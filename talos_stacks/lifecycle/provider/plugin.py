@@ -162,7 +162,6 @@ class Plugin(Provider):
     def _load_credentials(self) -> Any:
         from talos_stacks.clients.talos import Credentials
         from talos_stacks.clients.talos.kubeadm import KubeadmCredentials
-        from talos_stacks.health.reconfigure import confirmed_nodes
 
         missing = [name for name in _CREDENTIALS if name not in self._credentials]
         if missing:
@@ -170,7 +169,7 @@ class Plugin(Provider):
         encoded = {name: value.encode() for name, value in self._credentials.items()}
         kubeadm = [encoded[name] for name in _KUBEADM if name in encoded]
         access = KubeadmCredentials.of(*kubeadm) if kubeadm else None
-        roster = self._roster.without(confirmed_nodes())
+        roster = self._roster.for_updates()
         return Credentials(encoded["ca"], encoded["crt"], encoded["key"], kubeadm=access, roster=roster)
 
     async def _interruptible(self, work: Coroutine[Any, Any, T]) -> T:

@@ -88,6 +88,13 @@ def test_identity_is_read_from_every_config_format(config, expected):
     assert decode.machine_identity(config) == MachineIdentity(*expected)
 
 
+def test_accepted_machine_may_be_updated(monkeypatch):
+    roster, other = Roster(dict.fromkeys(("w1", "w2"), (MachineIdentity("mine"),))), MachineIdentity("other")
+    monkeypatch.setenv("TALOS_STACKS_RECONFIGURE", "w2")
+    monkeypatch.setenv("TALOS_STACKS_ACCEPT_MACHINE", "w1")
+    assert [name for name in ("w1", "w2") if roster.for_updates().contradictions(name, other)] == ["w2"]
+
+
 def test_roster_accepts_any_identity_of_a_node_and_survives_the_state():
     old, new = MachineIdentity("old", "w1", "worker"), MachineIdentity("new", "w1", "worker")
     roster = Roster.parse((Roster({"w1": (old,)}, frozenset({"w2"})) | Roster({"w1": (new,), "w2": ()})).text)

@@ -1,7 +1,6 @@
 """`talos-stacks etcd defragment`: reclaim free space in the etcd database, one member at a time."""
 
 import argparse
-from contextlib import nullcontext
 
 from talos_stacks.cli.commands.etcd.disarm import clear_alarms, report_with_alarms
 from talos_stacks.cli.deployed.cluster_context import ClusterContext, load_context, run_async
@@ -41,7 +40,7 @@ def run(options: argparse.Namespace) -> int:
     context = load_context(options)
     # While etcd is full, no update makes progress, and the lock of a failed one must not delay the repair.
     is_full = _is_full(run_async(lambda: _inspect(context)))
-    with nullcontext() if is_full else CommandLock(context).held():
+    with CommandLock(context, is_optional=is_full).held():
         run_async(lambda: _defragment(context, disarm=options.disarm))
     return 0
 

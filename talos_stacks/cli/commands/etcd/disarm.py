@@ -32,7 +32,7 @@ def run(options: argparse.Namespace) -> int:
     context = load_context(options)
     overview = run_async(lambda: report_with_alarms(context))
     if damage := [overview.describe(alarm) for alarm in overview.damage]:
-        confirm(options, "\n".join([*damage, f"clearing a {CORRUPT} alarm repairs nothing"]), context.topology.name)
+        confirm(options, "\n".join([*damage, f"clearing a {CORRUPT} alarm repairs nothing"]), context.name)
         if set(run_async(lambda: report_with_alarms(context)).damage) - set(overview.damage):
             raise CliError(f"no alarm was cleared, because etcd has raised another {CORRUPT} alarm since the question")
     run_async(lambda: clear_alarms(context, overview))

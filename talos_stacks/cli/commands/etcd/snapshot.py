@@ -16,6 +16,8 @@ from talos_stacks.cli.options import (
     add_talosconfig_option,
 )
 from talos_stacks.cli.output.terminal import print_json, print_result, warn
+from talos_stacks.clients.talos.pool import has_talos
+from talos_stacks.deployed.comparison import Requirements
 from talos_stacks.lifecycle.snapshots.copy import copy_database
 from talos_stacks.lifecycle.snapshots.create import StoredSnapshot, snapshot_name, take_snapshot
 from talos_stacks.lifecycle.snapshots.errors import NoHealthyVoterError
@@ -53,15 +55,16 @@ def run(options: argparse.Namespace) -> int:
     """Take the snapshot and print where it was saved."""
     if options.out and options.out.exists() and not options.force:
         raise CliError(f"{options.out} already exists; choose another file, or overwrite it with --force")
-    context = load_context(options)
+    context = load_context(options, Requirements(targets=[options.copy_from] if options.copy_from else []))
     backup = _backup_settings(context)
-    storage, name = storage_for(backup, context.stack.folder), snapshot_name(context.topology.name)
+    storage, name = storage_for(backup, context.stack.folder), snapshot_name(context.name)
     if options.out:
         storage, name = SnapshotStorage(str(options.out.parent), Path()), options.out.name
     if options.copy_from:
         take = partial(copy_database, find_node(context.topology, options.copy_from))
     else:
-        take = partial(take_snapshot, context.topology.name, context.topology.controlplanes)
+        members = [member for member in context.members if has_talos(member)]
+        take = partial(take_snapshot, context.name, members)
 
     async def store() -> StoredSnapshot:
         try:

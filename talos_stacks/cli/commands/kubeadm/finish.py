@@ -11,8 +11,7 @@ from talos_stacks.cli.commands.kubeadm.cleanup import MigrationProgress, clean_u
 from talos_stacks.cli.commands.kubeadm.key_copies import find_key_copies
 from talos_stacks.cli.commands.preview.pulumi_preview import run_preview
 from talos_stacks.cli.commands.rotate_ca import rotate
-from talos_stacks.cli.deployed import state
-from talos_stacks.cli.deployed.cluster_context import ClusterContext, accepted_credentials, load_topology, run_async
+from talos_stacks.cli.deployed.cluster_context import ClusterContext, load_context, run_async
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import (
     SINGLE_STACK,
@@ -20,10 +19,10 @@ from talos_stacks.cli.options import (
     add_command,
     add_output_option,
     add_stack_option,
-    selected_stack,
 )
 from talos_stacks.cli.output.terminal import colorize, print_json, print_progress, print_result, stdout_to_stderr
 from talos_stacks.cli.project.stackfile import StackFile
+from talos_stacks.deployed.comparison import Aspect, Requirements
 from talos_stacks.deprecated.json_keys import with_deprecated_keys
 from talos_stacks.lifecycle.rotation import spec as rotation_spec
 from talos_stacks.migration.kubeadm.leftovers import ADMINISTRATORS
@@ -95,9 +94,7 @@ def run(options: argparse.Namespace) -> int:
 
 
 def _inspect(options: argparse.Namespace) -> tuple[ClusterContext, MigrationProgress]:
-    stack = selected_stack(options)
-    topology, stack_state = load_topology(stack), state.read(stack)
-    context = ClusterContext(stack, topology, accepted_credentials(topology.nodes, stack_state), stack_state)
+    context = load_context(options, Requirements(control_planes=Aspect.ALL, cluster_name=True))
     return context, run_async(lambda: inspect_migration(context))
 
 

@@ -19,7 +19,7 @@ def uncordon(target: PulumiStack) -> list[str]:
 
     lines: list[str] = []
     try:
-        context = load_context(argparse.Namespace(stack=target.short_name, project=target.folder, talosconfig=None))
+        context = load_context(argparse.Namespace(stack=target.short_name, project=target.folder))
         addresses = {str(node.address) for node in (*context.topology.nodes, *context.topology.retiring)}
         addresses.update(context.state.locations.values() if context.state else ())
         arguments = addresses, context.members, context.credentials, lines.append, Occasion.RECOVERY

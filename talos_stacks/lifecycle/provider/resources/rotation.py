@@ -18,7 +18,6 @@ class RotationResource(Resource):
 
     async def update(self, state: Values, inputs: Values, call: Call) -> Values:
         """Run the remaining steps of the rotation."""
-        from talos_stacks.health.reconfigure import confirmed_nodes
         from talos_stacks.lifecycle.rotation.ca import rotate
         from talos_stacks.lifecycle.rotation.generate import CaHistory
 
@@ -27,7 +26,7 @@ class RotationResource(Resource):
             leaving = {node["node"] for node in (*inputs["controlPlanes"], *inputs["workers"]) if node["leaves"]}
             tokens = inputs.get("tokens") or ()  # absent in states from before token rotation existed
             timeout = float(inputs["timeout"])
-            roster = call.roster.without(confirmed_nodes())
+            roster = call.roster.for_updates()
             history = CaHistory.of(inputs)
             await rotate(history, tokens, control_planes, workers, timeout, call.report, leaving=leaving, roster=roster)
         return {}
