@@ -217,7 +217,7 @@ async def read_previous(plan: Plan, readers: StateReaders) -> Previous:
     await readers.bring_up.urn.future()
     resources = readers.state.resources
     state = StateIndex(resources)
-    deployed = DeployedState.of(StateIndex(readers.bring_up_state.resources), state)
+    deployed = DeployedState.of(StateIndex(readers.bring_up_state.resources), state).with_import_of(plan.topology)
     # After a rename, the cluster has no state. The applied configurations do, and they depend on the secrets.
     source = None if readers.state.has_secrets or deployed.nodes else plan.secrets_source
     return Previous(resources, deployed, state.machines, source, readers.renewal.has_renewed)

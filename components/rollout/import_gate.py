@@ -59,9 +59,8 @@ class ImportGate:
         lines = [f"{label(node)}: {line}" for node, lines in zip(nodes, results, strict=True) for line in lines]
         if lines and self._is_new_cluster:
             title = "bootstrap.recoverFrom creates a new cluster, but these machines already run with its secrets"
-            raise pulumi.RunError(
-                "\n".join([title, *lines, f"give the nodes the addresses of blank machines ({MANUAL})"])
-            )
+            hint = f"give the nodes the addresses of blank machines ({MANUAL})"
+            raise pulumi.RunError("\n".join([title, *lines, hint]))
         if lines:
             hint = (
                 "make the stack match the nodes (`talos-stacks diff --talosconfig FILE` shows the configs), or import"

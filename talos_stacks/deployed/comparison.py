@@ -77,7 +77,7 @@ def _compare_node(node: Node, state: DeployedState, owner: str) -> Iterator[Diff
     address = state.locations.get(name)
     role = state.role_of(name)
     is_control_plane = node.is_controlplane or role == "controlplane"
-    if role and role != node.role:
+    if role and role != node.machine_type:
         message = f"{name} has the role {node.role} in the stack file, but is deployed as a {role}; restore its role"
         yield Difference(Aspect.ROLE, name, is_control_plane, message)
     if address and address != str(node.address):

@@ -45,7 +45,7 @@ def _renamed_workers(plan: Plan, state: DeployedState, recorded: Roster) -> Rost
 
 def _applied_identity(applied: AppliedConfig, name: str, cluster: str) -> MachineIdentity:
     if f"clusterName: {cluster}\n" in applied.text and f"hostname: {name}\n" in applied.text:
-        return MachineIdentity(cluster, name, "controlplane" if applied.is_controlplane else "worker")
+        return MachineIdentity(cluster, name, applied.machine_type)
     return decode.machine_identity(applied.text)
 
 
@@ -55,7 +55,7 @@ def _desired_identity(plan: Plan, node: Node) -> MachineIdentity:
         final = build_shared_config(plan.topology, node, patches)
         if isinstance(final, FinalConfig):
             return decode.machine_identity(final.text)
-    return MachineIdentity(plan.topology.name, node.name, node.role)
+    return MachineIdentity(plan.topology.name, node.name, node.machine_type)
 
 
 def _may_set_identity(patches: Iterable[Patch]) -> bool:

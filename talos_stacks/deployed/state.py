@@ -2,7 +2,7 @@
 
 import re
 from collections.abc import Mapping, Sequence, Set
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import cached_property
 from typing import Any
 
@@ -24,7 +24,7 @@ from talos_stacks.pulumi_state import DeployedCluster, StateIndex, StateResource
 from talos_stacks.topology import Node, Topology
 
 _NO_RESOURCE = StateResource.of({})
-_CONTROL_PLANE = re.compile(r"^machine:\n    type: controlplane$", re.MULTILINE)
+_MACHINE_TYPE = re.compile(r"^machine:\n    type: (\w+)$", re.MULTILINE)
 
 
 @dataclass(frozen=True)
@@ -54,9 +54,15 @@ class AppliedConfig:
         return urn_name(self.urn)
 
     @property
+    def machine_type(self) -> str:
+        """The machine type in the config."""
+        match = _MACHINE_TYPE.search(self.text)
+        return match[1] if match else ""
+
+    @property
     def is_controlplane(self) -> bool:
         """Whether the node was configured as a control plane."""
-        return bool(_CONTROL_PLANE.search(self.text))
+        return self.machine_type == "controlplane"
 
     @cached_property
     def configuration(self) -> Configuration:
@@ -131,7 +137,10 @@ class DeployedState(DeployedCluster):
     member_roles: Mapping[str, str] = field(default_factory=dict)
     """The machine type in each Membership."""
     has_imported_secrets: bool = False
-    """Whether the machine secrets were imported, so that machines of another stack may accept them too."""
+    """Whether the machine secrets were imported, so that machines of another stack may accept them too.
+
+    Pulumi keeps an import ID only until the next update, so `with_import_of` adds what the stack file says.
+    """
     creation_errors: Mapping[str, str] = field(default_factory=dict)
     """For each node that has a VM, the provider's error if the creation of that VM failed."""
     secrets: DeployedSecrets | None = field(default=None, repr=False)
@@ -183,6 +192,10 @@ class DeployedState(DeployedCluster):
     def read(self, args: Any) -> None:
         """Fill an empty instance in a state migration. Only the deprecated ``BringUp`` needs this; use `of`."""
         vars(self).update(vars(self.of(StateIndex(args.old_state))))
+
+    def with_import_of(self, topology: Topology) -> "DeployedState":
+        """Return this state, with imported secrets if the stack file imports them."""
+        return replace(self, has_imported_secrets=self.has_imported_secrets or bool(topology.secrets.import_from))
 
     @property
     def bundle(self) -> Bundle:
@@ -244,11 +257,9 @@ class DeployedState(DeployedCluster):
         return {**self.member_addresses, **self.addresses}
 
     def role_of(self, name: str) -> str:
-        """Return the role that a node was installed with, or "" if that is unknown."""
+        """Return the machine type that a node was installed with, or "" if that is unknown."""
         applied = self.nodes.get(name)
-        if applied is None or not applied.text:
-            return self.member_roles.get(name, "")
-        return "controlplane" if applied.is_controlplane else "worker"
+        return (applied.machine_type if applied else "") or self.member_roles.get(name, "")
 
     @property
     def ca_certificates(self) -> frozenset[str]:

@@ -3,6 +3,7 @@
 from unittest.mock import Mock
 
 import pytest
+import yaml
 
 from talos_stacks.cli.commands import destroy
 from talos_stacks.internal_variables import DEPLOYED_ROSTER
@@ -50,7 +51,7 @@ def test_question_names_the_nodes_of_the_state_and_the_provider_gets_their_ident
     assert code == 0
     assert "real will be destroyed, with all data on its nodes: joining (127.0.10.98), newer (127.0.10.99)" in err
     roster = Roster.parse(call.kwargs["environment"][DEPLOYED_ROSTER])
-    assert roster == Roster({"newer": (MachineIdentity("real", "newer", "worker"),)})
+    assert roster == Roster({name: (MachineIdentity("real", name, "worker"),) for name in ("newer", "joining")})
 
 
 def test_machines_of_a_refused_import_are_left_alone(destroying):
@@ -60,6 +61,15 @@ def test_machines_of_a_refused_import_are_left_alone(destroying):
     assert Roster.parse(call.kwargs["environment"][DEPLOYED_ROSTER]).unclaimed == {"copy-1"}
 
 
+def test_import_is_recognized_after_pulumi_has_dropped_its_id(destroying, checkout):
+    file = checkout / "Pulumi.lab.yaml"
+    content = yaml.safe_load(file.read_text())
+    content["config"]["talos-stacks:cluster"]["secrets"] = {"importFrom": "secrets.yaml"}
+    file.write_text(yaml.safe_dump(content))
+    _, err, _ = destroying([resource(tokens.SECRETS, "machine-secrets"), membership("copy-1", "127.0.10.11")])
+    assert "it has no machine to erase" in err
+
+
 def test_copy_that_has_imported_the_original_cluster_gets_a_warning(destroying, checkout):
     (checkout / "Pulumi.original.yaml").write_text((checkout / "Pulumi.lab.yaml").read_text())
     _, err, _ = destroying([IMPORTED_SECRETS, *configured("lab-worker-01", "127.0.10.21")])
@@ -67,7 +77,7 @@ def test_copy_that_has_imported_the_original_cluster_gets_a_warning(destroying, 
 
 
 def test_adopted_vms_of_a_refused_import_are_not_deleted(destroying):
-    vm = resource(tokens.PROXMOX_VM, "copy-1", tokens.PROXMOX_NODE, importID="pve/101")
+    vm = resource(tokens.PROXMOX_VM, "copy-1", tokens.PROXMOX_NODE, protect=True)
     code, err, calls = destroying([IMPORTED_SECRETS, vm])
     assert (code, calls) == (1, []) and "has adopted the VMs of copy-1, but its import is unfinished" in err
 

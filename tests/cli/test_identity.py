@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from talos_stacks.cli.deployed import state
-from talos_stacks.health.conditions import API_RESPONDS
+from talos_stacks.health.conditions import API_RESPONDS, INSTALLED
 from talos_stacks.health.polling import wait
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.machinery import client_certificate, generate_secrets, talosconfig
@@ -142,7 +142,7 @@ async def test_machine_that_resembles_a_running_node_is_not_taken_for_it(command
     lab = commands.lab
     clone = await lab.in_maintenance("clone", 31)
     await lab.apply(clone, lab.configuration("w1", "worker"))
-    await wait([(NodeRef("w1", f"{lab.network}.31"), [API_RESPONDS])], lab.credentials())
+    await wait([(NodeRef("w1", f"{lab.network}.31"), [API_RESPONDS, INSTALLED])], lab.credentials())
     entry(commands, "w1")["address"] = f"{lab.network}.31"
     assert f"but is deployed at {lab.network}.21" in await rejected(commands, "reset", "w1", "--yes")
     await clone.power_off()

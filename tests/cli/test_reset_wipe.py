@@ -70,10 +70,11 @@ async def test_control_plane_leaves_etcd_before_reset(commands: Commands) -> Non
     assert not commands.lab.events("violation")
 
 
-async def test_wiping_one_of_two_control_planes_needs_accept_quorum_loss(commands: Commands) -> None:
+async def test_wiping_one_of_two_control_planes_needs_accept_quorum_loss(commands: Commands, monkeypatch) -> None:
     """The third control plane is in maintenance mode since the previous test."""
     add_data_disk(commands.lab.named("cp2"))
     commands.cluster["nodes"].pop(2)
+    commands.patch_state(monkeypatch)
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(
             "talos_stacks.lifecycle.node.kubernetes_node.nodes.cordon", None

@@ -22,6 +22,7 @@ from talos_stacks.deployed.state import DeployedState
 from talos_stacks.findings import WARNING_PREFIX, join_names
 from talos_stacks.internal_variables import CHECK_DELETION, DEPLOYED_ROSTER, DESTROY
 from talos_stacks.lifecycle.node.direct_route import describe_missing_route, without_direct_route
+from talos_stacks.machine_identity import MachineIdentity, Roster
 from talos_stacks.pulumi_cli.shims import with_language_host
 from talos_stacks.pulumi_cli.stack import PulumiStack, combined_output
 from talos_stacks.pulumi_state import StateIndex, tokens
@@ -65,7 +66,9 @@ def run(options: argparse.Namespace) -> int:
         raise CliError(_SHARED_ETCD.format(evidence="the stack file has `kubeadm`"))
     resources = StateIndex(backend.decrypted_resources(stack))
     deployed = DeployedState.of(resources.cluster)
-    _require_own_cluster(stack, resources, deployed)
+    if topology:
+        deployed = deployed.with_import_of(topology)
+    _require_own_cluster(stack, topology, resources, deployed)
     effects = list(_describe_effects(stack, resources, deployed))
     if topology and resources.machines:
         _require_deletable(stack)
@@ -87,25 +90,41 @@ def run(options: argparse.Namespace) -> int:
         "--skip-preview",
         "--non-interactive",
     )
-    roster = recorded_roster(deployed, topology.name if topology else "")
+    roster = _expected_machines(resources, deployed)
     pulumi.run(stack, *arguments, environment={DESTROY: stack.name, DEPLOYED_ROSTER: roster.text})
     return 0
 
 
-def _require_own_cluster(stack: StackFile, resources: StateIndex, deployed: DeployedState) -> None:
+def _require_own_cluster(
+    stack: StackFile, topology: Topology | None, resources: StateIndex, deployed: DeployedState
+) -> None:
     """Raise CliError if destroying the stack could harm machines that it does not manage."""
     if remaining := deployed.remaining_kubeadm_control_planes:
         evidence = f"the state of {stack.name} has an unfinished migration of {join_names(remaining)}"
         raise CliError(_SHARED_ETCD.format(evidence=evidence))
     if not deployed.is_import_unfinished:
         return
-    machines = resources.cluster.machines
-    if adopted := [name for name, machine in machines.items() if machine.is_imported and name not in deployed.nodes]:
+    # An earlier release lifted the protection of an adopted VM in the next update, even if that was rejected too.
+    to_adopt = {node.name for node in topology.nodes if getattr(node, "adopt", None)} if topology else set()
+    adopted = []
+    for name, machine in resources.cluster.machines.items():
+        if name not in deployed.nodes and (machine.is_protected or name in to_adopt):
+            adopted.append(name)
+    if adopted:
         raise CliError(
             f"nothing was destroyed: {stack.name} has adopted the VMs of {join_names(adopted)}, but its import is"
             " unfinished, so they may belong to another stack. To forget the stack and keep everything on the platform,"
             f" run `talos-stacks pulumi stack rm {stack.name} --force --preserve-config`"
         )
+
+
+def _expected_machines(resources: StateIndex, deployed: DeployedState) -> Roster:
+    """An interrupted update may have configured a node that has only its Membership in the state."""
+    component = resources.only(tokens.CLUSTER)
+    cluster = deployed.cluster_name or (component.name if component else "")
+    unrecorded = deployed.memberships - deployed.nodes.keys()
+    identities = {name: (MachineIdentity(cluster, name, deployed.role_of(name)),) for name in unrecorded}
+    return recorded_roster(deployed, cluster) | Roster(identities)
 
 
 def _require_direct_routes(stack: StackFile, topology: Topology, deployed: DeployedState) -> None:

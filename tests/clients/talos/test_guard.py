@@ -9,7 +9,7 @@ import pytest
 from talos_stacks.clients.talos import Client, Code, TalosError, decode
 from talos_stacks.clients.talos.errors import WrongMachineError
 from talos_stacks.clients.talos.guard import Guard
-from talos_stacks.health.conditions import API_RESPONDS
+from talos_stacks.health.conditions import API_RESPONDS, INSTALLED
 from talos_stacks.health.polling import wait
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.machine_identity import MachineIdentity, Roster
@@ -41,7 +41,7 @@ async def test_other_machine_gets_no_change(tmp_path):
     async for lab in running(tmp_path):
         machine = await lab.in_maintenance("cp2", 22)
         await lab.apply(machine, lab.configuration("cp2", "controlplane"))
-        await wait([(NodeRef("cp2", f"{lab.network}.22"), [API_RESPONDS])], lab.credentials())
+        await wait([(NodeRef("cp2", f"{lab.network}.22"), [API_RESPONDS, INSTALLED])], lab.credentials())
         roster = Roster({"w1": (MachineIdentity("copy", "w1", "worker"),)})
         async with Client(f"{lab.network}.22", replace(lab.credentials(), roster=roster), name="w1") as client:
             assert {"reset", "reboot", "apply", "upgrade", "bootstrap"} <= guarded_methods().keys()

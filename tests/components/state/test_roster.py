@@ -3,6 +3,7 @@
 import shutil
 
 from talos_stacks.clients.talos import decode
+from talos_stacks.deployed.comparison import compare
 from talos_stacks.deployed.roster import desired_roster, update_roster
 from talos_stacks.machine_identity import MachineIdentity
 from tests.components.changes.support import ROOT, change_of, deployed_resources, edit_node, lab_plan, read_state
@@ -19,6 +20,12 @@ def test_unchanged_node_has_the_identity_in_its_config():
     change = change_of()
     identities = update_roster(change.plan, change.state).identities
     assert identities == {name: (decode.machine_identity(node.text),) for name, node in change.state.nodes.items()}
+
+
+def test_role_of_the_stack_file_counts_as_its_machine_type():
+    change = change_of(lambda cluster: (cluster.update(roles={"gpu": {}}), cluster["nodes"][4].update(role="gpu")))
+    assert update_roster(change.plan, change.state).identities[WORKER] == (MachineIdentity("lab", WORKER, "worker"),)
+    assert list(compare(change.topology, change.state)) == []
 
 
 def test_renamed_cluster_and_renamed_worker_accept_both_names():
