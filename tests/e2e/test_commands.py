@@ -152,7 +152,7 @@ def test_rejected_preview_lists_errors_in_markdown(lab: Rehearsal) -> None:
 def test_exported_configs_match_nodes_and_work_without_the_stack(lab: Rehearsal, tmp_path: Path) -> None:
     out = tmp_path / "files"
     result = run_cli(lab, "export", "--out", str(out))
-    assert result.returncode == 0, result.stderr
+    assert result.returncode == 0 and "not deployed" not in result.stderr, result.stderr
     assert {oct(path.stat().st_mode)[-3:] for path in out.rglob("*") if path.is_file()} == {"600"}
     talosconfig = (out / "talosconfig").read_text()
     configs = {node["address"]: (out / f"machines/{node['name']}.yaml").read_text() for node in lab.topology["nodes"]}

@@ -76,7 +76,7 @@ def test_preview_rejects_wrong_key_and_wrong_file(new: Rehearsal, snapshot: Path
 
 def test_new_cluster_has_every_key_and_is_restored_only_once(new: Rehearsal, snapshot: Path, identity: str) -> None:
     set_identity(new, identity)
-    new.up()
+    assert "this stack generates new machine secrets" in new.up()
     canaries = new.call(read_canaries, talos_identity(new.run.folder), FIRST_ADDRESS)
     assert len(canaries) >= CANARIES_BEFORE_READY
     assert canaries == list(range(len(canaries))), "the snapshot must have all writes up to one moment"
