@@ -18,8 +18,11 @@ from talos_stacks.lifecycle.snapshots.storage import SnapshotStorage
 from talos_stacks.migration.secrets_source import SecretsSource
 from talos_stacks.topology import Node, Topology
 
+from .confirmed_inputs import bind_input
 from .plan import validation_error
 from .project_folder import project_folder
+
+_INPUT = "the snapshot in bootstrap.recoverFrom"
 
 
 @dataclass(frozen=True)
@@ -49,13 +52,14 @@ class Recovery:
         try:
             with self.storage.reading(self.source) as file:
                 snapshot = SnapshotFile(file, await self._age_identity())
-                await asyncio.to_thread(snapshot.check)
+                database = await asyncio.to_thread(snapshot.check)
         except SnapshotError as error:
             message = f"cannot be restored: {error}"
             hint = "remove the key to start with an empty etcd"
             raise validation_error(
                 [str(Finding.at(("bootstrap", "recoverFrom"), self.source, message, hint))]
             ) from None
+        bind_input(_INPUT, database.sha256)
         if problem := _describe_other_secrets(snapshot.cas, secrets):
             hint = (
                 "import the machine secrets of the snapshot's cluster, or Kubernetes cannot decrypt its Secrets"
@@ -68,6 +72,7 @@ class Recovery:
         with self.storage.reading(self.source) as file:
             snapshot = SnapshotFile(file, await self._age_identity())
             database = await asyncio.to_thread(snapshot.check)
+            bind_input(_INPUT, database.sha256)
             pulumi.log.info(f"{node.name}: starting etcd from {self.source} (sha256 {database.sha256[:16]})")
             await restore.bootstrap_from_snapshot(node, snapshot.chunks, credentials, wait_options=wait_options)
 

@@ -15,7 +15,7 @@ from talos_stacks.cli.output.progress.rows import Row
 from talos_stacks.internal_variables import CONFIRMED_ERASURES, CONFIRMED_INPUTS, INPUTS_REPORT
 from talos_stacks.pulumi_cli.processes import current_user
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack
-from talos_stacks.pulumi_state import StateIndex, tokens
+from talos_stacks.pulumi_state import SIGNATURE_KEY, StateIndex, tokens
 from talos_stacks.pulumi_state.erasures import erasure_key
 from tests.cli.support import Run
 from tests.cli.updates import Keyboard, Updates, during_preview, fake_updates
@@ -173,6 +173,18 @@ def test_plan_ends_with_what_the_state_has_of_each_erased_machine_and_disk(
     ]
     keys = updates.environments[0][CONFIRMED_ERASURES].split()
     assert len(keys) == 4 and erasure_key(tokens.MEMBERSHIP, "w-1", "192.0.2.1") in keys
+
+
+def test_machine_that_an_import_never_configured_is_not_listed(run: Run, fake_pulumi: Path) -> None:
+    steps = [step("delete", tokens.MEMBERSHIP, name, address=name) for name in ("w-1", "w-2")]
+    encrypted = {SIGNATURE_KEY: "1b47061264138c4ac30d75fd1eb44270", "ciphertext": "v1:"}
+    config = step("same", tokens.CONFIGURATION_APPLY, "w-2", machineConfigurationInput=encrypted)
+    resources = [item["oldState"] for item in (*steps, config)]
+    resources.append(step("same", tokens.SECRETS, "secrets")["oldState"] | {"importID": "secrets.yaml"})
+    (fake_pulumi / "preview").write_text(json.dumps({"steps": steps}))
+    (fake_pulumi / "stack").write_text(json.dumps({"deployment": {"resources": resources}}))
+    erased = run("up", "--yes")[1].partition("This update erases:")[2]
+    assert "w-1" not in erased and "w-2 (w-2): the machine is reset" in erased
 
 
 def test_only_an_update_without_a_preview_may_erase_what_no_plan_listed(run: Run, updates: Updates) -> None:

@@ -4,9 +4,11 @@ import hashlib
 from pathlib import Path
 from unittest.mock import AsyncMock, Mock
 
+import pulumi
 import pytest
 
 from components.recovery import Recovery
+from talos_stacks.internal_variables import CONFIRMED_INPUTS, INPUTS_REPORT
 from talos_stacks.lifecycle.snapshots.storage import SnapshotStorage
 from talos_stacks.machinery import generate_secrets
 from talos_stacks.migration.secrets_source import SecretsSource
@@ -42,3 +44,14 @@ async def test_secrets_that_cannot_be_the_snapshots_are_reported(warnings_for, b
     assert "bootstrap.recoverFrom" in generated and "this stack generates new machine secrets" in generated
     (imported,) = await warnings_for(SecretsSource(Path(), kubernetes_cas=bundle.os.crt))
     assert imported.count("sha256:") == 3 and "cannot decrypt its Secrets" in imported
+
+
+async def test_update_rejects_another_snapshot_than_its_preview_read(warnings_for, tmp_path, monkeypatch):
+    with monkeypatch.context() as preview:
+        preview.setenv(INPUTS_REPORT, str(tmp_path / "report"))
+        await warnings_for(None)
+    monkeypatch.setenv(CONFIRMED_INPUTS, (tmp_path / "report").read_text())
+    await warnings_for(None)
+    (tmp_path / "old.db").write_bytes(snapshot())
+    with pytest.raises(pulumi.RunError, match=r"the snapshot in bootstrap\.recoverFrom differs"):
+        await warnings_for(None)

@@ -128,4 +128,5 @@ def _forget_nodes(target: PulumiStack, *, force: bool) -> None:
 
 
 def _belongs_to_nodes(resource: StateResource) -> bool:
-    return any(map(resource.is_within, (tokens.BRING_UP, *tokens.NODES)))
+    """Return whether a resource is part of a node, or is the Proxmox VE pool, which is imported with the VMs."""
+    return resource.kind == "PoolLegacy" or any(map(resource.is_within, (tokens.BRING_UP, *tokens.NODES)))

@@ -5,6 +5,7 @@ from dataclasses import dataclass
 
 from talos_stacks.cli.commands.preview.pulumi_preview import Step
 from talos_stacks.cli.output.terminal import colorize
+from talos_stacks.deployed.state import DeployedState
 from talos_stacks.findings import join_names
 from talos_stacks.pulumi_state import StateIndex, StateResource, tokens
 from talos_stacks.pulumi_state.erasures import erasure_key, has_storage, storage_key
@@ -28,7 +29,7 @@ def find_erasures(steps: Sequence[Step], state: StateIndex) -> list[Erasure]:
     addresses = {name: item.input("address") for name, item in state.recorded(tokens.MEMBERSHIP).items()}
     deleted = [step.resource for step in steps if step.resource and step.op in _DELETING_OPS]
     deleted += [resource for resource in state if resource.is_superseded]  # a preview has no step for these
-    erasures = {*_reset_machines(steps), *_kubeadm_machines(steps)}
+    erasures = {*_reset_machines(steps, state), *_kubeadm_machines(steps)}
     for resource in filter(has_storage, deleted):
         node = resource.node_name
         description = f"{_label(node, addresses.get(node))}: {_describe_storage(resource)}"
@@ -43,13 +44,15 @@ def format_erasures(erasures: Sequence[Erasure], update: str = "This update") ->
     return [colorize(f"{update} erases:", "bold"), *(f"   {erasure.description}" for erasure in erasures)]
 
 
-def _reset_machines(steps: Sequence[Step]) -> Iterator[Erasure]:
+def _reset_machines(steps: Sequence[Step], state: StateIndex) -> Iterator[Erasure]:
     memberships = [step for step in steps if (step.package, step.kind) == ("talos-lifecycle", "Membership")]
     joining_addresses = {step.new.get("address") for step in memberships if step.op == "create"}
+    is_first_update = not state.cluster.only(tokens.KUBECONFIG)
+    unclaimed = DeployedState.of(state.cluster).unclaimed if is_first_update and memberships else ()
     for step in memberships:
         address = step.old.get("address")
         is_renamed = step.op == "delete" and address in joining_addresses
-        if step.op not in _DELETING_OPS or is_renamed:
+        if step.op not in _DELETING_OPS or is_renamed or step.name in unclaimed:
             continue
         action = "the machine is reset, which wipes the data on its system disk"
         if step.old.get("stage"):
