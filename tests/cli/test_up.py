@@ -160,9 +160,13 @@ def test_plan_ends_with_what_the_state_has_of_each_erased_machine_and_disk(
         step("delete", tokens.MEMBERSHIP, "old-name", address="192.0.2.3"),
         step("create", tokens.MEMBERSHIP, "new-name", address="192.0.2.3"),
     ]
+    steps[1]["oldState"]["pendingReplacement"] = True  # as in the preview of every replacement that deletes first
+    steps.append(step("replace", tokens.OPENSTACK_SERVER, "w-4", "s4", "w-4"))
+    already_deleted = steps[-1]["oldState"] | {"pendingReplacement": True}
     superseded = step("delete", tokens.OPENSTACK_SERVER, "w-3", "s3", "w-3")["oldState"] | {"delete": True}
     (fake_pulumi / "preview").write_text(json.dumps({"steps": steps}))
-    (fake_pulumi / "stack").write_text(json.dumps({"deployment": {"resources": [steps[0]["oldState"], superseded]}}))
+    resources = [steps[0]["oldState"], superseded, already_deleted]
+    (fake_pulumi / "stack").write_text(json.dumps({"deployment": {"resources": resources}}))
     monkeypatch.setattr("sys.stdin", Keyboard("y\n"))
     code, out, _ = run("up", *options)
     assert code == 0 and out.partition(" erases:\n")[2].partition("\n\n")[0].splitlines() == [

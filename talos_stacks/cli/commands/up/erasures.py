@@ -1,7 +1,7 @@
 """List the machines and volumes that an update erases, as the state has them."""
 
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from talos_stacks.cli.commands.preview.pulumi_preview import Step
 from talos_stacks.cli.output.terminal import colorize
@@ -27,9 +27,16 @@ class Erasure:
 def find_erasures(steps: Sequence[Step], state: StateIndex) -> list[Erasure]:
     """Return what the steps of a preview erase, sorted by node."""
     addresses = {name: item.input("address") for name, item in state.recorded(tokens.MEMBERSHIP).items()}
-    deleted = [step.resource for step in steps if step.resource and step.op in _DELETING_OPS]
+    erasures = set(_kubeadm_machines(steps))
+    already_deleted = {resource.urn for resource in state if resource.is_pending_replacement}
+    steps = [step for step in steps if not (step.resource and step.resource.urn in already_deleted)]
+    deleted = []
+    for step in steps:
+        if step.resource and step.op in _DELETING_OPS:
+            # A preview sets this mark on what it would delete first (pkg/resource/deploy/step.go).
+            deleted.append(replace(step.resource, is_pending_replacement=False))
     deleted += [resource for resource in state if resource.is_superseded]  # a preview has no step for these
-    erasures = {*_reset_machines(steps, state), *_kubeadm_machines(steps)}
+    erasures.update(_reset_machines(steps, state))
     for resource in filter(has_storage, deleted):
         node = resource.node_name
         description = f"{_label(node, addresses.get(node))}: {_describe_storage(resource)}"

@@ -20,7 +20,7 @@ from talos_stacks.cli.project.stackfile import StackFile, read
 from talos_stacks.internal_variables import CONFIRMED_ERASURES, CONFIRMED_INPUTS, INPUTS_REPORT, REVERT_EDITS
 from talos_stacks.pulumi_state import StateIndex, tokens
 
-_NOT_IN_PREVIEW = {"--continue-on-error", "--strict"}
+_NOT_IN_PREVIEW = {"--continue-on-error", "--strict", "--suppress-outputs"}
 _SETS_CONFIG = re.compile(r"-c.*|--config(=.*)?", re.DOTALL)
 
 
