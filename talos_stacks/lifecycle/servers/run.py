@@ -4,6 +4,7 @@ import asyncio
 import contextlib
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping
 from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
 from functools import partial
 from http import HTTPStatus
 from typing import ParamSpec, TypeVar
@@ -12,7 +13,7 @@ from talos_stacks import progress
 from talos_stacks.clients.image_factory import FactoryError, ImageFactory
 from talos_stacks.clients.redfish import Redfish, RedfishError, Server
 from talos_stacks.clients.talos import Client, Credentials, NotReady, TalosError
-from talos_stacks.clients.talos.errors import ignore_lost_connection
+from talos_stacks.clients.talos.errors import WrongMachineError, ignore_lost_connection
 from talos_stacks.clients.talos.hardware import read_system_disk
 from talos_stacks.clients.talos.models import WipeMode
 from talos_stacks.clients.talos.system import read_identity
@@ -22,6 +23,7 @@ from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.inspection.disk_identity import DiskIdentity
 from talos_stacks.lifecycle.servers.spec import GUIDE, BootIso, is_power_cycle_confirmed
 from talos_stacks.lifecycle.servers.steps import Answer, BootStep, SilentServer, identifiers, next_step
+from talos_stacks.machine_identity import MachineIdentity, Roster
 from talos_stacks.topology import Bmc, Node, Topology
 from talos_stacks.topology.platforms.bare_metal.node import bmc_of
 
@@ -167,18 +169,34 @@ class ServerControl:
 
     async def _drop_old_config(self) -> None:
         """Wipe the system disk of a server that was removed while it was dead. The ISO has loaded its old config."""
-        others = {node.name for node in self._topology.nodes} - {self._node.name}
-        async with self._client(self._node, Answer.CONFIGURED) as client:
-            if (hostname := await client.hostname()) in others:
+        async with self._client(self._node, Answer.CONFIGURED, self._roster_for_old_config()) as client:
+            hostname = await client.hostname()
+            if hostname != self._node.name and any(node.name == hostname for node in self._topology.nodes):
                 raise OperationError(
                     f"nothing was wiped, because its BMC manages the server of the node {hostname}; correct bmc.url"
                     " and its address, or wipe that disk yourself"
                 )
-            self._report(f"its disk has an old machine config of {hostname}; wiping the system disk")
+            try:
+                await client.require_identity()
+            except WrongMachineError as error:
+                raise OperationError(
+                    f"{error.message}; correct bmc.url and its address; if {hostname} was a node of this cluster and is"
+                    f" not needed, power the server off, and run `talos-stacks up --power-cycle {self._node.name}`"
+                ) from None
+            self._report("its disk has an old machine config; wiping the system disk")
             with ignore_lost_connection():
                 await client.reset(graceful=False, reboot=False, mode=WipeMode.SYSTEM_DISK)
         await self._wait_for_bmc("the reset to power the server off", self._is_off)
         await self._start_blank()
+
+    def _roster_for_old_config(self) -> Roster:
+        """Expect this cluster, and any role. Only a confirmed power cycle allows another hostname."""
+        name = self._node.name
+        known = self._credentials.roster.identities.get(name) if self._credentials else None
+        identities = []
+        for identity in known or [MachineIdentity(self._topology.name, name)]:
+            identities.append(MachineIdentity(identity.cluster, "" if self._is_confirmed else identity.hostname))
+        return Roster({name: tuple(identities)})
 
     async def _read_installation(self) -> tuple[str, DiskIdentity]:
         """Return the device name and the identity of the disk with an earlier installation."""
@@ -310,8 +328,11 @@ class ServerControl:
     async def _is_on(self) -> bool:
         return not await self._is_off()
 
-    def _client(self, node: Node, answer: Answer) -> Client:
-        credentials, options = self._credentials if answer is Answer.CONFIGURED else None, self._wait_options
+    def _client(self, node: Node, answer: Answer, roster: Roster | None = None) -> Client:
+        options = self._wait_options
+        credentials = self._credentials if answer is Answer.CONFIGURED else None
+        if credentials and roster:
+            credentials = replace(credentials, roster=roster)
         return Client(
             str(node.address),
             credentials,

@@ -66,11 +66,11 @@ def client(bmc, **secrets):
     return connect(load(cluster_with(bmc)).nodes[1].bmc, SECRETS | secrets)
 
 
-def topology_in(lab, bmc):
+def topology_in(lab, bmc, name="small"):
     cluster = cluster_with(bmc, nodes=f"{lab.network}.0/24", gateway=f"{lab.network}.1")
     for node, octet in zip(cluster["nodes"], (11, 21), strict=True):
         node["address"] = f"{lab.network}.{octet}"
-    return load(cluster)
+    return load(cluster | {"name": name})
 
 
 def worker_control(lab, topology):
@@ -144,14 +144,33 @@ async def test_confirmation_does_not_cut_the_power_of_another_node(lab, emulator
     assert set(emulator.requests) == {"GET"}
 
 
-async def test_booted_server_with_the_config_of_another_node_is_not_wiped(lab, bmc, monkeypatch):
+@pytest.mark.parametrize(
+    ("cluster", "hostname", "is_confirmed", "error"),
+    [
+        ("demo", "small-worker", False, ""),
+        ("demo", "earlier", False, "its hostname is earlier, not small-worker.*--power-cycle small-worker"),
+        ("demo", "earlier", True, ""),
+        ("demo", "small-controlplane", True, "its BMC manages the server of the node small-controlplane"),
+        ("copy", "small-worker", True, "its cluster is demo, not copy"),
+    ],
+)
+async def test_old_config_is_wiped_only_if_it_is_this_nodes(
+    lab, bmc, monkeypatch, cluster, hostname, is_confirmed, error
+):
     machine = await lab.in_maintenance("worker", 21, uuid=RUNNING)
-    await lab.apply(machine, lab.configuration("small-controlplane"))
+    await lab.apply(machine, lab.configuration(hostname))
     await until(lambda: machine.session and machine.session.found_installation, "the installed system to boot")
-    monkeypatch.setattr(ServerControl, "_start_iso", AsyncMock())
-    with pytest.raises(OperationError, match=r"nothing was wiped, because .* the node small-controlplane"):
-        await worker_control(lab, topology_in(lab, bmc(RUNNING))).boot(BootStep.BOOT)
-    assert not lab.events("reset")
+    for step in ("_start_iso", "_wait_for_bmc", "_start_blank"):
+        monkeypatch.setattr(ServerControl, step, AsyncMock())
+    monkeypatch.setenv(POWER_CYCLE, "small-worker" if is_confirmed else "")
+    control = worker_control(lab, topology_in(lab, bmc(RUNNING), cluster))
+    if error:
+        with pytest.raises(OperationError, match=error):
+            await control.boot(BootStep.BOOT)
+        assert not lab.events("reset")
+    else:
+        await control.boot(BootStep.BOOT)
+        await until(lambda: lab.events("reset"), "the reset")
 
 
 @pytest.mark.parametrize("is_same_disk", [True, False])
