@@ -19,6 +19,7 @@ from talos_stacks.simulator.lab.hardware import read_hardware
 from talos_stacks.simulator.lab.history import is_deployed
 from talos_stacks.simulator.lab.inputs import named_schematics
 from talos_stacks.simulator.lab.storage_layout import LayoutReader
+from talos_stacks.simulator.lab.targets import TargetInvariants
 from talos_stacks.simulator.machine.environment import Simulation
 from talos_stacks.simulator.machine.hardware import read_disk
 from talos_stacks.simulator.machine.machine import Machine
@@ -39,6 +40,7 @@ class Simulator:
         clock = Clock(speed)
         self.run = run
         self.journal = Journal(run.journal, clock)
+        TargetInvariants(self.journal, run)
         self.faults = Faults()
         self.registry = Registry(was_uploaded_before=self._is_named_in_project)
         self.shutdown_requested = asyncio.Event()

@@ -112,19 +112,20 @@ def processes_inside(pid: int, outer: str) -> list[int]:
             return []
     except OSError:
         return []
-    excluded = set(_ancestors(os.getpid()))
+    excluded = set(ancestors(os.getpid()))
     pids = []
     for entry in Path("/proc").iterdir():
         if entry.name.isdigit() and int(entry.name) not in excluded:
             try:
-                if namespace_id(entry.name) == lab and pid not in _ancestors(int(entry.name)):
+                if namespace_id(entry.name) == lab and pid not in ancestors(int(entry.name)):
                     pids.append(int(entry.name))
             except OSError:  # it has exited, or belongs to another user
                 continue
     return pids
 
 
-def _ancestors(pid: int) -> list[int]:
+def ancestors(pid: int) -> list[int]:
+    """Return a process and its ancestors, the nearest first. Without /proc, there is only the process."""
     chain = []
     while pid > 1:
         chain.append(pid)

@@ -1,0 +1,90 @@
+"""A command may write only to its own stack's cluster, and erase only the node that it names."""
+
+import json
+import os
+from contextlib import contextmanager
+
+import pytest
+
+from talos_stacks.pulumi_cli import processes
+from talos_stacks.pulumi_cli.statefiles import lock_folder
+from talos_stacks.simulator.journal import Journal, JournalEvent
+from talos_stacks.simulator.lab.targets import NOT_NAMED, OTHER_STACK, TargetInvariants
+from talos_stacks.simulator.run import Run
+
+
+class WatchedLab:
+    """A lab in which the stack `mine` has configured w-1 and w-2. `copy` is a guest."""
+
+    def __init__(self, run, journal, monkeypatch):
+        self.run, self.journal, self.monkeypatch = run, journal, monkeypatch
+        self.state = run.folder / "state/.pulumi/stacks/talos-stacks/mine.json"
+        self.state.parent.mkdir(parents=True)
+        self.state.write_text(json.dumps(["urn:Membership::w-1", "urn:Membership::w-2"]))
+        with self.running("mine", "up"):
+            for name in ("w-1", "w-2"):
+                journal.record(JournalEvent.CONFIGURATION, name, hostname=name)
+                journal.record(JournalEvent.CALL, name, method="ApplyConfiguration", writes=True, hostname="")
+
+    @contextmanager
+    def running(self, stack, command):
+        """Let this process hold the lock, as a child of the command."""
+        lines = {os.getpid(): "pulumi up", os.getppid(): f"/venv/bin/python3 /venv/bin/talos-stacks {command}"}
+        self.monkeypatch.setattr(processes, "command_line", lambda pid: lines.get(pid, ""))
+        lock = self.run.folder / "state" / lock_folder("talos-stacks", stack) / "lock.json"
+        lock.parent.mkdir(parents=True, exist_ok=True)
+        lock.write_text(json.dumps({"pid": os.getpid(), "username": "jane", "hostname": "here", "timestamp": "now"}))
+        yield
+        lock.unlink()
+
+    def call(self, machine, method):
+        """Return the invariants that a write violates."""
+        before = len(self.journal.violations())
+        self.journal.record(JournalEvent.CALL, machine, method=method, writes=True, hostname=machine)
+        return [entry["invariant"] for entry in self.journal.violations()[before:]]
+
+
+@pytest.fixture
+def watched(tmp_path, monkeypatch):
+    run = Run("mine", tmp_path)
+    run.create()
+    run.save(guests=["copy"])
+    with Journal(run.journal) as journal:
+        TargetInvariants(journal, run)
+        yield WatchedLab(run, journal, monkeypatch)
+
+
+@pytest.mark.parametrize(
+    ("stack", "command", "method", "violated"),
+    [
+        ("mine", "reset w-2 --yes", "Reset", []),
+        ("mine", "reset w-1 --yes", "Reset", [NOT_NAMED]),
+        ("mine", "wipe w-1 /dev/sdb", "BlockDeviceWipe", [NOT_NAMED]),
+        ("mine", "etcd rejoin w-1", "Reset", [NOT_NAMED]),
+        ("mine", "reset w-1 --yes", "EtcdRemoveMemberByID", []),
+        ("mine", "reset new-name --yes", "Reset", []),
+        ("mine", "recover --talosconfig admin.yaml", "Reset", [NOT_NAMED]),
+        ("mine", "replace w-1", "Reset", []),  # its plan includes the other pending changes
+        ("mine", "lab run -- sh -c talos-stacks recover", "Reset", []),
+        ("copy", "destroy --yes", "Reset", [OTHER_STACK]),
+        ("copy", "up", "ApplyConfiguration", [OTHER_STACK]),
+        ("foundation", "up", "ApplyConfiguration", []),
+    ],
+)
+def test_write_to_w_2(watched, stack, command, method, violated):
+    with watched.running(stack, command):
+        assert watched.call("w-2", method) == violated
+
+
+def test_write_by_hand_or_beside_an_update_of_its_own_stack_is_no_violation(watched):
+    assert watched.call("w-1", "Reset") == []
+    with watched.running("mine", "up"), watched.running("copy", "up"):
+        assert watched.call("w-1", "Reboot") == []
+
+
+def test_other_stack_may_take_a_machine_that_was_reset_or_removed_from_the_state(watched):
+    watched.journal.record(JournalEvent.MAINTENANCE, "w-1")
+    with watched.running("copy", "up"):
+        assert watched.call("w-1", "ApplyConfiguration") == []
+        watched.state.unlink()
+        assert watched.call("w-2", "ApplyConfiguration") == []
