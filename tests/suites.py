@@ -34,6 +34,7 @@ INTEGRATION = (
     # Whole stacks and labs.
     "tests/simulator/simulation/test_project.py",
     "tests/compatibility/test_released_projects.py",
+    "tests/careless/test_matrix.py",
     "tests/chaos/",
     "tests/contract/test_simulator.py",
     "tests/simulator/simulation/test_lab.py",
@@ -142,6 +143,7 @@ KUBEADM = (
 )
 """The files that start a kubeadm cluster. They share that worker in CI, and another in the exhaustive tests."""
 LONGEST = (
+    "tests/careless/test_matrix.py",
     "tests/chaos/test_chaos.py",
     "tests/e2e/test_killed_first_update.py",
     "tests/e2e/test_real_machine_suite.py",

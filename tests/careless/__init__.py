@@ -1,0 +1,1 @@
+"""A careless operator: every command that changes something, crossed with ordinary mistakes."""
