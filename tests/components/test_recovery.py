@@ -6,8 +6,8 @@ from unittest.mock import AsyncMock, Mock
 
 import pulumi
 import pytest
+from talos_stacks.components.recovery import Recovery
 
-from components.recovery import Recovery
 from talos_stacks.internal_variables import CONFIRMED_INPUTS, INPUTS_REPORT
 from talos_stacks.lifecycle.snapshots.storage import SnapshotStorage
 from talos_stacks.machinery import generate_secrets
