@@ -1,7 +1,7 @@
 """The deployed cluster according to the Pulumi state. An update reads it before it registers anything (ADR 21)."""
 
 import re
-from collections.abc import Mapping, Sequence, Set
+from collections.abc import Iterable, Mapping, Sequence, Set
 from dataclasses import dataclass, field, replace
 from functools import cached_property
 from typing import Any
@@ -255,6 +255,11 @@ class DeployedState(DeployedCluster):
     def locations(self) -> Mapping[str, str]:
         """The address of each node that has a config or a Membership."""
         return {**self.member_addresses, **self.addresses}
+
+    def deployed_addresses(self, topology: Topology, addresses: Iterable[object]) -> list[str]:
+        """Replace each address that the stack file gives a node with the one at which that node is deployed."""
+        deployed = {str(node.address): self.addresses.get(node.name) for node in topology.nodes}
+        return [deployed.get(str(address)) or str(address) for address in addresses]
 
     def role_of(self, name: str) -> str:
         """Return the machine type that a node was installed with, or "" if that is unknown."""

@@ -2,6 +2,7 @@
 
 import base64
 import json
+from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any
@@ -13,8 +14,12 @@ from cryptography import x509
 from talos_stacks.cli.commands import access
 from talos_stacks.cli.deployed import audit, state
 from talos_stacks.cli.main import main
+from talos_stacks.cli.project import stackfile
 from talos_stacks.clients.talos import Credentials
+from talos_stacks.deployed.state import AppliedConfig
 from talos_stacks.machinery import Bundle, generate_secrets
+from talos_stacks.topology import load
+from tests.checkout import ROOT
 from tests.cli.states import deployed_state
 from tests.compatibility.pins import assert_pinned_keys
 from tests.projects import files_added_by_git
@@ -42,6 +47,15 @@ def certificate(talosconfig: str) -> x509.Certificate:
 
 def secrets_in(bundle: Bundle) -> list[str]:
     return [bundle.os.key.splitlines()[1], bundle.cluster_secret, bundle.bootstrap_token, "PRIVATE KEY"]
+
+
+def test_pending_move_does_not_reach_the_talosconfig(capsys, monkeypatch):
+    first = load(stackfile.read("homelab", ROOT).cluster).controlplanes[0].name
+    deployed = replace(state.read(None), nodes={first: AppliedConfig("", "192.168.1.99", "")})
+    monkeypatch.setattr(state, "read", lambda _: deployed)
+    assert main(["access", "--stack", "homelab", "--node", first]) == 0
+    context = yaml.safe_load(capsys.readouterr().out)["contexts"]["reader@homelab"]
+    assert context["endpoints"] == context["nodes"] == ["192.168.1.99"]
 
 
 def test_default_is_a_reader_for_eight_hours(capsys: pytest.CaptureFixture[str]) -> None:

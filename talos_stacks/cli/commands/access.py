@@ -103,7 +103,8 @@ def run(options: argparse.Namespace) -> int:
     context = f"{options.role.removeprefix('os:').replace(':', '-')}@{topology.name}"
     entry = _audit_entry(options, stack.name, topology, issued, account)
     audit_log = audit.append_entry(entry)
-    text = talosconfig(context, ca.crt, issued.pair, talosctl_endpoints(topology), nodes)
+    endpoints = stack_state.deployed_addresses(topology, talosctl_endpoints(topology))
+    text = talosconfig(context, ca.crt, issued.pair, endpoints, stack_state.deployed_addresses(topology, nodes))
     if options.out != STDOUT:
         _write(text, Path(options.out), force=options.force)
     if options.output == "json":

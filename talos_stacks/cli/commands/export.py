@@ -20,7 +20,6 @@ from talos_stacks.machineconfig.diff import compare
 from talos_stacks.machineconfig.templates.context import NodeFacts
 from talos_stacks.machinery import client_certificate, talosconfig
 from talos_stacks.machinery.secrets import write_secrets_yaml
-from talos_stacks.topology import Node
 from talos_stacks.topology.port_forwards import talosctl_endpoints
 
 README = "README.md"
@@ -116,9 +115,8 @@ def _files(
 ) -> Iterator[tuple[str, str]]:
     topology, ca = prepared.plan.topology, stack_state.bundle.os
     yield "secrets.yaml", write_secrets_yaml(stack_state.bundle)
-    deployed = {str(node.address): _address(node, stack_state) for node in topology.nodes}
-    endpoints = [deployed.get(endpoint, endpoint) for endpoint in talosctl_endpoints(topology, permanent=True)]
-    addresses = [deployed[str(address)] for address in topology.talosconfig_nodes]
+    endpoints = stack_state.deployed_addresses(topology, talosctl_endpoints(topology, permanent=True))
+    addresses = stack_state.deployed_addresses(topology, topology.talosconfig_nodes)
     yield "talosconfig", talosconfig(topology.name, ca.crt, client_certificate(ca), endpoints, addresses)
     if secrets := prepared.kubernetes_secrets():
         yield SECRETS_FILE, format_secrets(secrets)
@@ -131,16 +129,11 @@ def _files(
             yield f"patches/{node.name}/{name}", patch.text
 
 
-def _address(node: Node, stack_state: DeployedState) -> str:
-    """Return where a node is, or where it will be if it is not deployed."""
-    return stack_state.addresses.get(node.name, str(node.address))
-
-
 def _readme(prepared: PreparedStack, stack_state: DeployedState, pending: Sequence[str]) -> str:
     """Return a README with the day-2 commands, filled in for this cluster."""
     topology = prepared.plan.topology
     node, versions = topology.controlplanes[0], topology.versions
-    address = _address(node, stack_state)
+    (address,) = stack_state.deployed_addresses(topology, [node.address])
     apply_commands = "\n".join(
         f"talosctl apply-config --nodes {deployed} --file machines/{name}.yaml"
         for name, deployed in stack_state.addresses.items()
