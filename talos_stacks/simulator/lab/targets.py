@@ -11,6 +11,7 @@ from talos_stacks.project import PROJECT
 from talos_stacks.pulumi_cli import processes
 from talos_stacks.pulumi_cli.lock_holders import holders_in_files
 from talos_stacks.pulumi_cli.statefiles import StateFiles
+from talos_stacks.pulumi_state import tokens
 from talos_stacks.simulator.journal import Entry, Journal, JournalEvent
 from talos_stacks.simulator.networking.namespace import ancestors
 from talos_stacks.simulator.run import Run
@@ -36,15 +37,14 @@ class _Operation:
 class TargetInvariants:
     """Records a ``violation`` for a write that none of the running operations may have made.
 
-    A machine belongs to the stacks that were locked when it got its first configuration, for as long as their state
-    has its node. A write while no stack is locked is the user's own, and is not judged.
+    A machine belongs to each stack whose state has its cluster name and its hostname. A write while no stack is locked
+    is the user's own, and is not judged.
     """
 
     def __init__(self, journal: Journal, run: Run) -> None:
         """Watch all later journal entries."""
         self._journal = journal
         self._run = run
-        self._owners: dict[str, set[str]] = {}
         self._hostnames: dict[str, str] = {}
         journal.watch(self._handle_entry)
 
@@ -54,22 +54,19 @@ class TargetInvariants:
             self._hostnames[machine] = entry["hostname"]
         elif event in (JournalEvent.MAINTENANCE, JournalEvent.DELETED):
             self._hostnames.pop(machine, None)
-            self._owners.pop(machine, None)
-        elif entry.get("writes"):
+        elif entry.get("writes") and entry["hostname"]:
             self._on_write(entry)
 
     def _on_write(self, entry: Entry) -> None:
         machine, hostname = entry["machine"], entry["hostname"]
-        operations = list(self._operations())
+        stacks = [self._run.stack, *self._run.settings().get("guests", ())]  # a foundation has no nodes
+        operations = [operation for stack in stacks for operation in self._operations_on(stack)]
         if not operations:
             return
-        stacks = {operation.stack for operation in operations}
-        if not hostname:
-            self._owners[machine] = stacks
-            return
-        owners = self._owners.get(machine, set())
-        if owners.isdisjoint(stacks) and any(self._has_node(owner, hostname) for owner in owners):
-            self._journal.violation(OTHER_STACK, machine, stacks=sorted(stacks), belongs_to=sorted(owners))
+        locked = {operation.stack for operation in operations}
+        owners = [stack for stack in stacks if stack not in locked and self._has_node(stack, entry)]
+        if owners and not any(self._has_node(stack, entry) for stack in locked):
+            self._journal.violation(OTHER_STACK, machine, stacks=sorted(locked), belongs_to=owners)
         if entry["method"] in _ERASING_CALLS and not any(self._may_erase(it, hostname) for it in operations):
             self._journal.violation(NOT_NAMED, machine, hostname=hostname, command=operations[0].command)
 
@@ -79,16 +76,18 @@ class TargetInvariants:
             return hostname in operation.arguments or operation.arguments.isdisjoint(self._hostnames.values())
         return operation.command not in _ERASE_NOTHING
 
-    def _has_node(self, stack: str, name: str) -> bool:
-        states = (self._run.folder / "state/.pulumi/stacks" / PROJECT).glob(f"{stack}.json")
-        return any(f'::{name}"' in state.read_text() for state in states)
+    def _has_node(self, stack: str, receiver: Entry) -> bool:
+        """Return whether URNs in a stack's state end with the cluster name and the hostname of a write's receiver."""
+        try:
+            state = (self._run.folder / "state/.pulumi/stacks" / PROJECT / f"{stack}.json").read_text()
+        except FileNotFoundError:
+            return False
+        return f'{tokens.CLUSTER}::{receiver["cluster_name"]}"' in state and f'::{receiver["hostname"]}"' in state
 
-    def _operations(self) -> Iterator[_Operation]:
-        """Yield the operations on the lab's cluster stacks. A foundation has no nodes."""
-        for stack in (self._run.stack, *self._run.settings().get("guests", ())):
-            for holder in holders_in_files(StateFiles(self._run.backend, stack).locks()):
-                if holder.pid and processes.is_running(holder.pid):
-                    yield _operation_of(stack, holder.pid)
+    def _operations_on(self, stack: str) -> Iterator[_Operation]:
+        for holder in holders_in_files(StateFiles(self._run.backend, stack).locks()):
+            if holder.pid and processes.is_running(holder.pid):
+                yield _operation_of(stack, holder.pid)
 
 
 def _operation_of(stack: str, pid: int) -> _Operation:

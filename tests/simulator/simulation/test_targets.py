@@ -8,6 +8,7 @@ import pytest
 
 from talos_stacks.pulumi_cli import processes
 from talos_stacks.pulumi_cli.statefiles import lock_folder
+from talos_stacks.pulumi_state import tokens
 from talos_stacks.simulator.journal import Journal, JournalEvent
 from talos_stacks.simulator.lab.targets import NOT_NAMED, OTHER_STACK, TargetInvariants
 from talos_stacks.simulator.run import Run
@@ -18,13 +19,15 @@ class WatchedLab:
 
     def __init__(self, run, journal, monkeypatch):
         self.run, self.journal, self.monkeypatch = run, journal, monkeypatch
-        self.state = run.folder / "state/.pulumi/stacks/talos-stacks/mine.json"
-        self.state.parent.mkdir(parents=True)
-        self.state.write_text(json.dumps(["urn:Membership::w-1", "urn:Membership::w-2"]))
-        with self.running("mine", "up"):
-            for name in ("w-1", "w-2"):
-                journal.record(JournalEvent.CONFIGURATION, name, hostname=name)
-                journal.record(JournalEvent.CALL, name, method="ApplyConfiguration", writes=True, hostname="")
+        self.record_nodes("mine", "mine", "w-1", "w-2")
+        self.record_nodes("copy", "copy", "w-1", "w-2")
+        for name in ("w-1", "w-2"):
+            journal.record(JournalEvent.CONFIGURATION, name, hostname=name)
+
+    def record_nodes(self, stack, cluster, *nodes):
+        state = self.run.folder / f"state/.pulumi/stacks/talos-stacks/{stack}.json"
+        state.parent.mkdir(parents=True, exist_ok=True)
+        state.write_text(json.dumps([f"urn::{tokens.CLUSTER}::{cluster}", *(f"urn::{name}" for name in nodes)]))
 
     @contextmanager
     def running(self, stack, command):
@@ -40,7 +43,9 @@ class WatchedLab:
     def call(self, machine, method):
         """Return the invariants that a write violates."""
         before = len(self.journal.violations())
-        self.journal.record(JournalEvent.CALL, machine, method=method, writes=True, hostname=machine)
+        self.journal.record(
+            JournalEvent.CALL, machine, method=method, writes=True, cluster_name="mine", hostname=machine
+        )
         return [entry["invariant"] for entry in self.journal.violations()[before:]]
 
 
@@ -82,9 +87,9 @@ def test_write_by_hand_or_beside_an_update_of_its_own_stack_is_no_violation(watc
         assert watched.call("w-1", "Reboot") == []
 
 
-def test_other_stack_may_take_a_machine_that_was_reset_or_removed_from_the_state(watched):
-    watched.journal.record(JournalEvent.MAINTENANCE, "w-1")
+def test_other_stack_may_take_over_a_node_that_it_has_imported_or_that_has_left_the_state(watched):
     with watched.running("copy", "up"):
-        assert watched.call("w-1", "ApplyConfiguration") == []
-        watched.state.unlink()
+        watched.record_nodes("mine", "mine", "w-1")
         assert watched.call("w-2", "ApplyConfiguration") == []
+        watched.record_nodes("copy", "mine", "w-1")
+        assert watched.call("w-1", "ApplyConfiguration") == []
