@@ -4,6 +4,7 @@ from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 from typing import Generic, TypeVar
 
+from talos_stacks.deployed.state import DeployedState
 from talos_stacks.findings import Finding
 from talos_stacks.machineconfig.checks.waivers import is_waived
 
@@ -38,6 +39,12 @@ class ChangeRule(Generic[T]):
     check: Callable[[StackChange], Iterable[T]]
     before_bootstrap: bool = False
     """Whether the rule also applies to a cluster that is not bootstrapped yet."""
+    guards_memberships: bool = False
+    """Whether the rule applies as soon as the state has a Membership, whose deletion erases a machine."""
+
+    def applies_to(self, state: DeployedState) -> bool:
+        """Return whether the cluster has come far enough for this rule."""
+        return state.is_bootstrapped or self.before_bootstrap or (self.guards_memberships and bool(state.memberships))
 
 
 ERRORS: tuple[ChangeRule[Finding], ...] = (
@@ -48,13 +55,13 @@ ERRORS: tuple[ChangeRule[Finding], ...] = (
     ChangeRule(migration.check_vip_handover, before_bootstrap=True),
     ChangeRule(held_nodes.check_deployed),
     ChangeRule(held_nodes.check_lockout),
-    ChangeRule(node_changes.check_missing_nodes, before_bootstrap=True),
+    ChangeRule(node_changes.check_missing_nodes, guards_memberships=True),
     ChangeRule(node_changes.check_retiring_nodes),
-    ChangeRule(node_changes.check_roles, before_bootstrap=True),
+    ChangeRule(node_changes.check_roles, guards_memberships=True),
     ChangeRule(address_changes.check_addresses),
-    ChangeRule(address_changes.check_imported_addresses, before_bootstrap=True),
+    ChangeRule(address_changes.check_imported_addresses, guards_memberships=True),
     ChangeRule(address_changes.check_vacated_addresses),
-    ChangeRule(node_changes.check_reused_addresses, before_bootstrap=True),
+    ChangeRule(node_changes.check_reused_addresses, guards_memberships=True),
     ChangeRule(contract.check_contract),
     ChangeRule(contract.check_supported_by_nodes),
     ChangeRule(cluster_settings.check_subnets),
@@ -106,7 +113,7 @@ NOTES: tuple[ChangeRule[str], ...] = (
     ChangeRule(talos_upgrade.describe_upgrades),
     ChangeRule(kubernetes_upgrade.describe_upgrade),
     ChangeRule(create_only.describe_kept_secrets),
-    ChangeRule(node_changes.describe_removals, before_bootstrap=True),
+    ChangeRule(node_changes.describe_removals, guards_memberships=True),
     ChangeRule(held_nodes.describe_holds),
 )
 """What the update will do to the nodes, in addition to what the preview shows."""
@@ -124,5 +131,5 @@ def describe(change: StackChange) -> list[str]:
 
 def _run(change: StackChange, rules: Iterable[ChangeRule[T]]) -> Iterator[T]:
     for rule in rules:
-        if change.state.is_bootstrapped or rule.before_bootstrap:
+        if rule.applies_to(change.state):
             yield from rule.check(change)

@@ -183,7 +183,7 @@ class DeployedState(DeployedCluster):
             member_roles={name: _string(item.input("machineType")) for name, item in memberships.items()},
             has_imported_secrets=(cluster.only(tokens.SECRETS) or _NO_RESOURCE).is_imported,
             creation_errors={name: machine.creation_error for name, machine in cluster.machines.items()},
-            started_rotations=_rotation_counts(rotated.inputs if rotated else {}),
+            started_rotations=_rotation_counts({**rotated.outputs, **rotated.inputs} if rotated else {}),
             completed_rotations=_rotation_counts(state.outputs(tokens.ROTATION)),
             rotated_talos_cas=[KeyPair(**pair) for pair in (rotated or _NO_RESOURCE).output("talosPairs") or ()],
             **vars(DeployedCluster.of(state, platform)),

@@ -70,8 +70,9 @@ class MembershipResource(Resource):
         if name in call.roster.unclaimed:
             call.report(progress.notice(membership.machine, "this stack never configured it, so it is left alone"))
             return
-        stored = membership.roster or Roster()
-        membership = replace(membership, roster=(call.roster | stored).only([name]))
+        expected = (call.roster | (membership.roster or Roster())).only([name])
+        if expected.identities:
+            membership = replace(membership, roster=expected)
         if self._node_at.get(membership.machine.address, name) != name:
             await remove_old_name(membership, call.credentials, call.report)
         elif not is_confirmed(erasure_key(tokens.MEMBERSHIP, name, membership.machine.address)):

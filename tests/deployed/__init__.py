@@ -1,0 +1,1 @@
+"""What is deployed, and what a stack expects of its machines."""
