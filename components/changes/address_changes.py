@@ -28,7 +28,7 @@ def check_addresses(change: StackChange) -> Iterator[Finding]:
 def check_imported_addresses(change: StackChange) -> Iterator[Finding]:
     """Reject a new address for a node of an unfinished import, which would reset the machine at the old one."""
     state = change.state
-    if state.is_bootstrapped or not state.is_import_unfinished or change.platform.assigns_addresses:
+    if not state.is_import_unfinished or change.platform.assigns_addresses:
         return
     for move in find_moves(change.topology, state.addresses):
         message = f"is not the current address of {move.node.name} ({move.old_address}), and its import is unfinished"

@@ -1,5 +1,6 @@
 """The identities that a stack expects of its machines, according to its state and to its files."""
 
+import re
 from collections.abc import Iterable
 
 from talos_stacks.clients.talos import decode
@@ -9,6 +10,8 @@ from talos_stacks.machineconfig import Plan
 from talos_stacks.machineconfig.final_config import FinalConfig, build_shared_config
 from talos_stacks.machineconfig.model import Patch
 from talos_stacks.topology import Node
+
+_IDENTITY_FIELDS = re.compile(r"clusterName|HostnameConfig|(?<!kubernetes\.io/)hostname\b")
 
 
 def recorded_roster(state: DeployedState, cluster: str) -> Roster:
@@ -60,5 +63,4 @@ def _desired_identity(plan: Plan, node: Node) -> MachineIdentity:
 
 def _may_set_identity(patches: Iterable[Patch]) -> bool:
     """Building a config is slow, and only imported or waived patches set these fields."""
-    own = (patch.text for patch in patches if not patch.is_built_in)
-    return any("clusterName" in text or "hostname" in text.lower() for text in own)
+    return any(_IDENTITY_FIELDS.search(patch.text) for patch in patches if not patch.is_built_in)

@@ -241,8 +241,11 @@ class DeployedState(DeployedCluster):
 
     @property
     def is_import_unfinished(self) -> bool:
-        """Whether the stack has imported its secrets, and has yet to complete its first update."""
-        return self.has_imported_secrets and self.kubeconfig is None and not self.kubeadm_control_planes
+        """Whether the stack has imported its secrets, and has yet to record the cluster's bootstrap.
+
+        The kubeconfig would be no evidence, because an interrupted destroy deletes it first.
+        """
+        return self.has_imported_secrets and not self.is_bootstrapped and not self.kubeadm_control_planes
 
     @property
     def unclaimed(self) -> frozenset[str]:

@@ -61,6 +61,12 @@ def test_machines_of_a_refused_import_are_left_alone(destroying):
     assert Roster.parse(call.kwargs["environment"][DEPLOYED_ROSTER]).unclaimed == {"copy-1"}
 
 
+def test_interrupted_destroy_of_an_imported_cluster_resumes(destroying):
+    bring_up = resource(tokens.BRING_UP, "bring-up", outputs={"bootstrap": "machine_bootstrap"})
+    _, err, _ = destroying([IMPORTED_SECRETS, bring_up, membership("w-1", "127.0.10.21")])
+    assert "with all data on its nodes: w-1 (127.0.10.21)" in err
+
+
 def test_import_is_recognized_after_pulumi_has_dropped_its_id(destroying, checkout):
     file = checkout / "Pulumi.lab.yaml"
     content = yaml.safe_load(file.read_text())
