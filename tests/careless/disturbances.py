@@ -15,6 +15,8 @@ from tests.careless.commands import Command, Trait, add_patch, leaf_parsers
 from tests.careless.trial import Trial
 
 Rule = Callable[[Command], bool]
+_SHORT_TIMEOUT = 10
+"""Seconds, for a command that is expected to wait in vain."""
 
 
 @dataclass(frozen=True)
@@ -100,6 +102,8 @@ def entry_removed_after_refusal(trial: Trial, command: Command) -> None:
 
     site.once(f"refused rebuild of {trial.stack}", refuse_rebuild)
     trial.has_lost_state = True
+    if trial.cluster is TRIO:
+        trial.topology["rollout"]["timeout"] = _SHORT_TIMEOUT  # commands wait for the unknown member to leave
     older_file(trial, command)
 
 
@@ -186,7 +190,7 @@ def other_machine_during_question(trial: Trial, _: Command) -> None:
 
 
 def member_fails_during_question(trial: Trial, _: Command) -> None:
-    trial.topology["rollout"]["timeout"] = 10  # the command waits this long for the member
+    trial.topology["rollout"]["timeout"] = _SHORT_TIMEOUT  # the command waits for the member
     trial.before_answer = lambda: trial.site.lab.power(trial.cluster.sibling, "off")
 
 
@@ -226,7 +230,7 @@ def disks_swap_after_failure(trial: Trial, command: Command) -> None:
     lab.fault(target, "never-back")
     lab.fault(target, "disks-swap")
     timeout = rollout["timeout"]
-    rollout["timeout"] = 10
+    rollout["timeout"] = _SHORT_TIMEOUT
     failure = trial.run(command.words(trial))
     assert failure.code == 1 and trial.entries("erased"), failure.output
     rollout["timeout"] = timeout
