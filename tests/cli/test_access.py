@@ -58,6 +58,14 @@ def test_pending_move_does_not_reach_the_talosconfig(capsys, monkeypatch):
     assert context["endpoints"] == context["nodes"] == ["192.168.1.99"]
 
 
+def test_rejected_copy_gets_no_credentials_for_the_original(capsys, monkeypatch):
+    deployed = replace(state.read(None), has_imported_secrets=True)
+    monkeypatch.setattr(state, "read", lambda _: deployed)
+    assert main(["access", "--stack", "homelab"]) == 1
+    assert "could only reach another stack's machines" in " ".join(capsys.readouterr().err.split())
+    assert audit_entries() == []
+
+
 def test_default_is_a_reader_for_eight_hours(capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["access", "--stack", "homelab"]) == 0
     out, err = capsys.readouterr()

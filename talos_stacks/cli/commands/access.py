@@ -95,6 +95,11 @@ def run(options: argparse.Namespace) -> int:
             f"{stack.name}: the Talos CA is being rotated; finish that first with"
             f" `talos-stacks up --stack {stack.name}`"
         )
+    if stack_state.with_import_of(topology).is_import_unfinished and not stack_state.nodes:
+        raise CliError(
+            f"{stack.name} has imported its secrets but has no node yet, so a talosconfig could only reach another"
+            f" stack's machines; run `talos-stacks up --stack {stack.name}` first"
+        )
     ca = stack_state.bundle.os
     try:
         issued = issue_identity(ca, options.role, options.lifetime)
