@@ -120,7 +120,7 @@ _WORKER, _MEMBER = _system_disks(SMALL.target), _system_disks(TRIO.target)
 
 COMMANDS = (
     Command("up", "up --stack {stack}", effects.is_reconfigured, _UPDATE | Trait.VARIANT, prepare=_patch_target),
-    Command("up-retire", "up --stack {stack}", effects.has_left, _UPDATE | _ON_NODE, SMALL, _WORKER, _retire_target),
+    Command("up-retire", "up --stack {stack}", effects.is_retired, _UPDATE | _ON_NODE, SMALL, _WORKER, _retire_target),
     Command("up-unchanged", "up --stack {stack}", effects.has_state, Trait.VARIANT),
     Command("up-all", "up --all", effects.is_reconfigured, _UPDATE | Trait.VARIANT, prepare=_patch_target),
     Command(

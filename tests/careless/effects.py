@@ -35,6 +35,12 @@ def has_left(trial: Trial) -> bool:
     return is_erased(trial) and (target in members or target not in trial.cluster.control_planes)
 
 
+def is_retired(trial: Trial) -> bool:
+    """The target has left. An import erases nothing, so there the output must say that the target stays."""
+    remarks = "\n".join(re.findall(r"(?:warning|note): .*", trial.last.output))
+    return has_left(trial) or (trial.has_lost_state and mentions(remarks, trial.cluster.target))
+
+
 def is_back_after_erasure(trial: Trial) -> bool:
     return is_erased(trial) and trial.cluster.target in trial.machines_with("kubelet-joined")
 
