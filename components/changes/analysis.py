@@ -84,6 +84,7 @@ WARNINGS: tuple[ChangeRule[Finding], ...] = (
     ChangeRule(cluster_settings.check_name),
     ChangeRule(address_changes.check_untried_moves),
     ChangeRule(node_changes.check_renamed_workers),
+    ChangeRule(node_changes.check_retiring_before_import, before_bootstrap=True),
     ChangeRule(talos_upgrade.check_unknown_versions),
     ChangeRule(pinned_images.check_pinned_installers),
     ChangeRule(pinned_images.check_pinned_kubernetes),

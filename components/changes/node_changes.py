@@ -48,6 +48,20 @@ def check_retiring_nodes(change: StackChange) -> Iterator[Finding]:
             )
 
 
+def check_retiring_before_import(change: StackChange) -> Iterator[Finding]:
+    """Warn that an import does not retire a node that it has not configured."""
+    if not change.state.is_import_unfinished:
+        return
+    for node in change.topology.retiring:
+        if node.name not in change.state.nodes:
+            yield Finding.at(
+                (*change.topology.place_of(node), "retire"),
+                True,
+                f"has no effect: {node.name} is not imported, so its machine is left as it is",
+                "if it still runs, remove `retire: true`, run `up`, then set it again",
+            )
+
+
 def check_roles(change: StackChange) -> Iterator[Finding]:
     """Reject turning a worker into a control plane, or the reverse."""
     for old, node in change.existing_nodes:
@@ -90,7 +104,7 @@ def describe_removals(change: StackChange) -> Iterator[str]:
     """Describe the removal of each retiring node, in the order of the update."""
     topology, state = change.topology, change.state
     # After a failed removal, the state has only the node's Membership.
-    deployed = state.nodes.keys() | state.memberships
+    deployed = state.nodes.keys() | (state.memberships - state.unclaimed)
     removed = [state.nodes.get(node.name) or node for node in topology.retiring if node.name in deployed]
     for old in sorted(removed, key=lambda node: (node.is_controlplane, node.name)):
         steps = describe_removal_steps(topology, voters=len(topology.controlplanes) if old.is_controlplane else None)
@@ -100,7 +114,7 @@ def describe_removals(change: StackChange) -> Iterator[str]:
             continue
         if node.name in state.machines:
             yield f"{node.name} is not in the cluster, but still has a VM: keep its entry until that is deleted"
-        else:
+        elif not state.is_import_unfinished:
             yield f"{node.name} is retired: you can delete its entry"
 
 

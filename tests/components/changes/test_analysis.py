@@ -2,6 +2,7 @@
 
 from dataclasses import replace
 
+from talos_stacks.deployed.state import DeployedState
 from tests.components.changes.support import (
     change_of,
     combined,
@@ -33,6 +34,12 @@ def test_unfinished_import_keeps_the_addresses_of_its_configured_nodes():
     change = change_of(edit_node(4, address="127.0.10.29"), bootstrapped=False)
     (error,) = errors(replace(change, state=replace(change.state, has_imported_secrets=True)))
     assert "127.0.10.29 is not the current address of" in error and "its import is unfinished" in error
+
+
+def test_import_says_that_it_does_not_retire_a_node():
+    change = replace(change_of(edit_node(4, retire=True)), state=DeployedState(has_imported_secrets=True))
+    (warning,) = warnings(change)
+    assert "lab-worker-02 is not imported, so its machine is left as it is" in warning
 
 
 def test_all_errors_are_reported_at_once():
