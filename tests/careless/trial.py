@@ -14,12 +14,13 @@ from tests.waiting import eventually
 _PULUMI = """#!/bin/sh
 ulimit -S -f unlimited
 case " $* " in *" preview "*) ;; *) exec {pulumi} "$@" ;; esac
+[ -z "$TALOS_STACKS_ONLY_STATE" ] || exec {pulumi} "$@"
 {pulumi} "$@"
 code=$?
 [ ! -e {edited} ] || {{ mv {edited} {stack_file} && touch {stack_file}; }}
 exit $code
 """
-"""Runs Pulumi without the command's limit on file sizes, and saves an edit as soon as a preview has ended."""
+"""Runs Pulumi without the command's limit on file sizes, and saves an edit when the plan's preview has ended."""
 
 
 @dataclass(frozen=True)
