@@ -16,7 +16,7 @@ from tests.e2e.support.killing import background_up, up_log
 from tests.e2e.support.rehearsal import LONGEST_RUN, Json, Rehearsal, kind_and_name
 from tests.waiting import eventually
 
-pytestmark = pytest.mark.stack
+pytestmark = [pytest.mark.stack, pytest.mark.exhaustive]
 
 EXTRA_CONTROL_PLANES = [
     {
@@ -179,7 +179,6 @@ def test_pulumi_stops_a_replacement_that_only_the_provider_wants(homelab, tmp_pa
     assert {"node-cordoned", "reset", "power-off"}.isdisjoint(entry["event"] for entry in homelab.journal()[before:])
 
 
-@pytest.mark.exhaustive
 def test_replaced_vm_is_configured_again(homelab: Rehearsal) -> None:
     homelab.node("talos-worker-01")["bios"] = "seabios"
     homelab.save()

@@ -15,7 +15,7 @@ from tests.cli.many_stacks.support import write_stacks
 from tests.compatibility.pins import assert_pinned_keys
 from tests.e2e.support.rehearsal import CHECKOUT, Rehearsal
 
-pytestmark = pytest.mark.stack
+pytestmark = [pytest.mark.stack, pytest.mark.exhaustive]
 
 ORDER = {"lab": [], "west": [{"stack": "lab", "soak": 2}], "east": ["west"]}
 NODES = [f"{name}-1" for name in ORDER]
@@ -85,7 +85,6 @@ def test_fault_in_the_first_cluster_spares_the_others_and_the_same_command_resum
     assert_pinned_keys("status --all", status)
 
 
-@pytest.mark.exhaustive
 def test_pipeline_applies_saved_plans_in_order_and_takes_snapshots(lab):
     shutil.copytree(CHECKOUT / "pipelines", lab.project / "pipelines")
     (lab.project / ".venv").symlink_to(sys.prefix)
@@ -100,7 +99,6 @@ def test_pipeline_applies_saved_plans_in_order_and_takes_snapshots(lab):
     assert cli(lab, "status --all").count(" min ago") == 3
 
 
-@pytest.mark.exhaustive
 def test_unhealthy_cluster_without_changes_holds_back_only_the_ordered_rollout(lab):
     share(lab, "rollout", timeout=20)
     lab.up()

@@ -12,7 +12,7 @@ from talos_stacks.machinery import parse_configuration
 from tests.e2e.support.kubernetes_api import node_addresses, node_architectures
 from tests.e2e.support.rehearsal import Rehearsal
 
-pytestmark = pytest.mark.stack
+pytestmark = [pytest.mark.stack, pytest.mark.exhaustive]
 
 VIPS = ["10.5.0.5", "fd00:5::5"]
 BOND = {
@@ -73,7 +73,6 @@ def test_nodes_and_vips_answer_on_both_ip_families(cluster: Rehearsal) -> None:
         assert cluster.call(node_addresses, kubeconfig.replace(f"//{VIPS[0]}:", f"//{host}:")) == expected
 
 
-@pytest.mark.exhaustive
 def test_kubernetes_upgrade_and_ca_rotation_reach_every_node(cluster: Rehearsal) -> None:
     before = {name: parse_configuration(text) for name, text in cluster.configurations().items()}
     cluster.topology["versions"]["kubernetes"] = "v1.36.3"

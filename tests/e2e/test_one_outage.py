@@ -7,7 +7,7 @@ import pytest
 from talos_stacks.simulator.rehearsal.replay import History
 from tests.e2e.support.rehearsal import Rehearsal
 
-pytestmark = pytest.mark.stack
+pytestmark = [pytest.mark.stack, pytest.mark.exhaustive]
 
 ENVIRONMENT = "apiVersion: v1alpha1\nkind: EnvironmentConfig\nvariables: {SITE: north}\n"
 DEAD, HEALTHY = "lab-worker-01", "lab-worker-02"
@@ -47,7 +47,6 @@ def test_upgrades_and_config_take_one_reboot_and_a_held_node_catches_up(rehearsa
     assert rehearsal.cli("preview", "--refresh").endswith("no changes in lab\n")
 
 
-@pytest.mark.exhaustive
 def test_resize_and_both_upgrades_take_one_drain_and_spare_a_held_vm(tmp_path) -> None:
     with Rehearsal(tmp_path, "homelab").deployed() as lab:
         nodes = lab.topology["nodes"]
@@ -69,7 +68,6 @@ def test_resize_and_both_upgrades_take_one_drain_and_spare_a_held_vm(tmp_path) -
         }
 
 
-@pytest.mark.exhaustive
 def test_config_that_breaks_a_node_in_its_upgrade_can_be_reverted(rehearsal: Rehearsal) -> None:
     rehearsal.topology["nodes"] = [rehearsal.topology["nodes"][0], rehearsal.node(DEAD), rehearsal.node(HEALTHY)]
     rehearsal.topology["rollout"] = {"timeout": 40}
@@ -90,7 +88,6 @@ def test_config_that_breaks_a_node_in_its_upgrade_can_be_reverted(rehearsal: Reh
     assert rehearsal.cli("preview", "--refresh").endswith("no changes in lab\n")
 
 
-@pytest.mark.exhaustive
 def test_worker_joins_while_a_change_waits_for_a_dead_one(rehearsal: Rehearsal) -> None:
     rehearsal.topology["nodes"] = [rehearsal.topology["nodes"][0], rehearsal.node(DEAD), rehearsal.node(HEALTHY)]
     rehearsal.topology["rollout"] = {"timeout": 40}
@@ -105,7 +102,6 @@ def test_worker_joins_while_a_change_waits_for_a_dead_one(rehearsal: Rehearsal) 
     assert rehearsal.machines()["new"]["joined"]
 
 
-@pytest.mark.exhaustive
 def test_dead_first_control_plane_can_be_held_and_still_counts_for_quorum(rehearsal: Rehearsal) -> None:
     with rehearsal.deployed() as lab:
         first = lab.topology["nodes"][0]

@@ -8,7 +8,7 @@ from talos_stacks.machinery import parse_configuration
 from tests.cli.raise_contract.support import UNAVOIDABLE
 from tests.e2e.support.rehearsal import Rehearsal
 
-pytestmark = pytest.mark.stack
+pytestmark = [pytest.mark.stack, pytest.mark.exhaustive]
 _IDENTITY = ("machine.ca", "machine.token", "cluster.ca.crt", "cluster.id", "cluster.secret", "cluster.token")
 
 
@@ -47,7 +47,6 @@ def test_only_the_command_raises_the_contract_and_nothing_reboots_on_talos_1_14(
         assert (cluster.steps(), cluster.journal("violation")) == ({}, [])
 
 
-@pytest.mark.exhaustive
 def test_raise_to_v1_12_announces_its_reboots_on_talos_1_13(tmp_path: Path) -> None:
     with small_cluster(tmp_path, "v1.13.9").deployed() as cluster:
         before, since = identities(cluster), len(cluster.journal())

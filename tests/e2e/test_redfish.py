@@ -54,6 +54,7 @@ def assert_joined(stack: Rehearsal) -> None:
     assert stack.journal("violation") == stack.journal("defect") == []
 
 
+@pytest.mark.exhaustive
 def test_servers_are_booted_replaced_and_powered_off(stack: Rehearsal) -> None:
     stack.start()
     output = preview = stack.pulumi("preview", "--non-interactive")
