@@ -105,6 +105,7 @@ async def test_node_with_the_only_replica_of_a_detached_volume_is_not_erased(lab
 async def test_node_that_is_down_may_be_removed(lab: Lab) -> None:
     removal = Removal(lab, "w1", health_checks=FAILING)
     assert removal.machine.session
+    await until(lambda: removal.machine.session.kubelet.joined, "the kubelet to join")
     removal.machine.session.kubelet.kill()
     await removal.run()
     assert any("its Node is not ready" in line for line in removal.messages)
