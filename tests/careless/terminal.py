@@ -46,7 +46,9 @@ def converse(
 def _answer_questions(process: subprocess.Popen, terminal: int, before_answer: Callable[[], None]) -> Transcript:
     output = shown = ""
     deadline = time.monotonic() + _LONGEST_RUN
-    while select.select([terminal], [], [], max(deadline - time.monotonic(), 0))[0]:
+    poll = select.poll()
+    poll.register(terminal, select.POLLIN)
+    while poll.poll(max(deadline - time.monotonic(), 0) * 1000):
         try:
             output += os.read(terminal, 65536).decode(errors="replace").replace("\r", "")
         except OSError:  # every process has closed the terminal

@@ -240,7 +240,11 @@ class HttpServer:
 
 def _has_pending_connection(servers: Sequence[asyncio.Server]) -> bool:
     """Return whether a connection is waiting to be accepted."""
-    return bool(select.select([socket for server in servers for socket in server.sockets], [], [], 0)[0])
+    poll = select.poll()  # select() rejects descriptors above 1023, and a large lab has more
+    for server in servers:
+        for socket in server.sockets:
+            poll.register(socket, select.POLLIN)
+    return bool(poll.poll(0))
 
 
 async def _read_request(
