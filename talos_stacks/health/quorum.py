@@ -50,37 +50,31 @@ def check_quorum(step: MemberOperation, name: str, views: Sequence[NodeView], *,
     ``accept_loss`` means that the stack has two control planes and accepts that etcd stops while one is down.
     """
     etcd = EtcdCluster.of(views)
-    own = next((member for member in etcd.members if member.name == name), None)
-    member_views = [member.view for member in etcd.members]
-    lacking = ", ".join(
-        f"{view.name} ({view.problem or ('a learner' if view in member_views else 'not an etcd member')})"
-        for view in etcd.not_voting
-    )
-    lacking = lacking and f"control planes in the stack file that are not voters: {lacking}"
-    message = "; ".join(filter(None, [_describe_votes(step, name, own, etcd), lacking]))
-    if step is MemberOperation.GOES_DOWN and any(view.name == name and view.up is False for view in views):
-        down = any(member.up is not True for member in etcd.voters if member is not own) or not etcd.members
+    own = _find_member(etcd, name)
+    non_voters = _describe_non_voters(etcd)
+    message = _describe_votes(step, name, own, etcd)
+    if non_voters:
+        message += f"; {non_voters}"
+
+    # 1. A node may always go down if that cannot make things worse.
+    if step is MemberOperation.GOES_DOWN and _is_etcd_stopped(name, views):
         message += f"; etcd is not running on {name}, so no vote is lost"
-        return Decision(True, message, while_down=down)
-    if step is MemberOperation.GOES_DOWN and views and all(view.leaderless for view in views):
+        return Decision(True, message, while_down=_may_others_be_down(own, etcd))
+    if step is MemberOperation.GOES_DOWN and _is_leaderless(views):
         # No machine is left to bring back, so only a reboot or another config can restore quorum.
         return Decision(True, f"{message}; all members run without a leader, so no quorum is lost", while_down=True)
-    doubts = list(etcd.doubts(besides=name))
-    if step is MemberOperation.LEAVES and own and own in etcd.voters and own.up is not True:
-        # Removing a dead member costs no vote. Unreachable voters count as down, or two would block each other.
-        unreachable = {member.name for member in etcd.voters if member.view and not member.view.responds}
-        doubts = [doubt for doubt in doubts if doubt.unknown not in unreachable]
-    objections = list(_objections(step, own, etcd, accept_loss))
-    if not doubts and not objections:
-        return Decision(True, message, non_voters=lacking)
-    reasons = [*doubts, *objections]
-    return Decision(
-        False,
-        "; ".join([message, *(reason.message for reason in reasons)]),
-        hint="; ".join(dict.fromkeys(reason.hint for reason in reasons if reason.hint)),
-        non_voters=lacking,
-        is_final=not doubts and not etcd.not_voting and all(member.up for member in etcd.voters),
-    )
+
+    # 2. Otherwise the state of the other members must be known, and the vote count must allow the operation.
+    doubts = _doubts(step, name, own, etcd)
+    reasons = [*doubts, *_objections(step, own, etcd, accept_loss)]
+    if not reasons:
+        return Decision(True, message, non_voters=non_voters)
+
+    # 3. Waiting can lift a rejection only while something is unknown, down or joining.
+    is_final = not doubts and _is_complete_and_up(etcd)
+    messages = [message, *(reason.message for reason in reasons)]
+    hints = dict.fromkeys(reason.hint for reason in reasons if reason.hint)
+    return Decision(False, "; ".join(messages), hint="; ".join(hints), non_voters=non_voters, is_final=is_final)
 
 
 def majority(voters: int) -> int:
@@ -88,39 +82,94 @@ def majority(voters: int) -> int:
     return voters // 2 + 1
 
 
+def _find_member(etcd: EtcdCluster, name: str) -> MemberState | None:
+    return next((member for member in etcd.members if member.name == name), None)
+
+
+def _other_voters(own: MemberState | None, etcd: EtcdCluster) -> list[MemberState]:
+    return [member for member in etcd.voters if member is not own]
+
+
+def _count_up(members: Sequence[MemberState]) -> int:
+    """A member whose state is unknown counts as down."""
+    return sum(member.up is True for member in members)
+
+
+def _is_etcd_stopped(name: str, views: Sequence[NodeView]) -> bool:
+    """Return whether etcd is known not to run on the node."""
+    return any(view.name == name and view.up is False for view in views)
+
+
+def _is_leaderless(views: Sequence[NodeView]) -> bool:
+    return bool(views) and all(view.leaderless for view in views)
+
+
+def _may_others_be_down(own: MemberState | None, etcd: EtcdCluster) -> bool:
+    if not etcd.members:
+        return True
+    others = _other_voters(own, etcd)
+    return _count_up(others) < len(others)
+
+
+def _is_complete_and_up(etcd: EtcdCluster) -> bool:
+    """Return whether every control plane votes, and every voter is up."""
+    return not etcd.not_voting and _count_up(etcd.voters) == len(etcd.voters)
+
+
+def _removes_dead_voter(step: MemberOperation, own: MemberState | None, etcd: EtcdCluster) -> bool:
+    return step is MemberOperation.LEAVES and own is not None and own in etcd.voters and own.up is not True
+
+
+def _doubts(step: MemberOperation, name: str, own: MemberState | None, etcd: EtcdCluster) -> list[Reason]:
+    """Return the reasons why the vote count cannot be trusted."""
+    doubts = list(etcd.doubts(besides=name))
+    if not _removes_dead_voter(step, own, etcd):
+        return doubts
+    # Removing a dead member costs no vote. Unreachable voters count as down, or two would block each other.
+    unreachable = {member.name for member in etcd.voters if member.view and not member.view.responds}
+    return [doubt for doubt in doubts if doubt.unknown not in unreachable]
+
+
 def _objections(
     step: MemberOperation, own: MemberState | None, etcd: EtcdCluster, accept_loss: bool
 ) -> Iterator[Reason]:
-    """Yield the reasons why the vote count forbids the operation."""
+    """Yield the reasons why the vote count forbids the operation. A node that is no member has no vote to lose."""
     if own is None:
         return
-    others = [member for member in etcd.voters if member is not own]
-    up = sum(member.up is True for member in others)
+    others = _other_voters(own, etcd)
     if own.info.is_learner:
-        if step is MemberOperation.LEAVES and up < majority(len(others)):
+        if step is MemberOperation.LEAVES and _count_up(others) < majority(len(others)):
             yield Reason("removing a member requires quorum", "restore quorum first")
-        return
-    if step is MemberOperation.LEAVES and own.up is not True:  # removal of a member that has already failed
-        if not others or up < majority(len(others)) or up < majority(len(others) + 1):
+    elif _removes_dead_voter(step, own, etcd):
+        # The dead member still counts toward the quorum that must agree to its removal.
+        if _count_up(others) < majority(len(etcd.voters)):
             yield Reason("the healthy members have no quorum, which removing a member requires", "restore quorum first")
-        return
+    else:
+        yield from _objections_to_losing_a_vote(step, others, etcd, accept_loss)
+
+
+def _objections_to_losing_a_vote(
+    step: MemberOperation, others: Sequence[MemberState], etcd: EtcdCluster, accept_loss: bool
+) -> Iterator[Reason]:
+    """All other voters must be up, and must have quorum by themselves."""
     for member in others:
         if member.up is not True:
             yield Reason(f"{member.name} is not up", _repair_hint(member))
     if step is MemberOperation.LEAVES and others:
-        return
-    if len(others) < majority(len(others) + 1) and not _is_downtime_intended(step, etcd, accept_loss):
+        return  # The quorum shrinks with the member list.
+    keeps_quorum = len(others) >= majority(len(etcd.voters))
+    if not keeps_quorum and not _is_downtime_intended(step, etcd, accept_loss):
         yield _too_few_voters(step, etcd, accept_loss)
 
 
 def _is_downtime_intended(step: MemberOperation, etcd: EtcdCluster, accept_loss: bool) -> bool:
     """Return whether the downtime is intended: the stack has one control plane, or two and accepts quorum loss."""
-    enough = len(etcd.control_planes) == len(etcd.voters) and not etcd.not_voting
-    return (
-        step is MemberOperation.GOES_DOWN
-        and enough
-        and (len(etcd.control_planes) == 1 or (len(etcd.control_planes) == 2 and accept_loss))
-    )
+    if step is not MemberOperation.GOES_DOWN:
+        return False
+    size = len(etcd.control_planes)
+    if etcd.not_voting or size != len(etcd.voters):
+        return False
+    return size == 1 or (size == 2 and accept_loss)
 
 
 def _too_few_voters(step: MemberOperation, etcd: EtcdCluster, accept_loss: bool) -> Reason:
@@ -145,13 +194,25 @@ def _describe_votes(step: MemberOperation, name: str, own: MemberState | None, e
     if not etcd.members:
         return "the etcd voters are unknown"
     voters = etcd.voters
-    up = sum(member.up is True for member in voters)
-    left = sum(member.up is True for member in voters if member is not own)
+    up = _count_up(voters)
+    left = _count_up(_other_voters(own, etcd))
     summary = f"{plural(len(voters), 'voter')} ({', '.join(member.name for member in voters)}), {up} up"
     if own is None or own.info.is_learner:
         return f"etcd has {summary}, quorum is {majority(len(voters))}, and {name} is not a voter"
     size = len(voters) - 1 if step is MemberOperation.LEAVES else len(voters)
     return f"etcd has {summary}, quorum is {majority(size)} of {size}, and {left} would remain without {name}"
+
+
+def _describe_non_voters(etcd: EtcdCluster) -> str:
+    """Name the control planes that have no vote, each with the reason. Return "" if there is none."""
+    member_views = [member.view for member in etcd.members]
+    descriptions = []
+    for view in etcd.not_voting:
+        membership = "a learner" if view in member_views else "not an etcd member"
+        descriptions.append(f"{view.name} ({view.problem or membership})")
+    if not descriptions:
+        return ""
+    return f"control planes in the stack file that are not voters: {', '.join(descriptions)}"
 
 
 def _repair_hint(member: MemberState) -> str:
