@@ -121,7 +121,8 @@ class Redfish:
         """Eject the virtual CDs whose URL or file name contains a text or is not reported."""
         with self._system() as system:
             for drive in _loaded(self._drives(system)):
-                if containing in (_image(drive) or containing):
+                image = _image(drive)
+                if not image or containing in image:
                     drive.eject_media()
 
     def boot_once(self, *, from_cd: bool) -> None:

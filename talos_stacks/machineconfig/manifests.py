@@ -72,7 +72,9 @@ def _split_off_secrets(name: str, rendering: str) -> Iterator[tuple[str, str, tu
     for document in _SEPARATOR.split(objects):
         texts, lines = manifests.setdefault(f"{name}-secrets" if _SECRET.search(document) else name, ([], []))
         texts.append(document)
-        lines.extend(range(line - bool(lines), line + document.count("\n")))
+        if lines:
+            lines.append(line - 1)  # the separator before this document
+        lines.extend(range(line, line + document.count("\n")))
         line += document.count("\n") + 1
     for title, (texts, lines) in manifests.items():
         yield title, "---\n".join(texts), (*lines, lines[-1])
