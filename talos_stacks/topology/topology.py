@@ -186,6 +186,11 @@ class Topology(Model):
         )
 
     @property
+    def listed_workers(self) -> tuple[Node, ...]:
+        """The workers in the stack file that do not retire, including those that this copy leaves out."""
+        return tuple(node for node in self._written or self.nodes if not node.retire and not node.is_controlplane)
+
+    @property
     def retiring(self) -> tuple[Node, ...]:
         """The nodes to remove from the cluster, in file order."""
         return tuple(node for node in self._written if node.retire)

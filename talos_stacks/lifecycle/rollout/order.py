@@ -41,22 +41,27 @@ class RolloutOrder:
 
     @classmethod
     def of(cls, topology: "Topology") -> "RolloutOrder":
-        """Group the nodes. Zones and roles follow their first worker, because Pulumi sorts the keys of a mapping."""
+        """Group the nodes. Zones and roles follow their first worker, because Pulumi sorts the keys of a mapping.
+
+        That worker may be held, so the order is the same for a topology without its held nodes.
+        """
         pools: dict[str, list[Node]] = {}  # the workers that share a limit, by the role that sets it
         zones: dict[str, dict[str, dict[str, str]]] = {}
+        for node in (*topology.listed_workers, *topology.workers):
+            zones.setdefault(node.zone or "", {}).setdefault(_pool_of(topology, node), {})
         for node in topology.workers:
-            role = topology.roles.get(node.role)
-            pool = node.role if role and role.workers_at_once else ""
+            pool = _pool_of(topology, node)
             pools.setdefault(pool, []).append(node)
-            zones.setdefault(node.zone or "", {}).setdefault(pool, {})[node.name] = node.role
+            zones[node.zone or ""][pool][node.name] = node.role
 
         def limit(pool: str) -> int:
             own = topology.roles[pool].workers_at_once if pool else None
             return _count(own or topology.rollout.workers_at_once, sum(not node.hold for node in pools[pool]))
 
-        workers = (Group(roles, limit(pool), zone) for zone, parts in zones.items() for pool, roles in parts.items())
-        control_planes = Group({node.name: node.role for node in topology.controlplanes})
-        return cls((control_planes, *workers), topology.soak_seconds)
+        groups = [Group({node.name: node.role for node in topology.controlplanes})]
+        for zone, parts in zones.items():
+            groups += [Group(roles, limit(pool), zone) for pool, roles in parts.items() if roles]
+        return cls(tuple(groups), topology.soak_seconds)
 
     @cached_property
     def positions(self) -> Mapping[str, int]:
@@ -113,6 +118,12 @@ def by_zone(topology: "Topology", nodes: Iterable["Node"]) -> list[str]:
     return [
         node.name for node in sorted(nodes, key=lambda node: -1 if node.is_controlplane else zones.index(node.zone))
     ]
+
+
+def _pool_of(topology: "Topology", node: "Node") -> str:
+    """Return the worker's role if that has its own limit, or else an empty string."""
+    role = topology.roles.get(node.role)
+    return node.role if role and role.workers_at_once else ""
 
 
 def _count(at_once: int | str, workers: int) -> int:

@@ -161,3 +161,12 @@ async def test_each_kind_of_change_is_soaked_unless_it_is_harmless():
     for kind in ("", "upgrade", "upgrade", "config"):
         await run.change(["b1"], NodeChange(kind))
     assert run.log == ["b1", "b1", "b1*", "b1", "b1", "b1*"]
+
+
+@pytest.mark.parametrize("workers", [("a1", "b1", "a2", "b2"), ("db1", "b1", "db2"), ("a1", "b1", "b2")])
+def test_holding_the_first_worker_of_a_group_keeps_the_order(workers) -> None:
+    topology = zoned_topology(workers, {"workersAtOnce": 2}, soak=60)
+    held = topology.with_each_node(lambda node: node.model_copy(update={"hold": node.name == workers[0]}))
+    expected = list(RolloutOrder.of(topology).batches(workers[1:]))
+    assert list(RolloutOrder.of(held).batches(workers[1:])) == expected
+    assert list(RolloutOrder.of(held.without_held_nodes()).batches(workers[1:])) == expected
