@@ -4,7 +4,7 @@ import subprocess
 
 import pytest
 
-from talos_stacks.pulumi_cli.invocation import Invocation, invocations, is_partial_update
+from talos_stacks.pulumi_cli.invocation import Invocation, invocations, is_partial_update, selects_resources
 
 
 @pytest.mark.parametrize(
@@ -14,11 +14,36 @@ from talos_stacks.pulumi_cli.invocation import Invocation, invocations, is_parti
         ("--cwd refresh -s destroy pre", "preview"),
         ("--color never dn --stack up", "destroy"),
         ("--non-interactive refresh", "refresh"),
+        ("-es refresh -m up pre", "preview"),
         ("stack export", None),
     ],
 )
 def test_operation_is_not_confused_with_the_value_of_a_flag(command, operation):
     assert Invocation(command.split(), None).operation == operation
+
+
+@pytest.mark.parametrize(
+    ("options", "targets"),
+    [
+        ("-t urn --target=a=b --target c", ["urn", "a=b", "c"]),
+        ("-yt urn", ["urn"]),
+        ("-turn", ["urn"]),
+        ("-t=urn", ["urn"]),
+        ("-yfrt=urn", ["urn"]),
+        ("-r -t urn", ["urn"]),
+        ("-dx urn", ["urn"]),
+        ("-stest -mtext -ysnext -r=true -p4", []),
+        ("-m -t --message --target -ym -turn", []),
+        ("-- -t urn", []),
+    ],
+)
+def test_flags_are_read_as_pulumi_reads_them(options, targets):
+    assert list(Invocation(options.split(), None).values("--target", "-t", "-x")) == targets
+    assert selects_resources(options.split(), {}) is bool(targets)
+
+
+def test_combined_flags_are_listed_one_by_one():
+    assert Invocation(["up", "-ysprod", "--refresh=true", "-m", "-j"], None).flags == ["-y", "-s", "--refresh", "-m"]
 
 
 def test_inline_program_ignores_the_commands_of_other_stacks(tmp_path):
