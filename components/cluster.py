@@ -12,8 +12,9 @@ import pulumi
 import pulumiverse_talos as talos
 
 from talos_stacks.clients.talos import Credentials
+from talos_stacks.deployed.pending import PendingChanges
 from talos_stacks.deployed.roster import update_roster
-from talos_stacks.deployed.state import DeployedState, is_rotation_due
+from talos_stacks.deployed.state import DeployedState
 from talos_stacks.internal_variables import CHECK_DELETION, ONLY_STATE
 from talos_stacks.lifecycle.address_move.spec import Move
 from talos_stacks.lifecycle.node.blank_machines import blank_machines
@@ -165,7 +166,7 @@ class Cluster(pulumi.ComponentResource):
             # A plan records the import ID, which is a path of the process that made the plan.
             "imports the machine secrets": previous.secrets_to_import is not None,
             # A preview shows the current secrets, and the update passes new ones to every node.
-            "rotates secrets": is_rotation_due(self._plan.topology, previous.deployed),
+            "rotates secrets": bool(PendingChanges(self._plan.topology, previous.deployed).rotations),
         }
         return [description for description, is_due in changes.items() if is_due]
 
@@ -298,9 +299,9 @@ async def check_changes(cluster: Cluster, plan: Plan, module: PlatformModule, pr
         await recovery.check(plan.secrets_source)
     # A protection that comes from the user's own options stays, and so blocks the retirement.
     unprotected = [] if cluster._protect else protected_retiring_nodes(topology, resources)
-    check_invocation(stack_change.moves, guard.rejoining)
+    check_invocation(stack_change.pending.moves, guard.rejoining)
     steps = irreversible_steps(stack_change, guard.rejoining)
-    return CheckedChange(plan, module, previous, recovery, unprotected, guard, steps, stack_change.moves)
+    return CheckedChange(plan, module, previous, recovery, unprotected, guard, steps, stack_change.pending.moves)
 
 
 @dataclass(frozen=True)

@@ -4,12 +4,10 @@ from collections.abc import Iterator
 from ipaddress import ip_address
 from urllib.parse import urlsplit
 
-from talos_stacks.deployed.state import InstalledTalos, is_rotation_due
 from talos_stacks.findings import Finding
 from talos_stacks.lifecycle.address_move.spec import MANUAL, Move, find_moves
 from talos_stacks.lifecycle.rollout.steps import PLAN_NOTE
 from talos_stacks.machineconfig.address_move import has_static_address
-from talos_stacks.machineconfig.config_images import kubernetes_images
 
 from .change import StackChange
 
@@ -18,7 +16,7 @@ _SUCCESSOR = "add a node at the new address, move the local volumes' data there,
 
 def check_addresses(change: StackChange) -> Iterator[Finding]:
     """Reject a new address to which a node cannot move safely."""
-    for move in change.moves:
+    for move in change.pending.moves:
         if obstacle := next(_find_obstacles(change, move), None):
             problem, hint = obstacle
             message = f"is not the current address of {move.node.name} ({move.old_address}), and {problem}"
@@ -37,7 +35,7 @@ def check_imported_addresses(change: StackChange) -> Iterator[Finding]:
 
 def check_vacated_addresses(change: StackChange) -> Iterator[Finding]:
     """Reject a new node at the address that another one leaves in the same update."""
-    owners = {move.old_address: move.node.name for move in change.moves}
+    owners = {move.old_address: move.node.name for move in change.pending.moves}
     for node in change.topology.nodes:
         if node.name not in change.state.nodes and (owner := owners.get(str(node.address))):
             yield Finding.at(
@@ -50,7 +48,7 @@ def check_vacated_addresses(change: StackChange) -> Iterator[Finding]:
 
 def check_untried_moves(change: StackChange) -> Iterator[Finding]:
     """Warn about a move that Talos cannot revert."""
-    for move in change.moves:
+    for move in change.pending.moves:
         final = change.render(move.node)
         if final and not has_static_address(final.configuration, move.new.address):
             message = f"is not set by the config of {move.node.name}, so the update stops until the node has it"
@@ -62,7 +60,7 @@ def check_untried_moves(change: StackChange) -> Iterator[Finding]:
 
 def describe_moves(change: StackChange) -> Iterator[str]:
     """Describe each move, in the order of the update."""
-    for move in change.moves:
+    for move in change.pending.moves:
         yield (
             f"{PLAN_NOTE}{move.node.name} moves from {move.old_address} to {move.new.address} before any other change:"
             " it is drained and rebooted, and keeps its data"
@@ -93,18 +91,18 @@ def _find_obstacles(change: StackChange, move: Move) -> Iterator[tuple[str, str]
 
 def _find_conflicts(change: StackChange, move: Move) -> Iterator[str]:
     """Yield the steps that would have to precede the node's new config."""
-    topology, state, node = change.topology, change.state, move.node
-    if topology.migration:
+    pending = change.pending
+    if change.topology.migration:
         yield "a kubeadm migration"
-    if is_rotation_due(topology, state):
+    if pending.rotations:
         yield "a rotation"
-    if state.contract not in ("", str(topology.versions.contract)):
+    if pending.raises_contract:
         yield "a contract raise"
-    installed = state.releases.get(node.name)
-    if installed and topology.installs(node) and not installed.satisfies(InstalledTalos.desired(change.plan, node)):
+    elif pending.contract:
+        yield "the return to an earlier contract"
+    if pending.talos_upgrade(move.node):
         yield "the node's Talos upgrade"
-    running, desired = state.kubernetes_images_of(node.name), kubernetes_images(change.render_text(node))
-    if any(running[name] != desired[name] for name in running.keys() & desired.keys()):
+    if pending.kubernetes_changes(move.node):
         yield "a Kubernetes upgrade"
 
 
@@ -117,7 +115,7 @@ def _find_endpoint_obstacles(change: StackChange, move: Move) -> Iterator[tuple[
     host = urlsplit(new).hostname
     if host == move.old_address:
         yield f"the endpoint {new} would be left without an API server", "change `endpoint` too"
-    servers = [other.new.address for other in change.moves if other.node.is_controlplane]
+    servers = [other.new.address for other in change.pending.moves if other.node.is_controlplane]
     has_one_server = sum(node.is_controlplane for node in change.state.nodes.values()) == 1
     if old != new and host not in servers and not (servers and has_one_server):
         yield "a move cannot share an update with this change of the endpoint", "change the endpoint separately"

@@ -3,8 +3,8 @@
 from dataclasses import dataclass, field
 from functools import cached_property
 
+from talos_stacks.deployed.pending import PendingChanges
 from talos_stacks.deployed.state import AppliedConfig, DeployedState
-from talos_stacks.lifecycle.address_move.spec import Move
 from talos_stacks.machineconfig import Plan
 from talos_stacks.machineconfig.final_config import FinalConfig, build_final_config
 from talos_stacks.migration.secrets_source import SecretsSource
@@ -35,9 +35,9 @@ class StackChange:
         return [(self.state.nodes[node.name], node) for node in self.topology.nodes if node.name in self.state.nodes]
 
     @cached_property
-    def moves(self) -> list[Move]:
-        """The nodes that get another address, in rollout order."""
-        return [] if self.platform.assigns_addresses else self.state.moves(self.topology)
+    def pending(self) -> PendingChanges:
+        """What differs between the state and the stack file."""
+        return PendingChanges(self.topology, self.state, self.render_text, self.platform.assigns_addresses)
 
     def render(self, node: Node) -> FinalConfig | None:
         """Return the node's new config, with placeholders for secrets, or None if it cannot be rendered."""

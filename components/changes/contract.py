@@ -2,10 +2,11 @@
 
 from collections.abc import Iterator
 
+from talos_stacks.deployed.pending import ContractChange
 from talos_stacks.deployed.state import AppliedConfig
 from talos_stacks.findings import Finding
 from talos_stacks.machineconfig.contracts.meaning import format_for, format_of
-from talos_stacks.releases.versions import Contract, image_version, parse_tag, read_contract
+from talos_stacks.releases.versions import Contract, image_version, parse_tag
 from talos_stacks.topology.contract_raise import proven_since
 
 from ..messages import node_list
@@ -16,12 +17,16 @@ _KEY = ("versions", "contract")
 
 def check_contract(change: StackChange) -> Iterator[Finding]:
     """Reject a different contract, unless `talos-stacks raise-contract` raised it or an unfinished raise is undone."""
-    old, new = read_contract(change.state.contract), change.topology.versions.contract
-    if old is None or old == new or _is_proven_raise(change, old) or (new < old and _is_unfinished(change, old, new)):
+    contract = change.pending.contract
+    if contract is None or _proven_raise(change):
+        return
+    old = contract.old
+    new = contract.new
+    if not contract.is_raise and _is_unfinished(change, old, new):
         return
     verb = "has" if change.topology.versions.contract_proof else "was created with"
     message = f"is not the contract that this cluster {verb} ({old})"
-    if new < old:
+    if not contract.is_raise:
         yield Finding.at(_KEY, new, f"{message}, and a contract cannot be lowered", f"restore {old}")
     else:
         hint = f"restore {old}, and run `talos-stacks raise-contract`; to upgrade Talos, change only versions.talos"
@@ -30,9 +35,11 @@ def check_contract(change: StackChange) -> Iterator[Finding]:
 
 def check_supported_by_nodes(change: StackChange) -> Iterator[Finding]:
     """Reject a raised contract until every node runs a Talos version that supports it."""
-    old, new = read_contract(change.state.contract), change.topology.versions.contract
-    if old is None or not _is_proven_raise(change, old):
+    contract = _proven_raise(change)
+    if contract is None:
         return
+    old = contract.old
+    new = contract.new
     if behind := [node for applied, node in change.existing_nodes if _running_talos(change, applied, new) < new]:
         message = f"needs Talos {new}, which does not run on {node_list(behind)} yet"
         hint = f"undo the raise, upgrade Talos with contract {old} in a separate update, and raise it afterward"
@@ -41,13 +48,17 @@ def check_supported_by_nodes(change: StackChange) -> Iterator[Finding]:
 
 def describe_raise(change: StackChange) -> Iterator[str]:
     """Note a raise of the contract."""
-    if (old := read_contract(change.state.contract)) and _is_proven_raise(change, old):
-        yield f"contract {old} to {change.topology.versions.contract}, as proven by `talos-stacks raise-contract`"
+    if contract := _proven_raise(change):
+        yield f"contract {contract.old} to {contract.new}, as proven by `talos-stacks raise-contract`"
 
 
-def _is_proven_raise(change: StackChange, old: Contract) -> bool:
-    versions = change.topology.versions
-    return proven_since(versions.contract_proof, change.topology.name, versions.contract) <= old < versions.contract
+def _proven_raise(change: StackChange) -> ContractChange | None:
+    """Return the pending raise, if the proof in the stack file covers it."""
+    contract = change.pending.contract
+    if contract is None or not contract.is_raise:
+        return None
+    earliest = proven_since(change.topology.versions.contract_proof, change.topology.name, contract.new)
+    return contract if earliest <= contract.old else None
 
 
 def _is_unfinished(change: StackChange, old: Contract, new: Contract) -> bool:

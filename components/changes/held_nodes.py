@@ -7,7 +7,7 @@ from talos_stacks.lifecycle.rollout.steps import PLAN_NOTE
 from talos_stacks.lifecycle.rotation.spec import KINDS
 from talos_stacks.machineconfig.firewall import RULE_KIND
 from talos_stacks.machinery.encryption import provider_names
-from talos_stacks.releases.versions import image_version, read_contract
+from talos_stacks.releases.versions import image_version
 from talos_stacks.topology import Node
 
 from .change import StackChange
@@ -55,11 +55,10 @@ def describe_holds(change: StackChange) -> Iterator[str]:
 
 
 def _needs_of(change: StackChange, node: Node) -> Iterator[str]:
-    topology, state, applied = change.topology, change.state, change.state.nodes[node.name]
-    for kind, secret in KINDS.items():
-        if getattr(topology.secrets.rotations, kind) > state.completed_rotations.get(kind, 0):
-            yield f"the rotation of the {secret}"
-    if (contract := read_contract(state.contract)) and contract < topology.versions.contract:
+    applied = change.state.nodes[node.name]
+    for kind in change.pending.rotations:
+        yield f"the rotation of the {KINDS[kind]}"
+    if change.pending.raises_contract:
         yield "the contract raise"
     if not change.platform.assigns_addresses and applied.address != str(node.address):
         yield "the change of its address"

@@ -1,12 +1,11 @@
 """List the steps of an update that cannot be undone without an etcd snapshot."""
 
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterator
 
-from talos_stacks.clients.talos.kubernetes_images import tag
-from talos_stacks.deployed.state import AppliedConfig, InstalledTalos, kubernetes_images
+from talos_stacks.deployed.state import AppliedConfig
 from talos_stacks.lifecycle.rotation.spec import KINDS
 from talos_stacks.machinery.encryption import provider_names
-from talos_stacks.releases.versions import ImageRef, read_contract
+from talos_stacks.releases.versions import ImageRef
 from talos_stacks.topology import Node
 
 from .change import StackChange
@@ -42,31 +41,25 @@ def _is_migrating(change: StackChange, node: Node) -> bool:
 
 def _cluster_steps(change: StackChange) -> Iterator[str]:
     topology, state = change.topology, change.state
-    for kind, secret in KINDS.items():
-        if getattr(topology.secrets.rotations, kind) > state.completed_rotations.get(kind, 0):
-            yield f"rotation of the {secret}"
-    if (contract := read_contract(state.contract)) and contract < topology.versions.contract:
+    for kind in change.pending.rotations:
+        yield f"rotation of the {KINDS[kind]}"
+    if change.pending.raises_contract:
         yield "contract raise"
     if untested_upgrades(change):
         yield UNTESTED_UPGRADE
-    yield from (f"move of {move.node.name}" for move in change.moves if move.node.is_controlplane)
+    yield from (f"move of {move.node.name}" for move in change.pending.moves if move.node.is_controlplane)
     for node in topology.retiring:
         if node.is_controlplane and node.name in state.memberships:
             yield f"removal of {node.name}"
 
 
 def _control_plane_steps(change: StackChange, applied: AppliedConfig, node: Node) -> Iterator[str]:
-    installed = change.state.releases.get(node.name)
-    if (
-        change.topology.installs(node)
-        and installed
-        and not installed.satisfies(InstalledTalos.desired(change.plan, node))
-    ):
+    if change.pending.talos_upgrade(node):
         yield TALOS_UPGRADE
     final = change.render(node)
     if final is None:
         return
-    if _has_other_tag(change.state.kubernetes_images_of(node.name), kubernetes_images(final.text)):
+    if any(image.changes_tag for image in change.pending.kubernetes_changes(node)):
         yield KUBERNETES_UPGRADE
     configs = (applied.configuration, final.configuration)
     old, new = (ImageRef.parse(config.find("cluster", "etcd", "image") or "") for config in configs)
@@ -74,7 +67,3 @@ def _control_plane_steps(change: StackChange, applied: AppliedConfig, node: Node
         yield "change of the etcd version"
     if provider_names(applied.configuration) != provider_names(final.configuration):
         yield "change of the encryption at rest"
-
-
-def _has_other_tag(running: Mapping[str, str], desired: Mapping[str, str]) -> bool:
-    return any(tag(running[name]) != tag(desired[name]) for name in running.keys() & desired.keys())

@@ -3,14 +3,13 @@
 from collections import defaultdict
 from collections.abc import Iterator, Mapping
 
-from talos_stacks.clients.talos.kubernetes_images import CONTROL_PLANE, Argument, arguments, tag
-from talos_stacks.deployed.state import kubernetes_images
+from talos_stacks.clients.talos.kubernetes_images import CONTROL_PLANE, Argument, arguments
 from talos_stacks.findings import Finding, join_names, plural
 from talos_stacks.lifecycle.rollout.order import RolloutOrder
 from talos_stacks.lifecycle.rollout.steps import PLAN_NOTE
 from talos_stacks.releases.compatibility import is_kubernetes_step
 from talos_stacks.releases.kubernetes_removals import removed_in
-from talos_stacks.releases.versions import Contract, Version, image_version, parse_tag
+from talos_stacks.releases.versions import Contract, image_version, parse_tag
 from talos_stacks.topology import Node
 
 from ..messages import node_list
@@ -22,12 +21,9 @@ _PATH = ("versions", "kubernetes")
 def check_upgrade_path(change: StackChange) -> Iterator[Finding]:
     """Reject skipping a minor version, or going back to an earlier one."""
     desired = change.topology.versions.kubernetes
-    for version, nodes in _nodes_by_other_version(change).items():
+    for version, nodes in _nodes_by_outdated_version(change).items():
         running = parse_tag(version)
         if running is None or is_kubernetes_step(running, desired):
-            continue
-        affected = [node for node in nodes if _gets_desired_version(change, node)]
-        if not affected:
             continue
         if desired < running:
             problem = "is a minor version or more below"
@@ -35,7 +31,7 @@ def check_upgrade_path(change: StackChange) -> Iterator[Finding]:
         else:
             problem = "is more than one minor version above"
             hint = "upgrade one minor version at a time, and run `up` after each"
-        yield Finding.at(_PATH, str(desired), f"{problem} {version}, which runs on {node_list(affected)}", hint)
+        yield Finding.at(_PATH, str(desired), f"{problem} {version}, which runs on {node_list(nodes)}", hint)
 
 
 def check_removed_arguments(change: StackChange) -> Iterator[Finding]:
@@ -46,7 +42,7 @@ def check_removed_arguments(change: StackChange) -> Iterator[Finding]:
     desired = change.topology.versions.kubernetes
     affected: dict[tuple[str, str, str], list[Node]] = defaultdict(list)
     for old, node in change.existing_nodes:
-        if all(version.contract == desired.contract for version in _running_versions(change, node).values()):
+        if not _changes_minor_version(change, node):
             continue
         for argument in arguments(old.text):
             obstacle = _obstacle(argument, desired.contract)
@@ -64,7 +60,7 @@ def check_removed_arguments(change: StackChange) -> Iterator[Finding]:
 
 def describe_upgrade(change: StackChange) -> Iterator[str]:
     """Describe the steps of the upgrade. Image changes that keep the version are not mentioned."""
-    by_version = _nodes_by_other_version(change)
+    by_version = _nodes_by_outdated_version(change)
     names = {node.name for nodes in by_version.values() for node in nodes if not node.hold}
     if not names:
         return
@@ -88,27 +84,19 @@ def _obstacle(argument: Argument, minor: Contract) -> str:
 
 def _is_pinned_below(change: StackChange, node: Node, component: str) -> bool:
     """Return whether a patch keeps the component on an earlier minor version."""
-    version = image_version(kubernetes_images(change.render_text(node)).get(component, ""))
+    version = image_version(change.pending.desired_kubernetes(node).get(component, ""))
     return version is not None and version.contract < change.topology.versions.kubernetes.contract
 
 
-def _running_versions(change: StackChange, node: Node) -> dict[str, Version]:
-    """Return the versions of the node's Kubernetes components, by image tag. Other tags are ignored."""
-    tags = map(tag, change.state.kubernetes_images_of(node.name).values())
-    return {text: version for text in tags if (version := parse_tag(text))}
+def _changes_minor_version(change: StackChange, node: Node) -> bool:
+    running = map(parse_tag, change.pending.outdated_kubernetes(node))
+    return any(version and version.contract != change.topology.versions.kubernetes.contract for version in running)
 
 
-def _nodes_by_other_version(change: StackChange) -> Mapping[str, list[Node]]:
-    """Group the nodes by each component version that differs from the stack file's."""
+def _nodes_by_outdated_version(change: StackChange) -> Mapping[str, list[Node]]:
+    """Group the nodes by each component version that the upgrade replaces."""
     nodes: dict[str, list[Node]] = defaultdict(list)
-    for node in change.topology.nodes:
-        for text, version in _running_versions(change, node).items():
-            if version != change.topology.versions.kubernetes:
-                nodes[text].append(node)
+    for _, node in change.existing_nodes:
+        for version in change.pending.outdated_kubernetes(node):
+            nodes[version].append(node)
     return nodes
-
-
-def _gets_desired_version(change: StackChange, node: Node) -> bool:
-    """Return False if patches give the node other images."""
-    images = kubernetes_images(change.render_text(node)).values()
-    return change.topology.versions.kubernetes in map(image_version, images)

@@ -27,7 +27,8 @@ def check_counters(change: StackChange) -> Iterator[Finding]:
     """Reject a rotation counter that decreases, skips a number, or increases while the cluster is partly created."""
     state = change.state
     for kind, secret in KINDS.items():
-        desired, current = _counter(change, kind), state.started_rotations.get(kind, 0)
+        desired = getattr(change.topology.secrets.rotations, kind)
+        current = state.started_rotations.get(kind, 0)
         path = ("secrets", "rotations", kind)
         if desired < current:
             message = f"is below the rotation count of the {secret} ({current}), and a rotation cannot be undone"
@@ -44,13 +45,8 @@ def check_counters(change: StackChange) -> Iterator[Finding]:
 
 def describe_rotations(change: StackChange) -> Iterator[str]:
     """Describe each pending rotation, including one that an interrupted update started."""
-    for kind, secret in KINDS.items():
-        if _counter(change, kind) > change.state.completed_rotations.get(kind, 0):
-            yield (
-                f"the {secret} is rotated on {plural(len(change.state.nodes), 'node')} before any other change:"
-                f" {_STEPS[kind]}. No node reboots, and the configs in the state are updated. {_FOLLOW_UP[kind]}"
-            )
-
-
-def _counter(change: StackChange, kind: str) -> int:
-    return int(getattr(change.topology.secrets.rotations, kind))
+    for kind in change.pending.rotations:
+        yield (
+            f"the {KINDS[kind]} is rotated on {plural(len(change.state.nodes), 'node')} before any other change:"
+            f" {_STEPS[kind]}. No node reboots, and the configs in the state are updated. {_FOLLOW_UP[kind]}"
+        )

@@ -47,8 +47,8 @@ def check_kubernetes_support(change: StackChange) -> Iterator[Finding]:
 def check_unknown_versions(change: StackChange) -> Iterator[Finding]:
     """Warn that nodes without a Release in the state are upgraded if they run another version."""
     affected: dict[tuple[Path, str], list[Node]] = defaultdict(list)
-    for node in _managed_nodes(change):
-        if node.name not in change.state.releases:
+    for _, node in change.existing_nodes:
+        if change.topology.installs(node) and node.name not in change.state.releases:
             affected[change.topology.place_of_talos(node), str(change.topology.talos_of(node))].append(node)
     for (path, talos), nodes in affected.items():
         message = f"is not known to run on {node_list(nodes)}: `up` upgrades each node that runs something else"
@@ -70,17 +70,11 @@ def describe_upgrades(change: StackChange) -> Iterator[str]:
         yield f"{PLAN_NOTE}Talos {difference} on {node_list(nodes)}: {steps}"
 
 
-def _managed_nodes(change: StackChange) -> Iterator[Node]:
-    """Yield the existing nodes whose Talos version comes from the stack file rather than from a patch."""
-    return (node for _, node in change.existing_nodes if change.topology.installs(node))
-
-
 def _upgrades(change: StackChange) -> Iterator[tuple[Node, InstalledTalos, InstalledTalos]]:
     """Yield each node that is known to need an upgrade, with its current and desired installation."""
-    for node in _managed_nodes(change):
-        old, new = change.state.releases.get(node.name), InstalledTalos.desired(change.plan, node)
-        if old and not old.satisfies(new):
-            yield node, old, new
+    for _, node in change.existing_nodes:
+        if upgrade := change.pending.talos_upgrade(node):
+            yield node, upgrade.old, upgrade.new
 
 
 def _describe_difference(old: InstalledTalos, new: InstalledTalos) -> str:

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 from talos_stacks.findings import Finding, Path
 from talos_stacks.releases.compatibility import NEXT_KUBERNETES, NEXT_TALOS
-from talos_stacks.releases.versions import Contract, Version, image_version, parse_tag
+from talos_stacks.releases.versions import Contract, Version, parse_tag
 from talos_stacks.topology import Node
 
 from ..messages import node_list
@@ -18,10 +18,10 @@ def untested_upgrades(change: StackChange) -> dict[Path, Version]:
         if node.hold:
             continue
         talos, kubernetes = topology.talos_of(node), topology.versions.kubernetes
-        if talos.contract == NEXT_TALOS and _installed_minor(change, node) not in (None, NEXT_TALOS):
+        if talos.contract == NEXT_TALOS and _upgraded_minor(change, node) not in (None, NEXT_TALOS):
             upgrades[topology.place_of_talos(node)] = talos
         if kubernetes.contract == NEXT_KUBERNETES:
-            running = map(image_version, change.state.kubernetes_images_of(node.name).values())
+            running = map(parse_tag, change.pending.outdated_kubernetes(node))
             if any(version and version.contract < NEXT_KUBERNETES for version in running):
                 upgrades["versions", "kubernetes"] = kubernetes
     return upgrades
@@ -38,15 +38,15 @@ def check_backup(change: StackChange) -> Iterator[Finding]:
 def check_rollback(change: StackChange) -> Iterator[Finding]:
     """Warn about a rollback of control planes from an untested Talos version, whose etcd version is unknown."""
     topology = change.topology
-    upgraded = (node for node in topology.controlplanes if _installed_minor(change, node) == NEXT_TALOS)
+    upgraded = (node for node in topology.controlplanes if _upgraded_minor(change, node) == NEXT_TALOS)
     if nodes := [node for node in upgraded if topology.talos_of(node).contract < NEXT_TALOS]:
         message = f"may not start etcd on {node_list(nodes)}, because the etcd version of Talos {NEXT_TALOS} is unknown"
         hint = "compare the etcd versions in the release notes first (docs/how-to/upgrade.md#etcd-versions)"
         yield Finding.at(topology.place_of_talos(nodes[0]), topology.talos_of(nodes[0]), message, hint)
 
 
-def _installed_minor(change: StackChange, node: Node) -> Contract | None:
-    """Return None if the version is unknown, or if a patch sets the installer."""
-    installed = change.state.releases.get(node.name)
-    version = parse_tag(installed.version) if installed and change.topology.installs(node) else None
+def _upgraded_minor(change: StackChange, node: Node) -> Contract | None:
+    """Return the minor version that a node's Talos upgrade starts from, or None if it has no upgrade."""
+    upgrade = change.pending.talos_upgrade(node)
+    version = parse_tag(upgrade.old.version) if upgrade else None
     return version.contract if version else None

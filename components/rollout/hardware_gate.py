@@ -9,7 +9,7 @@ import pulumi
 from talos_stacks import progress
 from talos_stacks.clients.talos import Code, NotReady, TalosError
 from talos_stacks.clients.talos.pool import ClientPool
-from talos_stacks.deployed.state import InstalledTalos
+from talos_stacks.deployed.pending import PendingChanges
 from talos_stacks.health.conditions import API_RESPONDS, Unmet, in_maintenance
 from talos_stacks.health.polling import label, poll_until
 from talos_stacks.health.try_mode import settled_configs
@@ -88,18 +88,14 @@ class HardwareGate(RolloutPart):
         return "\n".join(filter(None, await asyncio.gather(*checks)))
 
     async def _check_running_nodes(self) -> str:
-        nodes = (node for node in self._bare_metal() if self._keeps_its_image(node))
+        # Another image may have the driver that a device needs, and accept other documents.
+        pending = PendingChanges(self._topology, self._state)
+        nodes = (node for node in self._bare_metal() if not pending.talos_upgrade(node))
         checks = (self._check(node, is_new=False, wait=False) for node in nodes)
         return "\n".join(filter(None, await asyncio.gather(*checks)))
 
     def _bare_metal(self) -> Iterable[Node]:
         return (node for node in self._topology.nodes if node.selected_disk)
-
-    def _keeps_its_image(self, node: Node) -> bool:
-        """Another image may have the driver that a device needs, and accept other documents."""
-        installed = self._state.releases.get(node.name)
-        version = str(self._topology.talos_of(node))
-        return installed is None or installed.satisfies(InstalledTalos(version, self._schematics[node.name]))
 
     async def _check(self, node: Node, *, is_new: bool, wait: bool) -> str:
         """Return a node's errors with its hardware, or an empty string. Without ``wait``, skip a silent machine."""

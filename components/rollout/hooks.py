@@ -29,7 +29,6 @@ from talos_stacks.lifecycle.rollout.unhealthy_first import HealthSurvey
 from talos_stacks.machineconfig import NodeFacts
 from talos_stacks.machineconfig.provenance.lookup import SourceLookup
 from talos_stacks.once import Once
-from talos_stacks.pulumi_cli.invocation import is_partial_update
 from talos_stacks.topology import KubeadmNode, Node, Topology
 
 from ..changes.config_impact import config_in
@@ -507,5 +506,4 @@ class Rollout:
 
 
 def _shareable(steps: Sequence[Step]) -> dict[StepKind, Step]:
-    """With ``--target`` or ``--exclude``, the user may have left the later steps out."""
-    return {} if not steps or is_partial_update(pulumi.get_stack()) else {step.kind: step for step in steps}
+    return {step.kind: step for step in steps}

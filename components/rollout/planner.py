@@ -1,16 +1,19 @@
-"""Describe the deployed and the desired nodes to the rollout plan, from the state and the generated configs."""
+"""Give the gates and the late dependencies the rollout plan, once the configs are generated."""
 
-from collections.abc import Collection
-from dataclasses import astuple, replace
+from collections.abc import Collection, Iterable
+from dataclasses import replace
+from functools import cached_property
 
+import pulumi
+
+from talos_stacks.deployed.pending import PendingChanges
+from talos_stacks.deployed.planning import UpdateFacts, deployed_node, desired_node, plan_changes
 from talos_stacks.deployed.state import DeployedState
-from talos_stacks.lifecycle.rollout.plan import Desired, NodeState, plan_rollout, upgrades_kubernetes
+from talos_stacks.lifecycle.rollout.difference import NodeState
 from talos_stacks.lifecycle.rollout.steps import RolloutPlan, StepKind
-from talos_stacks.machineconfig.config_images import kubernetes_images
 from talos_stacks.machineconfig.manual_edits import is_revert_requested
-from talos_stacks.machineconfig.schematic import installed_release, installed_schematic
 from talos_stacks.once import Once
-from talos_stacks.releases.versions import image_version
+from talos_stacks.pulumi_cli.invocation import is_partial_update
 from talos_stacks.topology import Node, Topology
 
 from .registry import NodeRegistry
@@ -23,7 +26,10 @@ class Planner:
         self, topology: Topology, state: DeployedState, registry: NodeRegistry, replaced: Collection[str] = ()
     ) -> None:
         """``replaced`` names the nodes that the update removes and joins again."""
-        self._topology, self._state, self._registry, self._replaced = topology, state, registry, frozenset(replaced)
+        self._topology = topology
+        self._state = state
+        self._registry = registry
+        self._replaced = frozenset(replaced)
         self.plan = Once(self._plan)
         """Returns the plan, without the machine changes that only their hooks learn of."""
 
@@ -37,46 +43,31 @@ class Planner:
 
     async def plan_with_power_off(self, node: Node) -> RolloutPlan:
         """Return the plan of one node whose platform is about to power it off."""
-        desired = Desired({node.name: await self.desired(node)}, self._topology, self._replaced, {node.name: True})
-        return plan_rollout({node.name: self.deployed(node.name)}, desired)
+        facts = replace(self._facts, machines={node.name: True})
+        return plan_changes(await self._pending([node]), facts, only=node)
 
     async def changes_kubernetes(self) -> bool:
-        """Return whether any node gets another Kubernetes image. This compares no configs, so a preview stays fast."""
-        version = self._topology.versions.kubernetes
-        for node in self._topology.nodes:
-            if node.name not in self._state.nodes or node.hold:
-                continue
-            old, new = self.deployed(node.name), await self.desired(node)
-            if upgrades_kubernetes(old, new):
-                return True
-            # A config can be unknown in a preview, for example before a rotation.
-            if not new.config and any(image_version(image) != version for image in old.kubernetes.values()):
-                return True
-        return False
+        """Return whether Pulumi updates the Kubernetes resource. This compares no configs, so a preview stays fast."""
+        existing = [node for node in self._topology.nodes if node.name in self._state.nodes]
+        pending = await self._pending(existing)
+        return any(pending.updates_kubernetes_resource(node) for node in existing)
 
     def deployed(self, name: str) -> NodeState:
         """Return what a node has according to the state."""
-        state = self._state
-        applied, installed = state.nodes.get(name), state.releases.get(name)
-        node = NodeState(
-            talos=astuple(installed) if installed else None,
-            kubernetes=state.kubernetes_images_of(name),
-            has_data=name not in state.reset_nodes and name not in state.replaced_nodes,
-        )
-        return replace(node, address=state.addresses[name], config=applied.text) if applied else node
+        return deployed_node(self._state, name)
 
     async def desired(self, node: Node) -> NodeState:
         """Return what a node is to have."""
-        topology, config = self._topology, await self._registry.config_of(node.name)
-        talos = (installed_release(topology, node), installed_schematic(topology.image_of(node)))
-        return NodeState(
-            str(node.address), talos if topology.installs(node) else None, kubernetes_images(config), config
-        )
+        return desired_node(await self._pending([node]), node)
+
+    @cached_property
+    def _facts(self) -> UpdateFacts:
+        return UpdateFacts(self._replaced, is_partial=is_partial_update(pulumi.get_stack()))
 
     async def _plan(self) -> RolloutPlan:
-        topology, state = self._topology, self._state
-        # After a failed removal, the state has only the node's Membership.
-        retiring = [node.name for node in topology.retiring if node.name in state.memberships]
-        staying = [node.name for node in topology.nodes if node.name in state.nodes]
-        desired = Desired({node.name: await self.desired(node) for node in topology.nodes}, topology, self._replaced)
-        return plan_rollout({name: self.deployed(name) for name in (*staying, *retiring)}, desired)
+        return plan_changes(await self._pending(self._topology.nodes), self._facts)
+
+    async def _pending(self, nodes: Iterable[Node]) -> PendingChanges:
+        """Wait for the configs of the nodes that the caller will ask about."""
+        configs = {node.name: await self._registry.config_of(node.name) for node in nodes}
+        return PendingChanges(self._topology, self._state, lambda node: configs[node.name])

@@ -10,18 +10,16 @@ from talos_stacks.clients.talos import Credentials
 from talos_stacks.deployed.secrets import DeployedSecrets
 from talos_stacks.lifecycle.address_move.spec import Move, find_moves
 from talos_stacks.lifecycle.kubeadm_removal.spec import BACK
+from talos_stacks.lifecycle.rollout.difference import InstalledTalos as InstalledTalos
 from talos_stacks.lifecycle.rotation.spec import KINDS
-from talos_stacks.lifecycle.talos_upgrade.spec import is_installed
-from talos_stacks.machineconfig import Plan
 from talos_stacks.machineconfig.config_images import ConfigImages as ConfigImages
 from talos_stacks.machineconfig.config_images import differ_by_images_only
 from talos_stacks.machineconfig.config_images import kubernetes_images as kubernetes_images
-from talos_stacks.machineconfig.schematic import installed_release, installed_schematic
 from talos_stacks.machinery import Bundle, Configuration, KeyPair, parse_configuration
 from talos_stacks.machinery.secrets import encode_pem
 from talos_stacks.pulumi_state import MIGRATED as MIGRATED
 from talos_stacks.pulumi_state import DeployedCluster, StateIndex, StateResource, tokens, urn_name
-from talos_stacks.topology import Node, Topology
+from talos_stacks.topology import Topology
 
 _NO_RESOURCE = StateResource.of({})
 _MACHINE_TYPE = re.compile(r"^machine:\n    type: (\w+)$", re.MULTILINE)
@@ -87,23 +85,6 @@ class AppliedConfig:
     def differs_by_images_only(self, config: str) -> bool:
         """Return whether another config differs only in images that the upgrades of Talos and Kubernetes roll out."""
         return differ_by_images_only(self.text, config)
-
-
-@dataclass(frozen=True)
-class InstalledTalos:
-    """A node's Talos version and schematic ID."""
-
-    version: str
-    schematic: str
-
-    @classmethod
-    def desired(cls, plan: Plan, node: Node) -> "InstalledTalos":
-        """Return what the stack file specifies for a node."""
-        return cls(installed_release(plan.topology, node), installed_schematic(plan.topology.image_of(node)))
-
-    def satisfies(self, desired: "InstalledTalos") -> bool:
-        """Return whether a node with this installation needs no upgrade."""
-        return is_installed((desired.version, desired.schematic), (self.version, self.schematic))
 
 
 @dataclass(frozen=True)
@@ -311,11 +292,6 @@ class DeployedState(DeployedCluster):
         if name not in self.nodes:
             return {}
         return self.kubernetes.get(name) or kubernetes_images(self.nodes[name].text)
-
-
-def is_rotation_due(topology: Topology, state: DeployedState) -> bool:
-    """Return whether the stack file asks for a rotation that has not reached all nodes."""
-    return any(getattr(topology.secrets.rotations, kind) != state.completed_rotations.get(kind, 0) for kind in KINDS)
 
 
 def _rotation_counts(properties: Mapping[str, Any]) -> dict[str, int]:

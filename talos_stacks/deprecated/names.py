@@ -240,7 +240,8 @@ NAMES = {
     "talos_stacks.components.rollout.extension_config.configure_extensions": (
         "talos_stacks.components.deprecated.configure_extensions"
     ),
-    "talos_stacks.components.secrets_rotation.is_rotation_due": ("talos_stacks.deployed.state.is_rotation_due"),
+    "talos_stacks.components.secrets_rotation.is_rotation_due": "talos_stacks.deprecated.retired_state.is_rotation_due",
+    "talos_stacks.deployed.state.is_rotation_due": "talos_stacks.deprecated.retired_state.is_rotation_due",
     "talos_stacks.components.state.endpoint_migration.EndpointMigration": (
         "talos_stacks.components.deprecated.EndpointMigration"
     ),

@@ -5,8 +5,10 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from talos_stacks.clients.talos import Credentials
+from talos_stacks.deployed.pending import PendingChanges
 from talos_stacks.deployed.state import AppliedConfig, DeployedState
 from talos_stacks.machinery import Bundle
+from talos_stacks.topology import Topology
 
 
 @dataclass(frozen=True)
@@ -34,3 +36,8 @@ class State:
         }
         deployed = DeployedState(nodes=nodes, admin_kubeconfig=self.kubeconfig, creation_errors=self.machines)
         return getattr(deployed, name)
+
+
+def is_rotation_due(topology: Topology, state: DeployedState) -> bool:
+    """Return whether the stack file asks for a rotation that has not reached all nodes."""
+    return bool(PendingChanges(topology, state).rotations)

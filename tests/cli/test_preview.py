@@ -9,13 +9,15 @@ from unittest.mock import Mock
 import pytest
 import yaml
 
-from talos_stacks.cli.commands.preview import json_format, markdown
+from talos_stacks.cli.commands.preview import changes, json_format, markdown
 from talos_stacks.cli.commands.preview.changes import Preview, ValueChange, VersionChange, build_preview
 from talos_stacks.cli.commands.preview.pulumi_preview import PulumiPreview, Step, run_preview
 from talos_stacks.cli.commands.preview.rollout import plan_of
 from talos_stacks.cli.commands.preview.text import lines, sections
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.stackfile import read
+from talos_stacks.deployed.pending import PendingChanges
+from talos_stacks.deployed.state import DeployedState, InstalledTalos
 from talos_stacks.lifecycle.rollout.order import Group, RolloutOrder
 from talos_stacks.lifecycle.rollout.steps import RolloutPlan, StepKind
 from talos_stacks.lifecycle.rollout.steps import Step as NodeStep
@@ -24,7 +26,8 @@ from talos_stacks.topology.platforms import PLATFORMS
 from tests.cli.fake_nodes import FakeNodes
 from tests.cli.states import with_configs
 from tests.compatibility.pins import assert_pinned_keys
-from tests.components.rollout.support import WORKERS, zoned_topology
+from tests.components.rollout.support import WORKERS, lab_topology, zoned_topology
+from tests.topology.stacks import valid
 
 RECORDED = Path(__file__).with_name("drift.json")
 """A shortened `pulumi preview --refresh --json` from the lab, after manual changes: lab-worker-02 got another kubelet
@@ -257,20 +260,77 @@ def test_removed_document_has_its_effect(fake_nodes):
 
 def test_memberships_decide_which_nodes_leave_and_are_erased():
     def step(op, name, kind="Membership", **values):
-        values = {"address": name} | values
         return Step(op, "talos-lifecycle", kind, name, (), values, values)
 
     steps = (
         step("delete", "half-retired"),
-        step("replace", "replaced"),
-        step("replace", "already-reset", stage="maintenance"),
-        step("delete", "old-name", address="same"),
-        step("create", "new-name", "ConfigurationApply", node="same"),
-        step("create", "kubeadm-1", "Departure"),
+        step("replace", "a1"),
+        step("replace", "a2", stage="maintenance"),
+        step("delete", "old-name"),
+        step("create", "a3", "ConfigurationApply"),
     )
-    summary = Preview.of("lab", PulumiPreview(steps, (), ()))
-    assert dict(sections(summary))["Nodes that leave"] == ["half-retired, old-name"]
-    assert summary.rollout.drained == summary.rollout.erased == ("replaced", "half-retired", "kubeadm-1")
+    topology, digest = zoned_topology(["a1", "a2", "a3"]), PulumiPreview(steps, (), ())
+    addresses = {"half-retired": "", "a1": "", "a2": "", "old-name": str(topology.node("a3").address)}
+    state = DeployedState(memberships=set(addresses), member_addresses=addresses)
+    plan = plan_of(digest, PendingChanges(topology, state))
+    assert dict(sections(Preview.of("lab", digest)))["Nodes that leave"] == ["half-retired, old-name"]
+    assert plan.drained == plan.erased == ("a1", "half-retired")
+    assert plan.nodes_with(StepKind.JOIN) == ("a1", "a2", "a3")
+
+
+def test_first_update_of_a_migration_erases_the_kubeadm_nodes_that_it_replaces(checkout, monkeypatch):
+    file = checkout / "Pulumi.lab.yaml"
+    file.write_text(yaml.safe_dump({"config": {"talos-stacks:cluster": valid("kubeadm")}}))
+    monkeypatch.setattr(changes, "read_state", Mock(side_effect=CliError("not deployed")))
+    steps = (
+        Step("create", "talos", "ConfigurationApply", "cp-2", (), {}, {}),
+        Step("create", "talos-lifecycle", "Departure", "master-2", (), {}, {}),
+    )
+    plan = changes.summarize(read("lab", checkout), PulumiPreview(steps, (), ())).rollout
+    assert (plan.nodes_with(StepKind.JOIN), plan.erased) == (("cp-2",), ("master-2",))
+
+
+def upgrade_of(name: str) -> Step:
+    old, new = ({"version": version, "schematic": ""} for version in ("v1.13.8", "v1.13.9"))
+    return Step("update", "talos-lifecycle", "Release", name, (), old, new)
+
+
+@pytest.mark.parametrize(
+    ("targets", "headline", "configured"),
+    [
+        (("Release", "ConfigurationApply"), "Drained twice and rebooted twice: lab-worker-01", {WORKERS[:1]}),
+        (("Release",), "Drained and rebooted: lab-worker-01", set()),
+        (("ConfigurationApply",), "Drained and rebooted: lab-worker-01", {WORKERS[:1]}),
+    ],
+)
+def test_partial_update_shows_only_its_targets_each_with_its_own_drain(nodes, targets, headline, configured):
+    (nodes.checkout / "patches/all/70-own.yaml").write_text(ENVIRONMENT)
+    stack = read("lab", nodes.checkout)
+    state = replace(nodes.state(stack), releases=dict.fromkeys(nodes.texts, InstalledTalos("v1.13.8", "")))
+    steps = (upgrade_of(WORKERS[0]), Step("update", "talos", "ConfigurationApply", WORKERS[0], (), {}, {}))
+    digest = PulumiPreview(tuple(step for step in steps if step.kind in targets), (), (), is_partial=True)
+    summary = build_preview(stack, digest, state)
+    assert next(lines(summary)) == headline and list(summary.rollout.steps) == [WORKERS[0]]
+    assert {change.machines for change in summary.changed} == configured
+
+
+@pytest.mark.parametrize(("options", "is_partial"), [(["--refresh"], False), (["-rturn"], True)])
+def test_preview_knows_whether_it_is_partial(options, is_partial, checkout, tmp_path, monkeypatch):
+    use_fake_pulumi(RECORDED, tmp_path, monkeypatch)
+    assert run_preview(read("lab", checkout), *options).is_partial is is_partial
+
+
+def test_refreshed_values_take_the_place_of_the_state(nodes, tmp_path, monkeypatch):
+    use_fake_pulumi(RECORDED, tmp_path, monkeypatch)
+    stack = read("lab", nodes.checkout)
+    stale = {"lab-controlplane-01": InstalledTalos("v1.13.8", "")}
+    state = replace(nodes.state(stack), releases=stale, memberships=set(nodes.texts))
+    plan = build_preview(stack, run_preview(stack, "--refresh"), state).rollout
+    assert {name: [step.kind for step in steps] for name, steps in plan.steps.items()} == {
+        "lab-worker-01": [StepKind.REMOVAL, StepKind.JOIN],
+        "lab-worker-02": [StepKind.UPGRADE, StepKind.KUBERNETES],
+    }
+    assert not plan.erased
 
 
 def test_vm_is_drained_only_for_a_change_that_powers_it_off(nodes, monkeypatch):
@@ -337,17 +397,14 @@ def test_new_vlan_id_is_one_row_for_all_nodes(fake_nodes: FakeNodes) -> None:
     assert change.text == "~ VLANConfig/eth1.111:vlanID: 110 -> 111" and len(change.machines) == len(fake_nodes.texts)
 
 
-def test_kubernetes_upgrade_covers_nodes_that_joined_or_were_held_since_the_last():
-    def side(version, *nodes):
-        return {"version": version, "nodes": [{"images": {"kubelet": version}, **node} for node in nodes]}
-
-    inputs = side("v1", {"node": "held", "hold": True}, {"node": "joined"})
-    outputs, new = side("v1", {"node": "held", "hold": True}), side("v2", {"node": "held"}, {"node": "joined"})
-    step = Step("update", "talos-lifecycle", "Kubernetes", "kubernetes", (), outputs, new, inputs)
-    assert Preview.of("lab", PulumiPreview((step,), (), ())).rollout.nodes_with(StepKind.KUBERNETES) == (
-        "held",
-        "joined",
-    )
+def test_kubernetes_upgrade_covers_nodes_that_joined_since_the_last(nodes):
+    file = nodes.checkout / "Pulumi.lab.yaml"
+    file.write_text(file.read_text().replace("v1.36.2", "v1.36.3"))
+    old = {"version": "v1.36.2", "nodes": [{"node": WORKERS[0], "images": {"kubelet": "kubelet:v1.36.2"}}]}
+    step = Step("update", "talos-lifecycle", "Kubernetes", "kubernetes", (), old, {"version": "v1.36.3"})
+    stack = read("lab", nodes.checkout)
+    summary = build_preview(stack, PulumiPreview((step,), (), ()), nodes.state(stack))
+    assert summary.rollout.nodes_with(StepKind.KUBERNETES) == tuple(nodes.texts)
 
 
 def test_move_is_one_tried_reboot_and_erases_nothing(nodes: FakeNodes) -> None:
@@ -355,14 +412,15 @@ def test_move_is_one_tried_reboot_and_erases_nothing(nodes: FakeNodes) -> None:
     move = Step(
         "update", "talos-lifecycle", "Membership", name, (), {"address": "127.0.10.9"}, {"address": "127.0.10.21"}
     )
-    summary = build_preview(stack, PulumiPreview((move,), (), ()), nodes.state(stack), query_reapplied=True)
+    addresses = {node.name: str(node.address) for node in lab_topology().nodes} | {name: "127.0.10.9"}
+    state = replace(nodes.state(stack), member_addresses=addresses, is_bootstrapped=True)
+    summary = build_preview(stack, PulumiPreview((move,), (), ()), state, query_reapplied=True)
     assert summary.rollout.steps[name][0] == NodeStep(StepKind.MOVE, drains=True, reboots=True, is_tried=True)
     assert summary.has_changes and summary.rollout.rebooted == (name,) and not summary.rollout.erased
     assert json_format.to_json(summary)["moving"] == [{"node": name, "from": "127.0.10.9", "to": "127.0.10.21"}]
 
 
 def test_plan_promises_no_drain_if_the_stack_turns_drains_off():
-    old, new = ({"version": version, "schematic": ""} for version in ("v1.13.9", "v1.13.10"))
-    step = Step("update", "talos-lifecycle", "Release", "a1", (), old, new)
-    summary = Preview("lab", rollout=plan_of([step], zoned_topology(["a1"], drain={"timeout": 0})))
+    pending = PendingChanges(zoned_topology(["a1"], drain={"timeout": 0}), with_configs(DeployedState(), {"a1": ""}))
+    summary = Preview("lab", rollout=plan_of(PulumiPreview((upgrade_of("a1"),), (), ()), pending))
     assert list(lines(summary))[:2] == ["Cordoned and rebooted: a1", "No drain: rollout.drain.timeout is 0"]

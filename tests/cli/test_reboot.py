@@ -4,6 +4,7 @@ import asyncio
 import json
 import os
 import re
+from dataclasses import replace
 from pathlib import Path
 from types import SimpleNamespace
 from unittest.mock import AsyncMock
@@ -15,7 +16,7 @@ from talos_stacks.cli.commands.preview.pulumi_preview import PulumiPreview, Step
 from talos_stacks.cli.commands.pulumi import run_pulumi
 from talos_stacks.lifecycle.node import losses
 from talos_stacks.lifecycle.node.annotations import ANNOTATION, CORDON, SOAK, Marker, Phase
-from talos_stacks.lifecycle.rollout import soak
+from talos_stacks.lifecycle.rollout import soak, steps
 from talos_stacks.pulumi_cli.lock_holders import LockHolder
 from talos_stacks.pulumi_cli.stack import PulumiStack
 from talos_stacks.pulumi_cli.stack_lock import hold_stack_lock
@@ -118,7 +119,9 @@ async def test_up_lists_its_losses_before_it_asks(commands: Commands, monkeypatc
     preview = PulumiPreview((Step("delete", "talos-lifecycle", "Membership", "w1", (), {}, {}),), (), ())
     monkeypatch.setattr("talos_stacks.cli.commands.up.planning.open_stack", lambda *_, **__: StateIndex())
     monkeypatch.setattr("talos_stacks.cli.commands.up.planning.run_preview", lambda *_, **__: preview)
-    monkeypatch.setattr("talos_stacks.cli.commands.up.planning.summarize", lambda *_, **__: Preview.of("demo", preview))
+    plan = steps.RolloutPlan({"w1": (steps.Step(steps.StepKind.REMOVAL, drains=True, erases=True),)})
+    summary = replace(Preview.of("demo", preview), rollout=plan)
+    monkeypatch.setattr("talos_stacks.cli.commands.up.planning.summarize", lambda *_, **__: summary)
     code, out, err = await commands.run("up")
     assert code == 1 and re.search("w1: local volumes.*: data", out) and "confirm with --yes" in err
 

@@ -2,7 +2,6 @@
 
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
-from types import SimpleNamespace
 from typing import Any
 
 from talos_stacks.cli.commands.status.collect import ClusterObservation
@@ -17,13 +16,17 @@ from talos_stacks.cli.commands.status.evaluate import (
     rollout_blockers,
 )
 from talos_stacks.clients.talos.models import EtcdMember
+from talos_stacks.deployed.state import DeployedState
 from talos_stacks.health.etcd_maintenance import EtcdReport
 from talos_stacks.health.members import EtcdCluster, NodeView
 from talos_stacks.health.node_status import NodeReport
 from talos_stacks.lifecycle.inspection.effects import SECURE_BOOT, Inspection
 from talos_stacks.lifecycle.inspection.probes import SECURE_BOOT_OFF
 from talos_stacks.topology import load
+from tests.cli.states import with_configs
 from tests.topology.stacks import valid
+
+KUBELET_CONFIG = "version: v1alpha1\nmachine:\n    kubelet:\n        image: kubelet:v1.36.2\n"
 
 
 def etcd_findings(report: NodeReport) -> list[str]:
@@ -73,7 +76,7 @@ def test_leftover_and_failed_vms_are_reported() -> None:
     topology = load(valid())
     first = topology.nodes[0].name
     errors = {first: "no valid host", "retired": ""}
-    state: Any = SimpleNamespace(configurations={}, rotating=(), machines=errors, creation_errors=errors)
+    state = DeployedState(machines=set(errors), creation_errors=errors)
     desired = DesiredState(topology, state, dict.fromkeys((node.name for node in topology.nodes), ""))
     reports = {node.name: NodeReport("no connection") for node in topology.nodes}
     observed = ClusterObservation(reports, EtcdReport(EtcdCluster.of([]), {}, None), {})
@@ -108,8 +111,8 @@ def test_remaining_kubeadm_nodes_are_listed_with_their_replacements() -> None:
 def test_only_values_that_were_read_cause_pending_changes() -> None:
     topology = load(valid())
     node, version = topology.nodes[0], str(topology.versions.talos)
-    final = "version: v1alpha1\nmachine: {kubelet: {image: kubelet:v1.36.2}}\n"
-    state: Any = SimpleNamespace(configurations={node.name: final})
+    final = KUBELET_CONFIG
+    state = with_configs(DeployedState(), {node.name: final})
 
     def pending(**read: Any) -> list[str]:
         return list(DesiredState(topology, state, {node.name: final}).pending_changes(node, NodeReport(**read)))
@@ -120,12 +123,22 @@ def test_only_values_that_were_read_cause_pending_changes() -> None:
     assert pending(active=final.replace("36", "35"))[0].startswith("change Kubernetes")
     assert pending(active=final.replace("36.2", "36.3"))[0].endswith("with --refresh")
     assert pending(active=final.replace("36", "37")) == []
-    state.configurations[node.name] = ""
+    state = with_configs(state, {node.name: ""})
     assert pending() == []
 
 
+def test_rotation_is_pending_before_an_update_begins_it() -> None:
+    topology = load(valid() | {"secrets": {"rotations": {"talos": 1, "token": 1}}}).model_copy(update={"nodes": ()})
+    desired = DesiredState(topology, DeployedState(started_rotations={"talos": 1}), {})
+    observed = ClusterObservation({}, EtcdReport(EtcdCluster.of([]), {}, None), {})
+    assert list(_pending_changes(desired, observed)) == [
+        "complete the rotation of the Talos CA",
+        "rotate the bootstrap token",
+    ]
+
+
 def test_kubernetes_upgrade_by_another_tool_names_the_version_to_set() -> None:
-    topology, final = load(valid()), "version: v1alpha1\nmachine: {kubelet: {image: kubelet:v1.35.2}}\n"
+    topology, final = load(valid()), KUBELET_CONFIG.replace("36", "35")
     reports = {node.name: NodeReport(active=final.replace("35", "36")) for node in topology.nodes}
     observed = ClusterObservation(reports, EtcdReport(EtcdCluster.of([]), {}, None), {})
     (finding,) = _version_findings(DesiredState(topology, None, {topology.nodes[0].name: final}), observed)

@@ -8,7 +8,8 @@ from typing import Any
 import pytest
 import yaml
 
-from talos_stacks.deployed.state import DeployedState, is_rotation_due
+from talos_stacks.deployed.pending import PendingChanges
+from talos_stacks.deployed.state import DeployedState
 from talos_stacks.topology import load
 from tests.components.mocked import Inputs, Request, plain, registered, requests
 
@@ -83,12 +84,9 @@ def test_token_rotation_adds_a_new_bootstrap_token() -> None:
         ({"token": 1}, {}, True),
         ({"token": 1}, {"token": 1}, False),
         ({"talos": 2}, {"talos": 1}, True),
+        ({"talos": 1}, {"talos": 2}, False),
     ],
 )
 def test_rotation_is_due_until_all_nodes_have_the_new_secrets(requested, done, is_due):
-    assert (
-        is_rotation_due(
-            load(cluster(**requested)), DeployedState(started_rotations=requested, completed_rotations=done)
-        )
-        is is_due
-    )
+    state = DeployedState(started_rotations=requested, completed_rotations=done)
+    assert bool(PendingChanges(load(cluster(**requested)), state).rotations) is is_due

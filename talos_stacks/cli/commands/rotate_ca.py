@@ -14,6 +14,8 @@ from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_sta
 from talos_stacks.cli.output.confirm import add_yes_option
 from talos_stacks.cli.output.terminal import print_progress
 from talos_stacks.cli.project.stackfile import read
+from talos_stacks.deployed.pending import PendingChanges
+from talos_stacks.deployed.state import DeployedState
 from talos_stacks.lifecycle.rotation.spec import CA_KINDS
 
 _ABOUT = """Rotate a CA of a running cluster. This increments `secrets.rotations` in the stack file and runs
@@ -48,23 +50,24 @@ def run(options: argparse.Namespace) -> int:
 def rotate(options: argparse.Namespace, kind: str) -> int:
     """Increment a rotation counter, unless a rotation is still pending, and update the stack. Return the exit code."""
     stack = selected_stack(options)
-    requested = getattr(load_topology(stack).secrets.rotations, kind)
+    topology = load_topology(stack)
     deployed = open_stack(stack, yes=options.yes, may_create=False)
-    completed = state.completed_rotations(stack)[kind]
+    completed = state.completed_rotations(stack)
+    pending = PendingChanges(topology, DeployedState(completed_rotations=completed))
     # If the update stops after the rotation itself, this command would begin another one.
     command = resume_command(stack, options.project, ["up"])
     with ExitStack() as unless_confirmed:
-        if requested > completed:
+        if kind in pending.rotations:
             print_progress(f"{stack.path.name} has a rotation that is not complete yet; resuming it")
         else:
             path, file = f"secrets.rotations.{kind}", pulumi_config_file(stack)
             original = file.read_bytes()
-            backend.set_value(stack, path, completed + 1)
+            backend.set_value(stack, path, completed[kind] + 1)
             unless_confirmed.callback(_undo_increment, file, original, file.read_bytes())
             location = f"{file.name}; commit that change"
             if file != stack.path:
                 location = f"the lab's copy of {file.name}; set it in the stack file too before you edit that"
-            print_progress(f"set {path} to {completed + 1} in {location}")
+            print_progress(f"set {path} to {completed[kind] + 1} in {location}")
         request = UpdateRequest(read(stack.name, stack.folder), command, yes=options.yes)
         return update_stack(request, deployed, on_confirmed=unless_confirmed.pop_all)
 

@@ -15,39 +15,25 @@ Control planes go one at a time, then the workers zone by zone and in batches. W
 change that order: unhealthy and half-done nodes go first, and the control plane with the VIP is the last to go down.
 """
 
-from collections.abc import Iterator, Mapping, Sequence, Set
+from collections.abc import Container, Iterator, Mapping, Sequence, Set
 from dataclasses import dataclass, field, replace
 
+from talos_stacks.lifecycle.rollout.difference import NodeState as NodeState
+from talos_stacks.lifecycle.rollout.difference import TalosUpgrade, image_changes
 from talos_stacks.lifecycle.rollout.order import RolloutOrder
 from talos_stacks.lifecycle.rollout.steps import RolloutPlan, Step, StepKind
-from talos_stacks.lifecycle.talos_upgrade.spec import is_installed
 from talos_stacks.machineconfig.config_images import differ_by_images_only, kubernetes_images, with_kubernetes_images
 from talos_stacks.machineconfig.immutable_fields import parse_pair
 from talos_stacks.machineconfig.impact import Effect, Impact, effects, with_apply_mode
 from talos_stacks.machineconfig.network_changes import network_changes, reason_not_to_try
 from talos_stacks.machineconfig.paths import MAIN
-from talos_stacks.machinery import ConfigError, parse_configuration, validate
+from talos_stacks.machinery import ConfigError, Configuration, parse_configuration, validate
 from talos_stacks.releases.versions import parse_tag
 from talos_stacks.topology import Topology
 
 _ETCD = ("cluster", "etcd")
-
-
-@dataclass(frozen=True)
-class NodeState:
-    """What a node has, or is to have. A part that is empty on either side is not compared."""
-
-    address: str = ""
-    talos: tuple[str, str] | None = None
-    """The version and the schematic ID."""
-    kubernetes: Mapping[str, str] = field(default_factory=dict)
-    """The image of each component."""
-    config: str = field(default="", repr=False)
-    edited_config: str = field(default="", repr=False)
-    """The config that the node runs instead, if that is known. Reverting it alone shares no drain."""
-    has_data: bool = True
-    """False for a node that was reset, or whose old machine has already been removed."""
-    is_kubeadm: bool = False
+_MODULE_KIND = "KernelModuleConfig"
+_EXTENSION_KINDS = ("ExtensionServiceConfig", _MODULE_KIND)
 
 
 @dataclass(frozen=True)
@@ -60,24 +46,37 @@ class Desired:
     """The nodes that are removed and join again."""
     machines: Mapping[str, bool] = field(default_factory=dict)
     """The nodes whose VMs change, and whether that powers them off. Only the platform's provider knows them."""
+    is_partial: bool = False
+    """Whether the update has ``--target`` or ``--exclude``. No step then runs in the drain of another."""
+    selected: Container[tuple[str, StepKind]] | None = None
+    """The nodes and kinds of steps that Pulumi runs, or None if that is unknown."""
+
+    def includes(self, name: str, kind: StepKind) -> bool:
+        """Return whether a node takes a step of this kind if it needs one."""
+        return self.selected is None or (name, kind) in self.selected
+
+    @property
+    def shares_drains(self) -> bool:
+        """Whether the steps that take a node down share one drain. A migration has its own order."""
+        is_migration = self.topology is not None and self.topology.migration is not None
+        return not self.is_partial and not is_migration
 
 
 def plan_rollout(deployed: Mapping[str, NodeState], desired: Desired) -> RolloutPlan:
     """Return each node's steps."""
     topology = desired.topology
     order = RolloutOrder.of(topology) if topology else RolloutOrder(())
-    names = dict.fromkeys((*order.positions, *sorted(desired.nodes), *sorted(deployed)))
-    steps = {name: tuple(_steps_of(name, deployed.get(name), desired)) for name in names}
-    held = {
-        node.name: tuple(step.kind for step in steps.pop(node.name, ())) for node in (topology.held if topology else ())
-    }
+    held_names = {node.name for node in topology.held} if topology else set()
+    steps = {}
+    held = {}
+    for name in dict.fromkeys((*order.positions, *sorted(desired.nodes), *sorted(deployed))):
+        if name in held_names:  # Pulumi selects nothing of what it misses.
+            missed = _steps_of(name, deployed.get(name), replace(desired, selected=None))
+            held[name] = tuple(step.kind for step in missed)
+        elif node_steps := tuple(_steps_of(name, deployed.get(name), desired)):
+            steps[name] = node_steps
     evicts = topology is None or bool(topology.rollout.drain.timeout)
-    return RolloutPlan({name: node_steps for name, node_steps in steps.items() if node_steps}, order, held, evicts)
-
-
-def upgrades_kubernetes(old: NodeState, new: NodeState) -> bool:
-    """Return whether a node gets another image of any Kubernetes component."""
-    return bool(old.kubernetes and new.kubernetes) and old.kubernetes != new.kubernetes
+    return RolloutPlan(steps, order, held, evicts)
 
 
 def early_config(old: NodeState, new: NodeState) -> str:
@@ -85,43 +84,56 @@ def early_config(old: NodeState, new: NodeState) -> str:
     return with_kubernetes_images(new.config, old.kubernetes or kubernetes_images(old.config))
 
 
-def _steps_of(name: str, old: NodeState | None, desired: Desired) -> Iterator[Step]:
+def _steps_of(name: str, old: NodeState | None, desired: Desired) -> list[Step]:
     new = desired.nodes.get(name)
     if old and new and old.has_data and name not in desired.replaced:
-        yield from _changes(name, old, new, desired)
-        return
-    if old and old.is_kubeadm:
-        yield Step(StepKind.KUBEADM_REMOVAL, drains=True, erases=True)
-    elif old:
-        is_renamed = not new and any(old.address == other.address != "" for other in desired.nodes.values())
-        erases = old.has_data and not is_renamed
-        yield Step(StepKind.REMOVAL, drains=erases, erases=erases)
+        return list(_changes(name, old, new, desired))
+    steps = []
+    if old:
+        steps.append(_removal(name, old, desired))
     if new:
-        yield Step(StepKind.JOIN)
+        steps.append(Step(StepKind.JOIN))
+    return [step for step in steps if desired.includes(name, step.kind)]
+
+
+def _removal(name: str, old: NodeState, desired: Desired) -> Step:
+    if old.is_kubeadm:
+        return Step(StepKind.KUBEADM_REMOVAL, drains=True, erases=True)
+    has_successor = bool(old.address) and any(other.address == old.address for other in desired.nodes.values())
+    is_renamed = name not in desired.nodes and has_successor
+    erases = old.has_data and not is_renamed
+    return Step(StepKind.REMOVAL, drains=erases, erases=erases)
 
 
 def _changes(name: str, old: NodeState, new: NodeState, desired: Desired) -> Iterator[Step]:
+    """Yield the steps of a node that stays."""
     topology = desired.topology
-    if old.address and new.address and old.address != new.address:
+    if old.address and new.address and old.address != new.address and desired.includes(name, StepKind.MOVE):
         yield Step(StepKind.MOVE, drains=True, reboots=True, is_tried=bool(topology and topology.rollout.try_timeout))
         yield Step(StepKind.CONFIG)  # records the config, and closes the firewall to the old addresses
         return
-    can_share = not (topology and topology.migration)  # A migration has its own order.
-    is_drained = powers_off = desired.machines.get(name, False)
+
+    powers_off = desired.machines.get(name, False)
     if name in desired.machines:
         yield Step(StepKind.MACHINE, drains=powers_off, reboots=powers_off)
-    upgrades = bool(old.talos and new.talos and not is_installed(new.talos, old.talos))
-    if upgrades:
-        upgrade = Step(StepKind.UPGRADE, drains=True, reboots=True)
-        yield _in_same_drain(upgrade) if is_drained and can_share else upgrade
-        is_drained = True
-    config, changes = _config_step(name, old, new, topology)
-    if config and config.reboots and is_drained and can_share and _can_precede_kubernetes(old, new, changes):
-        yield replace(_in_same_drain(config), reboots=not (upgrades and _can_boot_with_upgrade(old, new, changes)))
+
+    upgrade = TalosUpgrade.between(old.talos, new.talos) if desired.includes(name, StepKind.UPGRADE) else None
+    if upgrade:
+        step = Step(StepKind.UPGRADE, drains=True, reboots=True)
+        yield _in_same_drain(step) if powers_off and desired.shares_drains else step
+
+    has_open_drain = desired.shares_drains and (powers_off or upgrade is not None)
+    upgrades_kubernetes = desired.includes(name, StepKind.KUBERNETES) and image_changes(old.kubernetes, new.kubernetes)
+    config, changes = _config_step(name, old, new, desired)
+    must_follow_kubernetes = upgrades_kubernetes and _may_need_new_kubernetes(changes)
+    if config and config.reboots and has_open_drain and not must_follow_kubernetes:
+        boots_with_upgrade = upgrade is not None and _can_old_image_boot(upgrade, old, new, changes)
+        yield replace(_in_same_drain(config), reboots=not boots_with_upgrade)
         config = None
     elif old.edited_config:
-        config, _ = _config_step(name, replace(old, config=old.edited_config), new, topology)
-    if upgrades_kubernetes(old, new):
+        config, _ = _config_step(name, replace(old, config=old.edited_config), new, desired)
+
+    if upgrades_kubernetes:
         yield Step(StepKind.KUBERNETES)
     if config:
         yield config
@@ -131,10 +143,11 @@ def _in_same_drain(step: Step) -> Step:
     return replace(step, drains=False, shares_drain=True)
 
 
-def _config_step(
-    name: str, old: NodeState, new: NodeState, topology: Topology | None
-) -> tuple[Step | None, Sequence[Effect]]:
+def _config_step(name: str, old: NodeState, new: NodeState, desired: Desired) -> tuple[Step | None, Sequence[Effect]]:
     """Return the step and its effects. New images are no step, because the upgrades roll them out."""
+    topology = desired.topology
+    if not desired.includes(name, StepKind.CONFIG):
+        return None, ()
     if not (topology and old.config and new.config) or differ_by_images_only(old.config, new.config):
         return None, ()
     sides = parse_pair(old.config, with_kubernetes_images(new.config, kubernetes_images(old.config)))
@@ -147,24 +160,37 @@ def _config_step(
     return Step(StepKind.CONFIG, drains=reboots, reboots=reboots, is_tried=is_tried), changes
 
 
-def _can_precede_kubernetes(old: NodeState, new: NodeState, changes: Sequence[Effect]) -> bool:
+def _may_need_new_kubernetes(changes: Sequence[Effect]) -> bool:
     """A new flag or manifest may need the new Kubernetes version."""
-    needs_it = any(effect.impact in (Impact.SERVICE, Impact.MANIFESTS, Impact.IDENTITY) for effect in changes)
-    return not (needs_it and upgrades_kubernetes(old, new))
+    return any(effect.impact in (Impact.SERVICE, Impact.MANIFESTS, Impact.IDENTITY) for effect in changes)
 
 
-def _can_boot_with_upgrade(old: NodeState, new: NodeState, changes: Sequence[Effect]) -> bool:
-    """Return whether the old Talos version can boot the config too, as it does after a rollback.
+def _can_old_image_boot(upgrade: TalosUpgrade, old: NodeState, new: NodeState, changes: Sequence[Effect]) -> bool:
+    """Return whether the old image can boot the config too, as it does after a rollback or a failed installation.
 
     Another minor version may bring another etcd, and a config for that one must not reach the old one.
     """
-    before, after = (parse_tag(state.talos[0]) if state.talos else None for state in (old, new))
+    before = parse_tag(upgrade.old.version)
+    after = parse_tag(upgrade.new.version)
     if before is None or after is None:
         return False
     if before.contract != after.contract and any(effect.overlaps(MAIN, _ETCD) for effect in changes):
         return False
     try:
-        validate(parse_configuration(early_config(old, new), str(before)), "cloud", at_runtime=True)
+        config = parse_configuration(early_config(old, new), str(before))
+        validate(config, "cloud", at_runtime=True)
+        return _extension_settings(parse_configuration(old.config)) <= _extension_settings(config)
     except ConfigError:
         return False
-    return True
+
+
+def _extension_settings(config: Configuration) -> set[tuple[str, str]]:
+    """Return the service configs and kernel modules that the extensions of an image may wait for.
+
+    An extension service can depend on its config, or on a device that a module creates. Talos finishes booting only
+    once every service has started, and waits 70 minutes for that.
+    """
+    settings = {document.id for document in config.documents if document.kind in _EXTENSION_KINDS}
+    for module in config.find("machine", "kernel", "modules") or ():
+        settings.add((_MODULE_KIND, module["name"]))
+    return settings

@@ -86,7 +86,7 @@ def test_move_without_a_trial_is_a_warning():
 
 
 def test_replacement_and_partial_update_are_rejected(monkeypatch):
-    moves = change_of(WORKER).moves
+    moves = change_of(WORKER).pending.moves
     with pytest.raises(pulumi.RunError, match="lab-worker-01: cannot move and be replaced"):
         check_invocation(moves, {"lab-worker-01"})
     monkeypatch.setenv("PULUMI_OPTION_TARGET", "urn")
@@ -102,7 +102,7 @@ def test_move_ends_with_its_membership_and_can_then_be_undone():
 
 def test_blank_machine_at_the_new_address_gets_no_config():
     change = change_of(WORKER)
-    assert not NodeTrust(change.topology, change.state).is_unconfigured(change.moves[0].node)
+    assert not NodeTrust(change.topology, change.state).is_unconfigured(change.pending.moves[0].node)
 
 
 def test_membership_is_replaced_for_a_new_address_unless_the_node_has_moved():
@@ -116,7 +116,7 @@ def test_membership_is_replaced_for_a_new_address_unless_the_node_has_moved():
 def test_trial_and_redirection_change_nothing_else(contract):
     release = versions(talos="v1.14.2", contract=contract)
     change = change_of(combined(release, WORKER, network(vip="127.0.10.6")), deployed=lab_plan(release))
-    running, desired = change.state.nodes["lab-worker-01"].configuration, change.render(change.moves[0].node)
+    running, desired = change.state.nodes["lab-worker-01"].configuration, change.render(change.pending.moves[0].node)
     tried = with_network_of(running, desired.configuration)
     assert has_static_address(tried, "127.0.10.29") and not has_static_address(tried, "127.0.10.21")
     assert tried.endpoint == running.endpoint and has_static_address(running, "127.0.10.21")

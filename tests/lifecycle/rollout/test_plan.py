@@ -88,6 +88,29 @@ def test_steps_that_take_a_node_down_share_one_drain(deployed, edits, powers_off
     assert describe(plan_rollout({NAME: deployed}, desired).steps.get(NAME, ())) == steps
 
 
+@pytest.mark.parametrize(
+    "setting",
+    [
+        document("kind: ExtensionServiceConfig\nname: tailscale\nenvironment: [A=b]"),
+        replacing("    kubelet:\n", "    kernel:\n        modules:\n            - name: zfs\n    kubelet:\n"),
+    ],
+    ids=["service config", "kernel module"],
+)
+def test_old_image_never_boots_without_what_its_extensions_wait_for(deployed, setting):
+    def steps(old, new):
+        return describe(plan_rollout({NAME: old}, Desired({NAME: UPGRADE(REBOOT(new))}, lab_topology())).steps[NAME])
+
+    assert steps(setting(deployed), deployed) == "upgrade drains reboots, config reboots"
+    assert steps(setting(deployed), setting(deployed)) == "upgrade drains reboots, config"
+    assert steps(deployed, setting(deployed)) == "upgrade drains reboots, config"
+
+
+def test_partial_update_shares_no_drain(deployed):
+    desired = Desired({NAME: UPGRADE(REBOOT(deployed))}, lab_topology(), machines={NAME: True}, is_partial=True)
+    steps = plan_rollout({NAME: deployed}, desired).steps[NAME]
+    assert describe(steps) == "machine drains reboots, upgrade drains reboots, config drains reboots"
+
+
 def test_early_config_keeps_the_running_kubernetes_images(deployed):
     assert early_config(deployed, KUBERNETES(REBOOT(deployed))) == REBOOT(deployed).config
 

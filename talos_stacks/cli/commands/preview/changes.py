@@ -5,17 +5,18 @@ from dataclasses import dataclass, field, replace
 from typing import Self
 
 from talos_stacks.cli.commands.preview.pulumi_preview import PulumiPreview, Step
-from talos_stacks.cli.commands.preview.rollout import plan_of
+from talos_stacks.cli.commands.preview.rollout import plan_of, step_kinds
 from talos_stacks.cli.commands.render import origins_table
 from talos_stacks.cli.configs.compare import ComparableConfig, running_and_rendered
 from talos_stacks.cli.configs.difference import cause_finder, format_change
 from talos_stacks.cli.configs.rendered_configs import PreparedStack, prepare
 from talos_stacks.cli.deployed import running_configs
-from talos_stacks.cli.deployed.cluster_context import accepted_credentials
+from talos_stacks.cli.deployed.cluster_context import accepted_credentials, load_topology
 from talos_stacks.cli.deployed.state import read as read_state
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.clients.talos.kubernetes_images import COMPONENTS
+from talos_stacks.deployed.pending import PendingChanges
 from talos_stacks.deployed.state import DeployedState
 from talos_stacks.health.reconfigure import reconfigure_hint
 from talos_stacks.lifecycle.node.routes import routes_during_moves, use_routes
@@ -91,7 +92,7 @@ class Preview:
 
     @classmethod
     def of(cls, stack: str, digest: PulumiPreview) -> Self:
-        """Create a preview from Pulumi's steps alone, without machine config changes."""
+        """Create a preview from Pulumi's steps alone, without machine config changes and the rollout plan."""
         applies = sorted((step for step in digest.steps if step.kind == _APPLY), key=lambda step: step.name)
         # A failed removal leaves only the Membership, and a node from an early release has none.
         leaving = {step.name for step in digest.steps if step.kind in (_APPLY, _MEMBERSHIP) and step.op == "delete"}
@@ -118,7 +119,6 @@ class Preview:
             talos_access=tuple(
                 row for step in digest.steps if step.kind == _TALOS_ACCESS for row in _access_rows(step)
             ),
-            rollout=plan_of(digest.steps),
             moving={
                 step.name: (step.old["address"], step.new["address"])
                 for step in digest.steps
@@ -162,8 +162,20 @@ def summarize(
     try:
         state = read_state(stack)
     except CliError:  # a new stack has no state, and a failed preview has the reason in its diagnostics
-        return Preview.of(stack.name, digest)
+        return _first_preview(stack, digest)
     return build_preview(stack, digest, state, query_nodes=query_nodes, query_reapplied=query_reapplied)
+
+
+def _first_preview(stack: StackFile, digest: PulumiPreview) -> Preview:
+    """Create the preview of a stack that has no nodes in its state."""
+    summary = Preview.of(stack.name, digest)
+    if summary.errors:
+        return summary
+    try:
+        topology = load_topology(stack).ignoring_holds()
+    except CliError:  # the stack is a foundation, or its program defines the cluster
+        return summary
+    return replace(summary, rollout=plan_of(digest, PendingChanges(topology, DeployedState())))
 
 
 def build_preview(
@@ -185,17 +197,20 @@ def build_preview(
     prepared = prepare(stack, state)
     topology = prepared.plan.topology
     nodes = [node for node in topology.nodes if node.name in state.configurations and not node.hold]
+    reapplied = {step.name for step in digest.steps if step.kind == _APPLY and step.op == "update"}
     planned = {
         node.name: _config_changes(prepared, node, state.configurations[node.name], upgrades=topology.installs(node))
         for node in nodes
+        if node.name in reapplied or not digest.is_partial
     }
-    reapplied = {step.name for step in digest.steps if step.kind == _APPLY and step.op == "update"}
     reapplied.update(name for name, changes in planned.items() if changes)
     summary = replace(summary, changed=_merge_config_changes(planned), reapplied=frozenset(reapplied))
-    current, running = state.configurations, {}
+    configs = {node.name: prepared.final(node) for node in topology.nodes if node.name in state.configurations}
+    pending = PendingChanges(topology, state, lambda node: configs.get(node.name, ""))
+    running = {}
     # Ports that open only during an update are still closed. Its gates then warn about the edits.
     can_query = topology.platform.port_forward_mode != "during-up"
-    changes_nodes = reapplied or summary.rollout.steps or any(step.is_machine_update for step in digest.steps)
+    changes_nodes = reapplied or any(map(step_kinds, digest.steps))
     if query_nodes or (query_reapplied and can_query and changes_nodes):
         use_routes(topology)
         with routes_during_moves(topology, summary.old_addresses):
@@ -204,8 +219,7 @@ def build_preview(
         compared = [answer for answer in answers if query_nodes or answer.error or answer.node.name in reapplied]
         summary = _with_manual_edits(summary, prepared, state, compared)
         running = {answer.node.name: answer.text for answer in answers if answer.text and answer.node.name in reapplied}
-    configs = {node.name: (current[node.name], prepared.final(node)) for node in topology.nodes if node.name in current}
-    return replace(summary, rollout=plan_of(digest.steps, topology, configs, running))
+    return replace(summary, rollout=plan_of(digest, pending, running))
 
 
 def _with_manual_edits(

@@ -10,6 +10,7 @@ from talos_stacks.cli.deployed.backend import pulumi_executable
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.progress import EventKind
+from talos_stacks.pulumi_cli.invocation import selects_resources
 from talos_stacks.pulumi_cli.shims import with_language_host
 from talos_stacks.pulumi_cli.stack import PulumiStack, parse_json
 from talos_stacks.pulumi_state import StateResource, tokens, urn_name, urn_type
@@ -58,6 +59,8 @@ class PulumiPreview:
     """Informational messages, and what the program and the providers have printed."""
     inputs: str = field(default="", repr=False)
     """The digests of what the program has read, if the preview is that of an update."""
+    is_partial: bool = False
+    """Whether Pulumi was told to leave some resources alone."""
 
 
 def run_preview(stack: StackFile, *options: str, environment: Mapping[str, str] | None = None) -> PulumiPreview:
@@ -81,6 +84,7 @@ def run_preview(stack: StackFile, *options: str, environment: Mapping[str, str] 
         _messages(diagnostics, "warning"),
         tuple(message for message in errors if not _EXIT_CODE_ERROR.search(message)) or errors,
         _messages(diagnostics, "info", "info#err"),
+        is_partial=selects_resources(options, variables),
     )
 
 

@@ -1,93 +1,86 @@
-"""Describe the deployed and the desired nodes to the rollout plan, from the steps of a Pulumi preview."""
+"""Add to the pending changes what only a Pulumi preview knows: refreshed values, VM changes and the targets."""
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping
 from dataclasses import replace
-from typing import Any
 
-from talos_stacks.cli.commands.preview.pulumi_preview import Step
-from talos_stacks.lifecycle.rollout.plan import Desired, NodeState, plan_rollout
-from talos_stacks.lifecycle.rollout.steps import RolloutPlan
-from talos_stacks.machineconfig.config_images import ConfigImages, kubernetes_images
+from talos_stacks.cli.commands.preview.pulumi_preview import PulumiPreview, Step
+from talos_stacks.deployed.pending import PendingChanges
+from talos_stacks.deployed.planning import UpdateFacts, plan_changes
+from talos_stacks.deployed.state import DeployedState, InstalledTalos
+from talos_stacks.lifecycle.rollout.steps import RolloutPlan, StepKind
 from talos_stacks.pulumi_state.inputs import reboot_causes
-from talos_stacks.releases.versions import ImageRef
 from talos_stacks.topology import Topology
 from talos_stacks.topology.platforms import PLATFORMS
 
-Nodes = dict[str, NodeState]
+_STEP_KINDS = {
+    ("Membership", "update"): (StepKind.MOVE,),
+    ("Membership", "delete"): (StepKind.REMOVAL,),
+    ("Membership", "replace"): (StepKind.REMOVAL, StepKind.JOIN),
+    ("Release", "update"): (StepKind.UPGRADE,),
+    ("Kubernetes", "update"): (StepKind.KUBERNETES,),
+    ("ConfigurationApply", "create"): (StepKind.JOIN,),
+    ("ConfigurationApply", "update"): (StepKind.CONFIG,),
+}
 
 
-def plan_of(
-    steps: Sequence[Step],
-    topology: Topology | None = None,
-    configs: Mapping[str, tuple[str, str]] | None = None,
-    running: Mapping[str, str] | None = None,
-) -> RolloutPlan:
-    """Return the plan. ``configs`` has each node's old and new config, and ``running`` those that the nodes have."""
-    deployed: Nodes = {}
-    desired: Nodes = {}
-    for name, (old, new) in (configs or {}).items():
-        if topology and topology.node(name).hold:  # Pulumi has no step for what it misses.
-            deployed[name], desired[name] = _according_to(old), _according_to(new)
-        else:
-            deployed[name], desired[name] = NodeState(config=old), NodeState(config=new)
-    for name, text in (running or {}).items():
-        if text != deployed[name].config:
-            _set(deployed, name, edited_config=text)
-    machines = {}
-    for step in steps:
-        if step.is_machine_update and topology:
-            causes = PLATFORMS[topology.platform.kind].reboots
-            machines[step.name] = bool(reboot_causes(step.old_inputs, step.new, causes, step.old))
-        if step.op == "update" and step.kind == "Kubernetes":
-            _read_kubernetes(step, deployed, desired)
-        elif step.op == "update":
-            _read_update(deployed, step, step.old)
-            _read_update(desired, step, step.new)
-    replaced = _read_arrivals_and_departures(steps, deployed, desired)
-    return plan_rollout(deployed, Desired(desired, topology, replaced, machines))
+def plan_of(digest: PulumiPreview, pending: PendingChanges, running: Mapping[str, str] | None = None) -> RolloutPlan:
+    """Return the plan of the previewed update. ``running`` has the configs that the nodes were found to run."""
+    facts = UpdateFacts(
+        replaced={step.name for step in digest.steps if step.kind == "Membership" and step.op == "replace"},
+        machines=_machine_changes(digest.steps, pending.topology),
+        is_partial=digest.is_partial,
+        selected=_selected_steps(digest, pending.topology),
+        running_configs=running or {},
+    )
+    state = replace(pending.state, reset_nodes=frozenset())  # A reset node has a step, unless it is back.
+    for step in digest.steps:
+        state = _refreshed(state, step)
+    return plan_changes(replace(pending, state=state), facts)
 
 
-def _according_to(config: str) -> NodeState:
-    installer = ImageRef.parse(ConfigImages.of(config).installer)
-    return NodeState(talos=(installer.tag, installer.name), kubernetes=kubernetes_images(config), config=config)
+def step_kinds(step: Step) -> tuple[StepKind, ...]:
+    """Return the kinds of the plan's steps that a step of Pulumi carries out."""
+    if step.is_machine_update:
+        return (StepKind.MACHINE,)
+    if step.kind == "Departure" and step.op != "delete":
+        return (StepKind.KUBEADM_REMOVAL,)
+    return _STEP_KINDS.get((step.kind, step.op), ())
 
 
-def _read_update(nodes: Nodes, step: Step, values: Mapping[str, Any]) -> None:
-    if step.kind == "Release":
-        _set(nodes, step.name, talos=(values["version"], values["schematic"]))
-    elif step.kind == "Membership":
-        _set(nodes, step.name, address=values["address"])
+def _selected_steps(digest: PulumiPreview, topology: Topology) -> set[tuple[str, StepKind]]:
+    """Pulumi has no step for what is not targeted, or for what a refresh has found done."""
+    names = [node.name for node in topology.nodes]
+    selected: set[tuple[str, StepKind]] = set()
+    for step in digest.steps:
+        for kind in step_kinds(step):
+            if kind is StepKind.KUBERNETES:  # one resource for all nodes
+                selected.update((name, kind) for name in names)
+            else:
+                selected.add((step.name, kind))
+    if not digest.is_partial:  # No refresh reads a config.
+        selected.update((name, StepKind.CONFIG) for name in names)
+    return selected
 
 
-def _read_kubernetes(step: Step, deployed: Nodes, desired: Nodes) -> None:
-    """A node that joined after the last upgrade is only in the old inputs."""
-    running = {
-        entry["node"]: entry["images"] for side in (step.old_inputs, step.old) for entry in side.get("nodes", ())
-    }
-    for entry in step.new["nodes"]:
-        if entry["node"] in running and isinstance(entry["images"], Mapping) and not entry.get("hold"):
-            _set(deployed, entry["node"], kubernetes=running[entry["node"]])
-            _set(desired, entry["node"], kubernetes=entry["images"])
+def _machine_changes(steps: Iterable[Step], topology: Topology) -> dict[str, bool]:
+    causes = PLATFORMS[topology.platform.kind].reboots
+    updates = (step for step in steps if step.is_machine_update)
+    return {step.name: bool(reboot_causes(step.old_inputs, step.new, causes, step.old)) for step in updates}
 
 
-def _read_arrivals_and_departures(steps: Iterable[Step], deployed: Nodes, desired: Nodes) -> set[str]:
-    """Return the nodes that are replaced. Deleting a Membership is what removes a node."""
-    replaced = set()
-    for step in sorted(steps, key=lambda step: step.kind):
-        name = step.name
-        if step.kind == "ConfigurationApply" and step.op == "create":
-            deployed.pop(name, None)
-            _set(desired, name, address=str(step.new.get("node", "")))
-        elif step.kind == "Departure" and step.op != "delete":
-            deployed[name] = NodeState(is_kubeadm=True)
-            replaced.add(name)
-        elif step.kind == "Membership" and step.op in ("delete", "replace"):
-            _set(deployed, name, address=step.old.get("address", ""), has_data=not step.old.get("stage"))
-            if step.op == "replace":
-                _set(desired, name)
-                replaced.add(name)
-    return replaced
-
-
-def _set(nodes: Nodes, name: str, **parts: Any) -> None:
-    nodes[name] = replace(nodes.get(name, NodeState()), **parts)
+def _refreshed(state: DeployedState, step: Step) -> DeployedState:
+    """Return the state with the values that a step starts from. A preview does not store what it has refreshed."""
+    kinds = step_kinds(step)
+    if StepKind.UPGRADE in kinds:
+        installed = InstalledTalos(step.old["version"], step.old["schematic"])
+        return replace(state, releases={**state.releases, step.name: installed})
+    if StepKind.KUBERNETES in kinds:
+        observed = {entry["node"]: entry["images"] for entry in step.old.get("nodes", ())}
+        return replace(state, kubernetes={**state.kubernetes, **observed})
+    if StepKind.REMOVAL in kinds and step.old.get("stage"):
+        return replace(state, reset_nodes={*state.reset_nodes, step.name})
+    if step.kind == "ConfigurationApply" and step.op == "create":
+        return replace(state, nodes={name: node for name, node in state.nodes.items() if name != step.name})
+    if StepKind.KUBEADM_REMOVAL in kinds:
+        return replace(state, removed_kubeadm_nodes=state.removed_kubeadm_nodes - {step.name})
+    return state

@@ -2,8 +2,9 @@
 
 from collections.abc import Container, Iterable, Iterator, Mapping
 from contextlib import suppress
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from datetime import datetime
+from functools import cached_property
 
 from talos_stacks.cli.configs.rendered_configs import PreparedStack, prepare_with
 from talos_stacks.cli.deployed.cluster_context import ClusterContext
@@ -11,21 +12,20 @@ from talos_stacks.cli.errors import CliError
 from talos_stacks.clients.talos.errors import CredentialsError
 from talos_stacks.clients.talos.kubernetes import Identity
 from talos_stacks.clients.talos.kubernetes_images import images
+from talos_stacks.deployed.pending import PendingChanges
 from talos_stacks.deployed.state import DeployedState
 from talos_stacks.findings import Finding
 from talos_stacks.health.node_status import NodeReport
 from talos_stacks.health.reconfigure import RECONFIGURE
 from talos_stacks.health.try_mode import trial_end
-from talos_stacks.lifecycle.talos_upgrade.spec import is_installed
+from talos_stacks.lifecycle.rollout.difference import ImageChange, InstalledTalos, TalosUpgrade
 from talos_stacks.machineconfig import Plan
-from talos_stacks.machineconfig.config_images import ConfigImages
 from talos_stacks.machineconfig.diff import normalize_configs
 from talos_stacks.machineconfig.plan import checked_plan
-from talos_stacks.machineconfig.schematic import installed_release, installed_schematic
 from talos_stacks.machinery import ConfigError
 from talos_stacks.machinery.identity import certificate_expiry
 from talos_stacks.releases.compatibility import is_kubernetes_step
-from talos_stacks.releases.versions import ImageRef, Version, image_version
+from talos_stacks.releases.versions import Version, image_version
 from talos_stacks.topology import Node, Topology
 
 APPLIED, STAGED, TRIED, DIFFERS = "applied", "staged", "tried", "differs"
@@ -52,6 +52,11 @@ class DesiredState:
         except CliError as error:
             return cls(topology, context.state, {}, str(error).splitlines()[0])
 
+    @cached_property
+    def pending(self) -> PendingChanges:
+        """What differs between the state and the files."""
+        return PendingChanges(self.topology, self.state or DeployedState(), lambda node: self.finals.get(node.name, ""))
+
     @property
     def secrets(self) -> Mapping[str, str]:
         """The decrypted secrets in the stack's config."""
@@ -69,6 +74,11 @@ class DesiredState:
         if not self._is_same(node, report.persistent, applied):
             return DIFFERS
         return APPLIED if self._is_same(node, report.active, applied) else STAGED
+
+    @property
+    def requested_rotations(self) -> list[str]:
+        """The rotations that the stack file asks for, and that no update has begun."""
+        return [kind for kind in self.pending.rotations if kind not in self.pending.state.rotating]
 
     @property
     def retiring_nodes(self) -> list[str]:
@@ -97,26 +107,17 @@ class DesiredState:
 
     def pending_changes(self, node: Node, report: NodeReport) -> Iterator[str]:
         """Yield what `up` would do to a node that stays, as far as that is known without running Pulumi."""
-        topology = self.topology
-        desired = (installed_release(topology, node), installed_schematic(topology.image_of(node)))
-        if node.hold and not report.version and self.state and (stored := self.state.configurations.get(node.name)):
-            installer = ImageRef.parse(ConfigImages.of(stored).installer)  # It may be off for as long as it is held.
-            report = replace(report, version=installer.tag, active=stored)
-        # A schematic that could not be read is no evidence of a difference.
-        running = (report.version, desired[1] if report.schematic is None else report.schematic)
-        if report.version and not report.maintenance and not is_installed(desired, running) and topology.installs(node):
-            yield f"install {desired[0]}" if running[0] != desired[0] else f"install schematic {desired[1][:8]}"
+        if upgrade := self._talos_upgrade(node, report):
+            if upgrade.old.version == upgrade.new.version:
+                yield f"install schematic {upgrade.new.schematic[:8]}"
+            else:
+                yield f"install {upgrade.new.version}"
         if self.state is None or self.error_summary:
             return
         final = self.finals[node.name]
-        if (
-            report.active
-            and report.active != final
-            and _has_other_images(report.active, final)
-            and not self.blocking_kubernetes(node, report)
-        ):
-            is_drift = not _has_other_images(self.state.configurations.get(node.name) or report.active, final)
-            yield f"change Kubernetes to {topology.versions.kubernetes}" + (", with --refresh" if is_drift else "")
+        if self._changes_kubernetes(node, report):
+            is_drift = node.name in self.state.nodes and not self.pending.kubernetes_changes(node)
+            yield f"change Kubernetes to {self.topology.versions.kubernetes}" + (", with --refresh" if is_drift else "")
         if node.name not in self.state.configurations:
             yield "apply its first machine config"
         elif report.maintenance:
@@ -126,12 +127,9 @@ class DesiredState:
 
     def blocking_kubernetes(self, node: Node, report: NodeReport) -> Version | None:
         """Return the Kubernetes version on a node if `up` cannot go from there to the desired one."""
-        final = self.finals.get(node.name)
-        if not final or not report.active or report.active == final:
-            return None
-        active = images(report.active)
-        for component, image in images(final).items():
-            running, desired = image_version(active.get(component, image)), image_version(image)
+        for change in self._running_image_changes(node, report):
+            running = image_version(change.old)
+            desired = image_version(change.new)
             if running and desired and not is_kubernetes_step(running, desired):
                 return running
         return None
@@ -152,6 +150,27 @@ class DesiredState:
     @property
     def _deployed(self) -> Iterable[str]:
         return self.state.configurations if self.state else ()
+
+    def _talos_upgrade(self, node: Node, report: NodeReport) -> TalosUpgrade | None:
+        if _is_held_and_silent(node, report):
+            return self.pending.talos_upgrade(node)
+        desired = self.pending.desired_talos(node)
+        if desired is None or not report.version or report.maintenance:
+            return None
+        # A schematic that could not be read is no evidence of a difference.
+        schematic = desired.schematic if report.schematic is None else report.schematic
+        return self.pending.talos_upgrade(node, InstalledTalos(report.version, schematic))
+
+    def _changes_kubernetes(self, node: Node, report: NodeReport) -> bool:
+        if _is_held_and_silent(node, report):
+            return bool(self.pending.kubernetes_changes(node))
+        return bool(self._running_image_changes(node, report)) and not self.blocking_kubernetes(node, report)
+
+    def _running_image_changes(self, node: Node, report: NodeReport) -> list[ImageChange]:
+        final = self.finals.get(node.name)
+        if not final or not report.active or report.active == final:
+            return []
+        return self.pending.kubernetes_changes(node, images(report.active))
 
     def _is_same(self, node: Node, one: str, other: str) -> bool:
         if one == other:
@@ -174,10 +193,9 @@ def _render_configs(context: ClusterContext, unchecked: Plan, errors: tuple[Find
     return prepare_with(lambda: checked_plan(unchecked, errors, stack.patches), stack, known).finals()
 
 
-def _has_other_images(active: str, final: str) -> bool:
-    """Compare the Kubernetes images that both configs set."""
-    running = images(active)
-    return any(running.get(component, image) != image for component, image in images(final).items())
+def _is_held_and_silent(node: Node, report: NodeReport) -> bool:
+    """A node may be off for as long as it is held. The state then says what it runs."""
+    return node.hold and not report.version
 
 
 def _with_retiring(topology: Topology, deployed: Container[str]) -> Topology:

@@ -106,6 +106,7 @@ def _pending_changes(desired: DesiredState, observed: ClusterObservation) -> Ite
     leaving = desired.retiring_nodes
     if desired.state:
         yield from (f"complete the rotation of the {KINDS[kind]}" for kind in desired.state.rotating)
+        yield from (f"rotate the {KINDS[kind]}" for kind in desired.requested_rotations)
     for node in desired.topology.nodes:
         actions = [] if node.name in leaving else list(desired.pending_changes(node, observed.machines[node.name]))
         if (kubernetes_node := (observed.kubernetes or {}).get(node.name)) and marker_in(kubernetes_node.annotations):
