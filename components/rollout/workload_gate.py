@@ -19,12 +19,12 @@ if TYPE_CHECKING:
 
 
 class WorkloadGate(RolloutPart):
-    """Runs ``rollout.healthChecks``. Without any, only the warning contacts the cluster."""
+    """Runs ``rollout.healthChecks``. Without any, only the warnings contact the cluster."""
 
     def __init__(self, context: RolloutContext, probe: HealthProbe) -> None:
         super().__init__(context)
         self._probe = probe
-        self._replaced: Node | None = None
+        self._replaced: list[Node] = []
 
     async def wait_for_recovery(self, node: Node) -> None:
         """Wait until the workload is healthy again. The node must be back and uncordoned. Raises NotReady."""
@@ -35,18 +35,21 @@ class WorkloadGate(RolloutPart):
     def record_join(self, node: Node) -> None:
         """Note that a node has joined. If it was a member before, it is a replacement."""
         if node.name in self._state.memberships and self._state.kubeconfig:
-            self._replaced = node
+            self._replaced.append(node)
 
     async def finish(self) -> None:
         """Wait for the recovery from the replacements, unless a node is still down. Raises ``pulumi.RunError``.
 
         This comes last, because the workload may need every replacement in order to recover.
         """
-        if not (self._replaced and self._topology.rollout.health_checks):
+        if not self._replaced:
+            return
+        await self._warn_about_erased_disks()
+        if not self._topology.rollout.health_checks:
             return
         try:
             if not await self._probe.find_unhealthy(self._topology.nodes):
-                await self.wait_for_recovery(self._replaced)
+                await self.wait_for_recovery(self._replaced[-1])
         except NotReady as error:
             raise pulumi.RunError(str(error)) from None
 
@@ -55,6 +58,13 @@ class WorkloadGate(RolloutPart):
         from talos_stacks.lifecycle.node.unchecked_systems import describe_unchecked_systems
 
         for message, hint in await describe_unchecked_systems(self._topology, await self._credentials()) or ():
+            pulumi.log.warn(f"{message}; {hint}")
+
+    async def _warn_about_erased_disks(self) -> None:
+        from talos_stacks.lifecycle.node.erased_disks import describe_erased_disks
+
+        replaced = [node.name for node in self._replaced]
+        for message, hint in await describe_erased_disks(self._control_planes, await self._credentials(), replaced):
             pulumi.log.warn(f"{message}; {hint}")
 
     @contextlib.asynccontextmanager

@@ -195,5 +195,6 @@ def campaign(
         cluster.save()
     with pytest.MonkeyPatch.context() as patch:
         patch.setenv("LAB_SPEED", "100")
+        patch.setenv("LAB_LONGHORN_DISKS", "repair")
         with cluster.deployed():
             yield Campaign(cluster, seed, report)

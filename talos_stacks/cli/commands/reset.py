@@ -3,7 +3,7 @@
 import argparse
 
 from talos_stacks.cli.deployed.cluster_context import ClusterContext, load_context, run_async
-from talos_stacks.cli.deployed.outages import CommandLock, loss_lines
+from talos_stacks.cli.deployed.outages import CommandLock, loss_lines, warn_about_erased_disks
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, add_talosconfig_option
 from talos_stacks.cli.output.confirm import add_yes_option, confirm
@@ -71,6 +71,7 @@ def run(options: argparse.Namespace) -> int:
         if node.is_controlplane:
             back_up_before(step, context)
         run_async(lambda: remove_node(membership, context.credentials, print_progress))
+    warn_about_erased_disks(context, [node.name])
     advice = f"run `talos-stacks up --refresh --stack {context.stack.name}` to configure it again"
     if node.hold:
         advice = f"remove its `hold`, and {advice}"

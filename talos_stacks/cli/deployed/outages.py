@@ -13,6 +13,7 @@ from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.output.terminal import print_progress, warn
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.findings import WARNING_PREFIX
+from talos_stacks.lifecycle.node.erased_disks import describe_erased_disks
 from talos_stacks.lifecycle.node.losses import describe_losses
 from talos_stacks.lifecycle.node.routes import routes_during_moves
 from talos_stacks.lifecycle.node.spec import NodeRef
@@ -104,6 +105,12 @@ def loss_lines(
     with routes_during_moves(topology, moving):
         lines = run_async(lambda: describe_losses([*machines.values()], erased, servers, context.credentials))
     return [f"{WARNING_PREFIX}{lines[0]}", *lines[1:]] if lines else []
+
+
+def warn_about_erased_disks(context: ClusterContext, erased: Collection[str]) -> None:
+    """Name the step that Longhorn needs, now that a command has erased these nodes."""
+    for message, hint in run_async(lambda: describe_erased_disks(context.members, context.credentials, erased)):
+        warn(f"{message}; {hint}")
 
 
 def stack_loss_lines(

@@ -14,7 +14,7 @@ from talos_stacks.health.workload.selection import field_of, true_condition
 
 async def find_last_replicas(client: Client, erased: Collection[str]) -> list[str]:
     """Name the volumes with data on these Nodes and no healthy replica on another. Raises KubernetesError."""
-    replicas = await _list(client, "replicas")
+    replicas = await list_longhorn_objects(client, "replicas")
     if not any(field_of(replica, "spec.nodeID") in erased for replica in replicas):
         return []
     is_usable = await _disks(client)
@@ -28,12 +28,18 @@ async def find_last_replicas(client: Client, erased: Collection[str]) -> list[st
         elif is_usable[disk] and not spec.get("failedAt"):
             safe.add(spec["volumeName"])
     lost = at_risk - safe
-    return sorted(_describe(volume) for volume in await _list(client, "volumes") if volume["metadata"]["name"] in lost)
+    return sorted(
+        _describe(volume)
+        for volume in await list_longhorn_objects(client, "volumes")
+        if volume["metadata"]["name"] in lost
+    )
 
 
 async def moves_replicas_on_cordon(client: Client) -> bool:
     """Return whether Longhorn rebuilds a Node's last replicas elsewhere during its drain. Raises KubernetesError."""
-    settings = {item["metadata"]["name"]: item.get("value", "") for item in await _list(client, "settings")}
+    settings = {
+        item["metadata"]["name"]: item.get("value", "") for item in await list_longhorn_objects(client, "settings")
+    }
     return str(settings.get("node-drain-policy")).startswith("block-for-eviction")
 
 
@@ -41,7 +47,7 @@ async def _disks(client: Client) -> dict[tuple[str, str], bool]:
     """Return whether each disk and its Node are ready, by the Node's name and the disk's UUID."""
     ready = {node.name for node in await nodes.nodes(client) if node.ready}
     disks = {}
-    for node in await _list(client, "nodes"):
+    for node in await list_longhorn_objects(client, "nodes"):
         name = node["metadata"]["name"]
         is_up = name in ready and true_condition(node, "Ready")
         for disk in (field_of(node, "status.diskStatus") or {}).values():
@@ -49,7 +55,7 @@ async def _disks(client: Client) -> dict[tuple[str, str], bool]:
     return disks
 
 
-async def _list(client: Client, plural: str) -> list[Object]:
+async def list_longhorn_objects(client: Client, plural: str) -> list[Object]:
     """Return the objects that are not being deleted. A cluster without Longhorn has none."""
     items = []
     with unless_not_found():

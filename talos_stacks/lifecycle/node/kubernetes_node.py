@@ -26,6 +26,7 @@ from talos_stacks.health.polling import (
     warn,
 )
 from talos_stacks.health.probes import NO_RETRY, QUICK_PROBE
+from talos_stacks.health.workload.erased_disk_watch import ErasedDiskWatch
 from talos_stacks.health.workload.last_replicas import find_last_replicas, moves_replicas_on_cordon
 from talos_stacks.health.workload.probe import WorkloadProbe
 from talos_stacks.health.workload.spec import is_skipped
@@ -143,11 +144,15 @@ class MachineNode:
         if not self._runs_workload:
             return
         probe = WorkloadProbe(checks.checks)
+        erased_disks = ErasedDiskWatch(checks.checks, self._wait_options.report)
 
         async def poll() -> Unmet | None:
             client = await self._api()
             unmet = await probe.poll(client)
-            return unmet and replace(unmet, seen=unmet.seen + await _describe_absent_nodes(client))
+            if unmet is None:
+                return None
+            unmet = await erased_disks.explain(client, unmet)
+            return replace(unmet, seen=unmet.seen + await _describe_absent_nodes(client))
 
         wait_options = replace(self._wait_options, timeout=checks.timeout, backoff=_WORKLOAD_BACKOFF)
         await poll_until(self._task.machine, poll, wait_options)

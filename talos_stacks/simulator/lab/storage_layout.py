@@ -6,7 +6,7 @@ from pathlib import Path
 from talos_stacks.simulator.lab.health_checks import available_presets, checks_in
 from talos_stacks.simulator.machine.storage import StorageLayout
 from talos_stacks.simulator.run import Run
-from talos_stacks.simulator.settings import storage_systems
+from talos_stacks.simulator.settings import is_enabled, storage_systems
 from talos_stacks.simulator.stackfile import StackError, StackFile, path_of, read
 
 
@@ -16,6 +16,7 @@ class LayoutReader:
     def __init__(self, run: Run) -> None:
         self._run = run
         self._chosen = storage_systems()
+        self._repairs_disks = is_enabled("LAB_LONGHORN_DISKS")
         self._layout = StorageLayout(self._chosen or frozenset())
         self._version: tuple[Path, int] | None = None
 
@@ -39,4 +40,5 @@ class LayoutReader:
             systems if self._chosen is None else self._chosen,
             {str(node.get("name")): str(node.get("zone") or "") for node in stack.nodes},
             bool(stack.cluster.get("allowSchedulingOnControlPlanes", not has_workers)),
+            self._repairs_disks,
         )

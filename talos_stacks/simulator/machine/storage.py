@@ -6,13 +6,16 @@ occur, so the lowest redundancy falls by one for each domain that has a node dow
 
 import asyncio
 import math
+from collections import defaultdict
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from enum import Enum, auto
 from functools import partial
+from typing import Any
 
 from talos_stacks.simulator.clock import Clock
 from talos_stacks.simulator.journal import Entry, Journal, JournalEvent
+from talos_stacks.simulator.machine.longhorn_disk import LonghornDisk
 from talos_stacks.simulator.machine.views import MachineView
 
 LAST_REPLICA = "a volume without a healthy replica"
@@ -34,6 +37,8 @@ class StorageLayout:
     systems: frozenset[str] = frozenset()
     zones: Mapping[str, str] = field(default_factory=dict)
     uses_control_planes: bool = False
+    repairs_disks: bool = False
+    """Whether a simulated administrator adds an erased disk to Longhorn again as soon as its node is back."""
 
 
 class PodState(Enum):
@@ -91,6 +96,8 @@ class ReplicatedStorage:
         """When each machine got its replica of the detached volume. Nothing rebuilds those."""
         self.primary = ""
         """The machine with the PostgreSQL primary."""
+        self.longhorn_disks: defaultdict[str, LonghornDisk] = defaultdict(LonghornDisk)
+        """The disk of each machine. It outlives the Node, as Longhorn's own Node does."""
         self._erasures: dict[str, list[float]] = {}
         self._history: list[tuple[float, Snapshot]] = [(0.0, {})]
         self._redundancy = (0, 0)
@@ -152,6 +159,13 @@ class ReplicatedStorage:
         else:
             self.detached.pop(machine, None)
 
+    def change_longhorn_disk(self, hostname: str, spec: dict[str, Any] | None) -> None:
+        """Change, remove or add a Node's disk. The rebuild starts once it is usable. Raises DiskChangeError."""
+        for name, node in self._nodes_named(hostname):
+            self.longhorn_disks[name].change(spec)
+            if node.started is not None and node.healthy_since is None:
+                self._rebuild(name, node)
+
     def _nodes_named(self, hostname: str) -> list[tuple[str, StorageNode]]:
         return [(name, node) for name, node in self.nodes.items() if node.hostname == hostname]
 
@@ -163,6 +177,7 @@ class ReplicatedStorage:
             self._on_stopped(name, node, is_removed=event in _REMOVALS)
             if event in _REMOVALS and (not entry.get("labels") or "EPHEMERAL" in entry["labels"]):
                 self._on_erased(name, node)
+                self._erase_longhorn_disk(name, keeps_config=entry.get("labels") == ["EPHEMERAL"])
 
     def _on_erased(self, name: str, node: StorageNode) -> None:
         intact = [holder for holder, at in self.detached.items() if at > max(self._erasures.get(holder, [-1.0]))]
@@ -170,16 +185,34 @@ class ReplicatedStorage:
         if intact == [name] and node.hostname in self.cordoned and "longhorn" in self.layout().systems:
             self._journal.violation(LAST_REPLICA, name, unhealthy=sorted(self.detached))
 
+    def _erase_longhorn_disk(self, name: str, *, keeps_config: bool) -> None:
+        if "longhorn" not in self.layout().systems:
+            return
+        if not self.longhorn_disks[name].is_erased:
+            self.longhorn_disks[name].erased_at = self._erasures[name][-1]
+        is_destroyed = not keeps_config and not any(node.is_up for node in self.nodes.values())
+        if is_destroyed:  # the next cluster has a new Longhorn
+            self.longhorn_disks.clear()
+
+    def _has_room_for_replicas(self, name: str) -> bool:
+        """Return whether a machine's replicas can be built on its own disk, or else on a spare node."""
+        usable = [other for other in self.nodes if self.longhorn_disks[other].is_usable]
+        return name in usable or len(usable) >= REPLICAS
+
     def _on_joined(self, name: str) -> None:
         machine, layout, now = self._find(name), self.layout(), self._clock.now()
         if not (machine and machine.session):
             return
+        if layout.repairs_disks:
+            self.longhorn_disks[name].erased_at = None
         if node := self.nodes.get(name):
             node.is_up, node.hostname = True, machine.session.hostname
             node.evicted = dict.fromkeys(node.evicted, now)
             self._start_pods(name, node)
         elif layout.uses_control_planes or machine.session.settings.role == "worker":
             self.nodes[name] = StorageNode(machine.session.hostname, layout.zones.get(name, ""), now, now)
+            if not self._has_room_for_replicas(name):
+                self.nodes[name].healthy_since = None
             self.serials.setdefault(name, len(self.serials) + 1)
             self._on_change(name)
 
@@ -199,16 +232,20 @@ class ReplicatedStorage:
         self._on_change(name, is_intended=is_intended)
 
     def _start_pods(self, name: str, node: StorageNode) -> None:
-        def finish_rebuild() -> None:
-            node.healthy_since = self._clock.now()
-            self._on_change(name)
-
         if not node.is_up or node.hostname in self.cordoned:
             return
         node.evicted.clear()
         if node.started is None:
             node.started = self._clock.now()
-            self._schedule(node, finish_rebuild)
+            self._rebuild(name, node)
+
+    def _rebuild(self, name: str, node: StorageNode) -> None:
+        def finish() -> None:
+            if self._has_room_for_replicas(name):
+                node.healthy_since = self._clock.now()
+                self._on_change(name)
+
+        self._schedule(node, finish)
 
     def _forget(self, name: str) -> None:
         del self.nodes[name]

@@ -55,6 +55,11 @@ class Workers(Clock):
         self.time += REACTION
         return not self.pods_on(name)
 
+    def add_disk_again(self, name: str) -> None:
+        spec = self.storage.longhorn_disks[name].spec
+        for change in ({"allowScheduling": False}, None, spec):
+            self.storage.change_longhorn_disk(name, change)
+
     async def recover(self, name: str) -> None:
         self.journal.record(JournalEvent.KUBELET_JOINED, name)
         self.storage.set_cordon(name, False)
@@ -117,6 +122,27 @@ async def test_pod_of_a_dead_machine_stays_until_its_node_is_deleted(workers: Wo
     await until(lambda: "a" not in workers.storage.nodes, "the rebuild elsewhere")
 
 
+@pytest.mark.parametrize(("names", "has_spare_node"), [("abc", False), ("abcd", True)])
+async def test_longhorn_does_not_use_an_erased_disk_again(workers: Workers, names: str, has_spare_node: bool) -> None:
+    def disk() -> dict:
+        return next(workers.operators.longhorn.nodes())["status"]["diskStatus"]["default-disk"]
+
+    workers.start("longhorn", names)
+    recorded = disk()["diskUUID"]
+    assert workers.drain("a")
+    workers.journal.record(JournalEvent.RESET, "a", labels=["EPHEMERAL"])
+    workers.time += REACTION
+    workers.journal.record(JournalEvent.KUBELET_JOINED, "a")
+    workers.storage.set_cordon("a", False)
+    assert workers.drain("b")
+    await workers.recover("b")  # so the time for the rebuild on a has passed too
+    assert (workers.storage.nodes["a"].healthy_since is not None) == has_spare_node
+    assert disk()["diskUUID"] == recorded and disk()["conditions"][0]["reason"] == "DiskFilesystemChanged"
+    workers.add_disk_again("a")
+    await workers.recover("a")
+    assert disk()["diskUUID"] != recorded and disk()["conditions"] == [{"type": "Ready", "status": "True"}]
+
+
 async def test_longhorn_counts_a_stopped_replica_on_an_erased_disk(workers: Workers) -> None:
     workers.start("longhorn")
     workers.storage.set_detached_replica("a", True)
@@ -124,6 +150,7 @@ async def test_longhorn_counts_a_stopped_replica_on_an_erased_disk(workers: Work
     workers.storage.set_detached_replica("b", True)
     assert workers.drain("a")
     workers.journal.record(JournalEvent.RESET, "a", labels=["EPHEMERAL", "STATE"])
+    workers.add_disk_again("a")
     await workers.recover("a")
     assert workers.drain("b") and workers.journal.events("violation") == []
     longhorn = workers.operators.longhorn

@@ -59,6 +59,7 @@ On Proxmox VE, OpenStack and Scaleway, it logs in with the stack's secrets and c
 networks, machine sizes and quota for the resources that the stack does not have yet.
 
 In a running cluster, it reports Rook-Ceph, Longhorn and CloudNativePG if no health check waits for them.
+It also reports the erased disks that Longhorn no longer uses.
 
 Lines with ✗ block an update. Lines with ! are notices, which include what could not be checked."""
 _EPILOG = """examples:

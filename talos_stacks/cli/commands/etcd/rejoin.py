@@ -4,7 +4,7 @@ import argparse
 
 from talos_stacks.cli.commands.reset import back_up_before, find_node
 from talos_stacks.cli.deployed.cluster_context import load_context, run_async
-from talos_stacks.cli.deployed.outages import CommandLock, loss_lines
+from talos_stacks.cli.deployed.outages import CommandLock, loss_lines, warn_about_erased_disks
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, add_talosconfig_option
 from talos_stacks.cli.output.confirm import add_yes_option, confirm
@@ -52,5 +52,6 @@ def run(options: argparse.Namespace) -> int:
     with lock.held():
         back_up_before(step, context)
         run_async(lambda: rejoin(task, context.credentials, print_progress))
+    warn_about_erased_disks(context, [node.name])
     print_result(f"{node.name} is a voting etcd member again")
     return 0

@@ -15,7 +15,7 @@ from talos_stacks.cli.commands.etcd.restore_origin import OPTION, check_origin
 from talos_stacks.cli.configs.rendered_configs import prepare
 from talos_stacks.cli.deployed import audit
 from talos_stacks.cli.deployed.cluster_context import ClusterContext, load_context, run_async
-from talos_stacks.cli.deployed.outages import CommandLock
+from talos_stacks.cli.deployed.outages import CommandLock, warn_about_erased_disks
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, add_talosconfig_option
 from talos_stacks.cli.output.confirm import add_yes_option, confirm
@@ -89,7 +89,9 @@ def run(options: argparse.Namespace) -> int:
     control_planes = _remaining_control_planes(context, options.lost)
     backup = context.topology.backup
     storage = storage_for(backup, Path()) if backup else SnapshotStorage("", Path())
-    return run_async(lambda: _restore(options, context, control_planes, storage))
+    status = run_async(lambda: _restore(options, context, control_planes, storage))
+    warn_about_erased_disks(context, [node.name for node in control_planes])
+    return status
 
 
 async def _restore(

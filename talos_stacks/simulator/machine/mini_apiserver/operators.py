@@ -6,6 +6,7 @@ The fields are those of the real CRDs, which tests/simulator/machine/test_kubern
 from collections.abc import Callable, Iterator, Mapping
 
 from talos_stacks.simulator.machine.http import Response
+from talos_stacks.simulator.machine.longhorn_disk import DISK_NAME, DiskChangeError
 from talos_stacks.simulator.machine.mini_apiserver.status import failure
 from talos_stacks.simulator.machine.storage import ReplicatedStorage
 from talos_stacks.simulator.machine.workloads import cloudnative_pg, disruption, longhorn, rook
@@ -40,6 +41,17 @@ class Operators:
             pods = list(operator.pods())
             for budget in operator.budgets():
                 yield budget | {"status": disruption.budget_status(budget, pods)}
+
+    def update(self, changed: Object) -> Response:
+        """Answer a write to one of the objects. Only the disk of a Longhorn Node can change."""
+        disks = changed["spec"].get("disks") or {}
+        if (changed["apiVersion"], changed["kind"]) != (longhorn.API_VERSION, "Node") or disks.keys() - {DISK_NAME}:
+            return failure(405, f"only a change of the disk {DISK_NAME} of a Longhorn Node is simulated")
+        try:
+            self._storage.change_longhorn_disk(changed["metadata"]["name"], disks.get(DISK_NAME))
+        except DiskChangeError as error:
+            return failure(422, f'admission webhook "validator.longhorn.io" denied the request: {error}')
+        return Response.of(changed)
 
     def evict(self, namespace: str, name: str, uid: str) -> Response:
         """Answer a request to the Eviction API. ``uid`` is its precondition, or empty."""

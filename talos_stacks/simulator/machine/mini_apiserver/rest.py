@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from typing import Self
 
 from talos_stacks.simulator.machine.http import Request, Response
-from talos_stacks.simulator.machine.mini_apiserver import rbac, selectors
+from talos_stacks.simulator.machine.mini_apiserver import operators, rbac, selectors
 from talos_stacks.simulator.machine.mini_apiserver.objects import (
     NAMESPACE,
     Kind,
@@ -80,9 +80,12 @@ class Target:
         name, content_type = self.name or body["metadata"]["name"], request.headers.get("content-type")
         if self.name and content_type not in (_APPLY, _MERGE):
             return failure(405, f"a patch of type {content_type} is not simulated")
+        existing = await objects.get(kind, self.namespace, name)
+        is_simulated = (kind.api_version, kind.name) in operators.KINDS
+        if existing and is_simulated and content_type == _MERGE and "dryRun" not in request.query:
+            return objects.simulated.update(merge_patch(existing, body))
         if kind.namespaced and not await objects.get(NAMESPACE, "", self.namespace):
             return _not_found(NAMESPACE, self.namespace)
-        existing = await objects.get(kind, self.namespace, name)
         if existing and not self.name:
             return failure(409, f'{kind.plural} "{name}" already exists')
         if not existing and content_type == _MERGE:

@@ -6,6 +6,7 @@ ListVolumePDBProtectedHealthyReplicasRO in datastore/longhorn.go.
 
 from collections.abc import Iterable, Iterator
 
+from talos_stacks.simulator.machine.longhorn_disk import DISK_NAME
 from talos_stacks.simulator.machine.storage import PodState, StorageNode
 from talos_stacks.simulator.machine.workloads.operator import (
     Object,
@@ -50,9 +51,12 @@ class Longhorn(Operator):
             hostname = node.hostname if node else name
             ready = condition("Ready", is_true=bool(node and node.is_up))
             schedulable = condition("Schedulable", is_true=hostname not in self._storage.cordoned)
-            disk = {"diskUUID": self._disk(name, self._now), "conditions": [ready]}
-            status = {"conditions": [ready, schedulable], "diskStatus": {"default-disk": disk}}
-            yield self._object(hostname, {"name": hostname}, status)
+            spec: Object = {"name": hostname, "disks": {}}
+            status: Object = {"conditions": [ready, schedulable], "diskStatus": {}}
+            if disk := self._storage.longhorn_disks[name].spec:
+                spec["disks"][DISK_NAME] = disk
+                status["diskStatus"][DISK_NAME] = self._disk_status(name, is_up=bool(node and node.is_up))
+            yield self._object(hostname, spec, status)
 
     def pods(self) -> Iterator[Object]:
         """Yield the instance managers."""
@@ -68,6 +72,16 @@ class Longhorn(Operator):
             if self._state(node) is PodState.RUNNING and not is_released:
                 spec = {"minAvailable": 1, "selector": {"matchLabels": _labels(node)}}
                 yield self._object(_instance_manager(name), spec, {})
+
+    def _disk_status(self, machine: str, *, is_up: bool) -> Object:
+        """An erased disk keeps its recorded UUID. Only the node's own manager can see that the disk has another."""
+        erased_at = self._storage.longhorn_disks[machine].erased_at
+        ready = condition("Ready", is_true=is_up and erased_at is None)
+        if erased_at is None:
+            return {"diskUUID": self._disk(machine, self._now), "conditions": [ready]}
+        if is_up:
+            ready |= {"reason": "DiskFilesystemChanged", "message": "the disk has another UUID than the recorded one"}
+        return {"diskUUID": self._disk(machine, erased_at), "conditions": [ready]}
 
     def _has_last_replica(self, cordoned: str) -> bool:
         healthy = [name for name, node in self._storage.nodes.items() if node.healthy_since is not None]
