@@ -1,13 +1,20 @@
 """Inspect the Pulumi command that runs this program. Pulumi tells a program neither its operation nor its targets."""
 
 import contextlib
-import csv
 import os
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
 import psutil
+
+from talos_stacks.pulumi_cli.flags import (
+    SELECTING_FLAGS,
+    STACK_FLAGS,
+    flag_values,
+    parse_arguments,
+    values_in_variables,
+)
 
 _OPERATIONS = {
     **dict.fromkeys(("up", "update"), "up"),
@@ -17,22 +24,11 @@ _OPERATIONS = {
     "watch": "watch",
 }
 """The commands that can run a program, by name and alias."""
-_STACK_FLAGS = ("--stack", "-s")
-_SELECTING_FLAGS = ("--target", "-t", "--target-replace", "--exclude", "-x")
-_VALUE_FLAGS = frozenset(
-    {
-        *_STACK_FLAGS,
-        *_SELECTING_FLAGS,
-        *("--client", "--replace", "--config", "-c", "--cwd", "-C", "--message", "-m"),
-        *("--parallel", "-p", "--verbose", "-v"),
-    }
-)
-"""The flags that require a value: all short ones, and the long ones that are read here or that take free text."""
 
 
 @dataclass(frozen=True)
 class Invocation:
-    """A Pulumi command."""
+    """A running Pulumi command."""
 
     arguments: Sequence[str]
     folder: Path | None
@@ -41,19 +37,14 @@ class Invocation:
     @property
     def operation(self) -> str | None:
         """The command without its aliases, or None if it runs no program."""
-        for flag, word in _parse(self.arguments):
+        for flag, word in parse_arguments(self.arguments):
             if not flag and word in _OPERATIONS:
                 return _OPERATIONS[word]
         return None
 
-    @property
-    def flags(self) -> list[str]:
-        """The names of all flags, including those that are combined in a word such as ``-yf``."""
-        return [flag for flag, _ in _parse(self.arguments) if flag]
-
     def values(self, *flags: str) -> Iterator[str]:
         """Yield the values that any of these flags has on the command line."""
-        return (value for flag, value in _parse(self.arguments) if flag in flags)
+        yield from flag_values(self.arguments, *flags)
 
 
 def invocations(stack: str | None = None) -> list[Invocation]:
@@ -69,62 +60,16 @@ def invocations(stack: str | None = None) -> list[Invocation]:
 def option_values(*flags: str, stack: str | None = None) -> list[str]:
     """Return the values of repeatable flags, including those in the variables that Pulumi accepts for them."""
     from_flags = [value for command in invocations(stack) for value in command.values(*flags)]
-    return from_flags + _values_in_variables(flags, os.environ)
+    return from_flags + values_in_variables(flags, os.environ)
 
 
 def is_partial_update(stack: str) -> bool:
     """Return whether Pulumi was told to leave some resources alone."""
-    return bool(option_values(*_SELECTING_FLAGS, stack=stack))
-
-
-def selects_resources(options: Sequence[str], environment: Mapping[str, str]) -> bool:
-    """Return whether a Pulumi command with these options and variables is a partial update."""
-    from_flags = list(Invocation(options, None).values(*_SELECTING_FLAGS))
-    return bool(from_flags or _values_in_variables(_SELECTING_FLAGS, environment))
-
-
-def _parse(arguments: Iterable[str]) -> Iterator[tuple[str, str]]:
-    """Yield each flag with its value, as Pulumi's parser pflag reads them. Any other word has an empty flag."""
-    words = iter(arguments)
-    for word in words:
-        if word == "--":
-            yield from (("", rest) for rest in words)
-        elif word.startswith("--"):
-            flag, has_value, value = word.partition("=")
-            if flag in _VALUE_FLAGS and not has_value:
-                value = next(words, "")
-            yield flag, value
-        elif word.startswith("-"):
-            yield from _parse_short_flags(word[1:], words)
-        else:
-            yield "", word
-
-
-def _parse_short_flags(letters: str, following: Iterator[str]) -> Iterator[tuple[str, str]]:
-    """Read a word such as ``-yt``. The first flag that requires a value takes the rest of it, or else the next word."""
-    for index, letter in enumerate(letters):
-        flag = f"-{letter}"
-        rest = letters[index + 1 :]
-        if rest.startswith("="):
-            yield flag, rest[1:]
-            return
-        if flag in _VALUE_FLAGS:
-            yield flag, rest or next(following, "")
-            return
-        yield flag, ""
-
-
-def _values_in_variables(flags: Iterable[str], environment: Mapping[str, str]) -> list[str]:
-    values = []
-    for flag in flags:
-        name = f"PULUMI_OPTION_{flag.lstrip('-').replace('-', '_').upper()}"
-        if flag.startswith("--") and name in environment:
-            values += next(csv.reader([environment[name]]))
-    return values
+    return bool(option_values(*SELECTING_FLAGS, stack=stack))
 
 
 def _is_inline(command: Invocation, stack: str | None) -> bool:
-    stacks = [name.rpartition("/")[2] for name in command.values(*_STACK_FLAGS)]
+    stacks = [name.rpartition("/")[2] for name in command.values(*STACK_FLAGS)]
     return any(command.values("--client")) and (stack is None or stack in stacks)
 
 

@@ -1,6 +1,5 @@
 """Run the Pulumi CLI without prompts and capture its output."""
 
-import argparse
 import json
 import os
 import re
@@ -11,6 +10,7 @@ from pathlib import Path
 from typing import Any
 
 from talos_stacks.project import PROJECT
+from talos_stacks.pulumi_cli.flags import STACK_FLAGS, flag_values
 from talos_stacks.pulumi_cli.statefiles import SCHEME, backend_folder
 from talos_stacks.pulumi_state import MEMBERSHIP_TYPE as MEMBERSHIP_TYPE  # a released name
 
@@ -101,9 +101,8 @@ class PulumiStack:
     @classmethod
     def selected_by(cls, executable: Path, arguments: Sequence[str], folder: Path | None = None) -> "PulumiStack":
         """Return the stack that ``pulumi ARGUMENTS`` will use."""
-        parser = argparse.ArgumentParser(add_help=False, allow_abbrev=False)
-        parser.add_argument("-s", "--stack", default=os.environ.get("PULUMI_STACK"))
-        name = parser.parse_known_args(arguments)[0].stack
+        named = flag_values(arguments, *STACK_FLAGS)
+        name = named[-1] if named else os.environ.get("PULUMI_STACK")
         name = name or run_pulumi(executable, "stack", "--show-name", folder=folder).stdout.strip()
         return cls(executable, name, folder)
 

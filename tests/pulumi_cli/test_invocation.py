@@ -1,10 +1,13 @@
 """A program reads its operation and its targets from the Pulumi command that runs it."""
 
 import subprocess
+from pathlib import Path
 
 import pytest
 
-from talos_stacks.pulumi_cli.invocation import Invocation, invocations, is_partial_update, selects_resources
+from talos_stacks.pulumi_cli.flags import flag_names, selects_resources
+from talos_stacks.pulumi_cli.invocation import Invocation, invocations, is_partial_update
+from talos_stacks.pulumi_cli.stack import PulumiStack
 
 
 @pytest.mark.parametrize(
@@ -43,7 +46,13 @@ def test_flags_are_read_as_pulumi_reads_them(options, targets):
 
 
 def test_combined_flags_are_listed_one_by_one():
-    assert Invocation(["up", "-ysprod", "--refresh=true", "-m", "-j"], None).flags == ["-y", "-s", "--refresh", "-m"]
+    assert flag_names(["up", "-ysprod", "--refresh=true", "-m", "-j"]) == ["-y", "-s", "--refresh", "-m"]
+
+
+@pytest.mark.parametrize("options", ["-ys prod", "-ysprod", "-s lab --stack=prod", "-s prod -m -slab"])
+def test_wrapper_selects_the_stack_that_pulumi_will_use(options, monkeypatch):
+    monkeypatch.setenv("PULUMI_STACK", "lab")
+    assert PulumiStack.selected_by(Path("pulumi"), ["up", *options.split()]).name == "prod"
 
 
 def test_inline_program_ignores_the_commands_of_other_stacks(tmp_path):

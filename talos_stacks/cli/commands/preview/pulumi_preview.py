@@ -10,7 +10,7 @@ from talos_stacks.cli.deployed.backend import pulumi_executable
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.progress import EventKind
-from talos_stacks.pulumi_cli.invocation import selects_resources
+from talos_stacks.pulumi_cli.flags import selects_resources
 from talos_stacks.pulumi_cli.shims import with_language_host
 from talos_stacks.pulumi_cli.stack import PulumiStack, parse_json
 from talos_stacks.pulumi_state import StateResource, tokens, urn_name, urn_type

@@ -21,7 +21,7 @@ from talos_stacks.cli.options import (
 )
 from talos_stacks.cli.output.confirm import add_yes_option
 from talos_stacks.cli.project.stackfile import StackFile
-from talos_stacks.pulumi_cli.invocation import Invocation
+from talos_stacks.pulumi_cli.flags import flag_names
 from talos_stacks.pulumi_cli.stack_errors import precheck_error
 
 _SKIP_PREVIEW = {"-f", "--skip-preview"}
@@ -112,7 +112,7 @@ def update_request(stack: StackFile, options: argparse.Namespace) -> UpdateReque
 
 def _check_flags(flags: Sequence[str], *, is_confirmable: bool) -> None:
     """Raise CliError with every option that cannot be passed on."""
-    names = Invocation(flags, None).flags
+    names = flag_names(flags)
     problems = [f"{name} cannot be passed on to Pulumi; {_REJECTED[name]}" for name in names if name in _REJECTED]
     problems += filter(None, [precheck_error(pulumi_executable(), flags)])
     if not is_confirmable:

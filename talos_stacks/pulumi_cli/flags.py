@@ -1,0 +1,72 @@
+"""Read the flags of a Pulumi command line."""
+
+import csv
+from collections.abc import Iterable, Iterator, Mapping
+
+STACK_FLAGS = ("--stack", "-s")
+SELECTING_FLAGS = ("--target", "-t", "--target-replace", "--exclude", "-x")
+_VALUE_FLAGS = frozenset(
+    {
+        *STACK_FLAGS,
+        *SELECTING_FLAGS,
+        *("--client", "--replace", "--config", "-c", "--cwd", "-C", "--message", "-m"),
+        *("--parallel", "-p", "--verbose", "-v"),
+    }
+)
+"""The flags that require a value: all short ones, and the long ones that are read here or that take free text."""
+
+
+def flag_names(arguments: Iterable[str]) -> list[str]:
+    """Return the names of all flags, including those that are combined in a word such as ``-yf``."""
+    return [flag for flag, _ in parse_arguments(arguments) if flag]
+
+
+def flag_values(arguments: Iterable[str], *flags: str) -> list[str]:
+    """Return the values that any of these flags has."""
+    return [value for flag, value in parse_arguments(arguments) if flag in flags]
+
+
+def selects_resources(arguments: Iterable[str], environment: Mapping[str, str]) -> bool:
+    """Return whether a Pulumi command with these arguments and variables is a partial update."""
+    return bool(flag_values(arguments, *SELECTING_FLAGS) or values_in_variables(SELECTING_FLAGS, environment))
+
+
+def parse_arguments(arguments: Iterable[str]) -> Iterator[tuple[str, str]]:
+    """Yield each flag with its value, as Pulumi's parser pflag reads them. Any other word has an empty flag."""
+    words = iter(arguments)
+    for word in words:
+        if word == "--":
+            yield from (("", rest) for rest in words)
+        elif word.startswith("--"):
+            flag, has_value, value = word.partition("=")
+            if flag in _VALUE_FLAGS and not has_value:
+                value = next(words, "")
+            yield flag, value
+        elif word.startswith("-"):
+            yield from _parse_short_flags(word[1:], words)
+        else:
+            yield "", word
+
+
+def _parse_short_flags(letters: str, following: Iterator[str]) -> Iterator[tuple[str, str]]:
+    """Read a word such as ``-yt``. The first flag that requires a value takes the rest of it, or else the next word."""
+    for index, letter in enumerate(letters):
+        flag = f"-{letter}"
+        rest = letters[index + 1 :]
+        if rest.startswith("="):
+            yield flag, rest[1:]
+            return
+        if flag in _VALUE_FLAGS:
+            yield flag, rest or next(following, "")
+            return
+        yield flag, ""
+
+
+def values_in_variables(flags: Iterable[str], environment: Mapping[str, str]) -> list[str]:
+    """Return the values of repeatable flags in the variables that Pulumi accepts for them."""
+    values = []
+    for flag in flags:
+        name = f"PULUMI_OPTION_{flag.lstrip('-').replace('-', '_').upper()}"
+        if flag.startswith("--") and name in environment:
+            values += next(csv.reader([environment[name]]))
+    return values
