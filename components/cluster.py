@@ -399,7 +399,7 @@ async def move_nodes(change: CheckedChange, shared: SharedResources) -> Mapping[
 
     configs = {node.name: _config_of(node, change.plan, shared) for node in topology.nodes}
     moving = MovingNodes(topology, change.previous.deployed, provision, _power_behavior(change.module, shared))
-    return await moving.run(change.moves, configs, shared.credentials)
+    return await moving.run(change.moves, configs, shared.credentials, change.replaced)
 
 
 @dataclass(frozen=True)

@@ -44,7 +44,11 @@ class MovingNodes:
         self._machines: dict[str, ProvisionedNode] = {}
 
     async def run(
-        self, moves: Sequence[Move], configs: Mapping[str, pulumi.Output[str]], admin: pulumi.Output[Credentials]
+        self,
+        moves: Sequence[Move],
+        configs: Mapping[str, pulumi.Output[str]],
+        admin: pulumi.Output[Credentials],
+        replaced: Collection[str] = (),
     ) -> Mapping[str, ProvisionedNode]:
         """Return the machines that were registered. Raises ``pulumi.RunError``."""
         from .rollout.address_moves import AddressMoves, MachineControl  # not needed in a preview
@@ -55,7 +59,8 @@ class MovingNodes:
         )
         assert credentials is not None  # noqa: S101 - secrets are known in an update
         control = MachineControl(self._power.is_running, self._update) if self._power.is_running else None
-        work = asyncio.create_task(AddressMoves(self._topology, self._state, texts, credentials, control).run(moves))
+        address_moves = AddressMoves(self._topology, self._state, texts, credentials, control, replaced)
+        work = asyncio.create_task(address_moves.run(moves))
         try:
             with routes_during_moves(self._topology, {move.node.name: move.old_address for move in moves}):
                 await _unless_orphaned(work)

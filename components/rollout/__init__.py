@@ -2,12 +2,12 @@
 
 ``talos_stacks.lifecycle.rollout.plan`` has the steps and their order, and `planner` feeds it from the state.
 
-- `dependencies` delays the registration of a worker's resources until its turn is near. A worker cannot wait that long
-  in a hook, which occupies one of Pulumi's ``--parallel`` steps.
-- `hooks` surrounds each change with health gates, including the VM changes of another provider. The hook before a
-  change acquires a rollout slot from the scheduler. The one after it waits until the node is healthy, and releases it.
-- The other modules are what a gate runs: `config_apply` for a config, `upgrade_preflight` for a Talos upgrade,
-  `shared_drain` for several steps in one drain, `migration_gates` for a kubeadm migration, and their helpers.
+- `dependencies` delays the registration of a worker's resources until its rollout slot is near. A worker cannot wait
+  that long in a hook, which occupies one of Pulumi's ``--parallel`` steps.
+- `hooks` surrounds each change with a pair of hooks, including the VM changes of another provider. They call the two
+  halves of ``talos_stacks.lifecycle.rollout.runner``, which has the list of gates. `gates` provides those gates.
+- `machine_change`, `upgrade_hooks`, `config_apply`, `shared_drain` and `address_moves` supply the actions, and
+  `preparation` has what an update does only once. The other modules are single gates, and helpers.
 
 See docs/explanation/rollouts.md, and ADR 2 and ADR 33 for the reasons.
 """

@@ -1,16 +1,18 @@
 """Move nodes to their new addresses, one at a time. Only then can an update rely on the stack file's addresses."""
 
 import asyncio
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 from ipaddress import ip_address
 
+import pulumi
+
+from talos_stacks import progress
 from talos_stacks.clients.kubernetes import KubernetesError
 from talos_stacks.clients.talos import Credentials, NotReady, TalosError
 from talos_stacks.deployed.state import DeployedState
 from talos_stacks.findings import join_names
-from talos_stacks.health.cluster import wait_for_other_control_planes
 from talos_stacks.health.lease import renewal_timeout
 from talos_stacks.health.polling import WaitOptions, warn
 from talos_stacks.lifecycle.address_move.locate import Location, locate, require_vacant
@@ -20,16 +22,21 @@ from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.lease_reader import LeaseReader
 from talos_stacks.lifecycle.node.leftover_cordons import Occasion, remove_leftover_cordons
 from talos_stacks.lifecycle.node.spec import NodeRef
+from talos_stacks.lifecycle.rollout.health import HealthProbe
+from talos_stacks.lifecycle.rollout.operation import NodeOperation
+from talos_stacks.lifecycle.rollout.scheduler import NodeChange
+from talos_stacks.lifecycle.rollout.steps import StepKind
 from talos_stacks.machineconfig.address_move import with_endpoint
 from talos_stacks.machineconfig.firewall import RULE_KIND, RuleSet, with_sources
 from talos_stacks.machinery import parse_configuration
 from talos_stacks.topology import Node, Topology
 
 from .amendment import Amendment
-from .context import log_progress
+from .context import RolloutContext, log_progress
 from .dead_member import remove_dead_member
 from .firewall_access import admission, rules_source
-from .image_drift import check_image_drift
+from .gates import Gates
+from .registry import NodeRegistry
 
 Step = Callable[[], Awaitable[None]]
 
@@ -54,7 +61,11 @@ class AddressMoves:
         configs: Mapping[str, str],
         credentials: Credentials,
         machines: MachineControl | None = None,
+        replaced: Collection[str] = (),
     ) -> None:
+        """``replaced`` names the nodes that the update removes and joins again. No move waits for them."""
+        self._replaced = replaced
+        self._soaked_roles: set[str] = set()
         self._topology, self._state, self._configs = topology, state, configs
         self._credentials, self._machines = credentials, machines
         self._wait_options = WaitOptions(timeout=topology.rollout.timeout, report=log_progress)
@@ -66,26 +77,65 @@ class AddressMoves:
         try:
             for move in moves:
                 await self._locate(move)
+            if not any(map(self._has_started, moves)):
+                await self._gates().hardware.check_all(self._located(moves[0].node), is_new=False)
             await self._clear_obstacles(moves)
             await self._open_firewalls(moves)
-            for move in sorted(moves, key=lambda move: not self._has_started(move)):
+            for move in await self._in_order(moves):
                 await self._move(move, [other for other in moves if other != move and not self._has_started(other)])
-        except (OperationError, NotReady, TalosError, KubernetesError) as error:
+        except (OperationError, NotReady, TalosError, KubernetesError, pulumi.RunError) as error:
             lines = [str(error)]
             if started := [move.node.name for move in moves if self._has_started(move)]:
                 lines.append(f"keep the new address of {join_names(started)} in the stack file: it is already in use")
             raise OperationError("\n".join(lines)) from None
 
+    async def _in_order(self, moves: Sequence[Move]) -> list[Move]:
+        """Put the started moves first. Within a role, unhealthy nodes precede the others, which would wait for them."""
+        started = [move for move in moves if self._has_started(move)]
+        pending = [move for move in moves if move not in started]
+        if len(pending) > 1:
+            unhealthy = await self._gates().probe.find_unhealthy([self._located(move.node) for move in pending])
+            pending.sort(key=lambda move: (not move.node.is_controlplane, move.node.name not in unhealthy))
+        return [*started, *pending]
+
     async def _move(self, move: Move, pending: Sequence[Move]) -> None:
-        name = move.node.name
-        peers = [peer for peer in self._control_planes if peer.name != name]
+        node = move.node
+        peers = [peer for peer in self._control_planes if peer.name != node.name]
         config = self._config_for(move, pending)
         steps = NodeMove(self._topology, move, config, peers, self._credentials, self._wait_options)
+        location = await self._locate(move)
+        runner = self._gates().runner
+
+        async def take_down(operation: NodeOperation) -> None:
+            await self._take_down(move, steps)
+            await runner.follow(operation, node)
+            operation.note_outage(steps.prior)
+            operation.may_be_cordoned = True
+
+        async def follow_up(_: NodeOperation) -> None:
+            await steps.verify()
+            if node.is_controlplane and (not peers or self._topology.endpoint.address == node.address):
+                await self._redirect_workers(parse_configuration(config).endpoint)
+            await steps.replace_daemon_pods()
+
+        operation = NodeOperation(self._located(node), StepKind.MOVE, take_down, follow_up, has_restarted=True)
+        operation.is_repair = self._has_started(move)
+        if location and not steps.has_stored_config(location):
+            operation.config = config
+        operation.change = NodeChange(nodes=[node.name])
+        if not operation.is_repair and node.role not in self._soaked_roles:
+            operation.change = replace(operation.change, kind=StepKind.MOVE)
+            self._soaked_roles.add(node.role)
+        await runner.run(operation)
+        log_progress(progress.activity(move.new, f"has moved from {move.old_address}"))
+
+    async def _take_down(self, move: Move, steps: NodeMove) -> None:
+        """Boot the node at its new address, unless an interrupted update has. A VM changes in the same outage."""
+        name = move.node.name
         if machines := self._machines:
 
             async def shut_down() -> None:
                 if location := await self._locate(move):
-                    await self._prepare(move, location)
                     await steps.take_down(location, partial(machines.is_running, name))
 
             await machines.update(move.node, shut_down)
@@ -93,13 +143,33 @@ class AddressMoves:
         if location is None:
             raise OperationError(f"{name}: cannot move, because its machine is off; start it, and run `up` again")
         if not steps.has_arrived(location):
-            await self._prepare(move, location)
             await steps.take_down(location)
             self._addresses[name] = move.new.address
-        await steps.verify()
-        if move.node.is_controlplane and (not peers or self._topology.endpoint.address == move.node.address):
-            await self._redirect_workers(parse_configuration(config).endpoint)
-        await steps.restore()
+
+    def _gates(self) -> Gates:
+        """Return gates for the nodes that are in the cluster now, at their current addresses."""
+        topology = self._topology
+        absent = {*self._replaced, *(node.name for node in topology.held)}
+        known = [self._located(node) for node in (*topology.nodes, *topology.retiring) if node.name in self._addresses]
+        nodes = tuple(node for node in known if not node.retire and node.name not in absent)
+        exempt = [node for node in known if node.is_controlplane and node not in nodes]
+        current = topology.model_copy(update={"nodes": nodes, "bootstrap_node": None})
+        configs = {name: pulumi.Output.from_input(config) for name, config in self._configs.items()}
+        context = RolloutContext(
+            current,
+            (*current.controlplanes, *exempt),
+            self._get_credentials,
+            self._wait_options,
+            self._state,
+            NodeRegistry(configs=configs),
+        )
+        return Gates(context, HealthProbe(current, exempt, self._get_credentials, self._wait_options))
+
+    def _located(self, node: Node) -> Node:
+        return node.at_address(self._addresses[node.name])
+
+    async def _get_credentials(self) -> Credentials:
+        return self._credentials
 
     async def _locate(self, move: Move) -> Location | None:
         """Return None for a VM that is off, as it is after a move that was interrupted between shutdown and start."""
@@ -114,24 +184,10 @@ class AddressMoves:
         self._addresses[name] = location.machine.address
         return location
 
-    async def _prepare(self, move: Move, location: Location) -> None:
-        """Run the gates of any config change. A move that has started skips them, because finishing is its repair."""
-        if location.machine == move.new:
-            return
-        applied, desired = self._state.nodes[move.node.name], self._configs[move.node.name]
-        await check_image_drift(
-            move.old, applied.text, desired, self._credentials, self._wait_options, is_staged=applied.mode == "staged"
-        )
-        exempt = [node for node in self._control_planes if node.retire or self._topology.node(node.name).hold]
-        checked = [node for node in self._control_planes if node not in exempt]
-        await wait_for_other_control_planes(
-            move.old, checked, self._credentials, wait_options=self._wait_options, leaving=exempt
-        )
-
     async def _clear_obstacles(self, moves: Sequence[Move]) -> None:
         """Remove dead retiring nodes and leftover cordons, as any update does first. A drain would wait for them."""
         topology, addresses = self._topology, self._addresses
-        nodes = tuple(node.at_address(addresses[node.name]) for node in topology.nodes if node.name in addresses)
+        nodes = tuple(self._located(node) for node in topology.nodes if node.name in addresses)
         for node in topology.retiring:
             if node.name in addresses:
                 await remove_dead_member(topology.model_copy(update={"nodes": nodes}), node, self._credentials)

@@ -1,4 +1,4 @@
-"""The steps that run before the Talos provider applies a node's machine config."""
+"""The hooks around a node's machine config, and what they do before the Talos provider applies it."""
 
 import pulumi
 
@@ -6,27 +6,66 @@ from talos_stacks.deployed.state import ConfigImages
 from talos_stacks.health import vip
 from talos_stacks.lifecycle.node.spec import NodeRef, Outage
 from talos_stacks.lifecycle.node.task_inputs import outage_fields
-from talos_stacks.lifecycle.rollout.health import HealthProbe
+from talos_stacks.lifecycle.rollout.operation import NodeOperation
+from talos_stacks.lifecycle.rollout.steps import StepKind
 from talos_stacks.machineconfig.impact import Impact, effects_of_texts
 from talos_stacks.machineconfig.manual_edits import is_revert_requested
 from talos_stacks.topology import Node
 
-from ..changes.config_impact import ApplyInputs, config_in
-from .context import NodeTurn, RolloutContext, RolloutPart
-from .image_drift import check_image_drift
+from ..changes.config_impact import config_in
+from .hook_pairs import start_heartbeat
+from .preparation import NodeHooks
 
 _REBOOTING_MODES = ("auto", "reboot")
 """The values of ``rollout.applyMode`` that allow a reboot."""
 
 
-class ConfigApplySteps(RolloutPart):
+class ConfigHooks(NodeHooks):
     """Prepares each node for its ConfigurationApply."""
 
-    def __init__(self, context: RolloutContext, probe: HealthProbe) -> None:
-        super().__init__(context)
-        self._probe = probe
+    async def before_join(self, args: pulumi.ResourceHookArgs) -> None:
+        """Begin a node's first config."""
+        node = self._topology.node(args.name)
+        await self._gates.hardware.check_all(node, is_new=True)
+        operation = NodeOperation(node, StepKind.JOIN, config=await config_in(args.new_inputs))
+        if await self._preparation.etcd_exists():
+            await self._preparation.prepare_cluster()
+            operation.action = self._prepare_apply
+            operation.follow_up = self._wait_until_installed
+        else:
+            operation.needs_slot = False
+        await self._pairs.begin(operation)
+        start_heartbeat(operation)
 
-    async def is_installer_only(self, node: Node, inputs: ApplyInputs) -> bool:
+    async def before_change(self, args: pulumi.ResourceHookArgs) -> None:
+        """Begin the change of a node's config."""
+        node = self._topology.node(args.name)
+        await self._gates.hardware.check_all(node, is_new=False)
+        operation = await self._describe_change(node, await config_in(args.new_inputs))
+        await self._pairs.begin(operation)
+        start_heartbeat(operation)
+
+    async def _describe_change(self, node: Node, config: str) -> NodeOperation:
+        left_to_provider = NodeOperation(node, needs_slot=False)
+        if await self._preparation.etcd_exists() is False:
+            if not await self._probe.is_configured(node):
+                return left_to_provider
+            return NodeOperation(node, StepKind.CONFIG, self._try_without_cluster, config=config, needs_slot=False)
+        if await self._has_config_already(node, config):
+            return left_to_provider
+        await self._preparation.wait_for_removals()
+        await self._wait_for_response(node)
+        operation = NodeOperation(node, StepKind.CONFIG, self._prepare_apply, config=config)
+        operation.change = await self._pairs.describe(operation, lambda name: [self._registry.applies.get(name)])
+        operation.interrupted = await self._preparation.left_drained()
+        return operation
+
+    async def _has_config_already(self, node: Node, config: str) -> bool:
+        if self._pairs.has_taken_early(node, StepKind.CONFIG):
+            return await self._pairs.shared_drain.has_booted(node, config)
+        return await self._is_installer_only(node, config)
+
+    async def _is_installer_only(self, node: Node, config: str) -> bool:
         """Return whether the node at most gets another installer image. It never reads that, so this needs no slot.
 
         A Kubernetes upgrade has already set and verified its images. The node must run exactly the rest of the config,
@@ -34,33 +73,37 @@ class ConfigApplySteps(RolloutPart):
         """
         from talos_stacks.lifecycle.node.config_change import has_config
 
-        applied, config = self._state.nodes.get(node.name), await config_in(inputs)
+        applied = self._state.nodes.get(node.name)
         if applied is None or applied.text == config or not applied.differs_by_images_only(config):
             return False
         expected = config.replace(ConfigImages.of(config).installer, applied.images.installer, 1)
         return await has_config(NodeRef.of(node), expected, await self._credentials())
 
-    async def prepare(self, node: Node, inputs: ApplyInputs, turn: NodeTurn) -> None:
-        """Check the new config, reboot into it if needed, and move the VIP away. The node must hold a rollout slot."""
+    async def _prepare_apply(self, operation: NodeOperation) -> None:
+        """Reboot into the config if needed, move the VIP away, and try a network change."""
         from talos_stacks.lifecycle.node.config_change import ConfigChange
 
-        topology, mode = self._topology, self._topology.rollout.apply_mode
+        node = operation.node
+        mode = self._topology.rollout.apply_mode
         is_new = await self._probe.wait_for_response(node)
-        config, credentials = await config_in(inputs), await self._credentials()
-        task = Outage(**outage_fields(topology, node, self._control_planes))
-        change = ConfigChange(task, config, credentials, self._wait_options)
-        if not is_new and not topology.migration and (applied := self._state.nodes.get(node.name)):
-            is_staged = applied.mode == "staged"
-            await check_image_drift(node, applied.text, config, credentials, self._wait_options, is_staged=is_staged)
-        talos = topology.talos_of(node)
+        task = Outage(**outage_fields(self._topology, node, self._control_planes))
+        change = ConfigChange(task, operation.config, await self._credentials(), self._wait_options)
+        talos = self._topology.talos_of(node)
         if mode in _REBOOTING_MODES and not await change.reboot_if_needed(talos, for_any_change=mode == "reboot"):
             await self._probe.wait_until_safe_to_reboot(node)
             if not is_new:
                 pulumi.log.warn(f"{node.name}: may reboot without a drain, because its dry run of the config failed")
-        turn.note_outage(change.prior)
-        turn.may_be_cordoned = not is_new and not change.is_uncordoned
+        operation.note_outage(change.prior)
+        operation.may_be_cordoned = not is_new and not change.is_uncordoned
         if node.is_controlplane and mode != "staged":
-            await self._hand_off_vip(node, config)
+            await self._hand_off_vip(node, operation.config)
+        await self._gates.network.try_change(node, operation.config)
+
+    async def _try_without_cluster(self, operation: NodeOperation) -> None:
+        await self._gates.network.try_change(operation.node, operation.config, has_cluster=False)
+
+    async def _wait_until_installed(self, operation: NodeOperation) -> None:
+        await self._probe.wait_until_installed(operation.node)
 
     async def _hand_off_vip(self, node: Node, config: str) -> None:
         """Move the VIP to another control plane if this config can restart the node's API server."""

@@ -1,7 +1,6 @@
 """What the gates and steps of one update have in common."""
 
 from collections.abc import Mapping, Sequence
-from contextlib import AsyncExitStack
 from dataclasses import dataclass, field
 
 import pulumi
@@ -9,9 +8,7 @@ import pulumi
 from talos_stacks import progress
 from talos_stacks.deployed.state import DeployedState
 from talos_stacks.health.polling import WaitOptions
-from talos_stacks.lifecycle.node.spec import PriorState
 from talos_stacks.lifecycle.rollout.health import GetCredentials
-from talos_stacks.lifecycle.rollout.steps import Step, StepKind
 from talos_stacks.machineconfig.provenance.lookup import SourceLookup
 from talos_stacks.topology import KubeadmNode, Node, Topology
 
@@ -38,25 +35,6 @@ class RolloutContext:
     """Finds the patch or stack file key that sets a config field."""
     held: frozenset[str] = frozenset()
     """The nodes that nothing may change. ``topology`` lacks them, unless they are its only control planes."""
-
-
-@dataclass
-class NodeTurn:
-    """What the hooks before and after one change of one node share."""
-
-    shared: Mapping[StepKind, Step] = field(default_factory=dict)
-    """The steps of the plan that these hooks take, because they share a drain."""
-    prior: PriorState = field(default_factory=PriorState)
-    """The node's state before it went down, if it did."""
-    is_powered_off: bool = False
-    may_be_cordoned: bool = False
-    holds_quorum_lock: bool = False
-    provider_step: AsyncExitStack = field(default_factory=AsyncExitStack)
-    """Holds what lasts until the provider has made its change."""
-
-    def note_outage(self, prior: PriorState) -> None:
-        """Remember the best state that the node had before any of its reboots."""
-        self.prior = PriorState(self.prior.was_ready or prior.was_ready, self.prior.was_serving or prior.was_serving)
 
 
 class RolloutPart:

@@ -1,16 +1,20 @@
-"""The steps that run before and after a platform's provider changes a node's machine."""
+"""The hooks around a change that a platform's provider makes to a node's machine."""
 
-from collections.abc import Awaitable, Callable
-from dataclasses import dataclass
+from collections.abc import Awaitable, Callable, Collection, Sequence
+from dataclasses import dataclass, replace
 from functools import partial
 
 import pulumi
 
 from talos_stacks.lifecycle.node.spec import Outage
 from talos_stacks.lifecycle.node.task_inputs import outage_fields
+from talos_stacks.lifecycle.rollout.operation import NodeOperation
+from talos_stacks.lifecycle.rollout.steps import Step, StepKind
 from talos_stacks.topology import Node
 
-from .context import NodeTurn, RolloutContext, RolloutPart
+from .context import RolloutContext
+from .hook_pairs import HookPairs, start_heartbeat
+from .preparation import NodeHooks, Preparation
 
 
 @dataclass(frozen=True)
@@ -27,17 +31,107 @@ class PowerBehavior:
     """Raises ``pulumi.RunError`` if the platform would reject an update."""
 
 
-class MachineChangeSteps(RolloutPart):
+class MachineHooks(NodeHooks):
     """Drains and shuts down a node before its platform powers the machine off."""
 
-    def __init__(self, context: RolloutContext, power: PowerBehavior) -> None:
-        super().__init__(context)
+    def __init__(
+        self,
+        context: RolloutContext,
+        pairs: HookPairs,
+        preparation: Preparation,
+        power: PowerBehavior,
+        blank_machines: Collection[str],
+    ) -> None:
+        """``blank_machines`` names the VMs that the state has no config for."""
+        super().__init__(context, pairs, preparation)
         self._power = power
+        self._blank_machines = blank_machines
 
-    async def prepare(self, args: pulumi.ResourceHookArgs, node: Node, turn: NodeTurn) -> None:
+    async def before_change(self, args: pulumi.ResourceHookArgs) -> None:
+        """Begin the change of a node's machine."""
+        operation = await self._describe_change(args, self._topology.node(args.name))
+        await self._pairs.begin(operation)
+        start_heartbeat(operation)
+
+    async def after_change(self, args: pulumi.ResourceHookArgs) -> None:
+        """Finish the change, unless it has left the machine off."""
+        operation = self._pairs.current(self._topology.node(args.name))
+        if await self._is_running_again(operation) is False:
+            await self._pairs.fail(args)
+            raise pulumi.RunError(describe_stopped_machine(operation.node))
+        try:
+            await self._pairs.finish(args)
+        except Exception:
+            if operation.is_powered_off and operation.shared:
+                pulumi.log.warn(
+                    f"{args.name}: may be ahead of the state; if you undo this change, run `talos-stacks up --refresh`"
+                )
+            raise
+
+    async def on_error(self, args: pulumi.ErrorHookArgs) -> bool:
+        """Stop the rollout after a failed update, and explain a failed creation."""
+        if args.failed_operation == "update":
+            operation = self._pairs.current(self._topology.node(args.name))
+            if not await self._is_running_again(operation):
+                pulumi.log.warn(describe_stopped_machine(operation.node))
+            return await self._pairs.fail(args)
+        if args.failed_operation == "create":
+            pulumi.log.warn(
+                f"{args.name}: its machine could not be created; remove the cause and run `up` again, which replaces"
+                " what is left of it (docs/how-to/nodes.md#if-a-machine-cannot-be-created)"
+            )
+        return False
+
+    async def _describe_change(self, args: pulumi.ResourceHookArgs, node: Node) -> NodeOperation:
+        is_blank = node.name in self._blank_machines and not await self._probe.is_configured(node)
+        if is_blank or await self._preparation.etcd_exists() is False:
+            return NodeOperation(node, needs_slot=False)
+        action = partial(self._prepare_power_off, args)
+        if node.is_controlplane and self._accepts_outage and not await self._probe.is_configured(node):
+            # A failed change may have left it off. Etcd then has no quorum to check until this change starts it.
+            return NodeOperation(node, StepKind.MACHINE, action, needs_slot=False)
+        await self._preparation.prepare_cluster()
+        operation = NodeOperation(node, StepKind.MACHINE, action, follow_up=self._continue_drain, locks_quorum=True)
+        operation.interrupted = await self._preparation.left_drained()
+        powers_off = self._power.powers_off(args)
+        if powers_off:
+            await self._pairs.share_drain(operation, await self._steps_after_power_off(node))
+        if StepKind.UPGRADE in operation.shared:
+            operation.interrupted = await self._preparation.start_upgrades()
+        machines = {name: machine.resources for name, machine in self._registry.machines.items()}
+        change = await self._pairs.describe(operation, lambda name: machines.get(name, ()))
+        operation.change = replace(change, takes_down=powers_off)
+        return operation
+
+    @property
+    def _accepts_outage(self) -> bool:
+        members = len(self._control_planes)
+        return members == 1 or (members == 2 and self._topology.rollout.accept_quorum_loss)
+
+    async def _steps_after_power_off(self, node: Node) -> Sequence[Step]:
+        """Return the steps that share the drain of a machine change, unless that could hold up a repair."""
+        planner = self._pairs.planner
+        steps = (await planner.plan_with_power_off(node)).sharing_drain(node.name, StepKind.MACHINE)
+        if not steps:
+            return ()
+        needed = [node]
+        if node.is_controlplane:
+            # The machine change of an unhealthy worker follows those of the control planes, and an upgrade may need it.
+            joining = (await planner.plan()).nodes_with(StepKind.JOIN)
+            needed = [other for other in self._topology.nodes if other.name not in joining]
+        for other in needed:
+            if await self._gates.survey.is_unhealthy(other):
+                pulumi.log.warn(
+                    f"{node.name}: is drained again after its machine change, because {other.name} is unhealthy"
+                )
+                return ()
+        return steps
+
+    async def _prepare_power_off(self, args: pulumi.ResourceHookArgs, operation: NodeOperation) -> None:
         """Drain the node and shut it down, as far as the update needs and the provider allows."""
         from talos_stacks.lifecycle.node.power_off import prepare_power_off  # not needed in a preview
 
+        node = operation.node
         if self._power.check_update:  # again, because the node may have waited long for its slot
             await self._power.check_update(args)
         if not self._power.powers_off(args):
@@ -45,21 +139,27 @@ class MachineChangeSteps(RolloutPart):
         is_running = partial(self._power.is_running, node.name) if self._power.is_running else None
         if self._power.starts_stopped_machines and is_running and await is_running() is None:
             raise pulumi.RunError(f"{node.name}: not drained, because the platform does not report its power state")
-        turn.prior = await prepare_power_off(
+        operation.prior = await prepare_power_off(
             Outage(**outage_fields(self._topology, node, self._control_planes)),
             await self._credentials(),
             self._wait_options.report,
             shut_down=self._power.starts_stopped_machines,
             is_running=is_running,
-            holds_quorum_lock=turn.holds_quorum_lock,
+            holds_quorum_lock=operation.holds_quorum_lock,
         )
-        turn.is_powered_off = turn.may_be_cordoned = True
+        operation.is_powered_off = True
+        operation.may_be_cordoned = True
 
-    async def is_running_again(self, node: Node, turn: NodeTurn) -> bool | None:
+    async def _continue_drain(self, operation: NodeOperation) -> None:
+        if operation.shared:
+            await self._probe.wait_until_healthy(operation.node)
+            await self._pairs.shared_drain.run(operation)
+
+    async def _is_running_again(self, operation: NodeOperation) -> bool | None:
         """Return whether a machine runs after a change that may have powered it off, or None if that is unknown."""
-        if not turn.is_powered_off:
+        if not operation.is_powered_off:
             return True
-        return await self._power.is_running(node.name) if self._power.is_running else None
+        return await self._power.is_running(operation.node.name) if self._power.is_running else None
 
 
 def describe_stopped_machine(node: Node) -> str:

@@ -20,7 +20,7 @@ from talos_stacks.lifecycle.node.early_config import MARK, running_early_config,
 from talos_stacks.lifecycle.node.reboot import NodeReboot
 from talos_stacks.lifecycle.node.spec import Outage, PriorState
 from talos_stacks.lifecycle.node.task_inputs import outage_fields
-from talos_stacks.lifecycle.rollout.health import HealthProbe
+from talos_stacks.lifecycle.rollout.operation import NodeOperation
 from talos_stacks.lifecycle.rollout.plan import early_config
 from talos_stacks.lifecycle.rollout.steps import StepKind
 from talos_stacks.lifecycle.talos_upgrade.run import upgrade_node
@@ -30,11 +30,8 @@ from talos_stacks.machinery import parse_configuration
 from talos_stacks.topology import Node
 
 from ..resources.node import talos_installation
-from .context import NodeTurn, RolloutContext, RolloutPart
-from .effect_gate import EffectGate
-from .hardware_gate import HardwareGate
-from .image_drift import check_image_drift
-from .network_gate import NetworkGate
+from .context import RolloutContext, RolloutPart
+from .gates import Gates
 from .planner import Planner
 from .upgrade_config import prepare_upgrade, with_installer_settings
 
@@ -42,18 +39,12 @@ T = TypeVar("T", bound=Outage)
 
 
 class SharedDrain(RolloutPart):
-    """A config passes the same checks here as before its own ConfigurationApply."""
+    """The action of an operation with shared steps. Their config has passed the runner's gates by then."""
 
-    def __init__(
-        self,
-        context: RolloutContext,
-        planner: Planner,
-        hardware: HardwareGate,
-        effects: EffectGate,
-        network: NetworkGate,
-    ) -> None:
+    def __init__(self, context: RolloutContext, planner: Planner, gates: Gates) -> None:
         super().__init__(context)
-        self._planner, self._hardware, self._effects, self._network = planner, hardware, effects, network
+        self._planner = planner
+        self._gates = gates
 
     async def prepare_upgrade(self, node: Node) -> None:
         """Give a node the parts of its new config that its installer needs."""
@@ -62,29 +53,30 @@ class SharedDrain(RolloutPart):
             arguments = grub_arguments(self._topology, node)
             await prepare_upgrade(node, desired, applied.text, arguments, await self._credentials(), self._wait_options)
 
-    async def run(self, node: Node, turn: NodeTurn) -> None:
-        """Take the steps in ``turn.shared``. The node must hold a rollout slot, and its gate uncordons it."""
-        turn.may_be_cordoned = True
-        config_step, config = turn.shared.get(StepKind.CONFIG), ""
-        if config_step:
-            config = await self._checked_config(node)
-        if StepKind.UPGRADE in turn.shared:
-            boots_config = bool(config_step and not config_step.reboots)
-            if boots_config and not await self._hardware.fits(node):
-                _warn_of_second_reboot(node, "it does not pass the hardware check before the upgrade")
-                boots_config = False
-            await self._upgrade(node, turn, config if boots_config else "")
+    async def run(self, operation: NodeOperation) -> None:
+        """Take the shared steps. The runner uncordons the node afterward."""
+        node = operation.node
+        config = operation.config
+        operation.may_be_cordoned = True
+        if config:
+            await self._gates.network.expect_untried(node, config)
+        if StepKind.UPGRADE in operation.shared:
+            await self._upgrade(operation, await self._config_for_upgrade(operation))
         if config and await self._would_change(node, config):
-            await self._hardware.check(node, is_new=False)
-            change = await self._reboot_into(node, config, _within(turn, self._outage(node)))
-            turn.note_outage(change.prior)
+            await self._gates.check_hardware(node, is_new=False)
+            change = await self._reboot_into(node, config, _within(operation, self._outage(node)))
+            operation.note_outage(change.prior)
+
+    async def early_config(self, node: Node) -> str:
+        """Return the config that a node boots in a shared drain."""
+        return early_config(self._planner.deployed(node.name), await self._planner.desired(node))
 
     async def has_booted(self, node: Node, config: str) -> bool:
         """Return whether a node runs an early config that its ConfigurationApply does not change."""
         running = await running_early_config(node, await self._credentials(), QUICK_PROBE)
         return bool(running) and not effects_of_texts(running, config, self._topology.talos_of(node).minor)
 
-    async def repair(self, interrupted: Collection[str], probe: HealthProbe) -> None:
+    async def repair(self, interrupted: Collection[str]) -> None:
         """Correct the early config that has left a node unhealthy. Its upgrade, which comes first, would never end."""
         credentials = await self._credentials()
         for node in self._topology.nodes:
@@ -97,32 +89,38 @@ class SharedDrain(RolloutPart):
                 continue
             if not await running_early_config(node, credentials, QUICK_PROBE):
                 continue
-            config = await self._early_config(node)
-            if await self._would_change(node, config) and not await probe.is_ready(node):
+            config = await self.early_config(node)
+            if await self._would_change(node, config) and not await self._gates.probe.is_ready(node):
                 pulumi.log.info(f"{label(node)}: is not ready since a failed update, so its config is corrected first")
-                await self._reboot_into(node, config, self._outage(node))
-                async with self._wait_options.client_pool(credentials) as client_pool:
-                    await (await client_pool.client(node)).apply(MARK + config, mode=ApplyMode.NO_REBOOT)
+                await self._gates.runner.run(
+                    NodeOperation(node, StepKind.CONFIG, self._correct_config, config=config, needs_slot=False)
+                )
 
-    async def _early_config(self, node: Node) -> str:
-        return early_config(self._planner.deployed(node.name), await self._planner.desired(node))
+    async def _correct_config(self, operation: NodeOperation) -> None:
+        node = operation.node
+        await self._reboot_into(node, operation.config, self._outage(node))
+        async with self._wait_options.client_pool(await self._credentials()) as client_pool:
+            await (await client_pool.client(node)).apply(MARK + operation.config, mode=ApplyMode.NO_REBOOT)
 
     async def _would_change(self, node: Node, config: str) -> bool:
         return not await self.has_booted(node, self._for_installer(node, config))
 
-    async def _checked_config(self, node: Node) -> str:
-        config, credentials = await self._early_config(node), await self._credentials()
-        await self._network.record(node)
-        await self._effects.reject_known_failure(node, config)
-        await check_image_drift(node, self._state.nodes[node.name].text, config, credentials, self._wait_options)
-        await self._network.expect_untried(node, config)
-        return config
+    async def _config_for_upgrade(self, operation: NodeOperation) -> str:
+        """Return the config if the upgrade's reboot can boot it, and otherwise an empty string."""
+        step = operation.shared.get(StepKind.CONFIG)
+        if step is None or step.reboots:
+            return ""
+        if not await self._gates.hardware.fits(operation.node):
+            _warn_of_second_reboot(operation.node, "it does not pass the hardware check before the upgrade")
+            return ""
+        return operation.config
 
-    async def _upgrade(self, node: Node, turn: NodeTurn, config: str) -> None:
+    async def _upgrade(self, operation: NodeOperation, config: str) -> None:
         """Upgrade the node and leave it cordoned. ``config`` is staged last, so that no other boot can find it."""
+        node = operation.node
 
         async def before_reboot(reboot: NodeReboot, prior: PriorState) -> None:
-            turn.note_outage(prior)
+            operation.note_outage(prior)
             if not config:
                 return
             try:
@@ -136,7 +134,9 @@ class SharedDrain(RolloutPart):
         credentials, report = await self._credentials(), self._wait_options.report
         release = talos_installation(self._topology, node, self._schematics[node.name], self._control_planes)
         try:
-            await upgrade_node(_within(turn, release), credentials, report, adopt=False, in_shared_drain=before_reboot)
+            await upgrade_node(
+                _within(operation, release), credentials, report, adopt=False, in_shared_drain=before_reboot
+            )
         except OperationError:
             await unstage(node, credentials, QUICK_PROBE)
             raise
@@ -159,9 +159,9 @@ class SharedDrain(RolloutPart):
         return Outage(**outage_fields(self._topology, node, self._control_planes))
 
 
-def _within(turn: NodeTurn, task: T) -> T:
+def _within(operation: NodeOperation, task: T) -> T:
     """Drop the health checks once the node is drained. They have passed before, and need not pass without it."""
-    return replace(task, health_checks=HealthChecks()) if turn.prior.was_serving else task
+    return replace(task, health_checks=HealthChecks()) if operation.prior.was_serving else task
 
 
 def _warn_of_second_reboot(node: Node, reason: str) -> None:

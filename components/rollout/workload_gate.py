@@ -1,4 +1,4 @@
-"""The health checks of the workload after a change that the program has prepared. Each drain runs them before."""
+"""The health checks of the workload after a node was replaced, and the warning about systems without one."""
 
 import contextlib
 from collections.abc import AsyncIterator
@@ -26,12 +26,6 @@ class WorkloadGate(RolloutPart):
         self._probe = probe
         self._replaced: list[Node] = []
 
-    async def wait_for_recovery(self, node: Node) -> None:
-        """Wait until the workload is healthy again. The node must be back and uncordoned. Raises NotReady."""
-        if self._topology.rollout.health_checks:
-            async with self._machine_node(node) as machine_node:
-                await machine_node.wait_for_workload()
-
     def record_join(self, node: Node) -> None:
         """Note that a node has joined. If it was a member before, it is a replacement."""
         if node.name in self._state.memberships and self._state.kubeconfig:
@@ -49,7 +43,8 @@ class WorkloadGate(RolloutPart):
             return
         try:
             if not await self._probe.find_unhealthy(self._topology.nodes):
-                await self.wait_for_recovery(self._replaced[-1])
+                async with self._machine_node(self._replaced[-1]) as machine_node:
+                    await machine_node.wait_for_workload()
         except NotReady as error:
             raise pulumi.RunError(str(error)) from None
 

@@ -98,6 +98,7 @@ MODULES = {
     "talos_stacks.components.rollout.extension_config": "talos_stacks.components.rollout.upgrade_config",
     "talos_stacks.components.rollout.first_configuration": "talos_stacks.components.rollout.apply_mode",
     "talos_stacks.components.once": "talos_stacks.once",
+    "talos_stacks.components.rollout.turns": "talos_stacks.components.rollout.hook_pairs",
     "talos_stacks.components.rollout.once": "talos_stacks.once",
     "talos_stacks.components.state.endpoint_migration": "talos_stacks.components.state.address_mapping",
     "talos_stacks.pulumi_cli.orphans": "talos_stacks.pulumi_cli.scaleway_orphans",

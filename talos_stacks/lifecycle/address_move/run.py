@@ -48,13 +48,18 @@ class NodeMove:
         """``config`` is the one to boot. ``peers`` are the other control planes, at their current addresses."""
         self._topology, self._move, self._config, self._peers = topology, move, config, peers
         self._credentials, self._wait_options, self._report = credentials, wait_options, wait_options.report
-        self._prior = PriorState()
+        self.prior = PriorState()
+        """The node's state before `take_down`."""
 
     def has_arrived(self, location: Location) -> bool:
         """Return whether the node has booted its new config."""
         if location.machine != self._move.new or trial_end(location.configs["v1alpha1"]):
             return False
         return is_same_except_for_rules(location.active, parse_configuration(self._config, location.version))
+
+    def has_stored_config(self, location: Location) -> bool:
+        """Return whether the node's next boot has its new config."""
+        return is_same_except_for_rules(location.stored, parse_configuration(self._config, location.version))
 
     async def take_down(self, location: Location, is_running: PowerProbe | None = None) -> None:
         """Reboot the node into its new config. With ``is_running``, shut it down, for its platform to start it."""
@@ -87,7 +92,7 @@ class NodeMove:
                     await there.wait_for_reboot(location.boot)
 
             await outage.take_down(Disruption.SHUTDOWN if is_running else Disruption.REBOOT, switch, restart)
-        self._prior = outage.prior
+        self.prior = outage.prior
 
     async def verify(self) -> None:
         """Wait until the node is healthy, and etcd and Kubernetes know it by its new address."""
@@ -96,14 +101,11 @@ class NodeMove:
         await wait([(self._move.new, [*health, follows])], self._credentials, wait_options=self._wait_options)
         await self._wait_for_lease()
 
-    async def restore(self) -> None:
-        """Replace the pods that have the old address, uncordon the node, and wait for the workload."""
+    async def replace_daemon_pods(self) -> None:
+        """Replace the pods that have the old address."""
         task = self._task_at(self._move.new)
         async with operation_context(task.timeout, self._credentials, self._report) as context:
-            outage = NodeOutage(task, *context)
-            await outage.node.replace_daemon_pods(self._move.old_address)
-            await outage.restore(self._prior)
-        self._report(progress.activity(self._move.new, f"has moved from {self._move.old_address}"))
+            await MachineNode(task, *context).replace_daemon_pods(self._move.old_address)
 
     async def _try_address(self, location: Location, *, needs_lease: bool) -> None:
         """Try only the network of the new config: Talos rejects a trial of a setting that needs a reboot."""

@@ -19,7 +19,7 @@ from talos_stacks.health.lease import renewal_timeout
 from talos_stacks.health.polling import WaitOptions, all_of, label, warn
 from talos_stacks.lifecycle.node.annotations import UNVERIFIED
 from talos_stacks.lifecycle.node.lease_reader import CLIENT_ERRORS, LeaseReader, describe_error
-from talos_stacks.lifecycle.node.spec import NodeRef
+from talos_stacks.lifecycle.node.spec import NodeRef, with_moved
 
 _SKIPPED = "skipping the Lease check after its change"
 _STALE = "its kubelet does not renew its Lease"
@@ -65,6 +65,12 @@ class LeaseGate:
         if self.is_required(machine):
             problems = await self._find_problems(dependents)
             self._required[machine.name] += [node for node in dependents if not problems[node.name]]
+
+    def follow(self, moved: Addressable) -> None:
+        """Use a node's new address from now on."""
+        self._control_planes = with_moved(self._control_planes, NodeRef.of(moved))
+        if self.is_required(moved):
+            self._required[moved.name] = list(with_moved(self._required[moved.name], moved))
 
     def is_required(self, machine: Addressable) -> bool:
         """Return whether `wait` requires a renewal."""

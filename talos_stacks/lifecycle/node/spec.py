@@ -2,13 +2,15 @@
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any, ClassVar
+from typing import TYPE_CHECKING, Any, ClassVar, TypeVar
 
 from talos_stacks.health.workload.spec import HealthChecks
 from talos_stacks.lifecycle.provider.inputs import NOT_STORED, ResourceInputs, WireFormat, wire, wire_seconds
 
 if TYPE_CHECKING:
     from talos_stacks.clients.talos.pool import Addressable as Node  # slow to import, and a preview does not need it
+
+_Node = TypeVar("_Node", bound="Node")
 
 HOLD = "hold"
 """The input with which a node has no diff, whatever a refresh has found."""
@@ -38,6 +40,11 @@ class KubeadmMachine(NodeRef):
     """A control plane of the kubeadm cluster that is being migrated."""
 
     has_talos: ClassVar[bool] = False
+
+
+def with_moved(nodes: Iterable[_Node], moved: _Node) -> tuple[_Node, ...]:
+    """Return the nodes, with one of them at another address."""
+    return tuple(moved if node.name == moved.name else node for node in nodes)
 
 
 def read_machine(values: Mapping[str, Any]) -> NodeRef:

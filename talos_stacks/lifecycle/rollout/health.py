@@ -24,6 +24,7 @@ from talos_stacks.health.polling import Report, WaitOptions, find_failing, not_r
 from talos_stacks.health.probes import NO_RETRY, NODE_PROBE
 from talos_stacks.health.quorum import Decision, MemberOperation
 from talos_stacks.health.try_mode import settled_configs
+from talos_stacks.lifecycle.node.spec import with_moved
 from talos_stacks.lifecycle.rollout.dead_nodes import describe_choices
 from talos_stacks.topology import KubeadmNode, Node, Topology
 
@@ -73,6 +74,12 @@ class HealthProbe:
         credentials = await self._credentials()
         self._leases = self._leases or LeaseGate(self._members, credentials, self._wait_options)
         return self._leases
+
+    async def follow(self, moved: Node) -> None:
+        """Use a node's new address from now on."""
+        self._topology = self._topology.model_copy(update={"nodes": with_moved(self._topology.nodes, moved)})
+        self._members = with_moved(self._members, moved)
+        (await self.leases()).follow(moved)
 
     async def etcd_exists(self) -> bool | None:
         """Return whether any control plane runs etcd, or None if none does and some did not respond."""

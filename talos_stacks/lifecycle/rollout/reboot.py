@@ -14,8 +14,11 @@ from talos_stacks.lifecycle.node.outage import UNFINISHED_UPGRADE, Disruption, N
 from talos_stacks.lifecycle.node.reboot import NodeReboot
 from talos_stacks.lifecycle.node.spec import NodeRef, Outage, PriorState
 from talos_stacks.lifecycle.node.task_inputs import outage_fields, possible_members
+from talos_stacks.lifecycle.rollout.effects import EffectCheck
 from talos_stacks.lifecycle.rollout.health import HealthProbe
+from talos_stacks.lifecycle.rollout.operation import NodeOperation
 from talos_stacks.lifecycle.rollout.order import RolloutOrder
+from talos_stacks.lifecycle.rollout.runner import NodeRunner
 from talos_stacks.lifecycle.rollout.scheduler import NodeChange, RolloutScheduler, RolloutStopped
 from talos_stacks.lifecycle.rollout.soak import Soak
 from talos_stacks.lifecycle.rollout.unhealthy_first import HealthSurvey
@@ -43,7 +46,15 @@ class RollingReboot:
         leaving = [node for node in self._members if node not in topology.controlplanes]
         self._probe = probe = HealthProbe(topology, leaving, self._get_credentials, wait_options)
         soak = Soak.of(topology, self._members, self._get_credentials, wait_options)
-        self._scheduler = RolloutScheduler(topology, probe, HealthSurvey(probe, topology.nodes), soak)
+        self._runner = NodeRunner(
+            topology,
+            self._members,
+            self._get_credentials,
+            wait_options,
+            probe=probe,
+            scheduler=RolloutScheduler(topology, probe, HealthSurvey(probe, topology.nodes), soak),
+            effects=EffectCheck(topology, self._members, self._get_credentials, wait_options),
+        )
         self.rebooted: list[str] = []
 
     async def run(self, names: Collection[str], check_no_update: Check) -> None:
@@ -74,22 +85,14 @@ class RollingReboot:
     async def _reboot(
         self, node: Node, change: NodeChange, interrupted: Collection[str], check_no_update: Check
     ) -> None:
-        task, prior = Outage(**outage_fields(self._topology, node, self._members)), PriorState()
-
-        async def reboot(_: Node) -> None:
-            nonlocal prior
+        async def reboot(operation: NodeOperation) -> None:
             await check_no_update()
             await self._probe.wait_for_response(node)
-            prior = await reboot_node(task, self._credentials, self._wait_options.report)
+            task = Outage(**outage_fields(self._topology, node, self._members))
+            operation.note_outage(await reboot_node(task, self._credentials, self._wait_options.report))
+            operation.may_be_cordoned = True
 
-        async def finish(_: Node) -> None:
-            if prior.was_ready:
-                await self._probe.wait_until_ready(node)
-            async with operation_context(task.timeout, self._credentials, self._wait_options.report) as context:
-                await NodeOutage(task, *context).restore(prior)
-
-        await self._scheduler.acquire(node, reboot, interrupted=interrupted, change=change)
-        await self._scheduler.release_when_healthy(node, after=finish)
+        await self._runner.run(NodeOperation(node, action=reboot, change=change, interrupted=interrupted))
         self.rebooted.append(node.name)
         self._wait_options.report(progress.activity(node, "is back"))
 

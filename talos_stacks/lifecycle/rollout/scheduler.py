@@ -11,7 +11,6 @@ from typing import TYPE_CHECKING, Any
 from talos_stacks import progress
 from talos_stacks.clients.talos import NotReady
 from talos_stacks.health.polling import all_of
-from talos_stacks.health.propagation import SETTLE
 from talos_stacks.lifecycle.rollout.health import HealthProbe
 from talos_stacks.lifecycle.rollout.order import RolloutOrder
 from talos_stacks.lifecycle.rollout.slots import Slots
@@ -87,31 +86,35 @@ class RolloutScheduler:
     async def acquire(
         self,
         node: Node,
-        prepare: NodeStep | None = None,
         *,
         check_quorum: NodeStep | None = None,
         is_joining: bool = False,
+        is_repair: bool = False,
         interrupted: Collection[str] = (),
         change: NodeChange = NodeChange(),
-    ) -> None:
+    ) -> bool:
         """Acquire a slot for the node, and wait until the other nodes are healthy.
 
         An unhealthy control plane does not wait for the others' health, provided that etcd keeps quorum without it.
 
         Args:
             node: The node to change.
-            prepare: Runs last, while the node holds the slot.
             check_quorum: Waits until etcd can do without this control plane. A joining control plane preempts it.
             is_joining: Whether this is the node's first config. A joining control plane always waits for the others.
+            is_repair: Whether the node completes an earlier change. It then waits only for the slot.
             interrupted: Nodes with an interrupted upgrade, which go right after the unhealthy ones.
             change: What the node needs the slot for.
+
+        Returns:
+            Whether the node is a healthy member of the cluster, so that its change is no repair.
 
         Raises:
             RolloutStopped: Another node has failed.
             NotReady: The other nodes did not become healthy in time.
-            OperationError: A node failed the soak that an earlier rollout left unfinished.
         """
-        leases = await self._probe.leases()
+        if is_repair:
+            await self._take_slot(node, _UNHEALTHY, change.kind, await self._unfinished_soaks())
+            return False
         if node.is_controlplane or not is_joining:
             await self.wait_for_predecessors(node, interrupted, change)
         priority = _JOINING if is_joining else await self._priority(node, interrupted)
@@ -128,91 +131,54 @@ class RolloutScheduler:
             while not await self._wait_for_others(node, check_quorum, is_joining=is_joining):
                 self.release(node)
                 await take_slot()
-            if priority > _UNHEALTHY:
-                # A control plane skips the workers, whose fix comes after it.
-                await leases.wait_for_unverified(
-                    self._topology.controlplanes if node.is_controlplane else self._topology.nodes
-                )
-                await self._finish_soaks(node)
-            if self._soak and node.name in self._soaking:
-                await self._soak.begin(node)
-            await leases.record(node)
-            if prepare:
-                await prepare(node)
-        except Exception:
-            await self.fail(node)
-            raise
         except BaseException:
             self.release(node, failed=True)
             raise
+        return priority > _UNHEALTHY
 
-    async def release_when_healthy(
-        self,
-        node: Node,
-        *,
-        ready: bool = False,
-        reconfigured: bool = False,
-        has_restarted: bool = False,
-        before: NodeStep | None = None,
-        after: NodeStep | None = None,
-    ) -> None:
-        """If the node holds a slot, wait until the node is healthy, soak it if it is first, and release the slot.
+    def holds_slot(self, node: Node) -> bool:
+        """Return whether the node has a slot now."""
+        return node.name in self._slots[node.machine_type]
 
-        A node that worked in the cluster before its change must also renew its Lease.
-
-        Args:
-            node: The node that has changed.
-            ready: Also wait until Talos reports the machine as ready.
-            reconfigured: A config was just applied, and Talos may not have acted on it yet.
-            has_restarted: The whole change took effect with a reboot, so any renewal of the Lease since then counts.
-            before: A wait that precedes the health check.
-            after: A wait that follows it.
-
-        Raises:
-            NotReady: The node did not become healthy in time.
-            OperationError: The node failed its soak.
-        """
-        if node.name not in self._slots[node.machine_type]:
-            return
-        try:
-            if reconfigured:
-                await asyncio.sleep(SETTLE)
-            if before:
-                await before(node)
-            await self._probe.wait_until_healthy(node)
-            await (await self._probe.leases()).wait(node, has_restarted=has_restarted)
-            if ready:
-                await self._probe.wait_until_ready(node)
-            if after:
-                await after(node)
-            if self._soak and node.name in self._soaking:
-                await self._soak.watch(node)
-                (await self._unfinished_soaks()).pop(node.name, None)
-                self._soaked.add((node.role, self._soaking[node.name]))
-        except BaseException:
-            self.release(node, failed=True)
-            raise
-        self.release(node)
-
-    async def fail(self, node: Node) -> None:
-        """Stop the rollout, because the node's change could not be made."""
-        if node.name not in self._slots[node.machine_type]:
-            return
+    def stop(self, node: Node) -> None:
+        """Give no further node a slot, because this one has failed."""
         self._failed_node = self._failed_node or node.name
-        try:
-            await (await self._probe.leases()).abandon(node)
-        finally:
-            self.release(node)  # last, so that this node's error precedes those of the waiting nodes
 
     def release(self, node: Node, *, failed: bool = False) -> None:
-        """Release the node's slot, if it holds one, without a health check. ``failed`` stops the rollout."""
-        if node.name not in self._slots[node.machine_type]:
+        """Release the node's slot, if it holds one. ``failed`` stops the rollout."""
+        if not self.holds_slot(node):
             return
         self._soaking.pop(node.name, None)
         self._shared_check_expiry = 0.0
         if failed:
-            self._failed_node = self._failed_node or node.name
+            self.stop(node)
         self._slots[node.machine_type].release(node.name)
+
+    async def finish_soaks(self, node: Node) -> None:
+        """Repeat the unfinished soaks of other nodes. A control plane skips the workers', whose fix comes after it."""
+        unfinished = await self._unfinished_soaks()
+        for name in list(unfinished):
+            is_due = name != node.name and (self._topology.node(name).is_controlplane or not node.is_controlplane)
+            if is_due and name in unfinished:
+                await unfinished[name]()
+                unfinished.pop(name, None)
+
+    async def begin_soak(self, node: Node) -> None:
+        """If the holder of a slot is soaked after its change, record that on its Node."""
+        if self._soak and node.name in self._soaking:
+            await self._soak.begin(node)
+
+    async def soak(self, node: Node) -> None:
+        """Soak the holder of a slot, if it is the first of its role. Raises OperationError."""
+        if self._soak and node.name in self._soaking:
+            await self._soak.watch(node)
+            (await self._unfinished_soaks()).pop(node.name, None)
+            self._soaked.add((node.role, self._soaking[node.name]))
+
+    def follow(self, moved: Node) -> None:
+        """Use a node's new address for its soak."""
+        if self._soak:
+            self._soak.follow(moved)
 
     async def wait_for_predecessors(
         self, node: Node, interrupted: Collection[str], change: NodeChange = NodeChange()
@@ -257,15 +223,6 @@ class RolloutScheduler:
             return {}
         names = await soak.find_unfinished(self._topology.nodes)
         return {name: Once(partial(soak.watch, self._topology.node(name))) for name in sorted(names)}
-
-    async def _finish_soaks(self, node: Node) -> None:
-        """Repeat the unfinished soaks of other nodes. A control plane skips the workers', whose fix comes after it."""
-        unfinished = await self._unfinished_soaks()
-        for name in list(unfinished):
-            is_due = name != node.name and (self._topology.node(name).is_controlplane or not node.is_controlplane)
-            if is_due and name in unfinished:
-                await unfinished[name]()
-                unfinished.pop(name, None)
 
     async def _wait_until_queued(self, name: str) -> None:
         with contextlib.suppress(TimeoutError):

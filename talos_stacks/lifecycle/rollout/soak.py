@@ -20,7 +20,7 @@ from talos_stacks.health.workload.spec import SKIP, HealthChecks
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.annotations import SOAK
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode, ready_api
-from talos_stacks.lifecycle.node.spec import NodeRef, Task
+from talos_stacks.lifecycle.node.spec import NodeRef, Task, with_moved
 from talos_stacks.lifecycle.node.task_inputs import health_checks_of
 from talos_stacks.lifecycle.rollout.health import GetCredentials
 from talos_stacks.lifecycle.talos_upgrade.interrupted import nodes_by_address
@@ -103,6 +103,10 @@ class Soak:
         self._report(progress.activity(machine, "passed its soak"))
         if reason := await self._annotate(machine, None):
             self._report(progress.notice(machine, f"the next rollout may repeat the soak, because {reason}"))
+
+    def follow(self, moved: Addressable) -> None:
+        """Use a node's new address from now on."""
+        self._control_planes = with_moved(self._control_planes, NodeRef.of(moved))
 
     async def _resume(self, client_pool: ClientPool, machine: Addressable) -> None:
         """Take the steps that precede a soak, because the earlier rollout may not have reached them."""

@@ -13,6 +13,6 @@ async def probe(monkeypatch, tmp_path):
     monkeypatch.setattr("tempfile.tempdir", str(tmp_path))  # All clusters here have one CA, and would share a lock.
     for kind in ("resource", "error"):
         monkeypatch.setattr(f"pulumi.resource_hooks.register_{kind}_hook", lambda _: None)
-    for gate in ("hooks.HardwareGate", "effect_gate.EffectGate"):  # they query nodes, and have tests of their own
+    for gate in ("gates.HardwareGate", "effect_gate.EffectGate"):  # they query nodes, and have tests of their own
         monkeypatch.setattr(f"talos_stacks.components.rollout.{gate}", lambda *_: AsyncMock())
     return FakeProbe()

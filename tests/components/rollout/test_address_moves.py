@@ -19,6 +19,7 @@ class Site:
 
     def __init__(self, lab):
         self.lab = lab
+        self.held = set()
         self.cluster = {
             "name": "demo",
             "versions": {"talos": "v1.13.9", "kubernetes": "v1.35.0", "contract": "v1.13"},
@@ -39,6 +40,7 @@ class Site:
                 "address": self.address(octet),
                 "installDisk": {"path": "/dev/sda", "ambiguous": True},
             }
+            | ({"hold": True} if name in self.held else {})
             for name, octet in octets.items()
         ]
         plan = make_plan(self.cluster | {"nodes": nodes}, patches=ROOT / "patches")
@@ -106,6 +108,7 @@ async def test_control_planes_keep_their_members_and_pass_the_firewalls(site):
 async def test_workers_follow_the_endpoint_of_the_only_control_plane(site):
     await site.deploy(cp1=11, w1=21, w2=22)
     await site.lab.named("w2").power_off()
+    site.held.add("w2")
     await site.move(cp1=31, w1=41)
     assert site.steps("cp1") == MOVE and site.steps("w1") == ["NO_REBOOT", *MOVE]
     assert site.lab.named("w1").session.address == site.address(41)

@@ -5,7 +5,6 @@ from unittest.mock import AsyncMock, Mock
 
 import pulumi
 import pytest
-from talos_stacks.components.rollout import effect_gate
 from talos_stacks.components.rollout.context import RolloutContext
 from talos_stacks.components.rollout.effect_gate import EffectGate
 from talos_stacks.components.rollout.hardware_gate import HardwareGate
@@ -58,7 +57,7 @@ class Update:
 
 @pytest.fixture(autouse=True)
 def short_grace_periods(monkeypatch):
-    monkeypatch.setattr(effect_gate, "RETRY_SECONDS", 0)
+    monkeypatch.setattr("talos_stacks.lifecycle.rollout.effects.RETRY_SECONDS", 0)
     monkeypatch.setattr(installation, "LEAVES_MAINTENANCE", 0)
     monkeypatch.setattr(installation, "DISK_DISCOVERY", 0)
 

@@ -9,7 +9,7 @@ import pulumi
 import pytest
 import pytest_asyncio
 from talos_stacks.components.rollout.context import RolloutContext
-from talos_stacks.components.rollout.network_gate import NetworkGate
+from talos_stacks.components.rollout.gates import Gates
 
 from talos_stacks.clients.talos import NotReady
 from talos_stacks.health.polling import Backoff, WaitOptions
@@ -17,8 +17,9 @@ from talos_stacks.lifecycle.node.annotations import UNVERIFIED
 from talos_stacks.lifecycle.node.restart_gate import RollingRestart
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.rollout.health import HealthProbe
-from talos_stacks.lifecycle.rollout.scheduler import RolloutScheduler, RolloutStopped
-from talos_stacks.lifecycle.rollout.unhealthy_first import HealthSurvey
+from talos_stacks.lifecycle.rollout.operation import NodeOperation
+from talos_stacks.lifecycle.rollout.scheduler import RolloutStopped
+from talos_stacks.lifecycle.rollout.steps import StepKind
 from talos_stacks.lifecycle.rotation.apply import ConfigUpdater
 from tests.components.rollout.support import lab_topology
 from tests.simulator.machine.lab import etcd, running, until
@@ -56,24 +57,23 @@ class Update:
         options = WaitOptions(timeout=timeout, backoff=Backoff(longest=0.1), report=self.messages.append)
         credentials = AsyncMock(return_value=lab.credentials())
         self.probe = HealthProbe(topology, (), credentials, options)
-        self.scheduler = RolloutScheduler(topology, self.probe, HealthSurvey(self.probe, topology.nodes))
-        self.network = NetworkGate(RolloutContext(topology, (), credentials, options), self.probe, AsyncMock())
+        self.gates = Gates(RolloutContext(topology, topology.controlplanes, credentials, options), self.probe)
+        self.gates.effects = AsyncMock()
 
     async def apply(self, name, *patches):
         config = config_of(self.lab, name, *patches)
 
-        async def prepare(node):
-            await self.network.record(node)
-            await self.network.try_change(node, config)
+        async def try_change(operation):
+            await self.gates.network.try_change(operation.node, config)
 
-        await self.scheduler.acquire(self.topology.node(name), prepare)
+        operation = NodeOperation(self.topology.node(name), StepKind.CONFIG, try_change, config=config)
+        await self.gates.runner.begin(operation)
         await self.lab.apply(self.lab.named(name), config)
         self.applied.append(name)
+        return operation
 
     async def change(self, name, *patches):
-        await self.apply(name, *patches)
-        node = self.topology.node(name)
-        await self.scheduler.release_when_healthy(node, reconfigured=True, before=self.network.settle)
+        await self.gates.runner.finish(await self.apply(name, *patches))
 
     async def finish(self):
         await (await self.probe.leases()).finish(self.topology.nodes)
@@ -122,10 +122,10 @@ async def test_tried_route_that_cuts_workers_off_is_reverted_and_stops_the_rollo
 
 async def test_cleanup_after_a_failed_step_reports_no_wait_of_its_own(lab):
     update = Update(lab)
-    node = update.topology.node("w1")
-    await update.scheduler.acquire(node, AsyncMock())
+    operation = NodeOperation(update.topology.node("w1"))
+    await update.gates.runner.begin(operation)
     update.messages.clear()
-    await update.scheduler.fail(node)
+    await update.gates.runner.fail(operation)
     assert update.messages == [] and await unverified(lab) == []
 
 

@@ -22,7 +22,7 @@ async def test_joining_control_plane_preempts_node_waiting_for_quorum(scheduler,
     await asyncio.wait_for(scheduler.acquire(joining, is_joining=True), 60)
     assert not blocked.done()
     probe.recovered.set()
-    await scheduler.release_when_healthy(joining)
+    scheduler.release(joining)
     await blocked
 
 

@@ -1,12 +1,16 @@
 """The groups and batches of a rollout, and that the scheduler keeps to them."""
 
 import asyncio
+from unittest.mock import AsyncMock
 
 import pytest
 
+from talos_stacks.health.polling import WaitOptions
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.rollout import scheduler as scheduler_module
+from talos_stacks.lifecycle.rollout.operation import NodeOperation
 from talos_stacks.lifecycle.rollout.order import RolloutOrder, by_zone
+from talos_stacks.lifecycle.rollout.runner import NodeRunner
 from talos_stacks.lifecycle.rollout.scheduler import NodeChange, RolloutScheduler, RolloutStopped
 from talos_stacks.lifecycle.rollout.unhealthy_first import HealthSurvey
 from tests.components.rollout.support import FakeProbe, lab_topology, settle, zoned_topology
@@ -81,16 +85,20 @@ class Run:
         self.probe.recovered.set()
         self.soak = FakeSoak(self.log, unfinished, failing) if rollout.get("soak") else None
         survey = HealthSurvey(self.probe, self.topology.nodes)
-        self.scheduler = RolloutScheduler(self.topology, self.probe, survey, self.soak)
+        scheduler = RolloutScheduler(self.topology, self.probe, survey, self.soak)
+        self.runner = NodeRunner(
+            self.topology, (), AsyncMock(), WaitOptions(), probe=self.probe, scheduler=scheduler, effects=AsyncMock()
+        )
 
     async def change(self, names, change=UPGRADE):
         down, is_back = [], {name: asyncio.Event() for name in names}
 
         async def change_node(node):
-            await self.scheduler.acquire(node, change=change)
+            operation = NodeOperation(node, change=change)
+            await self.runner.begin(operation)
             down.append(node.name)
             await is_back[node.name].wait()
-            await self.scheduler.release_when_healthy(node)
+            await self.runner.finish(operation)
 
         results = asyncio.gather(*(change_node(self.topology.node(name)) for name in names), return_exceptions=True)
         async with asyncio.timeout(60):

@@ -1,0 +1,105 @@
+"""Carry a node's operation from the hook before a provider's step to the hook after it."""
+
+import asyncio
+from collections.abc import Callable, Iterable, Sequence
+from functools import cached_property, partial
+from typing import TYPE_CHECKING
+
+import pulumi
+
+from talos_stacks import progress
+from talos_stacks.health.polling import report_heartbeats
+from talos_stacks.lifecycle.rollout.operation import NodeOperation
+from talos_stacks.lifecycle.rollout.scheduler import NodeChange
+from talos_stacks.lifecycle.rollout.steps import Step, StepKind
+from talos_stacks.topology import Node
+
+from .context import RolloutContext, RolloutPart
+from .gates import Gates
+from .planner import Planner
+from .registry import wait_for_steps
+
+if TYPE_CHECKING:
+    from .shared_drain import SharedDrain
+
+ResourcesOf = Callable[[str], Iterable[pulumi.Resource | None]]
+"""Returns the resources that make one kind of change, for the node with this name."""
+
+
+class HookPairs(RolloutPart):
+    """The operations that a hook has begun. Each ends when its node has passed the gates after it, or has failed."""
+
+    def __init__(self, context: RolloutContext, planner: Planner, gates: Gates) -> None:
+        super().__init__(context)
+        self._context = context
+        self.planner = planner
+        self.gates = gates
+        self._begun: dict[str, NodeOperation] = {}
+        self._taken_early: set[tuple[str, StepKind]] = set()
+
+    @cached_property
+    def shared_drain(self) -> "SharedDrain":
+        """The action of the steps that share a drain."""
+        from .shared_drain import SharedDrain  # not needed in a preview
+
+        return SharedDrain(self._context, self.planner, self.gates)
+
+    def current(self, node: Node) -> NodeOperation:
+        """Return the operation that a node has begun, or an empty one."""
+        return self._begun.get(node.name) or NodeOperation(node, needs_slot=False)
+
+    def has_taken_early(self, node: Node, kind: StepKind) -> bool:
+        """Return whether a node has finished this step in a shared drain."""
+        return (node.name, kind) in self._taken_early
+
+    async def begin(self, operation: NodeOperation) -> None:
+        """Run the first half of an operation, up to the provider's step."""
+        await self.gates.runner.begin(operation)
+        self._begun[operation.node.name] = operation
+
+    async def finish(self, args: pulumi.ResourceHookArgs) -> None:
+        """Run the second half of a node's operation, if it has begun one."""
+        if operation := self._begun.pop(args.name, None):
+            await self.gates.runner.finish(operation)
+            self._taken_early.update((args.name, kind) for kind in operation.shared)
+
+    async def fail(self, args: pulumi.ErrorHookArgs | pulumi.ResourceHookArgs) -> bool:
+        """Stop the rollout, because the provider has failed."""
+        if operation := self._begun.pop(args.name, None):
+            await self.gates.runner.fail(operation)
+        return False  # Do not retry.
+
+    async def share_drain(self, operation: NodeOperation, steps: Sequence[Step]) -> None:
+        """Add steps to an operation, with the config that the node boots in them."""
+        operation.shared = {step.kind: step for step in steps}
+        if StepKind.CONFIG in operation.shared:
+            operation.config = await self.shared_drain.early_config(operation.node)
+
+    async def describe(self, operation: NodeOperation, resources_of: ResourcesOf) -> NodeChange:
+        """Describe an operation to the scheduler. A migration has its own order."""
+
+        async def wait_until_done(name: str) -> None:
+            if name in self._state.joined:
+                await wait_for_steps(filter(None, resources_of(name)))
+
+        kind = operation.kind
+        plan = await self.planner.plan()
+        step = next((step for step in plan.steps.get(operation.node.name, ()) if step.kind is kind), None)
+        kinds = dict.fromkeys(filter(None, (kind, *operation.shared)))
+        soaked_as = " and ".join(kinds)  # Each combination has its own soak.
+        if kind is StepKind.CONFIG and step is None:
+            soaked_as = ""
+        if self._topology.migration:
+            return NodeChange(soaked_as)
+        nodes = await self.planner.changing_nodes() if step else None
+        return NodeChange(soaked_as, wait_until_done, nodes, takes_down=bool(step and step.reboots))
+
+
+def start_heartbeat(operation: NodeOperation) -> None:
+    """Log periodically while the provider changes the node, because the provider logs nothing."""
+
+    async def log_until_canceled() -> None:
+        async with report_heartbeats(pulumi.log.info, partial(progress.still_waiting, operation.node, "the provider")):
+            await asyncio.Event().wait()
+
+    operation.provider_step.callback(asyncio.create_task(log_until_canceled()).cancel)

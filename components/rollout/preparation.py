@@ -1,0 +1,118 @@
+"""What an update does once, before the first node gets a rollout slot."""
+
+import asyncio
+from collections.abc import Collection, Sequence
+
+from talos_stacks.lifecycle.node.spec import NodeRef
+from talos_stacks.once import Once
+from talos_stacks.topology import Node, Topology
+
+from .context import RolloutContext, RolloutPart
+from .dead_member import remove_dead_member
+from .hook_pairs import HookPairs
+from .upgrade_preflight import UpgradePreflight
+
+
+class Preparation(RolloutPart):
+    """Any hook may be the first to ask for a step here. The others then wait for its result."""
+
+    def __init__(self, context: RolloutContext, pairs: HookPairs, whole: Topology, leaving: Collection[object]) -> None:
+        """``whole`` includes the held nodes. ``leaving`` are the control planes that this update removes."""
+        super().__init__(context)
+        self._pairs = pairs
+        self._gates = pairs.gates
+        self._whole = whole
+        self._preflight = UpgradePreflight(context)
+        self.retiring = [node for node in whole.retiring if node in leaving or node.name in self._state.memberships]
+        """The retiring nodes that may still be in the cluster."""
+        self._etcd_exists = Once(self._gates.probe.etcd_exists)
+        self._cluster_prepared = Once(self._prepare_cluster)
+        self._early_configs_repaired = Once(self._repair_early_configs)
+        self._uncordoning = asyncio.Lock()
+        self._has_started_upgrades = False
+
+    async def etcd_exists(self) -> bool | None:
+        """Return whether the cluster has etcd, or None if that is unknown. A kubeadm cluster always has it."""
+        if self._topology.migration:
+            await self._gates.migration.check_no_node_reverted()
+            return True
+        return await self._etcd_exists()
+
+    async def interrupted(self) -> Sequence[str]:
+        """Return the nodes that an interrupted update has drained."""
+        return await self._preflight.interrupted()
+
+    async def left_drained(self) -> Sequence[str]:
+        """Return the nodes that an interrupted update has drained, if health checks may need them back first."""
+        return await self.interrupted() if self._topology.rollout.health_checks else ()
+
+    async def prepare_cluster(self) -> None:
+        """Open the firewalls for the joining nodes, and remove the dead retiring ones."""
+        await self._cluster_prepared()
+
+    async def wait_for_removals(self) -> None:
+        """Wait until replaced control planes have left etcd, because two going down at once could cost quorum.
+
+        A joining node must not wait for this: the next control plane only leaves once that node votes.
+        """
+        await self.prepare_cluster()
+        memberships = (self._registry.memberships.get(node.name) for node in self._topology.controlplanes)
+        await asyncio.gather(*(membership.urn.future() for membership in memberships if membership))
+
+    async def start_upgrades(self) -> Sequence[str]:
+        """Run the preflight, and return the nodes with an interrupted upgrade."""
+        await self._early_configs_repaired()
+        interrupted = await self._preflight.run()
+        if not self._has_started_upgrades:
+            self._has_started_upgrades = True
+            self._gates.survey.refresh("worker")  # Workers may have been queued since long before the preflight ended.
+        return interrupted
+
+    async def remove_leftover_cordons(self, *, is_early: bool) -> None:
+        """Uncordon the nodes that an earlier run left drained."""
+        from talos_stacks.lifecycle.node.leftover_cordons import Occasion, remove_leftover_cordons
+
+        async with self._uncordoning:
+            if is_early and not await self.interrupted():  # which also remembers who goes first
+                return
+            await remove_leftover_cordons(
+                {str(node.address) for node in self._topology.nodes},
+                [NodeRef.of(node) for node in self._control_planes],
+                await self._credentials(),
+                self._wait_options.report,
+                Occasion.BEFORE_UPDATE if is_early else Occasion.AFTER_UPDATE,
+            )
+
+    async def remove_dead_nodes(self) -> None:
+        """Remove the etcd members and Nodes of the retiring nodes that are dead."""
+
+        async def remove(node: Node) -> None:
+            if await remove_dead_member(self._whole, node, await self._credentials()):
+                self.retiring = [other for other in self.retiring if other != node]
+
+        await asyncio.gather(*map(remove, self.retiring))
+
+    async def _prepare_cluster(self) -> None:
+        async with self._uncordoning:  # waits for the early removal of leftover cordons
+            await self._gates.firewalls.open_all()
+        await self.remove_dead_nodes()
+
+    async def _repair_early_configs(self) -> None:
+        await self._pairs.shared_drain.repair(await self.interrupted())
+
+
+class NodeHooks(RolloutPart):
+    """The base class of the hooks around one kind of change. They describe an operation, and supply its action."""
+
+    def __init__(self, context: RolloutContext, pairs: HookPairs, preparation: Preparation) -> None:
+        super().__init__(context)
+        self._pairs = pairs
+        self._preparation = preparation
+        self._gates = pairs.gates
+        self._probe = pairs.gates.probe
+
+    async def _wait_for_response(self, node: Node) -> bool:
+        """Wait without a slot, which a joining node may need meanwhile. Return whether it is in maintenance mode."""
+        if node.name in self._state.configured:
+            return await self._probe.wait_unless_dead(node)
+        return await self._probe.wait_for_response(node)

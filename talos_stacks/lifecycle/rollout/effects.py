@@ -1,0 +1,105 @@
+"""Wait until a node's config has taken effect. Only a fault that the change has caused stops a rollout."""
+
+import asyncio
+import math
+from collections.abc import Iterable, Sequence
+from dataclasses import replace
+
+from talos_stacks.clients.talos import TalosError
+from talos_stacks.clients.talos.pool import ClientPool
+from talos_stacks.health.conditions import Unmet
+from talos_stacks.health.polling import WaitOptions, all_of, poll_until
+from talos_stacks.health.probes import ONE_SLOW_TRY
+from talos_stacks.lifecycle.inspection.effects import GATED, Inspection, inspect_node
+from talos_stacks.lifecycle.inspection.probes import RunningNode
+from talos_stacks.lifecycle.node.kubernetes_node import MachineNode
+from talos_stacks.lifecycle.node.spec import Task, with_moved
+from talos_stacks.lifecycle.node.task_inputs import task_fields
+from talos_stacks.lifecycle.rollout.health import GetCredentials
+from talos_stacks.machinery import ConfigError, parse_configuration
+from talos_stacks.topology import KubeadmNode, Node, Topology
+
+RETRY_SECONDS = 35.0
+"""How long a failure must last to be final. Talos retries a failed volume every 30 s (block/volume_manager.go)."""
+_CONCURRENCY = 20
+_NO_FAULTS = Inspection({}, {})
+_WAITING_FOR = "its config to take effect"
+
+
+class EffectCheck:
+    """Inspects a node before and after its change. A new node has no faults before."""
+
+    def __init__(
+        self,
+        topology: Topology,
+        control_planes: Sequence[Node | KubeadmNode],
+        credentials: GetCredentials,
+        wait_options: WaitOptions,
+    ) -> None:
+        self._topology = topology
+        self._control_planes = control_planes
+        self._credentials = credentials
+        self._wait_options = wait_options
+        self._slots = asyncio.Semaphore(_CONCURRENCY)
+        self._before: dict[str, Inspection] = {}
+        self._after: dict[str, Inspection] = {}
+
+    async def record(self, node: Node, *, is_new: bool = False) -> None:
+        """Note the faults that a node has before a change."""
+        self._after.pop(node.name, None)
+        before = _NO_FAULTS if is_new else (await self._inspect_all([node]))[node.name]
+        if before.unknown:  # then the gate can only warn, so one lost call must not decide
+            before = (await self._inspect_all([node]))[node.name]
+        self._before[node.name] = before
+
+    async def wait(self, *nodes: Node, timeout: float | None = None) -> None:
+        """Wait until the nodes have no new fault. Raises NotReady, early if Talos has given up."""
+        wait_options = replace(self._wait_options, timeout=timeout or self._wait_options.timeout)
+
+        async def wait_for(node: Node) -> None:
+            self._after[node.name] = await poll_until(node, lambda: self._probe(client_pool, node), wait_options)
+
+        async with self._wait_options.client_pool(await self._credentials()) as client_pool:
+            await all_of(map(wait_for, nodes))
+
+    def follow(self, moved: Node) -> None:
+        """Use a node's new address from now on."""
+        self._control_planes = with_moved(self._control_planes, moved)
+
+    async def _desired_config(self, node: Node) -> str:
+        """Return the config that the node has at the end of the rollout, or "" if it keeps its active one."""
+        return ""
+
+    async def _probe(self, client_pool: ClientPool, node: Node) -> Inspection | Unmet:
+        before, now = self._before.get(node.name, _NO_FAULTS), await self._inspect(client_pool, node)
+        faults = now.new_since(before)
+        if faults:  # a VM's devices and image change before its config, which may then stop asking for them
+            desired = await self._inspect(client_pool, node, await self._desired_config(node))
+            faults = [fault for fault in faults if fault in desired.all_faults or desired.unknown]
+        if faults:
+            seen = "; ".join(f"{fault.subject}: {fault.problem}" for fault in faults)
+            hint = "; ".join(dict.fromkeys(fault.hint for fault in faults))
+            is_pending = all(fault.is_pending for fault in faults)
+            return Unmet(seen, hint, _WAITING_FOR, final_after=math.inf if is_pending else RETRY_SECONDS)
+        for name, error in now.unknown.items():
+            if name not in before.unknown:
+                return Unmet(f"cannot check the {name}: {error}", "see `talos-stacks status`", _WAITING_FOR)
+        return now
+
+    async def _inspect_all(self, nodes: Iterable[Node], config: str = "") -> dict[str, Inspection]:
+        async with ONE_SLOW_TRY.client_pool(await self._credentials()) as client_pool:
+            inspections = {node.name: self._inspect(client_pool, node, config) for node in nodes}
+            return dict(zip(inspections, await asyncio.gather(*inspections.values()), strict=True))
+
+    async def _inspect(self, client_pool: ClientPool, node: Node, config: str = "") -> Inspection:
+        """Compare a node with ``config``, or else with its active config. A staged config is not due yet."""
+        task = Task(**task_fields(self._topology, node, self._control_planes))
+        async with self._slots:
+            client = await client_pool.client(node)
+            try:
+                parsed = parse_configuration(config or await client.machine_configuration(), lenient=True)
+            except (TalosError, ConfigError) as error:
+                reason = error.message if isinstance(error, TalosError) else "its machine config cannot be parsed"
+                return Inspection({}, {effect.name: reason for effect in GATED})
+            read_node = MachineNode(task, client_pool, ONE_SLOW_TRY).read
+            return await inspect_node(RunningNode(self._topology, node, client, parsed, read_node), GATED)

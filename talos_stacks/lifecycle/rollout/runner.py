@@ -1,0 +1,236 @@
+"""Take a node through its change: the gates before, the action, and the gates after.
+
+The resource hooks, shared drains, address moves and ``reboot`` all come here, and supply only the action. An action
+that takes the node down does so with `NodeOutage`, which adds the quorum check, the health checks and the drain.
+"""
+
+import asyncio
+from collections.abc import Sequence
+from contextlib import AsyncExitStack
+from functools import partial
+from typing import Protocol
+
+from talos_stacks.health.polling import WaitOptions, warn
+from talos_stacks.health.probes import NODE_PROBE
+from talos_stacks.health.propagation import SETTLE
+from talos_stacks.lifecycle.node.kubernetes_node import operation_context
+from talos_stacks.lifecycle.node.outage import NodeOutage
+from talos_stacks.lifecycle.node.quorum_lock import quorum_lock
+from talos_stacks.lifecycle.node.spec import Task, with_moved
+from talos_stacks.lifecycle.node.staged_config import uncordon_node
+from talos_stacks.lifecycle.node.task_inputs import task_fields
+from talos_stacks.lifecycle.rollout.effects import EffectCheck
+from talos_stacks.lifecycle.rollout.health import GetCredentials, HealthProbe
+from talos_stacks.lifecycle.rollout.operation import NodeOperation
+from talos_stacks.lifecycle.rollout.scheduler import RolloutScheduler
+from talos_stacks.lifecycle.rollout.steps import StepKind
+from talos_stacks.topology import KubeadmNode, Node, Topology
+
+
+class ConfigGates(Protocol):
+    """The gates of a new config. They need the Pulumi state, so the program provides them."""
+
+    async def wait_until_can_join(self, node: Node) -> None:
+        """Wait until the cluster can take a new node."""
+
+    async def wait_for_vip_release(self, node: Node) -> None:
+        """In a kubeadm migration, wait until no kubeadm node has the VIP that this node's config claims."""
+
+    async def wait_for_earlier_trial(self, node: Node) -> None:
+        """Wait until Talos has reverted the trial of an interrupted update."""
+
+    async def check_hardware(self, node: Node, *, is_new: bool) -> None:
+        """Reject a config that does not fit the machine."""
+
+    async def reject_known_failure(self, node: Node, config: str) -> None:
+        """Reject a change that has failed on another node."""
+
+    async def check_image_drift(self, node: Node, config: str) -> None:
+        """Reject a config that would revert a Kubernetes upgrade made outside Pulumi."""
+
+    async def wait_for_network(self, node: Node) -> None:
+        """Let a network change that had no trial take effect."""
+
+
+class NodeRunner:
+    """Runs the operations of one rollout. After a failure, no other node starts.
+
+    Methods raise RolloutStopped, NotReady and OperationError, and whatever a gate or an action raises.
+    """
+
+    def __init__(
+        self,
+        topology: Topology,
+        control_planes: Sequence[Node | KubeadmNode],
+        credentials: GetCredentials,
+        wait_options: WaitOptions,
+        *,
+        probe: HealthProbe,
+        scheduler: RolloutScheduler,
+        effects: EffectCheck,
+        config_gates: ConfigGates | None = None,
+    ) -> None:
+        """``control_planes`` are the possible etcd members. Without ``config_gates``, no operation has a config."""
+        self._topology = topology
+        self._control_planes = control_planes
+        self._credentials = credentials
+        self._wait_options = wait_options
+        self._probe = probe
+        self._scheduler = scheduler
+        self._effects = effects
+        self._config_gates = config_gates
+
+    async def run(self, operation: NodeOperation) -> None:
+        """Take a node through an operation whose action makes the whole change."""
+        await self.begin(operation)
+        await self.finish(operation)
+
+    async def begin(self, operation: NodeOperation) -> None:
+        """Pass the gates before, and run the action. Once a provider has done its part, call `finish` or `fail`."""
+        try:
+            await self._pass_gates_before(operation)
+            if operation.action:  # Every change of a node starts here.
+                await operation.action(operation)
+        except Exception:
+            await self.fail(operation)
+            raise
+        except BaseException:
+            self._scheduler.release(operation.node, failed=True)
+            await operation.provider_step.aclose()
+            raise
+
+    async def finish(self, operation: NodeOperation) -> None:
+        """Pass the gates after, and release the rollout slot."""
+        node = operation.node
+        await operation.provider_step.aclose()
+        try:
+            if self._scheduler.holds_slot(node):
+                await self._pass_gates_after(operation)
+        except Exception:
+            self._scheduler.stop(node)
+            await self._uncordon(operation, NODE_PROBE)
+            raise
+        except BaseException:
+            self._scheduler.stop(node)
+            raise
+        finally:
+            self._scheduler.release(node)
+        await self._uncordon(operation, self._wait_options)
+
+    async def fail(self, operation: NodeOperation) -> None:
+        """Stop the rollout, because the node's change could not be made."""
+        node = operation.node
+        await operation.provider_step.aclose()
+        try:
+            if self._scheduler.holds_slot(node):
+                self._scheduler.stop(node)
+                await (await self._probe.leases()).abandon(node)
+            await self._uncordon(operation, NODE_PROBE)
+        finally:
+            self._scheduler.release(node)  # last, so that this node's error precedes those of the waiting nodes
+
+    async def follow(self, operation: NodeOperation, moved: Node) -> None:
+        """Look for the operation's node at its new address from now on."""
+        operation.node = moved
+        self._control_planes = with_moved(self._control_planes, moved)
+        self._effects.follow(moved)
+        self._scheduler.follow(moved)
+        await self._probe.follow(moved)
+
+    async def _pass_gates_before(self, operation: NodeOperation) -> None:
+        if operation.needs_slot:
+            await self._pass_cluster_gates(operation)
+        if operation.config and self._config_gates:
+            await self._pass_config_gates(operation, self._config_gates)
+        elif operation.needs_slot:
+            await self._effects.record(operation.node)
+
+    async def _pass_cluster_gates(self, operation: NodeOperation) -> None:
+        node = operation.node
+        leases = await self._probe.leases()
+        is_healthy = await self._acquire_slot(operation)  # and wait until the other nodes are healthy
+        if is_healthy:
+            await leases.wait_for_unverified(self._nodes_that_block(node))
+            await self._scheduler.finish_soaks(node)
+        await self._scheduler.begin_soak(node)
+        if not operation.is_repair:
+            await leases.record(node)
+
+    async def _pass_config_gates(self, operation: NodeOperation, gates: ConfigGates) -> None:
+        node = operation.node
+        if operation.needs_slot:
+            if operation.is_joining:
+                await gates.wait_until_can_join(node)
+            await gates.wait_for_vip_release(node)
+        is_new = await self._probe.wait_for_response(node)
+        if not is_new:
+            await gates.wait_for_earlier_trial(node)
+        if not operation.shared:  # A shared drain checks later, once the node has its new devices and drivers.
+            await gates.check_hardware(node, is_new=is_new)
+        await self._effects.record(node, is_new=is_new)
+        if operation.needs_slot and not is_new:
+            await gates.reject_known_failure(node, operation.config)
+            if not operation.is_repair:  # The node differs from the state through our own unfinished work.
+                await gates.check_image_drift(node, operation.config)
+
+    async def _pass_gates_after(self, operation: NodeOperation) -> None:
+        node = operation.node
+        if operation.kind is StepKind.CONFIG:
+            await asyncio.sleep(SETTLE)  # Talos may not have acted on the config yet.
+        if operation.follow_up:
+            await operation.follow_up(operation)
+        if self._config_gates:
+            await self._config_gates.wait_for_network(node)
+        await self._probe.wait_until_healthy(node)
+        await (await self._probe.leases()).wait(node, has_restarted=operation.has_restarted)
+        if operation.prior.was_ready:
+            await self._probe.wait_until_ready(node)
+        await self._effects.wait(node)
+        if operation.prior.was_serving:
+            await self._restore_workload(operation)  # before the next drain, and before a soak
+        await self._scheduler.soak(node)
+
+    async def _acquire_slot(self, operation: NodeOperation) -> bool:
+        check_quorum = None
+        if operation.locks_quorum:
+            check_quorum = partial(self._lock_quorum, operation)
+        return await self._scheduler.acquire(
+            operation.node,
+            check_quorum=check_quorum,
+            is_joining=operation.is_joining,
+            is_repair=operation.is_repair,
+            interrupted=operation.interrupted,
+            change=operation.change,
+        )
+
+    def _nodes_that_block(self, node: Node) -> Sequence[Node]:
+        """A control plane skips the workers, whose fix comes after it."""
+        return self._topology.controlplanes if node.is_controlplane else self._topology.nodes
+
+    async def _lock_quorum(self, operation: NodeOperation, node: Node) -> None:
+        """Block etcd member removals until the provider is done."""
+        async with AsyncExitStack() as lock:
+            await lock.enter_async_context(quorum_lock(node, await self._credentials(), self._wait_options))
+            await self._probe.wait_until_safe_to_reboot(node)
+            operation.provider_step.push_async_exit(lock.pop_all())
+            operation.holds_quorum_lock = True
+
+    async def _restore_workload(self, operation: NodeOperation) -> None:
+        """Uncordon the node, and wait for the health checks."""
+        task = self._task(operation.node)
+        operation.may_be_cordoned = False
+        async with operation_context(task.timeout, await self._credentials(), self._wait_options.report) as context:
+            await NodeOutage(task, *context).restore(operation.prior)
+
+    async def _uncordon(self, operation: NodeOperation, wait_options: WaitOptions) -> None:
+        """Remove the cordon of this or an interrupted change, as far as Kubernetes responds."""
+        if not operation.may_be_cordoned:
+            return
+        operation.may_be_cordoned = False
+        node = operation.node
+        if not await uncordon_node(self._task(node), await self._credentials(), wait_options):
+            message = f"{node.name}: may still be cordoned; the next successful update uncordons it"
+            warn(self._wait_options.report, message)
+
+    def _task(self, node: Node) -> Task:
+        return Task(**task_fields(self._topology, node, self._control_planes))
