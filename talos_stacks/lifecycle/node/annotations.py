@@ -38,6 +38,8 @@ class Marker:
     image: str
     unmet: tuple[str, ...] = ()
     """The conditions of Talos's machine status that were unmet before, and so may be unmet afterwards."""
+    previous: str = ""
+    """The Talos version that the node ran before, if it is known."""
 
     @property
     def text(self) -> str:
@@ -49,7 +51,13 @@ def marker_in(annotations: Mapping[str, str]) -> Marker | None:
     """Return the marker in a Node's annotations, or None if it is missing or invalid."""
     try:
         fields = json.loads(annotations[ANNOTATION])
-        return Marker(Phase(fields["phase"]), str(fields["boot"]), str(fields["image"]), tuple(fields.get("unmet", ())))
+        return Marker(
+            Phase(fields["phase"]),
+            str(fields["boot"]),
+            str(fields["image"]),
+            tuple(fields.get("unmet", ())),
+            str(fields.get("previous", "")),
+        )
     except (LookupError, ValueError, TypeError):
         return None
 

@@ -13,6 +13,7 @@ from talos_stacks.health.reconfigure import reconfigure_hint
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.annotations import Marker
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode, marker_and_cordon
+from talos_stacks.lifecycle.talos_upgrade.rollback_hint import find_rollback_hint
 from talos_stacks.lifecycle.talos_upgrade.spec import TalosInstallation
 from talos_stacks.lifecycle.talos_upgrade.steps import UpgradeObservation, is_ready
 from talos_stacks.releases.talos_features import has_lifecycle_service
@@ -62,7 +63,6 @@ class Observer:
 
     async def wait_until_ready(self, marker: Marker | None) -> None:
         """Wait until the node has finished booting, and is as ready as before the marker's installation."""
-        rollback = "if the new version is the cause, run `talosctl rollback` on the node, then `up --refresh`"
 
         async def check(client_pool: ClientPool, machine: Addressable) -> Unmet | None:
             if is_ready(await (await self._client()).machine_status(), marker):
@@ -70,10 +70,14 @@ class Observer:
             return await READY.check(client_pool, machine)
 
         async def probe() -> Unmet | None:
-            unmet = await replace(READY, check=check).unmet(self._client_pool, self._machine)
-            return unmet and replace(unmet, hint=f"{unmet.hint}; {rollback}")
+            return await replace(READY, check=check).unmet(self._client_pool, self._machine)
 
-        await poll_until(self._machine, probe, self._wait_options)
+        try:
+            await poll_until(self._machine, probe, self._wait_options)
+        except NotReady as error:
+            previous = marker.previous if marker else ""
+            error.hint += f"; {await find_rollback_hint(self._release, previous, self._client_pool)}"
+            raise
 
     async def wait_for_installer(self) -> None:
         """Wait until no installer is running. The probe is an install without an image, which Talos always rejects."""

@@ -205,7 +205,7 @@ class _Upgrade:
         await self._outage.take_down(Disruption.UPGRADE, act, until)
 
     async def _mark(self, phase: Phase, observed: UpgradeObservation) -> None:
-        await self._node.set_marker(Marker(phase, observed.boot, self._release.image, observed.unmet))
+        await self._node.set_marker(Marker(phase, observed.boot, self._release.image, observed.unmet, observed.version))
 
     async def _request_upgrade(self, observed: UpgradeObservation, *, staged: bool) -> None:
         self._has_started = True
