@@ -306,7 +306,8 @@ class _Children:
 
     def _add_manifests(self, *, after: Sequence[pulumi.Resource]) -> Manifests:
         """The manifests follow the applies of the control planes, whose configs declare them."""
-        hooks = _merge_hooks(manifest_hooks(), self._args.rollout.manifest_gate())
+        held = [node.name for node in self._args.topology.held if node.is_controlplane]
+        hooks = _merge_hooks(manifest_hooks(held), self._args.rollout.manifest_gate())
         ignored = ["talos"] if self._changing.bootstrap.hold else None  # No control plane gets the new version yet.
         args, options = self._args, self._lifecycle_options(depends_on=list(after), hooks=hooks, ignore_changes=ignored)
         return Manifests(

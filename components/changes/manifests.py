@@ -1,12 +1,14 @@
 """Report what a change of the bootstrap manifests will do in Kubernetes."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
+from functools import partial
 from typing import Any
 
 import pulumi
 
 from talos_stacks.clients.talos.manifests import objects_of
-from talos_stacks.lifecycle.manifests.spec import REMOVED, changes
+from talos_stacks.findings import join_names
+from talos_stacks.lifecycle.manifests.spec import ADDED, REMOVED, UNLISTED, changes, released_control_planes
 from talos_stacks.releases.talos_features import has_manifest_inventory
 from talos_stacks.releases.versions import parse_tag
 
@@ -18,14 +20,14 @@ _PRUNED = "deleted from Kubernetes, unless another manager has taken it over"
 _ORPHANED = "Talos before 1.13 kept no inventory, so this stays in Kubernetes"
 
 
-def manifest_hooks() -> pulumi.ResourceHookBinding:
+def manifest_hooks(held_control_planes: Sequence[str] = ()) -> pulumi.ResourceHookBinding:
     """Return the hook that reports a change of the Manifests resource. It also runs in a preview, and never fails."""
     options = pulumi.ResourceHookOptions(on_dry_run=True, ignore_errors=True)
-    hook = pulumi.ResourceHook("report manifest changes", _report, options)
+    hook = pulumi.ResourceHook("report manifest changes", partial(_report, held=held_control_planes), options)
     return pulumi.ResourceHookBinding(before_create=[hook], before_update=[hook])
 
 
-async def _report(args: pulumi.ResourceHookArgs) -> None:
+async def _report(args: pulumi.ResourceHookArgs, held: Sequence[str] = ()) -> None:
     old, new, outputs = [
         await pulumi.Output.from_input(properties or {}).future() or {}
         for properties in (args.old_inputs, args.new_inputs, args.old_outputs)
@@ -46,6 +48,21 @@ async def _report(args: pulumi.ResourceHookArgs) -> None:
         pulumi.log.info(f"Secret {name}: removed; {_PRUNED} or a manifest has it")
     for name, drift in (outputs.get("drift") or {}).items():
         pulumi.log.info(f"{name} {drift}")
+    for name in released_control_planes(outputs, new):
+        pulumi.log.info(f"{name} is no longer held; the objects that its old manifests have brought back are deleted")
+    if held and has_inventory and _may_prune(old, new, outputs):
+        pulumi.log.warn(
+            f"{join_names(held)}: a held control plane keeps its old manifests, and whenever it runs, it recreates any"
+            " object that this update deletes; the update that ends the hold deletes those again"
+        )
+
+
+def _may_prune(old: Mapping[str, Any], new: Mapping[str, Any], outputs: Mapping[str, Any]) -> bool:
+    """Return whether a sync can delete objects. The settings decide about Flannel, kube-proxy and CoreDNS."""
+    kinds = changes(old.get("manifests") or {}, new.get("manifests") or {}).values()
+    if any(kind != ADDED for kind in kinds) or UNLISTED in (outputs.get("drift") or {}).values():
+        return True
+    return old.get("settings") != new.get("settings")
 
 
 def _describe_changes(old: Mapping[str, Any], new: Mapping[str, Any], outcome: str, hidden: str) -> Iterator[str]:

@@ -14,6 +14,8 @@ ADDED, CHANGED, REMOVED = "added", "changed", "removed"
 # Descriptions in the ``drift`` output, of an object and of a node.
 UNLISTED = "is no longer in any manifest and will be deleted"
 STAGED = "has different manifests staged for its next boot"
+HELD = "held"
+"""The property with the held nodes."""
 
 
 @dataclass(frozen=True)
@@ -38,7 +40,7 @@ class Manifests(ResourceInputs):
     talos: str = field(default="", metadata=wire("talos", str))
     settings: str = field(default="", repr=False, metadata=wire("settings", str))
     cluster_exists: bool = field(default=True, metadata=wire("living", bool))
-    held: Sequence[str] = field(default=(), metadata=wire("held", list, optional=True))
+    held: Sequence[str] = field(default=(), metadata=wire(HELD, list, optional=True))
 
     @property
     def names(self) -> frozenset[str]:
@@ -76,7 +78,27 @@ secrets_failures = partial(check_inputs, kinds=Secrets.property_types(), resourc
 def changed(state: Mapping[str, Any], inputs: Mapping[str, Any]) -> dict[str, str]:
     """Return the property paths that differ from the state, each with its kind of change."""
     before, after = ({key: side[key] for key in _COMPARED if key in side} for side in (state, inputs))
-    return changes(before, after) | changed_entries(state, inputs, "manifests")
+    diffs = changes(before, after) | changed_entries(state, inputs, "manifests")
+    if released_control_planes(state, inputs):
+        diffs[HELD] = CHANGED if inputs.get(HELD) else REMOVED
+    return diffs
+
+
+def released_control_planes(state: Mapping[str, Any], inputs: Mapping[str, Any]) -> list[str]:
+    """Return the control planes whose hold ends, and has kept them out of the last sync.
+
+    With its old config, such a node recreates the objects that the sync has deleted, and puts them back into the
+    inventory (ManifestApplyController in Talos v1.13.9).
+    """
+    joining = _control_plane_names(inputs) - _control_plane_names(state)
+    return [name for name in state.get(HELD) or () if name in joining]
+
+
+def _control_plane_names(values: Mapping[str, Any]) -> set[str]:
+    entries = values.get("controlPlanes")
+    if not isinstance(entries, list):
+        return set()
+    return {entry["node"] for entry in entries if isinstance(entry, dict)}
 
 
 def changed_entries(state: Mapping[str, Any], inputs: Mapping[str, Any], key: str) -> dict[str, str]:

@@ -5,9 +5,11 @@ from collections.abc import Awaitable, Sequence
 from typing import Any, TypeVar
 
 import grpc
+from google.protobuf.struct_pb2 import NULL_VALUE, Value
 from pulumi.provider.experimental.server import ProviderServicer
 
 from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.lifecycle.manifests.spec import HELD
 from talos_stacks.lifecycle.provider.log import EngineLog
 from talos_stacks.lifecycle.provider.plugin import Plugin
 from talos_stacks.lifecycle.provider.process import engine_address, serve_plugin
@@ -30,7 +32,9 @@ class Servicer(ProviderServicer):
         return response
 
     async def Diff(self, request: Any, context: Any) -> Any:  # noqa: N802
-        """Compare the inputs with the state."""
+        """Compare the inputs with the state. Its outputs can still name a hold that an earlier update has ended."""
+        if HELD in request.olds.fields:
+            request.olds.fields[HELD].CopyFrom(request.old_inputs.fields.get(HELD) or Value(null_value=NULL_VALUE))
         return await _plain_errors(super().Diff(request, context), context)
 
     async def Create(self, request: Any, context: Any) -> Any:  # noqa: N802

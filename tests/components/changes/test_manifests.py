@@ -48,3 +48,20 @@ async def test_first_sync_warns_only_in_a_running_cluster(monkeypatch):
         await _report(SimpleNamespace(old_inputs=None, new_inputs=inputs, old_outputs=None))
     (warning,) = warnings
     assert "for the first time: changes that Talos never applied are applied now" in warning
+
+
+@pytest.mark.parametrize(
+    ("change", "held", "warns"),
+    [
+        ({"manifests": {}}, ["cp3"], True),
+        ({"settings": "without kube-proxy"}, ["cp3"], True),
+        ({"manifests": {"a": CONFIG_MAP, "b": CONFIG_MAP}}, ["cp3"], False),
+        ({"manifests": {}}, [], False),
+    ],
+)
+async def test_pruning_beside_a_held_control_plane_gets_a_warning(logged, monkeypatch, change, held, warns):
+    warnings = []
+    monkeypatch.setattr("pulumi.log.warn", warnings.append)
+    old = {"talos": "v1.13.9", "settings": "default", "manifests": {"a": CONFIG_MAP}}
+    await _report(SimpleNamespace(old_inputs=old, new_inputs=old | change, old_outputs=old), held)
+    assert [warning.startswith("cp3: a held control plane keeps") for warning in warnings] == [True] * warns

@@ -119,3 +119,33 @@ def test_plugin_exits_when_the_engine_is_killed(tmp_path: Path) -> None:
     engine.kill()
     engine.wait()
     eventually(lambda: not Path(f"/proc/{plugin}").exists(), what="the plugin's exit")
+
+
+def manifest_inputs(*held: str) -> struct_pb2.Struct:
+    control_planes = [{"node": name, "address": "192.0.2.1"} for name in ("cp1", "cp2", "cp3") if name not in held]
+    return struct({"controlPlanes": control_planes, "manifests": {}} | ({"held": list(held)} if held else {}))
+
+
+@pytest.mark.parametrize(
+    ("last_sync", "last_update", "desired", "diffs"),
+    [
+        pytest.param(["cp3"], ["cp3"], [], ["held"], id="hold ends"),
+        pytest.param(["cp3", "w1"], ["cp3", "w1"], ["w1"], ["held"], id="one of two holds ends"),
+        pytest.param(["cp3"], ["cp3"], ["cp3"], [], id="hold continues"),
+        pytest.param([], [], ["cp3"], [], id="hold begins"),
+        pytest.param([], ["cp3"], [], [], id="no sync during the hold"),
+        pytest.param(["w1"], ["w1"], [], [], id="worker"),
+        pytest.param(["cp3"], [], [], [], id="an older release has ended the hold"),
+    ],
+)
+def test_manifests_are_synced_when_the_hold_of_a_control_plane_ends(
+    plugin: Any, last_sync: list[str], last_update: list[str], desired: list[str], diffs: list[str]
+) -> None:
+    request = proto.DiffRequest(
+        id="manifests",
+        urn=URN.replace("Release", "Manifests"),
+        olds=manifest_inputs(*last_sync),
+        old_inputs=manifest_inputs(*last_update),
+        news=manifest_inputs(*desired),
+    )
+    assert list(plugin.Diff(request).diffs) == diffs
