@@ -27,9 +27,10 @@ class EventKind(Enum):
     NOTICE = "note: "
     WARNING = WARNING_PREFIX
     CONSEQUENCE = "stopped: "
+    IMPORT = "importing: "
 
 
-_PREFIXES = (EventKind.NOTICE, EventKind.WARNING, EventKind.CONSEQUENCE)
+_PREFIXES = (EventKind.NOTICE, EventKind.WARNING, EventKind.CONSEQUENCE, EventKind.IMPORT)
 _KEYWORDS = (EventKind.STEP, EventKind.WAIT, EventKind.HEARTBEAT)
 _NODE = re.compile(r"(?P<node>[^\s:]+)(?: \((?P<address>[^\s()]+)\))?: ")
 _AFTER, _SECONDS, _SEEN = " after ", " s", "; last seen: "
@@ -127,6 +128,11 @@ def notice(node: Subject, detail: str) -> str:
 def warning(node: Subject, detail: str) -> str:
     """Report a risk, such as a skipped precaution with its reason. It stays on the screen."""
     return _line(EventKind.WARNING, node, detail)
+
+
+def importing(node: Subject, detail: str) -> str:
+    """Say that a node's first config, or without a node the bootstrap, only enters the Pulumi state."""
+    return _line(EventKind.IMPORT, node, detail)
 
 
 def consequence(detail: str) -> str:

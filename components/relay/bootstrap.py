@@ -6,6 +6,7 @@ cluster without recording it.
 
 import pulumi
 
+from talos_stacks import progress
 from talos_stacks.clients.talos import Client, Code, Credentials, TalosError
 from talos_stacks.health import etcd
 from talos_stacks.health.conditions import Unmet
@@ -25,7 +26,8 @@ async def bootstrap_once(topology: Topology, credentials: Credentials, recovery:
     node, wait_options = topology.bootstrap, WaitOptions(timeout=topology.rollout.timeout, report=pulumi.log.info)
     existence = await etcd.existence(topology.controlplanes, credentials, wait_options=wait_options)
     if existence.where:
-        pulumi.log.info(f"etcd already exists on {existence.where.name}; recording the bootstrap without repeating it")
+        detail = f"etcd already exists on {existence.where.name}; recording the bootstrap without repeating it"
+        pulumi.log.info(progress.importing("", detail))
         return
     if existence.unknown:
         raise combine_errors(existence.unknown)

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 
 import pulumi
 
+from talos_stacks import progress
 from talos_stacks.clients.talos import Credentials, TalosError
 from talos_stacks.deployed.state import DeployedState
 from talos_stacks.health.identity import find_wrong_machines
@@ -96,4 +97,7 @@ class ImportGate:
         del self._pending[node.name]
         facts, desired = NodeFacts(self._topology, node), await self._rollout.registry.configs[node.name].future()
         images = image_differences(facts, running) if self._topology.installs(node) else ()
-        return [*images, *config_differences(facts, running, desired or "")]
+        differences = [*images, *config_differences(facts, running, desired or "")]
+        if not differences:
+            pulumi.log.info(progress.importing(node, "it already runs as the stack describes it"))
+        return differences

@@ -9,6 +9,7 @@ import json
 import os
 import re
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
@@ -19,7 +20,7 @@ from talos_stacks.cli.output.progress.plain import PlainDisplay
 from talos_stacks.cli.output.progress.rows import Progress
 from talos_stacks.cli.output.wrapping import wrap
 from talos_stacks.lifecycle.rollout.steps import RolloutPlan, Step, StepKind
-from talos_stacks.progress import still_waiting
+from talos_stacks.progress import importing, still_waiting
 from talos_stacks.pulumi_state import tokens
 
 EVENTS = Path(__file__).with_name("interrupted.jsonl").read_bytes()
@@ -123,6 +124,35 @@ def test_long_silence_prints_what_each_node_waits_for_and_how_long() -> None:
     for elapsed in (59, 60, 61):
         display.refresh(rows, "", elapsed)
     assert stream.getvalue() == "   1:00  w1  waiting for etcd; last seen: down (59 s)\n"
+
+
+def test_wait_is_not_repeated_after_its_heartbeats_have_stopped(monkeypatch: pytest.MonkeyPatch) -> None:
+    events, stream, now = io.BytesIO(), io.StringIO(), 0
+    monkeypatch.setattr("talos_stacks.cli.output.progress.view.time", SimpleNamespace(monotonic=lambda: now))
+    view = View(events, stream, verbose=False, brief=True)
+    for now in range(0, 150, 30):
+        waiting = ["w1 (10.0.0.1)", "w2 (10.0.0.2)"] if now <= 60 else ["w2 (10.0.0.2)"]
+        position = events.tell()
+        for node in waiting:  # as from the program's hooks, which name no resource
+            event = {"diagnosticEvent": {"severity": "info", "message": still_waiting(node, "etcd", now)}}
+            events.write(f"{json.dumps(event)}\n".encode())
+        events.seek(position)
+        view.refresh()
+    lines = [line.split()[:2] for line in stream.getvalue().splitlines()]
+    assert lines == [["1:00", "w1"], ["1:00", "w2"], ["2:00", "w2"]]
+
+
+def test_steps_that_only_enter_the_state_are_called_imported() -> None:
+    events = [message(importing("cp1", "it runs")), message(importing("", "etcd exists"))]
+    for token, name in (
+        (tokens.CONFIGURATION_APPLY, "cp1"),
+        (tokens.CONFIGURATION_APPLY, "new"),
+        (tokens.BOOTSTRAP, "b"),
+    ):
+        step = {"metadata": {"op": "create", "urn": f"urn:pulumi:t::talos-stacks::{token}::{name}"}}
+        events += [{"resourcePreEvent": step}, {"resOutputsEvent": step}]
+    done = {name: row.done for name, row in observed(*events).rows.items() if row.done}
+    assert done == {"cp1": ["imported"], "new": ["configured"], "cluster": ["etcd imported"]}
 
 
 def test_step_whose_health_gate_fails_is_not_finished() -> None:

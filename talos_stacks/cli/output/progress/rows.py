@@ -3,11 +3,13 @@
 The events are those of ``pulumi up --event-log``. Source: Pulumi v3.274.1, sdk/go/common/apitype/events.go.
 """
 
+import math
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from talos_stacks.cli.output.progress.engine_output import Event, is_consequence, is_from_gate, message_of
+from talos_stacks.health.polling import HEARTBEAT_INTERVAL
 from talos_stacks.lifecycle.rollout.steps import RolloutPlan, StepKind
 from talos_stacks.progress import EventKind, ProgressEvent
 from talos_stacks.pulumi_state import tokens, urn_name, urn_type
@@ -53,6 +55,11 @@ _CLUSTER_STEPS = {
     (tokens.MANIFESTS, "update"): Step("applying the manifests", "manifests applied"),
     **{(tokens.ROTATION, operation): Step("rotating secrets", "secrets rotated") for operation in ("create", "update")},
 }
+_IMPORTS = {
+    _PLANNED_STEPS[StepKind.JOIN].running: "imported",
+    _CLUSTER_STEPS[tokens.BOOTSTRAP, "create"].running: "etcd imported",
+}
+"""The result of a step that has found its work done already."""
 _VERBS = {
     "create": ("creating", "created"),
     "update": ("updating", "updated"),
@@ -60,6 +67,8 @@ _VERBS = {
     "import": ("importing", "imported"),
 }
 _ROW_EVENTS = (EventKind.ACTIVITY, EventKind.STEP, EventKind.WAIT, EventKind.HEARTBEAT)
+_SILENT_WAIT = 1.5 * HEARTBEAT_INTERVAL
+"""Seconds without a heartbeat after which a wait has ended. A wait reports no end, because it can also be canceled."""
 
 
 @dataclass
@@ -78,6 +87,8 @@ class Row:
     """The URN that the latest message came with, or "" if the program has sent it."""
     since: float = 0.0
     """When the activity, or else the step, began."""
+    expires: float = math.inf
+    """When the activity is over, unless a heartbeat arrives first."""
     started: float = 0.0
     """When the step began, not counting its time in the queue."""
     unfinished: str = ""
@@ -109,6 +120,7 @@ class Progress:
         self._only_new_images = set(upgraded).difference(plan.nodes_with(StepKind.CONFIG))
         self._owners: dict[str, Row] = {}  # by the URN of a step
         self._errors: dict[str, str] = {}  # by URN
+        self._imported: set[str] = set()  # the names of rows
 
     @property
     def in_order(self) -> tuple[Row, ...]:
@@ -130,6 +142,13 @@ class Progress:
             elif diagnostic["severity"] == "info":
                 line = " ".join(message_of(diagnostic).split())
                 yield from self._report(ProgressEvent.parse(line), urn, now)
+
+    def clear_ended_waits(self, now: float) -> None:
+        """Forget each wait whose heartbeats have stopped."""
+        for row in self.rows.values():
+            if row.activity and now >= row.expires:
+                row.activity = ""
+                row.since = row.started
 
     def _row(self, name: str) -> Row:
         return self.rows.setdefault(name, Row(name))
@@ -160,6 +179,8 @@ class Progress:
             if has_failed or urn in self._errors:
                 owner.unfinished = _describe_failure(owner, step, self._errors.get(urn, ""))
             elif step.done:
+                if owner.name in self._imported and step.running in _IMPORTS:
+                    step = step._replace(done=_IMPORTS[step.running])
                 owner.done.append(step.done)
                 covered = [*self.rows.values()] if owner.name == CLUSTER else [owner]
                 for row in covered:
@@ -170,6 +191,8 @@ class Progress:
                 row.activity = ""
 
     def _report(self, event: ProgressEvent, urn: str, now: float) -> Iterator[tuple[Row, str, None]]:
+        if event.kind is EventKind.IMPORT:
+            self._imported.add(event.node or CLUSTER)
         is_about_node = bool(event.address) or event.node in self.rows
         if event.kind not in _ROW_EVENTS or not is_about_node:
             return
@@ -181,6 +204,8 @@ class Progress:
             row.started = now
         row.detail = f"last seen: {event.seen}" if event.seen and event.kind is not EventKind.STEP else ""
         row.reporter = urn
+        has_heartbeats = event.kind in (EventKind.WAIT, EventKind.HEARTBEAT)
+        row.expires = now + _SILENT_WAIT if has_heartbeats else math.inf
         if text != row.activity:
             row.activity, row.since = text, now
             yield row, row.wait, None

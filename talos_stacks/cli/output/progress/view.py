@@ -89,6 +89,7 @@ class View:
                         duration = "" if seconds is None else f" ({format_seconds(seconds)})"
                         width = min(max(map(len, self._progress.rows)), _NAME_WIDTH)
                         self._display.observe(f"{row.name:{width}}  {text}{duration}", elapsed)
+            self._progress.clear_ended_waits(elapsed)
             if is_last:
                 self._display.finish(self.rows)
             elif not self._verbose:
