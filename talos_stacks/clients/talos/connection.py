@@ -11,7 +11,7 @@ from grpclib.exceptions import GRPCError
 
 from talos_stacks.clients.talos import address_map, tls
 from talos_stacks.clients.talos.channel import TRANSPORT_ERRORS, BodyReader
-from talos_stacks.clients.talos.errors import Code, RouteLostError, TalosError
+from talos_stacks.clients.talos.errors import Code, RouteLostError, TalosError, describe_os_error
 from talos_stacks.clients.talos.framing import FramingError, MessageSplitter
 from talos_stacks.clients.talos.gen.common_pb2 import Data, Metadata
 from talos_stacks.clients.talos.routed_channel import RoutedChannel
@@ -212,9 +212,8 @@ class Connection:
                 reason = (error.reason or "handshake failed").lower().replace("_", " ")
                 return self.error(Code.UNAUTHENTICATED, f"TLS with {self._endpoint} failed: {reason}")
             case OSError():
-                reason = (error.strerror or str(error) or type(error).__name__).lower()
                 refused = isinstance(error, ConnectionRefusedError)
-                message = f"no connection to {self._endpoint}: {reason}"
+                message = f"no connection to {self._endpoint}: {describe_os_error(error)}"
                 return TalosError(self._node, Code.UNAVAILABLE, message, hint=self._port_forward_hint, refused=refused)
         message = f"{self._endpoint} closed the connection during the call"
         return self.error(Code.UNAVAILABLE, message, hint=self._closed_hint)

@@ -1,7 +1,11 @@
 """Errors of the Talos client, and redaction of secrets in messages from nodes."""
 
 import contextlib
+import errno
+import os
 import re
+import socket
+import ssl
 from collections.abc import Iterator
 
 from grpclib.const import Status
@@ -144,3 +148,10 @@ def _is_encoded(run: str) -> bool:
     if re.fullmatch(r"[0-9a-f]+", run):
         return False
     return any(c.isdigit() for c in run) and any(c.isupper() for c in run) and any(c.islower() for c in run)
+
+
+def describe_os_error(error: OSError) -> str:
+    """Name the cause of a failed connection. asyncio's own text has only the address, whatever the errno."""
+    if error.errno in errno.errorcode and not isinstance(error, (socket.gaierror, ssl.SSLError)):
+        return os.strerror(error.errno).lower()
+    return (error.strerror or str(error) or type(error).__name__).lower()

@@ -15,7 +15,14 @@ from grpclib.exceptions import GRPCError
 
 from talos_stacks.clients.talos import address_map, tls
 from talos_stacks.clients.talos.channel import TRANSPORT_ERRORS, Channel
-from talos_stacks.clients.talos.errors import NO_ENDPOINT, Code, EndpointError, ProxiedError, TalosError
+from talos_stacks.clients.talos.errors import (
+    NO_ENDPOINT,
+    Code,
+    EndpointError,
+    ProxiedError,
+    TalosError,
+    describe_os_error,
+)
 from talos_stacks.clients.talos.gen.machine_grpc import MachineServiceStub
 
 _HEAD_START = 0.5
@@ -197,5 +204,5 @@ def _describe(error: Exception | None) -> str:
         case ConnectionRefusedError():
             return "connection refused"
         case OSError() if error.strerror:
-            return error.strerror.lower()
+            return describe_os_error(error)
     return "it closed the connection"

@@ -111,6 +111,7 @@ async def test_direct_route_and_refused_connection_involve_no_control_plane(host
         assert await client.hostname() == "w1" and client.certificate
     error = await host.failure("off")
     assert error.refused and error.message.startswith("no connection to")
+    assert error.message.endswith(": connection refused")
     assert not [call for call in host.lab.events("call")[since:] if "relayed" in call]
 
 
