@@ -4,10 +4,11 @@ Talos accepts ingress by default. A rule then closes its ports to all sources ou
 the node's own connections. If the default action is block, a rule opens its ports, and replies are always accepted.
 """
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import lru_cache
 from ipaddress import IPv4Address, IPv6Address, ip_network
+from typing import Any
 
 from talos_stacks.machinery import Configuration
 from talos_stacks.machinery.documents import Document
@@ -17,6 +18,8 @@ DEFAULT_ACTION_KIND = "NetworkDefaultActionConfig"
 RULE_KIND = "NetworkRuleConfig"
 Span = tuple[int, int, int]
 """A network as IP version, first address and last address, for fast comparison."""
+Ingress = Sequence[Mapping[str, Any]]
+"""The entries of a rule's ``ingress``."""
 
 
 @dataclass(frozen=True)
@@ -85,6 +88,23 @@ def with_sources(
     return replace(current, documents=tuple(extend(doc) if doc.kind == RULE_KIND else doc for doc in current.documents))
 
 
+def is_between(applied: Ingress, running: Ingress, desired: Ingress) -> bool:
+    """Return whether a rule's ingress is a step from the applied to the desired one, as ``with_sources`` makes them."""
+    if any(entry in desired and entry not in running for entry in applied):
+        return False
+    known = [*applied, *desired]
+    either = NetworkRule("", "", (), _spans(known))
+    for entry in running:
+        if entry in known:
+            continue
+        if entry.keys() != {"subnet"}:
+            return False
+        _, first, last = span = network_span(entry["subnet"])
+        if first != last or not either.allows(span):
+            return False
+    return True
+
+
 @lru_cache(maxsize=4096)
 def network_span(text: str) -> Span:
     """Return the span of a network in CIDR notation."""
@@ -105,9 +125,12 @@ def _read_rules(*rules: Document, blocks: bool) -> RuleSet:
 def _rule(document: Document) -> NetworkRule:
     selector, entries = document.values.get("portSelector") or {}, document.values.get("ingress", ())
     ports = tuple(_ports(port) for port in selector.get("ports", ()))
+    return NetworkRule(document.title, selector.get("protocol", ""), ports, _spans(entries))
+
+
+def _spans(entries: Ingress) -> tuple[tuple[Span, Span | None], ...]:
     subnets = ((entry["subnet"], entry.get("except")) for entry in entries if entry.get("subnet"))
-    spans = tuple((network_span(subnet), network_span(excluded) if excluded else None) for subnet, excluded in subnets)
-    return NetworkRule(document.title, selector.get("protocol", ""), ports, spans)
+    return tuple((network_span(subnet), network_span(excluded) if excluded else None) for subnet, excluded in subnets)
 
 
 def _ports(port: int | str) -> range:

@@ -4,6 +4,7 @@ import os
 
 from talos_stacks.internal_variables import REVERT_EDITS
 from talos_stacks.machineconfig.diff import Change, compare
+from talos_stacks.machineconfig.firewall import RULE_KIND, is_between
 from talos_stacks.machineconfig.immutable_fields import parse_pair
 from talos_stacks.machineconfig.paths import Documents, format_config_path
 from talos_stacks.machineconfig.redaction import without_indexes
@@ -20,7 +21,8 @@ def is_revert_requested(name: str) -> bool:
 def manual_edits(applied: Documents, running: Documents, desired: Documents) -> list[Change]:
     """Return the changes from the applied to the running config, except those that the desired config also makes."""
     planned = [_without_position(change) for change in compare(applied, desired)]
-    return [change for change in compare(applied, running) if _without_position(change) not in planned]
+    edits = [change for change in compare(applied, running) if _without_position(change) not in planned]
+    return [edit for edit in edits if not _is_own_admission(edit, applied, running, desired)]
 
 
 def edited_paths(applied: str, running: str, desired: str) -> list[str]:
@@ -32,6 +34,14 @@ def edited_paths(applied: str, running: str, desired: str) -> list[str]:
         return []
     edits = (edit for edit in manual_edits(*actual, planned[1]) if edit.path[:2] != _INSTALL)
     return sorted({format_config_path(edit.document, edit.path[:_PATH_DEPTH]) for edit in edits})
+
+
+def _is_own_admission(change: Change, *configs: Documents) -> bool:
+    """While nodes move or join, an update lets both their old and their new addresses through the firewall."""
+    if not change.document.startswith(f"{RULE_KIND}/") or change.path[:1] != ("ingress",):
+        return False
+    applied, running, desired = (config.get(change.document, {}).get("ingress", ()) for config in configs)
+    return is_between(applied, running, desired)
 
 
 def _without_position(change: Change) -> Change:
