@@ -1,7 +1,6 @@
 """Report what a change of the bootstrap manifests will do in Kubernetes."""
 
 from collections.abc import Iterator, Mapping, Sequence
-from functools import partial
 from typing import Any
 
 import pulumi
@@ -22,8 +21,12 @@ _ORPHANED = "Talos before 1.13 kept no inventory, so this stays in Kubernetes"
 
 def manifest_hooks(held_control_planes: Sequence[str] = ()) -> pulumi.ResourceHookBinding:
     """Return the hook that reports a change of the Manifests resource. It also runs in a preview, and never fails."""
+
+    async def report(args: pulumi.ResourceHookArgs) -> None:
+        await _report(args, held_control_planes)
+
     options = pulumi.ResourceHookOptions(on_dry_run=True, ignore_errors=True)
-    hook = pulumi.ResourceHook("report manifest changes", partial(_report, held=held_control_planes), options)
+    hook = pulumi.ResourceHook("report manifest changes", report, options)
     return pulumi.ResourceHookBinding(before_create=[hook], before_update=[hook])
 
 
