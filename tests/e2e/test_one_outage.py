@@ -47,6 +47,25 @@ def test_upgrades_and_config_take_one_reboot_and_a_held_node_catches_up(rehearsa
     assert rehearsal.cli("preview", "--refresh").endswith("no changes in lab\n")
 
 
+def test_partial_update_runs_what_it_has_shown_and_leaves_the_rest(rehearsal: Rehearsal) -> None:
+    names = ["lab-controlplane-01", "lab-worker-01", "lab-worker-02"]
+    rehearsal.topology["nodes"] = [rehearsal.node(name) for name in names]
+    rehearsal.save()
+    rehearsal.start()
+    assert [entry["node"] for entry in rehearsal.plan()] == names
+    rehearsal.up()
+    rehearsal.topology["versions"]["talos"] = "v1.13.10"
+    rehearsal.save()
+    rehearsal.patch("all/70-test.yaml", ENVIRONMENT)
+    since = len(rehearsal.journal())
+    output = rehearsal.cli("up", "--yes", f"-t**:Release::{HEALTHY}", f"-t**:ConfigurationApply::{HEALTHY}")
+    assert f"Drained twice and rebooted twice: {HEALTHY}\n" in output
+    assert rehearsal.machines_with("reboot", since) == [HEALTHY, HEALTHY]
+    assert History(rehearsal.journal(), since).drains == 2
+    history = update(rehearsal)
+    assert (history.drains, history.reboots) == (2, 2)
+
+
 def test_resize_and_both_upgrades_take_one_drain_and_spare_a_held_vm(tmp_path) -> None:
     with Rehearsal(tmp_path, "homelab").deployed() as lab:
         nodes = lab.topology["nodes"]
