@@ -20,11 +20,6 @@ class RotationState:
     generated: Mapping[str, Any] = field(repr=False)
     applied: Mapping[str, Any] = field(repr=False)
 
-    @property
-    def in_progress(self) -> tuple[str, ...]:
-        """The kinds of secret whose newest value has not reached all nodes."""
-        return tuple(kind for kind in KINDS if self.generated.get(kind, 0) > self.applied.get(kind, 0))
-
     def bundle(self, original: Bundle) -> Bundle:
         """Return the machine secrets with the newest CAs and bootstrap token."""
         if not self.generated:
@@ -42,7 +37,7 @@ class RotationState:
     @property
     def candidate_credentials(self) -> tuple[Credentials, ...]:
         """During a Talos CA rotation, credentials signed by the old and by the new CA. Each node accepts one."""
-        if "talos" not in self.in_progress:
+        if "talos" not in unfinished_rotations(self.generated, self.applied):
             return ()
         pairs = self._pairs("talos")
         cas = pairs[self.applied.get("talos", 0)], pairs[-1]
@@ -50,6 +45,11 @@ class RotationState:
 
     def _pairs(self, kind: str) -> list[KeyPair]:
         return [KeyPair(**pair) for pair in self.generated[f"{kind}Pairs"]]
+
+
+def unfinished_rotations(started: Mapping[str, int], completed: Mapping[str, int]) -> tuple[str, ...]:
+    """Return the kinds of secret whose newest value has not reached all nodes."""
+    return tuple(kind for kind in KINDS if started.get(kind, 0) > completed.get(kind, 0))
 
 
 def _credentials(trusted: list[KeyPair], client: KeyPair) -> Credentials:

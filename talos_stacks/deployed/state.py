@@ -7,6 +7,7 @@ from functools import cached_property
 from typing import Any
 
 from talos_stacks.clients.talos import Credentials
+from talos_stacks.deployed.rotation_state import unfinished_rotations
 from talos_stacks.deployed.secrets import DeployedSecrets
 from talos_stacks.lifecycle.address_move.spec import Move, find_moves
 from talos_stacks.lifecycle.kubeadm_removal.spec import BACK
@@ -206,9 +207,7 @@ class DeployedState(DeployedCluster):
     @property
     def rotating(self) -> tuple[str, ...]:
         """The rotations that have not reached all nodes: `talos`, `kubernetes` or `token`."""
-        return tuple(
-            kind for kind in KINDS if self.started_rotations.get(kind, 0) > self.completed_rotations.get(kind, 0)
-        )
+        return unfinished_rotations(self.started_rotations, self.completed_rotations)
 
     @cached_property
     def configurations(self) -> Mapping[str, str]:

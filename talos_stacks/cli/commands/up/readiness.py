@@ -11,13 +11,11 @@ from talos_stacks.cli.deployed import backend
 from talos_stacks.cli.deployed.cluster_context import ClusterContext, load_topology, run_async
 from talos_stacks.cli.deployed.history import History
 from talos_stacks.cli.project.stackfile import StackFile
-from talos_stacks.health.polling import WaitOptions
+from talos_stacks.health.probes import QUICK_PROBE
 from talos_stacks.health.workload.probe import WorkloadProbe
 from talos_stacks.health.workload.spec import is_skipped
 from talos_stacks.lifecycle.node.kubernetes_node import ready_api
 from talos_stacks.lifecycle.node.task_inputs import health_checks_of
-
-_QUICK_PROBE = WaitOptions(timeout=10)
 
 
 @dataclass(frozen=True)
@@ -62,7 +60,7 @@ async def _find_problems(context: ClusterContext, desired: DesiredState) -> tupl
     checks = health_checks_of(context.topology).checks
     if problems or not checks or is_skipped():
         return problems
-    async with _QUICK_PROBE.client_pool(context.credentials) as client_pool:
-        api = await ready_api(client_pool, context.members, context.members[0], _QUICK_PROBE)
+    async with QUICK_PROBE.client_pool(context.credentials) as client_pool:
+        api = await ready_api(client_pool, context.members, context.members[0], QUICK_PROBE)
         unmet = await WorkloadProbe(checks, needs_proof=False).poll(api)
     return (f"a health check fails: expected {unmet.waiting_for}, but {unmet.seen}",) if unmet else ()
