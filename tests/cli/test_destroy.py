@@ -38,7 +38,6 @@ def destroying(run, checkout, monkeypatch):
         cluster = {"urn": f"urn:pulumi:lab::talos-stacks::{tokens.CLUSTER}::copy", "type": tokens.CLUSTER}
         states = [[cluster, *resources], [cluster, *(later or resources)]]
         monkeypatch.setattr(destroy.backend, "decrypted_resources", Mock(side_effect=states))
-        monkeypatch.setattr(destroy.state, "protected_urns", lambda _: [])
         monkeypatch.setattr(destroy.pulumi, "run", pulumi := Mock())
         code, _, err = run("destroy", "--stack", "lab", "--yes")
         return code, " ".join(err.split()), pulumi.call_args_list

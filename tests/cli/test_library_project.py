@@ -2,11 +2,12 @@
 
 from types import SimpleNamespace
 
-from talos_stacks.cli.deployed import backend, state
+from talos_stacks.cli.deployed import state
 from talos_stacks.cli.project import projectfile
 from talos_stacks.machinery import client_certificate, generate_secrets
 from talos_stacks.project import is_project
 from talos_stacks.pulumi_cli.stack import project_name
+from talos_stacks.pulumi_state import StateIndex
 from tests.cli.states import exported, secret
 
 STACK = SimpleNamespace(name="lab")
@@ -34,12 +35,11 @@ def test_state_is_read_from_cluster_component_only():
     assert (result.bundle.cluster_id, result.admin_kubeconfig) == (bundle.cluster_id, "of this cluster")
 
 
-def test_destroy_keeps_protection_of_user_resources(monkeypatch):
+def test_destroy_keeps_protection_of_user_resources():
     foundation = "talos-stacks:scaleway:Foundation$scaleway"
     ours = [resource(types, protect=True) for types in (f"{CLUSTER}${SECRETS}", f"{foundation}:network/vpc:Vpc")]
     kept = [resource(types, protect=True) for types in ("example:index:Database", f"{foundation}:object/bucket:Bucket")]
-    monkeypatch.setattr(backend, "resources", lambda _: [*ours, *kept])
-    assert state.protected_urns(STACK) == [entry["urn"] for entry in ours]
+    assert state.protected_urns(StateIndex([*ours, *kept])) == [entry["urn"] for entry in ours]
 
 
 def test_declaring_the_plugin_marks_a_project(tmp_path):

@@ -64,7 +64,8 @@ def run(options: argparse.Namespace) -> int:
     topology = load_topology(stack) if stack.has_cluster else None
     if topology and topology.kubeadm:
         raise CliError(_SHARED_ETCD.format(evidence="the stack file has `kubeadm`"))
-    resources = StateIndex(backend.decrypted_resources(stack))
+    exported = backend.decrypted_resources(stack)
+    resources = StateIndex(exported)
     deployed = DeployedState.of(resources.cluster)
     if topology:
         deployed = deployed.with_import_of(topology)
@@ -72,15 +73,15 @@ def run(options: argparse.Namespace) -> int:
     effects = list(_describe_effects(stack, resources, deployed))
     if topology and resources.machines:
         _require_deletable(stack)
-        effects += describe_leftovers(stack, topology)
+        effects += describe_leftovers(stack, exported)
     elif topology and topology.platform.kind == "bare-metal":
-        _require_direct_routes(stack, topology, deployed)
+        _require_direct_routes(stack, topology, deployed, exported)
     if deployed.has_imported_secrets:  # Two stacks can then manage the same machines.
         effects += [f"{WARNING_PREFIX}{finding}" for finding in conflicts_with_other_stacks(stack)]
     confirm(options, "\n".join(effects), stack.name)
     if tuple(StateIndex(backend.decrypted_resources(stack))) != tuple(resources):
         raise CliError(f"nothing was destroyed, because the state of {stack.name} has changed; run this command again")
-    if protected := state.protected_urns(stack):
+    if protected := state.protected_urns(resources):
         pulumi.run(stack, "state", "unprotect", "--yes", *protected)
     arguments = (
         "destroy",
@@ -127,12 +128,14 @@ def _expected_machines(resources: StateIndex, deployed: DeployedState) -> Roster
     return recorded_roster(deployed, cluster) | Roster(identities)
 
 
-def _require_direct_routes(stack: StackFile, topology: Topology, deployed: DeployedState) -> None:
+def _require_direct_routes(
+    stack: StackFile, topology: Topology, deployed: DeployedState, exported: backend.Resources
+) -> None:
     """Raise CliError if resetting the endpoints could leave other machines running, with no secrets to manage them."""
 
     def credentials() -> list[Credentials]:
         with contextlib.suppress(CliError):
-            return [state.read(stack).credentials]
+            return [state.from_resources(stack, exported, {}).credentials]
         return []
 
     entries = (*topology.nodes, *topology.retiring)

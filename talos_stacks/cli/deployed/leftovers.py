@@ -5,12 +5,12 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from typing import Any
 
-from talos_stacks.cli.deployed import state
+from talos_stacks.cli.deployed import backend, state
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.clients.talos import CredentialsError, kubernetes
+from talos_stacks.deployed.state import DeployedState
 from talos_stacks.ports import KUBERNETES_API_PORT
-from talos_stacks.topology import Topology
 
 Objects = Sequence[Mapping[str, Any]]
 _CLOUD_FINALIZER = "service.kubernetes.io/load-balancer-cleanup"
@@ -21,23 +21,25 @@ _ADVICE = (
 )
 
 
-def describe_leftovers(stack: StackFile, topology: Topology) -> list[str]:
+def describe_leftovers(stack: StackFile, resources: backend.Resources) -> list[str]:
     """Return the lines that warn about load balancers and volumes. A broken cluster can still be destroyed."""
     leftovers = None
     with suppress(CliError, CredentialsError):
-        leftovers = asyncio.run(_query(topology, state.read(stack).admin_kubeconfig))
+        leftovers = asyncio.run(_query(state.from_resources(stack, resources, {})))
     if leftovers is None:
         return ["Kubernetes could not be queried; any load balancers and volumes that it created will stay", _ADVICE]
     return ["these will stay, unless they are stored on the nodes:", *leftovers, _ADVICE] if leftovers else []
 
 
-async def _query(topology: Topology, kubeconfig: str) -> list[str] | None:
+async def _query(deployed: DeployedState) -> list[str] | None:
     """Return the leftovers according to the first control plane that responds, or None if none does."""
-    context = kubernetes.Identity.of(kubeconfig).context()
-    for node in topology.controlplanes:
+    context = kubernetes.Identity.of(deployed.admin_kubeconfig).context()
+    for name, address in deployed.locations.items():
+        if deployed.role_of(name) != "controlplane":
+            continue
         with suppress(kubernetes.KubernetesProbeError):
             services, volumes = [
-                await kubernetes.get(str(node.address), context, f"/api/v1/{kind}", port=KUBERNETES_API_PORT, timeout=3)
+                await kubernetes.get(address, context, f"/api/v1/{kind}", port=KUBERNETES_API_PORT, timeout=3)
                 for kind in ("services", "persistentvolumes")
             ]
             return [*_load_balancers(services["items"]), *_volumes(volumes["items"])]

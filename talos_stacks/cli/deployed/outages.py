@@ -97,11 +97,12 @@ def loss_lines(
     kubeadm = topology.migration.kubeadm.nodes if topology.migration else ()
     known: list[Node | KubeadmNode] = [*topology.nodes, *topology.retiring, *kubeadm]
     machines = {node.name: NodeRef.of(node) for node in known if node.name in drained}
+    for name, address in (context.state.locations if context.state else {}).items():
+        if name in drained and name not in context.arrived:
+            machines[name] = NodeRef(name, address)
     moving = old_addresses or {}
-    servers = [
-        *(NodeRef(node.name, moving[node.name]) for node in context.members if node.name in moving),
-        *context.members,
-    ]
+    # After an interrupted move, a control plane may have its new address already.
+    servers = [*context.members, *(NodeRef.of(node) for node in topology.controlplanes if node.name in moving)]
     with routes_during_moves(topology, moving):
         lines = run_async(lambda: describe_losses([*machines.values()], erased, servers, context.credentials))
     return [f"{WARNING_PREFIX}{lines[0]}", *lines[1:]] if lines else []

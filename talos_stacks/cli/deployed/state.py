@@ -64,11 +64,11 @@ def completed_rotations(stack: StackFile) -> dict[str, int]:
     return {kind: int(completed.get(kind, 0)) for kind in KINDS}
 
 
-def protected_urns(stack: StackFile) -> list[str]:
-    """Return the URNs that ``destroy`` may unprotect: the cluster's and the foundation network's. Raises CliError."""
+def protected_urns(resources: StateIndex) -> list[str]:
+    """Return the URNs that ``destroy`` may unprotect: the cluster's and the foundation network's."""
     return [
         item.urn
-        for item in StateIndex(backend.resources(stack))
+        for item in resources
         if item.is_protected and not item.is_superseded
         if item.is_within(tokens.CLUSTER)
         or (item.is_within(tokens.FOUNDATION) and item.type.startswith(tokens.SCALEWAY_NETWORK_PREFIX))
