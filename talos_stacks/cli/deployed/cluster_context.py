@@ -147,11 +147,11 @@ def _expected_machines(stack: StackFile, topology: Topology, deployed: DeployedS
     recorded = recorded_roster(deployed, topology.name) if deployed else Roster()
     if all(node.name in recorded.identities for node in (*topology.nodes, *topology.retiring)):
         return recorded
-    return recorded | _desired_machines(stack, topology).without(recorded.identities)
+    return recorded | desired_machines(stack, topology).without(recorded.identities)
 
 
-def _desired_machines(stack: StackFile, topology: Topology) -> Roster:
-    """An error in a patch does not matter here, so it must not block a repair."""
+def desired_machines(stack: StackFile, topology: Topology) -> Roster:
+    """Return the identities that the files describe. An error in a patch must not block a repair, and is ignored."""
     plan, _ = unchecked_plan(topology, stack.patches)
     return desired_roster(plan)
 
@@ -200,7 +200,7 @@ def _other_cluster_name(context: ClusterContext, deployed: DeployedState) -> str
     recorded = _cluster_names(context.credentials.roster.only(deployed.nodes))
     if not recorded or context.topology.name in recorded:
         return ""
-    if recorded & _cluster_names(_desired_machines(context.stack, context.topology)):
+    if recorded & _cluster_names(desired_machines(context.stack, context.topology)):
         return ""
     return min(recorded)
 

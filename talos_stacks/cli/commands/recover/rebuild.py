@@ -8,7 +8,7 @@ from talos_stacks.cli.commands.up.planning import UpdateRequest, plan_update
 from talos_stacks.cli.commands.up.preparation import ask, ask_for_passphrase, open_stack
 from talos_stacks.cli.commands.up.stack_update import apply_update
 from talos_stacks.cli.deployed import backend, state
-from talos_stacks.cli.deployed.cluster_context import load_topology
+from talos_stacks.cli.deployed.cluster_context import desired_machines, load_topology
 from talos_stacks.cli.deployed.labs import resume_command
 from talos_stacks.cli.deployed.pulumi import as_cli_error
 from talos_stacks.cli.deployed.running_configs import read_talosconfig
@@ -18,6 +18,7 @@ from talos_stacks.cli.output.terminal import print_result
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.findings import join_names, plural
+from talos_stacks.machine_identity import Roster
 from talos_stacks.machinery import Bundle
 from talos_stacks.machinery.secrets import write_secrets_yaml
 from talos_stacks.migration.lost_state import RECOVERED_SECRETS_KEY, check_rebuildable
@@ -41,7 +42,7 @@ def rebuild(target: PulumiStack, options: argparse.Namespace) -> int:
         raise CliError(f"{stack.path.name} has a foundation, which cannot be imported; see {MANUAL}#virtual-machines")
     _confirm(stack, target, topology, yes=options.yes)
     with as_cli_error():
-        bundle = _read_through_gateway(target, topology, credentials)
+        bundle = _read_through_gateway(target, topology, desired_machines(stack, topology).for_updates(), credentials)
         _prepare_state(stack, target, deployment, bundle, force=options.force)
     if left := stack.format_findings(check_rebuildable(topology)):
         raise CliError(
@@ -84,13 +85,13 @@ def _confirm(stack: StackFile, target: PulumiStack, topology: Topology, *, yes: 
     ask_for_passphrase(stack, target)
 
 
-def _read_through_gateway(target: PulumiStack, topology: Topology, credentials: Credentials) -> Bundle:
+def _read_through_gateway(target: PulumiStack, topology: Topology, roster: Roster, credentials: Credentials) -> Bundle:
     """Return the secrets. The stack is created early only if its config has the key that opens the gateway."""
     if topology.platform.port_forward_mode != "during-up":
-        return read_secrets(topology, credentials)
+        return read_secrets(topology, roster, credentials)
     recover.create_if_missing(target)
     with port_forwards.open_ports(target):
-        return read_secrets(topology, credentials)
+        return read_secrets(topology, roster, credentials)
 
 
 def _prepare_state(

@@ -5,10 +5,12 @@ from collections.abc import Iterator, Sequence
 from talos_stacks.cli.deployed.cluster_context import run_async
 from talos_stacks.cli.deployed.running_configs import RunningConfig, fetch_configs
 from talos_stacks.cli.errors import CliError
-from talos_stacks.clients.talos import Credentials
+from talos_stacks.clients.talos import Credentials, decode
+from talos_stacks.clients.talos.errors import WrongMachineError
 from talos_stacks.health import etcd
 from talos_stacks.health.polling import label
 from talos_stacks.health.probes import COMMAND_PROBE
+from talos_stacks.machine_identity import Roster
 from talos_stacks.machinery import Bundle, parse_configuration
 from talos_stacks.migration.talos import Machine
 from talos_stacks.migration.talos.secrets import secrets_of
@@ -17,20 +19,25 @@ from talos_stacks.topology import Topology
 MANUAL = "docs/how-to/lost-state.md"
 
 
-def read_secrets(topology: Topology, credentials: Credentials) -> Bundle:
+def read_secrets(topology: Topology, roster: Roster, credentials: Credentials) -> Bundle:
     """Return the cluster's secrets. Raises CliError if an import would configure a node or bootstrap etcd."""
     configs = fetch_configs((*topology.controlplanes, *topology.workers, *topology.retiring), credentials)
     if problems := list(_node_problems(configs)):
         raise CliError("\n".join(["the state was not rebuilt", *problems]))
     node, configuration = configs[0].node, parse_configuration(configs[0].text)
-    if configuration.cluster_name != topology.name:
-        raise CliError(
-            f"{label(node)} belongs to the cluster {configuration.cluster_name}, not to {topology.name}; use the stack"
-            " file of the last update"
-        )
+    if problems := list(_wrong_machines(configs, roster)):
+        raise CliError("\n".join(["the state was not rebuilt", *problems, "use the stack file of the last update"]))
     if not run_async(lambda: etcd.existence(topology.controlplanes, credentials, wait_options=COMMAND_PROBE)).exists:
         raise CliError("no control plane has etcd; first run `talos-stacks etcd restore SNAPSHOT --talosconfig FILE`")
     return secrets_of(Machine(label(node), configuration)).bundle
+
+
+def _wrong_machines(configs: Sequence[RunningConfig], roster: Roster) -> Iterator[str]:
+    for config in configs:
+        if config.error:
+            continue
+        if reasons := roster.contradictions(config.node.name, decode.machine_identity(config.text)):
+            yield str(WrongMachineError(label(config.node), reasons))
 
 
 def _node_problems(configs: Sequence[RunningConfig]) -> Iterator[str]:
