@@ -13,6 +13,7 @@ from talos_stacks.pulumi_state import tokens
 from tests.checkout import ROOT
 
 DOWN = kubernetes.KubernetesProbeError("no connection")
+DEPLOYED = {"w": "192.0.2.9", "a": "192.0.2.1", "b": "192.0.2.2", "c": "192.0.2.3"}
 SERVICES = [
     {"metadata": {"namespace": "shop", "name": "web", "finalizers": ["service.kubernetes.io/load-balancer-cleanup"]}},
     {"metadata": {"namespace": "shop", "name": "announced-by-a-node"}, "spec": {"type": "LoadBalancer"}},
@@ -27,8 +28,9 @@ def confirmation(monkeypatch, capsys):
         monkeypatch.setattr(destroy, "selected_stack", lambda _: stackfile.read(stack, ROOT))
         vm = {"urn": f"::::{tokens.CLUSTER}${tokens.PROXMOX_NODE}${tokens.PROXMOX_VM}::cp-1", "type": tokens.PROXMOX_VM}
         monkeypatch.setattr(destroy.backend, "decrypted_resources", lambda _: [vm])
-        for name in ("_require_deletable", "state.read"):
-            monkeypatch.setattr(f"talos_stacks.cli.commands.destroy.{name}", Mock())
+        monkeypatch.setattr(destroy, "_require_deletable", Mock())
+        deployed = Mock(locations=DEPLOYED, role_of=lambda name: "worker" if name == "w" else "controlplane")
+        monkeypatch.setattr(destroy.state, "from_resources", lambda *_: deployed)
         monkeypatch.setattr(kubernetes, "Identity", Mock())
         monkeypatch.setattr(kubernetes, "get", AsyncMock(side_effect=responses))
         with pytest.raises(CliError, match="nothing was done"):
@@ -48,6 +50,11 @@ def test_cloud_load_balancers_and_csi_volumes_are_listed(confirmation, stack):
 
 def test_any_control_plane_can_report_that_nothing_stays(confirmation):
     assert len(confirmation("staging", DOWN, {"items": []}, {"items": []})) == 1
+
+
+def test_control_planes_are_queried_at_their_deployed_addresses(confirmation):
+    confirmation("staging", DOWN, DOWN, DOWN)
+    assert [call.args[0] for call in kubernetes.get.call_args_list] == ["192.0.2.1", "192.0.2.2", "192.0.2.3"]
 
 
 def test_unreachable_cluster_gets_a_general_warning(confirmation):

@@ -134,3 +134,22 @@ def test_dead_first_control_plane_can_be_held_and_still_counts_for_quorum(rehear
         lab.save()
         assert "before another joins" in lab.up(fails=True)
         assert lab.machines()["new"]["stage"] == "maintenance"
+
+
+@pytest.mark.exhaustive
+def test_manifests_are_synced_once_when_the_hold_of_a_control_plane_ends(rehearsal: Rehearsal) -> None:
+    del rehearsal.topology["nodes"][3:]
+    manifest = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "old", "namespace": "default"}}
+    inline = {"name": "old", "contents": json.dumps(manifest)}
+    rehearsal.patch("controlplane/70-test.yaml", json.dumps({"cluster": {"inlineManifests": [inline]}}))
+    rehearsal.save()
+    with rehearsal.deployed() as lab:
+        held = lab.topology["nodes"][2]
+        held["hold"] = True
+        (lab.project / "patches/controlplane/70-test.yaml").unlink()
+        lab.save()
+        assert f"{held['name']}: a held control plane keeps its old manifests" in lab.up()
+        del held["hold"]
+        lab.save()
+        assert f"{held['name']} is no longer held" in lab.up()
+        assert lab.steps() == {}

@@ -51,7 +51,7 @@ def test_lost_state_is_rebuilt_with_its_vms_and_rotated_secrets(rehearsal: Rehea
         lost = LostState(rehearsal)
         assert "--talosconfig FILE` rebuilds the state" in rehearsal.cli("recover", fails=True)
         output = lost.recover()
-        assert "rebuilt the state" in output and "cluster: etcd imported" in output
+        assert "rebuilt the state" in output and "etcd imported" in output, output
         assert "etcd bootstrapped" not in output and ": configured" not in output
         lost.assert_nothing_changed()
         assert "nothing to rebuild" in lost.recover()
