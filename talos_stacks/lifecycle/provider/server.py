@@ -5,7 +5,6 @@ from collections.abc import Awaitable, Sequence
 from typing import Any, TypeVar
 
 import grpc
-from google.protobuf.struct_pb2 import NULL_VALUE, Value
 from pulumi.provider.experimental.server import ProviderServicer
 
 from talos_stacks.lifecycle.errors import OperationError
@@ -33,8 +32,11 @@ class Servicer(ProviderServicer):
 
     async def Diff(self, request: Any, context: Any) -> Any:  # noqa: N802
         """Compare the inputs with the state. Its outputs can still name a hold that an earlier update has ended."""
-        if HELD in request.olds.fields:
-            request.olds.fields[HELD].CopyFrom(request.old_inputs.fields.get(HELD) or Value(null_value=NULL_VALUE))
+        state, last_inputs = request.olds.fields, request.old_inputs.fields
+        if HELD in state and HELD in last_inputs:
+            state[HELD].CopyFrom(last_inputs[HELD])
+        elif HELD in state:
+            del state[HELD]
         return await _plain_errors(super().Diff(request, context), context)
 
     async def Create(self, request: Any, context: Any) -> Any:  # noqa: N802
