@@ -108,7 +108,10 @@ def sections(preview: Preview) -> Iterator[tuple[str, Sequence[str | ValueChange
         ("Talos API access", preview.talos_access),
         ("Nodes that leave", _erased_rows(preview.leaving)),
         (f"Edited on the nodes, and left alone by `up`: {_DRIFT_HINT}", preview.edits(overwritten=False)),
-        ("Unreachable, so a change of the other nodes waits for these", [*preview.unreachable, *choices]),
+        (
+            "Unreachable: a control plane stops the changes of all other nodes, and a worker those of other workers",
+            [*preview.unreachable, *choices],
+        ),
     )
     yield from ((title, rows) for title, rows in candidates if rows)
 
