@@ -8,8 +8,10 @@ from talos_stacks.lifecycle.node.spec import NodeRef, Outage
 from talos_stacks.lifecycle.node.task_inputs import outage_fields
 from talos_stacks.lifecycle.rollout.operation import NodeOperation
 from talos_stacks.lifecycle.rollout.steps import StepKind
+from talos_stacks.machineconfig.diff import parse_documents
 from talos_stacks.machineconfig.impact import Impact, effects_of_texts
 from talos_stacks.machineconfig.manual_edits import is_revert_requested
+from talos_stacks.machineconfig.network_changes import can_break_connections
 from talos_stacks.topology import Node
 
 from ..changes.config_impact import config_in
@@ -106,7 +108,7 @@ class ConfigHooks(NodeHooks):
         await self._probe.wait_until_installed(operation.node)
 
     async def _hand_off_vip(self, node: Node, config: str) -> None:
-        """Move the VIP to another control plane if this config can restart the node's API server."""
+        """Move the VIP to another control plane if this config can restart the API server, or cut etcd off."""
         applied = self._state.nodes.get(node.name)
         peers = [
             peer for peer in self._topology.controlplanes if peer.name != node.name and peer.name in self._state.nodes
@@ -115,6 +117,7 @@ class ConfigHooks(NodeHooks):
             return
         effects = effects_of_texts(applied.text, config, self._topology.talos_of(node).minor)
         restarts = any(effect.impact in (Impact.SERVICE, Impact.IDENTITY) for effect in effects)
-        if restarts or is_revert_requested(node.name):
+        cuts_off = can_break_connections(parse_documents(applied.text), parse_documents(config))
+        if restarts or cuts_off or is_revert_requested(node.name):
             async with self._wait_options.client_pool(await self._credentials()) as client_pool:
                 await vip.hand_off(client_pool, node, self._wait_options, peers)

@@ -83,7 +83,7 @@ class ImportGate:
         return credentials
 
     async def _differences(self, node: Node, *, is_required: bool) -> list[str]:
-        """Return how a node differs. One that does not respond is left for its own turn, unless ``is_required``."""
+        """Return how a node differs. One that does not respond is left for its own gate, unless ``is_required``."""
         credentials = await self._known_credentials()
         try:
             async with WaitOptions(timeout=30, attempts=1).client_pool(credentials) as client_pool:

@@ -1,4 +1,4 @@
-"""Move the VIP off a control plane before its API server restarts.
+"""Move the VIP off a control plane before its API server restarts, or its etcd member is cut off.
 
 Talos keeps the VIP on a node whose API server is down, even permanently. It gives the VIP up when the kubelet stops,
 and then queues for it behind the other control planes. Restarting the kubelet leaves all pods running.
@@ -36,7 +36,7 @@ async def hand_off(
     except (NotReady, TalosError):
         if holds:
             wait_options.report(
-                progress.warning(machine, "could not move the VIP, which is down while this API server restarts")
+                progress.warning(machine, "could not move the VIP, which may be down during this change")
             )
 
 

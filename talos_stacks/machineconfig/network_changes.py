@@ -20,12 +20,18 @@ NETWORK_KINDS = frozenset(
 """The documents for links, addresses, routes and the firewall. Host names, DNS and time do not affect the Talos API."""
 NETWORK_FIELDS: Mapping[str, object] = {"interfaces": [], "kubespan": {}}
 """The keys of ``machine.network`` for the same settings, each with its empty value."""
+_FIREWALL_KINDS = ("NetworkDefaultActionConfig", "NetworkRuleConfig")
 _PATH_DEPTH = 3
 
 
 def network_changes(old: Documents, new: Documents) -> tuple[Change, ...]:
     """Return the changes to links, addresses, routes and the firewall."""
     return compare(_network_of(old), _network_of(new))
+
+
+def can_break_connections(old: Documents, new: Documents) -> bool:
+    """Return whether a change can cut open connections, such as etcd's. They survive a change of the firewall."""
+    return any(change.document.partition("/")[0] not in _FIREWALL_KINDS for change in network_changes(old, new))
 
 
 def subject_of(change: Change) -> str:

@@ -79,6 +79,7 @@ class NodeMove:
 
             async def switch() -> None:
                 if is_tried:
+                    await outage.hand_off_vip()
                     await self._try_address(location, needs_lease=outage.prior.was_serving and bool(self._peers))
                 else:
                     await here.stage_config(self._config)

@@ -6,8 +6,8 @@ from dataclasses import replace
 from talos_stacks import progress
 from talos_stacks.clients.talos import Code, NotReady, TalosError
 from talos_stacks.clients.talos.errors import INTERRUPTED
-from talos_stacks.clients.talos.pool import ClientPool
-from talos_stacks.health import etcd, etcd_alarms, quorum
+from talos_stacks.clients.talos.pool import ClientPool, has_talos
+from talos_stacks.health import etcd, etcd_alarms, quorum, vip
 from talos_stacks.health.conditions import Unmet
 from talos_stacks.health.identity import require_own_member
 from talos_stacks.health.members import EtcdCluster, MemberState, NodeView
@@ -81,10 +81,21 @@ class EtcdMembership:
         with contextlib.suppress(TalosError):
             await (await self._client_pool.client(self._machine)).forfeit_leadership()
 
+    async def hand_off_vip(self) -> None:
+        """Move the VIP to another control plane. Call this before anything cuts the member off.
+
+        Talos resigns through the node's own member. Without it, the others wait a minute for its lease to expire.
+        """
+        peers = [peer for peer in self._control_planes if peer != self._machine]
+        if peers:
+            await vip.hand_off(self._client_pool, self._machine, self._wait_options, list(filter(has_talos, peers)))
+
     async def force_remove(self) -> None:
         """Have another member remove this one, which cannot leave by itself."""
+        has_handed_off = False
 
         async def probe() -> Unmet | None:
+            nonlocal has_handed_off
             views = await self._views()
             cluster = EtcdCluster.of(views)
             own = self._own(cluster)
@@ -94,6 +105,9 @@ class EtcdMembership:
             decision = quorum.check_quorum(quorum.MemberOperation.LEAVES, self._machine.name, views)
             if not decision.allowed:
                 return Unmet(decision.message, decision.hint, "etcd quorum to allow removing the member")
+            if own.view and own.view.responds and own.view.has_talos and not has_handed_off:
+                await self.hand_off_vip()
+                has_handed_off = True
             up = [view.name for view in cluster.control_planes if view.up]
             peer = next(node for node in self._control_planes if node.name in up and node != self._machine)
             try:

@@ -20,8 +20,8 @@ from talos_stacks import progress
 from talos_stacks.clients.kubernetes import KubernetesError, Node
 from talos_stacks.clients.talos import NotReady, TalosError
 from talos_stacks.clients.talos.models import Stage
-from talos_stacks.clients.talos.pool import ClientPool, has_talos
-from talos_stacks.health import etcd, vip
+from talos_stacks.clients.talos.pool import ClientPool
+from talos_stacks.health import etcd
 from talos_stacks.health.identity import require_identity
 from talos_stacks.health.polling import WaitOptions, label, warn
 from talos_stacks.health.probes import QUICK_PROBE
@@ -152,6 +152,11 @@ class NodeOutage:
         message = f"an interrupted `{marker.command}` has already rebooted it"
         self._wait_options.report(progress.activity(self._machine, message))
 
+    async def hand_off_vip(self) -> None:
+        """Move the VIP away, for an action that cuts the node's etcd member off while Talos runs."""
+        if self._task.is_control_plane:
+            await self._member.hand_off_vip()
+
     async def restore(self, prior: PriorState) -> None:
         """Uncordon the node once it is back, and wait until the workload has recovered from its drain."""
         try:
@@ -255,12 +260,10 @@ class NodeOutage:
         When Talos itself goes down, it gives the VIP up before it stops any pod (``stopAndRemoveAllPods`` waits for the
         finalizer of operator/vip.go). After a power cut, the VIP would stay until its lease expires.
         """
-        peers = [peer for peer in self._task.control_planes if peer != self._machine]
-        if not peers:
+        if all(peer == self._machine for peer in self._task.control_planes):
             return
         if disruption is Disruption.POWER_CUT:
-            talos_peers = [peer for peer in peers if has_talos(peer)]
-            await vip.hand_off(self._client_pool, self._machine, self._wait_options, talos_peers)
+            await self.hand_off_vip()
         await self._member.forfeit_leadership()
 
     def _warn(self, message: str) -> None:

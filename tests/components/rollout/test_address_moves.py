@@ -75,6 +75,17 @@ class Site:
         kinds = ("configuration", "node-cordoned", "reboot", "node-uncordoned", "wiped")
         return [it["mode"] if it["event"] == "configuration" else it["event"] for it in entries if it["event"] in kinds]
 
+    def tried_with_vip(self):
+        """Return the nodes that held the VIP when their trial began."""
+        holder = ""
+        found = []
+        for entry in self.lab.journal.entries:
+            if entry["event"] == "vip-taken":
+                holder = entry["machine"]
+            elif entry["event"] == "configuration" and entry["mode"] == "TRY" and entry["machine"] == holder:
+                found.append(holder)
+        return found
+
     async def peer_urls(self):
         async with Client(self.lab.named("cp1").session.address, self.lab.credentials()) as client:
             return {member.id: member.peer_urls[0] for member in await client.etcd_members()}
@@ -103,6 +114,7 @@ async def test_control_planes_keep_their_members_and_pass_the_firewalls(site):
     assert await site.peer_urls() == after
     assert site.steps("cp1") == site.steps("cp2") == ["NO_REBOOT", *MOVE] and site.steps("cp3") == ["NO_REBOOT"]
     assert site.lab.journal.violations() == []
+    assert not site.tried_with_vip()
 
 
 async def test_workers_follow_the_endpoint_of_the_only_control_plane(site):

@@ -1,7 +1,8 @@
 """The VIP election: the control plane node that holds a leased key in etcd serves the VIP.
 
 The holder keeps the VIP while its API server is down, and steps down when its kubelet stops (Talos v1.13.9
-controllers/network/operator/vip.go).
+controllers/network/operator/vip.go). It resigns through its own etcd member. If that is gone or cut off, as after a
+change of the node's address, the VIP has no holder until the lease expires (seen on Talos v1.14.0-rc.1).
 """
 
 import asyncio
@@ -26,6 +27,7 @@ class VipElection:
         self._session = session
         self._kubeapi = kubeapi
         self._key = f"talos:v1:vip:election:{ip}"
+        self._address = session.address  # etcd listens only on the address that the machine had at its start
         self._lease = ""
         self._stopped = False
         self._rounds_to_skip = 0  # remaining rounds in which this node does not campaign
@@ -48,9 +50,9 @@ class VipElection:
     async def _revoke_lease(self) -> None:
         self.drop()
         lease, self._lease = self._lease, ""
-        if lease and self._session.etcd:
+        if lease and self._session.etcd and not self._is_cut_off():
             with contextlib.suppress(EtcdError):
-                await self._session.etcd.cluster().call("/v3/lease/revoke", {"ID": lease})
+                await self._session.etcd.local().call("/v3/lease/revoke", {"ID": lease})
 
     def step_down(self) -> None:
         """Release the VIP, and campaign again after the other nodes have had their chance."""
@@ -70,9 +72,18 @@ class VipElection:
             self._kubeapi.release(self.ip)
             self._session.record(JournalEvent.VIP_RELEASED, ip=self.ip)
 
+    def _is_cut_off(self) -> bool:
+        """Return whether the node's member has lost all others. The lab's etcd processes themselves never do."""
+        session = self._session
+        peers = [peer for peer in session.control_planes() if peer.hardware.uuid != session.hardware.uuid]
+        members = [peer.address for peer in peers if peer.etcd and peer.etcd.alive]
+        if not members:
+            return False
+        return session.address != self._address or not any(map(session.can_send_to, members))
+
     async def _run_round(self) -> None:
         etcd = self._session.etcd
-        if etcd is None or not etcd.healthy:
+        if etcd is None or not etcd.healthy or self._is_cut_off():
             return self.drop()
         client = etcd.local()
         if self._rounds_to_skip and await client.get(self._key) != self._session.hardware.uuid.encode():
