@@ -53,6 +53,7 @@ INTEGRATION = (
     "tests/components/platforms/test_shared_site.py",
     "tests/components/platforms/test_successors.py",
     "tests/components/rollout/test_address_moves.py",
+    "tests/components/rollout/test_faults.py",
     "tests/components/rollout/test_firewall_access.py",
     "tests/components/rollout/test_lease_gate.py",
     "tests/components/rollout/test_migration_order.py",
