@@ -248,7 +248,10 @@ class _Children:
                 _merge_hooks(self._arrival_hooks, self._endpoints.replacement_hooks), args.rollout.release_gates
             ),
         )
-        release = Release(args.topology, provisioned, args.schematics[node.name], control_planes, options)
+        repeat = node.name in self._deployed.ahead.releases
+        release = Release(
+            args.topology, provisioned, args.schematics[node.name], control_planes, options, repeat=repeat
+        )
         self._registry.releases[node.name] = release
 
     def _add_apply(self, node: Node) -> machine.ConfigurationApply:
@@ -302,7 +305,15 @@ class _Children:
         args = self._args
         gate = kubernetes_snapshot_gate(args.irreversible_steps, args.topology, self._deployed, args.credentials)
         options = self._lifecycle_options(depends_on=after, hooks=gate)
-        return Kubernetes(args.topology, args.machines, args.configurations, self._deployed.is_bootstrapped, options)
+        deployed = self._deployed
+        return Kubernetes(
+            args.topology,
+            args.machines,
+            args.configurations,
+            deployed.is_bootstrapped,
+            options,
+            repeat=deployed.ahead.has_kubernetes,
+        )
 
     def _add_manifests(self, *, after: Sequence[pulumi.Resource]) -> Manifests:
         """The manifests follow the applies of the control planes, whose configs declare them."""
@@ -310,8 +321,17 @@ class _Children:
         hooks = _merge_hooks(manifest_hooks(held), self._args.rollout.manifest_gate())
         ignored = ["talos"] if self._changing.bootstrap.hold else None  # No control plane gets the new version yet.
         args, options = self._args, self._lifecycle_options(depends_on=list(after), hooks=hooks, ignore_changes=ignored)
+        deployed = self._deployed
+        changed = [node.name for node in self._changing.controlplanes if node.name in deployed.begun.targets]
+        begun = [deployed.nodes[name].text for name in changed if name in deployed.nodes]
         return Manifests(
-            args.plan, args.machines, args.configurations, self._deployed.is_bootstrapped, options, secrets=args.secrets
+            args.plan,
+            args.machines,
+            args.configurations,
+            deployed.is_bootstrapped,
+            options,
+            secrets=args.secrets,
+            begun=begun,
         )
 
     def _add_secrets(self, control_planes: ControlPlanes, **options: Any) -> list[ManifestSecrets]:

@@ -4,7 +4,7 @@ import asyncio
 import json
 import os
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, replace
 from functools import cached_property
 from typing import Any, TypedDict
 
@@ -24,6 +24,7 @@ from talos_stacks.machineconfig.provenance.lookup import SourceLookup
 from talos_stacks.machineconfig.schematic import Schematic, installed_schematic
 from talos_stacks.migration.secrets_source import SecretsSource
 from talos_stacks.pulumi_state import Resource, StateIndex, StateResource, tokens
+from talos_stacks.pulumi_state.begun_update import FINISHED
 from talos_stacks.pulumi_state.inputs import reboot_causes
 from talos_stacks.topology import KubeadmNode, Node, Topology
 from talos_stacks.topology.platform_trust import check_platform_trust
@@ -72,6 +73,7 @@ from .state.failed_updates import require_refresh_after_failure
 from .state.previous import PreviousState, StateReader, renamed_cluster_error
 from .state.protected_machines import keep_unchanged, protected_retiring_nodes
 from .state.retained_components import retain_components
+from .unfinished_update import StoredUpdate, with_unfinished_work
 
 
 class NodeInfo(TypedDict):
@@ -149,13 +151,15 @@ class Cluster(pulumi.ComponentResource):
         if plan.topology.held and not previous.deployed.is_bootstrapped:
             pulumi.log.warn("`hold` has no effect until the cluster is in the state, so this update needs every node")
             plan = replace(plan, topology=plan.topology.ignoring_holds())
+        previous = replace(previous, deployed=await with_unfinished_work(previous.deployed, plan.topology))
         change = await check_changes(self, plan, module, previous)
         await require_direct_routes(plan.topology, previous.deployed, change.replacements.rejoining)
         await protect_steps(change.irreversible_steps, plan.topology, previous.deployed)
         shared = await create_shared(self, change, readers.bring_up, self._network)
         moved = await move_nodes(change, shared)
         machines = await create_machines(self, change, shared, moved)
-        self._set_outputs(shared, bring_up(readers.bring_up, change, shared, machines))
+        admin = bring_up(readers.bring_up, change, shared, machines)
+        self._set_outputs(shared, admin, finish_update(change, shared, machines.rollout, admin))
         shared.erasures.check_deletions()
 
     async def unplannable_changes(self) -> list[str]:
@@ -170,7 +174,7 @@ class Cluster(pulumi.ComponentResource):
         }
         return [description for description, is_due in changes.items() if is_due]
 
-    def _set_outputs(self, shared: "SharedResources", admin: AdminConfigs) -> None:
+    def _set_outputs(self, shared: "SharedResources", admin: AdminConfigs, finished: pulumi.Input[Any]) -> None:
         topology, secrets = self._plan.topology, shared.secrets
         self._credentials = secrets.credentials
         self.endpoint = pulumi.Output.from_input(topology.endpoint.url)
@@ -187,7 +191,7 @@ class Cluster(pulumi.ComponentResource):
         if topology.talos_access and (oidc := topology.api_server.oidc):
             self.outputs = {**self.outputs, "oidcKubeconfig": oidc_kubeconfig(topology, oidc, secrets.bundle)}
         # The commands read it here, because a program need not export it.
-        self.register_outputs({"kubeconfig": kubeconfig})
+        self.register_outputs({"kubeconfig": kubeconfig, FINISHED: finished})
 
 
 @dataclass(frozen=True)
@@ -317,7 +321,10 @@ class SharedResources:
     replacements: ReplacementGuard
     obstacles: ObstacleCheck
     erasures: ErasureGuard
-    roster: Roster = field(default_factory=Roster)
+    roster: Roster
+    configs: Mapping[str, pulumi.Output[str]]
+    """The desired machine config of each node that is not held."""
+    update: StoredUpdate
 
     @cached_property
     def credentials(self) -> pulumi.Output[Credentials]:
@@ -334,7 +341,7 @@ async def create_shared(
     provider = talos_provider("talos", topology.image_factory, cluster)
     with_talos = pulumi.ResourceOptions(parent=cluster, provider=provider)
     secrets_args = MachineSecretsArgs.with_source(topology, previous.secrets_to_import)
-    initial = MachineSecrets("machine-secrets", secrets_args, with_talos)
+    initial = MachineSecrets("machine-secrets", replace(secrets_args, registers_outputs=False), with_talos)
     # The parent of a rotation is BringUp, so that its state migration reads the counters.
     below_bring_up = pulumi.ResourceOptions(parent=bring_up_parent)
     secrets: MachineSecrets | SecretsRotation = initial
@@ -357,6 +364,9 @@ async def create_shared(
         health_checks=health_checks_of(topology),
         removal=removal_config(topology, StateIndex(previous.resources), change.replaced),
     )
+    configs = {node.name: _config_of(node, plan, secrets) for node in topology.nodes if not node.hold}
+    update = StoredUpdate(previous.deployed, topology)
+    await update.begin(initial, configs)
     state, retiring = previous.resources, change.unprotected
     schematics = {**plan.schematics, **{node.name: Schematic.of(topology.image_of(node)) for node in retiring}}
     images = BootImages("boot-images", BootImagesArgs(schematics.values(), topology.image_factory), with_talos)
@@ -383,7 +393,18 @@ async def create_shared(
     deleted = previous.machines.keys() & {node.name for node in topology.retiring}
     obstacles.rejections.raise_for(await obstacles.to_deletion(deleted | guard.requested))
     return SharedResources(
-        provider, secrets, lifecycle, images, platform, importer, guard, obstacles, erasures, change.roster
+        provider,
+        secrets,
+        lifecycle,
+        images,
+        platform,
+        importer,
+        guard,
+        obstacles,
+        erasures,
+        change.roster,
+        configs,
+        update,
     )
 
 
@@ -397,7 +418,8 @@ async def move_nodes(change: CheckedChange, shared: SharedResources) -> Mapping[
         args = replace(_node_args(node, topology, shared, hooks), is_moving=True)
         return change.module.provision(node.name, args, pulumi.ResourceOptions(parent=shared.platform))
 
-    configs = {node.name: _config_of(node, change.plan, shared) for node in topology.nodes}
+    configs = {node.name: _config_of(node, change.plan, shared.secrets) for node in topology.held}
+    configs |= shared.configs
     moving = MovingNodes(topology, change.previous.deployed, provision, _power_behavior(change.module, shared))
     return await moving.run(change.moves, configs, shared.credentials, change.replaced)
 
@@ -432,7 +454,7 @@ async def create_machines(
     retained = retain_components(previous.resources, topology, cluster=cluster, platform=shared.platform)
     machines = {node.name: _held_machine(node, change, shared) for node in topology.held}
     configs = {name: pulumi.Output.secret(deployed.nodes[name].text) for name in machines}
-    old_addresses = {move.node.name: move.old_address for move in change.moves}
+    old_addresses = {move.node.name: move.old_address for move in change.moves} | dict(deployed.ahead.addresses)
     for node in (node for node in topology.nodes if not node.hold):
         name, is_member = node.name, node.name in deployed.memberships
         args = replace(
@@ -448,7 +470,7 @@ async def create_machines(
         machines[name] = replace(
             machine, succeeds_lost_machine=has_no_vm and is_member, moved_from=old_addresses.get(name, "")
         )
-        configs[name] = _config_of(node, plan, shared)
+        configs[name] = shared.configs[name]
         await _yield_in_preview()
     resources = [resource for machine in machines.values() for resource in machine.resources]
     shared.importer.fail_preview_on_changes(resources)
@@ -482,21 +504,29 @@ def bring_up(parent: BringUpParent, change: CheckedChange, shared: SharedResourc
         irreversible_steps=change.irreversible_steps,
         roster=change.roster,
     )
-    admin = register_bring_up(parent, previous.deployed, args)
+    return register_bring_up(parent, previous.deployed, args)
 
-    async def finish_rollout() -> None:
-        if previous.deployed.is_bootstrapped:
-            await machines.rollout.remove_leftover_cordons(is_early=True)
-            await machines.rollout.workload.warn_about_unchecked_systems()
-        await admin.kubeconfig.future()
-        if previous.deployed.is_bootstrapped:
-            await machines.rollout.remove_leftover_cordons()
-        await machines.rollout.report_faults()
-        await machines.rollout.workload.finish()
 
-    if not pulumi.runtime.is_dry_run():
-        _: pulumi.Output[None] = pulumi.Output.from_input(finish_rollout())  # Pulumi awaits outputs
-    return admin
+def finish_update(
+    change: CheckedChange, shared: SharedResources, rollout: Rollout, admin: AdminConfigs
+) -> pulumi.Input[Any]:
+    """Check the nodes once all have taken their steps. Return the output that says that the update has finished."""
+    if pulumi.runtime.is_dry_run():
+        return pulumi.UNKNOWN
+
+    async def finish() -> Mapping[str, Any] | None:
+        if change.previous.deployed.is_bootstrapped:
+            await rollout.remove_leftover_cordons(is_early=True)
+            await rollout.workload.warn_about_unchecked_systems()
+        has_failed = not await admin.kubeconfig.future()  # only with --continue-on-error
+        finished = await shared.update.finish(
+            shared.credentials, rollout.remove_leftover_cordons, has_failed=has_failed
+        )
+        await rollout.report_faults()
+        await rollout.workload.finish()
+        return finished
+
+    return pulumi.Output.from_input(finish())
 
 
 def _create_rollout(change: CheckedChange, shared: SharedResources) -> Rollout:
@@ -524,8 +554,8 @@ def _power_behavior(module: PlatformModule, shared: SharedResources) -> PowerBeh
     )
 
 
-def _config_of(node: Node, plan: Plan, shared: SharedResources) -> pulumi.Output[str]:
-    return config_text(MachineConfigArgs(plan.topology, node, shared.secrets.bundle, plan.filled_patches(node)))
+def _config_of(node: Node, plan: Plan, secrets: MachineSecrets | SecretsRotation) -> pulumi.Output[str]:
+    return config_text(MachineConfigArgs(plan.topology, node, secrets.bundle, plan.filled_patches(node)))
 
 
 def _node_args(node: Node, topology: Topology, shared: SharedResources, hooks: pulumi.ResourceHookBinding) -> NodeArgs:

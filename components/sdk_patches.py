@@ -3,12 +3,13 @@
 import asyncio
 import os
 import sys
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Mapping
 from types import TracebackType
-from typing import TypeVar
+from typing import Any, TypeVar
 
 import pulumi
-from pulumi.runtime import mocks, resource, settings, stack
+from pulumi.runtime import mocks, resource, rpc, settings, stack
+from pulumi.runtime.proto.resource_pb2 import RegisterResourceOutputsRequest
 from pulumi.runtime.proto.resource_pb2_grpc import ResourceMonitorStub
 from pulumi.runtime.proto.source_pb2 import StackTrace
 from pulumi.runtime.sync_await import _sync_await
@@ -51,6 +52,14 @@ def run_blocking(awaitable: Awaitable[T]) -> T:
     them, because the SDK expands it to the children that exist at that moment.
     """
     return _sync_await(awaitable)
+
+
+async def store_outputs(component: pulumi.ComponentResource, outputs: Mapping[str, Any]) -> None:
+    """Register a component's outputs, and return once Pulumi has written the state. The SDK's method does not wait."""
+    properties = await rpc.serialize_properties(outputs, {})
+    request = RegisterResourceOutputsRequest(urn=await component.urn.future() or "", outputs=properties)
+    if monitor := settings.get_monitor():
+        await asyncio.to_thread(monitor.RegisterResourceOutputs, request)
 
 
 def at_end_of_run(cleanup: Callable[[], Awaitable[None]]) -> None:

@@ -62,9 +62,8 @@ class RelayEndpoints:
                 return _stored_endpoint(applied.resource)
             if applied and self._replaced_urns.isdisjoint(urns) and self._is_kept(applied.resource):
                 desired = await pulumi.Output.from_input(inputs).future()
-                if desired == {name: _stored(applied.resource, name) for name in inputs} and not is_revert_requested(
-                    node.name
-                ):
+                is_unchanged = desired == {name: _stored(applied.resource, name) for name in inputs}
+                if is_unchanged and not is_revert_requested(node.name) and node.name not in self._state.ahead.configs:
                     return _stored_endpoint(applied.resource)
             return await self._route(node, inputs["node"])
 

@@ -6,6 +6,7 @@ import pulumi
 
 from talos_stacks.deployed.state import kubernetes_images
 from talos_stacks.lifecycle.kubernetes_upgrade.spec import KubernetesTarget, NodeImages
+from talos_stacks.lifecycle.provider.inputs import REPEAT
 from talos_stacks.lifecycle.rollout.order import RolloutOrder
 from talos_stacks.pulumi_state import tokens
 from talos_stacks.topology import Topology
@@ -28,6 +29,8 @@ class Kubernetes(pulumi.CustomResource):
         configs: Mapping[str, pulumi.Output[str]],
         is_bootstrapped: bool,
         opts: pulumi.ResourceOptions,
+        *,
+        repeat: bool = False,
     ) -> None:
         """Read the desired images from each node's config. ``is_bootstrapped`` refers to the start of this update."""
         members = tuple(
@@ -42,4 +45,4 @@ class Kubernetes(pulumi.CustomResource):
         )
         version, order = str(topology.versions.kubernetes), RolloutOrder.of(topology)
         inputs = KubernetesTarget(version, members, topology.rollout.timeout, is_bootstrapped, order)
-        super().__init__(tokens.KUBERNETES, "kubernetes", inputs.properties(), opts)
+        super().__init__(tokens.KUBERNETES, "kubernetes", {**inputs.properties(), REPEAT: repeat or None}, opts)

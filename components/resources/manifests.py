@@ -9,6 +9,7 @@ import pulumi
 
 from talos_stacks.clients.talos.manifests import declared
 from talos_stacks.lifecycle.manifests import spec
+from talos_stacks.lifecycle.provider.inputs import REPEAT
 from talos_stacks.machineconfig import Plan
 from talos_stacks.machineconfig.final_config import FinalConfig, build_final_config
 from talos_stacks.machineconfig.placeholder import with_all_markers
@@ -35,8 +36,12 @@ class Manifests(pulumi.CustomResource):
         opts: pulumi.ResourceOptions,
         *,
         secrets: Iterable[str] = (),
+        begun: Sequence[str] = (),
     ) -> None:
-        """Read the manifests from the control plane configs. ``is_bootstrapped`` refers to the start of this update."""
+        """Read the manifests from the control plane configs. ``is_bootstrapped`` refers to the start of this update.
+
+        ``begun`` has the configs of the control planes after an unfinished update. Talos has created their manifests.
+        """
         topology = plan.topology
         names = [node.name for node in topology.without_held_nodes().controlplanes]
         # The configs as a whole are secrets, but manifests that the patches contain in plaintext may be shown.
@@ -53,7 +58,15 @@ class Manifests(pulumi.CustomResource):
             settings=deferred(settings),
             cluster_exists=is_bootstrapped,
         )
-        super().__init__(tokens.MANIFESTS, "manifests", inputs.properties(), opts)
+        properties = inputs.properties()
+        if begun:
+            properties[REPEAT] = texts.apply(lambda desired: _declares_others(begun, desired) or None)
+        super().__init__(tokens.MANIFESTS, "manifests", properties, opts)
+
+
+def _declares_others(configs: Sequence[str], desired: Sequence[str]) -> bool:
+    wanted = [declared(config) for config in desired]
+    return any(declared(config) not in wanted for config in configs)
 
 
 def visible_manifests(plan: Plan) -> dict[str, str]:

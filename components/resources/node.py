@@ -13,6 +13,7 @@ from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.node.task_inputs import ControlPlanes, outage_fields, task_fields
 from talos_stacks.lifecycle.node_removal.spec import REMOVAL
 from talos_stacks.lifecycle.node_removal.spec import Membership as MembershipInputs
+from talos_stacks.lifecycle.provider.inputs import REPEAT
 from talos_stacks.lifecycle.rollout.order import by_zone
 from talos_stacks.lifecycle.talos_upgrade.spec import TalosInstallation
 from talos_stacks.machine_identity import Roster
@@ -103,6 +104,8 @@ class Release(pulumi.CustomResource):
         schematic: str,
         control_planes: ControlPlanes,
         opts: pulumi.ResourceOptions,
+        *,
+        repeat: bool = False,
     ) -> None:
         """``schematic`` is the schematic ID. ``control_planes`` includes those that are leaving."""
         node = topology.node(machine.name)
@@ -111,7 +114,7 @@ class Release(pulumi.CustomResource):
             machine=machine_input(machine),
             is_held=node.hold,
         )
-        super().__init__(tokens.RELEASE, node.name, inputs.properties(), opts)
+        super().__init__(tokens.RELEASE, node.name, {**inputs.properties(), REPEAT: repeat or None}, opts)
 
 
 class Membership(pulumi.CustomResource):

@@ -20,6 +20,7 @@ from talos_stacks.machinery import Bundle, Configuration, KeyPair, parse_configu
 from talos_stacks.machinery.secrets import encode_pem
 from talos_stacks.pulumi_state import MIGRATED as MIGRATED
 from talos_stacks.pulumi_state import DeployedCluster, StateIndex, StateResource, tokens, urn_name
+from talos_stacks.pulumi_state.begun_update import BegunUpdate
 from talos_stacks.topology import Topology
 
 _NO_RESOURCE = StateResource.of({})
@@ -89,6 +90,25 @@ class AppliedConfig:
 
 
 @dataclass(frozen=True)
+class Ahead:
+    """The nodes on which an unfinished update has done more than Pulumi has stored. ``catch_up`` finds them."""
+
+    configs: Set[str] = frozenset()
+    releases: Set[str] = frozenset()
+    addresses: Mapping[str, str] = field(default_factory=dict)
+    """The address that Pulumi has stored, for each node that runs at another one."""
+    has_kubernetes: bool = False
+    """Whether a node has other Kubernetes images."""
+    unchecked: Set[str] = frozenset()
+    """The nodes that did not respond."""
+
+    @property
+    def nodes(self) -> Set[str]:
+        """The nodes that are ahead in any way."""
+        return {*self.configs, *self.releases, *self.addresses}
+
+
+@dataclass(frozen=True)
 class DeployedState(DeployedCluster):
     """The deployed cluster with what needs the decrypted state: the configs, the versions and the rotations.
 
@@ -125,6 +145,10 @@ class DeployedState(DeployedCluster):
     """
     creation_errors: Mapping[str, str] = field(default_factory=dict)
     """For each node that has a VM, the provider's error if the creation of that VM failed."""
+    begun: BegunUpdate = field(default_factory=BegunUpdate, repr=False)
+    """What the last update set out to do, if it did not finish."""
+    ahead: Ahead = field(default_factory=Ahead)
+    """Where the other fields have what the nodes report, in place of what Pulumi has stored."""
     secrets: DeployedSecrets | None = field(default=None, repr=False)
     """Only commands read this and the next two fields. The program has them as outputs of its resources."""
     config: Mapping[str, str] = field(default_factory=dict, repr=False)
@@ -165,6 +189,7 @@ class DeployedState(DeployedCluster):
             member_roles={name: _string(item.input("machineType")) for name, item in memberships.items()},
             has_imported_secrets=(cluster.only(tokens.SECRETS) or _NO_RESOURCE).is_imported,
             creation_errors={name: machine.creation_error for name, machine in cluster.machines.items()},
+            begun=BegunUpdate.of(cluster),
             started_rotations=_rotation_counts({**rotated.outputs, **rotated.inputs} if rotated else {}),
             completed_rotations=_rotation_counts(state.outputs(tokens.ROTATION)),
             rotated_talos_cas=[KeyPair(**pair) for pair in (rotated or _NO_RESOURCE).output("talosPairs") or ()],

@@ -1,6 +1,7 @@
 """Find what was changed in a node's config outside Pulumi, and would be lost with its next config."""
 
 import os
+from collections.abc import Sequence
 
 from talos_stacks.internal_variables import REVERT_EDITS
 from talos_stacks.machineconfig.diff import Change, compare
@@ -34,6 +35,32 @@ def edited_paths(applied: str, running: str, desired: str) -> list[str]:
         return []
     edits = (edit for edit in manual_edits(*actual, planned[1]) if edit.path[:2] != _INSTALL)
     return sorted({format_config_path(edit.document, edit.path[:_PATH_DEPTH]) for edit in edits})
+
+
+def own_config(applied: str, running: str, targets: Sequence[str]) -> str:
+    """Return the config that unfinished updates with these ``targets`` have given a node, or "" if it has none of them.
+
+    That is ``running``, unless it has manual edits too.
+    """
+    if running == applied:
+        return ""
+    if running in targets:
+        return running
+    actual = parse_pair(applied, running)
+    if actual is None:
+        return ""
+    edits = list(compare(*actual))
+    reached = ""
+    for target in targets:
+        planned = parse_pair(applied, target)
+        others = manual_edits(*actual, planned[1]) if planned else edits
+        remaining = [edit for edit in edits if edit in others]
+        if remaining != edits:
+            reached = target
+        edits = remaining
+    if reached and all(edit.path[:2] == _INSTALL for edit in edits):
+        return running
+    return reached
 
 
 def _is_own_admission(change: Change, *configs: Documents) -> bool:

@@ -14,6 +14,7 @@ from talos_stacks.project import find_project
 from talos_stacks.pulumi_cli.migrations import pending_changes
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack, combined_output, parse_json
 from talos_stacks.pulumi_state import StateIndex
+from talos_stacks.pulumi_state.begun_update import needs_refresh
 
 _STEPS_KEY = "talosStacksSteps"
 _EDITOR_FILE = re.compile(r"\..*\.sw[a-p]|.*~|#.*#")
@@ -43,8 +44,7 @@ def pulumi_arguments(executable: Path, arguments: Sequence[str]) -> list[str]:
     options = parser(arguments[0]).parse_args(arguments[1:])
     prepare = _plan if arguments[0] == "plan" else _apply
     stack = PulumiStack(executable, options.stack)
-    # The program rejects an update that follows a failed one without a refresh.
-    refresh = ["--refresh"] if StateIndex.of_deployment(stack.deployment()).needs_refresh else []
+    refresh = ["--refresh"] if needs_refresh(StateIndex.of_deployment(stack.deployment())) else []
     return [*prepare(stack, options.file, refresh), *refresh, "--stack", options.stack, "--non-interactive"]
 
 

@@ -47,7 +47,9 @@ async def locate(move: Move, hostname: str, credentials: Credentials, wait_optio
 
     async def probe() -> Location | Unmet:
         async with wait_options.client_pool(credentials) as client_pool:
-            old, new = await asyncio.gather(_query(client_pool, move.old), _query(client_pool, move.new))
+            old, new = await asyncio.gather(
+                query_location(client_pool, move.old), query_location(client_pool, move.new)
+            )
             await _check_identity(client_pool, move, hostname, old, new)
         found = new if isinstance(new, Location) else old
         if not isinstance(found, Location):
@@ -66,12 +68,13 @@ async def locate(move: Move, hostname: str, credentials: Credentials, wait_optio
 async def require_vacant(move: Move, credentials: Credentials, wait_options: WaitOptions) -> None:
     """Raise OperationError if a Talos API answers at the new address of a machine that is off."""
     async with wait_options.client_pool(credentials) as client_pool:
-        new = await _query(client_pool, move.new)
+        new = await query_location(client_pool, move.new)
     if isinstance(new, Location) or new.code is Code.UNAUTHENTICATED:
         _reject(move, f"it answers while {move.node.name} is powered off")
 
 
-async def _query(client_pool: ClientPool, machine: NodeRef) -> Location | TalosError:
+async def query_location(client_pool: ClientPool, machine: NodeRef) -> Location | TalosError:
+    """Return what answers at an address with this cluster's certificate, or the error."""
     try:
         client = await client_pool.client(machine)
         boot, version, status = await client.boot_id(), await client.version(), await client.machine_status()

@@ -9,6 +9,8 @@ from talos_stacks.lifecycle.provider.unknown import UNKNOWN
 
 PropertyTypes = Mapping[str, type | tuple[type, ...]]
 """The allowed types of each property."""
+REPEAT = "repeat"
+"""An input of any resource. If it is true, the resource is updated even if the state has its other inputs."""
 
 
 @dataclass(frozen=True)
@@ -76,7 +78,7 @@ class ResourceInputs:
 
 def check_inputs(inputs: Mapping[str, Any], kinds: PropertyTypes, resource: str) -> Iterator[tuple[str, str]]:
     """Yield the property and the reason for each unknown, missing or mistyped input. Unknown values pass."""
-    for name in inputs.keys() - kinds.keys():
+    for name in inputs.keys() - kinds.keys() - {REPEAT}:
         yield name, f"is not a property of {resource}"
     for name, kind in kinds.items():
         value = inputs.get(name)

@@ -29,9 +29,10 @@ from talos_stacks.health.workload.spec import HealthChecks
 from talos_stacks.internal_variables import DEPLOYED_ROSTER
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node_removal.spec import REMOVAL, ROSTER
+from talos_stacks.lifecycle.provider.inputs import REPEAT
 from talos_stacks.lifecycle.provider.log import EngineLog
 from talos_stacks.lifecycle.provider.resources import resource_of
-from talos_stacks.lifecycle.provider.resources.base import Call
+from talos_stacks.lifecycle.provider.resources.base import Call, difference
 from talos_stacks.lifecycle.provider.values import plain, with_changes
 from talos_stacks.machine_identity import Roster
 
@@ -97,7 +98,11 @@ class Plugin(Provider):
 
     async def diff(self, request: DiffRequest) -> DiffResponse:
         """Compare the inputs with the state."""
-        return resource_of(request.urn).diff(plain(request.old_state), plain(request.new_inputs))
+        inputs = plain(request.new_inputs)
+        response = resource_of(request.urn).diff(plain(request.old_state), inputs)
+        if inputs.get(REPEAT) is True and not response.changes:
+            return difference([REPEAT])
+        return response
 
     async def create(self, request: CreateRequest) -> CreateResponse:
         """Create a resource. Its ID is its name."""

@@ -2,9 +2,9 @@
 
 import argparse
 
-from talos_stacks.cli.commands.preview import json_format, markdown, pulumi_preview, text
+from talos_stacks.cli.commands.preview import json_format, markdown, text
 from talos_stacks.cli.commands.preview.all_stacks import preview_all
-from talos_stacks.cli.commands.preview.changes import summarize
+from talos_stacks.cli.commands.preview.changes import preview_stack
 from talos_stacks.cli.deployed import state
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import (
@@ -60,8 +60,7 @@ def run(options: argparse.Namespace) -> int:
     if options.all:
         return preview_all(options)
     stack = selected_stack(options)
-    digest = pulumi_preview.run_preview(stack, *(["--refresh"] if options.refresh else []))
-    summary = summarize(stack, digest, query_nodes=options.refresh)
+    summary = preview_stack(stack, refresh=options.refresh)
     if options.output == "json":
         print_json(json_format.to_json(summary))
     else:

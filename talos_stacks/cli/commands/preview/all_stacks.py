@@ -6,10 +6,9 @@ from dataclasses import asdict
 from functools import partial
 
 from talos_stacks.cli.commands.preview import markdown
-from talos_stacks.cli.commands.preview.changes import Preview, summarize
+from talos_stacks.cli.commands.preview.changes import Preview, preview_stack
 from talos_stacks.cli.commands.preview.json_format import to_json
 from talos_stacks.cli.commands.preview.merged import TITLES, Json, SharedChange, merge_changes, merge_messages
-from talos_stacks.cli.commands.preview.pulumi_preview import run_preview
 from talos_stacks.cli.commands.preview.text import format_nodes
 from talos_stacks.cli.deployed import backend
 from talos_stacks.cli.deployed.each_stack import PREVIEWS_AT_ONCE, Unreadable, read_each
@@ -60,11 +59,11 @@ def preview_all(options: argparse.Namespace) -> int:
 
 def _preview(stack: StackFile, *, refresh: bool) -> Json:
     try:
-        digest = run_preview(stack, *(["--refresh"] if refresh else []))
+        summary = preview_stack(stack, refresh=refresh)
     except CliError:
         backend.decrypted_resources(stack)  # raises a shorter error for a missing stack or passphrase
         raise
-    return _entry(summarize(stack, digest, query_nodes=refresh))
+    return _entry(summary)
 
 
 def _entry(preview: Preview) -> Json:

@@ -4,7 +4,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Self
 
-from talos_stacks.cli.commands.preview.pulumi_preview import PulumiPreview, Step
+from talos_stacks.cli.commands.preview.pulumi_preview import PulumiPreview, Step, run_preview
 from talos_stacks.cli.commands.preview.rollout import plan_of, step_kinds
 from talos_stacks.cli.commands.render import origins_table
 from talos_stacks.cli.configs.compare import ComparableConfig, running_and_rendered
@@ -13,6 +13,7 @@ from talos_stacks.cli.configs.rendered_configs import PreparedStack, prepare
 from talos_stacks.cli.deployed import running_configs
 from talos_stacks.cli.deployed.cluster_context import accepted_credentials, load_topology
 from talos_stacks.cli.deployed.state import read as read_state
+from talos_stacks.cli.deployed.unfinished import with_unfinished_work
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.clients.talos.kubernetes_images import COMPONENTS
@@ -89,6 +90,8 @@ class Preview:
     """The existing nodes that get a config, which overwrites their manual edits."""
     moving: Mapping[str, tuple[str, str]] = field(default_factory=dict)
     """The old and the new address of each node that moves."""
+    is_resumed: bool = False
+    """Whether the last update did not finish."""
 
     @classmethod
     def of(cls, stack: str, digest: PulumiPreview) -> Self:
@@ -155,6 +158,16 @@ class Preview:
         return any((*node_changes, self.unreachable, self.manifests, self.talos_access, self.resources))
 
 
+def preview_stack(stack: StackFile, *, refresh: bool) -> Preview:
+    """Run a preview and summarize it. After an unfinished update it refreshes, as ``up`` will. Raises CliError."""
+    if refresh:
+        return summarize(stack, run_preview(stack, "--refresh"), query_nodes=True)
+    summary = summarize(stack, run_preview(stack))
+    if summary.is_resumed:
+        return summarize(stack, run_preview(stack, "--refresh"))
+    return summary
+
+
 def summarize(
     stack: StackFile, digest: PulumiPreview, *, query_nodes: bool = False, query_reapplied: bool = False
 ) -> Preview:
@@ -191,11 +204,14 @@ def build_preview(
     ``query_reapplied`` adds only the edits that the update overwrites, and the nodes that it would wait for in vain.
     Raises CliError if the stack is invalid.
     """
-    summary = Preview.of(stack.name, digest)
+    summary = replace(Preview.of(stack.name, digest), is_resumed=state.begun.is_unfinished)
     if summary.errors:
         return summary
     prepared = prepare(stack, state)
     topology = prepared.plan.topology
+    state = with_unfinished_work(state, topology)
+    moved_back = {name: (state.addresses[name], str(topology.node(name).address)) for name in state.ahead.addresses}
+    summary = replace(summary, moving={**summary.moving, **moved_back})
     nodes = [node for node in topology.nodes if node.name in state.configurations and not node.hold]
     reapplied = {step.name for step in digest.steps if step.kind == _APPLY and step.op == "update"}
     planned = {
@@ -227,7 +243,7 @@ def _with_manual_edits(
 ) -> Preview:
     edited = {
         answer.node.name: _reverting_changes(
-            prepared, answer.node, state.configurations[answer.node.name], answer.persistent or answer.text
+            prepared, answer.node, state.configurations[answer.node.name], _edited_text(answer, state)
         )
         for answer in answers
         if not answer.error and not state.rotating  # the state gets the configs of a rotation only at its end
@@ -239,6 +255,13 @@ def _with_manual_edits(
         if answer.error and not (answer.in_maintenance and answer.node.name in summary.rejoining)
     )
     return replace(summary, edited=_merge_config_changes(edited), unreachable=tuple(unreachable))
+
+
+def _edited_text(answer: running_configs.RunningConfig, state: DeployedState) -> str:
+    """Return the config that may have manual edits. What an unfinished update has staged is not one."""
+    if answer.node.name in state.ahead.configs and state.nodes[answer.node.name].mode != "staged":
+        return answer.text
+    return answer.persistent or answer.text
 
 
 def _config_changes(prepared: PreparedStack, node: Node, text: str, *, upgrades: bool = False) -> list[ValueChange]:

@@ -25,11 +25,12 @@ _STEP_KINDS = {
 
 def plan_of(digest: PulumiPreview, pending: PendingChanges, running: Mapping[str, str] | None = None) -> RolloutPlan:
     """Return the plan of the previewed update. ``running`` has the configs that the nodes were found to run."""
+    moves_back = {(name, StepKind.MOVE) for name in pending.state.ahead.addresses}  # Pulumi never stored the move.
     facts = UpdateFacts(
         replaced={step.name for step in digest.steps if step.kind == "Membership" and step.op == "replace"},
         machines=_machine_changes(digest.steps, pending.topology),
         is_partial=digest.is_partial,
-        selected=_selected_steps(digest, pending.topology),
+        selected=_selected_steps(digest, pending.topology) | moves_back,
         running_configs=running or {},
     )
     state = replace(pending.state, reset_nodes=frozenset())  # A reset node has a step, unless it is back.

@@ -15,6 +15,7 @@ from talos_stacks.cli.commands.status.evaluate import Status
 from talos_stacks.cli.commands.status.page import render_status_page
 from talos_stacks.cli.deployed import backend, running_configs, state
 from talos_stacks.cli.deployed.cluster_context import ClusterContext, load_topology, run_async
+from talos_stacks.cli.deployed.unfinished import with_unfinished_work
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.output.table import format_cell, format_table
 from talos_stacks.cli.output.terminal import colorize, print_json, print_result, supports_color
@@ -47,7 +48,8 @@ def load_desired(
     else:
         needs_secrets = plan.secrets or PLATFORMS[plan.topology.platform.kind].secrets
         secrets = backend.secret_config(stack) if needs_secrets and stack.may_have_secrets else {}
-        context = ClusterContext.of(stack, plan.topology, state.from_resources(stack, source(), secrets))
+        deployed = with_unfinished_work(state.from_resources(stack, source(), secrets), plan.topology)
+        context = ClusterContext.of(stack, plan.topology, deployed)
     return context, DesiredState.of(context, plan, errors)
 
 

@@ -13,12 +13,14 @@ from talos_stacks.cli.commands.up.erasures import Erasure, find_erasures
 from talos_stacks.cli.commands.up.fingerprint import Fingerprint, changed_error
 from talos_stacks.cli.commands.up.preparation import open_stack
 from talos_stacks.cli.commands.up.renaming import follow_new_name
+from talos_stacks.cli.deployed.unfinished import wait_for_unfinished_nodes
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.output.terminal import colorize, print_result
 from talos_stacks.cli.project.all_stacks import conflicts_with_other_stacks
 from talos_stacks.cli.project.stackfile import StackFile, read
 from talos_stacks.internal_variables import CONFIRMED_ERASURES, CONFIRMED_INPUTS, INPUTS_REPORT, REVERT_EDITS
 from talos_stacks.pulumi_state import StateIndex, tokens
+from talos_stacks.pulumi_state.begun_update import has_unfinished_update, needs_refresh
 
 _NOT_IN_PREVIEW = {"--continue-on-error", "--strict", "--suppress-outputs"}
 _SETS_CONFIG = re.compile(r"-c.*|--config(=.*)?", re.DOTALL)
@@ -62,6 +64,8 @@ class PlannedUpdate:
     """What the user confirms: the changes, and the pods and volumes that will be lost."""
     erasures: Sequence[Erasure] = ()
     """The machines and volumes that the update may erase. They are shown last, directly above the question."""
+    is_resumed: bool = False
+    """Whether the last update did not finish."""
 
     @property
     def has_steps(self) -> bool:
@@ -95,11 +99,11 @@ def plan_update(request: UpdateRequest, state: StateIndex | None = None) -> Plan
     stack, flags = request.stack, [*request.flags]
     if state is None:
         state = open_stack(stack, yes=request.yes)
-    if state.needs_refresh:
-        print_result("==> an earlier update failed on the platform, so this one refreshes the state")
-    if request.refresh or state.needs_refresh:
+    is_resumed = has_unfinished_update(state)
+    if request.refresh or needs_refresh(state):
         flags.append("--refresh")
-    plan = PlannedUpdate(request, flags, request.environment, Fingerprint.of(stack, state))
+    _follow_last_update(stack, state)
+    plan = PlannedUpdate(request, flags, request.environment, Fingerprint.of(stack, state), is_resumed=is_resumed)
     if request.skip_preview:
         return plan
     print_result(f"==> previewing {stack.name}")
@@ -121,6 +125,16 @@ def plan_update(request: UpdateRequest, state: StateIndex | None = None) -> Plan
         plan = replace(plan, environment={**plan.environment, REVERT_EDITS: ",".join(edited)})
         preview, changes = _preview(plan)
     return _with_preview(plan, state, preview, changes)
+
+
+def _follow_last_update(stack: StackFile, state: StateIndex) -> None:
+    """Say why the state is refreshed, and wait for the nodes that the last update has left down."""
+    if state.needs_refresh:
+        print_result("==> an earlier update failed on the platform, so this one refreshes the state")
+    elif has_unfinished_update(state):
+        print_result("==> the last update did not finish, so this one refreshes the state")
+    if has_unfinished_update(state):
+        wait_for_unfinished_nodes(stack)
 
 
 def plan_again(confirmed: PlannedUpdate) -> PlannedUpdate:

@@ -18,6 +18,7 @@ from talos_stacks.cli.commands.up.planning import PlannedUpdate, UpdateRequest, 
 from talos_stacks.cli.commands.up.preparation import recover_dead_update
 from talos_stacks.cli.deployed.pulumi import as_cli_error, pulumi_stack
 from talos_stacks.cli.deployed.update import PULUMI_WRAPPER, run_update
+from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.output.terminal import print_result
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.pulumi_cli.entrypoint import INTERRUPTED
@@ -55,6 +56,10 @@ def apply_update(plan: PlannedUpdate) -> int:
     """Run a confirmed update with its progress view, log and summary. Return 0, 1 or INTERRUPTED. Raises CliError."""
     request, stack = plan.request, plan.request.stack
     if not (plan.has_steps or request.yes or sys.stdin.isatty()):
+        if plan.is_resumed:
+            raise CliError(
+                f"the last update of {stack.name} did not finish; to check its nodes and finish it, add --yes"
+            )
         return 0
     # An update without steps still lifts leftover cordons, and saves refreshed values and the stack's outputs.
     log, started = _new_log(stack), time.monotonic()
@@ -77,7 +82,7 @@ def apply_update(plan: PlannedUpdate) -> int:
             recover_dead_update(target, yes=request.yes)
         return _confirm_and_apply(lambda: plan_again(plan))
     if not plan.has_steps and not result.code:
-        print_result(f"{stack.name} is up to date.")
+        print_result(summary.without_changes(stack.name, result))
         return 0
     for line in summary.lines(stack.name, result, time.monotonic() - started, log, request.command):
         print_result(line)

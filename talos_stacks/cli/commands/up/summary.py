@@ -8,6 +8,7 @@ from talos_stacks.cli.output.html_report import format_seconds
 from talos_stacks.cli.output.terminal import colorize, printable
 from talos_stacks.cli.output.wrapping import wrap
 from talos_stacks.findings import join_names
+from talos_stacks.lifecycle.rollout.steps import NOT_VERIFIED
 from talos_stacks.pulumi_cli.entrypoint import INTERRUPTED
 
 _TITLE_WIDTH = 14
@@ -23,12 +24,25 @@ def lines(stack: str, result: UpdateResult, seconds: float, log: Path, command: 
         yield from _grouped("not finished", ((row.unfinished or row.current, row.name) for row in result.rows))
         waiting = [row for row in result.rows if not row.unfinished and not row.current]
         yield from _grouped("queued", ((step, row.name) for row in waiting for step in row.queued))
+    for index, problem in enumerate(_unverified(result)):
+        yield wrap(printable(f"  {'' if index else 'not verified':{_TITLE_WIDTH}}{problem}"), hanging=_TITLE_WIDTH + 2)
     yield f"  {'log':{_TITLE_WIDTH}}{log}"
     if result.code == INTERRUPTED:
         yield _with_command("To resume, run:", command)
     elif result.code:
         yield wrap(f"{colorize('error:', 'red')} {printable(result.cause)}")
         yield _with_command("Remove the cause, then resume with:", command)
+
+
+def without_changes(stack: str, result: UpdateResult) -> str:
+    """Return the conclusion of a successful update that had no steps."""
+    if problems := _unverified(result):
+        return wrap(printable(f"{stack} has nothing to apply, but {'; '.join(problems)}."))
+    return f"{stack} is up to date."
+
+
+def _unverified(result: UpdateResult) -> list[str]:
+    return [warning.removeprefix(NOT_VERIFIED) for warning in result.warnings if warning.startswith(NOT_VERIFIED)]
 
 
 def _with_command(text: str, command: str) -> str:

@@ -1,0 +1,87 @@
+"""Store that an update has begun, and read what an unfinished one has left on the nodes (ADR 69)."""
+
+import uuid
+from collections.abc import Awaitable, Callable, Mapping
+from typing import TYPE_CHECKING, Any
+
+import pulumi
+
+from talos_stacks.clients.talos import Credentials
+from talos_stacks.deployed.state import DeployedState
+from talos_stacks.health.polling import WaitOptions
+from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.pulumi_cli.invocation import is_partial_update
+from talos_stacks.pulumi_state.begun_update import BEGUN, TARGETS, begun_output, finished_output
+from talos_stacks.topology import Topology
+
+from .rollout.context import log_progress
+from .rollout.etcd_backup import admin_candidates
+from .sdk_patches import store_outputs
+
+if TYPE_CHECKING:
+    from talos_stacks.deployed.update_record import UpdateRecord
+
+
+async def with_unfinished_work(state: DeployedState, topology: Topology) -> DeployedState:
+    """Return the state with what an unfinished update has done. Only then does a preview contact nodes."""
+    is_preview = pulumi.runtime.is_dry_run()
+    if not state.begun.targets or (is_preview and topology.platform.port_forward_mode == "during-up"):
+        return state
+    from talos_stacks.deployed.catch_up import catch_up  # slow to import
+
+    try:
+        return await catch_up(state, topology, admin_candidates(state)[0], None if is_preview else log_progress)
+    except OperationError as error:
+        raise pulumi.RunError(f"nothing was changed: {error}") from None
+
+
+def is_recorded(state: DeployedState, topology: Topology) -> bool:
+    """Return whether this update stores its beginning. A new cluster and a kubeadm migration have no way back."""
+    return state.is_bootstrapped and bool(state.talos_cas) and topology.migration is None
+
+
+class StoredUpdate:
+    """The record of this update in the outputs of two components. A preview leaves them unknown, for saved plans."""
+
+    def __init__(self, state: DeployedState, topology: Topology) -> None:
+        self._state = state
+        self._topology = topology
+        self._id = uuid.uuid4().hex
+        self._record: UpdateRecord | None = None
+
+    async def begin(self, holder: pulumi.ComponentResource, configs: Mapping[str, pulumi.Output[str]]) -> None:
+        """Return once the state has the targets of this update."""
+        if not is_recorded(self._state, self._topology):
+            holder.register_outputs({})
+            return
+        if pulumi.runtime.is_dry_run():
+            holder.register_outputs({BEGUN: pulumi.UNKNOWN, TARGETS: pulumi.UNKNOWN})
+            return
+        from talos_stacks.deployed.update_record import UpdateRecord  # not needed in a preview
+
+        texts = {name: await config.future() or "" for name, config in configs.items()}
+        record = self._record = UpdateRecord(self._state, self._topology, texts)
+        outputs = {BEGUN: begun_output(self._id, record.leaving), TARGETS: pulumi.Output.secret(record.begin().packed)}
+        await store_outputs(holder, outputs)
+
+    async def finish(
+        self, admin: pulumi.Output[Credentials], uncordon: Callable[[], Awaitable[None]], *, has_failed: bool
+    ) -> Mapping[str, Any] | None:
+        """Check the nodes, and return the output that ends the record. Raises ``pulumi.RunError``."""
+        if self._record is None or has_failed:
+            if self._state.is_bootstrapped:
+                await uncordon()
+            return None
+        if is_partial_update(pulumi.get_stack()):
+            await uncordon()
+            begun = self._state.begun
+            if begun.is_unfinished or begun.targets:  # this update may have left their nodes out
+                return None
+            return finished_output(self._id, ())
+        credentials = await admin.future()
+        assert credentials is not None  # noqa: S101 - secrets are known in an update
+        wait_options = WaitOptions(timeout=self._topology.rollout.timeout, report=log_progress)
+        try:
+            return finished_output(self._id, await self._record.finish(credentials, wait_options, uncordon))
+        except OperationError as error:
+            raise pulumi.RunError(str(error)) from None

@@ -1,0 +1,33 @@
+"""Let a command see what an unfinished update has left on the nodes."""
+
+import contextlib
+
+from talos_stacks.cli.deployed import state
+from talos_stacks.cli.deployed.cluster_context import run_async
+from talos_stacks.cli.errors import CliError
+from talos_stacks.cli.output.terminal import print_progress
+from talos_stacks.cli.project.stackfile import StackFile
+from talos_stacks.deployed.state import DeployedState
+from talos_stacks.health.polling import Report
+from talos_stacks.lifecycle.node.routes import use_routes
+from talos_stacks.topology import Topology, TopologyError, load
+
+
+def with_unfinished_work(deployed: DeployedState, topology: Topology, report: Report | None = None) -> DeployedState:
+    """Return the state with what that update has done. With ``report``, wait for its nodes. Raises CliError."""
+    if not deployed.begun.targets or topology.platform.port_forward_mode == "during-up":
+        return deployed
+    from talos_stacks.deployed.catch_up import catch_up  # slow to import
+
+    use_routes(topology)
+    return run_async(lambda: catch_up(deployed, topology, deployed.credentials, report))
+
+
+def wait_for_unfinished_nodes(stack: StackFile) -> None:
+    """Wait for the nodes that an unfinished update has taken down, so that the preview sees them. Raises CliError."""
+    deployed, topology = None, None
+    with contextlib.suppress(CliError, TopologyError):  # the preview reports these
+        topology = load(stack.cluster)
+        deployed = state.read(stack)
+    if deployed and topology:
+        with_unfinished_work(deployed, topology, print_progress)

@@ -1,0 +1,229 @@
+"""Bring the state up to date with what an unfinished update has done to the nodes (ADR 69).
+
+The result exists only in memory. The change rules, the plan and ``status`` compare the files with it as with any state,
+so undoing that update is an ordinary change.
+"""
+
+import asyncio
+import contextlib
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, replace
+
+from talos_stacks.clients.kubernetes import Node as KubernetesNode
+from talos_stacks.clients.talos import Credentials, NotReady, TalosError, decode
+from talos_stacks.clients.talos.pool import ClientPool
+from talos_stacks.deployed.state import Ahead, DeployedState, InstalledTalos, kubernetes_images
+from talos_stacks.health.conditions import Unmet
+from talos_stacks.health.polling import Report, WaitOptions, poll_until
+from talos_stacks.health.probes import NODE_PROBE
+from talos_stacks.health.try_mode import is_on_trial
+from talos_stacks.lifecycle.address_move.locate import Location, query_location
+from talos_stacks.lifecycle.address_move.spec import MANUAL
+from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.lifecycle.node.annotations import marker_in
+from talos_stacks.lifecycle.node.early_config import MARK
+from talos_stacks.lifecycle.node.own_work import has_unfinished_step
+from talos_stacks.lifecycle.node.routes import routes_during_moves
+from talos_stacks.lifecycle.node.spec import NodeRef
+from talos_stacks.lifecycle.talos_upgrade.interrupted import nodes_by_address
+from talos_stacks.machineconfig.address_move import has_static_address
+from talos_stacks.machineconfig.manual_edits import own_config
+from talos_stacks.releases.versions import release_of
+from talos_stacks.topology import Topology
+
+_LONGEST_WAIT = 180.0
+"""Seconds to wait for a node that the update took down. It may never return, and the next update may be its repair."""
+_CONCURRENCY = 50
+_WAITING_FOR = "the node to return from the update that did not finish"
+
+
+@dataclass(frozen=True)
+class _Observed:
+    """Where a node is, and what it has."""
+
+    location: Location
+    talos: InstalledTalos
+
+
+async def catch_up(
+    state: DeployedState, topology: Topology, credentials: Credentials, report: Report | None = None
+) -> DeployedState:
+    """Return the state with the addresses, versions and configs that an unfinished update has left on the nodes.
+
+    With ``report``, wait for the nodes that it has taken down, and raise OperationError if one of them is lost between
+    two addresses. Held and retiring nodes are not queried.
+    """
+    changed = {name for name, targets in state.begun.targets.items() if targets.configs}
+    running = changed & state.joined & state.configured
+    names = [node.name for node in topology.nodes if node.name in running and not node.hold]
+    if not names or state.rotating:
+        return state
+    search = _Search(state, topology, credentials)
+    with routes_during_moves(topology, search.other_addresses(names)):
+        await search.query(names)
+        kubernetes_nodes = await nodes_by_address(search.control_planes(), credentials)
+        if report:
+            await search.wait([name for name in names if search.is_expected_back(name, kubernetes_nodes)], report)
+    caught_up = replace(state, ahead=Ahead(unchecked=frozenset(names - search.found.keys())))
+    for name, observed in search.found.items():
+        caught_up = _with_address(caught_up, name, observed.location, str(topology.node(name).address))
+        caught_up = _with_talos(caught_up, name, observed, kubernetes_nodes or {})
+        caught_up = _with_config(caught_up, name, observed.location)
+    return caught_up
+
+
+class _Search:
+    """Finds nodes at the address in the state, or at one that an update meant to give them."""
+
+    def __init__(self, state: DeployedState, topology: Topology, credentials: Credentials) -> None:
+        self._state = state
+        self._topology = topology
+        self._credentials = credentials
+        self._slots = asyncio.Semaphore(_CONCURRENCY)
+        self.found: dict[str, _Observed] = {}
+
+    def other_addresses(self, names: Sequence[str]) -> dict[str, str]:
+        """Return, for each node that has one, an address that is not in the stack file."""
+        others = {}
+        for name in names:
+            for address in self._addresses(name):
+                if address != str(self._topology.node(name).address):
+                    others[name] = address
+        return others
+
+    def control_planes(self) -> list[NodeRef]:
+        """Return the deployed control planes, where they were found."""
+        machines = []
+        for name, applied in self._state.nodes.items():
+            if name in self.found and applied.is_controlplane:
+                machines.append(self.found[name].location.machine)
+            elif applied.is_controlplane:
+                machines.append(NodeRef(name, self._state.addresses[name]))
+        return machines
+
+    def is_expected_back(self, name: str, kubernetes_nodes: Mapping[str, KubernetesNode] | None) -> bool:
+        """Return whether the update may have taken a missing node down. A move that goes on finds the node itself."""
+        if name in self.found or str(self._topology.node(name).address) in self._state.begun.targets[name].addresses:
+            return False
+        if kubernetes_nodes is None:
+            return self._state.nodes[name].is_controlplane
+        return has_unfinished_step(kubernetes_nodes, self._addresses(name))
+
+    async def query(self, names: Sequence[str]) -> None:
+        """Query each node once."""
+        await asyncio.gather(*map(self._find, names))
+
+    async def wait(self, names: Sequence[str], report: Report) -> None:
+        """Query the nodes until they respond, or the time is up."""
+        wait_options = WaitOptions(timeout=min(self._topology.rollout.timeout, _LONGEST_WAIT), report=report)
+
+        async def wait_for(name: str) -> None:
+            with contextlib.suppress(NotReady):
+                await poll_until(NodeRef(name, self._state.addresses[name]), lambda: self._find(name), wait_options)
+
+        await asyncio.gather(*map(wait_for, names))
+        if lost := [name for name in names if name not in self.found and len(self._addresses(name)) > 1]:
+            raise OperationError("\n".join(map(self._describe_lost, lost)))
+
+    def _describe_lost(self, name: str) -> str:
+        old, *_, new = self._addresses(name)
+        return (
+            f"{name}: an update that did not finish began to move it from {old} to {new}, and it responds at neither;"
+            f" start its machine and run `up` again, or leave it out with `address: {old}` and `hold: true`"
+            f" ({MANUAL}#if-a-move-fails)"
+        )
+
+    def _addresses(self, name: str) -> list[str]:
+        return list(dict.fromkeys((self._state.addresses[name], *self._state.begun.targets[name].addresses)))
+
+    async def _find(self, name: str) -> Unmet | None:
+        async with self._slots, NODE_PROBE.client_pool(self._credentials) as client_pool:
+            machines = [NodeRef(name, address) for address in self._addresses(name)]
+            answers = await asyncio.gather(*(query_location(client_pool, machine) for machine in machines))
+            locations = [answer for answer in answers if isinstance(answer, Location) and self._is_node(name, answer)]
+            if location := _settled_location(locations):
+                return await self._note(client_pool, location)
+        return Unmet(f"it does not run at {' or '.join(self._addresses(name))}", "check its console", _WAITING_FOR)
+
+    async def _note(self, client_pool: ClientPool, location: Location) -> Unmet | None:
+        try:
+            schematic = await (await client_pool.client(location.machine)).schematic()
+        except TalosError as error:
+            return Unmet(error.message, error.hint, _WAITING_FOR)
+        self.found[location.machine.name] = _Observed(location, InstalledTalos(release_of(location.version), schematic))
+        return None
+
+    def _is_node(self, name: str, location: Location) -> bool:
+        """Another node of the cluster may have the address by now."""
+        configs = (self._state.nodes[name].text, *self._state.begun.targets[name].configs)
+        active = location.configs["v1alpha1"]
+        if active.removeprefix(MARK) in configs:
+            return True
+        return decode.machine_identity(active) in map(decode.machine_identity, configs)
+
+
+def _settled_location(locations: Sequence[Location]) -> Location | None:
+    """Return the address that a node keeps, unless it is about to reboot or to revert. A VM can answer at two."""
+    if not locations or any(location.is_going_down for location in locations):
+        return None
+    if len(locations) == 1 and not is_on_trial(locations[0].configs):
+        return locations[0]
+    for location in locations:
+        if has_static_address(location.stored, location.machine.address):
+            return location
+    return None if is_on_trial(locations[0].configs) else locations[0]
+
+
+def _with_address(state: DeployedState, name: str, location: Location, desired: str) -> DeployedState:
+    """A node that has the desired address keeps the old one in the state, because its move must still finish."""
+    address = location.machine.address
+    if address in (state.addresses[name], desired):
+        return state
+    return replace(
+        state,
+        nodes={**state.nodes, name: replace(state.nodes[name], address=address)},
+        member_addresses={**state.member_addresses, name: address},
+        ahead=replace(state.ahead, addresses={**state.ahead.addresses, name: state.addresses[name]}),
+    )
+
+
+def _with_talos(
+    state: DeployedState, name: str, observed: _Observed, kubernetes_nodes: Mapping[str, KubernetesNode]
+) -> DeployedState:
+    """A node with the marker of an upgrade may boot another version than it runs."""
+    if name not in state.releases:
+        return state
+    node = kubernetes_nodes.get(observed.location.machine.address)
+    has_marker = bool(node and marker_in(node.annotations))
+    if observed.talos.satisfies(state.releases[name]) and not has_marker:
+        return state
+    return replace(
+        state,
+        releases={**state.releases, name: observed.talos},
+        ahead=replace(state.ahead, releases=state.ahead.releases | {name}),
+    )
+
+
+def _with_config(state: DeployedState, name: str, location: Location) -> DeployedState:
+    applied, targets = state.nodes[name], state.begun.targets[name]
+    active = location.configs["v1alpha1"]
+    stored = location.configs.get("persistent", active)
+    if applied.mode == "staged" or is_on_trial(location.configs):
+        active = stored
+
+    def own(running: str) -> str:
+        if running.startswith(MARK) and running.removeprefix(MARK) in (applied.text, *targets.configs):
+            return running
+        return own_config(applied.text, running, targets.configs)
+
+    text = own(active)
+    if not text and stored != active and own(stored):
+        text = MARK + applied.text  # It needs its config again, to replace the staged one.
+    if not text:
+        return state
+    ahead = replace(state.ahead, configs=state.ahead.configs | {name})
+    kubernetes = state.kubernetes
+    if (images := kubernetes_images(text)) != kubernetes_images(applied.text) and images != kubernetes.get(name):
+        kubernetes = {**kubernetes, name: images}
+        ahead = replace(ahead, has_kubernetes=True)
+    return replace(state, nodes={**state.nodes, name: replace(applied, text=text)}, kubernetes=kubernetes, ahead=ahead)

@@ -1,0 +1,83 @@
+"""Decide what an update stores before it changes a node, and whether it has finished (ADR 69)."""
+
+from collections.abc import Awaitable, Callable, Mapping, Set
+from dataclasses import replace
+
+from talos_stacks.clients.talos import Credentials
+from talos_stacks.deployed.catch_up import catch_up
+from talos_stacks.deployed.pending import PendingChanges
+from talos_stacks.deployed.state import Ahead, DeployedState
+from talos_stacks.findings import join_names
+from talos_stacks.health.polling import WaitOptions, warn
+from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.lifecycle.rollout.outcome import OutcomeCheck
+from talos_stacks.lifecycle.rollout.steps import NOT_VERIFIED
+from talos_stacks.pulumi_state.begun_update import BegunUpdate, Targets
+from talos_stacks.topology import Topology
+
+
+class UpdateRecord:
+    """The beginning and the end of one update. ``state`` has caught up, and ``configs`` are the desired ones."""
+
+    def __init__(self, state: DeployedState, topology: Topology, configs: Mapping[str, str]) -> None:
+        self._state = state
+        self._topology = topology
+        self._configs = configs
+        self._held = {node.name for node in topology.held} & state.begun.targets.keys()
+        self.leaving = state.memberships - {node.name for node in topology.nodes}
+        """The nodes that this update removes."""
+
+    def begin(self) -> BegunUpdate:
+        """Return the targets of this update, and the earlier ones that a node may still have."""
+        state = self._state
+        open_nodes = state.ahead.nodes | state.ahead.unchecked | self._held | self._no_longer_leaving
+        targets = dict(state.begun.only(open_nodes).targets)
+        for name, config in self._configs.items():
+            if name not in state.nodes:
+                continue
+            address = str(self._topology.node(name).address)
+            if address != state.addresses[name]:
+                targets[name] = targets.get(name, Targets()).adding(config, address)
+            elif config != state.nodes[name].text:
+                targets[name] = targets.get(name, Targets()).adding(config)
+        for name in self.leaving:
+            targets[name] = replace(targets.get(name, Targets()), is_leaving=True)
+        return BegunUpdate(targets, is_unfinished=True)
+
+    async def finish(
+        self, credentials: Credentials, wait_options: WaitOptions, uncordon: Callable[[], Awaitable[None]]
+    ) -> Set[str]:
+        """Check the nodes once all have taken their steps, and warn about those that are not verified.
+
+        Returns the nodes that the next update must query. Raises OperationError if own work is unfinished.
+        """
+        check = OutcomeCheck(self._topology, credentials, wait_options)
+        await check.wait_for_members(self._no_longer_leaving - self._held)
+        for problem in await check.run(self._state.ahead.unchecked, uncordon):
+            warn(wait_options.report, NOT_VERIFIED + problem)
+        late = (await catch_up(self._expected_of_unchecked_nodes(), self._topology, credentials)).ahead
+        if late.nodes:
+            raise OperationError(
+                f"{join_names(sorted(late.nodes))}: did not respond when this update began, and still has changes of"
+                " the update that did not finish; run `up` again"
+            )
+        return late.unchecked | self._held
+
+    @property
+    def _no_longer_leaving(self) -> Set[str]:
+        """The nodes that an unfinished update meant to remove, and that the files keep."""
+        were_leaving = {name for name, targets in self._state.begun.targets.items() if targets.is_leaving}
+        return were_leaving & (self._state.memberships - self.leaving)
+
+    def _expected_of_unchecked_nodes(self) -> DeployedState:
+        """Return the state that this update leaves, for the nodes that did not respond when it began."""
+        state = self._state
+        nodes, releases, addresses = dict(state.nodes), dict(state.releases), dict(state.member_addresses)
+        for name in state.ahead.unchecked:
+            node = self._topology.node(name)
+            nodes[name] = replace(nodes[name], text=self._configs[name])
+            addresses[name] = str(node.address)
+            if talos := PendingChanges(self._topology, state).desired_talos(node):
+                releases[name] = talos
+        begun = state.begun.only(state.ahead.unchecked)
+        return replace(state, nodes=nodes, releases=releases, member_addresses=addresses, begun=begun, ahead=Ahead())

@@ -1,0 +1,100 @@
+"""What an update stores before it changes a node, and what it stores once it has finished (ADR 69).
+
+Pulumi takes the outputs of a component once in each update, and a new resource would be a change in every preview. So
+the beginning is an output of ``MachineSecrets``, and the end is an output of ``Cluster``.
+"""
+
+import base64
+import json
+import zlib
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from typing import Any
+
+from talos_stacks.pulumi_state import tokens
+from talos_stacks.pulumi_state.index import StateIndex
+
+BEGUN, TARGETS, FINISHED = "begunUpdate", "begunTargets", "finishedUpdate"
+"""The outputs. Only ``TARGETS`` is a secret, so the other two can be read without the stack's key."""
+
+
+@dataclass(frozen=True)
+class Targets:
+    """What updates have set out to give one node, the oldest first."""
+
+    configs: Sequence[str] = field(default=(), repr=False)
+    addresses: Sequence[str] = ()
+    is_leaving: bool = False
+
+    def adding(self, config: str, address: str = "") -> "Targets":
+        """Return these targets and one more."""
+        configs = [*(earlier for earlier in self.configs if earlier != config), config]
+        addresses = list(self.addresses)
+        if address and address not in addresses:
+            addresses.append(address)
+        return replace(self, configs=configs, addresses=addresses)
+
+
+@dataclass(frozen=True)
+class BegunUpdate:
+    """The nodes that may have more than the state says."""
+
+    targets: Mapping[str, Targets] = field(default_factory=dict)
+    is_unfinished: bool = False
+    """False if the last update has succeeded. ``targets`` then has only the nodes that it could not query."""
+
+    @classmethod
+    def of(cls, state: StateIndex) -> "BegunUpdate":
+        """Read a state. Without its key, there are no targets."""
+        stored = state.cluster.outputs(tokens.MACHINE_SECRETS).get(TARGETS)
+        unchecked = _finished(state).get("unchecked") or ()
+        is_unfinished = has_unfinished_update(state)
+        if not isinstance(stored, str) or not (is_unfinished or unchecked):
+            return cls(is_unfinished=is_unfinished)
+        update = cls(_unpack(stored), is_unfinished)
+        return update if is_unfinished else update.only(unchecked)
+
+    def only(self, names: Collection[str]) -> "BegunUpdate":
+        """Return the part that is about these nodes."""
+        return replace(self, targets={name: targets for name, targets in self.targets.items() if name in names})
+
+    @property
+    def packed(self) -> str:
+        """The value of ``TARGETS``. The configs of a cluster are much alike, so it is little larger than one."""
+        values = {name: vars(targets) for name, targets in self.targets.items()}
+        return base64.b64encode(zlib.compress(json.dumps(values).encode())).decode()
+
+
+def begun_output(update_id: str, leaving: Collection[str]) -> dict[str, Any]:
+    """Return the value of ``BEGUN``. ``leaving`` names the nodes that the update removes."""
+    return {"id": update_id, "leaving": sorted(leaving)}
+
+
+def finished_output(update_id: str, unchecked: Collection[str]) -> dict[str, Any]:
+    """Return the value of ``FINISHED``. ``unchecked`` names the nodes whose targets the next update still needs."""
+    return {"id": update_id, "unchecked": sorted(unchecked)}
+
+
+def has_unfinished_update(state: StateIndex) -> bool:
+    """Return whether the last update that began has failed, was interrupted, or still runs."""
+    begun = state.cluster.outputs(tokens.MACHINE_SECRETS).get(BEGUN)
+    if not begun:
+        return False
+    if _finished(state).get("id") != begun["id"]:
+        return True
+    # Pulumi deletes resources after the program has ended.
+    return any(name in state.recorded(tokens.MEMBERSHIP) for name in begun["leaving"])
+
+
+def needs_refresh(state: StateIndex) -> bool:
+    """Return whether an earlier update may have changed more, or less, than it has stored."""
+    return state.needs_refresh or has_unfinished_update(state)
+
+
+def _finished(state: StateIndex) -> Mapping[str, Any]:
+    return state.outputs(tokens.CLUSTER).get(FINISHED) or {}
+
+
+def _unpack(packed: str) -> dict[str, Targets]:
+    values = json.loads(zlib.decompress(base64.b64decode(packed)))
+    return {name: Targets(**targets) for name, targets in values.items()}
