@@ -25,6 +25,7 @@ from talos_stacks.lifecycle.node.early_config import MARK
 from talos_stacks.lifecycle.node.own_work import has_unfinished_step
 from talos_stacks.lifecycle.node.routes import routes_during_moves
 from talos_stacks.lifecycle.node.spec import NodeRef
+from talos_stacks.lifecycle.rollout.difference import TalosUpgrade
 from talos_stacks.lifecycle.talos_upgrade.interrupted import nodes_by_address
 from talos_stacks.machineconfig.address_move import has_static_address
 from talos_stacks.machineconfig.manual_edits import own_config
@@ -195,7 +196,7 @@ def _with_talos(
         return state
     node = kubernetes_nodes.get(observed.location.machine.address)
     has_marker = bool(node and marker_in(node.annotations))
-    if observed.talos.satisfies(state.releases[name]) and not has_marker:
+    if not TalosUpgrade.between(observed.talos, state.releases[name]) and not has_marker:
         return state
     return replace(
         state,

@@ -1,9 +1,9 @@
 """Rounds of changes, faults and kills on one cluster, each of which must converge.
 
 A round edits the stack file, may inject a fault, runs an update and may kill it. No invariant may be violated, whatever
-the outcome. After the fault is cleared, one update must bring the cluster to the desired state, with the
-drains, reboots and erasures of the plan. A cluster with
-workloads also has incidents: each one at the start, and later at random.
+the outcome. After a failure or a kill, the edits may be reverted, or followed by another. Once the fault is cleared,
+one update must bring the cluster to the desired state, with the drains, reboots and erasures of the plan. A cluster
+with workloads also has incidents: each one at the start, and later at random.
 """
 
 import math
@@ -17,7 +17,18 @@ import pytest
 from talos_stacks.simulator import control
 from tests.chaos.cluster import Cluster
 from tests.chaos.incidents import INCIDENTS
-from tests.chaos.operations import COMMANDS, EDITS, Action, delete_retired_entries, move_node, names_with_role
+from tests.chaos.operations import (
+    COMMANDS,
+    EDITS,
+    Action,
+    Files,
+    change_environment,
+    change_sysctl,
+    delete_retired_entries,
+    move_node,
+    names_with_role,
+    revert,
+)
 from tests.e2e.support.rehearsal import Json
 from tests.waiting import eventually
 
@@ -44,6 +55,8 @@ class Campaign:
         self._random = Random(seed)
         self._incident_random = Random(f"incidents {seed}")
         self._move_random = Random(f"moves {seed}")
+        self._change_random = Random(f"changes of mind {seed}")
+        self._files = Files.of(cluster)
         self._has_moved = False
         self._report = report
         self._expected_violations = 0
@@ -85,6 +98,7 @@ class Campaign:
         return control.status(at=self._cluster.run.socket)["violations"]
 
     def _round(self) -> int:
+        self._files = Files.of(self._cluster)
         if self._incidents:
             return self._run_incident(self._incidents.pop())
         if self._cluster.has_workloads and self._incident_random.random() < 0.1:
@@ -104,8 +118,12 @@ class Campaign:
         kills, plan, since = 0, self._cluster.plan(), len(self._cluster.journal())
         while (outcome := self._cluster.attempt(self._kill_after())) == "killed":
             kills += 1
+            if self._change_random.random() < 0.25:
+                break
         self._report(f"{', '.join(steps) or 'no edit'}; {fault or 'no fault'}; {kills} killed, {outcome}")
-        assert fault or outcome == "succeeded", self._cluster.log_tail
+        assert fault or outcome != "failed", self._cluster.log_tail
+        if outcome == "killed" or (outcome == "failed" and self._change_random.random() < 0.6):
+            return len(steps) + bool(fault) + kills + self._change_mind()
         if fault:
             self._clear_faults()
             self._set_timeout(self._cluster.long_timeout)
@@ -115,6 +133,24 @@ class Campaign:
         self._assert_converged()
         self._cluster.assert_kept(plan, since, kills=kills + (outcome == "failed"))
         return len(steps) + bool(fault) + kills
+
+    def _change_mind(self) -> int:
+        """Revert the edits of an unfinished update, or add another. The next update may be killed too."""
+        self._clear_faults()
+        if self._change_random.random() < 0.7:
+            description = revert(self._cluster, self._files)
+        else:
+            description = self._change_random.choice((change_sysctl, change_environment))(
+                self._cluster, self._change_random
+            )
+        self._set_timeout(self._cluster.long_timeout)
+        outcome = self._cluster.attempt(self._change_random.choice((0, 0, 1, 2)))
+        self._report(f"  then {description}; {outcome}")
+        assert outcome != "failed", self._cluster.log_tail
+        if outcome == "killed":
+            self._cluster.resume()
+        self._assert_converged()
+        return 1
 
     def _kill_after(self) -> int:
         """Choose the number of events after which an update is killed. 0 lets it finish."""

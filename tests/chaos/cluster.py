@@ -1,5 +1,6 @@
 """The cluster of a campaign: the example stack ``lab``, operated with Pulumi and ``talos-stacks``."""
 
+import json
 from collections.abc import Callable
 from pathlib import Path
 
@@ -63,12 +64,20 @@ class Cluster(Rehearsal):
         self.up()
 
     def problems(self) -> list[str]:
-        """Return the pending changes, and the Nodes that are missing, unexpected, cordoned or annotated."""
+        """Return what a preview or `status` finds pending, and the missing, unexpected, cordoned or annotated Nodes."""
         kubeconfig = self.kubeconfig()
         self.call(assert_cluster_works, kubeconfig)
         leftovers = self.call(node_leftovers, kubeconfig)
         names = {node["name"] for node in self.topology["nodes"]}
-        return [*self.steps(), *(name for name in leftovers if leftovers[name]), *(names ^ leftovers.keys())]
+        pending = json.loads(self.cli_result("status", "--output", "json").stdout)
+        edited = [finding for finding in pending["findings"] if "machine config" in finding]
+        return [
+            *self.steps(),
+            *pending["todo"],
+            *edited,
+            *(name for name in leftovers if leftovers[name]),
+            *(names ^ leftovers.keys()),
+        ]
 
     def replace(self, name: str) -> None:
         """Reset a node and let it rejoin under the same name."""

@@ -1,8 +1,10 @@
 """What an operator does to a cluster: edits of the stack file and patches, and commands."""
 
+import copy
 import json
 import shutil
 from collections.abc import Callable, Mapping
+from dataclasses import dataclass
 from pathlib import Path
 from random import Random
 
@@ -117,6 +119,36 @@ def move_node(cluster: Cluster, random: Random) -> str:
     network, _, octet = node["address"].rpartition(".")
     node["address"] = f"{network}.{(int(octet) + 100) % 200}"
     return f"{node['name']} moves to {node['address']}"
+
+
+@dataclass(frozen=True)
+class Files:
+    """A commit of the stack file and the patches."""
+
+    topology: Json
+    patches: Mapping[Path, str]
+
+    @classmethod
+    def of(cls, cluster: Cluster) -> "Files":
+        return cls(copy.deepcopy(cluster.topology), {file: file.read_text() for file in _patch_files(cluster)})
+
+
+def _patch_files(cluster: Cluster) -> list[Path]:
+    return list((cluster.project / "patches").rglob("*-chaos.yaml"))
+
+
+def revert(cluster: Cluster, files: Files) -> str:
+    """Go back to a commit, except for what the change rules would reject: a minor version, or who is a member."""
+    for file in _patch_files(cluster):
+        file.unlink()
+    for file, text in files.patches.items():
+        file.write_text(text)
+    for key, version in files.topology["versions"].items():
+        if version.rpartition(".")[0] == cluster.topology["versions"][key].rpartition(".")[0]:
+            cluster.topology["versions"][key] = version
+    for earlier in files.topology["nodes"]:
+        cluster.node(earlier["name"]).update(address=earlier["address"], image=earlier.get("image", "default"))
+    return "a revert"
 
 
 def delete_retired_entries(cluster: Cluster) -> None:

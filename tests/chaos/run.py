@@ -6,8 +6,9 @@ not upgrade Kubernetes.
 
 import asyncio
 import json
+import uuid
 from collections.abc import Awaitable, Callable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 from types import SimpleNamespace
@@ -16,13 +17,16 @@ from typing import Any
 import pulumi
 from talos_stacks.components.resources.node import talos_installation
 from talos_stacks.components.rollout.address_moves import AddressMoves
+from talos_stacks.components.rollout.context import log_progress
 from talos_stacks.components.rollout.hooks import Rollout
 
 from talos_stacks.cli.commands.preview.json_format import plan_json
 from talos_stacks.clients.kubernetes import Client, nodes
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.clients.talos.pool import ClientPool
+from talos_stacks.deployed.catch_up import catch_up
 from talos_stacks.deployed.state import AppliedConfig, DeployedState, InstalledTalos
+from talos_stacks.deployed.update_record import UpdateRecord
 from talos_stacks.health.polling import WaitOptions
 from talos_stacks.lifecycle.node.kubernetes_node import ready_api
 from talos_stacks.lifecycle.node.spec import NodeRef
@@ -36,6 +40,8 @@ from talos_stacks.machineconfig.generation import generate_args
 from talos_stacks.machineconfig.impact import effects_of_texts
 from talos_stacks.machinery import Bundle, client_certificate, generate_configuration
 from talos_stacks.machinery.secrets import encode_pem
+from talos_stacks.pulumi_state import StateIndex, tokens
+from talos_stacks.pulumi_state.begun_update import BEGUN, FINISHED, TARGETS, BegunUpdate, begun_output, finished_output
 from talos_stacks.simulator.fake_providers.talos.configuration_apply import ConfigurationApply
 from talos_stacks.topology import Node
 from tests.chaos.workload import assert_no_node_is_cut_off, wait_for_daemon_set
@@ -94,10 +100,25 @@ class Update:
             memberships=frozenset(self._state),
             is_bootstrapped=True,
         )
-        credentials = pulumi.Output.from_input(self._credentials)
-        self._rollout = Rollout(topology, schematics, credentials, leaving, deployed, replaced=[replaced])
+        self._replaced, self._deployed, self._schematics, self._leaving = replaced, deployed, schematics, leaving
+        self._outputs_file = inputs.state_file.with_suffix(".outputs")
+        self._outputs = json.loads(self._outputs_file.read_text()) if self._outputs_file.exists() else {}
+
+    async def catch_up(self) -> None:
+        """Read what an unfinished update has left, and set up the rollout."""
+        components = [_resource(kind, "chaos", outputs) for kind, outputs in self._outputs.items()]
+        members = [_resource(tokens.MEMBERSHIP, name, {}) for name in self._state]
+        deployed = replace(self._deployed, begun=BegunUpdate.of(StateIndex([*components, *members])))
+        self._deployed = deployed = await catch_up(deployed, self._topology, self._credentials, log_progress)
+        credentials, replaced = pulumi.Output.from_input(self._credentials), [self._replaced]
+        self._rollout = Rollout(
+            self._topology, self._schematics, credentials, self._leaving, deployed, replaced=replaced
+        )
         self._rollout.registry.configs |= {name: pulumi.Output.from_input(text) for name, text in self._configs.items()}
-        self._replaced, self._deployed = replaced, deployed
+
+    def _store_outputs(self, component: str, outputs: Mapping[str, Any]) -> None:
+        self._outputs[component] = outputs
+        _write(self._outputs_file, self._outputs)
 
     async def write_plan(self, path: Path) -> None:
         path.write_text(json.dumps(plan_json(await self._rollout.planner.plan())))
@@ -110,6 +131,10 @@ class Update:
 
     async def run(self) -> None:
         """Update every node. The node ``replaced`` is removed first, and then rejoins."""
+        configs = {node.name: self._configs[node.name] for node in self._topology.nodes if not node.hold}
+        record, update_id = UpdateRecord(self._deployed, self._topology, configs), uuid.uuid4().hex
+        begun = {BEGUN: begun_output(update_id, record.leaving), TARGETS: record.begin().packed}
+        self._store_outputs(tokens.MACHINE_SECRETS, begun)
         if moves := self._deployed.moves(self._topology):
             await AddressMoves(self._topology, self._deployed, self._configs, self._credentials).run(moves)
             for move in moves:
@@ -124,8 +149,10 @@ class Update:
                 raise error
         if self._topology.rollout.health_checks and not self._topology.held:
             await self._wait_for_manifests()
-        await self._rollout.remove_leftover_cordons()
+        wait_options = WaitOptions(timeout=self._topology.rollout.timeout, report=log_progress)
+        unchecked = await record.finish(self._credentials, wait_options, self._rollout.remove_leftover_cordons)
         await self._rollout.report_faults()
+        self._store_outputs(tokens.CLUSTER, {FINISHED: finished_output(update_id, unchecked)})
         for name in [name for name in self._state if name not in self._configs]:
             await self._remove_node(name)
 
@@ -160,7 +187,8 @@ class Update:
     async def _step(self, node: Node, key: str, gates: Any, operation: Callable[[bool], Awaitable[object]]) -> None:
         """Create or update one resource between its hooks, as Pulumi does, unless the state has it already."""
         desired, is_new = self._desired(node)[key], key not in self._state[node.name]
-        if self._state[node.name].get(key) == desired:
+        ahead = self._deployed.ahead.releases if key == "release" else self._deployed.ahead.configs
+        if self._state[node.name].get(key) == desired and node.name not in ahead:
             return
         before, after = (
             (gates.before_create, gates.after_create) if is_new else (gates.before_update, gates.after_update)
@@ -212,10 +240,7 @@ class Update:
         )
 
     def _save_state(self) -> None:
-        temporary = self._state_file.with_suffix(".new")
-        temporary.touch(mode=0o600)
-        temporary.write_text(json.dumps(self._state))
-        temporary.replace(self._state_file)
+        _write(self._state_file, self._state)
 
     async def verify(self) -> None:
         """Raise AssertionError for any drift that a refresh would find, and for leftovers on the Nodes."""
@@ -246,6 +271,17 @@ class Update:
         ]
 
 
+def _resource(kind: str, name: str, outputs: Mapping[str, Any]) -> dict[str, Any]:
+    return {"urn": f"stack::project::{tokens.CLUSTER}${kind}::{name}", "type": kind, "outputs": outputs}
+
+
+def _write(file: Path, values: Mapping[str, Any]) -> None:
+    temporary = file.with_suffix(".new")
+    temporary.touch(mode=0o600)
+    temporary.write_text(json.dumps(values))
+    temporary.replace(file)
+
+
 async def _ignore(_: object) -> None:
     """Take the place of the hook that logs the impact of a change."""
 
@@ -269,4 +305,6 @@ def verify(inputs: Inputs) -> None:
 async def _with_update(inputs: Inputs, operation: Callable[[Update], Awaitable[None]], replaced: str = "") -> None:
     # The SDK tries to register each hook with Pulumi, and would log an error for each.
     asyncio.get_running_loop().set_exception_handler(lambda *_: None)
-    await operation(Update(inputs, replaced))
+    update = Update(inputs, replaced)
+    await update.catch_up()
+    await operation(update)

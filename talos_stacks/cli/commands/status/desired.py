@@ -71,6 +71,8 @@ class DesiredState:
             return None
         if trial_end(report.active):
             return TRIED
+        if node.name in self.pending.state.ahead.configs and self._is_same(node, report.active, applied):
+            return APPLIED if self._is_same(node, report.persistent, applied) else STAGED
         if not self._is_same(node, report.persistent, applied):
             return DIFFERS
         return APPLIED if self._is_same(node, report.active, applied) else STAGED
@@ -107,6 +109,9 @@ class DesiredState:
 
     def pending_changes(self, node: Node, report: NodeReport) -> Iterator[str]:
         """Yield what `up` would do to a node that stays, as far as that is known without running Pulumi."""
+        state = self.pending.state
+        if node.name in state.ahead.addresses:
+            yield f"move it from {state.addresses[node.name]}, where an unfinished update has left it"
         if upgrade := self._talos_upgrade(node, report):
             if upgrade.old.version == upgrade.new.version:
                 yield f"install schematic {upgrade.new.schematic[:8]}"
@@ -124,6 +129,8 @@ class DesiredState:
             yield f"apply its machine config again, with --refresh and {RECONFIGURE}={node.name}"
         elif (applied := self.state.configurations[node.name]) and not self._is_same(node, final, applied):
             yield "update its machine config"
+        elif node.name in state.ahead.configs:
+            yield "apply its machine config again, because the last update did not finish"
 
     def blocking_kubernetes(self, node: Node, report: NodeReport) -> Version | None:
         """Return the Kubernetes version on a node if `up` cannot go from there to the desired one."""
