@@ -123,6 +123,8 @@ class Campaign:
         self._report(f"{', '.join(steps) or 'no edit'}; {fault or 'no fault'}; {kills} killed, {outcome}")
         assert fault or outcome != "failed", self._cluster.log_tail
         if outcome == "killed" or (outcome == "failed" and self._change_random.random() < 0.6):
+            if fault:
+                self._clear_faults()
             return len(steps) + bool(fault) + kills + self._change_mind()
         if fault:
             self._clear_faults()
@@ -136,7 +138,6 @@ class Campaign:
 
     def _change_mind(self) -> int:
         """Revert the edits of an unfinished update, or add another. The next update may be killed too."""
-        self._clear_faults()
         if self._change_random.random() < 0.7:
             description = revert(self._cluster, self._files)
         else:

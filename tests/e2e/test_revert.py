@@ -1,6 +1,7 @@
 """After a failed or killed update, the earlier files restore the earlier cluster."""
 
 import json
+import sys
 from collections.abc import Iterator
 
 import pytest
@@ -10,7 +11,6 @@ from talos_stacks.simulator.rehearsal.replay import History
 from tests.e2e.support.killing import kill_and_recover
 from tests.e2e.support.rehearsal import Rehearsal
 from tests.e2e.support.talos_api import read_machines
-from tests.e2e.test_plans import pipeline
 
 pytestmark = pytest.mark.stack
 
@@ -110,12 +110,12 @@ def test_plain_pulumi_undoes_a_killed_update(lab: Rehearsal, versions: dict, pat
 
 @pytest.mark.exhaustive
 def test_saved_plan_undoes_a_killed_update(lab: Rehearsal) -> None:
-    files = snapshot(lab)
+    files, plan = snapshot(lab), str(lab.run.folder / "plan.json")
     lab.patch(PATCH, REBOOTS)
     kill_and_recover(lab, "running")
     revert(lab, files)
     for command in ("plan", "apply"):
-        pipeline(lab, command)
+        lab.command(sys.executable, "-m", "talos_stacks.pulumi_cli", command, "--stack", lab.stack, plan)
     assert_matches_files(lab)
 
 
