@@ -86,7 +86,7 @@ class AddressMoves:
         except (OperationError, NotReady, TalosError, KubernetesError, pulumi.RunError) as error:
             lines = [str(error)]
             if started := [move.node.name for move in moves if self._has_started(move)]:
-                lines.append(f"keep the new address of {join_names(started)} in the stack file: it is already in use")
+                lines.append(f"keep the new address of {join_names(started)} to finish the move, or `up` moves it back")
             raise OperationError("\n".join(lines)) from None
 
     async def _in_order(self, moves: Sequence[Move]) -> list[Move]:

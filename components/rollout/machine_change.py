@@ -59,14 +59,7 @@ class MachineHooks(NodeHooks):
         if await self._is_running_again(operation) is False:
             await self._pairs.fail(args)
             raise pulumi.RunError(describe_stopped_machine(operation.node))
-        try:
-            await self._pairs.finish(args)
-        except Exception:
-            if operation.is_powered_off and operation.shared:
-                pulumi.log.warn(
-                    f"{args.name}: may be ahead of the state; if you undo this change, run `talos-stacks up --refresh`"
-                )
-            raise
+        await self._pairs.finish(args)
 
     async def on_error(self, args: pulumi.ErrorHookArgs) -> bool:
         """Stop the rollout after a failed update, and explain a failed creation."""

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 import pulumi
 
 from talos_stacks.clients.talos import NotReady
-from talos_stacks.lifecycle.node.spec import Task
+from talos_stacks.lifecycle.node.spec import NodeRef, Task
 from talos_stacks.lifecycle.node.task_inputs import task_fields
 from talos_stacks.lifecycle.rollout.health import HealthProbe
 from talos_stacks.topology import Node
@@ -59,7 +59,8 @@ class WorkloadGate(RolloutPart):
         from talos_stacks.lifecycle.node.erased_disks import describe_erased_disks
 
         replaced = [node.name for node in self._replaced]
-        for message, hint in await describe_erased_disks(self._control_planes, await self._credentials(), replaced):
+        control_planes = [NodeRef.of(node) for node in self._control_planes]
+        for message, hint in await describe_erased_disks(control_planes, await self._credentials(), replaced):
             pulumi.log.warn(f"{message}; {hint}")
 
     @contextlib.asynccontextmanager

@@ -152,6 +152,6 @@ def _is_encoded(run: str) -> bool:
 
 def describe_os_error(error: OSError) -> str:
     """Name the cause of a failed connection. asyncio's own text has only the address, whatever the errno."""
-    if error.errno in errno.errorcode and not isinstance(error, (socket.gaierror, ssl.SSLError)):
+    if error.errno and error.errno in errno.errorcode and not isinstance(error, (socket.gaierror, ssl.SSLError)):
         return os.strerror(error.errno).lower()
     return (error.strerror or str(error) or type(error).__name__).lower()

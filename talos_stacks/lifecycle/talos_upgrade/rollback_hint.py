@@ -15,7 +15,7 @@ from talos_stacks.releases.compatibility import ETCD
 from talos_stacks.releases.versions import Contract, parse_tag
 
 _CAUSE = "if the new version is the cause"
-_ROLL_BACK = f"{_CAUSE}, run `talosctl rollback` on the node, then `up --refresh`"
+_ROLL_BACK = f"{_CAUSE}, run `talosctl rollback` on the node, then `talos-stacks up`"
 _KEEP = (
     f"{_CAUSE}, do not boot the old one: no member is seen to run its etcd, which cannot start once all members have"
     " run a newer one; repair the node on the new version, downgrade etcd first, or restore a snapshot from before the"

@@ -39,8 +39,8 @@ and then shows each node's step and what it waits for. Pulumi's output goes to a
 The plan ends with every machine and disk that the update erases. The update stops if it would erase
 anything else, or if a file has changed since the preview.
 
-It offers to create a missing stack, refreshes the state if the last update requires that, and recovers
-from an update that was killed on this machine. Ctrl-C stops the update; run the same command to resume.
+It offers to create a missing stack, and recovers from an update that was killed on this machine. Ctrl-C
+stops the update; run the same command to resume. To undo a failed update, revert the files and run it.
 
 --all shows the plans of all stacks, asks once, and updates one stack at a time. A stack changes only while
 its foundation and the stacks in its `rollout.after` are up to date and healthy. The first failure stops
@@ -53,7 +53,7 @@ _EPILOG = """examples:
   talos-stacks up --all
 
 exit codes:
-  0    the stack is up to date
+  0    the update succeeded; it names the nodes that it could not verify
   1    the update failed, or was not confirmed
   130  the update was interrupted"""
 
