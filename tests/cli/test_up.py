@@ -13,9 +13,11 @@ import pytest
 from talos_stacks.cli.deployed.update import UpdateResult
 from talos_stacks.cli.output.progress.rows import Row
 from talos_stacks.internal_variables import CONFIRMED_ERASURES, CONFIRMED_INPUTS, INPUTS_REPORT
+from talos_stacks.lifecycle.rollout.steps import NOT_VERIFIED
 from talos_stacks.pulumi_cli.processes import current_user
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack
 from talos_stacks.pulumi_state import SIGNATURE_KEY, StateIndex, tokens
+from talos_stacks.pulumi_state.begun_update import BEGUN, begun_output
 from talos_stacks.pulumi_state.erasures import erasure_key
 from tests.cli.support import Run
 from tests.cli.updates import Keyboard, Updates, during_preview, fake_updates
@@ -293,3 +295,22 @@ def test_only_the_newest_logs_are_kept_where_git_ignores_them(run: Run, checkout
         (folder / f"{year}.log").touch()
     run("up", "--yes")
     assert min(folder.iterdir()).name == "2006.log" and (folder.parent / ".gitignore").read_text() == "*\n"
+
+
+def test_update_without_steps_is_not_called_up_to_date_while_a_node_is_not_verified(
+    run: Run, updates: Updates, fake_pulumi: Path
+) -> None:
+    (fake_pulumi / "preview").write_text(json.dumps({"steps": []}))
+    updates.results.append(UpdateResult(0, warnings=(f"{NOT_VERIFIED}lab-worker-01 is held", "another warning")))
+    code, out, _ = run("up", "--yes")
+    assert code == 0 and out.endswith("lab has nothing to apply, but lab-worker-01 is held.\n")
+
+
+def test_unfinished_update_is_refreshed_and_not_passed_over(run: Run, updates: Updates, fake_pulumi: Path) -> None:
+    (fake_pulumi / "preview").write_text(json.dumps({"steps": []}))
+    kind, outputs = tokens.MACHINE_SECRETS, {BEGUN: begun_output("last", ())}
+    resources = [{"urn": f"urn:pulumi:lab::talos-stacks::{kind}::machine-secrets", "type": kind, "outputs": outputs}]
+    (fake_pulumi / "stack").write_text(json.dumps({"deployment": {"resources": resources}}))
+    code, _, err = run("up")
+    assert (code, updates.options) == (1, []) and "did not finish; to check its nodes and finish it, add --yes" in err
+    assert (run("up", "--yes")[0], updates.options) == (0, [["--stack", "lab", "--refresh"]])

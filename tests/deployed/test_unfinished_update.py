@@ -1,0 +1,164 @@
+"""What an update stores before it begins, and what the next one makes of the nodes' answers."""
+
+import asyncio
+import json
+from dataclasses import replace
+from types import SimpleNamespace
+from unittest.mock import AsyncMock
+
+import pytest
+
+from talos_stacks.clients.talos import Client, Code, Credentials, TalosError
+from talos_stacks.deployed import catch_up as module
+from talos_stacks.deployed.state import Ahead
+from talos_stacks.deployed.update_record import UpdateRecord
+from talos_stacks.health.try_mode import mark_as_tried
+from talos_stacks.lifecycle.address_move.locate import Location
+from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.lifecycle.node.annotations import CORDON
+from talos_stacks.lifecycle.node.early_config import MARK
+from talos_stacks.machinery import client_certificate, generate_secrets
+from talos_stacks.pulumi_state import SIGNATURE_KEY, StateIndex, tokens
+from talos_stacks.pulumi_state.begun_update import (
+    BEGUN,
+    FINISHED,
+    TARGETS,
+    BegunUpdate,
+    Targets,
+    begun_output,
+    finished_output,
+    needs_refresh,
+)
+from tests.components.changes.support import deployed_resources, lab_plan, read_state
+
+PLAN = lab_plan()
+STATE = read_state(deployed_resources(PLAN))
+WORKER, OTHER, OLD, NEW = "lab-worker-01", "lab-worker-02", "127.0.10.21", "127.0.10.121"
+APPLIED = STATE.nodes[WORKER].text
+MOVED = APPLIED.replace(f"{OLD}/", f"{NEW}/")
+AUTHORITY = generate_secrets("v1.13").os
+ADMIN = client_certificate(AUTHORITY)
+CREDENTIALS = Credentials(AUTHORITY.crt.encode(), ADMIN.crt.encode(), ADMIN.key.encode())
+
+
+def with_setting(config, setting):
+    return config.replace("machine:\n", f"machine:\n    {setting}\n", 1)
+
+
+TARGET = with_setting(APPLIED, "env: {A: b}")
+CONFIG_ONLY = Targets([TARGET])
+BY_HAND = "baseRuntimeSpecOverrides: {a: b}"
+
+
+def stored(begun, finished=None, members=(), *, is_decrypted=True):
+    packed = BegunUpdate({WORKER: Targets([TARGET]), OTHER: Targets([APPLIED])}).packed
+    secret = {SIGNATURE_KEY: "", **({"plaintext": json.dumps(packed)} if is_decrypted else {"ciphertext": "v1"})}
+    resources = [
+        (tokens.CLUSTER, "lab", {FINISHED: finished}),
+        (tokens.MACHINE_SECRETS, "machine-secrets", {BEGUN: begun, TARGETS: secret}),
+        *((tokens.MEMBERSHIP, name, {}) for name in members),
+    ]
+    return StateIndex(
+        {"urn": f"urn::project::{tokens.CLUSTER}${kind}::{name}", "type": kind, "outputs": outputs}
+        for kind, name, outputs in resources
+    )
+
+
+@pytest.mark.parametrize(
+    ("state", "is_unfinished", "names"),
+    [
+        (stored(None), False, set()),
+        (stored(begun_output("b", ()), finished_output("b", ())), False, set()),
+        (stored(begun_output("b", ()), finished_output("b", [OTHER])), False, {OTHER}),
+        (stored(begun_output("b", ()), finished_output("a", ())), True, {WORKER, OTHER}),
+        (stored(begun_output("b", ()), is_decrypted=False), True, set()),
+        (stored(begun_output("b", [OTHER]), finished_output("b", ()), [WORKER]), False, set()),
+        (stored(begun_output("b", [OTHER]), finished_output("b", ()), [OTHER]), True, {WORKER, OTHER}),
+    ],
+    ids=["earlier release", "finished", "unchecked node", "failed", "no key", "removed", "removal failed"],
+)
+def test_update_is_finished_once_its_end_is_stored_and_its_nodes_have_left(state, is_unfinished, names):
+    begun = BegunUpdate.of(state)
+    assert (begun.is_unfinished, needs_refresh(state), set(begun.targets)) == (is_unfinished, is_unfinished, names)
+    assert "machine:" not in repr(begun)
+
+
+def test_earlier_targets_stay_only_while_a_node_may_have_them():
+    earlier = {name: Targets(["earlier"]) for name in STATE.nodes}
+    ahead = Ahead(configs={WORKER}, unchecked={OTHER})
+    state = replace(STATE, begun=BegunUpdate(earlier, is_unfinished=True), ahead=ahead)
+    targets = UpdateRecord(state, PLAN.topology, {**STATE.configurations, WORKER: TARGET}).begin().targets
+    assert targets == {WORKER: Targets(["earlier", TARGET], []), OTHER: Targets(["earlier"])}
+
+
+@pytest.fixture
+def catch_up(monkeypatch):
+    """Catch up with a worker that has these configs, by address."""
+
+    def run(answers, targets=CONFIG_ONLY, topology=PLAN.topology, version="v1.13.9", report=None):
+        async def query(_, machine):
+            if machine.address not in answers:
+                return TalosError(machine.name, Code.UNAVAILABLE, "no connection")
+            active, persistent = answers[machine.address]
+            return Location(machine, "boot", version, False, {"v1alpha1": active, "persistent": persistent})
+
+        monkeypatch.setattr(module, "query_location", query)
+        monkeypatch.setattr(module, "_LONGEST_WAIT", 0.01)
+        monkeypatch.setattr(Client, "schematic", AsyncMock(return_value=STATE.releases[WORKER].schematic))
+        cordoned = {OLD: SimpleNamespace(annotations={CORDON: "true"})}
+        monkeypatch.setattr(module, "nodes_by_address", AsyncMock(return_value=cordoned))
+        state = replace(STATE, begun=BegunUpdate({WORKER: targets}, is_unfinished=True))
+        return asyncio.run(module.catch_up(state, topology, CREDENTIALS, report))
+
+    return run
+
+
+@pytest.mark.parametrize(
+    ("active", "persistent", "expected"),
+    [
+        (APPLIED, APPLIED, ""),
+        (TARGET, TARGET, TARGET),
+        (MARK + TARGET, MARK + TARGET, MARK + TARGET),
+        (APPLIED, MARK + TARGET, MARK + APPLIED),
+        (mark_as_tried(TARGET, 3600), APPLIED, ""),
+        (*[with_setting(APPLIED, BY_HAND)] * 2, ""),
+        (*[with_setting(TARGET, BY_HAND)] * 2, TARGET),
+    ],
+    ids=["not reached", "applied", "early", "staged", "on trial", "manual edit", "applied and then edited"],
+)
+def test_only_what_the_update_meant_to_change_is_its_own_work(catch_up, active, persistent, expected):
+    state = catch_up({OLD: (active, persistent)})
+    assert state.nodes[WORKER].text == (expected or APPLIED)
+    assert state.ahead.nodes == ({WORKER} if expected else set())
+
+
+def test_installed_version_replaces_the_stored_one(catch_up):
+    state = catch_up({OLD: (APPLIED, APPLIED)}, version="v1.13.10")
+    assert (state.releases[WORKER].version, state.ahead.releases) == ("v1.13.10", {WORKER})
+
+
+@pytest.mark.parametrize(
+    ("answers", "address"),
+    [
+        ({NEW: (MOVED, MOVED)}, NEW),
+        ({OLD: (APPLIED, MOVED)}, OLD),
+        ({NEW: (mark_as_tried(MOVED, 3600), APPLIED)}, OLD),
+        (dict.fromkeys((OLD, NEW), (mark_as_tried(MOVED, 3600), MOVED)), NEW),
+        ({NEW: (STATE.nodes[OTHER].text,) * 2}, OLD),
+    ],
+    ids=["moved", "staged", "on trial", "VM with both addresses", "another node"],
+)
+def test_node_is_where_it_stays(catch_up, answers, address):
+    assert catch_up(answers, Targets([MOVED], [NEW])).addresses[WORKER] == address
+
+
+def test_move_that_the_files_still_ask_for_stays_pending(catch_up):
+    topology = lab_plan(lambda cluster: cluster["nodes"][3].update(address=NEW)).topology
+    state = catch_up({NEW: (MOVED, MOVED)}, Targets([MOVED], [NEW]), topology)
+    assert [move.old_address for move in state.moves(topology)] == [OLD]
+
+
+def test_node_between_two_addresses_stops_an_update_but_no_preview(catch_up):
+    assert catch_up({}, Targets([MOVED], [NEW])).ahead.unchecked == {WORKER}
+    with pytest.raises(OperationError, match=f"began to move it from {OLD} to {NEW}, and it responds at neither"):
+        catch_up({}, Targets([MOVED], [NEW]), report=print)
