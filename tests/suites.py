@@ -90,6 +90,7 @@ INTEGRATION = (
     "tests/health/test_cluster.py",
     "tests/health/test_conditions.py",
     "tests/health/test_etcd.py",
+    "tests/health/test_full_etcd.py",
     "tests/health/test_running_configuration.py",
     "tests/lifecycle/node/test_health_checks.py",
     "tests/lifecycle/node/test_outage.py",

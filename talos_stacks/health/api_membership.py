@@ -8,12 +8,16 @@ from http import HTTPStatus
 
 from talos_stacks.clients.talos import kubernetes
 from talos_stacks.clients.talos.pool import Addressable, ClientPool
+from talos_stacks.health import etcd_alarms
 
 _SLICE = "/apis/discovery.k8s.io/v1/namespaces/default/endpointslices/kubernetes"
 
 
 async def is_missing_from_service(client_pool: ClientPool, machine: Addressable) -> bool:
-    """Return whether the Service has none of the node's addresses. Raises TalosError and KubernetesProbeError."""
+    """Return whether the Service has none of the node's addresses. Raises TalosError and KubernetesProbeError.
+
+    No API server can add itself during an etcd alarm, so none counts as missing then.
+    """
     address, context = str(machine.address), await client_pool.kubernetes_context(machine)
     try:
         port = client_pool.ports.kubernetes
@@ -26,4 +30,6 @@ async def is_missing_from_service(client_pool: ClientPool, machine: Addressable)
     if address in listed:
         return False
     own = await (await client_pool.client(machine)).resources("network", "AddressStatuses.net.talos.dev")
-    return listed.isdisjoint(name.split("/")[1] for name in own)  # such as eth0/10.0.0.11/24
+    if not listed.isdisjoint(name.split("/")[1] for name in own):  # such as eth0/10.0.0.11/24
+        return False
+    return not await etcd_alarms.active_alarms(client_pool, [machine])

@@ -12,6 +12,7 @@ from talos_stacks.clients.talos.gen.kubernetes_pb2 import NodenameSpec
 from talos_stacks.clients.talos.gen.resources_pb2 import KubeletSpecSpec
 from talos_stacks.clients.talos.kubernetes_images import KUBELET
 from talos_stacks.clients.talos.models import Service
+from talos_stacks.clients.talos.pool import Addressable
 from talos_stacks.health import controllers, crashes
 from talos_stacks.health.propagation import changed_since, is_pending
 from talos_stacks.health.unmet import Unmet
@@ -41,6 +42,14 @@ async def node_name(client: Client) -> str | None:
     resource = (await client.resources("k8s", "Nodenames.kubernetes.talos.dev")).get("nodename")
     spec = NodenameSpec.FromString(resource.spec if resource else b"")
     return None if spec.skip_node_registration else spec.nodename
+
+
+def registration_hint(machine: Addressable) -> str:
+    """Return the fix for a running kubelet without a Node."""
+    return (
+        f"a kubelet registers its Node only when it starts, so run `talosctl -n {machine.address} service kubelet"
+        f" restart`; `talosctl -n {machine.address} logs kubelet` shows why if the Node stays missing"
+    )
 
 
 async def with_last_error(client: Client, kubelet: Service, unmet: Unmet) -> Unmet:

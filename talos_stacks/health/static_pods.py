@@ -83,19 +83,33 @@ def _mirror_problem(pod: DesiredPod, container: Container, mirror: Json | None) 
 
 
 async def _status_problem(client: Client, pod: DesiredPod, container: Container) -> str:
-    """Judge a pod by the kubelet's own status, which has no annotations."""
+    """Judge a pod by the kubelet's own status, which has no annotations.
+
+    The pod's ``startTime`` is that of the old mirror pod, so only the container's start counts.
+    """
     resource = (await client.resources("k8s", "StaticPodStatuses.kubernetes.talos.dev")).get(container.pod)
     status = MessageToDict(StaticPodStatusSpec.FromString(resource.spec).pod_status) if resource else {}
     if not _is_ready(status, container):
         return "is not ready"
-    started = datetime.fromisoformat(status["startTime"]).timestamp()  # in whole seconds
+    running = _container_status(status, container).get("state", {}).get("running")
+    if not running:
+        return "is not ready"
+    started = datetime.fromisoformat(running["startedAt"]).timestamp()  # in whole seconds
     return "" if started >= int(pod.changed) else "has not restarted with the new configuration yet"
 
 
 def _is_ready(status: Json, container: Container) -> bool:
     ready = any(item["type"] == "Ready" and item["status"] == "True" for item in status.get("conditions") or ())
-    ids = (item.get("containerID", "").rpartition("/")[2] for item in status.get("containerStatuses") or ())
-    return ready and any(container_id.startswith(container.id) for container_id in ids)
+    return ready and bool(_container_status(status, container))
+
+
+def _container_status(status: Json, container: Container) -> Json:
+    """Return the part of a pod's status that describes this run of the container. It is empty if there is none."""
+    statuses: Sequence[Json] = status.get("containerStatuses") or ()
+    for item in statuses:
+        if item.get("containerID", "").rpartition("/")[2].startswith(container.id):
+            return item
+    return {}
 
 
 async def _not_running(client: Client, pod: DesiredPod, containers: Sequence[Container]) -> Unmet:

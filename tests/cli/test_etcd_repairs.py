@@ -31,7 +31,7 @@ async def raise_alarm(lab, kind, name=None):
     await member(lab, "cp1").call(
         "/v3/maintenance/alarm", {"action": "ACTIVATE", "alarm": kind, "memberID": str(owner)}
     )
-    await until(lambda: lab.named("cp1").session.etcd.has_alarm, "the alarm is active")
+    await until(lambda: lab.named("cp1").session.frozen, "the alarm is active")
 
 
 async def succeed(commands, *arguments):

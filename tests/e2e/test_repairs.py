@@ -12,6 +12,7 @@ from tests.e2e.support import etcd_api
 from tests.e2e.support.rehearsal import Rehearsal, kind_and_name
 from tests.e2e.support.small import small_cluster
 from tests.e2e.support.talos_api import reset_node
+from tests.simulator.machine.etcd_load import MIB, quota_patch
 from tests.waiting import eventually
 
 pytestmark = pytest.mark.stack
@@ -144,16 +145,29 @@ def test_cloud_gets_no_second_cluster_while_ids_are_missing(rehearsal: Rehearsal
 
 
 @pytest.mark.exhaustive
-def test_quota_is_raised_during_the_alarm(rehearsal: Rehearsal) -> None:
+@pytest.mark.parametrize("count", [1, 3])
+def test_quota_is_raised_during_the_alarm(rehearsal: Rehearsal, count: int) -> None:
     use_small_cluster(rehearsal, "bare-metal")
+    nodes = rehearsal.topology["nodes"]
+    nodes += [
+        nodes[0] | {"name": f"small-cp-{index}", "address": f"10.30.0.11{index + 1}"} for index in range(1, count)
+    ]
+    if count > 1:
+        rehearsal.topology["network"] |= {"vip": "10.30.0.5", "interface": "eth0"}
+    rehearsal.save()
+    rehearsal.patch("controlplane/90-quota.yaml", quota_patch(4 * MIB))
     with rehearsal.deployed():
         since = len(rehearsal.journal())
-        rehearsal.call(etcd_api.raise_alarm, etcd_api.talos_identity(rehearsal.run.folder), ADDRESS, "NOSPACE")
-        quota = {"cluster": {"etcd": {"extraArgs": {"quota-backend-bytes": "4294967296"}}}}
-        rehearsal.patch("controlplane/90-quota.yaml", json.dumps(quota))
+        identity = etcd_api.talos_identity(rehearsal.run.folder)
+        rehearsal.call(etcd_api.fill, identity, ADDRESS)
+        assert "NOSPACE" in rehearsal.cli_result("etcd", "status").stdout
+        rehearsal.patch("controlplane/90-quota.yaml", quota_patch(4096 * MIB))
         assert "etcd has a NOSPACE alarm" in rehearsal.cli("up", "--yes")
-        assert rehearsal.machines_with("boot", since) == [CONTROL_PLANE]
+        control_planes = [node["name"] for node in nodes if node["role"] == "controlplane"]
+        assert sorted(rehearsal.machines_with("boot", since)) == sorted(control_planes)
         assert "cleared the NOSPACE alarm" in rehearsal.cli("etcd", "disarm")
+        rehearsal.call(etcd_api.write, identity, ADDRESS)
+        rehearsal.cli("etcd", "status")
 
 
 @pytest.mark.exhaustive

@@ -18,8 +18,8 @@ from talos_stacks.health.conditions import in_maintenance
 from talos_stacks.health.lease import renewal_timeout
 from talos_stacks.health.polling import WaitOptions, all_of, label, warn
 from talos_stacks.lifecycle.node.annotations import UNVERIFIED
-from talos_stacks.lifecycle.node.lease_reader import CLIENT_ERRORS, LeaseReader, describe_error
 from talos_stacks.lifecycle.node.spec import NodeRef, with_moved
+from talos_stacks.lifecycle.node.lease_reader import CLIENT_ERRORS, LeaseReader, LeasesFrozen, describe_error
 
 _SKIPPED = "skipping the Lease check after its change"
 _STALE = "its kubelet does not renew its Lease"
@@ -83,10 +83,21 @@ class LeaseGate:
         """
         if not (required := self._required.get(machine.name)):
             return
+
+        async def wait_unless_frozen(node: Addressable) -> str:
+            try:
+                await reader.wait_for_renewal(node, timeout, has_restarted=has_restarted)
+            except LeasesFrozen as error:
+                return error.seen
+            return ""
+
         async with self._connect() as reader:
-            await all_of(reader.wait_for_renewal(node, timeout, has_restarted=has_restarted) for node in required)
+            alarm = max(await all_of(map(wait_unless_frozen, required)))
             del self._required[machine.name]
-            await self._clear(reader, machine)
+            if alarm:  # The annotation stays, so a later update repeats the check.
+                self._warn(machine, f"{_SKIPPED}, because {alarm}")
+            else:
+                await self._clear(reader, machine)
 
     async def abandon(self, machine: Addressable) -> None:
         """Remove the annotation after a change that failed or was reverted, if the node still works."""
@@ -169,7 +180,12 @@ class LeaseGate:
         is_recent = age is not None and 0 <= age <= min(max_age, timeout / 2 + 2)  # one interval and its jitter
         is_unverified = UNVERIFIED in heartbeat.node.annotations
         needs_proof = is_unverified or not is_recent or not heartbeat.node.is_reporting
-        if needs_proof and not await reader.is_renewed_within(machine, timeout):
+        try:
+            if needs_proof:
+                await reader.wait_for_renewal(machine, timeout)
+        except LeasesFrozen as error:
+            return error.seen
+        except NotReady:
             self._stale[machine.name] = heartbeat.renewed
             return _STALE
         if is_unverified and not self.is_required(machine):

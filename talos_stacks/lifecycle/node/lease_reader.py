@@ -4,14 +4,16 @@ import asyncio
 import contextlib
 from collections.abc import Sequence
 from dataclasses import replace
+from typing import NoReturn
 
 from talos_stacks.clients.kubernetes import Client, KubernetesError, nodes
 from talos_stacks.clients.talos import NotReady, TalosError
+from talos_stacks.clients.talos.hedging import hedged
 from talos_stacks.clients.talos.pool import Addressable, ClientPool
-from talos_stacks.health import kubelet
+from talos_stacks.health import etcd_alarms, kubelet
 from talos_stacks.health.conditions import Unmet
 from talos_stacks.health.lease import Heartbeat, renewal_timeout
-from talos_stacks.health.polling import Backoff, WaitOptions, poll_until
+from talos_stacks.health.polling import Backoff, WaitOptions, label, poll_until
 from talos_stacks.health.probes import ONE_SLOW_TRY
 from talos_stacks.lifecycle.node.kubernetes_node import ready_api
 from talos_stacks.lifecycle.node.spec import NodeRef
@@ -21,6 +23,11 @@ CLIENT_ERRORS = (NotReady, KubernetesError, TalosError)
 _BACKOFF = Backoff(first=0.05, longest=1.0)
 _CONCURRENCY = 20
 _WAITING_FOR = "its kubelet to renew its Lease"
+_ALARM_INTERVAL = 3.0  # seconds
+
+
+class LeasesFrozen(NotReady):
+    """etcd has an alarm, so no kubelet can renew its Lease."""
 
 
 class LeaseReader:
@@ -58,37 +65,43 @@ class LeaseReader:
     async def wait_for_renewal(
         self, machine: Addressable, timeout: float | None = None, *, has_restarted: bool = False
     ) -> None:
-        """Wait for the next renewal, or with ``has_restarted`` for one since the kubelet's start. Raises NotReady."""
+        """Wait for the next renewal, or with ``has_restarted`` for one since the kubelet's start.
+
+        Raises NotReady, and LeasesFrozen as soon as etcd has an alarm.
+        """
         client, renewals = await self.client_pool.client(machine), set[float]()
         hint = (
             "if a change caused this, revert it and run `up` again;"
             f" `talosctl -n {machine.address} logs kubelet` shows why"
         )
 
-        async def find_problem() -> str:
+        async def find_problem() -> Unmet | None:
             heartbeat = await self.heartbeat(machine)
             if heartbeat is None:
-                return "" if await kubelet.node_name(client) is None else f"{machine.name} has no Node"
+                if await kubelet.node_name(client) is None:
+                    return None
+                return Unmet(f"{machine.name} has no Node", kubelet.registration_hint(machine), _WAITING_FOR)
             renewals.add(heartbeat.renewed)
             if heartbeat.renewed and len(renewals) > 1:
-                return ""
+                return None
             service = (await client.services()).get("kubelet") if has_restarted else None
             if service and heartbeat.renewed > service.started:
-                return ""
-            return f"the kubelet of {machine.name} has not renewed its Lease, so the node is cut off from the cluster"
+                return None
+            seen = f"the kubelet of {machine.name} has not renewed its Lease, so the node is cut off from the cluster"
+            return Unmet(seen, hint, _WAITING_FOR)
 
         async def probe() -> Unmet | None:
             try:
-                problem = await find_problem()
+                return await find_problem()
             except CLIENT_ERRORS as error:
-                problem = describe_error(error)
-            return Unmet(problem, hint, _WAITING_FOR) if problem else None
+                return Unmet(describe_error(error), hint, _WAITING_FOR)
 
         if timeout is None:
             timeout = self._wait_options.timeout
             with contextlib.suppress(TalosError):
                 timeout = max(timeout, renewal_timeout(await client.machine_configuration()))
-        await poll_until(machine, probe, replace(self._wait_options, timeout=timeout))
+        renewal = poll_until(machine, probe, replace(self._wait_options, timeout=timeout))
+        await hedged(renewal, lambda: self._fail_at_alarm(machine))
 
     async def is_renewed_within(self, machine: Addressable, seconds: float) -> bool:
         """Return whether the node renews its Lease in this time."""
@@ -97,6 +110,16 @@ class LeaseReader:
         except NotReady:
             return False
         return True
+
+    async def _fail_at_alarm(self, machine: Addressable) -> NoReturn:
+        clock = asyncio.get_running_loop().time
+        start = clock()
+        while True:
+            await asyncio.sleep(_ALARM_INTERVAL)
+            if alarms := await etcd_alarms.active_alarms(self.client_pool, self._control_planes):
+                seen = f"etcd has a {alarms[0].kind} alarm, so no Lease can be renewed"
+                hint = "run `talos-stacks etcd status` for the repair"
+                raise LeasesFrozen(label(machine), _WAITING_FOR, seen, hint, waited=clock() - start)
 
     async def _find_api(self) -> Client:
         return await ready_api(self.client_pool, self._control_planes, self._control_planes[-1], ONE_SLOW_TRY)

@@ -33,6 +33,7 @@ from talos_stacks.simulator.machine.machine_state import MachineState
 from talos_stacks.simulator.machine.mini_apiserver.server import KubeApi
 from talos_stacks.simulator.machine.pki import issued_by
 from talos_stacks.simulator.machine.pods import Container
+from talos_stacks.simulator.machine.reports import Reports
 from talos_stacks.simulator.machine.resources.base import Versions
 from talos_stacks.simulator.machine.resources.kubernetes import RENDERED_PODS, versions
 from talos_stacks.simulator.machine.resources.machine import MACHINE_CONFIGS
@@ -131,6 +132,11 @@ class BootSession:
     def containers(self) -> list[Container]:
         """The newest container of each static pod."""
         return list(self.kubeapi.containers.values()) if self.kubeapi else []
+
+    @property
+    def frozen(self) -> Reports | None:
+        """What Kubernetes last stored about the machines, if etcd has an alarm."""
+        return self.simulation.frozen.get(self.settings.cluster_key)
 
     def record(self, event: JournalEvent, **fields: Unpack[Details]) -> None:
         """Write an event of this machine to the journal."""

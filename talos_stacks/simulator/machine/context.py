@@ -10,6 +10,7 @@ from talos_stacks.simulator.machine.controllers.log import ControllerLog
 from talos_stacks.simulator.machine.environment import Simulation
 from talos_stacks.simulator.machine.machine_state import MachineState
 from talos_stacks.simulator.machine.pods import Container
+from talos_stacks.simulator.machine.reports import Reports
 from talos_stacks.simulator.machine.views import ManifestsView, NodeView, StaticPodsView
 
 
@@ -43,6 +44,10 @@ class BootContext(NodeView, Protocol):
     @property
     def containers(self) -> list[Container]:
         """The newest container of each static pod."""
+
+    @property
+    def frozen(self) -> Reports | None:
+        """What Kubernetes last stored about the machines, if etcd has an alarm."""
 
     def record(self, event: JournalEvent, **fields: Unpack[Details]) -> None:
         """Write an event of this machine to the journal."""

@@ -12,6 +12,7 @@ from talos_stacks.simulator.image_factory.registry import Registry
 from talos_stacks.simulator.journal import Journal
 from talos_stacks.simulator.machine.discovery import Discovery
 from talos_stacks.simulator.machine.invariants import Invariants
+from talos_stacks.simulator.machine.reports import Reports
 from talos_stacks.simulator.machine.storage import ReplicatedStorage
 from talos_stacks.simulator.machine.views import MachineView, NodeView
 from talos_stacks.simulator.machine.workloads.daemon_set import DaemonSetRollout
@@ -51,6 +52,8 @@ class Simulation:
     """Whether a machine is lost if it changes its VLAN or gateway, or stops admitting its operator."""
     leases: dict[str, dict[str, float]] = field(default_factory=lambda: defaultdict(dict))
     """The Unix time of the last renewal by cluster and Node, for the mini API server. This saves etcd the writes."""
+    frozen: dict[str, Reports] = field(default_factory=dict)
+    """The last reports of each cluster whose etcd has an alarm, and so rejects newer ones."""
     daemon_sets: dict[str, DaemonSetRollout] = field(default_factory=lambda: defaultdict(DaemonSetRollout))
     """The pods of the mini API server's DaemonSets, by UID."""
 

@@ -18,7 +18,6 @@ class EtcdView(Protocol):
     state: str
     message: str
     healthy: bool
-    has_alarm: bool
     bootstrap_failed: bool
 
     @property

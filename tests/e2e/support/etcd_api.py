@@ -8,6 +8,7 @@ from talos_stacks.simulator.machine.etcd_client import EtcdClient, to_base64
 from talos_stacks.simulator.machine.http import Client
 from talos_stacks.simulator.machine.pki import CertKeyPair, client_context
 from tests.e2e.support.runner import is_stopped, signal_ready
+from tests.simulator.machine.etcd_load import fill_database
 
 CANARIES_BEFORE_READY = 100
 _PER_MACHINE_KINDS = ("minions", "csinodes", "leases/kube-node-lease", "masterleases")
@@ -91,6 +92,16 @@ async def read_canaries(identity: EtcdIdentity, address: str) -> list[int]:
     values = await _connect(identity, address).range("canary/")
     assert all(value == key.encode() * 50 for key, value in values.items())
     return [int(key.removeprefix("canary/")) for key in values]
+
+
+async def fill(identity: EtcdIdentity, address: str) -> None:
+    """Write until etcd raises NOSPACE."""
+    await fill_database(_connect(identity, address))
+
+
+async def write(identity: EtcdIdentity, address: str) -> None:
+    """Write one value. Fails if etcd rejects it."""
+    await _connect(identity, address).put("written", b"yes")
 
 
 async def raise_alarm(identity: EtcdIdentity, address: str, kind: str) -> None:

@@ -8,8 +8,7 @@ from typing import Any
 from talos_stacks.simulator.journal import JournalEvent
 from talos_stacks.simulator.machine.context import BootContext
 from talos_stacks.simulator.machine.mini_apiserver.objects import local_etcd, merge_patch
-from talos_stacks.simulator.machine.pki import issued_by
-from talos_stacks.simulator.machine.services.kubelet import Kubelet
+from talos_stacks.simulator.machine.mini_apiserver.reported import reporting_nodes
 
 _PREFIX = "/registry/minions/"
 
@@ -23,7 +22,7 @@ class Nodes:
     async def list_all(self) -> list[dict[str, Any]]:
         """Return every Node with its current Ready condition."""
         stored = await local_etcd(self._session).range(_PREFIX)
-        joined, has_network = self._joined(), self._has_network()
+        joined, has_network = reporting_nodes(self._session), self._has_network()
         return [self._with_condition(json.loads(value), joined, has_network) for value in stored.values()]
 
     async def liveness(self) -> dict[str, bool]:
@@ -34,7 +33,9 @@ class Nodes:
     async def one(self, name: str) -> dict[str, Any] | None:
         """Return one Node, or None."""
         stored = await local_etcd(self._session).get(_PREFIX + name)
-        return self._with_condition(json.loads(stored), self._joined(name), self._has_network()) if stored else None
+        if not stored:
+            return None
+        return self._with_condition(json.loads(stored), reporting_nodes(self._session, name), self._has_network())
 
     async def put(self, name: str, node: Mapping[str, Any]) -> None:
         """Register a Node. An existing Node gets only the new status."""
@@ -87,34 +88,10 @@ class Nodes:
     def _has_network(self) -> bool:
         return self._session.settings.cni != "none" or self._session.simulation.is_cni_installed()
 
-    def _joined(self, only: str = "") -> set[str]:
-        """Return the names of the Nodes whose kubelet is reporting. ``only`` checks one Node."""
-        accepted = {peer.settings.accepted_kubernetes_cas for peer in self._session.control_planes()}
-        return {
-            peer.hostname
-            for peer in self._session.peers()
-            if peer.kubelet.joined
-            and only in ("", peer.hostname)
-            and not (isinstance(peer.kubelet, Kubelet) and peer.kubelet.is_overdue)
-            and any(issued_by(peer.kubelet.certificate, cas) for cas in accepted)
-        }
-
-    def _with_condition(self, node: dict[str, Any], joined: set[str], has_network: bool) -> dict[str, Any]:
+    def _with_condition(self, node: dict[str, Any], joined: frozenset[str], has_network: bool) -> dict[str, Any]:
         ready = node["metadata"]["name"] in joined
         status, reason = ("True", "KubeletReady") if ready else ("Unknown", "NodeStatusUnknown")
         if ready and not has_network:
             status, reason = "False", "KubeletNotReady"  # cni plugin not initialized
         node["status"]["conditions"] = [{"type": "Ready", "status": status, "reason": reason}]
         return node
-
-
-def static_pods(session: BootContext, app: str) -> list[dict[str, Any]]:
-    """Return the mirror pods of a control plane component, one for each node that has started it."""
-    pods = []
-    for peer in session.control_planes():
-        if peer.kubeapi and peer.kubelet.joined and (container := peer.kubeapi.containers.get(app)):
-            pod = container.pod.manifest
-            pod["metadata"] |= {"name": f"{app}-{peer.hostname}", "namespace": "kube-system"}
-            pod["spec"]["nodeName"] = peer.hostname
-            pods.append(pod | {"status": container.pod_status | {"hostIP": peer.address}})
-    return pods

@@ -13,8 +13,9 @@ from talos_stacks.simulator.machine.context import BootContext
 from talos_stacks.simulator.machine.etcd_client import EtcdError
 from talos_stacks.simulator.machine.http import HttpServer, Request, Response
 from talos_stacks.simulator.machine.mini_apiserver import discovery, pods, rbac, selectors, table
-from talos_stacks.simulator.machine.mini_apiserver.nodes import Nodes, static_pods
+from talos_stacks.simulator.machine.mini_apiserver.nodes import Nodes
 from talos_stacks.simulator.machine.mini_apiserver.objects import DAEMON_SET, Objects
+from talos_stacks.simulator.machine.mini_apiserver.reported import api_servers, static_pods
 from talos_stacks.simulator.machine.mini_apiserver.rest import Target
 from talos_stacks.simulator.machine.mini_apiserver.simulated_pods import run_pods
 from talos_stacks.simulator.machine.mini_apiserver.status import failure
@@ -219,8 +220,8 @@ class KubeApi:
         if path.startswith(_LEASES) and not await self.ready():
             return failure(500, "etcdserver: request timed out")
         if path == _API_SERVERS:
-            serving = [peer for peer in self._session.control_planes() if peer.kubeapi and peer.kubeapi.running]
-            return Response.of({"kind": "EndpointSlice", "endpoints": [{"addresses": [it.address]} for it in serving]})
+            endpoints = [{"addresses": [address]} for address in api_servers(self._session)]
+            return Response.of({"kind": "EndpointSlice", "endpoints": endpoints})
         if path in _LISTS:
             return await self._list(path, request)
         if path.startswith(_LEASE) and (lease := self.nodes.lease(path.removeprefix(_LEASE))):

@@ -153,7 +153,11 @@ def _static_pods(session: ResourceContext) -> Iterator[Item]:
 
 def _static_pod_statuses(session: ResourceContext) -> Iterator[Item]:
     for container in session.containers if session.kubelet.running else ():
-        yield _struct(f"kube-system/{container.pod.name}-{session.hostname}", "podStatus", container.pod_status)
+        status = container.pod_status
+        # A kubelet that cannot replace the mirror pod reports that pod's start time.
+        if session.frozen and (start_time := session.frozen.start_time(container.pod.name, session.hostname)):
+            status["startTime"] = start_time
+        yield _struct(f"kube-system/{container.pod.name}-{session.hostname}", "podStatus", status)
 
 
 def _bootstrap_manifests_config(session: ResourceContext) -> Iterator[Item]:

@@ -8,7 +8,9 @@ from collections.abc import Sequence
 from talos_stacks.simulator.journal import JournalEvent
 from talos_stacks.simulator.machine.context import BootContext
 from talos_stacks.simulator.machine.etcd_client import CLIENT_PORT, EtcdClient, EtcdError, EtcdUnreachableError
+from talos_stacks.simulator.machine.flags import extra_flags
 from talos_stacks.simulator.machine.http import Client
+from talos_stacks.simulator.machine.mini_apiserver import reported
 from talos_stacks.simulator.machine.pki import client_context
 from talos_stacks.simulator.machine.routing import can_reach
 from talos_stacks.simulator.machine.services.endpoints import api_servers
@@ -26,6 +28,7 @@ _RESTART_DELAY = 5.0
 _HEALTH_INTERVAL = 20.0
 _POLL = 0.2
 _LEAVE_ATTEMPTS = 30
+_QUOTA = "quota-backend-bytes"  # the only one of cluster.etcd.extraArgs that reaches the real etcd
 # Service messages, from the recordings controlplane-learner and controlplane-quorum-lost.
 _LEARNER = "etcdserver: rpc not supported for learner"
 _STARTED = "Started task etcd"
@@ -43,7 +46,7 @@ class Etcd:
         self.process = EtcdProcess(self._simulation.etcd, session.machine.directory)
         self.state, self.message, self.healthy = "Waiting", 'Waiting for service "cri" to be "up"', False
         self._bootstrap = asyncio.Event()
-        self.bootstrap_failed = self.has_alarm = False
+        self.bootstrap_failed = False
         self._recover = self._skip_hash_check = self._left = False
         self._leaving = asyncio.Lock()
         self._http: Client | None = None
@@ -98,9 +101,10 @@ class Etcd:
         self.state, self.message = "Preparing", "Running pre state"
         pair = self.process.write_certificates(self._session.settings.etcd_ca, self._session.hostname, self._address)
         self._http = Client(client_context(self._session.settings.etcd_ca.crt, pair))
+        quota = {name: value for name, value in extra_flags(self._session.settings.component("etcd")) if name == _QUOTA}
         initial = {} if self.process.has_data else await self._join_or_bootstrap()
         while True:
-            await self.process.start(self._session.hostname, self._address, initial)
+            await self.process.start(self._session.hostname, self._address, initial | quota)
             self.state, self.message = "Running", _STARTED
             stall = self.process.stall(lambda: self._machine.fault_value("etcd-slow", "stalls"))
             watch = asyncio.gather(self._watch_health(), self._promote(), stall)
@@ -259,12 +263,16 @@ class Etcd:
                 status = await self.local().status()
                 self._membership.set_member_id(int(status["header"]["member_id"]))
                 self._membership.record_up()
-                self.has_alarm = any("alarm:" in error for error in status.get("errors", ()))
+                has_alarm = any("alarm:" in error for error in status.get("errors", ()))
+                if has_alarm:
+                    reported.freeze(self._session)
                 if status.get("isLearner"):  # includes a learner that was interrupted before its promotion
                     self._learner = self.member
                 self.healthy = await self._membership.check_health(self.local())
                 failure = _LEARNER if status.get("isLearner") else _NO_QUORUM
                 self.message = "Health check successful" if self.healthy else failure
+                if self.healthy and not has_alarm:
+                    reported.thaw(self._session)
                 if self.healthy:
                     await self._advertise()
             await self._session.clock.sleep(
@@ -282,4 +290,4 @@ class Etcd:
 
     def _mark_down(self, reason: str) -> None:
         self._membership.record_down(reason)
-        self.healthy = self.has_alarm = False
+        self.healthy = False

@@ -85,7 +85,7 @@ class EtcdProcess:
         return (stderr.decode(errors="replace").strip().splitlines() or ["etcdutl failed"])[-1]
 
     async def start(self, name: str, address: str, initial: Mapping[str, str]) -> None:
-        """Start etcd. ``initial`` has the arguments for a new or joined cluster, and is empty if there is data."""
+        """Start etcd. ``initial`` has further arguments, such as those for a new or joined cluster."""
         self.data.mkdir(parents=True, mode=0o700, exist_ok=True)
         options = {
             "name": name,

@@ -64,9 +64,9 @@ class Kubelet:
 
     def _renew_lease(self) -> None:
         session = self._session
-        peers = list(session.control_planes())
-        if any(peer.etcd and peer.etcd.has_alarm for peer in peers):
+        if session.frozen:
             return  # etcd stores neither the renewal nor a new status of the Node
+        peers = list(session.control_planes())
         serving = [peer for peer in peers if peer.kubeapi and peer.kubeapi.running]
         accepting = [peer for peer in serving if issued_by(self.certificate, peer.settings.accepted_kubernetes_cas)]
         backends = (peer for host, _ in _reachable_servers(session, peers) for peer in _holders(host, peers) or peers)

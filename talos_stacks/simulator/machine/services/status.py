@@ -29,7 +29,8 @@ def _unmet(session: ServiceContext) -> Iterator[tuple[str, str]]:
         yield "services", problems
     if failed := list(_unready_pods(session)):
         yield "staticPods", ", ".join(f"{name}-{session.hostname} not ready" for name in failed)
-    if not session.kubelet.joined:
+    is_stored_as_ready = session.frozen is not None and session.hostname in session.frozen.reporting
+    if not (session.kubelet.joined or is_stored_as_ready):
         yield "nodeReady", f'node "{session.hostname}" status is not available yet'
 
 
