@@ -13,6 +13,7 @@ from talos_stacks.lifecycle.snapshots.encryption import SnapshotFile
 from talos_stacks.lifecycle.snapshots.errors import SnapshotError
 from talos_stacks.lifecycle.snapshots.origin import fingerprints
 from talos_stacks.lifecycle.snapshots.ownership import format_cas, has_other_cas
+from talos_stacks.lifecycle.snapshots.revision import with_new_revision
 from talos_stacks.lifecycle.snapshots.settings import IDENTITY, storage_for
 from talos_stacks.lifecycle.snapshots.storage import SnapshotStorage
 from talos_stacks.migration.secrets_source import SecretsSource
@@ -74,7 +75,8 @@ class Recovery:
             database = await asyncio.to_thread(snapshot.check)
             bind_input(_INPUT, database.sha256)
             pulumi.log.info(f"{node.name}: starting etcd from {self.source} (sha256 {database.sha256[:16]})")
-            await restore.bootstrap_from_snapshot(node, snapshot.chunks, credentials, wait_options=wait_options)
+            source = with_new_revision(snapshot, wait_options.report)
+            await restore.bootstrap_from_snapshot(node, source, credentials, wait_options=wait_options)
 
     async def _age_identity(self) -> str:
         return await self.identity.future() or ""

@@ -8,6 +8,6 @@ To restore one (``restore``):
 1. Find the state of every control plane. A leader stops the restore, unless etcd is corrupt or the operator insists.
 2. Compare the cluster that the snapshot was taken from (``origin``) with this one (``ownership``).
 3. After the confirmation, repeat step 1, and wipe the etcd data on all control planes.
-4. Upload the snapshot to one of them, and bootstrap etcd from it. A new cluster starts at this step.
-5. Wait until the other control planes have joined.
+4. Upload the snapshot with a higher ``revision`` to one of them, and bootstrap etcd from it. A new cluster starts here.
+5. Wait until the other control planes have joined, and give each worker a Node (``restored_nodes``).
 """

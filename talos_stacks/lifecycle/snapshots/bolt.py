@@ -1,33 +1,72 @@
-"""Read one small bucket of a bbolt database, of which only a few pages are fetched.
+"""Read or change one small bucket of a bbolt database, of which only a few pages are fetched.
 
 The layout is that of internal/common in go.etcd.io/bbolt: meta.go, page.go and bucket.go.
 """
 
+import contextlib
 import struct
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
+from dataclasses import dataclass
+from typing import NamedTuple
 
 ReadAt = Callable[[int, int], bytes]
 """Returns the bytes of the database at an offset, up to a length."""
 
-_META = struct.Struct("<24xI4xQ24xQ")
-"""The page size, the page of the root bucket and the transaction ID."""
-_PAGE = struct.Struct("<8xHHI")
-"""The flags, the number of elements and the number of further pages that they fill."""
+_PAGE = struct.Struct("<QHHI")
+"""The page's number, the flags, the number of elements and the number of further pages that they fill."""
+_META = struct.Struct("<8sIIQQQQQ")
+_CHECKSUM = struct.Struct("<Q")
 _BRANCH_ELEMENT = struct.Struct("<8xQ")
 """The page of the child."""
-_LEAF_ELEMENT = struct.Struct("<4xIII")
-"""The distance from the element to its key, and the sizes of the key and the value."""
-_BUCKET = struct.Struct("<Q8x")
-"""The root page of a bucket. It is 0 if the bucket's only page follows inline."""
+_LEAF_ELEMENT = struct.Struct("<IIII")
+"""The flags, the distance from the element to its key, and the sizes of the key and the value."""
+_BUCKET = struct.Struct("<QQ")
+"""The root page of a bucket, and its sequence number. The page is 0 if the bucket's only page follows inline."""
 _BRANCH = 0x01
 _LEAF = 0x02
+_META_PAGE = 0x04
+_IS_BUCKET = 0x01
 _MAX_DEPTH = 4
+_NO_FREELIST = 2**64 - 1
+"""Makes bbolt find the free pages by itself, as it always does for etcd on Linux."""
+
+
+class _Meta(NamedTuple):
+    magic_and_version: bytes
+    page_size: int
+    flags: int
+    root: int
+    sequence: int
+    freelist: int
+    page_count: int
+    transaction: int
+
+
+@dataclass(frozen=True)
+class Update:
+    """A new database: ``head``, then the old one from that length up to the offset ``end``, and then ``tail``."""
+
+    head: bytes
+    end: int
+    tail: bytes
 
 
 def read_bucket(read_at: ReadAt, name: bytes) -> dict[bytes, bytes]:
     """Return the items of a top-level bucket. Raises ValueError if it is missing or damaged."""
-    try:
+    with _reading(name):
         return _Database(read_at).bucket(name)
+
+
+def update_bucket(read_at: ReadAt, name: bytes, values: Mapping[bytes, bytes]) -> Update:
+    """Return the change that sets values in a top-level bucket. Raises ValueError if it is missing or damaged."""
+    with _reading(name):
+        return _Database(read_at).update(name, values)
+
+
+@contextlib.contextmanager
+def _reading(name: bytes) -> Iterator[None]:
+    try:
+        yield
     except (struct.error, KeyError, OverflowError):
         raise ValueError(f"the bucket {name.decode()} is missing or damaged") from None
 
@@ -37,25 +76,57 @@ class _Database:
 
     def __init__(self, read_at: ReadAt) -> None:
         self._read_at = read_at
-        self._page_size, first_root, first_transaction = _META.unpack(read_at(0, _META.size))
-        _, second_root, second_transaction = _META.unpack(read_at(self._page_size, _META.size))
-        self._root = second_root if second_transaction > first_transaction else first_root
+        first, first_checksum = self._read_meta(0)
+        second, second_checksum = self._read_meta(first.page_size)
+        self._page_size = first.page_size
+        self._meta = first
+        self._checksum = first_checksum
+        if second.transaction > first.transaction:
+            self._meta = second
+            self._checksum = second_checksum
+        self._buckets = dict(self._items(self._page(self._meta.root)))
 
     def bucket(self, name: bytes) -> dict[bytes, bytes]:
-        header = dict(self._items(self._page(self._root)))[name]
-        (root,) = _BUCKET.unpack_from(header)
+        header = self._buckets[name]
+        root, _ = _BUCKET.unpack_from(header)
         page = self._page(root) if root else header[_BUCKET.size :]
         return dict(self._items(page))
 
+    def update(self, name: bytes, values: Mapping[bytes, bytes]) -> Update:
+        """Append a new root page that has the bucket inline, as a transaction would. No page in use is overwritten."""
+        if self._checksum != _checksum(self._meta):
+            raise ValueError("the newest meta page is damaged")
+        _, sequence = _BUCKET.unpack_from(self._buckets[name])
+        items = {**self.bucket(name), **values}
+        inline = _BUCKET.pack(0, sequence) + _PAGE.pack(0, _LEAF, len(items), 0) + _leaf_elements(items, 0)
+        elements = _leaf_elements({**self._buckets, name: inline}, _IS_BUCKET)
+        root = self._meta.page_count
+        overflow = (_PAGE.size + len(elements) - 1) // self._page_size
+        tail = _PAGE.pack(root, _LEAF, len(self._buckets), overflow) + elements
+        meta = self._meta._replace(root=root, freelist=_NO_FREELIST, page_count=root + 1 + overflow)
+        return Update(
+            head=self._meta_page(0, meta) + self._meta_page(1, meta),
+            end=root * self._page_size,
+            tail=tail.ljust((1 + overflow) * self._page_size, b"\0"),
+        )
+
+    def _read_meta(self, offset: int) -> tuple[_Meta, int]:
+        data = self._read_at(offset + _PAGE.size, _META.size + _CHECKSUM.size)
+        return _Meta(*_META.unpack_from(data)), _CHECKSUM.unpack_from(data, _META.size)[0]
+
+    def _meta_page(self, number: int, meta: _Meta) -> bytes:
+        page = _PAGE.pack(number, _META_PAGE, 0, 0) + _META.pack(*meta) + _CHECKSUM.pack(_checksum(meta))
+        return page.ljust(self._page_size, b"\0")
+
     def _page(self, number: int) -> bytes:
         page = self._read_at(number * self._page_size, self._page_size)
-        _, _, overflow = _PAGE.unpack_from(page)
+        _, _, _, overflow = _PAGE.unpack_from(page)
         if overflow:
             return self._read_at(number * self._page_size, (1 + overflow) * self._page_size)
         return page
 
     def _items(self, page: bytes, depth: int = 0) -> Iterator[tuple[bytes, bytes]]:
-        flags, count, _ = _PAGE.unpack_from(page)
+        _, flags, count, _ = _PAGE.unpack_from(page)
         if flags not in (_BRANCH, _LEAF) or depth > _MAX_DEPTH:
             raise ValueError("a page is not part of a bucket")
         for index in range(count):
@@ -64,7 +135,26 @@ class _Database:
                 (child,) = _BRANCH_ELEMENT.unpack_from(page, element)
                 yield from self._items(self._page(child), depth + 1)
             else:
-                distance, key_size, value_size = _LEAF_ELEMENT.unpack_from(page, element)
+                _, distance, key_size, value_size = _LEAF_ELEMENT.unpack_from(page, element)
                 key = element + distance
                 value = key + key_size
                 yield page[key:value], page[value : value + value_size]
+
+
+def _leaf_elements(items: Mapping[bytes, bytes], flags: int) -> bytes:
+    """Return what follows the header of a leaf page: the elements in the order of their keys, and then their data."""
+    elements = b""
+    data = b""
+    for key, value in sorted(items.items()):
+        distance = len(items) * _LEAF_ELEMENT.size - len(elements) + len(data)
+        elements += _LEAF_ELEMENT.pack(flags, distance, len(key), len(value))
+        data += key + value
+    return elements + data
+
+
+def _checksum(meta: _Meta) -> int:
+    """Return the 64-bit FNV-1a hash."""
+    digest = 0xCBF29CE484222325
+    for byte in _META.pack(*meta):
+        digest = (digest ^ byte) * 0x100000001B3 % 2**64
+    return digest

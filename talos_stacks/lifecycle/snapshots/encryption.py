@@ -80,7 +80,7 @@ class SnapshotFile:
 
     def origin(self) -> ClusterIdentity:
         """Return the identity of the cluster that the snapshot was taken from. Call `check` first."""
-        return ClusterIdentity(self.cas, read_members(self._read_at))
+        return ClusterIdentity(self.cas, read_members(self.read_at))
 
     async def chunks(self) -> AsyncIterator[bytes]:
         """Yield the plaintext in chunks. Call `check` first."""
@@ -93,11 +93,7 @@ class SnapshotFile:
         finally:
             await decrypting
 
-    def _write_to_pipe(self, writing: int) -> None:
-        with contextlib.suppress(BrokenPipeError), os.fdopen(writing, "wb", buffering=0) as pipe:
-            self._read_plaintext(lambda chunk: _write_all(pipe, chunk))
-
-    def _read_at(self, offset: int, length: int) -> bytes:
+    def read_at(self, offset: int, length: int) -> bytes:
         """Return a part of the plaintext. pyrage cannot seek, so everything before it is decrypted and dropped."""
         part = bytearray()
         position = 0
@@ -112,6 +108,10 @@ class SnapshotFile:
         with contextlib.suppress(BrokenPipeError):
             self._read_plaintext(consume)
         return bytes(part)
+
+    def _write_to_pipe(self, writing: int) -> None:
+        with contextlib.suppress(BrokenPipeError), os.fdopen(writing, "wb", buffering=0) as pipe:
+            self._read_plaintext(lambda chunk: _write_all(pipe, chunk))
 
     def _read_plaintext(self, consume: Callable[[bytes], object]) -> None:
         if self._encrypted:

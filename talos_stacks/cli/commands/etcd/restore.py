@@ -24,9 +24,12 @@ from talos_stacks.deployed.comparison import Aspect, Requirements
 from talos_stacks.health import quorum_loss
 from talos_stacks.health.polling import all_of, label
 from talos_stacks.health.quorum_loss import EtcdDataObservation, EtcdDataState
+from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.snapshots import restore
 from talos_stacks.lifecycle.snapshots.database import SnapshotVerifier
 from talos_stacks.lifecycle.snapshots.encryption import SnapshotFile
+from talos_stacks.lifecycle.snapshots.restored_nodes import reconcile_nodes
+from talos_stacks.lifecycle.snapshots.revision import with_new_revision
 from talos_stacks.lifecycle.snapshots.settings import IDENTITY, storage_for
 from talos_stacks.lifecycle.snapshots.storage import SnapshotStorage
 from talos_stacks.topology import Node, Topology
@@ -43,7 +46,8 @@ and reboots with its machine config. That partition is /var, so local volumes on
 them. Copy them elsewhere first.
 
 etcd then starts from the snapshot on one control plane, and the others join it. Everything written
-since the snapshot is lost. After an interruption, run the same command again to resume."""
+since the snapshot is lost. The kubelet of a worker that joined since then is restarted, so that it
+registers its Node. After an interruption, run the same command again to resume."""
 _EPILOG = """examples:
   talos-stacks etcd restore backups/prod-20261201T120000Z.db.age --stack prod
   talos-stacks etcd restore s3://backups/prod/prod-20261201T120000Z.db.age --stack prod --lost cp-02 --lost cp-03
@@ -107,13 +111,14 @@ async def _restore(
         else:
             observations = await _prove(options, context)
             notes = await check_origin(options, context, observations, snapshot.origin())
+            source = with_new_revision(snapshot, wait_options.report)
             cleanup.enter_context(checkpoint.reserved())
             await _clear_control_planes(options, context, observations, database, notes, cleanup)
             checkpoint.write()
             print_progress(f"{label(checkpoint.node)}: starting etcd from the snapshot")
             await restore.bootstrap_from_snapshot(
                 checkpoint.node,
-                snapshot.chunks,
+                source,
                 credentials,
                 skip_hash=options.skip_hash_check,
                 wait_options=wait_options,
@@ -122,6 +127,7 @@ async def _restore(
         f"{label(checkpoint.node)}: etcd is running from the snapshot; waiting for the other members to join"
     )
     await restore.wait_for_control_planes(control_planes, credentials, wait_options=wait_options)
+    await _reconcile_nodes(context, control_planes)
     checkpoint.remove()
     _print_next_steps(context, options.lost)
     return 0
@@ -168,6 +174,18 @@ async def _clear_control_planes(
         restore.configure(node.machine, configs[node.machine.name], credentials, wait_options=wait_options)
         for node in observations
         if node.state is EtcdDataState.UNCONFIGURED
+    )
+
+
+async def _reconcile_nodes(context: ClusterContext, control_planes: Sequence[Node]) -> None:
+    """Use the deployed workers, because the stack file may lack one, or have one that has not joined yet."""
+    topology, state = context.topology, context.state
+    workers = [NodeRef.of(node) for node in topology.workers]
+    if state and state.is_bootstrapped:
+        workers = [NodeRef(name, node.address) for name, node in state.nodes.items() if not node.is_controlplane]
+    others = [*context.members, *map(NodeRef.of, (*topology.nodes, *topology.retiring))]
+    await reconcile_nodes(
+        list(map(NodeRef.of, control_planes)), workers, others, context.credentials, context.wait_options
     )
 
 
@@ -325,7 +343,6 @@ class _Checkpoint:
 def _print_next_steps(context: ClusterContext, lost: Sequence[str]) -> None:
     print_result("etcd is restored, and all remaining control planes are healthy voting members")
     print_result("Kubernetes is back at the time of the snapshot; check `kubectl get nodes` and `kubectl get pods -A`")
-    print_result("if a node still has newer state, run `talosctl -n NODE service kubelet restart`")
     stack = context.stack.name
     for name in lost:
         print_result(
