@@ -1,6 +1,9 @@
 """Build the configs that a node runs on its way to another address."""
 
+from collections.abc import Sequence
 from dataclasses import replace
+from ipaddress import ip_network
+from typing import Any
 
 from talos_stacks.machineconfig.firewall import RULE_KIND
 from talos_stacks.machineconfig.link_settings import link_settings
@@ -8,6 +11,8 @@ from talos_stacks.machineconfig.network_changes import NETWORK_FIELDS, NETWORK_K
 from talos_stacks.machinery import Configuration
 from talos_stacks.machinery.documents import V1ALPHA1_KIND, Document
 from talos_stacks.machinery.values import get
+
+_LOOPBACK = "lo"
 
 
 def has_static_address(config: Configuration, address: str) -> bool:
@@ -27,6 +32,37 @@ def with_network_of(running: Configuration, desired: Configuration) -> Configura
             main.values["machine"].get("network", {}).pop(name, None)
     documents += (document for document in desired.documents if document.kind in NETWORK_KINDS)
     return replace(running, documents=tuple(documents))
+
+
+def with_etcd_at(config: Configuration, addresses: Sequence[str]) -> Configuration:
+    """Return a config with which etcd also advertises these addresses. Talos applies this without a reboot.
+
+    Talos advertises only what the node has, so an address that no link has goes on the loopback link. That adds no
+    route, and keeps the connections of a running etcd, which listens on the address that it started with.
+    """
+    documents = [document.copy() for document in config.documents]
+    main = next(document for document in documents if document.kind == V1ALPHA1_KIND).values
+    prefixes = {address: str(ip_network(address)) for address in addresses}
+    etcd = main["cluster"]["etcd"]
+    if subnet := etcd.pop("subnet", None):
+        etcd["advertisedSubnets"] = [subnet]
+    etcd["advertisedSubnets"] = [*(etcd.get("advertisedSubnets") or ()), *prefixes.values()]
+    if etcd.get("listenSubnets"):
+        etcd["listenSubnets"] += prefixes.values()
+    for address, prefix in prefixes.items():
+        if not has_static_address(config, address):
+            _add_to_loopback(documents, main["machine"], prefix)
+    return replace(config, documents=tuple(documents))
+
+
+def _add_to_loopback(documents: Sequence[Document], machine: dict[str, Any], prefix: str) -> None:
+    """Add no LinkConfig document, because the first one would stop Talos's default DHCP client."""
+    for document in documents:
+        if document.id == ("LinkConfig", _LOOPBACK):
+            document.values["addresses"] = [*(document.values.get("addresses") or ()), {"address": prefix}]
+            return
+    network = machine.setdefault("network", {})
+    network["interfaces"] = [*(network.get("interfaces") or ()), {"interface": _LOOPBACK, "addresses": [prefix]}]
 
 
 def with_endpoint(config: Configuration, endpoint: str) -> Configuration:

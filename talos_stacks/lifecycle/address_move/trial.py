@@ -9,11 +9,8 @@ from talos_stacks.lifecycle.address_move.spec import Move
 from talos_stacks.lifecycle.node.config_trial import ConfigTrial
 
 
-class AddressTrial(ConfigTrial):
-    """A trial that starts at the old address and passes only at the new one.
-
-    The text of a tried config is unique, so only the node itself can return it.
-    """
+class StagingTrial(ConfigTrial):
+    """A trial at the old address, which ends with the whole new config staged for the reboot."""
 
     def __init__(
         self, move: Move, tried: str, staged: str, seconds: int, credentials: Credentials, wait_options: WaitOptions
@@ -27,6 +24,13 @@ class AddressTrial(ConfigTrial):
             return False
         await client.apply(self._staged, mode=ApplyMode.STAGED)
         return True
+
+
+class AddressTrial(StagingTrial):
+    """A trial that starts at the old address and passes only at the new one.
+
+    The text of a tried config is unique, so only the node itself can return it.
+    """
 
     async def _connect(self, query: Callable[[Client], Awaitable[bool | Unmet]]) -> bool | Unmet | None:
         """Query the new address. The old one only counts after the revert, because a VM keeps it during the trial."""

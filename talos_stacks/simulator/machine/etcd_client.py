@@ -69,9 +69,9 @@ class EtcdClient:
         """Promote a learner to a voting member. Fails until it has caught up."""
         await self.call("/v3/cluster/member/promote", {"ID": str(member)})
 
-    async def set_peer_url(self, member: int, peer_url: str) -> None:
+    async def set_peer_urls(self, member: int, peer_urls: Sequence[str]) -> None:
         """Replace the peer URLs of a member."""
-        await self.call("/v3/cluster/member/update", {"ID": str(member), "peerURLs": [peer_url]})
+        await self.call("/v3/cluster/member/update", {"ID": str(member), "peerURLs": list(peer_urls)})
 
     async def remove(self, member: int) -> None:
         """Remove a member from the cluster."""

@@ -10,6 +10,7 @@ from dataclasses import dataclass
 
 from talos_stacks.simulator.machine.documents import Document, bare_address, section
 
+_LOOPBACK = "lo"
 _KINDS = {
     **dict.fromkeys(("LinkConfig", "DHCPv4Config", "DHCPv6Config"), ""),
     "BondConfig": "bond",
@@ -79,10 +80,16 @@ def aliases(documents: Sequence[Document]) -> dict[str, Selector]:
 def addresses(documents: Sequence[Document]) -> tuple[str, ...]:
     """Return the static addresses, without prefix lengths.
 
-    Dummy links are skipped: several machines may have the same address on one, and all of them run on one host. The
-    lab has no tunnels or VRFs either.
+    Dummy and loopback links are skipped: several machines may have the same address on one, and all of them run on one
+    host. The lab has no tunnels or VRFs either.
     """
     links = (link for link in declared(documents) if link.kind not in ("dummy", "veth", "vrf", "wireguard"))
+    return tuple(bare_address(address) for link in links if link.name != _LOOPBACK for address in link.addresses)
+
+
+def loopback_addresses(documents: Sequence[Document]) -> tuple[str, ...]:
+    """Return the static addresses of the loopback link, without prefix lengths."""
+    links = (link for link in declared(documents) if link.name == _LOOPBACK)
     return tuple(bare_address(address) for link in links for address in link.addresses)
 
 

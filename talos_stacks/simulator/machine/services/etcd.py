@@ -14,6 +14,7 @@ from talos_stacks.simulator.machine.mini_apiserver import reported
 from talos_stacks.simulator.machine.pki import client_context
 from talos_stacks.simulator.machine.routing import can_reach
 from talos_stacks.simulator.machine.services.endpoints import api_servers
+from talos_stacks.simulator.machine.services.etcd_addresses import advertised_addresses, has_address
 from talos_stacks.simulator.machine.services.etcd_join import initial_cluster, join
 from talos_stacks.simulator.machine.services.etcd_membership import MembershipRecorder
 from talos_stacks.simulator.machine.services.etcd_process import EtcdProcess, peer_url
@@ -52,7 +53,7 @@ class Etcd:
         self._http: Client | None = None
         self._learner = 0
         self._address = session.address  # etcd listens only on the address that the machine had at its start
-        self._advertised = ""
+        self._advertised: list[str] = []
         self._membership = MembershipRecorder(self._machine, self._simulation.members, session.settings.etcd_ca)
 
     @property
@@ -280,13 +281,19 @@ class Etcd:
             )
 
     async def _advertise(self) -> None:
-        """Keep the peer URL at the machine's address, which needs quorum (controllers/etcd/advertised_peer.go)."""
-        url = peer_url(self._session.address)
-        if url != self._advertised:
-            members = await self.local().members()
-            if any(member.id == self.member and member.peer_urls != (url,) for member in members):
-                await self.local().set_peer_url(self.member, url)
-            self._advertised = url
+        """Update the peer URLs, which Talos does only for a healthy member (controllers/etcd/advertised_peer.go).
+
+        On real Talos, a member is cut off from the others while the address that it listens on is gone.
+        """
+        urls = [peer_url(address) for address in advertised_addresses(self._session)]
+        if not urls or urls == self._advertised:
+            return
+        members = await self.local().members()
+        if len(members) > 1 and not has_address(self._session, self._address):
+            return
+        if any(member.id == self.member and set(member.peer_urls) != set(urls) for member in members):
+            await self.local().set_peer_urls(self.member, urls)
+        self._advertised = urls
 
     def _mark_down(self, reason: str) -> None:
         self._membership.record_down(reason)
