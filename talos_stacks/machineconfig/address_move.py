@@ -62,6 +62,10 @@ def _add_to_loopback(documents: Sequence[Document], machine: dict[str, Any], pre
             document.values["addresses"] = [*(document.values.get("addresses") or ()), {"address": prefix}]
             return
     network = machine.setdefault("network", {})
+    for interface in network.get("interfaces") or ():
+        if interface and interface.get("interface") == _LOOPBACK:
+            interface["addresses"] = [*(interface.get("addresses") or ()), prefix]
+            return
     network["interfaces"] = [*(network.get("interfaces") or ()), {"interface": _LOOPBACK, "addresses": [prefix]}]
 
 

@@ -9,6 +9,7 @@ from talos_stacks.cli.errors import CliError
 from talos_stacks.clients.talos import Client
 from talos_stacks.lifecycle.snapshots.encryption import SnapshotFile
 from talos_stacks.pulumi_cli.stack import PulumiStack
+from talos_stacks.simulator.machine.etcd_client import EtcdError, to_base64
 from talos_stacks.simulator.machine.mini_apiserver.server import KubeApi
 from talos_stacks.simulator.machine.services import status
 from tests.cli.machines import IDENTITY, Commands, is_healthy, member
@@ -133,13 +134,17 @@ async def test_member_without_data_rejoins_while_kubernetes_is_down(commands, mo
 
 
 async def test_restore_goes_back_in_time_and_saves_the_current_data(commands):
-    """The snapshot has an alarm, and `backup.to` cannot be written."""
+    """The snapshot has an alarm, lacks a worker's Node and has a removed one, and `backup.to` cannot be written."""
     lab, snapshot = commands.lab, str(commands.folder / "old.db.age")
+    nodes = lab.named("cp1").session.kubeapi.nodes
+    await nodes.delete("w1")
+    await nodes.put("w0", {"metadata": {"name": "w0"}, "status": {}})
     await raise_alarm(lab, "NOSPACE", "cp1")
     await succeed(commands, "etcd", "snapshot", "--out", snapshot)
     await succeed(commands, "etcd", "disarm")
     await member(lab, "cp1").put("late", b"written after the snapshot")
     commands.cluster["backup"]["to"] = "Pulumi.yaml/snapshots"
+    seen = (await member(lab, "cp1").header())["revision"]
     restore = ("etcd", "restore", snapshot, "--discard-current")
     assert "WARNING: etcd has a leader" in await fail(commands, *restore)
     for name in ("cp2", "cp3"):
@@ -148,8 +153,14 @@ async def test_restore_goes_back_in_time_and_saves_the_current_data(commands):
     for name in ("cp2", "cp3"):
         lab.faults.clear(name)
     assert "etcd has its leader through a node in --lost" in error
-    assert "cleared the NOSPACE alarm" in await succeed(commands, *restore, "--yes")
+    output = await succeed(commands, *restore, "--yes")
+    assert "cleared the NOSPACE alarm" in output and "has a Node again" in output
+    assert output.count("kubectl delete node") == 1 and "kubectl delete node w0" in output
+    assert await lab.named("cp1").session.kubeapi.nodes.one("w1")
     assert [await member(lab, name).get("late") for name in CONTROL_PLANES] == [None] * 3
+    for name in CONTROL_PLANES:  # A client that resumes at a discarded revision must list again.
+        with pytest.raises(EtcdError, match="has been compacted"):
+            await member(lab, name).call("/v3/kv/range", {"key": to_base64("late"), "revision": int(seen) + 10**6})
     await member(lab, "cp1").put("writable", b"again")
     (saved,) = (commands.folder / "backups").glob("demo-before-restore-*")
     assert b"written after the snapshot" in await plaintext(saved)

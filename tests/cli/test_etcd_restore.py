@@ -2,6 +2,8 @@
 
 import asyncio
 import errno
+import io
+import subprocess
 from pathlib import Path
 from unittest.mock import Mock
 
@@ -14,6 +16,7 @@ from talos_stacks.lifecycle.snapshots import bolt
 from talos_stacks.lifecycle.snapshots.encryption import SnapshotFile
 from talos_stacks.lifecycle.snapshots.origin import Member, fingerprints
 from talos_stacks.lifecycle.snapshots.ownership import format_cas
+from talos_stacks.lifecycle.snapshots.revision import with_new_revision
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack
 from tests.cli.machines import IDENTITY, Commands, is_healthy, member
 from tests.simulator.machine.lab import etcd, running, until
@@ -59,6 +62,16 @@ async def rejected(commands, *arguments):
     return err
 
 
+async def with_raised_revision(data, report=pytest.fail):
+    snapshot = SnapshotFile(io.BytesIO(data), "")
+    snapshot.check(skip_hash=True)
+    return b"".join([chunk async for chunk in with_new_revision(snapshot, report)()])
+
+
+def bucket_of(data, name):
+    return bolt.read_bucket(lambda offset, length: data[offset : offset + length], name)
+
+
 def cas_of(secrets):
     return fingerprints((secrets.k8s.crt + secrets.k8s_aggregator.crt).encode())
 
@@ -80,8 +93,31 @@ async def test_bucket_is_read_through_branches_and_overflow_pages(cluster):
     for value in values:
         await member(cluster, "cp1").put("large", value)
     data = await member(cluster, "cp1").snapshot()
-    records = bolt.read_bucket(lambda offset, length: data[offset : offset + length], b"key").values()
+    records = bucket_of(data, b"key").values()
     assert [record[-9000:] for record in records if record.startswith(b"\x0a\x05large")] == values
+
+
+@pytest.mark.parametrize("is_copy", [False, True])
+async def test_etcd_accepts_the_raised_revision_and_keeps_every_record(cluster, tmp_path, is_copy):
+    data = await member(cluster, "cp1").snapshot()
+    if is_copy:  # A database file has no hash, and ends with unused pages.
+        data = data[:-32] + bytes(16384)
+    first = await with_raised_revision(data)
+    second = await with_raised_revision(data)
+    (tmp_path / "raised.db").write_bytes(first)
+    for command in (["status"], ["restore", f"--data-dir={tmp_path / 'data'}"]):  # Talos runs both
+        subprocess.run([cluster.simulation.etcdutl, "snapshot", *command, tmp_path / "raised.db"], check=True)
+    for name in (b"key", b"members", b"lease"):
+        assert bucket_of(first, name) == bucket_of(data, name)
+    assert bucket_of(first, b"meta")[b"finishedCompactRev"] > max(bucket_of(data, b"key"))
+    assert bucket_of(second, b"meta")[b"finishedCompactRev"] > bucket_of(first, b"meta")[b"finishedCompactRev"]
+
+
+async def test_database_with_a_damaged_meta_page_is_uploaded_as_it_is(cluster):
+    data, warnings = bytearray((await member(cluster, "cp1").snapshot())[:-32]), []
+    data[72] ^= 1  # the checksum
+    assert await with_raised_revision(bytes(data), warnings.append) == data
+    assert "reboot the workers" in warnings[0]
 
 
 async def test_snapshot_of_another_cluster_is_rejected_with_and_without_the_state(commands, tmp_path, monkeypatch):

@@ -1,7 +1,7 @@
 """Move one node: drain it, try the new address, reboot it into its new config, and verify that the cluster follows.
 
-Talos renews its certificates and updates the etcd peer URL by itself (controllers/etcd/advertised_peer.go). But etcd
-binds its addresses only when it starts, and pods on the host network keep the node's old IP, so the node must reboot.
+Talos renews its certificates by itself. But etcd binds its addresses only when it starts, and pods on the host network
+keep the node's old IP, so the node must reboot. The other etcd members learn its new address before that.
 """
 
 import math
@@ -18,8 +18,9 @@ from talos_stacks.health.lease import renewal_timeout
 from talos_stacks.health.polling import WaitOptions, label, wait, warn
 from talos_stacks.health.try_mode import trial_end
 from talos_stacks.lifecycle.address_move.locate import Location
+from talos_stacks.lifecycle.address_move.peer_url import UPDATE_SECONDS, PeerUrl
 from talos_stacks.lifecycle.address_move.spec import MANUAL, Move
-from talos_stacks.lifecycle.address_move.trial import AddressTrial
+from talos_stacks.lifecycle.address_move.trial import AddressTrial, StagingTrial
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node import config_trial
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode, operation_context
@@ -28,9 +29,17 @@ from talos_stacks.lifecycle.node.outage import Disruption, NodeOutage
 from talos_stacks.lifecycle.node.reboot import NodeReboot, PowerProbe
 from talos_stacks.lifecycle.node.spec import NodeRef, Outage, PriorState
 from talos_stacks.lifecycle.node.task_inputs import outage_fields
-from talos_stacks.machineconfig.address_move import has_static_address, is_same_except_for_rules, with_network_of
-from talos_stacks.machinery import parse_configuration
+from talos_stacks.machineconfig.address_move import (
+    has_static_address,
+    is_same_except_for_rules,
+    with_etcd_at,
+    with_network_of,
+)
+from talos_stacks.machinery import Configuration, parse_configuration
 from talos_stacks.topology import Topology
+
+_SECONDS_FOR_ETCD = UPDATE_SECONDS + 10
+"""The part of a trial in which etcd learns the new address, and the config is staged."""
 
 
 class NodeMove:
@@ -48,6 +57,9 @@ class NodeMove:
         """``config`` is the one to boot. ``peers`` are the other control planes, at their current addresses."""
         self._topology, self._move, self._config, self._peers = topology, move, config, peers
         self._credentials, self._wait_options, self._report = credentials, wait_options, wait_options.report
+        self._peer_url = None
+        if move.node.is_controlplane and peers:
+            self._peer_url = PeerUrl(move, config, peers, credentials, wait_options)
         self.prior = PriorState()
         """The node's state before `take_down`."""
 
@@ -78,9 +90,13 @@ class NodeMove:
             await here.call_until_accepted(lambda client: client.apply(self._config, mode=ApplyMode.AUTO, dry_run=True))
 
             async def switch() -> None:
+                outdated = await self._outdated_peer_url() if is_at_old else None
                 if is_tried:
                     await outage.hand_off_vip()
-                    await self._try_address(location, needs_lease=outage.prior.was_serving and bool(self._peers))
+                    needs_lease = outage.prior.was_serving and bool(self._peers)
+                    await self._try_address(location, outdated, needs_lease=needs_lease)
+                elif outdated:
+                    await self._advertise_and_stage(location, outdated)
                 else:
                     await here.stage_config(self._config)
 
@@ -98,6 +114,8 @@ class NodeMove:
     async def verify(self) -> None:
         """Wait until the node is healthy, and etcd and Kubernetes know it by its new address."""
         health = control_plane() if self._move.node.is_controlplane else WORKER
+        if self._peer_url:  # first, because the member may need it to become healthy
+            health = (self._peer_url.is_current, *health)
         follows = Condition("etcd and Kubernetes to use the new address", self._find_old_address)
         await wait([(self._move.new, [*health, follows])], self._credentials, wait_options=self._wait_options)
         await self._wait_for_lease()
@@ -108,17 +126,47 @@ class NodeMove:
         async with operation_context(task.timeout, self._credentials, self._report) as context:
             await MachineNode(task, *context).replace_daemon_pods(self._move.old_address)
 
-    async def _try_address(self, location: Location, *, needs_lease: bool) -> None:
+    async def _outdated_peer_url(self) -> PeerUrl | None:
+        if self._peer_url and await self._peer_url.is_outdated():
+            return self._peer_url
+        return None
+
+    async def _try_address(self, location: Location, outdated: PeerUrl | None, *, needs_lease: bool) -> None:
         """Try only the network of the new config: Talos rejects a trial of a setting that needs a reboot."""
         move, seconds = self._move, self._topology.rollout.try_timeout
-        tried = with_network_of(location.active, parse_configuration(self._config, location.version)).text
+        tried = with_network_of(location.active, parse_configuration(self._config, location.version))
         if needs_lease:
-            seconds = max(seconds, math.ceil(config_trial.SETTLE + renewal_timeout(tried)))
+            seconds = max(seconds, math.ceil(config_trial.SETTLE + renewal_timeout(tried.text)))
+        if outdated:
+            tried = self._with_both_peer_urls(tried)
+            seconds += _SECONDS_FOR_ETCD
         if not address_map.is_proxied(move.old_address):  # A proxy must not hide that this host loses its route.
             address_map.record_direct(move.new.address)
-        trial = AddressTrial(move, tried, self._config, seconds, self._credentials, self._wait_options)
+
+        async def gate(remaining: float) -> None:
+            if needs_lease:
+                await self._wait_for_lease(max(remaining - _SECONDS_FOR_ETCD, 1) if outdated else remaining)
+            if outdated:
+                await outdated.wait_before_reboot()
+
+        trial = AddressTrial(move, tried.text, self._config, seconds, self._credentials, self._wait_options)
+        await self._run_trial(trial, gate)
+
+    async def _advertise_and_stage(self, location: Location, outdated: PeerUrl) -> None:
+        """Leave the node's network as it is. Try mode removes the second address if the update is interrupted."""
+        tried = self._with_both_peer_urls(location.active).text
+        seconds = math.ceil(config_trial.SETTLE + _SECONDS_FOR_ETCD)
+        trial = StagingTrial(self._move, tried, self._config, seconds, self._credentials, self._wait_options)
+        await self._run_trial(trial, lambda _: outdated.wait_before_reboot())
+
+    def _with_both_peer_urls(self, config: Configuration) -> Configuration:
+        """With both, the others find the member after its reboot as well as after a revert."""
+        return with_etcd_at(config, (self._move.old_address, self._move.new.address))
+
+    async def _run_trial(self, trial: StagingTrial, gate: config_trial.Gate) -> None:
+        move = self._move
         try:
-            if not await trial.run(self._wait_for_lease if needs_lease else None):
+            if not await trial.run(gate):
                 raise config_trial.TrialError("Talos accepts this change only with a reboot, so it cannot be tried")
         except config_trial.TrialError as error:
             raise OperationError(

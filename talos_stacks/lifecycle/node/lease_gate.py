@@ -18,8 +18,8 @@ from talos_stacks.health.conditions import in_maintenance
 from talos_stacks.health.lease import renewal_timeout
 from talos_stacks.health.polling import WaitOptions, all_of, label, warn
 from talos_stacks.lifecycle.node.annotations import UNVERIFIED
-from talos_stacks.lifecycle.node.spec import NodeRef, with_moved
 from talos_stacks.lifecycle.node.lease_reader import CLIENT_ERRORS, LeaseReader, LeasesFrozen, describe_error
+from talos_stacks.lifecycle.node.spec import NodeRef, with_moved
 
 _SKIPPED = "skipping the Lease check after its change"
 _STALE = "its kubelet does not renew its Lease"

@@ -162,9 +162,12 @@ class NodeOutage:
         try:
             await self.node.release_cordon(None if prior.was_serving else QUICK_PROBE)
         except (NotReady, KubernetesError) as error:
-            if prior.was_serving:
+            # The next control plane's change may be what ends an alarm.
+            may_repair_etcd = self._task.is_control_plane and isinstance(error, KubernetesError) and error.is_etcd_alarm
+            if prior.was_serving and not may_repair_etcd:
                 raise OperationError(self.node.describe_leftover_cordon(error)) from None
-            warn(self._wait_options.report, self.node.describe_leftover_cordon(error))  # only by an earlier run
+            warn(self._wait_options.report, self.node.describe_leftover_cordon(error))
+            return
         if prior.was_serving:
             await self.node.wait_for_workload()
 

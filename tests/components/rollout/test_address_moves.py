@@ -1,5 +1,7 @@
 """Moves of simulated machines with a real etcd, without Pulumi."""
 
+import re
+
 import pytest
 from talos_stacks.components.rollout.address_moves import AddressMoves
 
@@ -10,8 +12,11 @@ from talos_stacks.machineconfig import make_plan
 from talos_stacks.machineconfig.generation import generate_args
 from talos_stacks.machinery import generate_configuration
 from talos_stacks.simulator.machine.firewall import can_connect
+from talos_stacks.simulator.machine.services.etcd_process import EtcdProcess, peer_url
 from tests.checkout import ROOT
-from tests.simulator.machine.lab import cancel_when, etcd, running, until
+from tests.cli.machines import member
+from tests.simulator.machine.etcd_load import outrun_absent_member
+from tests.simulator.machine.lab import Mode, cancel_when, etcd, running, until
 
 
 class Site:
@@ -90,6 +95,30 @@ class Site:
         async with Client(self.lab.named("cp1").session.address, self.lab.credentials()) as client:
             return {member.id: member.peer_urls[0] for member in await client.etcd_members()}
 
+    def keep_etcd_busy_during_the_reboot(self, monkeypatch):
+        """Start a rebooted member only after it has missed more writes than the leader keeps."""
+        start = EtcdProcess.start
+
+        async def start_late(process, *arguments):
+            await outrun_absent_member(member(self.lab, "cp1"))
+            await start(process, *arguments)
+
+        monkeypatch.setattr(EtcdProcess, "start", start_late)
+
+    async def strand_at(self, octet, monkeypatch):
+        """Reboot cp3 at another address behind etcd's back, as a new DHCP lease does."""
+        self.keep_etcd_busy_during_the_reboot(monkeypatch)
+        machine = self.lab.named("cp3")
+        await self.lab.apply(machine, self.render(self.octets | {"cp3": octet})[1]["cp3"], Mode.STAGED)
+        await machine.power_off()
+        await machine.power_on()
+        await until(lambda: machine.session and machine.session.etcd and machine.session.etcd.alive, "its start")
+
+
+def block_etcd_port(monkeypatch):
+    """Let this host reach no etcd, as behind the firewall."""
+    monkeypatch.setattr("talos_stacks.clients.talos.etcd_direct.PORT", 2378)
+
 
 MOVE = ["node-cordoned", "TRY", "STAGED", "reboot", "node-uncordoned"]
 
@@ -101,17 +130,27 @@ async def site(tmp_path, monkeypatch):
         yield Site(lab)
 
 
-async def test_control_planes_keep_their_members_and_pass_the_firewalls(site):
+async def test_control_planes_keep_their_members_and_pass_the_firewalls(site, monkeypatch):
     site.cluster["network"]["vip"] = site.address(5)
     site.cluster["firewall"] = {"talosApi": ["127.0.0.0/8"], "kubernetesApi": ["127.0.0.0/8"]}
     await site.deploy(cp1=11, cp2=12, cp3=13)
     before = await site.peer_urls()
+    block_etcd_port(monkeypatch)
+    start, was_expected = EtcdProcess.start, {}
+
+    async def note_peer_urls(process, name, address, arguments):
+        listed = await member(site.lab, "cp3").members(local=True)
+        was_expected[name] = any(peer_url(address) in entry.peer_urls for entry in listed)
+        await start(process, name, address, arguments)
+
+    monkeypatch.setattr(EtcdProcess, "start", note_peer_urls)
     await cancel_when(site.move(cp1=31, cp2=32), lambda: "node-uncordoned" in site.steps("cp1"), "the first move")
     sessions = [site.lab.named(name).session for name in site.octets]
     assert all(can_connect(source, target, 2380) for source in sessions for target in sessions)
     await site.move(cp1=31, cp2=32)
     after = {member: url.replace(".11:", ".31:").replace(".12:", ".32:") for member, url in before.items()}
     assert await site.peer_urls() == after
+    assert was_expected == {"cp1": True, "cp2": True}
     assert site.steps("cp1") == site.steps("cp2") == ["NO_REBOOT", *MOVE] and site.steps("cp3") == ["NO_REBOOT"]
     assert site.lab.journal.violations() == []
     assert not site.tried_with_vip()
@@ -183,3 +222,49 @@ async def test_node_with_dhcp_is_followed_once_it_has_the_address(site):
     await machine.power_on()
     await site.move(cp1=31)
     assert [*(await site.peer_urls()).values()] == [f"https://{site.address(31)}:2380"]
+
+
+@pytest.mark.exhaustive
+@pytest.mark.parametrize("try_timeout", [60, 0])
+async def test_member_that_misses_thousands_of_writes_in_its_move_catches_up(site, monkeypatch, try_timeout):
+    site.cluster["network"]["nodes"] = f"{site.lab.network}.0/25"
+    site.cluster["rollout"]["tryTimeout"] = try_timeout
+    site.cluster["network"]["vip"] = site.address(5)
+    await site.deploy(cp1=11, cp2=12, cp3=13)
+    before = await site.peer_urls()
+    block_etcd_port(monkeypatch)
+    site.keep_etcd_busy_during_the_reboot(monkeypatch)
+    site.cluster["network"]["nodes"] = f"{site.lab.network}.0/24"
+    await site.move(cp3=133)
+    assert await site.peer_urls() == {key: url.replace(".13:", ".133:") for key, url in before.items()}
+    assert site.steps("cp3") == MOVE and site.lab.journal.violations() == []
+
+
+@pytest.mark.exhaustive
+async def test_next_update_repairs_a_member_that_is_stuck_at_its_old_url(site, monkeypatch):
+    site.cluster["network"]["vip"] = site.address(5)
+    await site.deploy(cp1=11, cp2=12, cp3=13)
+    before = await site.peer_urls()
+    await site.strand_at(33, monkeypatch)
+    await site.move(cp3=33)
+    assert await site.peer_urls() == {key: url.replace(".13:", ".33:") for key, url in before.items()}
+
+
+@pytest.mark.exhaustive
+async def test_advice_repairs_a_stuck_member_without_a_route_to_etcd(site, monkeypatch):
+    site.cluster["network"]["vip"] = site.address(5)
+    await site.deploy(cp1=11, cp2=12, cp3=13)
+    with monkeypatch.context() as busy:
+        await site.strand_at(33, busy)
+    block_etcd_port(monkeypatch)
+    site.cluster["rollout"]["timeout"] = 10
+    with pytest.raises(OperationError, match="etcd knows the member only at") as failure:
+        await site.move(cp3=33)
+    peer, stuck = re.search(r"talosctl -n (\S+) etcd remove-member (\w+)", str(failure.value)).groups()
+    async with Client(peer, site.lab.credentials()) as client:
+        await client.remove_member(int(stuck, 16))
+    async with Client(site.address(33), site.lab.credentials()) as client:
+        await client.reset(graceful=False, reboot=True, labels=("EPHEMERAL",))
+    site.cluster["rollout"]["timeout"] = 90
+    await site.move(cp3=33)
+    assert f"https://{site.address(33)}:2380" in (await site.peer_urls()).values()
