@@ -15,7 +15,7 @@ from talos_stacks.simulator.machine.firewall import can_connect
 from talos_stacks.simulator.machine.services.etcd_process import EtcdProcess, peer_url
 from tests.checkout import ROOT
 from tests.cli.machines import member
-from tests.simulator.machine.etcd_load import outrun_absent_member
+from tests.simulator.machine.etcd_load import keep_writing, outrun_absent_member
 from tests.simulator.machine.lab import Mode, cancel_when, etcd, running, until
 
 
@@ -98,6 +98,7 @@ class Site:
     def keep_etcd_busy_during_the_reboot(self, monkeypatch):
         """Start a rebooted member only after it has missed more writes than the leader keeps."""
         start = EtcdProcess.start
+        self.lab.named("cp1").session.spawn(keep_writing(member(self.lab, "cp1")))
 
         async def start_late(process, *arguments):
             await outrun_absent_member(member(self.lab, "cp1"))

@@ -1,6 +1,7 @@
 """Fill a real etcd, or keep it busy."""
 
 import asyncio
+import contextlib
 import json
 
 from talos_stacks.simulator.machine.etcd_client import EtcdClient, EtcdError
@@ -35,3 +36,11 @@ async def outrun_absent_member(member: EtcdClient) -> None:
             await member.put(key, b"")
 
     await asyncio.gather(*(write(f"busy/{number}") for number in range(_WRITERS)))
+
+
+async def keep_writing(member: EtcdClient) -> None:
+    """Write until canceled, as kubelets do. A member that has received a snapshot serves only after the next write."""
+    while True:
+        with contextlib.suppress(EtcdError):
+            await member.put("heartbeat", b"")
+        await asyncio.sleep(0.5)
