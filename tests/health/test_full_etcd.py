@@ -9,8 +9,11 @@ from talos_stacks.clients.talos import Client, address_map
 from talos_stacks.clients.talos.address_map import Proxies
 from talos_stacks.health.conditions import KUBERNETES, READY, control_plane
 from talos_stacks.health.polling import WaitOptions, wait
+from talos_stacks.lifecycle.node.annotations import CORDON
+from talos_stacks.lifecycle.node.kubernetes_node import operation_context
 from talos_stacks.lifecycle.node.lease_gate import LeaseGate
-from talos_stacks.lifecycle.node.spec import NodeRef
+from talos_stacks.lifecycle.node.outage import NodeOutage
+from talos_stacks.lifecycle.node.spec import NodeRef, PriorState, Task
 from talos_stacks.simulator.machine.etcd_client import EtcdError
 from tests.cli.machines import member
 from tests.simulator.machine.etcd_load import MIB, fill_database, quota_patch
@@ -92,3 +95,13 @@ async def test_alarm_during_a_change_neither_fails_its_lease_check_nor_blocks_th
     next_update = LeaseGate([node], lab.credentials(), wait_options)
     await next_update.wait_for_unverified([node])
     assert not await next_update.find_cut_off([node])
+
+
+async def test_alarm_after_the_drain_leaves_the_cordon_with_a_warning(lab):
+    node, messages = node_of(lab), []
+    nodes = lab.named("cp1").session.kubeapi.nodes
+    await nodes.patch("cp1", {"metadata": {"annotations": {CORDON: "true"}}, "spec": {"unschedulable": True}})
+    await raise_alarm(lab)
+    async with operation_context(30, lab.credentials(), messages.append) as context:
+        await NodeOutage(Task(node, True, (node,), 30, 0, False), *context).restore(PriorState(True, True))
+    assert "may still be cordoned" in messages[-1] and "etcd has an alarm" in messages[-1]

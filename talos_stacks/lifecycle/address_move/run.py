@@ -14,6 +14,7 @@ from talos_stacks.clients.talos import ApplyMode, Credentials, address_map
 from talos_stacks.clients.talos.hardware import read_addresses
 from talos_stacks.clients.talos.pool import Addressable, ClientPool
 from talos_stacks.health.conditions import WORKER, Condition, Unmet, control_plane
+from talos_stacks.health.etcd_alarms import active_alarms
 from talos_stacks.health.lease import renewal_timeout
 from talos_stacks.health.polling import WaitOptions, label, wait, warn
 from talos_stacks.health.try_mode import trial_end
@@ -195,6 +196,9 @@ class NodeMove:
                 return Unmet(f"etcd still has a peer URL with {old}", hint)
         node = await MachineNode(self._task_at(self._move.new), client_pool, self._wait_options).read()
         if node and old in node.addresses:
+            if alarms := await active_alarms(client_pool, self._task_at(self._move.new).control_planes):
+                seen = f"its Node still has {old}, because etcd has a {alarms[0].kind} alarm"
+                return Unmet(seen, "run `talos-stacks etcd status` for the repair, and then `up` again")
             return Unmet(f"its Node still has {old}", f"see `talosctl -n {machine.address} logs kubelet`")
         return None
 

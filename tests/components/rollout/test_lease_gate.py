@@ -14,6 +14,7 @@ from talos_stacks.components.rollout.gates import Gates
 from talos_stacks.clients.talos import NotReady
 from talos_stacks.health.polling import Backoff, WaitOptions
 from talos_stacks.lifecycle.node.annotations import UNVERIFIED
+from talos_stacks.lifecycle.node.lease_reader import LeaseReader
 from talos_stacks.lifecycle.node.restart_gate import RollingRestart
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.rollout.health import HealthProbe
@@ -210,3 +211,17 @@ async def test_change_may_end_the_old_lease(lab, name, patch):
     update = Update(lab)
     await update.change(name, patch)
     assert update.warnings == [] and await unverified(lab) == []
+
+
+async def test_hint_for_a_missing_node_brings_it_back(lab):
+    worker, control_plane = NodeRef("w2", f"{lab.network}.22"), NodeRef("cp1", f"{lab.network}.11")
+    await lab.named("cp1").session.kubeapi.nodes.delete("w2")
+    wait_options = WaitOptions(timeout=60)
+    async with wait_options.client_pool(lab.credentials()) as client_pool:
+        reader = LeaseReader([control_plane], client_pool, wait_options)
+        await reader.heartbeat(worker)  # connects, so that the short wait has time to probe
+        with pytest.raises(NotReady, match=r"w2 has no Node; .*talosctl -n \S+ service kubelet restart") as failure:
+            await reader.wait_for_renewal(worker, 2)
+        assert "revert" not in failure.value.hint
+        await (await client_pool.client(worker)).restart_service("kubelet")
+        await reader.wait_for_renewal(worker)
