@@ -121,6 +121,20 @@ async def test_tried_route_that_cuts_workers_off_is_reverted_and_stops_the_rollo
     assert lab.named(name).session.text == before and await unverified(lab) == []
 
 
+async def test_hint_for_a_missing_node_brings_it_back(lab):
+    worker, control_plane = NodeRef("w2", f"{lab.network}.22"), NodeRef("cp1", f"{lab.network}.11")
+    await lab.named("cp1").session.kubeapi.nodes.delete("w2")
+    wait_options = WaitOptions(timeout=60)
+    async with wait_options.client_pool(lab.credentials()) as client_pool:
+        reader = LeaseReader([control_plane], client_pool, wait_options)
+        await reader.heartbeat(worker)  # connects, so that the short wait has time to probe
+        with pytest.raises(NotReady, match=r"w2 has no Node; .*talosctl -n \S+ service kubelet restart") as failure:
+            await reader.wait_for_renewal(worker, 2)
+        assert "revert" not in failure.value.hint
+        await (await client_pool.client(worker)).restart_service("kubelet")
+        await reader.wait_for_renewal(worker)
+
+
 async def test_cleanup_after_a_failed_step_reports_no_wait_of_its_own(lab):
     update = Update(lab)
     operation = NodeOperation(update.topology.node("w1"))
@@ -211,17 +225,3 @@ async def test_change_may_end_the_old_lease(lab, name, patch):
     update = Update(lab)
     await update.change(name, patch)
     assert update.warnings == [] and await unverified(lab) == []
-
-
-async def test_hint_for_a_missing_node_brings_it_back(lab):
-    worker, control_plane = NodeRef("w2", f"{lab.network}.22"), NodeRef("cp1", f"{lab.network}.11")
-    await lab.named("cp1").session.kubeapi.nodes.delete("w2")
-    wait_options = WaitOptions(timeout=60)
-    async with wait_options.client_pool(lab.credentials()) as client_pool:
-        reader = LeaseReader([control_plane], client_pool, wait_options)
-        await reader.heartbeat(worker)  # connects, so that the short wait has time to probe
-        with pytest.raises(NotReady, match=r"w2 has no Node; .*talosctl -n \S+ service kubelet restart") as failure:
-            await reader.wait_for_renewal(worker, 2)
-        assert "revert" not in failure.value.hint
-        await (await client_pool.client(worker)).restart_service("kubelet")
-        await reader.wait_for_renewal(worker)
