@@ -136,6 +136,7 @@ REAL_KUBERNETES = (
     "tests/e2e/test_secrets_encryption.py",
     "tests/e2e/test_ipv6.py",
     "tests/e2e/test_single_sign_on.py",
+    "tests/lifecycle/snapshots/test_revision.py",
 )
 """The files that start real API servers on Talos. They share one xdist worker."""
 KUBEADM = (
