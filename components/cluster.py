@@ -44,7 +44,7 @@ from .machine_secrets import MachineSecrets, MachineSecretsArgs, check_importabl
 from .moving_nodes import MovingNodes, check_invocation
 from .nodes import PLATFORMS
 from .nodes.base import FoundationNetwork, NodeArgs, PlatformArgs, PlatformModule, ProvisionedNode
-from .nodes.disks import check_disk_sizes
+from .nodes.disks import check_disk_sizes, nodes_gaining_disks
 from .nodes.erasures import ErasureGuard
 from .nodes.held import HeldMachine
 from .nodes.imports import ResourceImporter, prepend_hook
@@ -73,7 +73,7 @@ from .state.failed_updates import require_refresh_after_failure
 from .state.previous import PreviousState, StateReader, renamed_cluster_error
 from .state.protected_machines import keep_unchanged, protected_retiring_nodes
 from .state.retained_components import retain_components
-from .unfinished_update import StoredUpdate, with_unfinished_work
+from .unfinished_update import StoredUpdate, reject_obstacles, with_unfinished_work
 
 
 class NodeInfo(TypedDict):
@@ -153,6 +153,7 @@ class Cluster(pulumi.ComponentResource):
             plan = replace(plan, topology=plan.topology.ignoring_holds())
         previous = replace(previous, deployed=await with_unfinished_work(previous.deployed, plan.topology))
         change = await check_changes(self, plan, module, previous)
+        reject_obstacles(previous.deployed, change.replaced)
         await require_direct_routes(plan.topology, previous.deployed, change.replacements.rejoining)
         await protect_steps(change.irreversible_steps, plan.topology, previous.deployed)
         shared = await create_shared(self, change, readers.bring_up, self._network)
@@ -421,7 +422,8 @@ async def move_nodes(change: CheckedChange, shared: SharedResources) -> Mapping[
     configs = {node.name: _config_of(node, change.plan, shared.secrets) for node in topology.held}
     configs |= shared.configs
     moving = MovingNodes(topology, change.previous.deployed, provision, _power_behavior(change.module, shared))
-    return await moving.run(change.moves, configs, shared.credentials, change.replaced)
+    gaining_disks = nodes_gaining_disks(change.module, topology, change.previous.resources)
+    return await moving.run(change.moves, configs, shared.credentials, change.replaced, gaining_disks)
 
 
 @dataclass(frozen=True)

@@ -49,6 +49,7 @@ class MovingNodes:
         configs: Mapping[str, pulumi.Output[str]],
         admin: pulumi.Output[Credentials],
         replaced: Collection[str] = (),
+        gaining_disks: Collection[str] = (),
     ) -> Mapping[str, ProvisionedNode]:
         """Return the machines that were registered. Raises ``pulumi.RunError``."""
         from .rollout.address_moves import AddressMoves, MachineControl  # not needed in a preview
@@ -58,7 +59,9 @@ class MovingNodes:
             await admin.future(),
         )
         assert credentials is not None  # noqa: S101 - secrets are known in an update
-        control = MachineControl(self._power.is_running, self._update) if self._power.is_running else None
+        control = (
+            MachineControl(self._power.is_running, self._update, gaining_disks) if self._power.is_running else None
+        )
         address_moves = AddressMoves(self._topology, self._state, texts, credentials, control, replaced)
         work = asyncio.create_task(address_moves.run(moves))
         try:

@@ -1,7 +1,7 @@
 """Store that an update has begun, and read what an unfinished one has left on the nodes (ADR 69)."""
 
 import uuid
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable, Collection, Mapping
 from typing import TYPE_CHECKING, Any
 
 import pulumi
@@ -9,6 +9,7 @@ import pulumi
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.deployed.state import DeployedState
 from talos_stacks.health.polling import WaitOptions
+from talos_stacks.health.reconfigure import is_confirmed
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.pulumi_cli.invocation import is_partial_update
 from talos_stacks.pulumi_state.begun_update import BEGUN, TARGETS, begun_output, finished_output
@@ -29,10 +30,14 @@ async def with_unfinished_work(state: DeployedState, topology: Topology) -> Depl
         return state
     from talos_stacks.deployed.catch_up import catch_up  # slow to import
 
-    try:
-        return await catch_up(state, topology, admin_candidates(state)[0], None if is_preview else log_progress)
-    except OperationError as error:
-        raise pulumi.RunError(f"nothing was changed: {error}") from None
+    return await catch_up(state, topology, admin_candidates(state)[0], None if is_preview else log_progress)
+
+
+def reject_obstacles(state: DeployedState, replaced: Collection[str]) -> None:
+    """Raise ``pulumi.RunError`` for an unfinished move that this update can neither finish nor undo."""
+    obstacles = state.ahead.obstacles
+    if errors := [obstacles[name] for name in obstacles if name not in replaced and not is_confirmed(name)]:
+        raise pulumi.RunError("\n".join([*errors, "nothing was changed"]))
 
 
 def is_recorded(state: DeployedState, topology: Topology) -> bool:

@@ -131,10 +131,14 @@ def _retiring(change: StackChange) -> list[AppliedConfig]:
 
 
 def _renamed(change: StackChange) -> list[tuple[AppliedConfig, Node]]:
-    """Return each absent worker together with the new node that has its address."""
+    """Return each absent worker with the node that has its address. After an unfinished rename, the state has both."""
     workers = {old.address: old for old in _absent(change) if not old.is_controlplane}
-    new = [node for node in change.topology.nodes if node.name not in change.state.nodes]
-    return [(workers[str(node.address)], node) for node in new if str(node.address) in workers]
+    pairs = []
+    for node in change.topology.nodes:
+        address = str(node.address)
+        if address in workers and change.state.addresses.get(node.name, address) == address:
+            pairs.append((workers[address], node))
+    return pairs
 
 
 def _missing_control_plane(change: StackChange, old: AppliedConfig, total: int) -> Finding:

@@ -1,4 +1,4 @@
-"""Reject shrinking the disk of an existing machine, before anything changes."""
+"""Compare the disks of existing machines with the stack file, before anything changes."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
@@ -7,14 +7,14 @@ from talos_stacks.findings import Finding
 from talos_stacks.pulumi_state import Resource, StateIndex, StateResource
 from talos_stacks.topology import Topology
 
-from .base import PlatformModule
+from .base import OutputsLookup, PlatformModule
 
 
 def check_disk_sizes(module: PlatformModule, topology: Topology, state: Sequence[Resource]) -> Iterator[Finding]:
     """Yield an error for each disk that is smaller in the stack file than in the Pulumi state."""
-    outputs = {(resource.kind, resource.name): _applied(resource) for resource in StateIndex(state) if resource.exists}
+    known = _outputs_in(state)
     for node in topology.nodes:
-        for disk in module.disks(topology, node, lambda kind, name: outputs.get((kind, name), {})):
+        for disk in module.disks(topology, node, known):
             if disk.current_size and disk.desired_size < disk.current_size:
                 yield Finding.at(
                     disk.location,
@@ -24,6 +24,21 @@ def check_disk_sizes(module: PlatformModule, topology: Topology, state: Sequence
                     " disk never reached that size; for a"
                     " smaller disk, retire the node and add it again (docs/how-to/nodes.md#retire-a-node)",
                 )
+
+
+def nodes_gaining_disks(module: PlatformModule, topology: Topology, state: Sequence[Resource]) -> set[str]:
+    """Return the nodes whose machines get a new or a larger disk."""
+    known = _outputs_in(state)
+    names = set()
+    for node in topology.nodes:
+        if any(disk.desired_size > (disk.current_size or 0) for disk in module.disks(topology, node, known)):
+            names.add(node.name)
+    return names
+
+
+def _outputs_in(state: Sequence[Resource]) -> OutputsLookup:
+    outputs = {(resource.kind, resource.name): _applied(resource) for resource in StateIndex(state) if resource.exists}
+    return lambda kind, name: outputs.get((kind, name), {})
 
 
 def _applied(resource: StateResource) -> Mapping[str, Any]:

@@ -49,6 +49,8 @@ class MachineControl:
     """Returns whether the platform reports a node's machine as running, or None if that is unknown."""
     update: Callable[[Node, Step], Awaitable[None]]
     """Updates a node's machine. If that powers it off, the step runs first."""
+    gaining_disks: Collection[str] = ()
+    """The nodes whose machines get a new or a larger disk in that update."""
 
 
 class AddressMoves:
@@ -120,6 +122,7 @@ class AddressMoves:
 
         operation = NodeOperation(self._located(node), StepKind.MOVE, take_down, follow_up, has_restarted=True)
         operation.is_repair = self._has_started(move)
+        operation.gains_disks = self._machines is not None and node.name in self._machines.gaining_disks
         if location and not steps.has_stored_config(location):
             operation.config = config
         operation.change = NodeChange(nodes=[node.name])

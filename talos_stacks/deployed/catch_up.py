@@ -19,12 +19,12 @@ from talos_stacks.health.probes import NODE_PROBE
 from talos_stacks.health.try_mode import is_on_trial
 from talos_stacks.lifecycle.address_move.locate import Location, query_location
 from talos_stacks.lifecycle.address_move.spec import MANUAL
-from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.annotations import marker_in
 from talos_stacks.lifecycle.node.early_config import MARK
 from talos_stacks.lifecycle.node.own_work import has_unfinished_step
 from talos_stacks.lifecycle.node.routes import routes_during_moves
 from talos_stacks.lifecycle.node.spec import NodeRef
+from talos_stacks.lifecycle.rollout.dead_nodes import describe_choices
 from talos_stacks.lifecycle.rollout.difference import TalosUpgrade
 from talos_stacks.lifecycle.talos_upgrade.interrupted import nodes_by_address
 from talos_stacks.machineconfig.address_move import has_static_address
@@ -51,25 +51,31 @@ async def catch_up(
 ) -> DeployedState:
     """Return the state with the addresses, versions and configs that an unfinished update has left on the nodes.
 
-    With ``report``, wait for the nodes that it has taken down, and raise OperationError if one of them is lost between
-    two addresses. Held and retiring nodes are not queried.
+    With ``report``, wait for the nodes that it has taken down. Held nodes are not queried.
     """
-    changed = {name for name, targets in state.begun.targets.items() if targets.configs}
+    targets = state.begun.targets
+    changed = {name for name in targets if targets[name].configs}
     running = changed & state.joined & state.configured
     names = [node.name for node in topology.nodes if node.name in running and not node.hold]
-    if not names or state.rotating:
+    retiring = [node.name for node in topology.retiring if node.name in running and targets[node.name].addresses]
+    if not (names or retiring) or state.rotating:
         return state
     search = _Search(state, topology, credentials)
+    obstacles = {}
     with routes_during_moves(topology, search.other_addresses(names)):
-        await search.query(names)
+        await search.query([*names, *retiring])
         kubernetes_nodes = await nodes_by_address(search.control_planes(), credentials)
         if report:
-            await search.wait([name for name in names if search.is_expected_back(name, kubernetes_nodes)], report)
-    caught_up = replace(state, ahead=Ahead(unchecked=frozenset(names - search.found.keys())))
-    for name, observed in search.found.items():
-        caught_up = _with_address(caught_up, name, observed.location, str(topology.node(name).address))
-        caught_up = _with_talos(caught_up, name, observed, kubernetes_nodes or {})
-        caught_up = _with_config(caught_up, name, observed.location)
+            expected = [name for name in names if search.is_expected_back(name, kubernetes_nodes)]
+            await search.wait(expected, report)
+            obstacles |= search.describe_lost(expected)
+    obstacles |= search.describe_moved(retiring)
+    caught_up = replace(state, ahead=Ahead(unchecked=frozenset(names - search.found.keys()), obstacles=obstacles))
+    for name in names:
+        if observed := search.found.get(name):
+            caught_up = _with_address(caught_up, name, observed.location, str(topology.node(name).address))
+            caught_up = _with_talos(caught_up, name, observed, kubernetes_nodes or {})
+            caught_up = _with_config(caught_up, name, observed.location)
     return caught_up
 
 
@@ -104,7 +110,8 @@ class _Search:
 
     def is_expected_back(self, name: str, kubernetes_nodes: Mapping[str, KubernetesNode] | None) -> bool:
         """Return whether the update may have taken a missing node down. A move that goes on finds the node itself."""
-        if name in self.found or str(self._topology.node(name).address) in self._state.begun.targets[name].addresses:
+        desired = str(self._topology.node(name).address)
+        if name in self.found or desired in self._addresses(name)[1:]:
             return False
         if kubernetes_nodes is None:
             return self._state.nodes[name].is_controlplane
@@ -123,16 +130,30 @@ class _Search:
                 await poll_until(NodeRef(name, self._state.addresses[name]), lambda: self._find(name), wait_options)
 
         await asyncio.gather(*map(wait_for, names))
-        if lost := [name for name in names if name not in self.found and len(self._addresses(name)) > 1]:
-            raise OperationError("\n".join(map(self._describe_lost, lost)))
 
-    def _describe_lost(self, name: str) -> str:
-        old, *_, new = self._addresses(name)
-        return (
-            f"{name}: an update that did not finish began to move it from {old} to {new}, and it responds at neither;"
-            f" start its machine and run `up` again, or leave it out with `address: {old}` and `hold: true`"
-            f" ({MANUAL}#if-a-move-fails)"
-        )
+    def describe_lost(self, names: Sequence[str]) -> dict[str, str]:
+        """Describe those of the nodes that were moving, and respond at no address."""
+        lost = {}
+        for name in names:
+            old, *others = self._addresses(name)
+            if others and name not in self.found:
+                lost[name] = (
+                    f"{name}: an update that did not finish began to move it from {old} to {others[-1]}, and it"
+                    f" responds at neither; with `address: {old}`, {describe_choices(name)}"
+                )
+        return lost
+
+    def describe_moved(self, retiring: Sequence[str]) -> dict[str, str]:
+        """Describe the retiring nodes that a removal would look for in vain, and leave running."""
+        moved = {}
+        for name in self.found.keys() & retiring:
+            address = self.found[name].location.machine.address
+            if address != self._state.addresses[name]:
+                moved[name] = (
+                    f"{name}: cannot retire, because an update that did not finish has moved it to {address}; first"
+                    f" run `up` with `address: {address}` and without `retire: true` ({MANUAL}#if-a-move-fails)"
+                )
+        return moved
 
     def _addresses(self, name: str) -> list[str]:
         return list(dict.fromkeys((self._state.addresses[name], *self._state.begun.targets[name].addresses)))
@@ -178,13 +199,17 @@ def _settled_location(locations: Sequence[Location]) -> Location | None:
 def _with_address(state: DeployedState, name: str, location: Location, desired: str) -> DeployedState:
     """A node that has the desired address keeps the old one in the state, because its move must still finish."""
     address = location.machine.address
-    if address in (state.addresses[name], desired):
+    stored = state.addresses[name]
+    targets = state.begun.targets[name].addresses
+    if address == stored == desired and stored in targets and len(targets) > 1:  # The same holds for its move back.
+        address = next(target for target in reversed(targets) if target != stored)
+    if address in (stored, desired):
         return state
     return replace(
         state,
         nodes={**state.nodes, name: replace(state.nodes[name], address=address)},
         member_addresses={**state.member_addresses, name: address},
-        ahead=replace(state.ahead, addresses={**state.ahead.addresses, name: state.addresses[name]}),
+        ahead=replace(state.ahead, addresses={**state.ahead.addresses, name: stored}),
     )
 
 
@@ -219,9 +244,11 @@ def _with_config(state: DeployedState, name: str, location: Location) -> Deploye
 
     text = own(active)
     if not text and stored != active and own(stored):
-        text = MARK + applied.text  # It needs its config again, to replace the staged one.
+        text = applied.text  # It needs its config again, to replace the staged one.
     if not text:
         return state
+    if text == applied.text:
+        text = MARK + text  # so that the plan has a step
     ahead = replace(state.ahead, configs=state.ahead.configs | {name})
     kubernetes = state.kubernetes
     if (images := kubernetes_images(text)) != kubernetes_images(applied.text) and images != kubernetes.get(name):

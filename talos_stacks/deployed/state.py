@@ -101,6 +101,8 @@ class Ahead:
     """Whether a node has other Kubernetes images."""
     unchecked: Set[str] = frozenset()
     """The nodes that did not respond."""
+    obstacles: Mapping[str, str] = field(default_factory=dict)
+    """Why no update can go on from a node's unfinished move, unless it replaces that node."""
 
     @property
     def nodes(self) -> Set[str]:

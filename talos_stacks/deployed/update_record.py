@@ -30,7 +30,7 @@ class UpdateRecord:
     def begin(self) -> BegunUpdate:
         """Return the targets of this update, and the earlier ones that a node may still have."""
         state = self._state
-        open_nodes = state.ahead.nodes | state.ahead.unchecked | self._held | self._no_longer_leaving
+        open_nodes = state.ahead.nodes | state.ahead.unchecked | self._held | self._no_longer_leaving | self.leaving
         targets = dict(state.begun.only(open_nodes).targets)
         for name, config in self._configs.items():
             if name not in state.nodes:
@@ -40,8 +40,11 @@ class UpdateRecord:
                 targets[name] = targets.get(name, Targets()).adding(config, address)
             elif config != state.nodes[name].text:
                 targets[name] = targets.get(name, Targets()).adding(config)
+        successors = {str(self._topology.node(name).address): config for name, config in self._configs.items()}
         for name in self.leaving:
             targets[name] = replace(targets.get(name, Targets()), is_leaving=True)
+            if config := successors.get(state.addresses.get(name, "")):  # It is only renamed.
+                targets[name] = targets[name].adding(config)
         return BegunUpdate(targets, is_unfinished=True)
 
     async def finish(
@@ -73,11 +76,14 @@ class UpdateRecord:
         """Return the state that this update leaves, for the nodes that did not respond when it began."""
         state = self._state
         nodes, releases, addresses = dict(state.nodes), dict(state.releases), dict(state.member_addresses)
-        for name in state.ahead.unchecked:
+        targets = {name: state.begun.targets[name] for name in state.ahead.unchecked}
+        for name in targets:
             node = self._topology.node(name)
+            if state.addresses[name] != str(node.address):  # This update has moved it.
+                targets[name] = replace(targets[name], addresses=())
             nodes[name] = replace(nodes[name], text=self._configs[name])
             addresses[name] = str(node.address)
             if talos := PendingChanges(self._topology, state).desired_talos(node):
                 releases[name] = talos
-        begun = state.begun.only(state.ahead.unchecked)
+        begun = BegunUpdate(targets)
         return replace(state, nodes=nodes, releases=releases, member_addresses=addresses, begun=begun, ahead=Ahead())

@@ -4,6 +4,7 @@ import os
 from collections.abc import Sequence
 
 from talos_stacks.internal_variables import REVERT_EDITS
+from talos_stacks.machineconfig.config_images import kubernetes_images, with_kubernetes_images
 from talos_stacks.machineconfig.diff import Change, compare
 from talos_stacks.machineconfig.firewall import RULE_KIND, is_between
 from talos_stacks.machineconfig.immutable_fields import parse_pair
@@ -40,7 +41,7 @@ def edited_paths(applied: str, running: str, desired: str) -> list[str]:
 def own_config(applied: str, running: str, targets: Sequence[str]) -> str:
     """Return the config that unfinished updates with these ``targets`` have given a node, or "" if it has none of them.
 
-    That is ``running``, unless it has manual edits too.
+    That is ``running``, unless it has manual edits too. It is then the target that the node has, or else ``applied``.
     """
     if running == applied:
         return ""
@@ -58,9 +59,14 @@ def own_config(applied: str, running: str, targets: Sequence[str]) -> str:
         if remaining != edits:
             reached = target
         edits = remaining
-    if reached and all(edit.path[:2] == _INSTALL for edit in edits):
+    if not reached:
+        return ""
+    if all(edit.path[:2] == _INSTALL for edit in edits):
         return running
-    return reached
+    images = kubernetes_images(running)  # Kubernetes is upgraded apart from the rest.
+    reached = with_kubernetes_images(reached, images)
+    has_all = not edited_paths(applied, reached, running)
+    return reached if has_all else with_kubernetes_images(applied, images)
 
 
 def _is_own_admission(change: Change, *configs: Documents) -> bool:

@@ -14,7 +14,6 @@ from talos_stacks.deployed.state import Ahead
 from talos_stacks.deployed.update_record import UpdateRecord
 from talos_stacks.health.try_mode import mark_as_tried
 from talos_stacks.lifecycle.address_move.locate import Location
-from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.annotations import CORDON
 from talos_stacks.lifecycle.node.early_config import MARK
 from talos_stacks.machinery import client_certificate, generate_secrets
@@ -158,7 +157,30 @@ def test_move_that_the_files_still_ask_for_stays_pending(catch_up):
     assert [move.old_address for move in state.moves(topology)] == [OLD]
 
 
-def test_node_between_two_addresses_stops_an_update_but_no_preview(catch_up):
-    assert catch_up({}, Targets([MOVED], [NEW])).ahead.unchecked == {WORKER}
-    with pytest.raises(OperationError, match=f"began to move it from {OLD} to {NEW}, and it responds at neither"):
-        catch_up({}, Targets([MOVED], [NEW]), report=print)
+def test_move_back_stays_pending_until_an_update_has_finished(catch_up):
+    state = catch_up({OLD: (APPLIED, APPLIED)}, Targets([MOVED, APPLIED], [NEW, OLD]))
+    assert [move.old_address for move in state.moves(PLAN.topology)] == [NEW]
+
+
+def test_node_between_two_addresses_is_an_obstacle_only_after_the_wait(catch_up):
+    assert catch_up({}, Targets([MOVED], [NEW])).ahead == Ahead(unchecked={WORKER})
+    obstacles = catch_up({}, Targets([MOVED], [NEW]), report=print).ahead.obstacles
+    assert f"began to move it from {OLD} to {NEW}, and it responds at neither" in obstacles[WORKER]
+
+
+def test_half_moved_node_cannot_retire_and_keeps_its_targets(catch_up):
+    topology = lab_plan(lambda cluster: cluster["nodes"][3].update(retire=True)).topology
+    state = catch_up({NEW: (MOVED, MOVED)}, Targets([MOVED], [NEW]), topology)
+    assert (
+        f"cannot retire, because an update that did not finish has moved it to {NEW}" in state.ahead.obstacles[WORKER]
+    )
+    assert UpdateRecord(state, topology, {}).begin().targets == {WORKER: Targets([MOVED], [NEW], is_leaving=True)}
+
+
+def test_manual_edit_does_not_make_the_rest_of_a_target_count_as_applied(catch_up):
+    upgraded = TARGET.replace(":v1.36.2", ":v1.37.0")
+    running = with_setting(TARGET, BY_HAND)
+    state = catch_up({OLD: (running, running)}, Targets([upgraded]))
+    assert upgraded != TARGET == state.nodes[WORKER].text and not state.ahead.has_kubernetes
+    state = catch_up({OLD: (running, running)}, Targets([with_setting(upgraded, "udev: {rules: [a]}")]))
+    assert (state.nodes[WORKER].text, state.ahead.configs) == (MARK + APPLIED, {WORKER})

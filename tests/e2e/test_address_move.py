@@ -61,3 +61,13 @@ def test_killed_move_resumes(tmp_path: Path, platform: str, event: str) -> None:
         kill_and_recover(stack, event)
         stack.cli("up", "--yes")
         assert_moved_with_one_boot(stack, since)
+
+
+@pytest.mark.exhaustive
+def test_vm_gets_a_volume_in_the_outage_of_its_move(tmp_path: Path) -> None:
+    with single_node(tmp_path, "proxmox").deployed() as stack:
+        since = len(stack.journal())
+        stack.node(NODE)["volumes"] = {"data": {"slot": 1, "size": 10}}
+        move_to_another_subnet(stack)
+        stack.up()
+        assert_moved_with_one_boot(stack, since)

@@ -8,7 +8,7 @@ import pytest
 
 from talos_stacks.simulator import control
 from talos_stacks.simulator.rehearsal.replay import History
-from tests.e2e.support.killing import kill_and_recover
+from tests.e2e.support.killing import Progress, kill_and_recover, kill_when, recover
 from tests.e2e.support.rehearsal import Rehearsal
 from tests.e2e.support.talos_api import read_machines
 
@@ -106,6 +106,38 @@ def test_plain_pulumi_undoes_a_killed_update(lab: Rehearsal, versions: dict, pat
 
     assert_matches_files(lab)
     assert lab.steps() == {}
+
+
+@pytest.mark.exhaustive
+def test_killed_move_back_is_finished(lab: Rehearsal) -> None:
+    files = snapshot(lab)
+    lab.node(WORKER)["address"] = "127.0.10.121"
+    lab.write()
+    kill_and_recover(lab, "reboot")
+    revert(lab, files)
+    kill_and_recover(lab, "reboot")
+    assert "has moved from 127.0.10.121" in lab.up()
+    assert_matches_files(lab)
+
+
+@pytest.mark.exhaustive
+@pytest.mark.parametrize("is_recorded", [False, True])
+def test_killed_rename_is_undone(lab: Rehearsal, is_recorded: bool) -> None:
+    files, applied = snapshot(lab), len(lab.journal("configuration"))
+    lab.node(WORKER)["name"] = "renamed"
+    lab.write()
+
+    def is_reached(progress: Progress) -> bool:
+        if is_recorded:
+            return "ConfigurationApply renamed" in progress.recorded
+        return progress.events.count("configuration") > applied
+
+    assert kill_when(lab, is_reached)
+    recover(lab)
+    revert(lab, files)
+    lab.cli("up", "--yes")
+    assert f"hostname: {WORKER}" in config_of(lab, WORKER)
+    assert_matches_files(lab)
 
 
 @pytest.mark.exhaustive

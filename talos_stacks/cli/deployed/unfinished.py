@@ -1,13 +1,14 @@
 """Let a command see what an unfinished update has left on the nodes."""
 
 import contextlib
+from dataclasses import replace
 
 from talos_stacks.cli.deployed import state
 from talos_stacks.cli.deployed.cluster_context import run_async
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.output.terminal import print_progress
 from talos_stacks.cli.project.stackfile import StackFile
-from talos_stacks.deployed.state import DeployedState
+from talos_stacks.deployed.state import Ahead, DeployedState
 from talos_stacks.health.polling import Report
 from talos_stacks.lifecycle.node.routes import use_routes
 from talos_stacks.topology import Topology, TopologyError, load
@@ -15,8 +16,11 @@ from talos_stacks.topology import Topology, TopologyError, load
 
 def with_unfinished_work(deployed: DeployedState, topology: Topology, report: Report | None = None) -> DeployedState:
     """Return the state with what that update has done. With ``report``, wait for its nodes. Raises CliError."""
-    if not deployed.begun.targets or topology.platform.port_forward_mode == "during-up":
+    if not deployed.begun.targets:
         return deployed
+    if topology.platform.port_forward_mode == "during-up":  # The ports are closed.
+        unchecked = {node.name for node in topology.nodes if node.name in deployed.begun.targets and not node.hold}
+        return replace(deployed, ahead=Ahead(unchecked=unchecked))
     from talos_stacks.deployed.catch_up import catch_up  # slow to import
 
     use_routes(topology)

@@ -37,6 +37,8 @@ class NodeOperation:
     """False if there is no working cluster to protect. No gate then waits for any node's health."""
     is_repair: bool = False
     """The operation completes an earlier one, so it waits for no other node."""
+    gains_disks: bool = False
+    """The machine gets disks during the action, so only the effect gate can tell whether its config fits them."""
     locks_quorum: bool = False
     """A provider stops the machine after the action, which etcd cannot foresee."""
 

@@ -165,7 +165,8 @@ class NodeRunner:
         is_new = await self._probe.wait_for_response(node)
         if not is_new:
             await gates.wait_for_earlier_trial(node)
-        if not operation.shared:  # A shared drain checks later, once the node has its new devices and drivers.
+        # A shared drain checks later, once the node has its new devices and drivers.
+        if not operation.shared and not operation.gains_disks:
             await gates.check_hardware(node, is_new=is_new)
         await self._effects.record(node, is_new=is_new)
         if operation.needs_slot and not is_new:

@@ -19,6 +19,7 @@ from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.clients.talos.kubernetes_images import COMPONENTS
 from talos_stacks.deployed.pending import PendingChanges
 from talos_stacks.deployed.state import DeployedState
+from talos_stacks.findings import join_names
 from talos_stacks.health.reconfigure import reconfigure_hint
 from talos_stacks.lifecycle.node.routes import routes_during_moves, use_routes
 from talos_stacks.lifecycle.rollout.steps import RolloutPlan
@@ -92,6 +93,8 @@ class Preview:
     """The old and the new address of each node that moves."""
     is_resumed: bool = False
     """Whether the last update did not finish."""
+    is_incomplete: bool = False
+    """Whether nodes that it may have changed could not be queried, so that the update may take further steps."""
 
     @classmethod
     def of(cls, stack: str, digest: PulumiPreview) -> Self:
@@ -155,7 +158,9 @@ class Preview:
             self.changed,
             self.edited,
         )
-        return any((*node_changes, self.unreachable, self.manifests, self.talos_access, self.resources))
+        return any(
+            (*node_changes, self.unreachable, self.manifests, self.talos_access, self.resources, self.is_incomplete)
+        )
 
 
 def preview_stack(stack: StackFile, *, refresh: bool) -> Preview:
@@ -211,7 +216,7 @@ def build_preview(
     topology = prepared.plan.topology
     state = with_unfinished_work(state, topology)
     moved_back = {name: (state.addresses[name], str(topology.node(name).address)) for name in state.ahead.addresses}
-    summary = replace(summary, moving={**summary.moving, **moved_back})
+    summary = _with_unchecked_nodes(replace(summary, moving={**summary.moving, **moved_back}), state)
     nodes = [node for node in topology.nodes if node.name in state.configurations and not node.hold]
     reapplied = {step.name for step in digest.steps if step.kind == _APPLY and step.op == "update"}
     planned = {
@@ -236,6 +241,16 @@ def build_preview(
         summary = _with_manual_edits(summary, prepared, state, compared)
         running = {answer.node.name: answer.text for answer in answers if answer.text and answer.node.name in reapplied}
     return replace(summary, rollout=plan_of(digest, pending, running))
+
+
+def _with_unchecked_nodes(summary: Preview, state: DeployedState) -> Preview:
+    if not (state.begun.is_unfinished and state.ahead.unchecked):
+        return summary
+    warning = (
+        f"{join_names(sorted(state.ahead.unchecked))}: cannot be queried for what the unfinished update has changed;"
+        " `up` undoes whatever the files no longer ask for, which may need a drain and a reboot"
+    )
+    return replace(summary, warnings=(*summary.warnings, warning), is_incomplete=True)
 
 
 def _with_manual_edits(

@@ -111,7 +111,7 @@ class DesiredState:
         """Yield what `up` would do to a node that stays, as far as that is known without running Pulumi."""
         state = self.pending.state
         if node.name in state.ahead.addresses:
-            yield f"move it from {state.addresses[node.name]}, where an unfinished update has left it"
+            yield f"finish its move from {state.addresses[node.name]}"
         if upgrade := self._talos_upgrade(node, report):
             if upgrade.old.version == upgrade.new.version:
                 yield f"install schematic {upgrade.new.schematic[:8]}"

@@ -58,6 +58,7 @@ class _ProjectRollout:
         self._plans: dict[str, PlannedUpdate] = {}
         """A cluster has no entry if it cannot be previewed until its foundation has changed."""
         self._changing: list[str] = []
+        self._unverified: list[str] = []
 
     def plan(self) -> None:
         """Show each stack's plan. Raises CliError with the errors of all stacks."""
@@ -129,7 +130,7 @@ class _ProjectRollout:
             with as_cli_error():
                 flags = enforcing_options(pulumi_stack(plan.request.stack), self._saved_plan(name), plan.flags)
             plan = replace(plan, flags=[*plan.flags, *flags], request=replace(plan.request, flags=flags))
-        return apply_update(plan)
+        return apply_update(plan, lambda: self._unverified.append(name))
 
     def _replan(self, name: str) -> PlannedUpdate:
         """Plan a cluster with its foundation's new outputs, and ask again unless that is what was confirmed."""
@@ -161,6 +162,11 @@ class _ProjectRollout:
 
     def _summarize(self, done: int) -> Iterator[str]:
         yield ""
+        if done == len(self._names) and self._unverified:
+            yield colorize(
+                f"All stacks were updated, but not every node of {', '.join(self._unverified)} was verified.", "bold"
+            )
+            return
         if done == len(self._names):
             yield colorize(f"All stacks are up to date: {', '.join(self._names)}.", "bold")
             return

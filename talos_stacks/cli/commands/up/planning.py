@@ -70,7 +70,9 @@ class PlannedUpdate:
     @property
     def has_steps(self) -> bool:
         """Whether Pulumi may change a resource."""
-        return self.preview is None or bool(self.preview.steps or self.erasures)
+        if self.preview is None or (self.changes and self.changes.is_incomplete):
+            return True
+        return bool(self.preview.steps or self.erasures)
 
     def run_preview(self) -> PulumiPreview:
         """Run the program for a preview of this update."""

@@ -52,8 +52,11 @@ def _confirm_and_apply(
     return apply_update(plan)
 
 
-def apply_update(plan: PlannedUpdate) -> int:
-    """Run a confirmed update with its progress view, log and summary. Return 0, 1 or INTERRUPTED. Raises CliError."""
+def apply_update(plan: PlannedUpdate, on_unverified: Callable[[], object] = lambda: None) -> int:
+    """Run a confirmed update with its progress view, log and summary. Return 0, 1 or INTERRUPTED. Raises CliError.
+
+    ``on_unverified`` is called if the update names a node that it could not verify.
+    """
     request, stack = plan.request, plan.request.stack
     if not (plan.has_steps or request.yes or sys.stdin.isatty()):
         if plan.is_resumed:
@@ -81,6 +84,8 @@ def apply_update(plan: PlannedUpdate) -> int:
             require_dead_holders(target, holders_in_error(result.cause), force=False)
             recover_dead_update(target, yes=request.yes)
         return _confirm_and_apply(lambda: plan_again(plan))
+    if summary.unverified(result):
+        on_unverified()
     if not plan.has_steps and not result.code:
         print_result(summary.without_changes(stack.name, result))
         return 0

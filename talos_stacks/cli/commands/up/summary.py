@@ -24,7 +24,7 @@ def lines(stack: str, result: UpdateResult, seconds: float, log: Path, command: 
         yield from _grouped("not finished", ((row.unfinished or row.current, row.name) for row in result.rows))
         waiting = [row for row in result.rows if not row.unfinished and not row.current]
         yield from _grouped("queued", ((step, row.name) for row in waiting for step in row.queued))
-    for index, problem in enumerate(_unverified(result)):
+    for index, problem in enumerate(unverified(result)):
         yield wrap(printable(f"  {'' if index else 'not verified':{_TITLE_WIDTH}}{problem}"), hanging=_TITLE_WIDTH + 2)
     yield f"  {'log':{_TITLE_WIDTH}}{log}"
     if result.code == INTERRUPTED:
@@ -36,12 +36,13 @@ def lines(stack: str, result: UpdateResult, seconds: float, log: Path, command: 
 
 def without_changes(stack: str, result: UpdateResult) -> str:
     """Return the conclusion of a successful update that had no steps."""
-    if problems := _unverified(result):
+    if problems := unverified(result):
         return wrap(printable(f"{stack} has nothing to apply, but {'; '.join(problems)}."))
     return f"{stack} is up to date."
 
 
-def _unverified(result: UpdateResult) -> list[str]:
+def unverified(result: UpdateResult) -> list[str]:
+    """Return why the update could not verify some nodes."""
     return [warning.removeprefix(NOT_VERIFIED) for warning in result.warnings if warning.startswith(NOT_VERIFIED)]
 
 
