@@ -65,9 +65,12 @@ def test_killed_move_resumes(tmp_path: Path, platform: str, event: str) -> None:
 
 @pytest.mark.exhaustive
 def test_vm_gets_a_volume_in_the_outage_of_its_move(tmp_path: Path) -> None:
-    with single_node(tmp_path, "proxmox").deployed() as stack:
+    stack = Rehearsal(tmp_path)
+    stack.topology = small_cluster("proxmox") | {"rollout": {"timeout": 90}}
+    stack.save()
+    with stack.deployed():
         since = len(stack.journal())
-        stack.node(NODE)["volumes"] = {"data": {"slot": 1, "size": 10}}
-        move_to_another_subnet(stack)
+        stack.node("small-worker").update(address="10.30.0.150", volumes={"data": {"slot": 1, "size": 10}})
+        stack.save()
         stack.up()
-        assert_moved_with_one_boot(stack, since)
+        assert stack.machines_with("boot", since) == stack.machines_with("moved", since) == ["small-worker"]

@@ -22,7 +22,7 @@ from talos_stacks.deployed.state import DeployedState
 from talos_stacks.findings import join_names
 from talos_stacks.health.reconfigure import reconfigure_hint
 from talos_stacks.lifecycle.node.routes import routes_during_moves, use_routes
-from talos_stacks.lifecycle.rollout.steps import RolloutPlan
+from talos_stacks.lifecycle.rollout.steps import RolloutPlan, StepKind
 from talos_stacks.machineconfig.impact import FORMAT, Effect, Impact, effects, with_apply_mode
 from talos_stacks.machineconfig.manual_edits import manual_edits
 from talos_stacks.machineconfig.paths import format_config_path
@@ -193,7 +193,9 @@ def _first_preview(stack: StackFile, digest: PulumiPreview) -> Preview:
         topology = load_topology(stack).ignoring_holds()
     except CliError:  # the stack is a foundation, or its program defines the cluster
         return summary
-    return replace(summary, rollout=plan_of(digest, PendingChanges(topology, DeployedState())))
+    # If the state was only unreadable, its removals must still be shown.
+    removed = frozenset(step.name for step in digest.steps if StepKind.REMOVAL in step_kinds(step))
+    return replace(summary, rollout=plan_of(digest, PendingChanges(topology, DeployedState(memberships=removed))))
 
 
 def build_preview(
