@@ -10,6 +10,7 @@ from multiprocessing.context import ForkServerProcess
 from pathlib import Path
 from typing import Any
 
+from talos_stacks.cli.deployed import state
 from talos_stacks.cli.main import main
 from talos_stacks.lifecycle.snapshots import restore
 from talos_stacks.machinery import generate_secrets
@@ -88,7 +89,7 @@ class ForkedCluster(Cluster):
         """Run ``talos-stacks`` in a fork. It must succeed."""
         output_file = self.run.folder / "answer"
         options = ("--project", str(self.project), "--stack", self.stack)
-        assert self._succeeds(_run_cli, output_file, (*arguments, *options)), self.log_tail
+        assert self._succeeds(_run_cli, output_file, self._inputs.state_file, (*arguments, *options)), self.log_tail
         return output_file.read_text()
 
     @property
@@ -133,8 +134,10 @@ def _run_in_lab(
     function(*arguments)
 
 
-def _run_cli(output_file: Path, arguments: Sequence[str]) -> None:
-    """Run ``talos-stacks`` with its standard output in a file."""
+def _run_cli(output_file: Path, state_file: Path, arguments: Sequence[str]) -> None:
+    """Run ``talos-stacks`` with its standard output in a file. Pulumi's state has only the first nodes."""
+    read_first_state, record = state.read, json.loads(state_file.read_text())
+    state.read = lambda stack: run.with_record(read_first_state(stack), record)
     restore.LEADERLESS_SECONDS = 3.0  # Seconds. A lab elects a leader sooner than a real cluster.
     with output_file.open("w") as out, contextlib.redirect_stdout(out):
         code = main(arguments)

@@ -86,20 +86,7 @@ class Update:
             node.name: talos_installation(topology, node, schematics[node.name], self._control_planes)
             for node in topology.nodes
         }
-        deployed = DeployedState(
-            {
-                name: AppliedConfig(f"::{name}", entry["address"], entry["text"])
-                for name, entry in self._state.items()
-                if "text" in entry
-            },
-            {
-                name: InstalledTalos(*entry["release"].split())
-                for name, entry in self._state.items()
-                if "release" in entry
-            },
-            memberships=frozenset(self._state),
-            is_bootstrapped=True,
-        )
+        deployed = with_record(DeployedState(is_bootstrapped=True), self._state)
         self._replaced, self._deployed, self._schematics, self._leaving = replaced, deployed, schematics, leaving
         self._outputs_file = inputs.state_file.with_suffix(".outputs")
         self._outputs = json.loads(self._outputs_file.read_text()) if self._outputs_file.exists() else {}
@@ -269,6 +256,24 @@ class Update:
             for difference in (installed if installed != desired else {}, membership_drift, *changed)
             if difference
         ]
+
+
+def with_record(state: DeployedState, record: State) -> DeployedState:
+    """Return a state with the nodes that the updates of this module have recorded."""
+    configured = {name: entry for name, entry in record.items() if "text" in entry}
+    return replace(
+        state,
+        nodes={
+            name: AppliedConfig(f"::::::{name}", entry["address"], entry["text"]) for name, entry in configured.items()
+        },
+        releases={
+            name: InstalledTalos(*entry["release"].split()) for name, entry in record.items() if "release" in entry
+        },
+        applied_nodes=frozenset(configured),
+        memberships=frozenset(record),
+        member_addresses={name: entry["address"] for name, entry in record.items()},
+        member_roles={name: entry["role"] for name, entry in record.items()},
+    )
 
 
 def _resource(kind: str, name: str, outputs: Mapping[str, Any]) -> dict[str, Any]:

@@ -16,7 +16,7 @@ from tests.e2e.support.rehearsal import CHECKOUT
 
 pytestmark = pytest.mark.stack
 
-SEEDS = (20261223, 20261201, 7)
+SEEDS = (20261223, 20261201, 7, 20261230)
 """Add every seed that has ever failed."""
 TIME_LIMIT = 12
 """Minutes after which no round starts, so that a campaign also ends on a slow host."""
