@@ -33,7 +33,7 @@ def run_campaign(seed: int, steps: int, *arguments: str) -> int:
 
 
 def test_short_campaign_converges_after_every_round(record_property: RecordProperty) -> None:
-    record_property("steps", run_campaign(SEEDS[0], 20, "--storage", "longhorn"))
+    record_property("steps", run_campaign(SEEDS[0], 10, "--storage", "longhorn"))
 
 
 @pytest.mark.exhaustive

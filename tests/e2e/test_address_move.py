@@ -9,7 +9,7 @@ from tests.e2e.support.killing import kill_and_recover
 from tests.e2e.support.rehearsal import Rehearsal
 from tests.e2e.support.small import small_cluster
 
-pytestmark = pytest.mark.stack
+pytestmark = [pytest.mark.stack, pytest.mark.exhaustive]
 
 NODE = "small-controlplane"
 
@@ -52,7 +52,6 @@ def test_only_vm_moves_to_another_subnet_and_keeps_its_id(tmp_path: Path) -> Non
         assert_moved_with_one_boot(stack, since)
 
 
-@pytest.mark.exhaustive
 @pytest.mark.parametrize(("platform", "event"), [("bare-metal", "reboot"), ("proxmox", "power-off")])
 def test_killed_move_resumes(tmp_path: Path, platform: str, event: str) -> None:
     with single_node(tmp_path, platform).deployed() as stack:
@@ -63,7 +62,6 @@ def test_killed_move_resumes(tmp_path: Path, platform: str, event: str) -> None:
         assert_moved_with_one_boot(stack, since)
 
 
-@pytest.mark.exhaustive
 def test_vm_gets_a_volume_in_the_outage_of_its_move(tmp_path: Path) -> None:
     stack = Rehearsal(tmp_path)
     stack.topology = small_cluster("proxmox") | {"rollout": {"timeout": 90}}

@@ -149,6 +149,7 @@ def test_rejected_preview_lists_errors_in_markdown(lab: Rehearsal) -> None:
     assert "### lab: failed with " in result.stdout and "network.vip: 10.0.0.1" in result.stdout
 
 
+@pytest.mark.exhaustive
 def test_exported_configs_match_nodes_and_work_without_the_stack(lab: Rehearsal, tmp_path: Path) -> None:
     out = tmp_path / "files"
     result = run_cli(lab, "export", "--out", str(out))

@@ -11,7 +11,7 @@ from talos_stacks.simulator.rehearsal import narrative
 from talos_stacks.simulator.rehearsal.replay import History
 from tests.e2e.support.rehearsal import Rehearsal
 
-pytestmark = pytest.mark.stack
+pytestmark = [pytest.mark.stack, pytest.mark.exhaustive]
 
 
 @pytest.fixture
@@ -64,7 +64,6 @@ def test_reboots_lose_the_last_replica_only_without_the_check(lab: Rehearsal) ->
         assert "the cluster runs Rook-Ceph, but rollouts do not wait" in text
 
 
-@pytest.mark.exhaustive
 def test_dead_node_with_a_last_replica_does_not_retire_beside_another_change(rehearsal, monkeypatch):
     monkeypatch.setenv("LAB_STORAGE", "longhorn")
     dead = "lab-controlplane-03"
@@ -85,7 +84,6 @@ def test_dead_node_with_a_last_replica_does_not_retire_beside_another_change(reh
         assert rehearsal.steps() == {}
 
 
-@pytest.mark.exhaustive
 def test_provider_runs_the_current_checks_for_upgrades_replacements_and_removals(lab: Rehearsal) -> None:
     lab.topology["versions"]["talos"] = "v1.13.10"
     assert update(lab)[1] == "1 of 2"
@@ -102,7 +100,6 @@ def test_provider_runs_the_current_checks_for_upgrades_replacements_and_removals
     assert lab.machines_with("reset") == ["lab-worker-01"]
 
 
-@pytest.mark.exhaustive
 def test_resizes_replacements_and_retirements_never_overlap(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("LAB_SPEED", "60")
     lab, workers = Rehearsal(tmp_path, "homelab"), ("b1", "a1", "b2", "a2", "b3")

@@ -11,7 +11,7 @@ from tests.e2e.support.small import small_cluster
 from tests.e2e.support.talos_api import create_cluster_manually
 from tests.waiting import eventually
 
-pytestmark = pytest.mark.stack
+pytestmark = [pytest.mark.stack, pytest.mark.exhaustive]
 
 DISRUPTIVE_EVENTS = {"etcd-bootstrap", "etcd-left", "installed", "reboot", "boot", "reset", "wiped"}
 

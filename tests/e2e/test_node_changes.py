@@ -9,7 +9,7 @@ from tests.e2e.support.kubernetes_api import node_leftovers
 from tests.e2e.support.rehearsal import Json, Rehearsal
 from tests.waiting import eventually
 
-pytestmark = pytest.mark.stack
+pytestmark = [pytest.mark.stack, pytest.mark.exhaustive]
 
 
 @pytest.fixture(scope="module")
@@ -168,7 +168,6 @@ def four_control_planes(cluster: Rehearsal) -> None:
         cluster.up()
 
 
-@pytest.mark.exhaustive
 def test_replace_command_resets_and_rejoins_control_plane(cluster: Rehearsal) -> None:
     name, since = "lab-controlplane-02", len(cluster.journal())
     cluster.cli("replace", name, "--yes")
@@ -177,7 +176,6 @@ def test_replace_command_resets_and_rejoins_control_plane(cluster: Rehearsal) ->
     assert_converged(cluster)
 
 
-@pytest.mark.exhaustive
 @pytest.mark.usefixtures("four_control_planes")
 @pytest.mark.parametrize(
     ("role", "kill_after", "is_dead"),
@@ -205,7 +203,6 @@ def test_killed_retirement_resumes_without_repeating_a_step(
     assert_converged(cluster)
 
 
-@pytest.mark.exhaustive
 def test_renamed_worker_is_not_reset(cluster: Rehearsal) -> None:
     since = len(cluster.journal())
     cluster.node("lab-worker-01")["name"] = "lab-worker-renamed"

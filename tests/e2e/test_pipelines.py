@@ -22,7 +22,7 @@ from tests.e2e.support.talos_api import apply_configs
 from tests.pipelines import gitlab
 from tests.pipelines.npm import gitlab_ci_local, or_skip
 
-pytestmark = pytest.mark.stack
+pytestmark = [pytest.mark.stack, pytest.mark.exhaustive]
 
 SYSCTL_PATCH = "machine:\n  sysctls:\n    vm.max_map_count: '262144'\n"
 MERGED = ("CI_PIPELINE_SOURCE=push", "CI_COMMIT_BRANCH=main")

@@ -13,7 +13,7 @@ from tests.e2e.support.killing import checkpoint, read_progress, up_log
 from tests.e2e.support.rehearsal import UP, Rehearsal
 from tests.waiting import eventually
 
-pytestmark = pytest.mark.stack
+pytestmark = [pytest.mark.stack, pytest.mark.exhaustive]
 
 CONTROL_PLANE, WORKER = "lab-controlplane-01", "lab-worker-01"
 WORKER_APPLY = f"**:ConfigurationApply::{WORKER}"

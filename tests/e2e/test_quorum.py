@@ -12,7 +12,7 @@ from talos_stacks.simulator.machine.invariants import QUORUM
 from tests.e2e.support.rehearsal import Json, Rehearsal
 from tests.e2e.support.talos_api import remove_etcd_member, wipe_ephemeral
 
-pytestmark = pytest.mark.stack
+pytestmark = [pytest.mark.stack, pytest.mark.exhaustive]
 
 SHORT_TIMEOUT, LONG_TIMEOUT = 8, 120
 """``rollout.timeout`` for updates that must time out, and for those that must not."""

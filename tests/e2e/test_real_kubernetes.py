@@ -172,6 +172,7 @@ def test_talos_upgrade_stops_at_disruption_budget_and_resumes(cluster: Rehearsal
     assert cluster.steps() == {}
 
 
+@pytest.mark.exhaustive
 def test_killed_kubernetes_upgrade_resumes_and_applies_manifests(cluster: Rehearsal, kubeconfig: str) -> None:
     since = len(cluster.journal())
     cluster.topology["versions"]["kubernetes"] = "v1.34.3"

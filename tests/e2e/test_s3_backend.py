@@ -19,7 +19,7 @@ from tests.e2e.support.rehearsal import LONGEST_RUN, Rehearsal
 from tests.e2e.support.small import small_cluster
 from tests.waiting import eventually
 
-pytestmark = pytest.mark.stack
+pytestmark = [pytest.mark.stack, pytest.mark.exhaustive]
 
 ENDPOINT, REGION = "127.0.0.1:7070", "us-east-1"
 BACKEND = f"PULUMI_BACKEND_URL=s3://state?endpoint={ENDPOINT}&s3ForcePathStyle=true&disableSSL=true&region={REGION}"
@@ -124,7 +124,8 @@ def test_recover_unlocks_the_stack_after_a_kill(stored: Rehearsal) -> None:
     "damage",
     [
         "deleted",
-        *(pytest.param(damage, marks=pytest.mark.exhaustive) for damage in ("truncated", "missing-resources")),
+        "truncated",
+        "missing-resources",
     ],
 )
 def test_unreadable_state_is_restored_from_a_backup_on_request(damage: str, stored: Rehearsal) -> None:
@@ -146,7 +147,6 @@ def test_unreadable_state_is_restored_from_a_backup_on_request(damage: str, stor
     assert stored.steps() == {} and stored.journal("violation") == []
 
 
-@pytest.mark.exhaustive
 def test_older_backup_can_replace_a_readable_state(stored: Rehearsal) -> None:
     output = recover(stored, "--restore", "no", fails=True)
     older = re.findall(r"(20\S+Z) with", output)[-1]
@@ -155,7 +155,6 @@ def test_older_backup_can_replace_a_readable_state(stored: Rehearsal) -> None:
     assert stored.steps() == {}
 
 
-@pytest.mark.exhaustive
 def test_bucket_versioning_restores_the_previous_state(stored: Rehearsal) -> None:
     assert bucket(stored, "enable-versioning").returncode == 0
     stored.patch("all/90-change.yaml", CHANGE.format("third"))
@@ -180,7 +179,6 @@ def put_state(stored: Rehearsal, state: bytes) -> None:
     file.unlink()
 
 
-@pytest.mark.exhaustive
 def test_new_passphrase_replaces_the_old_one(stored: Rehearsal) -> None:
     change = f"echo another-passphrase | env '{BACKEND}' pulumi stack change-secrets-provider passphrase"
     stored.command("sh", "-c", change)

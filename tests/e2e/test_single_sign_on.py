@@ -24,7 +24,11 @@ from tests.programs import find_program
 from tests.waiting import eventually
 
 KUBECTL = find_program("kubectl")
-pytestmark = [pytest.mark.stack, pytest.mark.skipif(not (TALOSCTL and KUBECTL), reason="needs talosctl and kubectl")]
+pytestmark = [
+    pytest.mark.stack,
+    pytest.mark.exhaustive,
+    pytest.mark.skipif(not (TALOSCTL and KUBECTL), reason="needs talosctl and kubectl"),
+]
 
 NODE = "lab-controlplane-01"
 PEOPLE = {"rita": ["developers"], "otto": ["developers", "on-call"], "nina": ["sales"]}

@@ -9,7 +9,7 @@ from talos_stacks.releases.compatibility import NEWEST_KUBERNETES, NEWEST_TALOS,
 from tests.e2e.support.rehearsal import Rehearsal
 from tests.e2e.support.upgrades import installations
 
-pytestmark = pytest.mark.stack
+pytestmark = [pytest.mark.stack, pytest.mark.exhaustive]
 NODES = ("lab-controlplane-01", "lab-worker-01")
 
 

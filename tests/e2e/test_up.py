@@ -15,7 +15,7 @@ from tests.e2e.support.rehearsal import LONGEST_RUN, Rehearsal
 from tests.e2e.support.upgrades import installations, set_talos_version
 from tests.waiting import eventually
 
-pytestmark = pytest.mark.stack
+pytestmark = [pytest.mark.stack, pytest.mark.exhaustive]
 
 CONTROL_PLANE, WORKER = "controlplane-01", "worker-01"
 
@@ -87,7 +87,6 @@ def test_upgrade_is_finished_after_a_failure_an_interruption_and_a_kill(cluster:
     assert not any(key in log.read_text() for log in logs for key in ("PRIVATE KEY", "LS0tLS1CRUdJTi"))
 
 
-@pytest.mark.exhaustive
 def test_killed_replacement_does_not_erase_the_rejoined_node_and_rotation_runs_like_up(cluster: Rehearsal) -> None:
     cluster.cli("up", "--yes")
     with waiting_for_worker(cluster, "replace", WORKER, until="configured") as replace:

@@ -15,7 +15,7 @@ from tests.e2e.support.upgrades import (
     reboot_order,
 )
 
-pytestmark = pytest.mark.stack
+pytestmark = [pytest.mark.stack, pytest.mark.exhaustive]
 
 
 @pytest.fixture(scope="module")
