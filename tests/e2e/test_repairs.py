@@ -15,7 +15,7 @@ from tests.e2e.support.talos_api import reset_node
 from tests.simulator.machine.etcd_load import MIB, quota_patch
 from tests.waiting import eventually
 
-pytestmark = pytest.mark.stack
+pytestmark = [pytest.mark.stack, pytest.mark.exhaustive]
 
 DISRUPTIVE_EVENTS = {"boot", "deleted", "etcd-bootstrap", "installed", "power-off", "registered", "reset"}
 CONTROL_PLANE, ADDRESS = "small-controlplane", "10.30.0.111"
@@ -58,7 +58,6 @@ def test_lost_state_is_rebuilt_with_its_vms_and_rotated_secrets(rehearsal: Rehea
         assert "nothing to rebuild" in lost.recover()
 
 
-@pytest.mark.exhaustive
 def test_rebuild_discards_new_secrets_and_stops_at_a_pending_change(rehearsal: Rehearsal) -> None:
     use_small_cluster(rehearsal, "bare-metal")
     with rehearsal.deployed():
@@ -75,7 +74,6 @@ def test_rebuild_discards_new_secrets_and_stops_at_a_pending_change(rehearsal: R
         lost.assert_nothing_changed()
 
 
-@pytest.mark.exhaustive
 @pytest.mark.parametrize("kind", ["bare-metal", "proxmox"])
 def test_node_that_is_left_out_after_a_rejected_rebuild_is_not_erased(rehearsal: Rehearsal, kind: str) -> None:
     use_small_cluster(rehearsal, kind, allowSchedulingOnControlPlanes=True)
@@ -91,7 +89,6 @@ def test_node_that_is_left_out_after_a_rejected_rebuild_is_not_erased(rehearsal:
         assert rehearsal.machines_with("reset") == rehearsal.machines_with("deleted") == []
 
 
-@pytest.mark.exhaustive
 def test_rebuild_corrects_memberships_that_have_no_config(rehearsal: Rehearsal) -> None:
     use_small_cluster(rehearsal, "bare-metal")
     with rehearsal.deployed():
@@ -125,7 +122,6 @@ def add_scaleway_ids(topology, ids):
         node["adopt"] = {key: ids[f"{kind} {node['name']}"] for key, kind in kinds.items()}
 
 
-@pytest.mark.exhaustive
 @pytest.mark.parametrize(("kind", "add_ids"), [("openstack", add_openstack_ids), ("scaleway", add_scaleway_ids)])
 def test_cloud_gets_no_second_cluster_while_ids_are_missing(rehearsal: Rehearsal, kind, add_ids) -> None:
     use_small_cluster(rehearsal, kind)
@@ -144,7 +140,6 @@ def test_cloud_gets_no_second_cluster_while_ids_are_missing(rehearsal: Rehearsal
         lost.assert_nothing_changed()
 
 
-@pytest.mark.exhaustive
 @pytest.mark.parametrize("count", [1, 3])
 def test_quota_is_raised_during_the_alarm(rehearsal: Rehearsal, count: int) -> None:
     use_small_cluster(rehearsal, "bare-metal")
@@ -170,7 +165,6 @@ def test_quota_is_raised_during_the_alarm(rehearsal: Rehearsal, count: int) -> N
         rehearsal.cli("etcd", "status")
 
 
-@pytest.mark.exhaustive
 def test_only_control_plane_is_restored_to_an_empty_disk(rehearsal: Rehearsal, tmp_path) -> None:
     identity, snapshot = tmp_path / "identity", str(tmp_path / "snapshot.db.age")
     identity.write_text(keys.new_identity())
@@ -186,7 +180,6 @@ def test_only_control_plane_is_restored_to_an_empty_disk(rehearsal: Rehearsal, t
         assert rehearsal.machines_with("etcd-restored") == [CONTROL_PLANE] and rehearsal.steps() == {}
 
 
-@pytest.mark.exhaustive
 def test_new_name_and_endpoint_need_no_manual_state_edit(rehearsal: Rehearsal) -> None:
     nodes, old = small_cluster("proxmox")["nodes"][:1], f"https://{ADDRESS}:6443"
     use_small_cluster(rehearsal, "proxmox", nodes=nodes)
