@@ -61,7 +61,7 @@ async def catch_up(
     if not (names or retiring) or state.rotating:
         return state
     search = _Search(state, topology, credentials)
-    obstacles = {}
+    obstacles: dict[str, str] = {}
     with routes_during_moves(topology, search.other_addresses(names)):
         await search.query([*names, *retiring])
         kubernetes_nodes = await nodes_by_address(search.control_planes(), credentials)

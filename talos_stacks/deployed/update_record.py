@@ -43,8 +43,8 @@ class UpdateRecord:
         successors = {str(self._topology.node(name).address): config for name, config in self._configs.items()}
         for name in self.leaving:
             targets[name] = replace(targets.get(name, Targets()), is_leaving=True)
-            if config := successors.get(state.addresses.get(name, "")):  # It is only renamed.
-                targets[name] = targets[name].adding(config)
+            if renamed := successors.get(state.addresses.get(name, "")):
+                targets[name] = targets[name].adding(renamed)
         return BegunUpdate(targets, is_unfinished=True)
 
     async def finish(
