@@ -6,7 +6,13 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
 
 from talos_stacks.findings import Finding, Location, nearest
-from talos_stacks.machineconfig.charts import chart_path, check_stale, markers_to_placeholders, without_header
+from talos_stacks.machineconfig.charts import (
+    chart_path,
+    check_skipped_hooks,
+    check_stale,
+    markers_to_placeholders,
+    without_header,
+)
 from talos_stacks.machineconfig.kubernetes_secrets import split_manifest
 from talos_stacks.machineconfig.layers import MANIFESTS
 from talos_stacks.machineconfig.model import Patch, project_path
@@ -33,12 +39,13 @@ class ManifestPatches:
     inline: list[Patch] = field(default_factory=list)
     secrets: list[Patch] = field(default_factory=list)
     errors: list[Finding] = field(default_factory=list)
+    warnings: list[Finding] = field(default_factory=list)
 
 
 def build_manifest_patches(topology: Topology, sources: Sources, *, inline_secrets: bool) -> ManifestPatches:
     """Return an inline manifest patch for each chart and each file in a manifest folder, and their errors."""
     patches = ManifestPatches()
-    for result in (*_chart_manifests(topology, sources), *_folder_manifests(topology, sources)):
+    for result in (*_chart_manifests(topology, sources, patches.warnings), *_folder_manifests(topology, sources)):
         if isinstance(result, Finding):
             patches.errors.append(result)
             continue
@@ -49,7 +56,9 @@ def build_manifest_patches(topology: Topology, sources: Sources, *, inline_secre
     return patches
 
 
-def _chart_manifests(topology: Topology, sources: Sources) -> Iterator[tuple[str, Patch] | Finding]:
+def _chart_manifests(
+    topology: Topology, sources: Sources, warnings: list[Finding]
+) -> Iterator[tuple[str, Patch] | Finding]:
     renderings = sources.own_files(f"{MANIFESTS}/{topology.name}")
     for name, chart in topology.manifests.charts.items():
         source = chart_path(topology, name)
@@ -60,6 +69,7 @@ def _chart_manifests(topology: Topology, sources: Sources) -> Iterator[tuple[str
             continue
         yield from check_stale(topology, name, text)
         if text is not None:
+            warnings.extend(check_skipped_hooks(topology, name, text))
             for title, objects, lines in _split_off_secrets(name, text):
                 yield title, Patch(source, markers_to_placeholders(objects, chart.secrets), chart.secrets, lines)
 

@@ -114,6 +114,7 @@ def _render(topology: Topology, sources: Sources, *, inline_secrets: bool = Fals
     warnings += tuple(
         dict.fromkeys(warning for patch in (*manifests.inline, *manifests.secrets) for warning in patch.deprecations)
     )
+    warnings += tuple(manifests.warnings)
     withheld = tuple(replace(patch, is_withheld=True) for patch in (*keys, *manifests.secrets))
     plan = Plan(topology, schematics, patches, warned=warnings, secret_manifests=withheld)
     return plan, (*findings, *manifests.errors)

@@ -222,6 +222,9 @@ class ChartArgs:
     """The Pod Security level to enforce in the namespace created for the chart. Talos's default is baseline."""
     api_versions: Sequence[str] | None = field(default=None, metadata={"key": "apiVersions"})
     """Extra API versions for charts that check cluster capabilities, such as monitoring.coreos.com/v1."""
+    hooks: Literal["apply", "skip"] | None = None
+    """What to do with the Helm hooks that install the chart. `apply` keeps them as regular objects. By default, they
+    are skipped with a warning."""
     values: Mapping[str, Any] | None = None
     """The chart's values. Inside a string, `secret('name')` refers to a stack secret."""
 

@@ -114,7 +114,8 @@ def test_unreproducible_output_is_rejected_without_showing_values(run: Run, chec
         " generate it inside the cluster",
         "Pod web runs r:5000/a, which is not pinned; give it a fixed tag",
         'Secret hubble-server-certs differs between renderings at data["tls.key"]; set'
-        " hubble.tls.auto.method: cronJob or certmanager, or hubble.enabled: false in the chart's values",
+        " hubble.tls.auto.method: cronJob or certmanager, or hubble.enabled: false in the chart's values;"
+        " cronJob also needs `hooks: apply` on the chart before Cilium 1.19",
     ]
 
 
@@ -137,6 +138,62 @@ def test_secrets_become_placeholders_in_file_and_plan(run: Run, checkout: Path, 
     assert "uses the secret storeToken, but the chart ignores or transforms it" in output
 
 
+def hook_job(name, events):
+    pod = {"template": {"spec": {"containers": [{"name": "a", "image": "certgen:1"}]}}, "ttlSecondsAfterFinished": 9}
+    metadata = {"name": name, "annotations": {"helm.sh/hook": events, "helm.sh/hook-delete-policy": "hook-succeeded"}}
+    return yaml.safe_dump({"apiVersion": "batch/v1", "kind": "Job", "metadata": metadata, "spec": pod})
+
+
+RELAY = """apiVersion: apps/v1
+kind: Deployment
+metadata: {name: relay}
+spec:
+  template:
+    spec:
+      serviceAccountName: relay
+      containers: [{name: a, image: "relay:1", envFrom: [{secretRef: {name: extra, optional: true}}]}]
+      volumes: [{name: tls, projected: {sources: [{secret: {name: relay-certs}}]}}]
+---
+{apiVersion: v1, kind: ServiceAccount, metadata: {name: relay}}
+"""
+
+
+def test_skipped_install_hooks_are_named_until_they_are_applied(run: Run, checkout: Path, charts: Charts) -> None:
+    templates = {
+        "relay": RELAY,
+        "certs": hook_job("certs", "post-install, post-upgrade"),
+        "migrate": hook_job("migrate", "pre-upgrade"),
+        "uninstall": hook_job("uninstall", "pre-delete"),
+    }
+    chart = charts.add("relay", **templates)
+    set_charts(checkout, relay=chart)
+    warning = "passwords: Job certs. Its pods need Secret kube-system/relay-certs, which it does not define"
+    for command in (("manifests", "update"), ("check", "--stack", "lab")):
+        code, _, errors = run(*command)
+        assert code == 0 and warning in errors
+
+    set_charts(checkout, relay={**chart, "hooks": "skip"})
+    code, _, errors = run("check", "--stack", "lab")
+    assert code == 0 and "hooks" not in errors
+
+    def jobs():
+        return [item for item in rendered_objects(checkout, "relay") if item["kind"] == "Job"]
+
+    set_charts(checkout, relay={**chart, "hooks": "apply"})
+    assert "was rendered with different settings: hooks" in run("check", "--stack", "lab")[1]
+    code, _, errors = run("manifests", "update")
+    assert code == 0 and "warning" not in errors
+    (first,) = jobs()
+    assert re.fullmatch(r"certs-[0-9a-f]{8}", first["metadata"]["name"])
+    assert first["metadata"].keys() == {"name", "namespace"} and first["spec"].keys() == {"template"}
+    assert run("check", "--stack", "lab")[0] == 0
+
+    set_charts(checkout, relay={**charts.add("relay", "1.1.0", **templates), "hooks": "apply"})
+    assert "would run to upgrade it from 1.0.0: Job migrate;" in run("manifests", "update")[2]
+    (second,) = jobs()
+    assert second["metadata"]["name"] != first["metadata"]["name"]
+
+
 def test_crds_and_namespace_are_included_and_hooks_are_skipped(run: Run, checkout: Path, charts: Charts) -> None:
     crd = "kind: CustomResourceDefinition\nmetadata: {name: pools.x}\nspec: {scope: Cluster, names: {kind: Pool}}\n"
     pool = "kind: Pool\nmetadata: {name: a}\n---\n# nothing\n---\nkind: Role\nmetadata:\n  name: b\n---\n"
@@ -146,7 +203,7 @@ def test_crds_and_namespace_are_included_and_hooks_are_skipped(run: Run, checkou
     chart = charts.add("pools", pool=pool, hook=hook, test=test, crds=crd)
     set_charts(checkout, pools={**chart, "namespace": "pools", "podSecurity": "privileged"})
     code, _, output = run("manifests", "update")
-    assert code == 0 and "pools: skipped hooks, which only Helm can run: Job first\n" in output
+    assert code == 0 and "pools: skipped hooks: Job first\n" in output
     namespaces = {item["kind"]: item["metadata"].get("namespace") for item in rendered_objects(checkout, "pools")}
     assert namespaces == {
         "Namespace": None,

@@ -328,6 +328,7 @@ elsewhere:
   manifests.charts.*.apiVersions: each value needs its own rendered chart; see tests/machineconfig/test_manifests.py
   manifests.charts.*.chart: as above
   manifests.charts.*.digest: as above
+  manifests.charts.*.hooks: as above
   manifests.charts.*.namespace: as above
   manifests.charts.*.podSecurity: as above
   manifests.charts.*.repository: as above

@@ -95,5 +95,8 @@ class Pruner:
             return f"{other} manages it"
         if others := managers.other_managers(live):
             return f"{', '.join(others)} took it over"
+        annotations = live["metadata"].get("annotations") or {}
+        if annotations.get("helm.sh/resource-policy") == "keep":
+            return "its chart asks for that with helm.sh/resource-policy"
         inside = await find_contained_object(self._client, live)
         return f"it contains {inside}, which would be deleted too" if inside else ""

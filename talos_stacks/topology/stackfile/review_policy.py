@@ -100,7 +100,7 @@ _CLUSTER = _keys(
     manifests=_keys(
         "folders",
         # A preview reads the rendered charts in patches/. It neither downloads them nor runs Helm.
-        charts={ANY_NAME: _keys("repository chart version digest namespace podSecurity apiVersions values")},
+        charts={ANY_NAME: _keys("repository chart version digest namespace podSecurity apiVersions hooks values")},
         gitops=_keys("tool repository path revision knownHosts prune"),
     ),
     firewall=_keys("talosApi kubernetesApi kubelet", workloads={ANY_NAME: _keys("tcp udp sources")}),

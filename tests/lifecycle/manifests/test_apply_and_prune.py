@@ -162,6 +162,16 @@ async def test_taken_over_objects_leave_inventory_but_are_not_deleted() -> None:
     }
 
 
+async def test_object_that_its_chart_asks_to_keep_is_not_deleted() -> None:
+    store = Store()
+    store.put(f"{MAPS}/keys", "ConfigMap", "talos")
+    store.objects[f"{MAPS}/keys"]["metadata"]["annotations"] = {"helm.sh/resource-policy": "keep"}
+    result = await pruned(store, "default_keys__ConfigMap")
+    assert (
+        f"{MAPS}/keys" in store.objects and "helm.sh/resource-policy" in by_name(result.kept)["ConfigMap default/keys"]
+    )
+
+
 async def test_namespaced_entry_for_cluster_scoped_object_deletes_nothing() -> None:
     store, path = Store(), "/apis/rbac.authorization.k8s.io/v1/clusterroles/system:a"
     store.put(path, "ClusterRole", "talos")

@@ -75,6 +75,7 @@ config:
           namespace: storage
           podSecurity: privileged
           apiVersions: [monitoring.coreos.com/v1]
+          hooks: apply
           values: {key: 'secret("storageKey")', replicas: 2}
       folders: [flux]
       gitops: {tool: flux, repository: ssh://git@git.example.net/clusters, path: demo, revision: main, knownHosts: [git.example.net ssh-ed25519 AAAA], prune: true}

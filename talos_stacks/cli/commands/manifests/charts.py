@@ -7,23 +7,32 @@ from pathlib import Path
 
 from talos_stacks.cli.commands.manifests import checks
 from talos_stacks.cli.commands.manifests.helm import TIME_ZONES, Helm, HelmError, digest_of
+from talos_stacks.cli.commands.manifests.hooks import SortedChart, sort_hooks
 from talos_stacks.cli.commands.manifests.normalize import normalize_chart
-from talos_stacks.cli.commands.manifests.objects import ManifestObject, parse_documents
+from talos_stacks.cli.commands.manifests.objects import parse_documents
 from talos_stacks.cli.output.terminal import print_progress
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.findings import Finding
-from talos_stacks.machineconfig.charts import chart_path, check_stale, is_rendered, with_header
+from talos_stacks.machineconfig.charts import (
+    chart_path,
+    check_skipped_hooks,
+    check_stale,
+    is_rendered,
+    read_header,
+    with_header,
+)
 from talos_stacks.machinery import ConfigError
 from talos_stacks.topology import Topology
 
 
 @dataclass(frozen=True, eq=False)
 class Charts:
-    """The charts of one stack. ``errors`` collects the findings from rendering them."""
+    """The charts of one stack. ``errors`` and ``warnings`` collect the findings from rendering them."""
 
     file: StackFile
     topology: Topology
     errors: list[Finding] = field(default_factory=list)
+    warnings: list[Finding] = field(default_factory=list)
 
     def path_of(self, name: str) -> Path:
         """Return the path of a chart's rendered file."""
@@ -55,18 +64,25 @@ class Charts:
         time.sleep(1 - time.time() % 1 if first else 0)  # render again in the next second, so that timestamps differ
         second = self._render_all(helm, archives, TIME_ZONES[1])
         texts = {}
-        for name in first.keys() & second.keys():
-            self.errors.extend(
-                (
-                    *checks.unreproducible_objects(name, first[name], second[name]),
-                    *checks.floating_images(name, first[name]),
-                )
-            )
-            chart = self.topology.manifests.charts[name]
-            text = normalize_chart(chart, first[name])
-            self.errors.extend(checks.lost_secrets(name, chart, text))
-            texts[self.path_of(name)] = with_header(self.topology, name, text)
+        for name, rendering in first.items():
+            if name in second:
+                self.errors.extend(checks.unreproducible_objects(name, rendering.kept, second[name].kept))
+                texts[self.path_of(name)] = self._file_content(name, rendering)
         return texts
+
+    def _file_content(self, name: str, rendering: SortedChart) -> str:
+        chart = self.topology.manifests.charts[name]
+        text = normalize_chart(chart, rendering.kept)
+        self.errors.extend(checks.floating_images(name, rendering.kept))
+        self.errors.extend(checks.lost_secrets(name, chart, text))
+        if rendering.skipped:
+            print_progress(f"{name}: skipped hooks: {', '.join(hook.name for hook in rendering.skipped)}")
+        stored = with_header(self.topology, name, text, rendering.losses(chart))
+        self.warnings.extend(check_skipped_hooks(self.topology, name, stored))
+        previous_version = read_header(self._read_rendered(name) or "").get("version", chart.version)
+        if previous_version != chart.version and rendering.upgrade_hooks:
+            self.warnings.append(checks.skipped_upgrade_hooks(name, previous_version, rendering.upgrade_hooks))
+        return stored
 
     def _read_rendered(self, name: str) -> str | None:
         path = self.path_of(name)
@@ -89,7 +105,7 @@ class Charts:
         self.errors.append(checks.chart_finding(name, message, hint, "digest"))
         return None
 
-    def _render_all(self, helm: Helm, archives: Mapping[str, Path], time_zone: str) -> dict[str, list[ManifestObject]]:
+    def _render_all(self, helm: Helm, archives: Mapping[str, Path], time_zone: str) -> dict[str, SortedChart]:
         renderings = {}
         for name, archive in archives.items():
             try:
@@ -103,10 +119,5 @@ class Charts:
                     checks.chart_finding(name, f"renders invalid YAML: {error}", "correct its values", "values")
                 )
             else:
-                hooks = [document for document in rendering if document.hook]
-                if hooks and time_zone == TIME_ZONES[0]:
-                    print_progress(
-                        f"{name}: skipped hooks, which only Helm can run: {', '.join(hook.name for hook in hooks)}"
-                    )
-                renderings[name] = [document for document in rendering if not document.hook]
+                renderings[name] = sort_hooks(self.topology.manifests.charts[name], rendering)
         return renderings

@@ -10,6 +10,7 @@ from talos_stacks.machineconfig.placeholder import has_encoded_placeholder
 from talos_stacks.topology.manifests import Chart
 
 _GENERATED_HINT = "set a fixed value in the chart's values, or generate it inside the cluster"
+_CERTIFICATE_HOOK = "cronJob also needs `hooks: apply` on the chart before Cilium 1.19"
 _HUBBLE = "hubble.tls.auto.method: cronJob or certmanager, or hubble.enabled: false"
 _CILIUM_VALUES = {
     "cilium-ca": _HUBBLE,
@@ -34,7 +35,7 @@ def unreproducible_objects(name: str, first: list[ManifestObject], second: list[
         where = f" at {join_names(paths, limit=4)}" if any(paths) else ""
         secret = re.sub(r"^Secret (?:.*/)?", "", object_name)
         setting = next((values for prefix, values in _CILIUM_VALUES.items() if secret.startswith(prefix)), "")
-        hint = f"set {setting} in the chart's values" if setting else _GENERATED_HINT
+        hint = f"set {setting} in the chart's values; {_CERTIFICATE_HOOK}" if setting else _GENERATED_HINT
         yield chart_finding(name, f"{object_name} differs between renderings{where}", hint, "values")
 
 
@@ -45,6 +46,13 @@ def floating_images(name: str, rendering: Sequence[ManifestObject]) -> Iterator[
             yield chart_finding(
                 name, f"{document.name} runs {image}, which is not pinned", "give it a fixed tag", "values"
             )
+
+
+def skipped_upgrade_hooks(name: str, previous_version: str, hooks: Sequence[str]) -> Finding:
+    """Return the warning for a new chart version, which Helm would install with hooks."""
+    message = f"lacks the hooks that Helm would run to upgrade it from {previous_version}: {join_names(hooks, limit=6)}"
+    hint = "read the chart's upgrade notes before `talos-stacks up`, because such a hook may migrate data or CRDs"
+    return chart_finding(name, message, hint)
 
 
 def lost_secrets(name: str, chart: Chart, text: str) -> Iterator[Finding]:

@@ -10,7 +10,7 @@ from talos_stacks.cli.commands.manifests.helm import Helm
 from talos_stacks.cli.deployed.cluster_context import load_topology
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import Parsers, add_command, add_stack_option, resolve_project, selected_stacks
-from talos_stacks.cli.output.terminal import print_progress, print_result
+from talos_stacks.cli.output.terminal import print_progress, print_result, warn
 from talos_stacks.pulumi_cli.tools import HELM, ToolError, ensure_tool
 
 _ABOUT = """Render the charts in `manifests.charts` to patches/manifests/<cluster>/. Commit those files; a preview
@@ -19,8 +19,8 @@ from PATH, or built once from its Go module.
 
 A chart without a digest is fetched but not rendered; its digest is printed for the stack file. Each
 chart is rendered twice and rejected if the results differ, for example because it generates a key.
-Images without a fixed tag are rejected too. Hooks and tests are skipped. Helm and the files only see
-placeholders for secrets.
+Images without a fixed tag are rejected too. Install hooks are kept with `hooks: apply`, and
+other hooks and tests are skipped. Helm and the files only see placeholders for secrets.
 
 Either all charts are written or none."""
 _EPILOG = """examples:
@@ -54,6 +54,9 @@ def run(options: argparse.Namespace) -> int:
                 texts |= stack.render(Helm(program, scratch), names)
     if errors := [line for stack in stacks for line in stack.error_lines()]:
         raise CliError("\n".join(["nothing was written", *errors]))
+    for stack in stacks:
+        for warning in stack.warnings:
+            warn(str(stack.file.locate(warning)))
     for path, text in texts.items():
         _write(path, text)
         print_result(f"rendered {path.relative_to(folder)}")
