@@ -72,9 +72,9 @@ def _names_node(hostname: str, node_patches: NodePatches) -> bool:
 
 
 def check_hostname_auto(node_patches: NodePatches) -> Iterator[Finding]:
-    """Reject a HostnameConfig that has a fixed hostname without auto: off.
+    """Reject a HostnameConfig that has both a fixed hostname and an automatic one.
 
-    The last patch that sets ``auto`` wins.
+    The last patch that sets ``auto`` wins. If none does, Talos's validation of the final config decides.
     """
     last, has_hostname = None, False
     for part in node_patches.of_kind("HostnameConfig"):
@@ -84,9 +84,6 @@ def check_hostname_auto(node_patches: NodePatches) -> Iterator[Finding]:
     if has_hostname and last is not None and last[1].text != "off":
         message = f"HostnameConfig sets both a hostname and auto: {last[0].format_value(last[1])}"
         yield node_patches.finding(last[0], last[1], message, 'set auto: "off"')
-    elif has_hostname and last is None:
-        part = next(node_patches.of_kind("HostnameConfig"))
-        yield node_patches.finding(part, None, "HostnameConfig sets a hostname without auto", 'add auto: "off"')
 
 
 def check_installer_image(node_patches: NodePatches) -> Iterator[Finding]:
