@@ -23,7 +23,7 @@ from talos_stacks.topology import KubeadmNode, Node, Topology
 from talos_stacks.topology.port_forwards import talosctl_endpoints
 
 from .changes.config_impact import ConfigImpactReporter
-from .changes.manifests import manifest_hooks
+from .changes.manifests import manifest_hooks, secret_hooks
 from .changes.node_removal import replacement_hooks
 from .nodes.base import ProvisionedNode, SecretInputs
 from .plan import Plan
@@ -346,7 +346,10 @@ class _Children:
         if not args.secrets:
             return []
         config, timeout = args.configurations[self._changing.controlplanes[0].name], args.topology.rollout.timeout
-        return [ManifestSecrets(args.secrets, config, control_planes, timeout, self._lifecycle_options(**options))]
+        reports = secret_hooks(is_new_cluster=not self._deployed.is_bootstrapped)
+        hooks = _merge_hooks(options.pop("hooks", None), reports)
+        opts = self._lifecycle_options(hooks=hooks, **options)
+        return [ManifestSecrets(args.secrets, config, control_planes, timeout, opts)]
 
     def _add_talos_access(self, manifests: Manifests) -> TalosAccess:
         """It needs the CRD from the manifests. A destroy deletes those too, and then does not wait for the cluster."""

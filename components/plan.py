@@ -126,7 +126,8 @@ def prepare(
         topology: The topology in stack file form. By default it is read from the config key ``cluster``.
         opts: The cluster's resource options, which may hold the platform's provider.
     """
-    bind_program(read_stack_file())
+    file = read_stack_file()
+    bind_program(file)
     raw = with_shared_settings(read_config_object(config, "cluster") if topology is None else topology)
     validation = validate_stack(raw, project_folder(), _validated_secrets(config))
     rendered, errors = (
@@ -145,6 +146,7 @@ def prepare(
     bind_plan(raw, rendered, validation.secrets_source)
     orphans = find_orphaned_patches(rendered.topology, project_folder())
     warnings: list[Finding | str] = [*validation.warnings, *orphans, *check_firewall_lockout(rendered.topology)]
+    warnings += file.emptied if file else ()
     for warning in warnings:
         pulumi.log.warn(str(_with_line(warning)))
     if note := describe_differences(rendered.topology, project_folder()):

@@ -30,11 +30,29 @@ def manifest_hooks(held_control_planes: Sequence[str] = ()) -> pulumi.ResourceHo
     return pulumi.ResourceHookBinding(before_create=[hook], before_update=[hook])
 
 
+def secret_hooks(*, is_new_cluster: bool) -> pulumi.ResourceHookBinding:
+    """Return the hook that names the Secrets that an update writes. It also runs in a preview, and never fails."""
+    options = pulumi.ResourceHookOptions(on_dry_run=True, ignore_errors=True)
+    hook = pulumi.ResourceHook("report Secret changes", _report_secrets, options)
+    return pulumi.ResourceHookBinding(before_create=[] if is_new_cluster else [hook], before_update=[hook])
+
+
+async def _report_secrets(args: pulumi.ResourceHookArgs) -> None:
+    old = (await _resolve(args.old_inputs)).get("secrets") or {}
+    new = (await _resolve(args.new_inputs)).get("secrets") or {}
+    for name, change in changes(old, new).items():
+        if change != REMOVED:  # the hook of the Manifests reports that
+            pulumi.log.info(f"Secret {name}: {change}")
+
+
+async def _resolve(properties: Mapping[str, Any] | None) -> Mapping[str, Any]:
+    return await pulumi.Output.from_input(properties or {}).future() or {}
+
+
 async def _report(args: pulumi.ResourceHookArgs, held: Sequence[str] = ()) -> None:
-    old, new, outputs = [
-        await pulumi.Output.from_input(properties or {}).future() or {}
-        for properties in (args.old_inputs, args.new_inputs, args.old_outputs)
-    ]
+    old = await _resolve(args.old_inputs)
+    new = await _resolve(args.new_inputs)
+    outputs = await _resolve(args.old_outputs)
     if not args.old_inputs:
         if new.get("living"):
             pulumi.log.warn(_FIRST_SYNC)

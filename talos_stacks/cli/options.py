@@ -9,7 +9,15 @@ from typing import TYPE_CHECKING, Any, TypeAlias
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.environment import restore_environment
 from talos_stacks.cli.project.stack import StackRef
-from talos_stacks.project import default_stack, find_project, is_project, is_simulated, no_project_message, stack_names
+from talos_stacks.project import (
+    default_stack,
+    find_project,
+    is_project,
+    is_simulated,
+    no_project_message,
+    no_stack_file_message,
+    stack_names,
+)
 from talos_stacks.pulumi_cli.organization import StackName
 from talos_stacks.pulumi_cli.stack import project_name
 
@@ -172,7 +180,7 @@ def selected_stack_names(options: argparse.Namespace) -> tuple[str, ...]:
     folder = resolve_project(options)
     names = stack_names(folder)
     if not names:
-        raise CliError(f"there is no stack file in {folder}; create Pulumi.NAME.yaml from one of the examples")
+        raise CliError(no_stack_file_message(folder))
     return names
 
 

@@ -37,6 +37,11 @@ class DeployedSecrets:
         credentials = replace(_valid_credentials(stored, bundle), kubeadm=_kubeadm_access(bundle))
         return cls(bundle, credentials, stored.crt, rotated.candidate_credentials)
 
+    @classmethod
+    def of_bundle(cls, bundle: Bundle) -> "DeployedSecrets":
+        """Return secrets that no state has yet."""
+        return cls(bundle, _new_credentials(bundle))
+
 
 def _kubeadm_access(bundle: Bundle) -> KubeadmCredentials:
     """Return the credentials for kubeadm control planes that share these CAs."""
@@ -50,6 +55,10 @@ def _valid_credentials(stored: Credentials, bundle: Bundle) -> Credentials:
     """
     if certificate_expiry(stored.crt.decode()) - datetime.now(UTC) > _RENEW_BEFORE:
         return stored
+    return _new_credentials(bundle)
+
+
+def _new_credentials(bundle: Bundle) -> Credentials:
     pair = issue_identity(bundle.os, "os:admin", timedelta(hours=1)).pair
     return Credentials(bundle.os.crt.encode(), pair.crt.encode(), pair.key.encode())
 

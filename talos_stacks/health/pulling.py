@@ -13,7 +13,7 @@ async def explain_failed_pull(client_pool: ClientPool, machine: Addressable, ima
     firewall, TLS or login problem therefore shows as a call that times out, or that a proxy cuts for being idle.
     """
     if error.code not in NO_RESPONSE:
-        return f"cannot pull {image}: {error.message}"
+        return f"cannot pull {image}: {error.message.replace(image, 'IMAGE')}"  # containerd repeats the reference
     try:
         stage = (await (await client_pool.client(machine)).machine_status()).stage
     except TalosError:

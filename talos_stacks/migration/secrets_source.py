@@ -7,6 +7,7 @@ from pathlib import Path
 
 from talos_stacks import limits
 from talos_stacks.findings import Finding
+from talos_stacks.machinery import Bundle
 from talos_stacks.machinery.importing import ImportedSecrets, SecretsImportError, import_secrets_yaml, secrets_finding
 from talos_stacks.machinery.secrets import encode_pem, write_secrets_yaml
 from talos_stacks.migration.kubeadm import pki
@@ -34,6 +35,8 @@ class SecretsSource:
     """The secrets.yaml for the provider. Empty if the provider can read the file at ``path`` directly."""
     kubernetes_cas: str = ""
     """The certificates of the Kubernetes CA and the aggregator CA, in PEM."""
+    bundle: Bundle | None = field(default=None, repr=False)
+    """The secrets that the first update imports. None for a kubeadm PKI, to which that update adds new ones."""
 
 
 def secrets_source(topology: Topology, folder: Path, secrets: Mapping[str, str | None]) -> SecretsSource | None:
@@ -67,7 +70,8 @@ def secrets_source(topology: Topology, folder: Path, secrets: Mapping[str, str |
     cas = [imported.bundle.k8s, *([] if path.is_dir() else [imported.bundle.os])]
     encoded = frozenset(encode_pem(ca.crt) for ca in cas)
     kubernetes_cas = imported.bundle.k8s.crt + imported.bundle.k8s_aggregator.crt
-    return SecretsSource(path, (), warnings, missing, encoded, text, kubernetes_cas)
+    bundle = None if path.is_dir() else imported.bundle
+    return SecretsSource(path, (), warnings, missing, encoded, text, kubernetes_cas, bundle)
 
 
 def pki_files(folder: Path) -> dict[str, str]:

@@ -4,6 +4,8 @@ import os
 import re
 from pathlib import Path
 
+from talos_stacks.findings import Finding, Location
+
 PROJECT = "talos-stacks"
 """The namespace of the stack config, and the name of a standard project in Pulumi.yaml."""
 LOCK_FILE = "talos-stacks.json"
@@ -12,6 +14,9 @@ PACKAGE = Path(__file__).resolve().parents[1]
 """The folder of the installed package."""
 DATA = PACKAGE / "data" if (PACKAGE / "data").is_dir() else PACKAGE.parent
 """The folder with the shipped patches, docs and pipelines: ``data/`` in a wheel, the root of a checkout."""
+_ALMOST_A_STACK_FILE = re.compile(
+    r"pulumi[._ -](?P<yaml>.+?)\.ya?ml(?:\.txt)?|pulumi\.(?P<json>.+)\.json", re.IGNORECASE
+)
 
 
 def simulated_stack() -> str:
@@ -28,6 +33,24 @@ def stack_names(folder: Path) -> tuple[str, ...]:
     """Return the names of the stacks that have a file in a directory."""
     stacks = (path.name.removeprefix("Pulumi.").removesuffix(".yaml") for path in folder.glob("Pulumi.*.yaml"))
     return tuple(sorted(filter(None, stacks)))
+
+
+def ignored_stack_files(folder: Path) -> list[Finding]:
+    """Report each file that is named almost like a stack file. No command reads it."""
+    findings = []
+    for path in sorted(folder.glob("[Pp][Uu]*")):
+        match = _ALMOST_A_STACK_FILE.fullmatch(path.name)
+        if match is None:
+            continue
+        stack = match["yaml"] or match["json"]
+        expected = f"Pulumi.{stack}.yaml"
+        if path.name == expected:
+            continue
+        hint = f"to use it as a stack file, rename it to {expected}"
+        if stack in stack_names(folder):
+            hint = f"move what you need from it to {expected}, which is the file of that stack"
+        findings.append(Finding(Location(path.name), "is ignored", hint))
+    return findings
 
 
 def default_stack(folder: Path) -> str:
@@ -51,6 +74,12 @@ def is_project(folder: Path) -> bool:
     is_ours = re.search(rf"^name: *[\"']?{PROJECT}(?![\w.-])|\btalos-lifecycle\b", text, re.M)
     # With `main`, the file only points to a project elsewhere, as the lab's copy does.
     return bool(is_ours) and not re.search("^main:", text, re.M)
+
+
+def no_stack_file_message(folder: Path) -> str:
+    """Return the error for a project without a stack file."""
+    hints = [*map(str, ignored_stack_files(folder))] or ["create Pulumi.NAME.yaml from one of the examples"]
+    return "; ".join([f"there is no stack file in {folder}", *hints])
 
 
 def no_project_message() -> str:

@@ -9,6 +9,7 @@ from talos_stacks.clients.talos import Credentials
 from talos_stacks.deployed.state import DeployedState
 from talos_stacks.machineconfig.placeholder import placeholder
 from talos_stacks.machinery import Bundle, client_certificate
+from talos_stacks.machinery.secrets import write_secrets_yaml
 from tests.cli.states import deployed_state
 from tests.cli.support import ROOT, Run
 
@@ -261,3 +262,14 @@ def test_json_lists_folders_and_nodes(run: Run, checkout: Path) -> None:
     code, out, _ = run("render", "--stack", "lab", "--node", "lab-worker-02", "--output", "json")
     assert code == 0
     assert json.loads(out) == [{"stack": "lab", "folder": str(checkout / "out/lab"), "nodes": ["lab-worker-02"]}]
+
+
+def test_show_secrets_uses_the_imported_secrets_before_the_first_update(run, checkout, fake_pulumi, bundle) -> None:
+    (fake_pulumi / "stack").write_text("{}")
+    assert "has no machine secrets yet" in run("render", "--stack", "lab", "--show-secrets")[2]
+    (checkout / "secrets.yaml").write_text(write_secrets_yaml(bundle))
+    file = checkout / "Pulumi.lab.yaml"
+    file.write_text(file.read_text().replace("generate: true", "importFrom: secrets.yaml"))
+    assert run("render", "--stack", "lab", "--show-secrets")[0] == 0
+    assert bundle.trustd_token in (checkout / "out/lab/lab-worker-01/final.yaml").read_text()
+    assert "has not taken over its cluster yet" in run("status", "--stack", "lab")[2]

@@ -87,3 +87,17 @@ def test_settings_in_the_project_file_are_an_error(run: Run, checkout: Path, tex
     (checkout / "Pulumi.yaml").write_text(f"name: talos-stacks\nruntime: python\n{text}\n")
     code, out, _ = run("check", "--stack", "lab")
     assert (code, "Pulumi.yaml:3: " in out and "`extends`" in out) == (2 * is_error, is_error)
+
+
+@pytest.mark.parametrize(("written", "is_named"), [("firewall:", True), ("firewall: null", False), ("", False)])
+def test_key_without_a_value_does_not_silently_remove_an_inherited_one(run, checkout, shared, written, is_named):
+    shared.write_text(f"{shared.read_text()}firewall: {{ talosApi: [127.0.0.0/8], kubernetesApi: [127.0.0.0/8] }}\n")
+    edit(checkout / "Pulumi.lab.yaml", "    name: lab\n", f"    name: lab\n    {written}\n      # talosApi: []\n")
+    code, _, err = run("check", "--stack", "lab")
+    assert code == 0
+    assert ("firewall: has no value, which removes the setting of shared/base.yaml" in err) == is_named
+
+
+def test_pasted_markdown_fence_is_named(run: Run, shared: Path) -> None:
+    shared.write_text(f"```yaml\n{shared.read_text()}```\n")
+    assert "shared/base.yaml:1: is not valid YAML: ``` is a Markdown code fence" in run("check", "--stack", "lab")[1]

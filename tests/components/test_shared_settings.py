@@ -50,3 +50,14 @@ def test_mapping_in_python_can_extend_a_file(project: Path) -> None:
     own, names = stackfile.read("lab", project, merge=False).config["cluster"], []
     run_program(lambda: names.append(ClusterArgs(own, folder=project).name), stack="other", preview=True)
     assert names == ["lab"]
+
+
+def test_preview_warns_about_a_key_without_a_value(project: Path, monkeypatch) -> None:
+    shared, stack = project / "shared/base.yaml", project / "Pulumi.lab.yaml"
+    shared.write_text(f"{shared.read_text()}firewall: {{ talosApi: [127.0.0.0/8] }}\n")
+    stack.write_text(stack.read_text().replace("    name: lab\n", "    name: lab\n    firewall:\n"))
+    warnings = []
+    monkeypatch.setattr("pulumi.log.warn", warnings.append)
+    monkeypatch.setattr("pulumi.get_stack", lambda: "lab")
+    load(project)
+    assert any("firewall: has no value, which removes the setting of shared/base.yaml" in line for line in warnings)

@@ -68,7 +68,9 @@ def test_fault_in_the_first_cluster_spares_the_others_and_the_same_command_resum
 
     lab.fault("lab-1", "image-missing")
     since, states = len(lab.journal()), later_states(lab)
-    assert "The rollout stopped at lab.\n  not started   west, east" in cli(lab, "up --all --yes", code=1)
+    assert "The rollout stopped at lab.\n  not finished  lab\n  not started   west, east" in cli(
+        lab, "up --all --yes", code=1
+    )
     assert set(written(lab, since)) <= {"lab-1"} and later_states(lab) == states
 
     lab.clear("lab-1", "image-missing")

@@ -25,6 +25,7 @@ from talos_stacks.deprecated.json_keys import with_deprecated_keys
 from talos_stacks.findings import Finding, format_path, plural
 from talos_stacks.machineconfig import Plan
 from talos_stacks.machineconfig.checks import CHECKS
+from talos_stacks.project import ignored_stack_files
 from talos_stacks.topology.stackfile import StackFileError, project_file_errors
 from talos_stacks.validation import validate_stack
 
@@ -40,7 +41,8 @@ with its file, line, node, value and fix. This covers:
 
 Without --stack, it also reports patches for nodes and zones that no stack has. It then warns about
 patches that are empty for every node, and about addresses, VMs and names that two stacks share.
-It also warns about a GitHub workflow that applies plans without checking their approval.
+It also warns about a misnamed stack file, such as Pulumi.NAME.yml, and about a GitHub workflow that
+applies plans without checking their approval.
 Warnings go to stderr and do not affect the exit code.
 
 A finding ends with its check id in brackets. To accept it, add a waiver to the stack file:
@@ -150,6 +152,7 @@ def _check(file: StackFile, without_secrets: bool) -> _StackResult:
         return _finish_result(file, None, (), findings)
     missing = tuple(missing_secrets(file, plan))
     warnings = (
+        *file.emptied,
         *validation.warnings,
         *foundation_warnings,
         *key_warnings(file, plan),
@@ -191,7 +194,11 @@ def _without_misread(file: StackFile, findings: Iterable[Finding]) -> Iterator[F
 def _check_project(results: list[_StackResult], patches: Path) -> tuple[tuple[Finding, ...], tuple[Finding, ...]]:
     """Return the findings and warnings that belong to the project as a whole, and print the warnings."""
     plans = {result.name: result.plan for result in results if result.has_cluster}
-    warnings = (*cross_stack_warnings(plans, patches), *unguarded_workflows(patches.parent))
+    warnings = (
+        *cross_stack_warnings(plans, patches),
+        *unguarded_workflows(patches.parent),
+        *ignored_stack_files(patches.parent),
+    )
     for warning in warnings:
         warn(f"project: {warning}")
     return (*shared_findings(result.findings for result in results), *orphaned_patches(plans, patches)), warnings

@@ -44,8 +44,9 @@ Either everything is written or nothing. Unchanged files are not touched, and ob
 removed. With --node, the files of other nodes are kept.
 
 Secrets appear as placeholders, such as <certs.os.key> and <secret registryPassword>. --show-secrets
-reads the real values from the Pulumi state and the stack's config. Only you can then read the files,
-and <node>/secrets.json lists the paths of the secrets."""
+reads the real values from the Pulumi state and the stack's config, and before the first update from
+`secrets.importFrom`. Only you can then read the files, and <node>/secrets.json lists the paths of the
+secrets."""
 _EPILOG = """examples:
   talos-stacks render                          # all stacks, into out/<stack>
   talos-stacks render --stack lab --out /tmp/a
@@ -108,7 +109,15 @@ def _prepare_stack(stack: StackFile, options: argparse.Namespace) -> PreparedSta
         return prepare(stack)
     from talos_stacks.cli.deployed import state
 
-    return prepare(stack, state=state.read(stack))
+    prepared = prepare(stack)
+    try:
+        deployed = state.read(stack)
+    except state.NotDeployedError:
+        imported = state.read_imported_secrets(stack, prepared.plan.topology)
+        if imported is None:
+            raise
+        deployed = imported
+    return prepared.with_secrets(deployed)
 
 
 def _render_files(prepared: PreparedStack, options: argparse.Namespace) -> dict[str, str]:

@@ -32,6 +32,7 @@ def add(parsers: Parsers) -> None:
 def run(options: argparse.Namespace) -> int:
     """Print the stacks."""
     order = StackOrder.read(resolve_project(options))
+    order.warn_of_ignored_files()
     entries = [_entry(order, name) for name in order.names]
     if options.with_backup:
         entries = [entry for entry in entries if entry["backup"]]

@@ -42,6 +42,10 @@ _KNOWN_ERRORS = {
 """For each known Pulumi error, the message that follows the stack's name."""
 
 
+class MissingStackError(CliError):
+    """The backend has no such stack."""
+
+
 def resources(stack: StackRef) -> Resources:
     """Return the resources in the state, with their secrets encrypted."""
     return _resources_in(_run_json(pulumi_executable(), stack, "stack", "export"))
@@ -149,11 +153,17 @@ def run_in_project(folder: Path, *arguments: str) -> Result:
 
 def explain_failure(stack: StackRef, stderr: str) -> str:
     """Return the problem and the fix for a Pulumi command that could not use a stack."""
-    if stack_errors.NO_STACK.search(stderr):
-        target = PulumiStack(pulumi_executable(), stack.name, stack.folder)
-        if elsewhere := stack_errors.explain_other_organization(target):
-            return elsewhere
-    return _explain(qualify(stack.name), stderr) + labs.running_lab_hint(stack)
+    return str(_failure(stack, stderr))
+
+
+def _failure(stack: StackRef, stderr: str) -> CliError:
+    message = _explain(qualify(stack.name), stderr) + labs.running_lab_hint(stack)
+    if not stack_errors.NO_STACK.search(stderr):
+        return CliError(message)
+    target = PulumiStack(pulumi_executable(), stack.name, stack.folder)
+    if elsewhere := stack_errors.explain_other_organization(target):
+        return CliError(elsewhere)
+    return MissingStackError(message)
 
 
 def _describe_timeout(arguments: Sequence[str], error: subprocess.TimeoutExpired) -> str:
@@ -197,7 +207,7 @@ def _run(executable: Path, stack: StackRef, *arguments: str, stdin: str = "") ->
     except OSError as error:
         raise CliError(f"cannot run pulumi for stack {stack.name}: {type(error).__name__}") from None
     if result.returncode:  # stdout may contain secrets, so only stderr is shown
-        raise CliError(explain_failure(stack, result.stderr))
+        raise _failure(stack, result.stderr)
     return result.stdout
 
 

@@ -13,6 +13,12 @@ from talos_stacks.deployed.state import DeployedState
 from talos_stacks.lifecycle.rotation.spec import KINDS
 from talos_stacks.machinery import ConfigError
 from talos_stacks.pulumi_state import StateIndex, tokens
+from talos_stacks.topology import Topology
+from talos_stacks.topology.node_ranges import mapping
+
+
+class NotDeployedError(CliError):
+    """A stack's state has no cluster."""
 
 
 def read(stack: StackFile) -> DeployedState:
@@ -20,6 +26,21 @@ def read(stack: StackFile) -> DeployedState:
     with ThreadPoolExecutor() as executor:  # each Pulumi command is slow, so run both at once
         config = executor.submit(backend.secret_config, stack) if stack.may_have_secrets else None
         return from_resources(stack, backend.decrypted_resources(stack), config.result() if config else {})
+
+
+def read_imported_secrets(stack: StackFile, topology: Topology) -> DeployedState | None:
+    """Return a state with only the secrets that the first update would import, or None. Raises CliError."""
+    from talos_stacks.migration.secrets_source import secrets_source  # slow to import, and rarely needed
+
+    config = backend.secret_config(stack) if stack.may_have_secrets else {}
+    source = secrets_source(topology, stack.folder, config)
+    if source is None:
+        return None
+    if problems := (*source.errors, *source.missing):
+        raise CliError(stack.format_findings(problems))
+    if source.bundle is None:
+        return None
+    return DeployedState(secrets=DeployedSecrets.of_bundle(source.bundle), config=config)
 
 
 def read_if_available(stack: StackFile) -> DeployedState | None:
@@ -38,10 +59,7 @@ def from_resources(stack: StackFile, resources: backend.Resources, config: Mappi
     whole = StateIndex(resources)
     state = whole.cluster
     if not state.outputs(tokens.SECRETS):
-        raise CliError(
-            f"stack {stack.name} has no machine secrets yet; run `talos-stacks up --stack {stack.name}` first. If its"
-            " cluster already runs, the state was lost: rebuild it with `talos-stacks recover --talosconfig FILE`"
-        )
+        raise NotDeployedError(_describe_empty_state(stack))
     try:
         secrets = DeployedSecrets.of(state)
     except (ConfigError, KeyError, TypeError, ValueError):
@@ -53,6 +71,14 @@ def from_resources(stack: StackFile, resources: backend.Resources, config: Mappi
         kinds = ", ".join(deployed.rotating)
         print_progress(f"a rotation of {stack.name} is not complete ({kinds}); `up` will resume it")
     return deployed
+
+
+def _describe_empty_state(stack: StackFile) -> str:
+    up = f"run `talos-stacks up --stack {stack.name}` first"
+    recover = f"the state was lost: rebuild it with `talos-stacks recover --stack {stack.name} --talosconfig FILE`"
+    if mapping(mapping(stack.config.get("cluster")).get("secrets")).get("importFrom"):
+        return f"stack {stack.name} has not taken over its cluster yet; {up}. If it has done so before, {recover}"
+    return f"stack {stack.name} has no machine secrets yet; {up}. If its cluster already runs, {recover}"
 
 
 def completed_rotations(stack: StackFile) -> dict[str, int]:

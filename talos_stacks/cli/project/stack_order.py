@@ -5,10 +5,11 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from talos_stacks.cli.errors import CliError
+from talos_stacks.cli.output.terminal import warn
 from talos_stacks.cli.project.foundations import read_foundation
 from talos_stacks.cli.project.stackfile import StackFile, read
 from talos_stacks.findings import Finding, FindingsError, did_you_mean
-from talos_stacks.project import is_simulated, stack_names
+from talos_stacks.project import ignored_stack_files, is_simulated, no_stack_file_message, stack_names
 from talos_stacks.topology import Topology, TopologyError, load
 
 
@@ -63,8 +64,13 @@ class StackOrder:
         """Read all stack files. Raises CliError if there are none."""
         stacks = {name: ProjectStack.read(name, folder) for name in stack_names(folder)}
         if not stacks:
-            raise CliError(f"there is no stack file in {folder}; create Pulumi.NAME.yaml from one of the examples")
+            raise CliError(no_stack_file_message(folder))
         return cls(folder, stacks)
+
+    def warn_of_ignored_files(self) -> None:
+        """Name the files that look like stack files, but that `--all` does not select."""
+        for finding in ignored_stack_files(self.folder):
+            warn(str(finding))
 
     @property
     def names(self) -> list[str]:

@@ -38,6 +38,8 @@ class StackFile(StackRef):
     """The config keys in the lab's copy of this file, during a rehearsal."""
     inherited: Mapping[findings.Path, str] = field(default_factory=dict, repr=False)
     """The shared file of each value that the cluster inherits."""
+    emptied: tuple[Finding, ...] = ()
+    """The warnings about keys without a value that remove an inherited one."""
 
     @property
     def origins(self) -> ValueOrigins:
@@ -112,6 +114,7 @@ def read(name: str, folder: Path) -> StackFile:
         "environment" in parsed.top,
         _lab_config_keys(name),
         parsed.inherited,
+        parsed.emptied,
     )
 
 

@@ -270,7 +270,7 @@ class _Upgrade:
         except TalosError as error:
             if error.code is Code.NOT_FOUND:
                 raise OperationError(
-                    f"{label(self._machine)}: image {self._release.image} not found: {error.message}; check that the"
+                    f"{label(self._machine)}: image {self._release.image} not found; check that the"
                     " version and its extensions exist and that the node can reach the registry"
                 ) from None
             if failure := await explain_failed_pull(self._client_pool, self._machine, self._release.image, error):

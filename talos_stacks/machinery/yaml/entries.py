@@ -1,5 +1,6 @@
 """View YAML as a tree of entries, each with its path, line and node. Values are not converted."""
 
+import re
 from collections.abc import Iterator
 from dataclasses import dataclass
 from functools import cached_property
@@ -127,6 +128,9 @@ def parse_entries(text: str) -> tuple[Entry, ...]:
 def _explain_syntax_error(problem: ConfigProblem, text: str) -> ConfigProblem:
     last = text.rstrip().count("\n") + 1  # for truncated input, the parser reports the line after the last one
     error_line = None if problem.line is None else min(problem.line, last)
+    if fence := re.search(r"^```", text, re.MULTILINE):
+        message = "``` is a Markdown code fence, which is not part of the YAML; delete its lines"
+        return ConfigProblem(message, line=text.count("\n", 0, fence.start()) + 1)
     return ConfigProblem(indentation_error(text, error_line) or problem.message, line=error_line)
 
 

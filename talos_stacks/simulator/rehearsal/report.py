@@ -9,6 +9,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
+from talos_stacks.cli.output.table import format_table
 from talos_stacks.cli.output.terminal import colorize, printable
 from talos_stacks.findings import join_names, plural
 from talos_stacks.simulator import control, journal
@@ -134,34 +135,25 @@ def format_status(run: Run, status: Mapping[str, Any]) -> str:
 
 def _table(machines: Sequence[Mapping[str, Any]]) -> str:
     """Format machines as a table with a header."""
-    rows = [["NAME", "ADDRESS", "STATE", "ROLE", "TALOS", "ETCD", "VIP"], *(_row(machine) for machine in machines)]
-    return _align(rows)
+    return "\n".join(format_table([_row(machine) for machine in machines]))
 
 
 def format_machine(machine: Mapping[str, Any]) -> str:
     """Format one machine as a table row."""
-    return _align([_row(machine)])
+    return "  ".join(_row(machine).values())
 
 
-def _align(rows: Sequence[Sequence[str]]) -> str:
-    """Align rows in columns."""
-    widths = [max(len(row[index]) for row in rows) for index in range(len(rows[0]))]
-    return "\n".join(
-        "  ".join(cell.ljust(width) for cell, width in zip(row, widths, strict=True)).rstrip() for row in rows
-    )
-
-
-def _row(machine: Mapping[str, Any]) -> list[str]:
+def _row(machine: Mapping[str, Any]) -> dict[str, str]:
     etcd = machine["etcd"] or {}
-    return [
-        machine["name"],
-        machine["address"],
-        machine["stage"],
-        machine["role"] or "-",
-        machine["talos"],
-        "healthy" if etcd.get("healthy") else etcd.get("state", "-"),
-        " ".join(machine["vips"]) or "-",
-    ]
+    return {
+        "name": machine["name"],
+        "address": machine["address"],
+        "state": machine["stage"],
+        "role": machine["role"] or "-",
+        "talos": machine["talos"],
+        "etcd": "healthy" if etcd.get("healthy") else etcd.get("state", "-"),
+        "vip": " ".join(machine["vips"]) or "-",
+    }
 
 
 def format_faults(machine: str, active: Mapping[str, Mapping[str, Any]]) -> str:

@@ -35,6 +35,8 @@ class Layer:
     values: Any = field(repr=False)
     lines: Mapping[Path, int] = field(default_factory=dict, repr=False)
     misread: tuple[Finding, ...] = ()
+    blank: frozenset[Path] = frozenset()
+    """The keys that have nothing after their colon."""
 
     def finding(self, path: Path, message: str, hint: str) -> Finding:
         """Return a finding at a value of this file."""
@@ -112,7 +114,7 @@ def parse_layer(name: str, content: bytes) -> Layer:
         raise StackFileError(name, documents[1].line, "starts a second YAML document", "move it to its own file")
     if not isinstance(values, dict):
         raise StackFileError(name, documents[0].line, "is not a mapping", _FORM_HINT)
-    return Layer(name, values, reader.lines, tuple(reader.misread))
+    return Layer(name, values, reader.lines, tuple(reader.misread), frozenset(reader.blank))
 
 
 def _content_errors(layer: Layer) -> Iterator[Finding]:

@@ -1,5 +1,6 @@
 """Merge a cluster with the shared files that it extends: mappings merge, null unsets, and other values replace."""
 
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from functools import reduce
 from typing import Any
@@ -23,6 +24,8 @@ class MergedCluster:
     origins: ValueOrigins
     layers: tuple[Layer, ...] = ()
     """The shared files."""
+    emptied: tuple[Finding, ...] = ()
+    """The warnings about keys without a value that remove an inherited one."""
 
     @property
     def misread(self) -> tuple[Finding, ...]:
@@ -54,7 +57,21 @@ def merge_cluster(own: Layer, read: FileReader) -> MergedCluster:
         {path: layer.lines.get(path, 0) for path, layer in sources.items()},
         {path: layer.file for path, layer in sources.items() if layer is not own},
     )
-    return MergedCluster(_without_unset(merged, cluster_keys(merged)), origins, shared)
+    emptied = tuple(_emptied_keys(merged, (*shared, own)))
+    return MergedCluster(_without_unset(merged, cluster_keys(merged)), origins, shared, emptied)
+
+
+def _emptied_keys(merged: dict[str, Any], layers: Sequence[Layer]) -> Iterator[Finding]:
+    """Report the keys that may unset a value by accident, as when their only child is commented out."""
+    unset = [path for path, value in walk(merged) if value is _UNSET]
+    if not unset:
+        return
+    values = {layer.file: dict(walk(layer.values)) for layer in layers}
+    for path in unset:
+        *_, previous, last = [layer for layer in layers if path in values[layer.file]]
+        if path in last.blank and values[previous.file][path] is not None:
+            message = f"has no value, which removes the setting of {previous.file}"
+            yield last.finding(path, message, "to inherit that setting, delete this key; to remove it, write null")
 
 
 def _merge(base: Any, override: Any) -> Any:

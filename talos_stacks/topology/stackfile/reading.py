@@ -13,7 +13,7 @@ from talos_stacks.findings import Finding, nearest
 from talos_stacks.machinery.errors import ConfigError
 from talos_stacks.machinery.problems import ConfigProblem
 from talos_stacks.machinery.yaml.entries import Entry
-from talos_stacks.project import PROJECT, stack_names
+from talos_stacks.project import PROJECT, ignored_stack_files, stack_names
 from talos_stacks.project.key_readers import reads_config_key
 from talos_stacks.project.shared_files import read_shared_file
 from talos_stacks.topology.stackfile.layers import Layer
@@ -59,6 +59,10 @@ class StackFileContents:
     """The file's top-level keys, including ``config``."""
     inherited: Mapping[findings.Path, str] = field(default_factory=dict, repr=False)
     """The shared file of each value that the cluster inherits. Its entry in ``lines`` is a line of that file."""
+    blank: frozenset[findings.Path] = frozenset()
+    """The keys in ``PARTS`` that have nothing after their colon."""
+    emptied: tuple[Finding, ...] = ()
+    """The warnings about such keys that remove an inherited value."""
 
     @property
     def origins(self) -> ValueOrigins:
@@ -75,7 +79,8 @@ def path_of(name: str, folder: Path) -> Path:
     """Return the path of ``Pulumi.<name>.yaml`` in a directory. Raise NoStackError if it does not exist."""
     path = folder / f"Pulumi.{name}.yaml"
     if "/" in name or not os.path.lexists(path):
-        raise NoStackError(f"no stack {name} in {folder}; available stacks: {', '.join(names(folder)) or 'none'}")
+        message = f"no stack {name} in {folder}; available stacks: {', '.join(names(folder)) or 'none'}"
+        raise NoStackError("\n".join([message, *map(str, ignored_stack_files(folder))]))
     return path
 
 
@@ -143,13 +148,15 @@ def _read_or_explain(name: str, path: Path) -> StackFileContents:
 
 
 def _with_shared_settings(own: StackFileContents) -> StackFileContents:
-    merged = merge_in_folder(Layer(own.path.name, own.config["cluster"], own.lines), own.path.parent)
+    layer = Layer(own.path.name, own.config["cluster"], own.lines, blank=own.blank)
+    merged = merge_in_folder(layer, own.path.parent)
     return replace(
         own,
         config={**own.config, "cluster": merged.values},
         misread=(*own.misread, *merged.misread),
         lines={**own.lines, **merged.origins.lines},
         inherited=merged.origins.inherited,
+        emptied=merged.emptied,
     )
 
 
@@ -174,6 +181,7 @@ def _read(name: str, path: Path) -> StackFileContents:
             **{(key if ":" in key else f"{PROJECT}:{key}",): entry.line for key, entry in keys.items()},
         },
         tuple(top),
+        blank=frozenset(parts.blank),
     )
 
 

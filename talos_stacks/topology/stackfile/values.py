@@ -40,6 +40,8 @@ class Reader:
 
     misread: list[Finding] = field(default_factory=list)
     lines: dict[Path, int] = field(default_factory=dict)
+    blank: set[Path] = field(default_factory=set)
+    """The keys that have nothing after their colon, not even ``null``."""
 
     def value(self, entry: Entry, loc: Path = ()) -> Any:
         """Return the value as Pulumi passes it to the program. Raise ConfigError if Pulumi cannot use it."""
@@ -77,6 +79,8 @@ class Reader:
         decoded = self._decode(node, entry.line)
         if node.tag != PLAIN:
             return decoded
+        if not text:
+            self.blank.add(loc)
         if _DATE.fullmatch(text):
             self._report(loc, text, "is read by Pulumi as a date, and gains a time of day", "put it in quotes")
         elif isinstance(decoded, bool) or not isinstance(decoded, int | float):

@@ -5,7 +5,7 @@ import shutil
 
 import pytest
 
-from talos_stacks.cli.commands.up import order_gate
+from talos_stacks.cli.commands.up import all_stacks, order_gate
 from talos_stacks.cli.commands.up.readiness import Readiness
 from talos_stacks.cli.deployed.update import UpdateResult
 from tests.checkout import ROOT
@@ -50,7 +50,45 @@ def test_all_plans_are_shown_and_confirmed_once(answer, expected, run, updates, 
     monkeypatch.setattr("sys.stdin", Keyboard(answer))
     code, out, err = run("up", "--all")
     assert (code, updated(updates)) == (0 if expected else 1, expected)
-    assert out.count("update Network net") == 3 and err.count("[y/N]") == 1
+    assert "update Network (mtu): canary (net), west (net), east (net)\n" in out and out.count("update Network") == 1
+    assert err.count("[y/N]") == 1
+
+
+def test_verbose_shows_each_plan_in_full(run):
+    assert run("up", "--all", "--verbose")[1].count("update Network net") == 3
+
+
+def test_interrupted_soak_does_not_read_as_a_failure(run, updates, monkeypatch):
+    def soak(order, name):
+        if name == "west":
+            raise KeyboardInterrupt
+
+    monkeypatch.setattr(all_stacks, "wait_for_predecessors", soak)
+    code, out, _ = run("up", "--all", "--yes")
+    assert code == 130
+    assert "was interrupted before west.\n  updated       canary\n  not started   west, east\n" in out
+
+
+@pytest.mark.parametrize("name", ["Pulumi.north.yml", "pulumi.north.yaml", "Pulumi-north.yaml", "Pulumi.north.json"])
+def test_misnamed_stack_file_is_named(name, run, checkout):
+    shutil.copy(checkout / "Pulumi.west.yaml", checkout / name)
+    warning = f"{name}: is ignored; to use it as a stack file, rename it to Pulumi.north.yaml"
+    for command in (["stacks"], ["up", "--all"], ["check", "--stack", "north"]):
+        assert warning in run(*command)[2]
+
+
+def test_check_names_a_second_file_for_a_stack(run, checkout):
+    shutil.copy(checkout / "Pulumi.west.yaml", checkout / "Pulumi.west.yml")
+    code, _, err = run("check")
+    assert code == 0 and "Pulumi.west.yml: is ignored; move what you need from it to Pulumi.west.yaml" in err
+    assert err.count("is ignored") == 1
+
+
+def test_status_of_new_stacks_points_to_the_ordered_update(run, fake_pulumi):
+    (fake_pulumi / "west.stack").write_text("error: no stack named 'west' found")
+    code, out, _ = run("status", "--all")
+    assert code == 2 and [line.split()[1:3] for line in out.splitlines()[1:4]] == [["not", "deployed"]] * 3
+    assert out.count("`talos-stacks up --all` deploys a new stack") == 3
 
 
 def test_nothing_is_applied_without_a_terminal(run, updates):
@@ -64,7 +102,8 @@ def test_first_failure_stops_even_unrelated_stacks(code, run, updates, checkout)
     result, out, _ = run("up", "--all", "--yes")
     assert (result, updated(updates)) == (code, ["canary", "east"])
     assert out.endswith(
-        "at east.\n  updated       canary\n  not started   west\n  resume with   talos-stacks up --all\n"
+        "at east.\n  updated       canary\n  not finished  east\n  not started   west\n"
+        "  resume with   talos-stacks up --all\n"
     )
 
 
@@ -151,6 +190,6 @@ def test_status_gives_each_unreadable_stack_a_row_with_its_reason(run, checkout,
     (fake_pulumi / "west.stack").write_text(NO_PASSPHRASE)
     (checkout / "Pulumi.east.yaml").write_text("config: [")
     code, out, _ = run("status", "--all")
-    _, canary, east, west = out.splitlines()
-    assert code == 1 and "no machine secrets yet" in canary and "not valid YAML" in east
+    _, canary, east, west = out.splitlines()[:4]
+    assert code == 1 and canary.startswith("canary  not deployed") and "not valid YAML" in east
     assert west.startswith("west    unreadable: stack west cannot be read without its passphrase")

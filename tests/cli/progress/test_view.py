@@ -212,6 +212,7 @@ def test_summary_names_the_queued_nodes_of_the_plan_in_its_order() -> None:
     plan = RolloutPlan(dict.fromkeys(names, (Step(StepKind.UPGRADE),)) | {"old": (Step(StepKind.REMOVAL),)})
     with follow(io.BytesIO(EVENTS), "==> title", plan=plan) as view:
         pass
+    assert "  held          w9: not changed" in summary.lines("t", UpdateResult(0), 1, Path("log"), "up", ["w9"])
     assert list(summary.lines("t", UpdateResult(130, rows=view.rows), 1, Path("log"), "up"))[2:-2] == [
         "  finished      t-controlplane-01: runs Talos v1.13.10",
         "  not finished  t-controlplane-03: upgrading: reboot into the installed version",

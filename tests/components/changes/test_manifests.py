@@ -2,8 +2,9 @@
 
 from types import SimpleNamespace
 
+import pulumi
 import pytest
-from talos_stacks.components.changes.manifests import _report
+from talos_stacks.components.changes.manifests import _report, _report_secrets
 
 CONFIG_MAP = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: hello}\ndata: {a: b}\n"
 
@@ -65,3 +66,10 @@ async def test_pruning_beside_a_held_control_plane_gets_a_warning(logged, monkey
     old = {"talos": "v1.13.9", "settings": "default", "manifests": {"a": CONFIG_MAP}}
     await _report(SimpleNamespace(old_inputs=old, new_inputs=old | change, old_outputs=old), held)
     assert [warning.startswith("cp3: a held control plane keeps") for warning in warnings] == [True] * warns
+
+
+async def test_preview_names_the_secrets_that_change_without_their_values(logged):
+    old = {"secrets": {"app/same": "a", "app/db": "old", "app/gone": "a"}}
+    new = {"secrets": {"app/same": "a", "app/db": pulumi.Output.secret("new"), "app/key": "a"}}
+    await _report_secrets(SimpleNamespace(old_inputs=old, new_inputs=new))
+    assert logged == ["Secret app/db: changed", "Secret app/key: added"]

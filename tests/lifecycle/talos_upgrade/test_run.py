@@ -159,7 +159,7 @@ async def test_missing_image_fails_before_any_change(cluster: Lab) -> None:
     upgrade = TalosUpgrade(cluster, "w1")
     cluster.faults.set("w1", "image-missing")
     with pytest.raises(
-        OperationError, match=rf"w1 \(.*\): image {upgrade.release.image} not found: .*; check that the version"
+        OperationError, match=rf"w1 \(.*\): image {upgrade.release.image} not found; check that the version"
     ):
         await upgrade.run()
     cluster.faults.clear("w1")

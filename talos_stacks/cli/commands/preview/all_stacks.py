@@ -30,6 +30,7 @@ def preview_all(options: argparse.Namespace) -> int:
     """Print the merged preview, and return the exit code."""
     reject_with_all(options)
     order = StackOrder.read(resolve_project(options))
+    order.warn_of_ignored_files()
     backend.pulumi_executable()  # installs it once
     readers = dict.fromkeys(order.names, partial(_preview, refresh=options.refresh))
     results = read_each(readers, order.folder, at_once=PREVIEWS_AT_ONCE)
@@ -55,6 +56,13 @@ def preview_all(options: argparse.Namespace) -> int:
     if messages.errors:
         return 1
     return 2 if pending else 0
+
+
+def merged_lines(previews: Sequence[Preview]) -> Iterator[str]:
+    """Yield the warnings, changes and notes of several valid previews, each once."""
+    entries = [_entry(preview) for preview in previews]
+    messages = Preview(_SUBJECT, warnings=merge_messages(entries, "warnings"), notes=merge_messages(entries, "notes"))
+    return _text_lines(messages, _sections(entries, merge_changes(entries))[1:])  # without the list of the stacks
 
 
 def _preview(stack: StackFile, *, refresh: bool) -> Json:

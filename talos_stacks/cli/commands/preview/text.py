@@ -57,15 +57,20 @@ def headline(plan: RolloutPlan) -> Iterator[tuple[str, str]]:
         rebooted.setdefault(title, []).append(name)
     for title, names in rebooted.items():
         yield title, f"all {len(names)} nodes" if len(names) == len(plan.order.positions) > 2 else format_nodes(names)
-    if plan.drained and not plan.evicts:
-        yield "No drain", "rollout.drain.timeout is 0"
-    if control_planes := plan.order.needed_for_api(plan.rebooted):
-        yield "The Kubernetes API is unavailable", f"during the reboot of {join_names(control_planes)}"
+    yield from disruptions(plan)
     for name, kinds in plan.held.items():
         yield (
             "Held",
             f"{name}, which misses {join_names(_MISSED[kind] for kind in kinds if kind in _MISSED) or 'nothing'}",
         )
+
+
+def disruptions(plan: RolloutPlan) -> Iterator[tuple[str, str]]:
+    """Yield what the reboots cost beyond their nodes, each as a title and its reason."""
+    if plan.drained and not plan.evicts:
+        yield "No drain", "rollout.drain.timeout is 0"
+    if control_planes := plan.order.needed_for_api(plan.rebooted):
+        yield "The Kubernetes API is unavailable", f"during the reboot of {join_names(control_planes)}"
 
 
 def other_notes(preview: Preview) -> list[str]:

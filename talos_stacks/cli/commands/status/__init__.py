@@ -50,6 +50,7 @@ JSON). A finding names the control planes to bring back, and the command to rest
 
 --all prints one row for each stack instead; docs/how-to/many-clusters.md#see-them-all describes its columns.
 A stack that cannot be read or reached gets a row with the reason, and the exit code is then 1.
+A stack without a state is "not deployed", with exit code 2.
 
 For logs, use `talosctl -n ADDRESS logs SERVICE` or `talosctl -n ADDRESS dmesg --follow`."""
 _EPILOG = """examples:

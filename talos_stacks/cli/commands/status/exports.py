@@ -21,6 +21,8 @@ class Export:
 
     resources: backend.Resources = field(default=(), repr=False)
     error: str = ""
+    is_missing: bool = False
+    """Whether the backend has no such stack."""
 
     def result(self) -> backend.Resources:
         """Return the resources. Raises CliError."""
@@ -46,4 +48,4 @@ def _export(stack: StackRef) -> Export:
     try:
         return Export(backend.decrypted_resources(stack))
     except CliError as error:
-        return Export(error=str(error))
+        return Export(error=str(error), is_missing=isinstance(error, backend.MissingStackError))

@@ -16,6 +16,7 @@ from talos_stacks.cli.commands.status.exports import Export
 from talos_stacks.cli.deployed import backend
 from talos_stacks.cli.deployed.cluster_context import run_async
 from talos_stacks.cli.deployed.each_stack import Unreadable, read_each
+from talos_stacks.cli.deployed.state import NotDeployedError
 from talos_stacks.cli.options import resolve_project
 from talos_stacks.cli.output.table import format_cell, format_table
 from talos_stacks.cli.output.terminal import colorize, print_json, print_result, warn
@@ -44,6 +45,7 @@ _EMPTY: Mapping[str, Any] = {
 def read_order(options: argparse.Namespace) -> StackOrder:
     """Read the stack files, and compile the templates once, so that the stacks' processes inherit them."""
     order = StackOrder.read(resolve_project(options))
+    order.warn_of_ignored_files()
     if topology := next((stack.topology for stack in order.stacks.values() if stack.topology), None):
         with suppress(FindingsError, OSError):  # the stack's row reports it
             unchecked_plan(topology, order.folder / "patches")
@@ -77,7 +79,13 @@ def _complete_row(name: str, result: Row | Unreadable) -> Row:
 def _read_row(export: Export, stack: StackFile) -> Row:
     if not stack.has_cluster:
         return {"state": "foundation", "pending": None if export.result() else ["create it"]}
-    context, desired = load_desired(stack, export.result)
+    if export.is_missing:
+        return _not_deployed(export.error)
+    try:
+        context, desired = load_desired(stack, export.result)
+    except NotDeployedError:
+        recover = f"talos-stacks recover --stack {stack.name} --talosconfig FILE"
+        return _not_deployed(f"if its cluster already runs, the state was lost: rebuild it with `{recover}`")
     observed = run_async(lambda: observe_cluster(desired.topology, context.credentials, desired.secrets))
     status = Status.of(stack.name, desired, observed, lambda: backend.is_updating(stack))
     certificate, expiry = min(status.cluster["certificates"].items(), key=lambda item: item[1])
@@ -100,6 +108,11 @@ def _read_row(export: Export, stack: StackFile) -> Row:
         "etcd": {key: status.cluster[key] for key in ("members", "voters", "quorum")},
         "drift": [node["name"] for node in status.nodes if node["configState"] == DIFFERS],
     }
+
+
+def _not_deployed(caution: str) -> Row:
+    note = "`talos-stacks up --all` deploys a new stack in its place in the order"
+    return {"state": "not deployed", "pending": ["create it"], "notes": [caution, note]}
 
 
 def _state(status: Status) -> str:
@@ -131,8 +144,9 @@ def _format_rows(rows: Sequence[Row]) -> Iterator[str]:
         return
     heading, *lines = format_table([_cells(row) for row in rows])
     yield heading
-    for row, line in zip(rows, lines, strict=True):
+    for row, line in zip(rows, lines[: len(rows)], strict=True):
         yield f"{line}: {row['error'].splitlines()[0]}" if row["state"] == "unreadable" else line
+    yield from lines[len(rows) :]  # the columns that did not fit the terminal
     details = [colorize(f"{row['stack']}: {line}", "yellow") for row in rows for line in _details(row)]
     details += [f"{row['stack']}: {note}" for row in rows for note in row["notes"]]
     if details:

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
 
-from talos_stacks.cli.commands.up.confirmation import confirm_plan, require_unchanged, show_plan
+from talos_stacks.cli.commands.up.confirmation import confirm_plan, require_unchanged, show_plans
 from talos_stacks.cli.commands.up.erasures import format_erasures
 from talos_stacks.cli.commands.up.order_gate import wait_for_predecessors
 from talos_stacks.cli.commands.up.planning import PlannedUpdate, UpdateRequest, plan_again, plan_update
@@ -35,6 +35,7 @@ def update_all(options: argparse.Namespace) -> int:
     if options.plans and options.refresh:
         raise CliError("--refresh could add changes to the saved plans; remove it or --plans")
     order = StackOrder.read(resolve_project(options))
+    order.warn_of_ignored_files()
     if errors := order.errors():
         raise CliError("\n".join([*errors, "no stack was changed"]))
     if not order.names:
@@ -59,9 +60,10 @@ class _ProjectRollout:
         """A cluster has no entry if it cannot be previewed until its foundation has changed."""
         self._changing: list[str] = []
         self._unverified: list[str] = []
+        self._started: list[str] = []
 
     def plan(self) -> None:
-        """Show each stack's plan. Raises CliError with the errors of all stacks."""
+        """Show the stacks' plans. Raises CliError with the errors of all stacks."""
         errors = []
         for name in self._names:
             try:
@@ -71,6 +73,7 @@ class _ProjectRollout:
         if errors:
             hint = "no stack was changed; to update a single one, run `talos-stacks up --stack NAME`"
             raise CliError("\n".join([*errors, hint]))
+        show_plans(self._plans, in_full=self._options.verbose)
 
     def confirm(self) -> None:
         """Show the order and ask. Raises CliError unless it is confirmed."""
@@ -91,17 +94,19 @@ class _ProjectRollout:
     def apply(self) -> int:
         """Update the stacks until one fails, and print how far that got. Raises CliError."""
         done = 0
+        code = 0
         try:
             for name in self._names:
-                if code := self._apply_stack(name):
-                    return code
+                code = self._apply_stack(name)
+                if code:
+                    break
                 done += 1
         except KeyboardInterrupt:
-            return INTERRUPTED
+            code = INTERRUPTED
         finally:
-            print_result("\n".join(self._summarize(done)))
+            print_result("\n".join(self._summarize(done, is_interrupted=code == INTERRUPTED)))
             sys.stdout.flush()
-        return 0
+        return code
 
     def _plan_stack(self, name: str) -> None:
         request = self._request(name)
@@ -114,7 +119,6 @@ class _ProjectRollout:
             foundation = self._order.stacks[name].foundation
             print_result(f"{name} is planned after the update of {foundation}, because its preview fails now:\n{error}")
         else:
-            show_plan(replace(plan, erasures=()))  # those of all stacks precede the question
             if not plan.has_steps:
                 return
         self._changing.append(name)
@@ -130,6 +134,7 @@ class _ProjectRollout:
             with as_cli_error():
                 flags = enforcing_options(pulumi_stack(plan.request.stack), self._saved_plan(name), plan.flags)
             plan = replace(plan, flags=[*plan.flags, *flags], request=replace(plan.request, flags=flags))
+        self._started.append(name)
         return apply_update(plan, lambda: self._unverified.append(name))
 
     def _replan(self, name: str) -> PlannedUpdate:
@@ -160,7 +165,7 @@ class _ProjectRollout:
                 words += [flag, str(path)]
         return shlex.join(words)
 
-    def _summarize(self, done: int) -> Iterator[str]:
+    def _summarize(self, done: int, *, is_interrupted: bool) -> Iterator[str]:
         yield ""
         if done == len(self._names) and self._unverified:
             yield colorize(
@@ -170,8 +175,16 @@ class _ProjectRollout:
         if done == len(self._names):
             yield colorize(f"All stacks are up to date: {', '.join(self._names)}.", "bold")
             return
-        yield colorize(f"The rollout stopped at {self._names[done]}.", "bold")
-        for title, names in (("updated", self._names[:done]), ("not started", self._names[done + 1 :])):
+        current = self._names[done]
+        outcome = "was interrupted" if is_interrupted else "stopped"
+        place = "at" if current in self._started else "before"
+        yield colorize(f"The rollout {outcome} {place} {current}.", "bold")
+        rows = {
+            "updated": self._names[:done],
+            "not finished": self._started[done:],
+            "not started": self._names[len(self._started) :],
+        }
+        for title, names in rows.items():
             if names:
                 yield f"  {title:14}{', '.join(names)}"
         yield f"  {'resume with':14}{self._command}"

@@ -1,14 +1,17 @@
 """Have a plan confirmed, and make sure that the update is still the confirmed one."""
 
 import sys
+from collections.abc import Mapping
 
+from talos_stacks.cli.commands.preview.all_stacks import merged_lines
+from talos_stacks.cli.commands.preview.changes import Preview
 from talos_stacks.cli.commands.preview.pulumi_preview import PulumiPreview
 from talos_stacks.cli.commands.up.erasures import format_erasures
 from talos_stacks.cli.commands.up.fingerprint import Fingerprint, changed_error
 from talos_stacks.cli.commands.up.planning import PlannedUpdate
 from talos_stacks.cli.commands.up.preparation import ask
 from talos_stacks.cli.deployed import backend
-from talos_stacks.cli.output.terminal import print_result
+from talos_stacks.cli.output.terminal import colorize, print_result
 from talos_stacks.cli.output.wrapping import wrap
 from talos_stacks.pulumi_state import StateIndex
 
@@ -17,6 +20,27 @@ def show_plan(plan: PlannedUpdate) -> None:
     """Print the changes, the losses and the erasures."""
     for line in (*plan.lines, *format_erasures(plan.erasures)):
         print_result(wrap(line))
+
+
+def show_plans(plans: Mapping[str, PlannedUpdate], *, in_full: bool) -> None:
+    """Print the plans of several stacks, with each shared change once. The caller prints the erasures."""
+    merged = {name: plan.changes for name, plan in plans.items() if plan.changes and _is_routine(plan.changes)}
+    if in_full or len(merged) < 2:
+        merged = {}
+    if merged:
+        for line in merged_lines([*merged.values()]):
+            print_result(wrap(line))
+    for name, plan in plans.items():
+        lines = plan.cautions if name in merged else plan.lines
+        if lines and plan.has_steps:
+            print_result(colorize(f"In {name}", "bold"))
+        for line in lines:
+            print_result(wrap(line))
+
+
+def _is_routine(changes: Preview) -> bool:
+    """Return whether a merged summary says all that the user must know about these changes."""
+    return changes.has_changes and not (changes.edited or changes.unreachable or changes.rollout.erased)
 
 
 def confirm_plan(plan: PlannedUpdate) -> None:

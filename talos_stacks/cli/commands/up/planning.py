@@ -68,6 +68,8 @@ class PlannedUpdate:
     """The machines and volumes that the update may erase. They are shown last, directly above the question."""
     is_resumed: bool = False
     """Whether the last update did not finish."""
+    cautions: Sequence[str] = ()
+    """Those of ``lines`` that a summary of several stacks does not have."""
 
     @property
     def has_steps(self) -> bool:
@@ -166,19 +168,32 @@ def _with_preview(plan: PlannedUpdate, state: StateIndex, preview: PulumiPreview
     if erasures and not plan.request.may_erase:
         problem = f"nothing was changed in {stack.name}, because this command erases nothing, but its update would:"
         raise CliError("\n".join([problem, *(erasure.description for erasure in erasures)]))
-    lines = _describe(stack, preview, changes, erasures)
+    losses = _describe_losses(stack, changes)
     if not state.cluster.only(tokens.KUBECONFIG):  # the first update has not finished
-        lines += [f"{colorize('warning:', 'yellow')} {warning}" for warning in conflicts_with_other_stacks(stack)]
+        losses += [f"{colorize('warning:', 'yellow')} {warning}" for warning in conflicts_with_other_stacks(stack)]
     fingerprint = plan.fingerprint.after_preview(stack)
-    return replace(plan, fingerprint=fingerprint, preview=preview, changes=changes, lines=lines, erasures=erasures)
+    disruptions = [f"{title}: {reason}" for title, reason in text.disruptions(changes.rollout)]
+    return replace(
+        plan,
+        fingerprint=fingerprint,
+        preview=preview,
+        changes=changes,
+        lines=[*_describe(preview, changes, erasures), *losses],
+        erasures=erasures,
+        cautions=[*disruptions, *losses],
+    )
 
 
-def _describe(stack: StackFile, preview: PulumiPreview, changes: Preview, erasures: Sequence[Erasure]) -> list[str]:
+def _describe(preview: PulumiPreview, changes: Preview, erasures: Sequence[Erasure]) -> list[str]:
     lines = [*text.lines(changes)]
     if (preview.steps or erasures) and not changes.has_changes:  # in place of "no changes"
         lines[-1:] = [f"{step.op} {step.kind} {step.name}" for step in preview.steps]
-    if changes.rollout.drained:
-        from talos_stacks.cli.deployed.outages import stack_loss_lines  # slow to import
-
-        lines += stack_loss_lines(stack, changes.rollout.drained, changes.rollout.erased, changes.old_addresses)
     return lines
+
+
+def _describe_losses(stack: StackFile, changes: Preview) -> list[str]:
+    if not changes.rollout.drained:
+        return []
+    from talos_stacks.cli.deployed.outages import stack_loss_lines  # slow to import
+
+    return [*stack_loss_lines(stack, changes.rollout.drained, changes.rollout.erased, changes.old_addresses)]

@@ -90,7 +90,8 @@ def apply_update(plan: PlannedUpdate, on_unverified: Callable[[], object] = lamb
     if not plan.has_steps and not result.code:
         print_result(summary.without_changes(stack.name, result))
         return 0
-    for line in summary.lines(stack.name, result, time.monotonic() - started, log, request.command):
+    held = list(plan.changes.rollout.held) if plan.changes else []
+    for line in summary.lines(stack.name, result, time.monotonic() - started, log, request.command, held):
         print_result(line)
     return result.code if result.code in (0, INTERRUPTED) else 1
 

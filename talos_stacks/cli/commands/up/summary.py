@@ -1,6 +1,6 @@
 """Describe how an update ended: what it finished, what it did not, and what to do next."""
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 
 from talos_stacks.cli.deployed.update import UpdateResult
@@ -14,8 +14,10 @@ from talos_stacks.pulumi_cli.entrypoint import INTERRUPTED
 _TITLE_WIDTH = 14
 
 
-def lines(stack: str, result: UpdateResult, seconds: float, log: Path, command: str) -> Iterator[str]:
-    """Yield the summary. ``command`` resumes the update."""
+def lines(
+    stack: str, result: UpdateResult, seconds: float, log: Path, command: str, held: Sequence[str] = ()
+) -> Iterator[str]:
+    """Yield the summary. ``command`` resumes the update, and ``held`` has the nodes that it left alone."""
     outcome = {0: "succeeded", INTERRUPTED: "was interrupted"}.get(result.code, "failed")
     yield ""
     yield colorize(f"The update of {stack} {outcome} after {format_seconds(seconds)}.", "bold")
@@ -24,6 +26,7 @@ def lines(stack: str, result: UpdateResult, seconds: float, log: Path, command: 
         yield from _grouped("not finished", ((row.unfinished or row.current, row.name) for row in result.rows))
         waiting = [row for row in result.rows if not row.unfinished and not row.current]
         yield from _grouped("queued", ((step, row.name) for row in waiting for step in row.queued))
+    yield from _grouped("held", (("not changed", name) for name in held))
     for index, problem in enumerate(unverified(result)):
         yield wrap(printable(f"  {'' if index else 'not verified':{_TITLE_WIDTH}}{problem}"), hanging=_TITLE_WIDTH + 2)
     yield f"  {'log':{_TITLE_WIDTH}}{log}"

@@ -1,0 +1,21 @@
+"""Tables on a terminal and in a pipe."""
+
+import pytest
+
+from talos_stacks.cli.output import table
+
+ROWS = [{"name": "cp-1", "role": "controlplane", "version": "v1.14.9", "stage": "running"}]
+
+
+@pytest.mark.parametrize(
+    ("is_terminal", "lines"),
+    [
+        (False, ["NAME  ROLE          VERSION  STAGE", "cp-1  controlplane  v1.14.9  running"]),
+        (True, ["NAME  ROLE          VERSION", "cp-1  controlplane  v1.14.9", "", "NAME  STAGE", "cp-1  running"]),
+    ],
+)
+def test_columns_that_do_not_fit_a_terminal_follow_in_another_table(is_terminal, lines, monkeypatch):
+    monkeypatch.setenv("NO_COLOR", "1")
+    monkeypatch.setattr("sys.stdout.isatty", lambda: is_terminal)
+    monkeypatch.setattr(table, "terminal_size", lambda stream: (27, 24))
+    assert list(table.format_table(ROWS)) == lines
