@@ -307,7 +307,9 @@ class DataDiskArgs:
     size: int
     """The disk size in GiB. It can be increased later."""
     datastore: str | None = None
-    """The datastore for the disk. Defaults to `platform.datastore`."""
+    """The datastore for the disk. Defaults to the node's `datastore`."""
+    cache: Literal["none", "directsync", "writethrough", "writeback", "unsafe"] | None = None
+    """The disk's cache mode. Defaults to the node's `diskCache`."""
     filesystem: Literal["xfs", "ext4", "none"] | None = None
     """The filesystem to format the disk with. Use none to leave it raw and unmounted, such as for Ceph."""
 
@@ -622,7 +624,7 @@ class NetworkDeviceArgs:
     """An additional network device, after the primary one. Configure its addresses in `otherLinks`."""
 
     bridge: str | None = None
-    """The bridge to attach the device to. Defaults to `platform.bridge`."""
+    """The bridge to attach the device to. Defaults to the node's `bridge`."""
     vlan: int | None = None
     """The VLAN tag. By default, the device is untagged."""
     mac: str | None = None
@@ -867,7 +869,7 @@ class ProxmoxNodeArgs(_NodeArgs):
     memory: int | None = None
     """The fixed memory size in MiB. Talos needs at least 2048 on a control plane node, and 1024 on a worker."""
     disk_size: int | None = field(default=None, metadata={"key": "diskSize"})
-    """The system disk size in GiB. Talos needs at least 10, and the disk can only grow."""
+    """The system disk size in GiB. Talos needs at least 10, or 5 with `ephemeral`. The disk can only grow."""
     vm_id: int | None = field(default=None, metadata={"key": "vmId"})
     """The VM ID, at least 100. Defaults to the last octet of the address that the node was created with."""
     host: str | None = None
@@ -890,6 +892,23 @@ class ProxmoxNodeArgs(_NodeArgs):
     one."""
     network_devices: Sequence[NetworkDeviceArgs] | None = field(default=None, metadata={"key": "networkDevices"})
     """Additional network devices, which become eth1, eth2 and so on. They can be changed while the VM runs."""
+    datastore: str | None = None
+    """The datastore for the VM's disks. Defaults to `platform.datastore`."""
+    bridge: str | None = None
+    """The bridge for the primary network device. Defaults to `platform.bridge`."""
+    vlan: int | None = None
+    """The VLAN tag for the primary network device, or 0 for none. Defaults to `platform.vlan`."""
+    disk_cache: Literal["none", "directsync", "writethrough", "writeback", "unsafe"] | None = field(
+        default=None, metadata={"key": "diskCache"}
+    )
+    """The cache mode of the VM's disks. Defaults to `platform.diskCache`."""
+    on_boot: bool | None = field(default=None, metadata={"key": "onBoot"})
+    """Start the VM when its host boots. Defaults to `platform.onBoot`."""
+    smbios_serial: bool | None = field(default=None, metadata={"key": "smbiosSerial"})
+    """Put the VM's name and ID into its SMBIOS serial number. Defaults to `platform.smbiosSerial`."""
+    ephemeral: VmDiskArgs | None = None
+    """A separate disk for /var, which holds images, logs, emptyDir volumes and etcd data. Set this before the VM is
+    created. By default, /var is on the system disk."""
     adopt: bool | None = None
     """Import the existing VM with this `vmId` into the stack unchanged. Remove this key after the import."""
     tpm: bool | None = None
@@ -909,18 +928,18 @@ class ProxmoxSettingsArgs:
     host: str
     """The default Proxmox host to create VMs on. A node can override it."""
     datastore: str
-    """The datastore for the VM disks."""
+    """The datastore for the VM disks. A node can override it."""
     image_datastore: str | None = field(default=None, metadata={"key": "imageDatastore"})
     """The datastore that boot images are downloaded to. It must allow the content type import."""
     shared_datastores: Sequence[str] | None = field(default=None, metadata={"key": "sharedDatastores"})
-    """Which of `datastore` and `imageDatastore` all hosts share, such as over NFS. An image on a shared datastore is
+    """Which of the stack's datastores all hosts share, such as over NFS. An image on a shared datastore is
     downloaded only once."""
     image_format: Literal["qcow2", "raw"] | None = field(default=None, metadata={"key": "imageFormat"})
     """The format of the boot images."""
     bridge: str | None = None
-    """The bridge for each VM's primary network device."""
+    """The bridge for each VM's primary network device. A node can override it."""
     vlan: int | None = None
-    """The VLAN tag for each VM's primary network device. By default, it is untagged."""
+    """The VLAN tag for each VM's primary network device. By default, it is untagged. A node can override it."""
     dhcp: bool | None = None
     """Get each node's address from a DHCP reservation for its `mac`. By default, a cloud-init drive sets it."""
     pool: str | None = None
@@ -933,6 +952,16 @@ class ProxmoxSettingsArgs:
     )
     """The SCSI controller of the VMs. Without it, a new VM gets virtio-scsi-single, and an existing one keeps its
     controller. A node can override it."""
+    disk_cache: Literal["none", "directsync", "writethrough", "writeback", "unsafe"] | None = field(
+        default=None, metadata={"key": "diskCache"}
+    )
+    """The cache mode of the VM disks. Without it, a new disk gets none, and an existing one keeps its mode. A node
+    or a disk can override it."""
+    on_boot: bool | None = field(default=None, metadata={"key": "onBoot"})
+    """Start each VM when its host boots. A node can override it."""
+    smbios_serial: bool | None = field(default=None, metadata={"key": "smbiosSerial"})
+    """Give each VM the SMBIOS serial number `h=NAME;i=VMID`, from which the Proxmox CSI driver learns the VM's ID.
+    False removes the serial number, and without the key a VM keeps its own. A node can override it."""
     pci_mappings: Sequence[str] | None = field(default=None, metadata={"key": "pciMappings"})
     """The existing PCI resource mappings in the Proxmox cluster that nodes may use."""
 
@@ -1238,8 +1267,8 @@ class TopologyArgs:
     zones: Mapping[str, ZoneArgs] | None = None
     """Failure zones by name. With two or more, etcd must keep quorum when any one zone is lost."""
     roles: Mapping[str, OwnRoleArgs] | None = None
-    """Custom roles by name, in addition to the built-in controlplane, system and worker. An entry for system or
-    worker can set only `workersAtOnce`."""
+    """Custom roles by name, in addition to the built-in controlplane, system and worker. An entry for a built-in
+    role can set only `nodes` and, for workers, `workersAtOnce`."""
     platform: BareMetalSettingsArgs | OpenStackSettingsArgs | ProxmoxSettingsArgs | ScalewaySettingsArgs
     """The platform that the machines run on."""
     nodes: Sequence[BareMetalNodeArgs | OpenStackNodeArgs | ProxmoxNodeArgs | ScalewayNodeArgs]
@@ -1329,6 +1358,20 @@ class VlanArgs:
     """The VLAN ID."""
     mtu: int | None = None
     """The VLAN's MTU in bytes. Defaults to the link's MTU, and cannot exceed it."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class VmDiskArgs:
+    """A disk besides the system disk. Talos finds it by its slot."""
+
+    slot: int | None = None
+    """The disk's SCSI slot, which cannot change later. The system disk uses slot 0."""
+    size: int
+    """The disk size in GiB. It can be increased later."""
+    datastore: str | None = None
+    """The datastore for the disk. Defaults to the node's `datastore`."""
+    cache: Literal["none", "directsync", "writethrough", "writeback", "unsafe"] | None = None
+    """The disk's cache mode. Defaults to the node's `diskCache`."""
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -15,7 +15,7 @@ from talos_stacks.topology.link import Link
 from talos_stacks.topology.model import Data, Model
 from talos_stacks.topology.role import ROLES, MachineType, Role, RoleName
 from talos_stacks.topology.types import Domain, Flag, Interface, Name
-from talos_stacks.topology.volume import LocalVolume, SizedDisk
+from talos_stacks.topology.volume import LocalVolume, SizedDisk, SlottedDisk
 
 
 class Node(Model):
@@ -202,6 +202,6 @@ class Platform(Model):
         """Return a node's local volumes by name."""
         return {}
 
-    def ephemeral_of(self, node: Node) -> SizedDisk | None:
+    def ephemeral_of(self, node: Node) -> SizedDisk | SlottedDisk | None:
         """Return the separate disk for /var, or None if /var is on the system disk."""
         return None

@@ -66,8 +66,6 @@ def parse_role(raw: object, info: ValidationInfo) -> str:
 
 def parse_custom_role(raw: object) -> str:
     """Parse the name of an entry under ``roles``."""
-    if raw == "controlplane":
-        reject("is a built-in role whose nodes always change one at a time", "remove it, or use another name")
     return _parse_role_name(raw)
 
 

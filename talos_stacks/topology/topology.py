@@ -108,8 +108,8 @@ class Topology(Model):
     zones: dict[Name, Zone] = Field(default_factory=dict)
     """Failure zones by name. With two or more, etcd must keep quorum when any one zone is lost."""
     roles: dict[CustomRoleName, OwnRole] = Field(default_factory=dict)
-    """Custom roles by name, in addition to the built-in controlplane, system and worker. An entry for system or
-    worker can set only `workersAtOnce`."""
+    """Custom roles by name, in addition to the built-in controlplane, system and worker. An entry for a built-in role
+    can set only `nodes` and, for workers, `workersAtOnce`."""
     platform: Platform
     """The infrastructure that the nodes run on. `kind` determines the other keys."""
     # ``load`` leaves out the nodes that are retiring or that join in a later update.

@@ -118,6 +118,9 @@ platforms:
       cpu: host
       scsiController: virtio-scsi-pci
       pciMappings: [gpu0, gpu1]
+      diskCache: writeback
+      onBoot: true
+      smbiosSerial: true
     network: {interface: eth0}
     node: {cores: 4, memory: 8192}
     worker:
@@ -133,7 +136,14 @@ platforms:
       networkDevices: [{bridge: vmbr1, vlan: 40, mac: BC:24:11:00:00:02}]
       pci: [{mapping: gpu0, device: hostpci1, pcie: true, rombar: true, xvga: false}]
       mac: BC:24:11:00:00:01
-      volumes: {local: {slot: 1, size: 100, datastore: nvme, filesystem: ext4}}
+      volumes: {local: {slot: 1, size: 100, datastore: nvme, filesystem: ext4, cache: none}}
+      datastore: local-zfs
+      bridge: vmbr2
+      vlan: 30
+      diskCache: writethrough
+      onBoot: false
+      smbiosSerial: false
+      ephemeral: {slot: 5, size: 50, datastore: nvme, cache: unsafe}
   openstack:
     platform:
       <<: &openstack

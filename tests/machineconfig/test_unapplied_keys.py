@@ -22,6 +22,7 @@ from tests.machineconfig.stacks import DUAL, IN_DOCUMENTS, raw, write
 from tests.projects import old_project
 
 NOT_IN_MACHINE_CONFIG = (
+    *(f"nodes.*.{key}" for key in ("bridge", "datastore", "diskCache", "onBoot", "smbiosSerial", "vlan")),
     # For the platform and its images.
     *("platform.*", "architecture", "imageFactory"),
     *(f"nodes.*.{key}" for key in ("adopt*", "availabilityZone", "bios", "bootVolume.*", "cores", "cpu", "diskSize")),

@@ -6,21 +6,45 @@ from typing import get_args
 from talos_stacks.findings import NOTHING, Finding
 from talos_stacks.pulumi_state import Resource, StateIndex
 from talos_stacks.topology import Topology
-from talos_stacks.topology.platforms.proxmox.node import ScsiController, interface_of
+from talos_stacks.topology.platforms.proxmox.node import EPHEMERAL, ScsiController, interface_of
 from talos_stacks.topology.platforms.proxmox.rules import check_pool_name
 
 from . import positions
 from .deployed import deployed_vms
 from .provider import settings_of, vm_of
 
+_REBUILD = (
+    "or also give the node a new vmId, which replaces the VM and erases all its disks"
+    " (docs/how-to/nodes.md#replace-a-machine)"
+)
+
 
 def check_changes(topology: Topology, state: Sequence[Resource]) -> Iterator[Finding]:
     """Yield an error for each change that the VMs cannot take, and for a pool that cannot be created."""
+    yield from _check_ephemeral(topology, state)
     yield from positions.check_changes(topology, state)
     yield from _check_controllers(topology, state)
     pool = settings_of(topology).pool_of(topology.name)
     if not any(resource.id == pool for resource in StateIndex(state).recorded("PoolLegacy").values()):
         yield from check_pool_name(topology)
+
+
+def _check_ephemeral(topology: Topology, state: Sequence[Resource]) -> Iterator[Finding]:
+    """Reject adding or removing the disk for /var. Talos never moves an existing EPHEMERAL."""
+    vms = deployed_vms(state)
+    for node in map(vm_of, topology.nodes):
+        vm = vms.get(node.name)
+        if vm is None or vm.is_replaced_by(node):
+            continue
+        path = (*topology.place_of(node), "ephemeral")
+        serials = {disk.get("interface"): disk.get("serial") for disk in vm.devices("disks")}
+        current = next((str(interface) for interface, serial in serials.items() if serial == EPHEMERAL), None)
+        if current and not node.ephemeral:
+            message = f"is missing, but /var of {node.name} is on its disk {current}, which would be detached"
+            yield Finding.at(path, NOTHING, message, f"restore the key; {_REBUILD}")
+        elif node.ephemeral and not current and interface_of(node.ephemeral) not in serials:
+            message = f"cannot be added to {node.name}, because Talos does not move an existing /var"
+            yield Finding.at(path, NOTHING, message, f"remove the key; {_REBUILD}")
 
 
 def _check_controllers(topology: Topology, state: Sequence[Resource]) -> Iterator[Finding]:

@@ -14,12 +14,14 @@ def efi_disk(node: ProxmoxNode, settings: ProxmoxSettings) -> proxmoxve.VmLegacy
     """Return the disk for UEFI variables. It has no pre-enrolled keys, so a Secure Boot image can enroll its own."""
     if node.bios != "ovmf":
         return None
-    return proxmoxve.VmLegacyEfiDiskArgs(datastore_id=settings.datastore, type="4m", pre_enrolled_keys=False)
+    return proxmoxve.VmLegacyEfiDiskArgs(datastore_id=settings.datastore_of(node), type="4m", pre_enrolled_keys=False)
 
 
 def tpm(node: ProxmoxNode, settings: ProxmoxSettings) -> proxmoxve.VmLegacyTpmStateArgs | None:
     """Return the TPM state disk, or None if the node has no TPM."""
-    return proxmoxve.VmLegacyTpmStateArgs(datastore_id=settings.datastore, version="v2.0") if node.tpm else None
+    return (
+        proxmoxve.VmLegacyTpmStateArgs(datastore_id=settings.datastore_of(node), version="v2.0") if node.tpm else None
+    )
 
 
 def agent(is_in_image: bool, deployed: DeployedVm | None) -> proxmoxve.VmLegacyAgentArgs:
@@ -38,9 +40,10 @@ def system_disk(node: ProxmoxNode, settings: ProxmoxSettings, platform: Platform
     """Return the system disk, which is imported from the boot image."""
     return proxmoxve.VmLegacyDiskArgs(
         interface="scsi0",
-        datastore_id=settings.datastore,
+        datastore_id=settings.datastore_of(node),
         import_from=platform.image(node).id,
         size=node.disk_size,
+        cache=settings.cache_of(node),
         discard="on",
         ssd=True,
         iothread=True,
@@ -51,11 +54,12 @@ def data_disks(
     node: ProxmoxNode, settings: ProxmoxSettings, deployed: DeployedVm | None = None
 ) -> list[proxmoxve.VmLegacyDiskArgs]:
     """Return the data disks, with those of the ``deployed`` VM in their positions."""
-    volumes = {name: node.volumes[name] for name in volume_order(node, deployed)}
+    volumes = {name: node.extra_disks[name] for name in volume_order(node, deployed)}
     return [
         proxmoxve.VmLegacyDiskArgs(
             interface=interface_of(disk),
-            datastore_id=disk.datastore or settings.datastore,
+            datastore_id=settings.datastore_of(node, disk),
+            cache=settings.cache_of(node, disk),
             size=disk.size,
             serial=serial_of(name),
             discard="on",
@@ -68,16 +72,12 @@ def data_disks(
 
 def network_devices(node: ProxmoxNode, settings: ProxmoxSettings) -> list[proxmoxve.VmLegacyNetworkDeviceArgs]:
     """Return the primary interface, followed by the additional ones."""
-    first = proxmoxve.VmLegacyNetworkDeviceArgs(
-        bridge=settings.bridge, vlan_id=settings.vlan, mac_address=node.mac and node.mac.upper()
-    )
-    others = (
-        proxmoxve.VmLegacyNetworkDeviceArgs(
-            bridge=device.bridge or settings.bridge, vlan_id=device.vlan, mac_address=device.mac and device.mac.upper()
-        )
-        for device in node.network_devices
-    )
-    return [first, *others]
+    macs = (node.mac, *(device.mac for device in node.network_devices))
+    untagged = 0 if node.adopt else None  # the import check compares only the inputs that are set
+    return [
+        proxmoxve.VmLegacyNetworkDeviceArgs(bridge=bridge, vlan_id=vlan or untagged, mac_address=mac and mac.upper())
+        for (bridge, vlan), mac in zip(settings.networks_of(node), macs, strict=True)
+    ]
 
 
 def cloud_init(
@@ -86,9 +86,9 @@ def cloud_init(
     """Return the cloud-init drive, which sets the VM's address before it has a machine config."""
     site = topology.site_of(node)
     return proxmoxve.VmLegacyInitializationArgs(
-        datastore_id=settings.datastore,
+        datastore_id=settings.datastore_of(node),
         # A move keeps the format. A directory's default, qcow2, fails on LVM after the old drive is deleted.
-        file_format="raw" if deployed and deployed.must_move_to(settings.datastore) else None,
+        file_format="raw" if deployed and deployed.must_move_to(settings.datastore_of(node)) else None,
         dns=proxmoxve.VmLegacyInitializationDnsArgs(servers=[str(server) for server in site.nameservers]),
         ip_configs=[_ip_config(topology, node)],
     )

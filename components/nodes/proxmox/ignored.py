@@ -81,7 +81,7 @@ def _device_options(
     stored = [disk.get("interface") for disk in deployed.devices("disks")] if deployed else None
     for index, disk in enumerate(disks):
         if stored is None or stored[index : index + 1] == [disk.interface] or index == 0:
-            yield from (f"disks[{index}].{name}" for name in _DISK_OPTIONS)
+            yield from (f"disks[{index}].{name}" for name in _DISK_OPTIONS if name != "cache" or not disk.cache)
     count = len(node.interfaces)
     for index in range(min(count, len(deployed.devices("networkDevices"))) if deployed else count):
         yield from (f"networkDevices[{index}].{name}" for name in _NIC_OPTIONS)
@@ -92,7 +92,7 @@ def _small_disks(
 ) -> Iterator[str]:
     """The EFI disk and the cloud-init drive change their datastore only with the system disk, as that stops the VM."""
     outputs = deployed.outputs if deployed else {}
-    moves = deployed and deployed.must_move_to(settings.datastore)
+    moves = deployed and deployed.must_move_to(settings.datastore_of(node))
     if node.bios == "ovmf" and outputs.get("efiDisk"):
         yield from ("efiDisk.preEnrolledKeys", "efiDisk.type", *(() if moves else ["efiDisk.datastoreId"]))
     elif node.bios == "ovmf" and (deployed is None or deployed.is_imported):

@@ -1,11 +1,8 @@
 """One Proxmox VE virtual machine."""
 
-from collections.abc import Mapping
-
 import pulumi
 import pulumi_proxmoxve as proxmoxve
 
-from talos_stacks.findings import Path
 from talos_stacks.pulumi_state import tokens
 
 from ..base import NodeArgs, NodeComponent, ProvisionedNode
@@ -13,27 +10,10 @@ from . import devices
 from .ignored import TIMEOUT_INPUTS as TIMEOUT_INPUTS  # a released name
 from .ignored import UNMANAGED_INPUTS as UNMANAGED_INPUTS  # a released name
 from .ignored import ignored_inputs
+from .keys import input_keys
 from .platform import Platform
 from .provider import settings_of, vm_of
 
-_KEYS: Mapping[str, Path] = {
-    "agent": ("image",),
-    "bios": ("bios",),
-    "cpu.cores": ("cores",),
-    "cpu.type": ("cpu",),
-    "disks": ("volumes",),
-    "disks.0.datastoreId": ("platform", "datastore"),
-    "disks.0.size": ("diskSize",),
-    "hostpcis": ("pci",),
-    "memory.dedicated": ("memory",),
-    "networkDevices": ("networkDevices",),
-    "networkDevices.0.bridge": ("platform", "bridge"),
-    "networkDevices.0.macAddress": ("mac",),
-    "networkDevices.0.vlanId": ("platform", "vlan"),
-    "scsiHardware": ("scsiController",),
-    "tpmState": ("tpm",),
-}
-"""The stack file key of each VM input."""
 _HARMLESS_INPUTS = frozenset({"name", "onBoot", "poolId", "stopOnDestroy", "tags"})
 """Inputs that can change without affecting the running VM."""
 
@@ -57,7 +37,8 @@ class Node(NodeComponent):
         import_id = f"{settings.host_of(node)}/{node.vm_id}" if node.adopt else None
         gates = args.hooks
         if node.adopt:
-            gates = args.importer.hooks(name, args.topology.place_of(node), _KEYS, _HARMLESS_INPUTS, gates)
+            keys = input_keys(node)
+            gates = args.importer.hooks(name, args.topology.place_of(node), keys, _HARMLESS_INPUTS, gates)
         gates = pulumi.ResourceHookBinding.merge(gates, platform.preflight.hooks(node))
         deployed = platform.deployed.get(name)
         has_agent = args.topology.image_of(node).has("qemu-guest-agent")
@@ -75,6 +56,9 @@ class Node(NodeComponent):
                 is_moving=args.is_moving,
             )
         )
+        smbios = platform.smbios.get(name)
+        if smbios and smbios.is_managed:
+            ignored.remove("smbios")
         vm = proxmoxve.VmLegacy(
             name,
             name=name,
@@ -97,11 +81,12 @@ class Node(NodeComponent):
             boot_orders=["scsi0"],
             network_devices=devices.network_devices(node, settings),
             initialization=None if settings.dhcp else devices.cloud_init(args.topology, node, settings, deployed),
+            smbios=smbios.inputs if smbios else None,
             hostpcis=[devices.pci(device) for device in node.pci],
             agent=devices.agent(has_agent, deployed),
             # The node has left the cluster by then, and the provider fails if a hung guest ignores a shutdown.
             stop_on_destroy=True,
-            on_boot=True,
+            on_boot=settings.starts_on_boot(node),
             started=True,
             timeout_create=timeout,
             timeout_shutdown_vm=timeout,

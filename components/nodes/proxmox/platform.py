@@ -18,6 +18,7 @@ from .images import Images
 from .preflight import Preflight
 from .provider import provider, settings_of
 from .queries import Queries
+from .smbios import find_smbios
 
 
 class Platform(pulumi.ComponentResource):
@@ -35,6 +36,7 @@ class Platform(pulumi.ComponentResource):
         self.preflight = Preflight(args.topology, self.deployed, self.provider, queries)
         self.preflight.check()
         self.unread_tpms = run_blocking(find_unread_tpms(args.topology, self.deployed, queries))
+        self.smbios = run_blocking(find_smbios(args.topology, self.deployed, queries))
         pool = settings.pool_of(args.topology.name)
         is_imported = is_rebuilding(args.config) and not StateIndex(args.state).only("PoolLegacy")
         self.pool = proxmoxve.PoolLegacy(

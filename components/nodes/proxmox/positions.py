@@ -9,7 +9,7 @@ from typing import Any
 
 from talos_stacks.findings import NOTHING, Finding, Path
 from talos_stacks.topology import ProxmoxNode, Topology
-from talos_stacks.topology.platforms.proxmox.node import interface_of, serial_of
+from talos_stacks.topology.platforms.proxmox.node import interface_of, key_of, serial_of
 
 from .deployed import DeployedVm, deployed_vms
 from .provider import vm_of
@@ -17,7 +17,7 @@ from .provider import vm_of
 
 def volume_order(node: ProxmoxNode, deployed: DeployedVm | None) -> list[str]:
     """Return the volume names in the order of the state. New volumes fill its empty positions, then follow by slot."""
-    names = {interface_of(disk): name for name, disk in sorted(node.volumes.items(), key=lambda item: item[1].slot)}
+    names = {interface_of(disk): name for name, disk in sorted(node.extra_disks.items(), key=lambda item: item[1].slot)}
     interfaces = [disk.get("interface") for disk in _data_disks(deployed)]
     new = (name for interface, name in names.items() if interface not in interfaces)
     in_place = [names.get(interface) if interface else next(new, None) for interface in interfaces]
@@ -41,10 +41,10 @@ def _check_volumes(node: ProxmoxNode, deployed: DeployedVm, location: Path) -> I
     disks = _data_disks(deployed)
     serials = {disk["interface"]: disk.get("serial") for disk in disks if disk.get("interface")}
     interfaces = {serial: interface for interface, serial in serials.items()}
-    wanted = {interface_of(volume) for volume in node.volumes.values()}
+    wanted = {interface_of(volume) for volume in node.extra_disks.values()}
     removed = ", ".join(serial or interface for interface, serial in serials.items() if interface not in wanted)
     for position, name in enumerate(volume_order(node, deployed)):
-        volume, serial, path = node.volumes[name], serial_of(name), (*location, "volumes", name)
+        volume, serial, path = node.extra_disks[name], serial_of(name), (*location, *key_of(name))
         interface = interface_of(volume)
         if interfaces.get(serial, interface) != interface:
             slot = interfaces[serial].removeprefix("scsi")

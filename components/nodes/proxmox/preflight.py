@@ -12,9 +12,11 @@ import pulumi_proxmoxve as proxmoxve
 from talos_stacks.clients.proxmox import Client
 from talos_stacks.findings import Finding, Path
 from talos_stacks.topology import ProxmoxNode, Topology
+from talos_stacks.topology.platforms.proxmox.node import key_of
 
 from ...sdk_patches import run_blocking
 from .deployed import DeployedVm
+from .keys import key_path
 from .provider import settings_of, vm_of
 from .queries import Queries
 
@@ -112,9 +114,11 @@ class Preflight:
             used = {device.get(key) for device in vm.devices(devices)} if vm else set()
             return {path: name for path, name in names.items() if name and name not in used}
 
-        datastores: dict[Path, str | None] = {("platform", "datastore"): settings.datastore}
-        datastores |= {(*location, "volumes", name, "datastore"): disk.datastore for name, disk in node.volumes.items()}
-        bridges: dict[Path, str | None] = {("platform", "bridge"): settings.bridge}
+        datastores: dict[Path, str | None] = {key_path(self._topology, node, "datastore"): settings.datastore_of(node)}
+        datastores |= {
+            (*location, *key_of(name), "datastore"): disk.datastore for name, disk in node.extra_disks.items()
+        }
+        bridges: dict[Path, str | None] = {key_path(self._topology, node, "bridge"): settings.bridge_of(node)}
         bridges |= {
             (*location, "networkDevices", n, "bridge"): nic.bridge for n, nic in enumerate(node.network_devices)
         }

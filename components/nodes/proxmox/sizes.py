@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from talos_stacks.topology import Node, Topology
-from talos_stacks.topology.platforms.proxmox.node import interface_of
+from talos_stacks.topology.platforms.proxmox.node import interface_of, key_of
 
 from ..base import OutputsLookup, ResizableDisk
 from .provider import vm_of
@@ -18,5 +18,5 @@ def disks(topology: Topology, node: Node, known: OutputsLookup) -> Iterator[Resi
     sizes = {disk.get("interface"): disk.get("size") for disk in outputs["disks"] if disk}
     location = topology.place_of(node)
     yield ResizableDisk((*location, "diskSize"), vm.disk_size, sizes.get("scsi0"))
-    for name, disk in vm.volumes.items():
-        yield ResizableDisk((*location, "volumes", name, "size"), disk.size, sizes.get(interface_of(disk)))
+    for name, disk in vm.extra_disks.items():
+        yield ResizableDisk((*location, *key_of(name), "size"), disk.size, sizes.get(interface_of(disk)))

@@ -115,6 +115,7 @@ UNCHECKED = (
         "infrastructure",
         "nodes.{adopt.*,availabilityZone,bios,bootVolume.*,cores,cpu,diskSize,flavor,host,mac,memory}"
         " nodes.{networkDevices.*,pci.*,port,rootVolume.*,scsiController,tpm,type,vmId}"
+        " nodes.{bridge,datastore,diskCache,onBoot,smbiosSerial,vlan} platform.{diskCache,onBoot,smbiosSerial}"
         " platform.{applicationCredential,authUrl,availabilityZone,bootVolume.*,bridge,cpu,datastore,dhcp,endpoint}"
         " platform.{externalNetwork,floatingAddress,foundation,gateway.*,host,imageBucket,imageDatastore,imageFormat}"
         " platform.{insecure,kind,loadBalancer,loadBalancerPool,network.*,pciMappings,placementGroups.*,pool}"

@@ -209,7 +209,7 @@ class NodeFacts:
         return self.topology.platform.volumes_of(self.node)
 
     @property
-    def ephemeral(self) -> SizedDisk | None:
+    def ephemeral(self) -> SizedDisk | SlottedDisk | None:
         """The separate disk that the platform creates for /var, or None."""
         return self.topology.platform.ephemeral_of(self.node)
 

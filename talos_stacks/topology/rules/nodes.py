@@ -48,10 +48,14 @@ def check_accept_quorum_loss(topology: Topology) -> Iterator[Finding]:
 
 
 def check_built_in_roles(topology: Topology) -> Iterator[Finding]:
-    """Allow only ``workersAtOnce`` in the entry of a built-in role."""
+    """Allow only ``nodes`` in the entry of a built-in role, and ``workersAtOnce`` for workers."""
     for name, role in topology.roles.items():
-        if name in ROLES and role.model_fields_set - {"workers_at_once"}:
-            yield Finding.at(("roles", name), name, "is a built-in role", "set only workersAtOnce, or use another name")
+        if name == "controlplane" and role.model_fields_set - {"nodes"}:
+            message = "is a built-in role whose nodes always change one at a time"
+            yield Finding.at(("roles", name), name, message, "set only nodes, or use another name")
+        elif name in ROLES and role.model_fields_set - {"nodes", "workers_at_once"}:
+            hint = "set only nodes and workersAtOnce, or use another name"
+            yield Finding.at(("roles", name), name, "is a built-in role", hint)
 
 
 def check_unused_roles(topology: Topology) -> Iterator[Finding]:

@@ -45,8 +45,9 @@ _ZONE_NETWORK = _keys("gateway nameservers timeServers registryMirrors", proxy=_
 
 _NODE = _keys(
     "name role address zone image interface customLinks retire hold replaces data count from"
-    " cores memory diskSize vmId bios cpu scsiController mac tpm flavor availabilityZone type",
-    reuse="host",
+    " cores memory diskSize vmId bios cpu scsiController mac tpm flavor availabilityZone type"
+    " bridge vlan diskCache onBoot smbiosSerial",
+    reuse="host datastore",
     review="adopt port bmc",
     otherLinks={ANY_NAME: _OTHER_LINK},
     diskEncryption=_keys("tpm kms nodeID passphrase"),
@@ -55,14 +56,16 @@ _NODE = _keys(
     installDisk=_DISK,
     pci=_keys("mapping device pcie rombar xvga"),
     networkDevices=_keys("bridge vlan mac"),
-    volumes={ANY_NAME: _keys("slot size type iops availabilityZone filesystem", reuse="datastore", review="adopt")},
+    volumes={
+        ANY_NAME: _keys("slot size type iops availabilityZone filesystem cache", reuse="datastore", review="adopt")
+    },
     bootVolume=_SYSTEM_VOLUME,
     rootVolume=_SYSTEM_VOLUME,
-    ephemeral=_keys("size iops", review="adopt"),
+    ephemeral=_keys("size iops slot cache", reuse="datastore", review="adopt"),
 )
 _PLATFORM = _keys(
     "imageFormat bridge vlan dhcp cpu scsiController pciMappings sharedDatastores availabilityZone routesPods"
-    " loadBalancer",
+    " loadBalancer diskCache onBoot smbiosSerial",
     reuse="host datastore",
     review="kind endpoint authUrl insecure region applicationCredential user project zone foundation imageDatastore"
     " pool network externalNetwork securityGroups loadBalancerPool vipPort floatingAddress vpc privateNetwork gateway"

@@ -1,7 +1,7 @@
 # roles.gpu.labels: has node-role.kubernetes.io/gpu, which Kubernetes does not allow a worker to set on itself; use your own prefix
 # roles.gpu.nodes.memory: little is a string, not an integer; use digits only, without quotes
-# roles.gpu.nodes.core: unknown key; valid keys: name, role, address, zone, image, interface, otherLinks, customLinks, retire, hold, replaces, diskEncryption, data, cores, memory, diskSize, vmId, host, bios, cpu, scsiController, pci, volumes, mac, networkDevices, adopt, tpm
-# roles.system: system is a built-in role; set only workersAtOnce, or use another name
+# roles.gpu.nodes.core: unknown key; valid keys: name, role, address, zone, image, interface, otherLinks, customLinks, retire, hold, replaces, diskEncryption, data, cores, memory, diskSize, vmId, host, bios, cpu, scsiController, pci, volumes, mac, networkDevices, datastore, bridge, vlan, diskCache, onBoot, smbiosSerial, ephemeral, adopt, tpm
+# roles.system: system is a built-in role; set only nodes and workersAtOnce, or use another name
 config:
   talos-stacks:cluster:
     name: demo

@@ -1,7 +1,7 @@
 # versions.kubernetes: 1.36 is a number, not a version; use "vMAJOR.MINOR.PATCH" in quotes (unquoted, 1.10 becomes 1.1)
 # platform.cpu: kvm64 cannot boot Talos, which requires x86-64-v2; use x86-64-v2-AES or host
 # nodes[0].role: unknown role "master"; valid roles: controlplane, system, worker
-# nodes[2].rack: unknown key; valid keys: name, role, address, zone, image, interface, otherLinks, customLinks, retire, hold, replaces, diskEncryption, data, cores, memory, diskSize, vmId, host, bios, cpu, scsiController, pci, volumes, mac, networkDevices, adopt, tpm
+# nodes[2].rack: unknown key; valid keys: name, role, address, zone, image, interface, otherLinks, customLinks, retire, hold, replaces, diskEncryption, data, cores, memory, diskSize, vmId, host, bios, cpu, scsiController, pci, volumes, mac, networkDevices, datastore, bridge, vlan, diskCache, onBoot, smbiosSerial, ephemeral, adopt, tpm
 # network.podSubnets[0]: 10.100.0.0/16 overlaps 10.96.0.0/12 (the default) in network.serviceSubnets; use separate ranges for nodes, pods and services
 # network.gateway: 192.168.1.131 is also the address of worker-01; give the gateway an address that no node has
 # nodes[2].name: worker-01 is also the name of the node at 192.168.1.131; give each node its own name

@@ -17,7 +17,7 @@ from talos_stacks.topology.node_ranges import expand_nodes, mapping
 
 _KEYS = ("installDisk", "disks", "interface", "link", "customLinks")
 _PLAIN_ROLES = ("controlplane", "worker")
-"""The built-in roles that are no more than a machine type. They cannot have node defaults."""
+"""The built-in roles that are no more than a machine type. Their defaults would apply to every later machine."""
 _MAX_MODEL_LENGTH = 40
 
 

@@ -5,7 +5,7 @@ from typing import Annotated, Any, Literal
 
 from pydantic import AfterValidator, Field
 
-from talos_stacks.findings import did_you_mean
+from talos_stacks.findings import Path, did_you_mean
 from talos_stacks.topology.model import Model, reject
 from talos_stacks.topology.node import Node
 from talos_stacks.topology.types import Flag, Integer, Interface, Mac, Text, matching, text, typed
@@ -32,6 +32,8 @@ _CUSTOM_CPU = "custom-.+"
 """A custom CPU model defined in Proxmox VE."""
 _MAX_SERIAL_LENGTH = 20
 """The maximum length of a disk serial number."""
+EPHEMERAL = "EPHEMERAL"
+"""The name of the disk for /var among a VM's disks. No volume can have it, because their names are lowercase."""
 _SLOTS = tuple(f"hostpci{number}" for number in range(16))
 _MAPPING = r"[A-Za-z][A-Za-z0-9_-]+"
 _MAPPING_NAME = matching(
@@ -66,6 +68,8 @@ Cpu = Annotated[str, *typed(parse_cpu, "x86-64-v2-AES", anyOf=[{"enum": list(_CP
 ScsiController = Literal["virtio-scsi-single", "virtio-scsi-pci"]
 """The controllers on which Talos can tell a disk's slot."""
 Vlan = Annotated[Integer, Field(ge=1, le=4094)]
+CacheMode = Literal["none", "directsync", "writethrough", "writeback", "unsafe"]
+DiskSlot = Annotated[Integer, Field(ge=1, le=30)]
 Mapping = Annotated[str, *typed(parse_mapping, "", _MAPPING)]
 Slot = Annotated[
     str,
@@ -99,15 +103,24 @@ def _with_slots(devices: tuple[PciDevice, ...]) -> tuple[PciDevice, ...]:
     return tuple(pci if pci.device else pci.model_copy(update={"device": next(free, None)}) for pci in devices)
 
 
-class DataDisk(Model):
-    """A data disk, mounted at /var/mnt/<name>. Talos finds it by its slot."""
+class VmDisk(Model):
+    """A disk besides the system disk. Talos finds it by its slot."""
 
-    slot: Annotated[Integer, Field(ge=1, le=30)] = Field(examples=[1])
+    slot: DiskSlot = 1
     """The disk's SCSI slot, which cannot change later. The system disk uses slot 0."""
     size: Annotated[Integer, Field(ge=1)] = Field(examples=[100])
     """The disk size in GiB. It can be increased later."""
     datastore: Text | None = None
-    """The datastore for the disk. Defaults to `platform.datastore`."""
+    """The datastore for the disk. Defaults to the node's `datastore`."""
+    cache: CacheMode | None = None
+    """The disk's cache mode. Defaults to the node's `diskCache`."""
+
+
+class DataDisk(VmDisk):
+    """A data disk, mounted at /var/mnt/<name>. Talos finds it by its slot."""
+
+    slot: DiskSlot = Field(examples=[1])
+    """The disk's SCSI slot, which cannot change later. The system disk uses slot 0."""
     filesystem: Literal["xfs", "ext4", "none"] = "xfs"
     """The filesystem to format the disk with. Use none to leave it raw and unmounted, such as for Ceph."""
 
@@ -116,14 +129,14 @@ class NetworkDevice(Model):
     """An additional network device, after the primary one. Configure its addresses in `otherLinks`."""
 
     bridge: Interface | None = Field(default=None, examples=["vmbr1"])
-    """The bridge to attach the device to. Defaults to `platform.bridge`."""
+    """The bridge to attach the device to. Defaults to the node's `bridge`."""
     vlan: Vlan | None = None
     """The VLAN tag. By default, the device is untagged."""
     mac: Mac | None = None
     """The device's MAC address. By default, Proxmox VE generates one."""
 
 
-def interface_of(disk: DataDisk) -> str:
+def interface_of(disk: VmDisk) -> str:
     """Return the name of a disk in the VM's configuration, such as scsi1."""
     return f"scsi{disk.slot}"
 
@@ -136,6 +149,19 @@ def serial_of(name: str) -> str:
     return name[:_MAX_SERIAL_LENGTH]
 
 
+def key_of(name: str) -> Path:
+    """Return the location of one of a node's ``extra_disks`` in its entry."""
+    return ("ephemeral",) if name == EPHEMERAL else ("volumes", name)
+
+
+def smbios_serial(name: str, vm_id: int) -> str:
+    """Return the serial number that has a VM's name and ID, as NoCloud options.
+
+    Source: docs/options-node.md in sergelogvinov/proxmox-csi-plugin, and ``acquireConfig`` in Talos's nocloud platform.
+    """
+    return f"h={name};i={vm_id}"
+
+
 class ProxmoxNode(Node):
     """A Proxmox VE virtual machine."""
 
@@ -143,8 +169,8 @@ class ProxmoxNode(Node):
     """The number of CPU cores. Talos needs at least 2 on a control plane node."""
     memory: Annotated[Integer, Field(ge=1024)] = Field(examples=[8192])
     """The fixed memory size in MiB. Talos needs at least 2048 on a control plane node, and 1024 on a worker."""
-    disk_size: Annotated[Integer, Field(ge=10)] = 32
-    """The system disk size in GiB. Talos needs at least 10, and the disk can only grow."""
+    disk_size: Annotated[Integer, Field(ge=5)] = 32
+    """The system disk size in GiB. Talos needs at least 10, or 5 with `ephemeral`. The disk can only grow."""
     vm_id: Annotated[Integer, Field(ge=100, le=999_999_999)] = Field(default_factory=_last_octet)
     """The VM ID, at least 100. Defaults to the last octet of the address that the node was created with."""
     host: Text | None = None
@@ -164,6 +190,21 @@ class ProxmoxNode(Node):
     one."""
     network_devices: Annotated[tuple[NetworkDevice, ...], Field(max_length=31)] = ()
     """Additional network devices, which become eth1, eth2 and so on. They can be changed while the VM runs."""
+    datastore: Text | None = None
+    """The datastore for the VM's disks. Defaults to `platform.datastore`."""
+    bridge: Interface | None = None
+    """The bridge for the primary network device. Defaults to `platform.bridge`."""
+    vlan: Annotated[Integer, Field(ge=0, le=4094)] | None = None
+    """The VLAN tag for the primary network device, or 0 for none. Defaults to `platform.vlan`."""
+    disk_cache: CacheMode | None = None
+    """The cache mode of the VM's disks. Defaults to `platform.diskCache`."""
+    on_boot: Flag | None = None
+    """Start the VM when its host boots. Defaults to `platform.onBoot`."""
+    smbios_serial: Flag | None = None
+    """Put the VM's name and ID into its SMBIOS serial number. Defaults to `platform.smbiosSerial`."""
+    ephemeral: VmDisk | None = None
+    """A separate disk for /var, which holds images, logs, emptyDir volumes and etcd data. Set this before the VM is
+    created. By default, /var is on the system disk."""
     adopt: Flag = False
     """Import the existing VM with this `vmId` into the stack unchanged. Remove this key after the import."""
     tpm: Flag = False
@@ -172,6 +213,13 @@ class ProxmoxNode(Node):
     def desired_vm_id(self, current: float | None) -> int:
         """Return the ID that the VM is to have. Without `vmId`, an existing one keeps its ``current`` ID."""
         return int(current) if current and "vm_id" not in self.model_fields_set else self.vm_id
+
+    @property
+    def extra_disks(self) -> dict[str, VmDisk]:
+        """The disks besides the system disk by name: the one for /var, and the volumes."""
+        if self.ephemeral:
+            return {EPHEMERAL: self.ephemeral, **self.volumes}
+        return dict(self.volumes)
 
     @property
     def interfaces(self) -> tuple[str, ...]:

@@ -6,13 +6,15 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from talos_stacks.findings import NOTHING, Finding, Path, did_you_mean, join_names
 from talos_stacks.releases.talos_features import enrolls_secure_boot_keys
-from talos_stacks.topology.platforms.proxmox.node import ProxmoxNode, serial_of
+from talos_stacks.topology.platforms.proxmox.node import ProxmoxNode, key_of, serial_of
 from talos_stacks.topology.platforms.proxmox.settings import ProxmoxSettings, starts_with_letter
 from talos_stacks.topology.quorum import Loss
 from talos_stacks.topology.topology import Topology
 
 _CONTROLPLANE_MEMORY = 2048
 _CONTROLPLANE_CORES = 2
+_DISK_SIZE_WITH_EPHEMERAL = 10
+"""The GiB that Talos needs for a system disk that also holds /var."""
 
 
 def _nodes(topology: Topology) -> Iterator[tuple[int, ProxmoxNode]]:
@@ -104,11 +106,24 @@ def check_shared_datastores(topology: Topology) -> Iterator[Finding]:
     settings = topology.platform
     if isinstance(settings, ProxmoxSettings):
         used = dict.fromkeys((settings.image_datastore, settings.datastore))
+        for _, node in _nodes(topology):
+            disks = (None, *node.extra_disks.values())
+            used |= dict.fromkeys(settings.datastore_of(node, disk) for disk in disks)
         for index, name in enumerate(settings.shared_datastores):
             if name not in used:
                 hint = f"use {' or '.join(used)}, or remove it{did_you_mean(name, used)}"
                 message = "is neither imageDatastore nor datastore"
                 yield Finding.at(("platform", "sharedDatastores", index), name, message, hint)
+
+
+def check_system_disk_size(topology: Topology) -> Iterator[Finding]:
+    """Require room for /var on the system disk of a VM without `ephemeral`. A VM to import is taken as it is."""
+    for index, node in _nodes(topology):
+        if node.disk_size < _DISK_SIZE_WITH_EPHEMERAL and not node.ephemeral and not node.adopt:
+            message = "GiB is not enough for a system disk that also holds /var"
+            hint = f"use at least {_DISK_SIZE_WITH_EPHEMERAL}, or give a new VM an `ephemeral` disk"
+            depends_on = (("nodes", index, "ephemeral"),)
+            yield Finding.at(("nodes", index, "diskSize"), node.disk_size, message, hint, also=depends_on)
 
 
 def check_vm_ids(topology: Topology) -> Iterator[Finding]:
@@ -237,8 +252,8 @@ def check_volume_slots_and_serials(topology: Topology) -> Iterator[Finding]:
     for index, node in _nodes(topology):
         slots: dict[int, str] = {}
         serials: dict[str, str] = {}
-        for name, disk in node.volumes.items():
-            path = ("nodes", index, "volumes", name)
+        for name, disk in node.extra_disks.items():
+            path = ("nodes", index, *key_of(name))
             if other := slots.get(disk.slot, ""):
                 yield Finding.at((*path, "slot"), disk.slot, f"is also the slot of {other}", "use another slot")
             if other := serials.get(serial_of(name), ""):

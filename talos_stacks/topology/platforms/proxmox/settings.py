@@ -8,7 +8,17 @@ from pydantic import AfterValidator, Field
 
 from talos_stacks.topology.model import reject
 from talos_stacks.topology.node import Node, Platform
-from talos_stacks.topology.platforms.proxmox.node import Cpu, Mapping, ProxmoxNode, ScsiController, Vlan, serial_of
+from talos_stacks.topology.platforms.proxmox.node import (
+    EPHEMERAL,
+    CacheMode,
+    Cpu,
+    Mapping,
+    ProxmoxNode,
+    ScsiController,
+    Vlan,
+    VmDisk,
+    serial_of,
+)
 from talos_stacks.topology.types import Flag, Https, Interface, Text, distinct, text, typed
 from talos_stacks.topology.volume import LocalVolume, SlottedDisk
 
@@ -55,18 +65,18 @@ class ProxmoxSettings(Platform):
     host: Text = Field(examples=["pve"])
     """The default Proxmox host to create VMs on. A node can override it."""
     datastore: Text = Field(examples=["local-lvm"])
-    """The datastore for the VM disks."""
+    """The datastore for the VM disks. A node can override it."""
     image_datastore: Text = "local"
     """The datastore that boot images are downloaded to. It must allow the content type import."""
     shared_datastores: Annotated[tuple[Text, ...], AfterValidator(distinct)] = Field(default=(), examples=[["nfs"]])
-    """Which of `datastore` and `imageDatastore` all hosts share, such as over NFS. An image on a shared datastore is
+    """Which of the stack's datastores all hosts share, such as over NFS. An image on a shared datastore is
     downloaded only once."""
     image_format: ImageFormat = "qcow2"
     """The format of the boot images."""
     bridge: Interface = "vmbr0"
-    """The bridge for each VM's primary network device."""
+    """The bridge for each VM's primary network device. A node can override it."""
     vlan: Vlan | None = None
-    """The VLAN tag for each VM's primary network device. By default, it is untagged."""
+    """The VLAN tag for each VM's primary network device. By default, it is untagged. A node can override it."""
     dhcp: Flag = False
     """Get each node's address from a DHCP reservation for its `mac`. By default, a cloud-init drive sets it."""
     pool: Pool | None = None
@@ -77,6 +87,14 @@ class ProxmoxSettings(Platform):
     scsi_controller: ScsiController | None = None
     """The SCSI controller of the VMs. Without it, a new VM gets virtio-scsi-single, and an existing one keeps its
     controller. A node can override it."""
+    disk_cache: CacheMode | None = None
+    """The cache mode of the VM disks. Without it, a new disk gets none, and an existing one keeps its mode. A node or a
+    disk can override it."""
+    on_boot: Flag = True
+    """Start each VM when its host boots. A node can override it."""
+    smbios_serial: Flag | None = None
+    """Give each VM the SMBIOS serial number `h=NAME;i=VMID`, from which the Proxmox CSI driver learns the VM's ID.
+    False removes the serial number, and without the key a VM keeps its own. A node can override it."""
     pci_mappings: Annotated[tuple[Mapping, ...], AfterValidator(distinct)] = ()
     """The existing PCI resource mappings in the Proxmox cluster that nodes may use."""
 
@@ -111,6 +129,42 @@ class ProxmoxSettings(Platform):
                 disk = SlottedDisk(slot=volume.slot, serial=serial_of(name))
                 mounted[name] = LocalVolume.filling(disk, volume.size, name, volume.filesystem)
         return mounted
+
+    def ephemeral_of(self, node: Node) -> SlottedDisk | None:
+        """Return a VM's separate disk for /var."""
+        if isinstance(node, ProxmoxNode) and node.ephemeral:
+            return SlottedDisk(slot=node.ephemeral.slot, serial=EPHEMERAL)
+        return None
+
+    def datastore_of(self, node: ProxmoxNode, disk: VmDisk | None = None) -> str:
+        """Return the datastore of one of a VM's extra disks, or else of its system disk."""
+        return (disk and disk.datastore) or node.datastore or self.datastore
+
+    def cache_of(self, node: ProxmoxNode, disk: VmDisk | None = None) -> CacheMode | None:
+        """Return the cache mode that the stack file gives an extra disk, or else the system disk."""
+        return (disk and disk.cache) or node.disk_cache or self.disk_cache
+
+    def bridge_of(self, node: ProxmoxNode) -> str:
+        """Return the bridge of a VM's primary network device."""
+        return node.bridge or self.bridge
+
+    def vlan_of(self, node: ProxmoxNode) -> int | None:
+        """Return the VLAN tag of a VM's primary network device, or None if it is untagged."""
+        return self.vlan if node.vlan is None else node.vlan or None
+
+    def networks_of(self, node: ProxmoxNode) -> list[tuple[str, int | None]]:
+        """Return the bridge and the VLAN tag of each of a VM's network devices."""
+        bridge = self.bridge_of(node)
+        others = ((device.bridge or bridge, device.vlan) for device in node.network_devices)
+        return [(bridge, self.vlan_of(node)), *others]
+
+    def starts_on_boot(self, node: ProxmoxNode) -> bool:
+        """Return whether a VM starts with its host."""
+        return self.on_boot if node.on_boot is None else node.on_boot
+
+    def has_smbios_serial(self, node: ProxmoxNode) -> bool | None:
+        """Return whether a VM is to have its name and ID as its serial number, or None if it keeps its own."""
+        return self.smbios_serial if node.smbios_serial is None else node.smbios_serial
 
     def scsi_controller_of(self, node: ProxmoxNode) -> ScsiController | None:
         """Return the SCSI controller that the stack file gives a VM, if any."""

@@ -152,8 +152,7 @@ class _Site:
         settings = self._settings
         for host, nodes in self._online():
             kinds = await self._client.bridges(host)
-            devices = [(settings.bridge, settings.vlan)] if nodes else []
-            devices += [(each.bridge or settings.bridge, each.vlan) for node in nodes for each in node.network_devices]
+            devices = [network for node in nodes for network in settings.networks_of(node)]
             for bridge, vlan in dict.fromkeys(devices):
                 if bridge not in kinds:
                     hint = f"create it, correct `bridge`, or grant SDN.Use on it; {choose_from(bridge, kinds)}"
@@ -236,10 +235,10 @@ class _Site:
         """Yield the datastore of each disk, and the GiB that the next update adds there."""
         deployed = filter(None, self._vms.get(node.name, {}).get("disks") or ())  # A removed disk leaves a gap.
         current = {disk.get("interface"): disk.get("size", 0) for disk in deployed}
-        data_disks = ((disk.slot, disk.datastore, disk.size) for disk in node.volumes.values())
+        data_disks = ((disk.slot, disk.datastore, disk.size) for disk in node.extra_disks.values())
         for slot, datastore, size in ((0, None, node.disk_size), *data_disks):
             added = 0 if node.adopt else max(size - int(current.get(f"scsi{slot}", 0)), 0)
-            yield datastore or self._settings.datastore, added
+            yield datastore or self._settings.datastore_of(node), added
 
     async def _is_taken(self, vm_id: int) -> bool:
         """Return whether a guest has an ID. Unlike the list of VMs, this covers guests that the token cannot see."""

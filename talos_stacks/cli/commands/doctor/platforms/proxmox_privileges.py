@@ -23,8 +23,10 @@ async def check_privileges(
     images, pool_path = f"/storage/{settings.image_datastore}", f"/pool/{pool}"
     needed = {pool_path: {"Pool.Allocate", "Pool.Audit"}, images: {"Datastore.AllocateTemplate"}}
     for node in nodes:
-        for datastore in (None, *(disk.datastore for disk in node.volumes.values())):
-            needed.setdefault(f"/storage/{datastore or settings.datastore}", set()).add("Datastore.AllocateSpace")
+        for datastore in (None, *(disk.datastore for disk in node.extra_disks.values())):
+            needed.setdefault(f"/storage/{datastore or settings.datastore_of(node)}", set()).add(
+                "Datastore.AllocateSpace"
+            )
         needed |= {f"/mapping/pci/{device.mapping}": {"Mapping.Use"} for device in node.pci}
     # A download also accepts these two privileges on the root, which predate Sys.AccessNetwork.
     if not {"Sys.Audit", "Sys.Modify"} <= await client.privileges("/"):
