@@ -49,6 +49,10 @@ class Client(JsonClient):
         """Return the token's effective privileges on an ACL path, which need not exist yet."""
         return frozenset((await self.get("/access/permissions", path=path)).get(path, ()))
 
+    async def hosts(self) -> dict[str, bool]:
+        """Return whether each host is online. The status ``unknown`` only means that it sends no statistics."""
+        return {entry["node"]: entry["status"] != "offline" for entry in await self.get("/nodes")}
+
     async def find_guest(self, vm_id: int) -> Mapping[str, Any] | None:
         """Return the VM or container with an ID, on any host. Its status may be out of date."""
         guests = await self.get("/cluster/resources", type="vm")

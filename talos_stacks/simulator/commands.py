@@ -204,6 +204,14 @@ def _power(options: argparse.Namespace) -> int:
     return 0
 
 
+def _host(options: argparse.Namespace) -> int:
+    from talos_stacks.simulator.lab import hosts  # imports the fake provider
+
+    run = _running_lab(options)
+    _print(hosts.set_state(run, read(run.stack, options.project), options.host, options.state))
+    return 0
+
+
 def _join(options: argparse.Namespace) -> int:
     _print(report.format_machine(control.join(options.machine, at=_running_lab(options).socket)))
     return 0
@@ -218,6 +226,7 @@ HANDLERS: Mapping[str, Callable[[argparse.Namespace], int]] = {
     "run": _run,
     "fault": _fault,
     "power": _power,
+    "host": _host,
     "join": _join,
     "down": _down,
 }

@@ -29,6 +29,11 @@ class Queries:
     ) -> None:
         self._settings, self._config, self._vms, self._provider = settings, config, vms, provider
 
+    async def is_online(self, host: str) -> bool | None:
+        """Return whether a host is an online member of the Proxmox cluster, or None if that is unknown."""
+        hosts = await self.ask(f"whether {host} is online", Client.hosts)
+        return None if hosts is None else hosts.get(host, False)
+
     async def is_running(self, name: str) -> bool | None:
         """Return whether a VM's QEMU process exists, or None if Proxmox VE does not answer."""
         vm, options = self._vms[name], pulumi.InvokeOptions(provider=self._provider)

@@ -60,6 +60,16 @@ def _add_power(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("state", choices=["on", "off", "cycle"], metavar="STATE", help="on, off or cycle")
 
 
+def _add_host(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument("host", metavar="HOST", help="the name of the Proxmox VE host")
+    parser.add_argument(
+        "state",
+        choices=["down", "isolated", "up"],
+        metavar="STATE",
+        help="down (its VMs lose power), isolated (they keep running) or up",
+    )
+
+
 @dataclass(frozen=True)
 class Action:
     """One subcommand. ``example`` holds its arguments."""
@@ -108,6 +118,7 @@ ACTIONS = (
     ),
     Action("fault", "inject a fault into a machine, or clear it", "worker-01 reboot-late seconds=300", _add_fault),
     Action("power", "power a machine on or off, or power-cycle it without a shutdown", "worker-01 off", _add_power),
+    Action("host", "take a Proxmox VE host down, or bring it back", "pve2 down", _add_host),
     Action("join", "reinstall a kubeadm machine and rejoin it with kubeadm join", "worker-01", _add_machine),
     Action("down", "stop a lab and delete its files", "", _add_keep, takes_all=True),
 )

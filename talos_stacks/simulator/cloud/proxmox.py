@@ -8,8 +8,9 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
 
-from talos_stacks.simulator.fake_providers.proxmoxve import site
+from talos_stacks.simulator.fake_providers.proxmoxve import hosts, site
 from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
+from talos_stacks.simulator.fake_providers.store import State
 from talos_stacks.simulator.machine.http import HttpServer, Request, Response
 from talos_stacks.simulator.run import Run
 from talos_stacks.simulator.stackfile import StackFile, read
@@ -25,10 +26,17 @@ class Api:
         """Handle a request. Any API token is accepted."""
         if not request.headers.get("authorization", "").startswith("PVEAPIToken="):
             return Response(HTTPStatus.UNAUTHORIZED)
-        path, vms = urlsplit(request.path).path.removeprefix("/api2/json"), self._store.read()["vms"]
-        route = f"{request.method} {path}"
+        state = self._store.read()
+        route = f"{request.method} {urlsplit(request.path).path.removeprefix('/api2/json')}"
+        if (host := re.match(r"\w+ /nodes/([^/]+)/", route)) and not hosts.is_online(state, host[1]):
+            return Response(hosts.NO_ROUTE_STATUS)
+        if route == "GET /nodes":
+            return _data([_host(state, name) for name in hosts.names(state, self._cluster())])
         if route == "GET /cluster/resources" and request.query == {"type": "vm"}:
-            return _data([{"type": "qemu", "vmid": int(number), "node": vm["node"]} for number, vm in vms.items()])
+            return _data([_guest(state, number) for number in state["vms"]])
+        return self._describe(route, state["vms"])
+
+    def _describe(self, route: str, vms: Mapping[str, Any]) -> Response:
         if route == "GET /cluster/mapping/pci":
             mappings = site.pci_mappings(self._cluster()).items()
             return _data([{"id": name, "map": [f"node={host}" for host in hosts]} for name, hosts in mappings])
@@ -44,6 +52,19 @@ class Api:
 
 def _data(value: object) -> Response:
     return Response.of({"data": value})
+
+
+def _host(state: State, name: str) -> dict[str, str]:
+    return {"node": name, "status": "online" if hosts.is_online(state, name) else "offline"}
+
+
+def _guest(state: State, number: str) -> dict[str, Any]:
+    """The name and the status come from the host's statistics (``extract_vm_stats`` in pve-manager)."""
+    vm = state["vms"][number]
+    guest = {"type": "qemu", "vmid": int(number), "node": vm["node"], "pool": vm.get("pool"), "status": "unknown"}
+    if hosts.is_online(state, vm["node"]):
+        guest |= {"name": vm.get("name"), "status": "running" if vm.get("running") else "stopped"}
+    return guest
 
 
 def _config(vm: Mapping[str, Any]) -> dict[str, Any]:

@@ -9,9 +9,9 @@ import re
 from urllib.parse import urlsplit
 
 from talos_stacks.simulator.fake_providers import images
-from talos_stacks.simulator.fake_providers.proxmoxve import site
+from talos_stacks.simulator.fake_providers.proxmoxve import hosts, site
 from talos_stacks.simulator.fake_providers.proxmoxve.session import Session
-from talos_stacks.simulator.fake_providers.resource import ProviderError, Resource
+from talos_stacks.simulator.fake_providers.resource import ProviderError, Resource, warn
 from talos_stacks.simulator.fake_providers.schema import Failure, ResourceSchema
 from talos_stacks.simulator.fake_providers.values import UNKNOWN, Properties
 
@@ -51,7 +51,7 @@ class File(Resource):
 
     async def create(self, planned: Properties, inputs: Properties) -> tuple[str, Properties]:
         """Download and check the first bytes, and add the file to the datastore."""
-        self._session.authorize()
+        self._session.reach(planned["nodeName"])
         site.check_datastore(planned["nodeName"], planned["datastoreId"], planned["contentType"], "the file")
         head, size = await asyncio.to_thread(
             images.fetch, planned["url"], verify=planned["verify"], timeout=planned["uploadTimeout"]
@@ -66,12 +66,15 @@ class File(Resource):
                     f"file already exists in the datastore: {resource_id} on {planned['nodeName']}; it was created "
                     "outside of this program or is managed by another resource"
                 )
-            state["files"][key] = {**metadata, "size": size}
+            state["files"][key] = {**metadata, "size": size, "node": planned["nodeName"]}
         return resource_id, {**planned, "size": size}
 
     async def read(self, resource_id: str, state: Properties) -> Properties | None:
-        """Return the state if the file still exists."""
+        """Return the state if the file still exists. The provider takes a host that is down for a missing file."""
         self._session.authorize()
+        if not hosts.is_online(self._session.store.read(), state["nodeName"]):
+            await warn(f"{resource_id} counts as deleted, because listing its datastore failed: {hosts.NO_ROUTE}")
+            return None
         file = self._session.store.read()["files"].get(_key(resource_id, state))
         return {**state, "size": file["size"]} if file else None
 
@@ -87,11 +90,12 @@ class File(Resource):
 
     async def update(self, resource_id: str, state: Properties, planned: Properties, inputs: Properties) -> Properties:
         """Store the new settings without downloading again."""
+        self._session.reach(state["nodeName"])
         return planned
 
     async def delete(self, resource_id: str, state: Properties) -> None:
         """Remove the file."""
-        self._session.authorize()
+        self._session.reach(state["nodeName"])
         with self._session.store.transaction() as changed:
             changed["files"].pop(_key(resource_id, state), None)
 

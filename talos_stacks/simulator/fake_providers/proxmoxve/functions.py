@@ -4,7 +4,7 @@ from collections.abc import Awaitable, Callable, Mapping
 from functools import partial
 
 from talos_stacks.simulator.fake_providers.machines import SimulatorClient
-from talos_stacks.simulator.fake_providers.proxmoxve import site
+from talos_stacks.simulator.fake_providers.proxmoxve import hosts, site
 from talos_stacks.simulator.fake_providers.proxmoxve.machines import is_running
 from talos_stacks.simulator.fake_providers.proxmoxve.session import Session
 from talos_stacks.simulator.fake_providers.resource import ProviderError
@@ -24,7 +24,7 @@ def functions(
 
 
 async def _vm(session: Session, machines: SimulatorClient, arguments: Properties) -> Properties:
-    session.authorize()
+    session.reach(arguments["nodeName"])
     vm = session.store.read()["vms"].get(str(arguments["id"]))
     if vm is None or vm["node"] != arguments["nodeName"]:
         raise ProviderError(f"VM {arguments['id']} was not found on node {arguments['nodeName']}")
@@ -33,20 +33,23 @@ async def _vm(session: Session, machines: SimulatorClient, arguments: Properties
 
 
 def _vms(session: Session, _: Properties) -> Properties:
+    """Like the provider, leave out the hosts that are down."""
     session.authorize()
-    vms = session.store.read()["vms"].items()
+    state = session.store.read()
+    vms = [(number, vm) for number, vm in state["vms"].items() if hosts.is_online(state, vm["node"])]
     return {"vms": [{"vmId": int(number), "name": vm["name"], "nodeName": vm["node"]} for number, vm in vms]}
 
 
 def _containers(session: Session, _: Properties) -> Properties:
     session.authorize()
-    containers = site.containers().items()
+    state = session.store.read()
+    containers = [(number, host) for number, host in site.containers().items() if hosts.is_online(state, host)]
     return {"containers": [{"vmId": number, "name": f"CT{number}", "nodeName": host} for number, host in containers]}
 
 
 def _datastores(session: Session, arguments: Properties) -> Properties:
-    session.authorize()
     host = arguments["nodeName"]
+    session.reach(host)
     return {
         "nodeName": host,
         "datastores": [

@@ -7,6 +7,7 @@ import uuid
 from dataclasses import dataclass
 from urllib.parse import urlsplit
 
+from talos_stacks.simulator.fake_providers.proxmoxve.hosts import check_online
 from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
 from talos_stacks.simulator.fake_providers.resource import ProviderError
 from talos_stacks.simulator.fake_providers.schema import Failure
@@ -95,6 +96,11 @@ class Session:
         is_wrong = expected is not None and not hmac.compare_digest(expected, self.token)
         if match is None or is_wrong or not _is_uuid(match["secret"]):
             raise ProviderError("received an HTTP 401 response - Reason: invalid API token value")
+
+    def reach(self, host: str) -> None:
+        """Raise the API's error for invalid credentials, or for a request that it cannot pass on to a host."""
+        self.authorize()
+        check_online(self.store.read(), host)
 
 
 def _is_uuid(text: str) -> bool:

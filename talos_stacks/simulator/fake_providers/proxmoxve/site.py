@@ -69,6 +69,11 @@ def check_disk(node: str, datastore: str, subject: str) -> None:
     check_datastore(node, datastore, _DISKS, subject)
 
 
+def hosts(cluster: Mapping[str, Any]) -> Iterable[str]:
+    """Return the hosts. By default, they are those that the cluster names."""
+    return _read_description().get("hosts") or sorted(set(_values_of("host", cluster)))
+
+
 def pci_device_counts(mapping: str) -> Mapping[str, int] | None:
     """Return a PCI mapping's device count by host, or None if the site description does not list mappings."""
     mappings = _read_description().get("pciMappings")
@@ -78,8 +83,7 @@ def pci_device_counts(mapping: str) -> Mapping[str, int] | None:
 def pci_mappings(cluster: Mapping[str, Any]) -> Mapping[str, Iterable[str]]:
     """Return the hosts of each PCI mapping. By default, each mapping of the cluster is on each of its hosts."""
     described: Mapping[str, Iterable[str]] | None = _read_description().get("pciMappings")
-    hosts = sorted(set(_values_of("host", cluster)))
-    return dict.fromkeys(_values_of("mapping", cluster), hosts) if described is None else described
+    return dict.fromkeys(_values_of("mapping", cluster), hosts(cluster)) if described is None else described
 
 
 def bridges(cluster: Mapping[str, Any]) -> Iterable[str]:

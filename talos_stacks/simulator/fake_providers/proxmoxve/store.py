@@ -6,8 +6,8 @@ from talos_stacks.simulator.fake_providers import store
 
 
 class Store(store.Store):
-    """VMs by id, files by host and id, and pools and PCI mappings by name."""
+    """VMs by id, files by host and id, and pools, PCI mappings and the hosts that were taken down by name."""
 
     def __init__(self, path: Path | None = None) -> None:
         """``path`` defaults to a file in the lab's folder."""
-        super().__init__("proxmox", ("vms", "files", "pools", "pci"), path)
+        super().__init__("proxmox", ("vms", "files", "pools", "pci", "hosts"), path)

@@ -6,6 +6,7 @@ from typing import Any
 from talos_stacks.simulator.fake_providers.difference import changed_properties
 from talos_stacks.simulator.fake_providers.machines import SimulatorClient
 from talos_stacks.simulator.fake_providers.proxmoxve import vm_changes, vm_defaults, vm_disks, vm_rules, vm_state
+from talos_stacks.simulator.fake_providers.proxmoxve.hosts import drop_predecessors
 from talos_stacks.simulator.fake_providers.proxmoxve.machines import (
     describe_disks,
     hardware,
@@ -62,7 +63,7 @@ class Vm(Resource):
 
     async def create(self, planned: Properties, inputs: Properties) -> tuple[str, Properties]:
         """Create the VM, and boot it if ``started`` is set. ``vmCreateCustom`` keeps a VM that fails to start."""
-        self._session.authorize()
+        self._session.reach(planned["nodeName"])
         self._check_token_permissions(planned)
         if self._session.uses_token and "cdrom" in planned and get(planned, "cdrom", "fileId") in (None, "", "cdrom"):
             # ``$check_storage_access`` in qemu-server's API: that is the host's drive, and the guide's role lacks this.
@@ -102,6 +103,7 @@ class Vm(Resource):
             await warn(f"VM {vm['name']} will be unreachable: Talos halts on CPU type {cpu}, which lacks x86-64-v2")
         else:
             await _wait_for_agent(vm, image)
+            await drop_predecessors(self._session.store, self._machines, vm)
             await self._machines.create(hardware(vm_state.machine_uuid(vm), vm, image))
             with self._session.store.transaction() as state:
                 state["vms"][str(vm["vmId"])]["machine"] = True
@@ -112,6 +114,7 @@ class Vm(Resource):
         stored = self._session.store.read()["vms"].get(resource_id)
         if stored is None:
             return None
+        self._session.reach(stored["node"])
         reported = vm_state.reported(stored, state, running=await is_running(stored, self._machines))
         configuration = {name: value for name, value in reported.items() if name not in (*_COMPUTED, "disks")}
         disks = {"disks": vm_disks.read(state, reported["disks"])} if "disks" in state else {}
@@ -126,11 +129,12 @@ class Vm(Resource):
         stored = self._session.store.read()["vms"].get(number)
         if stored is None:
             raise ProviderError(f"VM {number} does not exist")
+        self._session.reach(stored["node"])
         return number, vm_state.reported(stored, {}, running=await is_running(stored, self._machines))
 
     async def update(self, resource_id: str, state: Properties, planned: Properties, inputs: Properties) -> Properties:
         """Update the VM, and reboot it if the real provider would. A VM that then fails to start stays off."""
-        self._session.authorize()
+        self._session.reach(state["nodeName"])
         self._check_token_permissions(planned)
         vm_changes.check_update(state, planned)
         vm = vm_state.with_computed(planned)
@@ -189,7 +193,7 @@ class Vm(Resource):
         ``hung: true`` in the VM's entry of the state file simulates a guest that ignores a shutdown. Proxmox VE stops
         it after the timeout, which is when ``vmDelete`` gives up.
         """
-        self._session.authorize()
+        self._session.reach(state["nodeName"])
         stored = self._session.store.read()["vms"].get(resource_id, {})
         vm_changes.check_host(resource_id, stored.get("node"), state["nodeName"])
         vm_changes.check_unlocked(stored)
