@@ -87,7 +87,7 @@ def test_invalid_project_file_is_rejected(text: str, message: str, checkout: Pat
             assert code == 0, err
             continue
         assert (code, out) == (1, "")
-        assert (err.startswith(f"error: {message}") and "is not valid YAML" in err + message) or message in err
+        assert err.startswith("error: ") and message in err
 
 
 def test_binary_project_file_is_rejected(checkout: Path, run: Run) -> None:

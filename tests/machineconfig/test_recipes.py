@@ -61,15 +61,9 @@ def recipes() -> Iterator[Recipe]:
         yield from (Recipe(header[1], text, contract) for contract in _CONTRACTS[header[2]])
 
 
-@lru_cache
-def baseline(contract: str, folder: Path) -> tuple[tuple[str, ...], tuple[str, ...]]:
-    return errors_and_warnings(folder, {}, **Recipe("", "", contract).changes)
-
-
 @pytest.mark.parametrize("recipe", [*recipes()], ids=lambda recipe: f"{recipe.file}-{recipe.contract}")
 def test_recipe_has_no_errors_or_warnings(recipe: Recipe, tmp_path: Path) -> None:
-    before = baseline(recipe.contract, tmp_path)
-    assert errors_and_warnings(tmp_path, {recipe.file: recipe.text}, **recipe.changes) == before == ((), before[1])
+    assert errors_and_warnings(tmp_path, {recipe.file: recipe.text}, **recipe.changes) == ((), ())
 
 
 @pytest.mark.parametrize("contract", _LIBRARIES)
