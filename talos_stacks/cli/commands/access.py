@@ -47,7 +47,7 @@ examples:
   talos-stacks access --stack homelab --out reader.yaml
   talosctl --talosconfig reader.yaml version
   talos-stacks access --stack homelab --role os:operator --lifetime 30m --out operator.yaml
-  talos-stacks access --stack homelab --node talos-worker-01 --user jane | age -r age1... > jane.age"""
+  talos-stacks access --stack homelab --node talos-worker-01 --user on-call | age -r age1... > on-call.age"""
 
 
 def add(parsers: Parsers) -> None:
