@@ -33,6 +33,7 @@ from talos_stacks.topology.state_check import DELETION_PREFIX, RESULT_PREFIX
 
 from .bring_up import AdminConfigs, BringUpArgs, BringUpParent, register_bring_up
 from .changes.change import StackChange
+from .changes.ephemeral import check_ephemeral_disk
 from .changes.held_nodes import check_replacements
 from .changes.irreversible_steps import irreversible_steps
 from .changes.pinned_images import effective_installer
@@ -296,6 +297,7 @@ async def check_changes(cluster: Cluster, plan: Plan, module: PlatformModule, pr
     ]
     stack_change = StackChange(deployed, plan, module, plan.secrets_source)
     guard = ReplacementGuard(resources, set(module.replaced_nodes(topology, resources)))
+    platform_errors += check_ephemeral_disk(stack_change, guard.rejoining)
     check_change_rules(stack_change, [*platform_errors, *check_replacements(stack_change, guard.rejoining)])
     source = previous.secrets_to_import
     if source and not deployed.is_bootstrapped and (errors := check_importable(source)):
@@ -555,6 +557,7 @@ def _power_behavior(module: PlatformModule, shared: SharedResources) -> PowerBeh
         module.starts_stopped_machines,
         shared.obstacles.is_running,
         shared.obstacles.check_update,
+        rewires=module.rewires,
     )
 
 

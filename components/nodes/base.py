@@ -222,6 +222,11 @@ class PlatformModule(ABC):
         return ()
 
     @staticmethod
+    def rewires(update: pulumi.ResourceHookArgs, /) -> bool:
+        """Return whether a machine's update attaches it to another network, which may cut its node off."""
+        return False
+
+    @staticmethod
     def kubernetes_secrets(platform: Any, /) -> SecretInputs:
         """Return the Secrets that pass what the ``Platform`` component has created to workloads in the cluster."""
         return {}

@@ -13,6 +13,9 @@ from talos_stacks.pulumi_state.inputs import diff_inputs as diff_inputs  # a rel
 from .inputs import changed_inputs
 from .rejections import Rejections
 
+_DEVICE_INPUTS = ("interface", "device", "mapping", "id", "bridge", "vlanId", "macAddress", "datastoreId")
+"""The inputs that tell a reader which device is meant."""
+
 
 class ResourceImporter:
     """Imports resources that have ``adopt`` in the stack file, and rejects changes to them while that key is set."""
@@ -75,15 +78,18 @@ def check_unchanged(
     name: str, location: Path, args: pulumi.ResourceHookArgs, keys: Mapping[str, Path], harmless: Collection[str]
 ) -> Iterator[Finding]:
     """Yield an error for each change to an imported resource. ``ResourceImporter.hooks`` describes the arguments."""
-    for path, old_value, new_value in changed_inputs(args):
-        if path[0] not in harmless:
+    for path, old_input, new_value in changed_inputs(args):
+        if path[0] not in harmless and ".".join(path) not in harmless:
+            # The inputs of an imported resource lack the provider's defaults.
+            old_value = _value_at(args.old_outputs, path) if old_input is None else old_input
             key = _stack_file_key(".".join(path), keys)
             base = () if key[:1] == ("platform",) else location
-            input_name = f" for {'.'.join(path)}" if key in {("adopt",), ("image",)} else ""
+            input_name = "" if ".".join(path) in keys and key != ("image",) else f" for {'.'.join(path)}"
             existing = _format_value(old_value) or ("a different value" if old_value else "no value")
             message = f"does not match {name}, which has {existing}{input_name}"
+            shown = _format_value(new_value)
             hint = "use the existing value; to change it, remove `adopt` after the import"
-            yield Finding.at((*base, *key), _format_value(new_value) or NOTHING, message, hint)
+            yield Finding.at((*base, *key), NOTHING if shown in (None, "") else shown, message, hint)
 
 
 def prepend_hook(hook: pulumi.ResourceHook, hooks: pulumi.ResourceHookBinding) -> pulumi.ResourceHookBinding:
@@ -93,12 +99,16 @@ def prepend_hook(hook: pulumi.ResourceHook, hooks: pulumi.ResourceHookBinding) -
 
 def _has_value(inputs: Any, path: str) -> bool:
     """Return whether the inputs have a value at a path such as ``networks[0].port``."""
-    for step in re.findall(r"\w+", path):
+    return _value_at(inputs, re.findall(r"\w+", path)) is not None
+
+
+def _value_at(inputs: Any, path: Iterable[str]) -> Any:
+    for step in path:
         if isinstance(inputs, list):
             inputs = inputs[int(step)] if int(step) < len(inputs) else None
         else:
             inputs = inputs.get(step) if isinstance(inputs, Mapping) else None
-    return inputs is not None
+    return inputs
 
 
 def _stack_file_key(path: str, keys: Mapping[str, Path]) -> Path:
@@ -108,7 +118,10 @@ def _stack_file_key(path: str, keys: Mapping[str, Path]) -> Path:
 
 
 def _format_value(value: Any) -> object:
-    """Return a string or number for an error message, or None for any other input value."""
+    """Return a string, a number or a device for an error message, or None for any other input value."""
+    if isinstance(value, Mapping):
+        parts = (f"{name} {_format_value(value[name])}" for name in _DEVICE_INPUTS if value.get(name))
+        return ", ".join(parts) or None
     if isinstance(value, float):  # Pulumi passes every number as a float
         return int(value) if value.is_integer() else value
     return value if isinstance(value, str | int) else None

@@ -29,6 +29,8 @@ class PowerBehavior:
     """Returns whether the platform reports a node's machine as running, or None if that is unknown."""
     check_update: Callable[[pulumi.ResourceHookArgs], Awaitable[None]] | None = None
     """Raises ``pulumi.RunError`` if the platform would reject an update."""
+    rewires: Callable[[pulumi.ResourceHookArgs], bool] = lambda _: False
+    """Returns whether an update attaches the machine to another network. Its node then changes alone."""
 
 
 class MachineHooks(NodeHooks):
@@ -59,7 +61,15 @@ class MachineHooks(NodeHooks):
         if await self._is_running_again(operation) is False:
             await self._pairs.fail(args)
             raise pulumi.RunError(describe_stopped_machine(operation.node))
-        await self._pairs.finish(args)
+        try:
+            await self._pairs.finish(args)
+        except Exception:
+            if operation.change.is_exclusive:
+                pulumi.log.warn(
+                    f"{args.name}: its machine has another bridge or VLAN now; if that has cut the node off, restore"
+                    " the keys and run `talos-stacks up`, which changes this node first"
+                )
+            raise
 
     async def on_error(self, args: pulumi.ErrorHookArgs) -> bool:
         """Stop the rollout after a failed update, and explain a failed creation."""
@@ -93,7 +103,7 @@ class MachineHooks(NodeHooks):
             operation.interrupted = await self._preparation.start_upgrades()
         machines = {name: machine.resources for name, machine in self._registry.machines.items()}
         change = await self._pairs.describe(operation, lambda name: machines.get(name, ()))
-        operation.change = replace(change, takes_down=powers_off)
+        operation.change = replace(change, takes_down=powers_off, is_exclusive=self._power.rewires(args))
         return operation
 
     @property

@@ -84,13 +84,23 @@ def slot_expression(slot: int) -> str:
     )
 
 
+def selected_slot(selector: object) -> int | None:
+    """Return the slot of a selector from ``slot_expression``, or None for any other selector."""
+    slot = _SLOT.search(str(selector))
+    return int(slot[1]) if slot and selector == slot_expression(int(slot[1])) else None
+
+
+def ephemeral_selector(config: Configuration) -> str:
+    """Return the selector for the disk of EPHEMERAL, which is ``system_disk`` by default."""
+    return next(volume.selector for volume in volume_settings(config) if volume.id == "EPHEMERAL")
+
+
 def is_selector_repair(old: object, new: object) -> bool:
     """Return whether a volume goes from the serial number that releases before 0.5.0 selected it by to its slot.
 
     Talos never matched that number. It now creates the missing volume, and finds an existing one by its label.
     """
-    slot = _SLOT.search(str(new))
-    return bool(slot and new == slot_expression(int(slot[1])) and _BY_SERIAL.fullmatch(str(old)))
+    return bool(selected_slot(new) and _BY_SERIAL.fullmatch(str(old)))
 
 
 def install_disk(config: Configuration) -> InstallDisk | None:

@@ -42,6 +42,10 @@ def machine(kind: str, settings: dict[str, Any]) -> Any:
         ({"volumes": {"local": DISK, "more": {"slot": 2, "size": 50}}}, {"volumes"}),
         ({"volumes": {"local": {**DISK, "size": 200}}}, set()),
         ({"diskSize": 64}, set()),
+        ({"datastore": "tank", "volumes": {"local": {**DISK, "datastore": "local-lvm"}}}, {"datastore"}),
+        ({"diskCache": "writeback"}, {"diskCache", "volumes"}),
+        ({"smbiosSerial": True}, {"smbiosSerial"}),
+        ({"bridge": "vmbr1", "vlan": 7, "onBoot": False}, set()),
         ({"networkDevices": [{"vlan": 40}]}, set()),
     ],
 )
@@ -51,8 +55,8 @@ def test_only_changes_that_reboot_a_vm_are_reported(settings: dict[str, Any], ke
         machine("proxmox", {"volumes": {"local": DISK}, **settings}),
     )
     assert reboot_causes(old, new, PLATFORMS["proxmox"]().reboots) == keys
-    # The provider would attach or detach a volume while the VM runs, so only the program restarts the VM for that.
-    by_provider = keys - {"volumes"}
+    # The provider would apply these while the VM runs, or leave them pending, so only the program restarts the VM.
+    by_provider = keys - {"volumes", "diskCache", "smbiosSerial"}
     assert bool(needs_reboot(old, new, changed_properties(old, new))) is bool(by_provider), "the fake must agree"
 
 

@@ -7,6 +7,7 @@ from talos_stacks.topology.platforms.proxmox import PLATFORM
 from ..base import PlatformMessages, PlatformModule
 from .changes import check_changes
 from .deployed import replaced_nodes
+from .networks import rewires
 from .node import Node
 from .platform import Platform
 from .provider import environment
@@ -27,6 +28,7 @@ class Proxmox(PlatformModule):
     reboots = PLATFORM.reboots
     starts_stopped_machines = moves_addresses = True
     disks = staticmethod(disks)
+    rewires = staticmethod(rewires)
     environment = staticmethod(environment)
     check_changes = staticmethod(check_changes)
     replaced_nodes = staticmethod(replaced_nodes)

@@ -13,11 +13,6 @@ from . import positions
 from .deployed import deployed_vms
 from .provider import settings_of, vm_of
 
-_REBUILD = (
-    "or also give the node a new vmId, which replaces the VM and erases all its disks"
-    " (docs/how-to/nodes.md#replace-a-machine)"
-)
-
 
 def check_changes(topology: Topology, state: Sequence[Resource]) -> Iterator[Finding]:
     """Yield an error for each change that the VMs cannot take, and for a pool that cannot be created."""
@@ -30,21 +25,20 @@ def check_changes(topology: Topology, state: Sequence[Resource]) -> Iterator[Fin
 
 
 def _check_ephemeral(topology: Topology, state: Sequence[Resource]) -> Iterator[Finding]:
-    """Reject adding or removing the disk for /var. Talos never moves an existing EPHEMERAL."""
+    """Reject detaching the disk for /var, which holds the data of etcd and of local volumes."""
     vms = deployed_vms(state)
     for node in map(vm_of, topology.nodes):
         vm = vms.get(node.name)
-        if vm is None or vm.is_replaced_by(node):
+        if vm is None or node.ephemeral or node.hold or vm.is_replaced_by(node):
             continue
-        path = (*topology.place_of(node), "ephemeral")
-        serials = {disk.get("interface"): disk.get("serial") for disk in vm.devices("disks")}
-        current = next((str(interface) for interface, serial in serials.items() if serial == EPHEMERAL), None)
-        if current and not node.ephemeral:
-            message = f"is missing, but /var of {node.name} is on its disk {current}, which would be detached"
-            yield Finding.at(path, NOTHING, message, f"restore the key; {_REBUILD}")
-        elif node.ephemeral and not current and interface_of(node.ephemeral) not in serials:
-            message = f"cannot be added to {node.name}, because Talos does not move an existing /var"
-            yield Finding.at(path, NOTHING, message, f"remove the key; {_REBUILD}")
+        for disk in vm.devices("disks"):
+            if disk.get("serial") == EPHEMERAL:
+                message = f"is missing, but /var of {node.name} is on its disk {disk['interface']}"
+                hint = (
+                    "restore the key, or also give the node a new vmId, which replaces the VM and erases all its disks"
+                    " (docs/how-to/nodes.md#replace-a-machine)"
+                )
+                yield Finding.at((*topology.place_of(node), "ephemeral"), NOTHING, message, hint)
 
 
 def _check_controllers(topology: Topology, state: Sequence[Resource]) -> Iterator[Finding]:

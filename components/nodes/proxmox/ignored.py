@@ -15,7 +15,11 @@ UNMANAGED_INPUTS = (
     *("keyboardLayout", "kvmArguments", "machine", "memory.floating", "nodeName", "numas"),
     *("operatingSystem", "protection", "rngs", "serialDevices", "smbios", "startup", "tabletDevice"),
     *("usbs", "vga", "virtiofs", "watchdog", "disks[0].importFrom", "disks[0].interface"),
-    *(f"cpu.{name}" for name in ("affinity", "flags", "limit", "numa", "sockets", "units")),
+    *(
+        f"cpu.{name}"
+        for name in ("affinity", "architecture", "flags", "hotplugged", "limit", "numa", "sockets", "units")
+    ),
+    *(f"memory.{name}" for name in ("hugepages", "keepHugepages", "shared")),
 )
 """Inputs that the stack file cannot set, or sets only at creation. An imported VM keeps its own values."""
 TIMEOUT_INPUTS = ("timeoutCreate", "timeoutShutdownVm", "timeoutStartVm", "timeoutStopVm")
@@ -23,7 +27,7 @@ TIMEOUT_INPUTS = ("timeoutCreate", "timeoutShutdownVm", "timeoutStartVm", "timeo
 _DISK_OPTIONS = ("aio", "backup", "cache", "discard", "iothread", "queues", "replicate", "speed", "ssd")
 """The bridge adds a ``speed`` without limits to the inputs, which the provider reads back as none. That would update
 every VM in every run, and such an update detaches the disks that the stack does not know."""
-_NIC_OPTIONS = ("firewall", "model", "mtu", "queues", "rateLimit")
+_NIC_OPTIONS = ("firewall", "model", "mtu", "queues", "rateLimit", "trunks", "disconnected")
 _CLOUD_INIT_CONTENT = (
     *("dns", "interface", "ipConfigs", "type", "upgrade", "userAccount"),
     *(f"{name}DataFileId" for name in ("meta", "network", "user", "vendor")),

@@ -14,7 +14,7 @@ from .keys import input_keys
 from .platform import Platform
 from .provider import settings_of, vm_of
 
-_HARMLESS_INPUTS = frozenset({"name", "onBoot", "poolId", "stopOnDestroy", "tags"})
+_HARMLESS_INPUTS = frozenset({"name", "onBoot", "poolId", "smbios.uuid", "stopOnDestroy", "tags"})
 """Inputs that can change without affecting the running VM."""
 
 
@@ -35,15 +35,15 @@ class Node(NodeComponent):
         node, settings = vm_of(args.node), settings_of(args.topology)
         self._child = pulumi.ResourceOptions(parent=self, provider=platform.provider)
         import_id = f"{settings.host_of(node)}/{node.vm_id}" if node.adopt else None
-        gates = args.hooks
-        if node.adopt:
-            keys = input_keys(node)
-            gates = args.importer.hooks(name, args.topology.place_of(node), keys, _HARMLESS_INPUTS, gates)
-        gates = pulumi.ResourceHookBinding.merge(gates, platform.preflight.hooks(node))
         deployed = platform.deployed.get(name)
         has_agent = args.topology.image_of(node).has("qemu-guest-agent")
         timeout = args.topology.rollout.timeout
         disks = [devices.system_disk(node, settings, platform), *devices.data_disks(node, settings, deployed)]
+        gates = args.hooks
+        if node.adopt:
+            keys = input_keys(node, disks)
+            gates = args.importer.hooks(name, args.topology.place_of(node), keys, _HARMLESS_INPUTS, gates)
+        gates = pulumi.ResourceHookBinding.merge(gates, platform.preflight.hooks(node))
         has_unread_tpm = name in platform.unread_tpms
         ignored = list(
             ignored_inputs(
@@ -59,6 +59,8 @@ class Node(NodeComponent):
         smbios = platform.smbios.get(name)
         if smbios and smbios.is_managed:
             ignored.remove("smbios")
+        if name in platform.raw_pci:
+            ignored.append("hostpcis")
         vm = proxmoxve.VmLegacy(
             name,
             name=name,

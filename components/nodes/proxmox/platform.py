@@ -18,6 +18,7 @@ from .images import Images
 from .preflight import Preflight
 from .provider import provider, settings_of
 from .queries import Queries
+from .raw_pci import find_raw_pci
 from .smbios import find_smbios
 
 
@@ -36,6 +37,7 @@ class Platform(pulumi.ComponentResource):
         self.preflight = Preflight(args.topology, self.deployed, self.provider, queries)
         self.preflight.check()
         self.unread_tpms = run_blocking(find_unread_tpms(args.topology, self.deployed, queries))
+        self.raw_pci = run_blocking(find_raw_pci(args.topology, self.deployed, queries))
         self.smbios = run_blocking(find_smbios(args.topology, self.deployed, queries))
         pool = settings.pool_of(args.topology.name)
         is_imported = is_rebuilding(args.config) and not StateIndex(args.state).only("PoolLegacy")

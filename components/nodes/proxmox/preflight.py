@@ -71,7 +71,7 @@ class Preflight:
     def _check(self, created: list[ProxmoxNode], replaced: list[ProxmoxNode], kept: list[ProxmoxNode]) -> None:
         try:
             errors = self._check_ids(created) if created else []
-            for node in replaced:
+            for node in (*replaced, *filter(_has_own_place, created)):
                 errors += self._check_names(node, None)
             for node in kept:
                 errors += self._check_names(node, self._vms[node.name])
@@ -152,6 +152,11 @@ class Preflight:
 
     def _ask(self, subject: str, query: Callable[[Client], Awaitable[T]]) -> T | None:
         return run_blocking(self._queries.ask(subject, query)) if self._queries else None
+
+
+def _has_own_place(node: ProxmoxNode) -> bool:
+    """Return whether a node names a datastore or a bridge that the other VMs have not shown to exist."""
+    return bool(node.datastore or node.bridge or (node.ephemeral and node.ephemeral.datastore))
 
 
 @contextmanager

@@ -41,6 +41,7 @@ class NodeChange:
         kind: The first node of each role is soaked once for each kind. Empty if the change cannot harm the node.
         nodes: The nodes for which the plan has work. None if only a provider knows, so that any may.
         takes_down: Whether the node goes down. The control plane with the VIP then goes last, so that it moves once.
+        is_exclusive: Whether no other worker may change meanwhile, because the change can cut the node off.
         wait_until_done: Waits until the node with this name has made such a change, or turns out to have none.
     """
 
@@ -48,6 +49,7 @@ class NodeChange:
     wait_until_done: Callable[[str], Awaitable[None]] | None = None
     nodes: Collection[str] | None = None
     takes_down: bool = False
+    is_exclusive: bool = False
 
     def among(self, names: Iterable[str]) -> list[str]:
         """Return those of the nodes that may ask for a slot."""
@@ -113,7 +115,7 @@ class RolloutScheduler:
             NotReady: The other nodes did not become healthy in time.
         """
         if is_repair:
-            await self._take_slot(node, _UNHEALTHY, change.kind, await self._unfinished_soaks())
+            await self._take_slot(node, _UNHEALTHY, change, await self._unfinished_soaks())
             return False
         if node.is_controlplane or not is_joining:
             await self.wait_for_predecessors(node, interrupted, change)
@@ -124,7 +126,7 @@ class RolloutScheduler:
             last = await self._vip_holders() if node.is_controlplane and change.takes_down else frozenset()
             priority = _HAS_VIP if node.name in last else priority
             await self._wait_for_peers(node, change, last)
-        take_slot = partial(self._take_slot, node, priority, change.kind, await self._unfinished_soaks())
+        take_slot = partial(self._take_slot, node, priority, change, await self._unfinished_soaks())
         self._queued[node.name].set()  # No await follows before the node is in the queue, ahead of its followers.
         await (self._take_slot_to_join(take_slot) if is_joining and node.is_controlplane else take_slot())
         try:
@@ -229,12 +231,17 @@ class RolloutScheduler:
             await asyncio.wait_for(self._queued[name].wait(), min(HEAD_START, self._topology.rollout.timeout))
         self._queued[name].set()  # Each node gets only one head start.
 
-    async def _take_slot(self, node: Node, priority: int, kind: str, unfinished_soaks: Collection[str]) -> None:
+    async def _take_slot(
+        self, node: Node, priority: int, change: NodeChange, unfinished_soaks: Collection[str]
+    ) -> None:
+        kind = change.kind
+
         def needs_soak() -> bool:
             is_first = bool(self._soak and kind) and (node.role, kind) not in self._soaked
             return is_first or node.name in unfinished_soaks
 
-        if await self._slots[node.machine_type].take(node.name, priority, needs_soak):
+        slots = self._slots[node.machine_type]
+        if await slots.take(node.name, priority, lambda: change.is_exclusive or needs_soak()) and needs_soak():
             self._soaking[node.name] = kind
         if self._failed_node:
             self.release(node)

@@ -30,6 +30,12 @@ class VirtualMachine:
     platform: Mapping[str, Any]
     node: Mapping[str, Any]
     network: Mapping[str, Any] = field(default_factory=dict)
+    role: Mapping[str, Any] = field(default_factory=dict)
+    """The node keys that all VMs of the node's role share."""
+    kept: tuple[str, ...] = ()
+    """The VM's settings that no key expresses. The VM keeps them, but a new one would not get them."""
+    overwritten: tuple[str, ...] = ()
+    """The VM's settings that the stack replaces with its own."""
 
 
 @dataclass(frozen=True)

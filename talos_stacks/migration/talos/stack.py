@@ -51,6 +51,7 @@ def stack_of(machines: Sequence[Machine], bundle: Bundle, known: KnownSecrets | 
         **images.settings,
         "allowSchedulingOnControlPlanes": first.allows_scheduling,
         "platform": platform,
+        **_roles(machines),
         "nodes": [_node(machine, images.names[machine.name], network) for machine in machines],
     }
 
@@ -123,6 +124,15 @@ def _closest_contract(machine: Machine, talos: Version, kubernetes: Version, bun
 
     newest = min(talos.contract, NEWEST_TALOS)
     return min((Contract(1, minor) for minor in range(newest.minor, can_generate.minor - 1, -1)), key=distance)
+
+
+def _roles(machines: Sequence[Machine]) -> dict[str, Any]:
+    """Return the key ``roles`` with what the VMs of each role share, or nothing."""
+    roles = {}
+    for machine in machines:
+        if machine.virtual and machine.virtual.role:
+            roles["controlplane" if machine.is_control_plane else "worker"] = {"nodes": dict(machine.virtual.role)}
+    return {"roles": roles} if roles else {}
 
 
 def _node(machine: Machine, image: str, network: Mapping[str, Any]) -> dict[str, Any]:

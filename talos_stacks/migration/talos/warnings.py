@@ -16,6 +16,7 @@ def import_warnings(plan: Plan, machines: Sequence[Machine]) -> Iterator[Finding
     """Yield the warnings of `check`, and those that need the imported machines."""
     topology = plan.topology
     yield from (*topology.warnings, *plan.warned)
+    yield from _vm_settings(machines)
     if doubtful := [machine for machine in machines if machine.has_default_installer]:
         names = join_names([machine.name for machine in doubtful])
         message = f"comes from the default installer in the config of {names}, which may run another version or image"
@@ -42,6 +43,22 @@ def import_warnings(plan: Plan, machines: Sequence[Machine]) -> Iterator[Finding
         message = f"describes what runs on {join_names(nodes)}, which is not the installer in the config"
         hint = "verify secureBoot with `talosctl get securitystate` before you upgrade"
         yield Finding.at(("images", name), NOTHING, message, hint)
+
+
+def _vm_settings(machines: Sequence[Machine]) -> Iterator[Finding]:
+    """List the settings of the adopted VMs that the stack file lacks, each once with all nodes that have it."""
+    hints = {
+        "kept": "the VM keeps them, but a VM that replaces it does not get them",
+        "overwritten": "the first update gives the VM the node's name, and the stack's tags and pool",
+    }
+    for kind, hint in hints.items():
+        owners: dict[str, list[str]] = {}
+        for machine in machines:
+            for setting in getattr(machine.virtual, kind, ()):
+                owners.setdefault(setting, []).append(machine.name)
+        for names in dict.fromkeys(map(tuple, owners.values())):
+            settings = ", ".join(setting for setting in owners if tuple(owners[setting]) == names)
+            yield Finding(Location(), f"VM settings of {join_names(names)} are not carried over: {settings}", hint)
 
 
 def copied_files(settings: Iterable[PatchSetting], secrets: Collection[str]) -> Iterator[Finding]:

@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
 
-from talos_stacks.simulator.fake_providers.proxmoxve import hosts, site
+from talos_stacks.simulator.fake_providers.proxmoxve import hosts, site, vm_state
 from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
 from talos_stacks.simulator.fake_providers.store import State
 from talos_stacks.simulator.machine.http import HttpServer, Request, Response
@@ -73,6 +73,9 @@ def _config(vm: Mapping[str, Any]) -> dict[str, Any]:
     config: dict[str, Any] = {"protection": int(bool(has.get("protection")))}
     for disk in has["disks"]:
         config[disk["interface"]] = f"{disk.get('datastoreId')}:{disk.get('pathInDatastore')},size={disk.get('size')}G"
+    config["smbios1"] = vm_state.smbios_option(vm)
+    for device in has.get("hostpcis") or ():
+        config[device["device"]] = device.get("id") or f"mapping={device.get('mapping')}"
     if tpm := has.get("tpmState"):
         config["tpmstate0"] = f"{tpm['datastoreId']}:vm-{has['vmId']}-tpm,size=4M,version={tpm['version']}"
     if cdrom := has.get("cdrom"):

@@ -36,6 +36,10 @@ class SimulatorClient:
         """Change the address that a machine, if it exists, gets from its platform."""
         await self._send(control.set_address, uuid, address)
 
+    async def set_connected(self, uuid: str, *, is_connected: bool) -> None:
+        """Make a machine's Talos API reachable or not, as its place on the platform's network does."""
+        await self._send(control.clear_fault if is_connected else control.inject_fault, uuid, "refuse")
+
     async def is_on(self, uuid: str) -> bool:
         """Return whether a machine has power. Talos may have shut it down."""
         return any(item["uuid"] == uuid and item["stage"] != "off" for item in await self._send(control.list_machines))

@@ -178,3 +178,9 @@ def test_holding_the_first_worker_of_a_group_keeps_the_order(workers) -> None:
     expected = list(RolloutOrder.of(topology).batches(workers[1:]))
     assert list(RolloutOrder.of(held).batches(workers[1:])) == expected
     assert list(RolloutOrder.of(held.without_held_nodes()).batches(workers[1:])) == expected
+
+
+async def test_change_that_can_cut_a_node_off_takes_one_worker_at_a_time():
+    run = Run(workersAtOnce=3)
+    await run.change(("b1", "b2", "b3"), NodeChange("machine", is_exclusive=True))
+    assert run.log == ["b1", "b2", "b3"]

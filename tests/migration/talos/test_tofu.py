@@ -9,6 +9,7 @@ import pytest
 import yaml
 
 from talos_stacks.cli.main import main
+from talos_stacks.machineconfig.disk_settings import slot_expression
 from tests.compatibility.pins import assert_pinned_keys
 from tests.migration.talos.clusters import EXAMPLES, MACHINES, NAME, VIP_ON_DHCP, ExampleCluster, configurations
 
@@ -65,6 +66,73 @@ def test_proxmox_vms_are_adopted(tmp_path: Path, capsys: pytest.CaptureFixture[s
         (501, True, None),
         (502, True, "pve2"),
     ]
+
+
+def proxmox_vm(name: str, **attributes: Any) -> dict[str, Any]:
+    """Return a VM as a stack would create it, with other attributes."""
+    return {
+        "name": name,
+        "vm_id": 500 + list(TEXTS).index(name),
+        "node_name": "pve1",
+        "cpu": [{"cores": 4, "type": "host", "sockets": 1, "flags": []}],
+        "memory": [{"dedicated": 8192, "floating": 0}],
+        "disk": [{"interface": "scsi0", "size": 40, "datastore_id": "local-lvm", "cache": "none"}],
+        "network_device": [{"bridge": "vmbr0", "vlan_id": 20}],
+        "timeout_create": 1800,
+        **attributes,
+    }
+
+
+@pytest.mark.parametrize("selector", ['disk.dev_path == "/dev/sdb"', "disk.size < 100u * GiB", slot_expression(1)])
+def test_proxmox_settings_are_written_or_listed(selector, tmp_path, capsys):
+    disks = [
+        {"interface": "scsi2", "size": 437, "datastore_id": "hdd", "cache": "none"},
+        {"interface": "scsi0", "size": 5, "datastore_id": "tank", "cache": "writeback", "backup": False},
+        {"interface": "scsi1", "size": 60, "datastore_id": "tank", "cache": "writeback"},
+        {"interface": "scsi9", "size": 1, "datastore_id": "tank", "path_in_datastore": "vm-9999-pvc-1"},
+    ]
+    worker = proxmox_vm(
+        "worker-1",
+        disk=disks,
+        network_device=[{"bridge": "vmbr7", "mac_address": "BC:24:11:00:00:01"}, {"bridge": "vmbr1", "mtu": 9000}],
+        on_boot=False,
+        smbios=[{"serial": "h=worker-1;i=502"}],
+        hostpci=[{"device": "hostpci0", "id": "0000:01:00"}],
+        initialization=[{"user_account": [{"password": "hush"}]}],
+        from_the_future="hush",
+        tags=["k8s"],
+    )
+    document = {"apiVersion": "v1alpha1", "kind": "VolumeConfig", "name": "EPHEMERAL"}
+    document["provisioning"] = {"diskSelector": {"match": selector}}
+    texts = {**TEXTS, "worker-1": f"{TEXTS['worker-1']}\n---\n{yaml.safe_dump(document)}"}
+    vms = [proxmox_vm("cp-1"), proxmox_vm("cp-2"), worker, proxmox_vm("cp-1") | {"name": "other", "node_name": "pve9"}]
+    result = imported({"proxmox_virtual_environment_vm": vms}, tmp_path, capsys, texts)
+    common = {"host": "pve1", "datastore": "local-lvm", "bridge": "vmbr0", "vlan": 20}
+    assert result["cluster"]["platform"] == {"kind": "proxmox", "endpoint": None, **common}
+    assert result["cluster"]["roles"] == {"controlplane": {"nodes": {"cpu": "host", "bios": "seabios"}}}
+    assert result["nodes"]["cp-1"].keys().isdisjoint({*common, "cpu", "onBoot", "diskCache"})
+    expected = {
+        "datastore": "tank",
+        "bridge": "vmbr7",
+        "vlan": 0,
+        "mac": "BC:24:11:00:00:01",
+        "networkDevices": [{"bridge": "vmbr1"}],
+        "diskSize": 5,
+        "diskCache": "writeback",
+        "onBoot": False,
+        "smbiosSerial": True,
+        "ephemeral": {"slot": 1, "size": 60},
+        "volumes": {"scsi2": {"slot": 2, "size": 437, "datastore": "hdd", "cache": "none", "filesystem": "none"}},
+    }
+    assert {key: result["nodes"]["worker-1"].get(key) for key in expected} == expected
+    warnings = [warning["message"] for warning in result["warnings"] if "not carried over" in warning["message"]]
+    assert warnings == [
+        "VM settings of worker-1 are not carried over: the disk scsi9 (1 GiB on tank), disk[1].backup = false,"
+        " network_device[1].mtu = 9000, hostpci[0].device, hostpci[0].id, initialization[0].user_account[0].password,"
+        " from_the_future",
+        "VM settings of worker-1 are not carried over: tags",
+    ]
+    assert "hush" not in json.dumps(result)
 
 
 def test_openstack_servers_are_adopted(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:

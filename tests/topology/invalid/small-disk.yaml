@@ -1,4 +1,4 @@
-# nodes[1].diskSize: 8 GiB is not enough for a system disk that also holds /var; use at least 10, or give a new VM an `ephemeral` disk
+# nodes[1].diskSize: 8 is too small; use 10 or more
 config:
   talos-stacks:cluster:
     name: demo

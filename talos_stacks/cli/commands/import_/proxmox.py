@@ -1,19 +1,28 @@
 """Convert Proxmox VE VMs in an OpenTofu state to stack file settings that adopt them."""
 
+import re
 from collections import Counter
-from collections.abc import Sequence
-from typing import Any
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from typing import Any, get_args
 
 from talos_stacks.cli.commands.import_.attributes import Attributes, first_block, instances_of, without_none
+from talos_stacks.cli.commands.import_.proxmox_disks import disk_keys
+from talos_stacks.cli.commands.import_.proxmox_settings import VmSettings
 from talos_stacks.migration.shapes import Shape
 from talos_stacks.migration.talos import Machine, VirtualMachine
 from talos_stacks.migration.yaml_writer import Blank
+from talos_stacks.topology.platforms.proxmox.node import ScsiController, smbios_serial
 
 KIND = "proxmox_virtual_environment_vm"
 SHAPES: Shape = {
     KIND: {
-        **{block: [{}] for block in ("cpu", "memory", "disk", "network_device")},
-        "node_name": str,
+        **{block: [{}] for block in ("cpu", "memory")},
+        **dict.fromkeys(("node_name", "scsi_hardware"), str),
+        "boot_order": [str],
+        "disk": [{"interface": str, "datastore_id": str, "cache": str, "serial": str}],
+        "network_device": [{"bridge": str}],
+        "smbios": [{}],
         "hostpci": [{"mapping": str}],
         "ipv4_addresses": [[str]],
     }
@@ -21,6 +30,18 @@ SHAPES: Shape = {
 _BIOS = "seabios"
 """The default firmware of a VM."""
 _ENDPOINT = Blank("the URL of the API, such as https://pve.example.internal:8006", "https://fill-in:8006")
+_PLATFORM_DEFAULTS: Mapping[str, Any] = {
+    "host": None,
+    "datastore": None,
+    "bridge": None,
+    "vlan": 0,
+    "scsiController": "virtio-scsi-single",
+    "diskCache": "none",
+    "onBoot": True,
+    "smbiosSerial": None,
+}
+"""The node keys that `platform` has too, each with the value that need not be written."""
+_ROLE_KEYS = (*(key for key in _PLATFORM_DEFAULTS if key != "host"), "cpu", "bios")
 
 
 def virtual(machine: Machine, resources: Sequence[Attributes]) -> VirtualMachine | None:
@@ -29,35 +50,90 @@ def virtual(machine: Machine, resources: Sequence[Attributes]) -> VirtualMachine
     match = next((vm for vm in vms if vm.get("name") == machine.name or str(machine.address) in _addresses(vm)), None)
     if match is None:
         return None
-    hosts = Counter(vm["node_name"] for vm in vms)
-    cpu, memory, disk, nic = (first_block(match, block) for block in ("cpu", "memory", "disk", "network_device"))
-    mappings = sorted({device["mapping"] for vm in vms for device in vm.get("hostpci") or () if device.get("mapping")})
-    platform = {
-        "kind": "proxmox",
-        "endpoint": _ENDPOINT,
-        "host": hosts.most_common(1)[0][0],
-        "datastore": disk.get("datastore_id"),
-        "bridge": nic.get("bridge"),
-        "vlan": nic.get("vlan_id") or None,
-        "pciMappings": mappings or None,
-    }
+    vm = VmSettings(match, machine)
     node = {
         "vmId": match["vm_id"],
-        "host": match["node_name"] if match["node_name"] != platform["host"] else None,
+        "host": match["node_name"],
         "adopt": True,
-        "cores": cpu.get("cores"),
-        "cpu": cpu.get("type"),
-        "memory": memory.get("dedicated"),
-        "diskSize": disk.get("size"),
-        "bios": _BIOS if (match.get("bios") or _BIOS) == _BIOS else None,
+        "cores": vm.take("cpu", 0, "cores"),
+        "cpu": vm.take("cpu", 0, "type"),
+        "memory": vm.take("memory", 0, "dedicated"),
+        "bios": _BIOS if (vm.take("bios") or _BIOS) == _BIOS else None,
         "tpm": True if match.get("tpm_state") else None,
-        "pci": [_pci_device(device) for device in match.get("hostpci") or ()] or None,
+        "onBoot": vm.take("on_boot") is not False,
+        "pci": _pci_devices(vm) or None,
+        **disk_keys(vm, machine),
+        **_network_keys(vm),
     }
-    return VirtualMachine(without_none(platform), without_none(node))
+    if match.get("scsi_hardware") in get_args(ScsiController):
+        node["scsiController"] = vm.take("scsi_hardware")
+    if first_block(match, "smbios").get("serial") == smbios_serial(machine.name, match["vm_id"]):
+        node["smbiosSerial"] = bool(vm.take("smbios", 0, "serial"))
+    platform = {"kind": "proxmox", "endpoint": _ENDPOINT}
+    return VirtualMachine(platform, without_none(node), kept=vm.kept(), overwritten=vm.overwritten())
 
 
-def _pci_device(block: Attributes) -> dict[str, Any]:
-    return without_none({key: block.get(key) for key in ("mapping", "device", "pcie", "rombar", "xvga")})
+def with_common_values(machines: Sequence[Machine]) -> list[Machine]:
+    """Move the most common value of each key to `platform`, and an exception that a whole role shares to that role."""
+    vms = [machine.virtual for machine in machines if machine.virtual]
+    platform, nodes = dict(vms[0].platform), [dict(vm.node) for vm in vms]
+    for key, default in _PLATFORM_DEFAULTS.items():
+        values = [node[key] for node in nodes if key in node]
+        # A VM without a value keeps one that the stack file cannot express, so it must not inherit any.
+        common = Counter(values).most_common(1)[0][0] if len(values) == len(nodes) else default
+        if common != default:
+            platform[key] = common
+        for node in nodes:
+            if key in node and node[key] == common:
+                del node[key]
+    if mappings := sorted({device["mapping"] for node in nodes for device in node.get("pci", ())}):
+        platform["pciMappings"] = mappings
+    roles = {}
+    for is_control_plane in (True, False):
+        peers = [
+            node for machine, node in zip(machines, nodes, strict=True) if machine.is_control_plane == is_control_plane
+        ]
+        roles[is_control_plane] = _extract_shared(peers)
+    return [
+        replace(machine, virtual=replace(vm, platform=platform, node=node, role=roles[machine.is_control_plane]))
+        for machine, vm, node in zip(machines, vms, nodes, strict=True)
+    ]
+
+
+def _extract_shared(nodes: Sequence[dict[str, Any]]) -> dict[str, Any]:
+    """Remove the keys that several nodes all have with one value, and return them."""
+    shared = {}
+    for key in _ROLE_KEYS if len(nodes) > 1 else ():
+        if key in nodes[0] and all(node.get(key) == nodes[0][key] for node in nodes):
+            shared[key] = nodes[0][key]
+            for node in nodes:
+                del node[key]
+    return shared
+
+
+def _network_keys(vm: VmSettings) -> dict[str, Any]:
+    """Return the keys of all network devices. DHCP reservations and link selectors may depend on a MAC address."""
+    devices = []
+    for index in range(len(vm.blocks("network_device"))):
+        mac = str(vm.take("network_device", index, "mac_address") or "")
+        devices.append(
+            {
+                "bridge": vm.take("network_device", index, "bridge") or "vmbr0",
+                "vlan": vm.take("network_device", index, "vlan_id") or None,
+                "mac": mac if re.fullmatch("([0-9A-Fa-f]{2}:){5}[0-9A-Fa-f]{2}", mac) else None,
+            }
+        )
+    if not devices:
+        return {}
+    first, *others = devices
+    return {**first, "vlan": first["vlan"] or 0, "networkDevices": [*map(without_none, others)] or None}
+
+
+def _pci_devices(vm: VmSettings) -> list[dict[str, Any]]:
+    """Return the devices that have a resource mapping. An API token cannot set the others."""
+    keys = ("mapping", "device", "pcie", "rombar", "xvga")
+    mapped = (index for index, device in enumerate(vm.blocks("hostpci")) if device.get("mapping"))
+    return [without_none({key: vm.take("hostpci", index, key) for key in keys}) for index in mapped]
 
 
 def _addresses(vm: Attributes) -> list[str]:

@@ -84,4 +84,4 @@ def _add_vms(file: str, machines: Sequence[Machine], resources: Sequence[dict[st
     with_vms = [replace(machine, virtual=platform.virtual(machine, resources)) for machine in machines]
     if unknown := [machine.name or machine.source for machine in with_vms if machine.virtual is None]:
         raise CliError(f"{file} has no {platform.KIND} with the name or address of {', '.join(unknown)}")
-    return with_vms
+    return proxmox.with_common_values(with_vms) if platform is proxmox else with_vms

@@ -86,9 +86,24 @@ def pci_mappings(cluster: Mapping[str, Any]) -> Mapping[str, Iterable[str]]:
     return dict.fromkeys(_values_of("mapping", cluster), hosts(cluster)) if described is None else described
 
 
-def bridges(cluster: Mapping[str, Any]) -> Iterable[str]:
-    """Return the bridges of every host. By default, they are the installer's and those that the cluster names."""
-    return _read_description().get("bridges") or sorted({"vmbr0", *_values_of("bridge", cluster)})
+def bridges(cluster: Mapping[str, Any], node: str = "") -> Iterable[str]:
+    """Return the bridges of a host. By default, they are the installer's and those that the cluster names."""
+    names = _read_description().get("bridges") or sorted({"vmbr0", *_values_of("bridge", cluster)})
+    return [name for name in names if not node or has_bridge(node, name)]
+
+
+def has_bridge(node: str, bridge: str) -> bool:
+    """Return whether a host has a bridge. The site description lists the bridges, or maps each to its hosts."""
+    described = _read_description().get("bridges")
+    if isinstance(described, dict):
+        return node in described.get(bridge, ())
+    return not described or bridge in described
+
+
+def has_node_network(bridge: str, vlan: int) -> bool:
+    """Return whether the node network is on a bridge and VLAN, where 0 is untagged. By default, it is on all."""
+    networks = _read_description().get("nodeNetworks")
+    return networks is None or (f"{bridge}.{vlan}" if vlan else bridge) in networks
 
 
 def memory_of(node: str) -> int | None:

@@ -105,6 +105,8 @@ class Vm(Resource):
             await _wait_for_agent(vm, image)
             await drop_predecessors(self._session.store, self._machines, vm)
             await self._machines.create(hardware(vm_state.machine_uuid(vm), vm, image))
+            if vm_state.is_cut_off(vm):
+                await self._machines.set_connected(vm_state.machine_uuid(vm), is_connected=False)
             with self._session.store.transaction() as state:
                 state["vms"][str(vm["vmId"])]["machine"] = True
 
@@ -168,6 +170,8 @@ class Vm(Resource):
             await self._machines.set_disks(stored["uuid"], describe_disks(attached, vm["scsiHardware"]))
         if static_address(vm) not in ("", static_address(state)):
             await self._machines.set_address(stored["uuid"], static_address(vm))
+        if stored["machine"] and vm_state.is_cut_off(vm) != vm_state.is_cut_off(stored["has"]):
+            await self._machines.set_connected(stored["uuid"], is_connected=not vm_state.is_cut_off(vm))
         await self._apply_power_state(state, vm, stored)
         return vm
 

@@ -18,7 +18,7 @@ _LIVE = frozenset(
     | {"timeoutReboot", "timeoutShutdownVm", "timeoutStartVm", "timeoutStopVm"}
 )
 #: The disk properties that the provider changes without a reboot. ``importFrom`` only matters at creation.
-_LIVE_DISK = frozenset({"size", "importFrom", "pathInDatastore", "serial", "speed"})
+_LIVE_DISK = frozenset({"size", "importFrom", "pathInDatastore", "serial", "speed", "cache"})
 _CLOUD_INIT_FILES = ("vendorDataFileId", "userDataFileId", "networkDataFileId", "metaDataFileId", "type")
 
 

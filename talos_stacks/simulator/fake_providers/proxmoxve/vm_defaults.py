@@ -53,7 +53,7 @@ DEFAULTS: Properties = {
 DEPRECATED_DEFAULTS: Properties = {"networkDevices.enabled": True, "timeoutMoveDisk": 1800}
 COMPUTED = (
     *("bootOrders", "cpu.units", "disks.fileFormat", "efiDisk.fileFormat", "hotplug", "macAddresses", "name"),
-    *("networkDevices", "networkDevices.macAddress", "vga", "vmId"),
+    *("networkDevices", "networkDevices.macAddress", "smbios.uuid", "vga", "vmId"),
     *(f"initialization.{name}" for name in ("fileFormat", "interface", "type", "upgrade")),
     *(f"initialization.{name}DataFileId" for name in ("meta", "network", "user", "vendor")),
 )

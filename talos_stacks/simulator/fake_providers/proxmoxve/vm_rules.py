@@ -104,6 +104,9 @@ def _check_lists(inputs: Properties) -> Iterator[Failure]:
             if (name, key) in _UNIQUE and value in seen:
                 yield Failure(f"{name}[{index}].{key}", f"{name}[{index}].{key}: {value} is used twice")
             seen.add(value)
+    for index, tag in _item_values(inputs, "networkDevices", "vlanId"):
+        if not 0 <= tag <= 4094:
+            yield Failure(f"networkDevices[{index}].vlanId", f"networkDevices[{index}].vlanId is not valid: {tag}")
     for index, size in _item_values(inputs, "disks", "size"):
         if size < 1:
             yield Failure(f"disks[{index}].size", f"disks[{index}].size must be at least 1 (GiB), got {size}")

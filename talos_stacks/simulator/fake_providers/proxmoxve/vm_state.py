@@ -1,5 +1,6 @@
 """Compute a VM's state in Proxmox VE: its VMID, its addresses and the resources it refers to."""
 
+import base64
 import hashlib
 import uuid
 from collections import Counter
@@ -50,10 +51,13 @@ def check_references(vm: Properties, state: State) -> None:
 
 
 def check_start(vm: Properties, state: State) -> None:
-    """Raise ProviderError if the host lacks memory or a PCI device. ``vm_start_nolock`` in qemu-server claims both."""
+    """Raise ProviderError if the host lacks a bridge, memory or a PCI device, as ``vm_start_nolock`` does."""
     node, number = vm["nodeName"], str(vm["vmId"])
     others = [entry for other, entry in state["vms"].items() if other != number and entry["node"] == node]
     others = [entry for entry in others if entry["running"]]
+    for device in get(vm, "networkDevices", default=[]):  # an update of a running VM fails alike, in ``tap_plug``
+        if not site.has_bridge(node, device["bridge"]):
+            raise ProviderError(f"VM start: bridge '{device['bridge']}' does not exist")
     memory = sum(get(each, "memory", "dedicated", default=512) for each in (vm, *(entry["has"] for entry in others)))
     if memory > (site.memory_of(node) or memory):
         raise ProviderError(f"VM start: start failed: QEMU exited with code 1: {node} cannot allocate the memory")
@@ -68,6 +72,12 @@ def check_start(vm: Properties, state: State) -> None:
             elsewhere = ", ".join(sorted(devices or ())) or "no host"
             reason = f"{users} uses it" if users else f"it has too few there, and is mapped on {elsewhere}"
             raise ProviderError(f"PCI mapping '{name}' has no free device on {node} for VM {vm['name']}: {reason}")
+
+
+def is_cut_off(vm: Properties) -> bool:
+    """Return whether the VM's primary network device is on a bridge or VLAN without the node network."""
+    device = get(vm, "networkDevices", 0, default={})
+    return not site.has_node_network(device.get("bridge", ""), int(device.get("vlanId") or 0))
 
 
 def boot_image(vm: Properties, state: State) -> dict[str, Any] | None:
@@ -112,6 +122,7 @@ def with_computed(planned: Properties) -> Properties:
         "name": name,
         **({"efiDisk": {"fileFormat": "raw", **planned["efiDisk"]}} if planned.get("efiDisk") else {}),
         **({"initialization": _cloud_init(planned["initialization"])} if planned.get("initialization") else {}),
+        **({"smbios": _smbios(planned["smbios"])} if planned.get("smbios") else {}),
         "networkDevices": [{**device, "macAddress": mac} for device, mac in zip(devices, macs, strict=True)],
         "macAddresses": macs if agent or not get(planned, "agent", "enabled") else [],
         "ipv4Addresses": [["127.0.0.1"], ipv4] if agent else [],
@@ -143,10 +154,24 @@ def waits_for_agent(vm: Properties) -> bool:
     return get(vm, "agent", "enabled") is True and get(vm, "agent", "waitForIp", "disabled") is not True
 
 
+def _smbios(block: Properties) -> Properties:
+    """``vmGetSMBIOS`` writes a random UUID unless the block has one, also over that of an existing VM."""
+    has_uuid = block.get("uuid") not in (None, "", UNKNOWN)
+    return block if has_uuid else {**block, "uuid": str(uuid.uuid4())}
+
+
 def machine_uuid(vm: Properties) -> str:
     """Return the SMBIOS UUID. The default is derived from the VMID and the host."""
     requested = get(vm, "smbios", "uuid")
     return str(requested or uuid.uuid5(uuid.NAMESPACE_DNS, f"{vm['vmId']}.{vm['nodeName']}.proxmox.lab"))
+
+
+def smbios_option(stored: Mapping[str, Any]) -> str:
+    """Return the option ``smbios1`` of a VM in the state file."""
+    block = stored["has"].get("smbios") or {}
+    texts = {name: text for name, text in block.items() if text and name != "uuid"}
+    encoded = [f"{name}={base64.b64encode(text.encode()).decode()}" for name, text in texts.items()]
+    return ",".join([*(["base64=1"] if encoded else []), *encoded, f"uuid={block.get('uuid') or stored['uuid']}"])
 
 
 def store_entry(vm: Properties) -> dict[str, Any]:

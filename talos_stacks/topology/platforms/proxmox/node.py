@@ -169,7 +169,7 @@ class ProxmoxNode(Node):
     """The number of CPU cores. Talos needs at least 2 on a control plane node."""
     memory: Annotated[Integer, Field(ge=1024)] = Field(examples=[8192])
     """The fixed memory size in MiB. Talos needs at least 2048 on a control plane node, and 1024 on a worker."""
-    disk_size: Annotated[Integer, Field(ge=5)] = 32
+    disk_size: Annotated[Integer, Field(ge=1)] = 32
     """The system disk size in GiB. Talos needs at least 10, or 5 with `ephemeral`. The disk can only grow."""
     vm_id: Annotated[Integer, Field(ge=100, le=999_999_999)] = Field(default_factory=_last_octet)
     """The VM ID, at least 100. Defaults to the last octet of the address that the node was created with."""

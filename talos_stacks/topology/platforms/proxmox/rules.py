@@ -13,8 +13,8 @@ from talos_stacks.topology.topology import Topology
 
 _CONTROLPLANE_MEMORY = 2048
 _CONTROLPLANE_CORES = 2
-_DISK_SIZE_WITH_EPHEMERAL = 10
-"""The GiB that Talos needs for a system disk that also holds /var."""
+_BOOT_DISK_SIZE, _FULL_DISK_SIZE = 5, 10
+"""The GiB that Talos needs for a system disk without /var, and for one that holds it."""
 
 
 def _nodes(topology: Topology) -> Iterator[tuple[int, ProxmoxNode]]:
@@ -117,13 +117,13 @@ def check_shared_datastores(topology: Topology) -> Iterator[Finding]:
 
 
 def check_system_disk_size(topology: Topology) -> Iterator[Finding]:
-    """Require room for /var on the system disk of a VM without `ephemeral`. A VM to import is taken as it is."""
+    """Require a system disk of 10 GiB, or 5 GiB with `ephemeral`. A VM to import is taken as it is."""
     for index, node in _nodes(topology):
-        if node.disk_size < _DISK_SIZE_WITH_EPHEMERAL and not node.ephemeral and not node.adopt:
-            message = "GiB is not enough for a system disk that also holds /var"
-            hint = f"use at least {_DISK_SIZE_WITH_EPHEMERAL}, or give a new VM an `ephemeral` disk"
+        minimum = _BOOT_DISK_SIZE if node.ephemeral else _FULL_DISK_SIZE
+        if node.disk_size < minimum and not node.adopt:
+            hint = f"use {minimum} or more"
             depends_on = (("nodes", index, "ephemeral"),)
-            yield Finding.at(("nodes", index, "diskSize"), node.disk_size, message, hint, also=depends_on)
+            yield Finding.at(("nodes", index, "diskSize"), node.disk_size, "is too small", hint, also=depends_on)
 
 
 def check_vm_ids(topology: Topology) -> Iterator[Finding]:
