@@ -388,6 +388,8 @@ async def create_shared(
             plan.config,
             state,
             network,
+            replaced=guard.requested,
+            moving={*(move.node.name for move in change.moves), *previous.deployed.ahead.addresses},
         ),
         pulumi.ResourceOptions(parent=cluster, transformations=[guard.transform, failed_creates, erasures.transform]),
     )
@@ -558,6 +560,7 @@ def _power_behavior(module: PlatformModule, shared: SharedResources) -> PowerBeh
         shared.obstacles.is_running,
         shared.obstacles.check_update,
         rewires=module.rewires,
+        confirm_update=shared.obstacles.confirm_update,
     )
 
 

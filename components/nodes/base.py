@@ -53,6 +53,10 @@ class PlatformArgs:
     """The cluster's resources in the Pulumi state."""
     foundation_network: FoundationNetwork | None = None
     """The foundation's network, if the cluster uses one."""
+    replaced: Collection[str] = ()
+    """The nodes whose machines this update replaces."""
+    moving: Collection[str] = ()
+    """The nodes that get another address in this update."""
 
     def disk_image(self, node: NodeModel, image_format: str = "qcow2") -> DiskImage:
         """Return the image that a node's machine boots from."""
@@ -141,7 +145,7 @@ def machine_timeouts(topology: Topology) -> pulumi.CustomTimeouts:
 class NodeComponent(pulumi.ComponentResource):
     """The base class of each platform's ``Node``, which provisions one machine without configuring it.
 
-    It has no outputs and does not call ``register_outputs``, because each call makes Pulumi write the whole state.
+    It calls ``register_outputs`` only for a VM that migrates, because each call makes Pulumi write the whole state.
     """
 
     provisioned: ProvisionedNode
@@ -235,6 +239,11 @@ class PlatformModule(ABC):
     async def is_running(platform: Any, name: str, /) -> bool | None:
         """Ask the ``Platform`` component whether a node's machine runs. Return None if there is no answer."""
         return None
+
+    @staticmethod
+    async def unconfirmed_change(platform: Any, name: str, /) -> str:
+        """Ask the ``Platform`` component for a change that the provider has made, and the machine does not show."""
+        return ""
 
     @staticmethod
     async def obstacles(platform: Any, name: str, update: pulumi.ResourceHookArgs | None, /) -> Sequence[str]:

@@ -32,5 +32,10 @@ class ObstacleCheck:
         """Return whether the platform reports a node's machine as running, or None if that is unknown."""
         return await self._module.is_running(self._platform, name)
 
+    async def confirm_update(self, name: str) -> None:
+        """Raise ``pulumi.RunError`` if the platform does not show what the provider has done to a node's machine."""
+        if problem := await self._module.unconfirmed_change(self._platform, name):
+            raise pulumi.RunError(f"{name}: {problem}")
+
     async def _errors(self, name: str, update: pulumi.ResourceHookArgs | None) -> list[str]:
         return [f"{name} {reason}" for reason in await self._module.obstacles(self._platform, name, update)]

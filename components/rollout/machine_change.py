@@ -31,6 +31,8 @@ class PowerBehavior:
     """Raises ``pulumi.RunError`` if the platform would reject an update."""
     rewires: Callable[[pulumi.ResourceHookArgs], bool] = lambda _: False
     """Returns whether an update attaches the machine to another network. Its node then changes alone."""
+    confirm_update: Callable[[str], Awaitable[None]] | None = None
+    """Raises ``pulumi.RunError`` if the platform does not show the update of a node's machine."""
 
 
 class MachineHooks(NodeHooks):
@@ -56,11 +58,16 @@ class MachineHooks(NodeHooks):
         start_heartbeat(operation)
 
     async def after_change(self, args: pulumi.ResourceHookArgs) -> None:
-        """Finish the change, unless it has left the machine off."""
+        """Finish the change, unless it has left the machine off, or the platform does not show it."""
         operation = self._pairs.current(self._topology.node(args.name))
-        if await self._is_running_again(operation) is False:
+        try:
+            if await self._is_running_again(operation) is False:
+                raise pulumi.RunError(describe_stopped_machine(operation.node))
+            if self._power.confirm_update:
+                await self._power.confirm_update(args.name)
+        except pulumi.RunError:
             await self._pairs.fail(args)
-            raise pulumi.RunError(describe_stopped_machine(operation.node))
+            raise
         try:
             await self._pairs.finish(args)
         except Exception:

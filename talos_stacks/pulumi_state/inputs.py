@@ -4,6 +4,8 @@ from collections.abc import Iterator, Mapping
 from itertools import zip_longest
 from typing import Any
 
+from talos_stacks.pulumi_state.vm_migrations import VmMigration
+
 _DISK_SIZE = "size"
 """The input for a disk's size. A disk grows without a reboot."""
 DEFAULTS = "__defaults"
@@ -47,4 +49,8 @@ def reboot_causes(old: Any, new: Any, causes: Mapping[str, str], outputs: Any = 
         max((prefix for prefix in causes if f"{path}.".startswith(f"{prefix}.")), key=len, default="")
         for path in changed
     )
-    return {causes[prefix] for prefix in longest_prefixes if prefix}
+    keys = {causes[prefix] for prefix in longest_prefixes if prefix}
+    migration = VmMigration.of(outputs or old, new)
+    if migration and not migration.is_live:
+        keys.add("host")
+    return keys

@@ -33,6 +33,7 @@ class Proxmox(PlatformModule):
     check_changes = staticmethod(check_changes)
     replaced_nodes = staticmethod(replaced_nodes)
     is_running = staticmethod(Platform.is_running)
+    unconfirmed_change = staticmethod(Platform.unconfirmed_change)
     obstacles = staticmethod(Platform.obstacles)
 
 

@@ -12,7 +12,7 @@ from .queries import Queries
 
 UNMANAGED_INPUTS = (
     *("acpi", "amdSev", "audioDevice", "bootOrders", "cdrom", "description", "hookScriptFileId", "hotplug"),
-    *("keyboardLayout", "kvmArguments", "machine", "memory.floating", "nodeName", "numas"),
+    *("keyboardLayout", "kvmArguments", "machine", "memory.floating", "numas"),
     *("operatingSystem", "protection", "rngs", "serialDevices", "smbios", "startup", "tabletDevice"),
     *("usbs", "vga", "virtiofs", "watchdog", "disks[0].importFrom", "disks[0].interface"),
     *(

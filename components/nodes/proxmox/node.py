@@ -11,6 +11,7 @@ from .ignored import TIMEOUT_INPUTS as TIMEOUT_INPUTS  # a released name
 from .ignored import UNMANAGED_INPUTS as UNMANAGED_INPUTS  # a released name
 from .ignored import ignored_inputs
 from .keys import input_keys
+from .migrations import DEFAULT_MIGRATION_SECONDS, MIGRATION_INPUTS
 from .platform import Platform
 from .provider import settings_of, vm_of
 
@@ -19,7 +20,7 @@ _HARMLESS_INPUTS = frozenset({"name", "onBoot", "poolId", "smbios.uuid", "stopOn
 
 
 class Node(NodeComponent):
-    """A VM. Its host, boot image and cloud-init drive apply only at creation, so changing them never replaces it.
+    """A VM. Its boot image and cloud-init drive apply only at creation, and another host migrates it.
 
     Only a move updates the drive's address, which Talos would otherwise keep beside that of its config.
 
@@ -61,10 +62,16 @@ class Node(NodeComponent):
             ignored.remove("smbios")
         if name in platform.raw_pci:
             ignored.append("hostpcis")
+        migration = platform.migrations.planned.get(name)
+        if not migration:
+            ignored += MIGRATION_INPUTS
         vm = proxmoxve.VmLegacy(
             name,
             name=name,
             node_name=settings.host_of(node),
+            migrate=True if migration else None,
+            reboot=not migration.is_live if migration else None,  # see VmMigration
+            timeout_migrate=max(timeout, DEFAULT_MIGRATION_SECONDS) if migration else None,
             vm_id=node.desired_vm_id(deployed.vm_id if deployed else None),
             pool_id=platform.pool.pool_id,
             tags=sorted({"talos", args.topology.name, node.role}),
@@ -107,4 +114,6 @@ class Node(NodeComponent):
                 depends_on=args.providers,
             ),
         )
+        if migration:
+            self.register_outputs(platform.migrations.record.node_outputs(name, vm.node_name))
         self.provisioned = ProvisionedNode(name, str(node.address), resources=(vm,), component=self)

@@ -1,6 +1,6 @@
 """The Proxmox VE resources that all nodes share."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 
 import pulumi
 import pulumi_proxmoxve as proxmoxve
@@ -15,6 +15,7 @@ from ..base import PlatformArgs
 from .deployed import deployed_vms
 from .ignored import find_unread_tpms
 from .images import Images
+from .migrations import Migrations
 from .preflight import Preflight
 from .provider import provider, settings_of
 from .queries import Queries
@@ -35,7 +36,9 @@ class Platform(pulumi.ComponentResource):
         self.deployed = deployed_vms(args.state)
         self._queries = queries = Queries(settings, args.config, self.deployed, self.provider)
         self.preflight = Preflight(args.topology, self.deployed, self.provider, queries)
-        self.preflight.check()
+        self.migrations = migrations = Migrations(args, self.deployed, queries)
+        run_blocking(migrations.plan())
+        self.preflight.check(migrations.planned, migrations.errors)
         self.unread_tpms = run_blocking(find_unread_tpms(args.topology, self.deployed, queries))
         self.raw_pci = run_blocking(find_raw_pci(args.topology, self.deployed, queries))
         self.smbios = run_blocking(find_smbios(args.topology, self.deployed, queries))
@@ -50,13 +53,27 @@ class Platform(pulumi.ComponentResource):
         self._images = Images(args, pulumi.ResourceOptions(parent=self, provider=self.provider, depends_on=[self.pool]))
         for node in args.topology.nodes:
             self.image(node)
-        for line in describe_migrated_vms(args):
+        for line in describe_migrated_vms(args, {*migrations.planned, *migrations.postponed, *args.replaced}):
             pulumi.log.info(line)
-        self.register_outputs({"images": [image.id for image in self._images.files.values()]})
+        images = [image.id for image in self._images.files.values()]
+        self.register_outputs({"images": images, **migrations.record.platform_outputs()})
 
     async def is_running(self, name: str) -> bool | None:
         """Return whether a node's VM runs, or None if Proxmox VE does not answer."""
-        return await self._queries.is_running(name)
+        is_running = await self._queries.is_running(name)
+        if is_running is None and (migration := self.migrations.planned.get(name)):
+            return await self._queries.is_running(name, migration.target)
+        return is_running
+
+    async def unconfirmed_change(self, name: str) -> str:
+        """Describe a migrated VM that Proxmox VE does not report as running on its new host."""
+        migration = self.migrations.planned.get(name)
+        if migration is None or await self._queries.is_running(name, migration.target):
+            return ""
+        return (
+            f"Proxmox VE does not report its VM as running on {migration.target} after the migration; look at the VM's"
+            " tasks there, and run `talos-stacks up --refresh`"
+        )
 
     async def obstacles(self, name: str, update: pulumi.ResourceHookArgs | None) -> Sequence[str]:
         """Return why Proxmox VE would reject an update of a node's VM, or its deletion if ``update`` is None."""
@@ -67,13 +84,13 @@ class Platform(pulumi.ComponentResource):
         return self._images.file(node)
 
 
-def describe_migrated_vms(args: PlatformArgs) -> Iterator[str]:
+def describe_migrated_vms(args: PlatformArgs, skipped: Collection[str] = ()) -> Iterator[str]:
     """Describe each VM that is not on its configured host, because a user or Proxmox VE has migrated it."""
     hosts = {name: vm.outputs.get("nodeName") for name, vm in deployed_vms(args.state).items()}
     for node in args.topology.nodes:
         configured, host = settings_of(args.topology).host_of(node), hosts.get(node.name)
-        if host not in (None, configured):
+        if host not in (None, configured) and node.name not in skipped:
             yield (
                 f"the VM of {node.name} is on {host}, but the stack file says {configured}; it is not moved:"
-                f" set the node's host to {host}, or migrate the VM back in Proxmox VE"
+                f" set the node's host to {host}, or migrate the VM with `talos-stacks up --migrate {node.name}`"
             )

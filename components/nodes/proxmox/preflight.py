@@ -1,6 +1,6 @@
 """Ask Proxmox VE whether it has what a VM needs, before the node is drained or its old VM is deleted."""
 
-from collections.abc import Awaitable, Callable, Collection, Iterator, Mapping
+from collections.abc import Awaitable, Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from functools import cache
 from itertools import chain
@@ -46,13 +46,14 @@ class Preflight:
         self._bridges = cache(self._list_bridges)
         self._mappings = cache(self._list_mappings)
 
-    def check(self) -> None:
-        """Raise ``pulumi.RunError`` if a VM cannot be created or changed. Only new names cause a query."""
+    def check(self, migrating: Collection[str] = (), known_errors: Sequence[Finding] = ()) -> None:
+        """Raise ``pulumi.RunError`` if a VM cannot be created or changed. Only new names and hosts cause a query."""
         nodes = [vm_of(node) for node in self._topology.nodes]
         new = [node for node in nodes if node.name not in self._vms and not node.adopt]
         existing = [node for node in nodes if node.name in self._vms]
         replaced = [node for node in existing if self._vms[node.name].is_replaced_by(node)]
-        self._check([*new, *replaced], replaced, [node for node in existing if node not in replaced])
+        kept = [node for node in existing if node not in replaced]
+        _reject([*known_errors, *self._find_errors([*new, *replaced], replaced, kept, migrating)])
 
     def hooks(self, node: ProxmoxNode) -> pulumi.ResourceHookBinding | None:
         """Return the hook that checks ``talos-stacks replace`` in its preview, if the new VM gets another host."""
@@ -62,28 +63,32 @@ class Preflight:
 
         def check_in_preview(_: pulumi.ResourceHookArgs) -> None:
             if pulumi.runtime.is_dry_run():  # In an update, this hook runs after the old VM is deleted.
-                self._check([], [node], [])
+                _reject(self._find_errors([], [node], []))
 
         options = pulumi.ResourceHookOptions(on_dry_run=True)
         hook = pulumi.ResourceHook(f"host capacity check for {node.name}", check_in_preview, options)
         return pulumi.ResourceHookBinding(before_create=[hook])
 
-    def _check(self, created: list[ProxmoxNode], replaced: list[ProxmoxNode], kept: list[ProxmoxNode]) -> None:
+    def _find_errors(
+        self,
+        created: list[ProxmoxNode],
+        replaced: list[ProxmoxNode],
+        kept: list[ProxmoxNode],
+        migrating: Collection[str] = (),
+    ) -> list[Finding]:
         try:
             errors = self._check_ids(created) if created else []
             for node in (*replaced, *filter(_has_own_place, created)):
                 errors += self._check_names(node, None)
             for node in kept:
-                errors += self._check_names(node, self._vms[node.name])
+                errors += self._check_names(node, self._vms[node.name], migrates=node.name in migrating)
         except QueryError as error:
             if replaced:
                 names = ", ".join(node.name for node in replaced)
                 raise pulumi.RunError(f"cannot check that {names} can be created again: {error}") from None
             pulumi.log.info(f"could not check the VM IDs and datastores: {error}")
-            return
-        if errors:
-            lines = (f"  {error}" for error in dict.fromkeys(map(str, errors)))
-            raise pulumi.RunError("\n".join(["Proxmox VE would reject these VMs; no VM was changed", *lines]))
+            return []
+        return errors
 
     def _check_ids(self, nodes: list[ProxmoxNode]) -> list[Finding]:
         """Report the IDs that are taken. VMs and containers share the IDs of the whole Proxmox cluster."""
@@ -105,13 +110,18 @@ class Preflight:
                 errors.append(Finding.at((*self._topology.place_of(node), "vmId"), node.vm_id, message, hint))
         return errors
 
-    def _check_names(self, node: ProxmoxNode, vm: DeployedVm | None) -> list[Finding]:
-        """Check the names that a VM does not use yet, or all of them for a new VM."""
+    def _check_names(self, node: ProxmoxNode, vm: DeployedVm | None, *, migrates: bool = False) -> list[Finding]:
+        """Check the names that a VM does not use yet, or all of them for a new VM.
+
+        The rules of a migration cover the datastores and mappings that the VM has. Its bridges may change on the way.
+        """
         settings, location = self._settings, self._topology.place_of(node)
-        host = vm.host if vm else settings.host_of(node)
+        host = vm.host if vm and not migrates else settings.host_of(node)
 
         def unused(names: Mapping[Path, str | None], devices: str, key: str) -> dict[Path, str]:
             used = {device.get(key) for device in vm.devices(devices)} if vm else set()
+            if migrates and key == "bridge":
+                used.clear()
             return {path: name for path, name in names.items() if name and name not in used}
 
         datastores: dict[Path, str | None] = {key_path(self._topology, node, "datastore"): settings.datastore_of(node)}
@@ -157,6 +167,12 @@ class Preflight:
 def _has_own_place(node: ProxmoxNode) -> bool:
     """Return whether a node names a datastore or a bridge that the other VMs have not shown to exist."""
     return bool(node.datastore or node.bridge or (node.ephemeral and node.ephemeral.datastore))
+
+
+def _reject(errors: Sequence[Finding]) -> None:
+    if errors:
+        lines = (f"  {error}" for error in dict.fromkeys(map(str, errors)))
+        raise pulumi.RunError("\n".join(["Proxmox VE would reject these VMs; no VM was changed", *lines]))
 
 
 @contextmanager

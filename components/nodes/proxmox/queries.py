@@ -7,6 +7,7 @@ from typing import Any, TypeVar
 import pulumi
 
 from talos_stacks.clients.proxmox import Client, ProxmoxError, is_token
+from talos_stacks.pulumi_state.vm_migrations import STALE_HOST
 from talos_stacks.topology import ProxmoxNode, ProxmoxSettings
 
 from ..inputs import changed_inputs
@@ -34,12 +35,12 @@ class Queries:
         hosts = await self.ask(f"whether {host} is online", Client.hosts)
         return None if hosts is None else hosts.get(host, False)
 
-    async def is_running(self, name: str) -> bool | None:
-        """Return whether a VM's QEMU process exists, or None if Proxmox VE does not answer."""
+    async def is_running(self, name: str, host: str = "") -> bool | None:
+        """Return whether a VM's QEMU process exists on ``host`` or that in the state, or None without an answer."""
         vm, options = self._vms[name], pulumi.InvokeOptions(provider=self._provider)
         try:
             result = await pulumi.runtime.invoke_async(
-                "proxmoxve:index/getVm:getVm", {"nodeName": vm.host, "id": vm.vm_id}, options
+                "proxmoxve:index/getVm:getVm", {"nodeName": host or vm.host, "id": vm.vm_id}, options
             )
         except Exception:  # the SDK raises a plain Exception
             return None
@@ -58,7 +59,7 @@ class Queries:
                 ]
             if guest["node"] != vm.host:
                 return [
-                    f"has its VM on {guest['node']}, but the state says {vm.host}; run `talos-stacks pulumi refresh`"
+                    f"{STALE_HOST} {guest['node']}, but the state says {vm.host}; run `talos-stacks pulumi refresh`"
                 ]
             return list(_obstacles(vm, await client.vm_config(vm.host, vm.vm_id), update))
 

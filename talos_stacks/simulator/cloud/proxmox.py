@@ -2,25 +2,32 @@
 
 import re
 import ssl
-from collections.abc import Callable, Mapping
+from collections.abc import Awaitable, Callable, Mapping
 from http import HTTPStatus
 from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
 
-from talos_stacks.simulator.fake_providers.proxmoxve import hosts, site, vm_state
+from talos_stacks.simulator.cloud import proxmox_migration
+from talos_stacks.simulator.fake_providers.proxmoxve import hosts, site, vm_migration, vm_state
 from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
 from talos_stacks.simulator.fake_providers.store import State
 from talos_stacks.simulator.machine.http import HttpServer, Request, Response
 from talos_stacks.simulator.run import Run
 from talos_stacks.simulator.stackfile import StackFile, read
 
+Machines = Callable[[], Awaitable[list[dict[str, Any]]]]
+"""Returns the status of the simulated machines."""
+
 
 class Api:
     """Answers for one state file. ``cluster`` returns the stack file's cluster, whose bridges and mappings exist."""
 
-    def __init__(self, store: Store, cluster: Callable[[], Mapping[str, Any]]) -> None:
-        self._store, self._cluster = store, cluster
+    def __init__(
+        self, store: Store, cluster: Callable[[], Mapping[str, Any]], machines: Machines | None = None
+    ) -> None:
+        """Without ``machines``, no guest has shut its VM down."""
+        self._store, self._cluster, self._machines = store, cluster, machines
 
     async def answer(self, request: Request) -> Response:
         """Handle a request. Any API token is accepted."""
@@ -34,20 +41,42 @@ class Api:
             return _data([_host(state, name) for name in hosts.names(state, self._cluster())])
         if route == "GET /cluster/resources" and request.query == {"type": "vm"}:
             return _data([_guest(state, number) for number in state["vms"]])
-        return self._describe(route, state["vms"])
+        return await self._describe(route, request, state["vms"])
 
-    def _describe(self, route: str, vms: Mapping[str, Any]) -> Response:
+    async def _describe(self, route: str, request: Request, vms: Mapping[str, Any]) -> Response:
         if route == "GET /cluster/mapping/pci":
             mappings = site.pci_mappings(self._cluster()).items()
             return _data([{"id": name, "map": [f"node={host}" for host in hosts]} for name, hosts in mappings])
-        if re.fullmatch("GET /nodes/[^/]+/network", route):
-            return _data([{"iface": name, "type": "bridge"} for name in site.bridges(self._cluster())])
-        if match := re.fullmatch(r"GET /nodes/([^/]+)/qemu/(\d+)/config", route):
+        if match := re.fullmatch("GET /nodes/([^/]+)/network", route):
+            return _data([{"iface": name, "type": "bridge"} for name in site.bridges(self._cluster(), match[1])])
+        if match := re.fullmatch(r"GET /nodes/([^/]+)/qemu/(\d+)/(config|migrate)", route):
             if vms.get(match[2], {}).get("node") == match[1]:
-                return _data(_config(vms[match[2]]))
+                vm = vms[match[2]]
+                return _data(_config(vm)) if match[3] == "config" else await self._preconditions(vm, request)
             message = f"Configuration file 'nodes/{match[1]}/qemu-server/{match[2]}.conf' does not exist\n"
             return Response.of({"data": None, "message": message}, HTTPStatus.INTERNAL_SERVER_ERROR)
+        return self._describe_site(route, request)
+
+    def _describe_site(self, route: str, request: Request) -> Response:
+        if route == "GET /access/permissions":
+            return _data(proxmox_migration.permissions(request.query["path"]))
+        if route == "GET /cluster/replication":
+            return _data([])
+        if match := re.fullmatch("GET /nodes/([^/]+)/storage", route):
+            return _data(proxmox_migration.datastores(match[1]))
+        if match := re.fullmatch("GET /nodes/([^/]+)/status", route):
+            return _data({"cpuinfo": {"model": site.cpu_of(match[1])}})
         return Response.of({"data": None, "message": f"{route} is not simulated"}, HTTPStatus.NOT_IMPLEMENTED)
+
+    async def _preconditions(self, vm: Mapping[str, Any], request: Request) -> Response:
+        if site.lacks_privilege("VM.Migrate"):
+            return Response.of({"data": None, "message": "Permission check failed (VM.Migrate)"}, HTTPStatus.FORBIDDEN)
+        if lock := vm.get("lock"):
+            return Response.of({"data": None, "message": f"VM is locked ({lock})"}, HTTPStatus.INTERNAL_SERVER_ERROR)
+        machines = await self._machines() if self._machines else []
+        is_off = any(machine["uuid"] == vm["uuid"] and machine["stage"] == "off" for machine in machines)
+        running = vm["running"] and not is_off
+        return _data(proxmox_migration.preconditions(vm, request.query["target"], running=running))
 
 
 def _data(value: object) -> Response:
@@ -64,13 +93,21 @@ def _guest(state: State, number: str) -> dict[str, Any]:
     guest = {"type": "qemu", "vmid": int(number), "node": vm["node"], "pool": vm.get("pool"), "status": "unknown"}
     if hosts.is_online(state, vm["node"]):
         guest |= {"name": vm.get("name"), "status": "running" if vm.get("running") else "stopped"}
+    if vm.get("ha"):
+        guest["hastate"] = "started"
     return guest
 
 
 def _config(vm: Mapping[str, Any]) -> dict[str, Any]:
-    """Return a VM's lock, protection and drives."""
+    """Return a VM's lock, protection, CPU type, drives and bridges."""
     has = vm["has"]
     config: dict[str, Any] = {"protection": int(bool(has.get("protection")))}
+    config |= vm_migration.volumes(vm)
+    config["cpu"] = (has.get("cpu") or {}).get("type", "kvm64")
+    for number, device in enumerate(has.get("networkDevices") or ()):
+        config[f"net{number}"] = f"virtio={device.get('macAddress')},bridge={device.get('bridge')}"
+    if drive := has.get("initialization"):
+        config[drive.get("interface", "ide2")] += ",media=cdrom"
     for disk in has["disks"]:
         config[disk["interface"]] = f"{disk.get('datastoreId')}:{disk.get('pathInDatastore')},size={disk.get('size')}G"
     config["smbios1"] = vm_state.smbios_option(vm)
@@ -83,9 +120,9 @@ def _config(vm: Mapping[str, Any]) -> dict[str, Any]:
     return config | ({"lock": vm["lock"]} if vm.get("lock") else {})
 
 
-async def serve(run: Run, certificate: Path, *stacks: StackFile) -> None:
+async def serve(run: Run, certificate: Path, *stacks: StackFile, machines: Machines | None = None) -> None:
     """Listen at the stacks' endpoints. Without an isolated network, listen on a free loopback port instead."""
-    api = Api(Store(run.folder / "proxmox.json"), lambda: read(run.stack, run.project).cluster)
+    api = Api(Store(run.folder / "proxmox.json"), lambda: read(run.stack, run.project).cluster, machines)
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.load_cert_chain(certificate)
     server = HttpServer(api.answer)

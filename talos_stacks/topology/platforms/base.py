@@ -59,6 +59,8 @@ class PlatformKind:
     """
     reboots: Mapping[str, str] = field(default_factory=dict)
     """The stack file key of each machine input for whose change the platform powers the machine off."""
+    migrates: bool = False
+    """Whether a node's machine can migrate to another host."""
     import_obstacles: Callable[[Topology], Iterable[Finding]] = lambda _: ()
     """Returns the changes that a stack file needs before its running cluster can be imported into a new state."""
 

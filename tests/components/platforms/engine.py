@@ -77,6 +77,12 @@ class Engine:
                 with engine._lock:
                     return engine._register(request, response)
 
+            def RegisterResourceOutputs(self, request: Any) -> Any:  # noqa: N802 - the gRPC method name
+                with engine._lock:
+                    if request.urn in engine._state:
+                        engine._state[request.urn] = engine._state[request.urn] | {"outputs": decode(request.outputs)}
+                return super().RegisterResourceOutputs(request)  # type: ignore[no-untyped-call]
+
             def Invoke(self, request: Any) -> Any:  # noqa: N802 - the gRPC method name
                 if not request.tok.startswith(f"{engine._plugin.package}:"):
                     return super().Invoke(request)  # type: ignore[no-untyped-call]
@@ -144,6 +150,8 @@ class Engine:
             del self._obsolete[old["urn"]]
         self._configure_if_provider(new)
         if not self._is_platform_resource(new):
+            if old and not request.custom:  # A component keeps its outputs until it registers others.
+                new["outputs"] = old["outputs"]
             self._save(new, old)
             return mocked
         self._deploy(request, new, old)

@@ -28,6 +28,7 @@ from talos_stacks.machineconfig.manual_edits import manual_edits
 from talos_stacks.machineconfig.paths import format_config_path
 from talos_stacks.machineconfig.renames import compare_for_display, find_renames
 from talos_stacks.pulumi_state import tokens
+from talos_stacks.pulumi_state.vm_migrations import STALE_HOST, VmMigration
 from talos_stacks.topology import Node
 
 _RELEASE, _KUBERNETES, _APPLY, _MANIFESTS = "Release", "Kubernetes", "ConfigurationApply", "Manifests"
@@ -141,6 +142,17 @@ class Preview:
         return edits
 
     @property
+    def migrations(self) -> dict[str, VmMigration]:
+        """The VMs that migrate to another host, in rollout order. Any change that stops a VM makes that offline."""
+        updates = {step.name: step for step in self.resources if step.is_machine_update}
+        migrations = {}
+        for name, steps in self.rollout.steps.items():
+            if name in updates and (migration := VmMigration.of(updates[name].old, updates[name].new)):
+                is_stopped = any(step.kind is StepKind.MACHINE and step.reboots for step in steps)
+                migrations[name] = replace(migration, is_live=not is_stopped)
+        return migrations
+
+    @property
     def old_addresses(self) -> dict[str, str]:
         """The address that each moving node leaves."""
         return {name: old for name, (old, _) in self.moving.items()}
@@ -164,11 +176,11 @@ class Preview:
 
 
 def preview_stack(stack: StackFile, *, refresh: bool) -> Preview:
-    """Run a preview and summarize it. After an unfinished update it refreshes, as ``up`` will. Raises CliError."""
+    """Run a preview and summarize it. It refreshes the state where ``up`` will. Raises CliError."""
     if refresh:
         return summarize(stack, run_preview(stack, "--refresh"), query_nodes=True)
     summary = summarize(stack, run_preview(stack))
-    if summary.is_resumed:
+    if summary.is_resumed or any(STALE_HOST in error for error in summary.errors):
         return summarize(stack, run_preview(stack, "--refresh"))
     return summary
 

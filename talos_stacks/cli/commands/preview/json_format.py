@@ -27,6 +27,10 @@ def to_json(summary: Preview) -> dict[str, Any]:
         "talos": [_version_json(change) for change in summary.talos],
         "kubernetes": [_version_json(change) for change in summary.kubernetes],
         "moving": [{"node": name, "from": old, "to": new} for name, (old, new) in summary.moving.items()],
+        "migrations": [
+            {"node": name, "from": migration.source, "to": migration.target, "live": migration.is_live}
+            for name, migration in summary.migrations.items()
+        ],
         "joining": list(summary.joining),
         "again": list(summary.rejoining),
         "configurations": [_config_json(change) for change in summary.changed],

@@ -6,6 +6,7 @@ from typing import Any
 
 from talos_stacks.lifecycle.rollout.steps import PLAN_NOTE
 from talos_stacks.machineconfig.impact import Impact
+from talos_stacks.pulumi_state.vm_migrations import VmMigration
 
 Json = Mapping[str, Any]
 
@@ -16,6 +17,7 @@ TITLES = {
     "joining": "Nodes that join",
     "again": "Nodes that rejoin after being reset or recreated",
     "moving": "Nodes that change their address",
+    "migrations": "VMs that migrate to another host",
     "configurations": "Machine configs",
     "manifests": "Manifests",
     "talosAccess": "Talos API access",
@@ -91,6 +93,8 @@ def _node_steps(preview: Json) -> Iterator[tuple[str, str, Json]]:
                 yield "plan", text, {"machines": [node["node"]]}
     for node in preview["moving"]:
         yield "moving", f"{node['node']} from {node['from']} to {node['to']}", {}
+    for node in preview.get("migrations", ()):
+        yield "migrations", f"{node['node']}: {VmMigration(node['from'], node['to'], node['live'])}", {}
     for node in preview["held"]:
         yield "held", f"{node['node']} misses {', '.join(node['misses']) or 'nothing'}", {}
 

@@ -93,6 +93,10 @@ def sections(preview: Preview) -> Iterator[tuple[str, Sequence[str | ValueChange
             [f"{name}: {' -> '.join(preview.moving[name])}" for name in plan.nodes_with(StepKind.MOVE)],
         ),
         (
+            "VMs that migrate to another host, control planes one at a time",
+            [f"{name}: {migration}" for name, migration in preview.migrations.items()],
+        ),
+        (
             "Platform resources",
             [f"{step.op} {step.kind} {step.name}{_format_reasons(step.diff_reasons)}" for step in preview.resources]
             + batches[StepKind.MACHINE],

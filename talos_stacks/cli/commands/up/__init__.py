@@ -5,6 +5,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from talos_stacks.cli.commands.up.all_stacks import update_all
+from talos_stacks.cli.commands.up.migrate_option import migrate_environment
 from talos_stacks.cli.commands.up.planning import UpdateRequest
 from talos_stacks.cli.commands.up.stack_update import update_stack
 from talos_stacks.cli.deployed.backend import pulumi_executable
@@ -79,11 +80,20 @@ def add(parsers: Parsers) -> None:
         default=[],
         help="let the BMC of this new node cut its server's power, whatever it runs; repeatable",
     )
+    parser.add_argument(
+        "--migrate",
+        metavar="NODE",
+        action="append",
+        default=[],
+        help="migrate this node's VM to its `host`, even if that key has not changed; repeatable",
+    )
     parser.set_defaults(pulumi_options=[])
 
 
 def run(options: argparse.Namespace) -> int:
     """Prepare the stack, show and confirm the change, and apply it."""
+    if options.all and options.migrate:
+        raise CliError("--migrate names a node of one stack; use --stack NAME instead of --all")
     if options.all:
         return update_all(options)
     if options.plans:
@@ -97,11 +107,12 @@ def update_request(stack: StackFile, options: argparse.Namespace) -> UpdateReque
     has_preview = flags == options.pulumi_options
     _check_flags(flags, is_confirmable=has_preview or options.yes)
     repeated = ["--refresh", *flags] if options.refresh else flags
+    repeated = [*repeated, *(f"--migrate={name}" for name in options.migrate)]
     return UpdateRequest(
         stack,
         resume_command(stack, options.project, ["up"], repeated),
         flags,
-        power_cycle_environment(stack, options.power_cycle),
+        power_cycle_environment(stack, options.power_cycle) | migrate_environment(stack, options.migrate),
         yes=options.yes,
         refresh=options.refresh,
         verbose=options.verbose,

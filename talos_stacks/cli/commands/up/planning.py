@@ -23,6 +23,7 @@ from talos_stacks.cli.project.stackfile import StackFile, read
 from talos_stacks.internal_variables import CONFIRMED_ERASURES, CONFIRMED_INPUTS, INPUTS_REPORT, REVERT_EDITS
 from talos_stacks.pulumi_state import StateIndex, tokens
 from talos_stacks.pulumi_state.begun_update import has_unfinished_update, needs_refresh
+from talos_stacks.pulumi_state.vm_migrations import STALE_HOST
 
 _NOT_IN_PREVIEW = {"--continue-on-error", "--strict", "--suppress-outputs"}
 _SETS_CONFIG = re.compile(r"-c.*|--config(=.*)?", re.DOTALL)
@@ -125,6 +126,9 @@ def plan_update(request: UpdateRequest, state: StateIndex | None = None) -> Plan
     except CliError as error:
         if follow_new_name(stack, state, str(error), yes=request.yes):
             return plan_update(request)
+        if STALE_HOST in str(error) and "--refresh" not in flags:
+            print_result("==> a VM has migrated outside Pulumi, so this update refreshes the state")
+            return plan_update(replace(request, flags=[*request.flags, "--refresh"]), state)
         raise
     if request.refresh and changes.edits(overwritten=False):
         # Only now is it known which nodes need their config again, and the program must check those steps too.

@@ -106,6 +106,23 @@ def has_node_network(bridge: str, vlan: int) -> bool:
     return networks is None or (f"{bridge}.{vlan}" if vlan else bridge) in networks
 
 
+def cpu_of(node: str) -> str:
+    """Return a host's CPU model. By default, all hosts have the same."""
+    return str((_read_description().get("cpus") or {}).get(node, "Simulated CPU"))
+
+
+def lacks_privilege(name: str) -> bool:
+    """Return whether the token lacks a privilege. By default, it has the role of the guide."""
+    return name in _read_description().get("missingPrivileges", ["Sys.Console"])
+
+
+def datastore_type(name: str) -> str:
+    """Return the storage type that a datastore's name implies."""
+    if "zfs" in name:
+        return "zfspool"
+    return "dir" if holds_files(name) else "lvmthin"
+
+
 def memory_of(node: str) -> int | None:
     """Return the MiB that a host has for running VMs, or None if it is unlimited."""
     limit: int | None = (_read_description().get("memory") or {}).get(node)

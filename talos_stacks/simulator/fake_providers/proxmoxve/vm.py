@@ -5,7 +5,15 @@ from typing import Any
 
 from talos_stacks.simulator.fake_providers.difference import changed_properties
 from talos_stacks.simulator.fake_providers.machines import SimulatorClient
-from talos_stacks.simulator.fake_providers.proxmoxve import vm_changes, vm_defaults, vm_disks, vm_rules, vm_state
+from talos_stacks.simulator.fake_providers.proxmoxve import (
+    site,
+    vm_changes,
+    vm_defaults,
+    vm_disks,
+    vm_migration,
+    vm_rules,
+    vm_state,
+)
 from talos_stacks.simulator.fake_providers.proxmoxve.hosts import drop_predecessors
 from talos_stacks.simulator.fake_providers.proxmoxve.machines import (
     describe_disks,
@@ -139,12 +147,14 @@ class Vm(Resource):
         self._session.reach(state["nodeName"])
         self._check_token_permissions(planned)
         vm_changes.check_update(state, planned)
+        if planned["nodeName"] != state["nodeName"]:
+            await self._migrate(resource_id, state, planned)
         vm = vm_state.with_computed(planned)
         before = self._session.store.read()
         stored = before["vms"].get(resource_id)
         if stored is None:
             raise ProviderError(f"VM {resource_id} does not exist")
-        vm_changes.check_host(resource_id, stored["node"], state["nodeName"])
+        vm_changes.check_host(resource_id, stored["node"], vm["nodeName"])
         vm_state.check_references(vm, before)
         vm_changes.check_unlocked(stored)
         stored["running"] = await is_running(stored, self._machines)
@@ -174,6 +184,19 @@ class Vm(Resource):
             await self._machines.set_connected(stored["uuid"], is_connected=not vm_state.is_cut_off(vm))
         await self._apply_power_state(state, vm, stored)
         return vm
+
+    async def _migrate(self, resource_id: str, state: Properties, planned: Properties) -> None:
+        """Migrate the VM before any other change, as ``vmUpdate`` does. HA migrates a VM that it manages."""
+        stored = self._session.store.read()["vms"].get(resource_id, {})
+        vm_changes.check_host(resource_id, stored.get("node"), state["nodeName"])
+        path, privilege = ("/", "Sys.Console") if stored.get("ha") else (f"/vms/{resource_id}", "VM.Migrate")
+        if self._session.uses_token and site.lacks_privilege(privilege):
+            raise ProviderError(
+                f"received an HTTP 403 response - Reason: Permission check failed ({path}, {privilege})"
+            )
+        target = planned["nodeName"]
+        self._session.reach(target)
+        await vm_migration.migrate(self._session.store, self._machines, resource_id, target, planned["timeoutMigrate"])
 
     async def _apply_power_state(self, state: Properties, vm: Properties, stored: dict[str, Any]) -> None:
         """Power the machine on or off, or reboot it, as the update requires."""

@@ -39,6 +39,7 @@ PLATFORM = PlatformKind(
     image_formats={"qcow2": "import", "raw": "import", "iso": "iso"},
     secrets=("proxmoxApiToken",),
     claims=rules.exclusive_resources,
+    migrates=True,
     reboots={
         "agent": "images",
         "bios": "bios",

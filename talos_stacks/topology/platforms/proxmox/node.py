@@ -174,7 +174,7 @@ class ProxmoxNode(Node):
     vm_id: Annotated[Integer, Field(ge=100, le=999_999_999)] = Field(default_factory=_last_octet)
     """The VM ID, at least 100. Defaults to the last octet of the address that the node was created with."""
     host: Text | None = None
-    """The Proxmox host to create the VM on. Defaults to `platform.host`; changing it does not move an existing VM."""
+    """The VM's Proxmox host. Defaults to `platform.host`. Changing it migrates the VM."""
     bios: Literal["ovmf", "seabios"] = "ovmf"
     """The firmware: ovmf (UEFI) or seabios (legacy BIOS). Changing it replaces the VM."""
     cpu: Cpu | None = None

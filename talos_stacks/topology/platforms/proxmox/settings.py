@@ -63,7 +63,8 @@ class ProxmoxSettings(Platform):
     insecure: Flag = False
     """Skip TLS certificate verification for the Proxmox VE API."""
     host: Text = Field(examples=["pve"])
-    """The default Proxmox host to create VMs on. A node can override it."""
+    """The default Proxmox host. A node can override it. Changing it migrates the other VMs that are on the old one,
+    unless that host is offline."""
     datastore: Text = Field(examples=["local-lvm"])
     """The datastore for the VM disks. A node can override it."""
     image_datastore: Text = "local"
@@ -108,7 +109,7 @@ class ProxmoxSettings(Platform):
         return self.pool or cluster_name
 
     def host_of(self, node: Node) -> str:
-        """Return the Proxmox host that a VM is created on."""
+        """Return the Proxmox host that the stack file gives a VM."""
         return node.host or self.host if isinstance(node, ProxmoxNode) else self.host
 
     @property

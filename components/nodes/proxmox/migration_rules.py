@@ -1,0 +1,187 @@
+"""Decide whether Proxmox VE can migrate a VM, and whether the VM can keep running meanwhile.
+
+The rules are those of ``migrate_vm`` in PVE/API2/Qemu.pm and of ``prepare`` and ``scan_local_volumes`` in
+PVE/QemuMigrate.pm (qemu-server 9.2.6). The provider migrates first, with every disk on its datastore, and makes all
+other changes on the target. Local disks, the EFI disk, the TPM state and the cloud-init drive are copied.
+"""
+
+import re
+from collections.abc import Collection, Iterator, Mapping
+from dataclasses import dataclass
+from typing import Any
+
+from talos_stacks.findings import join_names
+
+Json = Mapping[str, Any]
+
+_DRIVE = re.compile(r"(ide|sata|scsi|virtio|efidisk|tpmstate|unused)\d+")
+_NETWORK_DEVICE = re.compile(r"net\d+")
+_OWNER = re.compile(r"[:/](?:vm|base)-(\d+)-[^/]*$")
+_LINKED_CLONE = re.compile(r"base-\d+-[^/]+/")
+_HOST_CPUS = ("host", "max")
+_ONLY_WHILE_RUNNING = ("amd-sev", "intel-tdx", "virtiofs", "clipboard=vnc")
+"""The local resources that prevent only a live migration."""
+
+
+@dataclass(frozen=True)
+class HostFacts:
+    """What a host offers a VM."""
+
+    name: str
+    datastores: Mapping[str, Json]
+    bridges: Collection[str]
+    cpu: str | None
+    """The CPU's model and flags, or None if the token may not read them."""
+
+
+@dataclass(frozen=True)
+class MigrationFacts:
+    """What Proxmox VE reports about a VM, its host and the target."""
+
+    node: str
+    vm_id: int
+    config: Json
+    preconditions: Json
+    """The answer to ``GET /nodes/{node}/qemu/{vmid}/migrate``."""
+    source: HostFacts
+    target: HostFacts
+    is_ha_managed: bool
+    may_command_ha: bool
+    """Whether the token has Sys.Console on ``/``, which the HA manager's API requires."""
+    replication_targets: Collection[str]
+
+
+def reasons_to_stop(facts: MigrationFacts) -> list[str]:
+    """Return why a VM cannot migrate live. Each reason continues "because"."""
+    preconditions, target = facts.preconditions, facts.target
+    if not preconditions["running"]:
+        return ["it is stopped"]
+    reasons = []
+    mapped = _mapped_devices(facts)
+    devices = {name for name in mapped if not mapped[name].get("live-migration")}
+    devices.update(name for name in preconditions["local_resources"] if name in _ONLY_WHILE_RUNNING)
+    if devices:
+        reasons.append(f"it uses {join_names(sorted(devices))}")
+    cpu = _cpu_type(facts.config)
+    if cpu in _HOST_CPUS and (facts.source.cpu is None or facts.source.cpu != target.cpu):
+        reasons.append(f"its CPU type is {cpu}, and the two hosts are not known to have the same CPU")
+    if facts.replication_targets and target.name not in facts.replication_targets:
+        reasons.append(f"it is replicated, but not to {target.name}")
+    elif not facts.replication_targets and any(map(_snapshots, preconditions["local_disks"])):
+        reasons.append("it has a snapshot on a local datastore")
+    if missing := _bridges(facts.config) - set(target.bridges):
+        reasons.append(f"{target.name} lacks its current bridge {join_names(sorted(missing))}")
+    return reasons
+
+
+def obstacles(facts: MigrationFacts) -> Iterator[tuple[str, str]]:
+    """Yield why a VM cannot migrate at all, each reason with its fix."""
+    yield from _datastore_obstacles(facts)
+    for disk in facts.preconditions["local_disks"]:
+        if obstacle := _disk_obstacle(facts, disk):
+            yield obstacle
+    yield from _device_obstacles(facts)
+    if facts.is_ha_managed:
+        yield from _ha_obstacles(facts)
+
+
+def _datastore_obstacles(facts: MigrationFacts) -> Iterator[tuple[str, str]]:
+    source, target = facts.source, facts.target
+    usable = _usable_datastores(target)
+    missing = (_datastores(facts.config) & source.datastores.keys()) - usable
+    missing.update(_target_objections(facts).get("unavailable_storages") or ())
+    if not missing:
+        return
+    common = join_names(sorted(usable & _usable_datastores(source)), conjunction="or")
+    hint = (
+        f"keep the VM on {source.name} while you move its disks to {common or 'a datastore that both hosts have'}, and"
+        f" change the host in the next update; or erase and rebuild the node on {target.name}, with a datastore that it"
+        f" has, by `talos-stacks replace {facts.node}`"
+    )
+    yield f"{target.name} lacks the datastore {join_names(sorted(missing))}, which a migration cannot change", hint
+
+
+def _disk_obstacle(facts: MigrationFacts, disk: Json) -> tuple[str, str] | None:
+    volume: str = disk["volid"]
+    if disk.get("cdrom"):
+        if re.search(r"vm-\d+-cloudinit", volume):
+            return None
+        return f"it has the local CD-ROM {volume}", "eject it in Proxmox VE"
+    if volume.startswith("/"):
+        return f"it has the host's disk {volume}", "detach it, or give it `shared=1` if both hosts have that disk"
+    owner = _OWNER.search(volume)
+    if owner and int(owner[1]) != facts.vm_id:
+        hint = "detach it; if a CSI driver attached it, drain the node first, and note that its pod cannot follow"
+        return f"its local disk {volume} belongs to VM {owner[1]}", hint
+    if _LINKED_CLONE.search(volume):
+        return f"its disk {volume} is a linked clone", "move that disk to another datastore, which copies it"
+    if _snapshots(disk) and not disk.get("is_vmstate") and not _can_copy_snapshots(facts, volume):
+        datastore = volume.partition(":")[0]
+        names = join_names(sorted(_snapshots(disk)))
+        hint = f"delete it with `qm delsnapshot {facts.vm_id} NAME`, after which you cannot roll back to it"
+        return f"Proxmox VE cannot copy its snapshot {names} from {datastore}", hint
+    return None
+
+
+def _device_obstacles(facts: MigrationFacts) -> Iterator[tuple[str, str]]:
+    mapped = _mapped_devices(facts)
+    resources = facts.preconditions["local_resources"]
+    if local := sorted(name for name in resources if name not in mapped and name not in _ONLY_WHILE_RUNNING):
+        hint = "remove it from the VM, or replace it with a resource mapping that both hosts have"
+        yield f"it uses the host's device {join_names(local)}", hint
+    for device in _target_objections(facts).get("unavailable-resources") or ():
+        hint = "add one to the mapping, or remove the device from the VM in an update before you change the host"
+        yield f"the mapping {mapped[device]['name']} has no device on {facts.target.name}", hint
+
+
+def _ha_obstacles(facts: MigrationFacts) -> Iterator[tuple[str, str]]:
+    resource, target = f"vm:{facts.vm_id}", facts.target.name
+    by_hand = f"run `ha-manager migrate {resource} {target}`, and then `talos-stacks up --refresh`"
+    if _target_objections(facts).get("blocking-ha-resources"):
+        yield f"an HA rule keeps it off {target}", "change that rule in Proxmox VE, or use another host"
+    elif reasons := reasons_to_stop(facts):
+        # HA starts a VM again whose guest has shut down.
+        hint = f"run `ha-manager remove {resource}`, and add it to HA again after the update"
+        yield f"HA manages it, and it must be off to migrate, because {reasons[0]}", hint
+    elif others := facts.preconditions.get("dependent-ha-resources"):
+        yield f"HA would migrate {join_names(others)} with it", f"if you want that, {by_hand}"
+    elif not facts.may_command_ha:
+        yield "HA manages it, and the token lacks Sys.Console on /", f"add that to the token's role, or {by_hand}"
+
+
+def _target_objections(facts: MigrationFacts) -> Json:
+    return (facts.preconditions.get("not_allowed_nodes") or {}).get(facts.target.name) or {}
+
+
+def _mapped_devices(facts: MigrationFacts) -> Mapping[str, Json]:
+    return facts.preconditions.get("mapped-resource-info") or {}
+
+
+def _snapshots(disk: Json) -> Collection[str]:
+    return disk.get("referenced_in_snapshot") or ()
+
+
+def _can_copy_snapshots(facts: MigrationFacts, volume: str) -> bool:
+    kind = facts.source.datastores.get(volume.partition(":")[0], {}).get("type")
+    is_qcow2_file = volume.endswith(".qcow2") and kind != "lvm"  # on LVM, snapshots are a chain of volumes
+    return kind in ("zfspool", "btrfs") or is_qcow2_file
+
+
+def _usable_datastores(host: HostFacts) -> set[str]:
+    return {name for name, store in host.datastores.items() if store.get("active") and "images" in store["content"]}
+
+
+def _datastores(config: Json) -> set[str]:
+    """Return the datastores of the VM's disks and of its cloud-init drive."""
+    drives = (drive for key, drive in config.items() if _DRIVE.fullmatch(key))
+    return {drive.partition(":")[0] for drive in drives if "media=cdrom" not in drive or "-cloudinit" in drive}
+
+
+def _bridges(config: Json) -> set[str]:
+    devices = ",".join(device for key, device in config.items() if _NETWORK_DEVICE.fullmatch(key))
+    return set(re.findall(r"\bbridge=([^,]+)", devices))
+
+
+def _cpu_type(config: Json) -> str:
+    options = str(config.get("cpu", "")).split(",")
+    return next((item.removeprefix("cputype=") for item in options if "=" not in item or "cputype=" in item), "")

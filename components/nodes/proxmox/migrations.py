@@ -1,0 +1,154 @@
+"""Decide which VMs this update migrates to another host, and how (ADR 70).
+
+A VM migrates if its node's host has changed since the last update, if its migration is unfinished, or on request. Any
+other VM stays where HA or an operator has put it.
+"""
+
+from collections.abc import Mapping
+from typing import Any
+
+import pulumi
+
+from talos_stacks.clients.proxmox import Client
+from talos_stacks.findings import Finding, Path, did_you_mean, join_names
+from talos_stacks.lifecycle.rollout.steps import PLAN_NOTE
+from talos_stacks.pulumi_state import StateIndex
+from talos_stacks.pulumi_state.vm_migrations import MIGRATE, STALE_HOST, VmMigration, requested_migrations
+from talos_stacks.topology import ProxmoxNode
+
+from ..base import PlatformArgs
+from .deployed import DeployedVm
+from .host_record import HostRecord
+from .migration_facts import read_facts
+from .migration_rules import obstacles, reasons_to_stop
+from .provider import settings_of, vm_of
+from .queries import Queries
+
+MIGRATION_INPUTS = ("migrate", "nodeName", "reboot", "timeoutMigrate")
+"""The inputs whose changes Pulumi ignores unless the VM migrates."""
+DEFAULT_MIGRATION_SECONDS = 1800
+"""The provider's default."""
+_PRIVILEGE_HINT = "run `pveum role modify TalosStacks --append 1 --privs VM.Migrate`, with the name of the token's role"
+
+
+class Migrations:
+    """The migrations of one update. Proxmox VE is queried only if a VM may have to migrate."""
+
+    def __init__(self, args: PlatformArgs, vms: Mapping[str, DeployedVm], queries: Queries) -> None:
+        self._args, self._vms, self._queries = args, vms, queries
+        self._settings = settings_of(args.topology)
+        self._requested = requested_migrations()
+        self.record = HostRecord(args.state)
+        self.planned: dict[str, VmMigration] = {}
+        self.postponed: set[str] = set()
+        """The nodes whose VMs migrate in a later update."""
+        self.errors: list[Finding] = []
+
+    async def plan(self) -> None:
+        """Fill in the attributes. Raises ``pulumi.RunError`` if a requested node does not exist."""
+        nodes = {node.name: vm_of(node) for node in self._args.topology.nodes}
+        for name in self._requested:
+            if name not in nodes:
+                raise pulumi.RunError(f"{MIGRATE}: this stack has no node {name}{did_you_mean(name, nodes)}")
+        for node in nodes.values():
+            if self._may_migrate(node):
+                await self._plan_node(node)
+            else:
+                self.record.accept(node.name, self._settings.host_of(node))
+
+    def _may_migrate(self, node: ProxmoxNode) -> bool:
+        if node.name not in self._vms or node.name in self._args.replaced:
+            return False
+        has_changed = self.record.previous_host(node.name) not in (None, self._settings.host_of(node))
+        return has_changed or self._is_due(node)
+
+    def _is_due(self, node: ProxmoxNode) -> bool:
+        return node.name in self._requested or self.record.is_unfinished(node.name)
+
+    def _follows_default(self, node: ProxmoxNode) -> bool:
+        """Return whether only a change of ``platform.host`` asks for the migration."""
+        return node.host is None and not self._is_due(node)
+
+    async def _plan_node(self, node: ProxmoxNode) -> None:
+        async def query(client: Client) -> bool:
+            await self._decide(client, node)
+            return True
+
+        if await self._queries.ask(f"whether the VM of {node.name} can migrate", query):
+            return
+        if node.hold or self._follows_default(node):
+            self._postpone(node, "once Proxmox VE can be queried")
+        else:
+            self._reject(node, "Proxmox VE could not be queried", "remove the cause that the warning names")
+
+    async def _decide(self, client: Client, node: ProxmoxNode) -> None:
+        vm, target = self._vms[node.name], self._settings.host_of(node)
+        guest = await client.find_guest(vm.vm_id)
+        if guest is None:
+            self._postpone(node, "once the token can see it")
+            return
+        source = guest["node"]
+        hosts = await client.hosts()
+        # People also change the default to get the boot images from another host, while the usual one is down.
+        has_left_default = source != self.record.previous_host(node.name) or not hosts.get(source)
+        if source == target or (self._follows_default(node) and has_left_default):
+            self.record.accept(node.name, target)
+        elif node.hold or node.adopt:
+            self._postpone(node, f"once you remove its `{'hold' if node.hold else 'adopt'}`")
+        elif not hosts.get(source):
+            self._postpone(node, f"once {source} is online")
+        elif source != vm.host and StateIndex(self._args.state).needs_refresh:
+            self._postpone(node, "after a refresh")  # Only a preview gets here.
+        elif source != vm.host:
+            problem = f"it {STALE_HOST} {source}, but the state says {vm.host}"
+            self._reject(node, problem, "run `talos-stacks pulumi refresh`")
+        elif problems := await self._first_obstacles(client, node, hosts):
+            for problem, hint in problems:
+                self._reject(node, problem, hint)
+        else:
+            await self._choose_kind(client, node, guest)
+
+    async def _first_obstacles(
+        self, client: Client, node: ProxmoxNode, hosts: Mapping[str, bool]
+    ) -> list[tuple[str, str]]:
+        """Return what must be fixed before Proxmox VE says whether it can migrate the VM."""
+        vm, target = self._vms[node.name], self._settings.host_of(node)
+        problems = []
+        if target not in hosts:
+            problems.append(("there is no such host", f"use {join_names(sorted(hosts), conjunction='or')}"))
+        elif not hosts[target]:
+            problems.append((f"{target} is offline", "start it, or use another host"))
+        if "VM.Migrate" not in await client.privileges(f"/vms/{vm.vm_id}"):
+            problems.append((f"the token lacks VM.Migrate on /vms/{vm.vm_id}", _PRIVILEGE_HINT))
+        if lock := (await client.vm_config(vm.host, vm.vm_id)).get("lock"):
+            hint = f"wait for that task, or run `qm unlock {vm.vm_id}` if none is running"
+            problems.append((f"its VM is locked ({lock})", hint))
+        if node.name in self._args.moving:
+            problems.append(("its address changes too", "change the address and the host in two updates"))
+        return problems
+
+    async def _choose_kind(self, client: Client, node: ProxmoxNode, guest: Mapping[str, Any]) -> None:
+        target = self._settings.host_of(node)
+        facts = await read_facts(client, node.name, guest, target)
+        for problem, hint in obstacles(facts):
+            self._reject(node, problem, hint)
+        reasons = reasons_to_stop(facts)
+        self.planned[node.name] = VmMigration(guest["node"], target, is_live=not reasons)
+        self.record.begin(node.name, target)
+        if self.errors:
+            return
+        if reasons:
+            pulumi.log.info(f"the VM of {node.name} migrates offline to {target}, because {', and '.join(reasons)}")
+        else:
+            pulumi.log.info(f"{PLAN_NOTE}the VM of {node.name} migrates live to {target}, unless a change restarts it")
+
+    def _postpone(self, node: ProxmoxNode, when: str) -> None:
+        target = self._settings.host_of(node)
+        self.postponed.add(node.name)
+        self.record.postpone(node.name, target)
+        pulumi.log.warn(f"the VM of {node.name} does not migrate to {target} in this update, but only {when}")
+
+    def _reject(self, node: ProxmoxNode, problem: str, hint: str) -> None:
+        location: Path = (*self._args.topology.place_of(node), "host") if node.host else ("platform", "host")
+        message = f"cannot take {node.name} by a migration: {problem}"
+        self.errors.append(Finding.at(location, self._settings.host_of(node), message, hint))

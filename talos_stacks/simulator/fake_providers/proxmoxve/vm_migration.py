@@ -1,0 +1,109 @@
+"""Migrate a VM of the state file, as ``migrate_vm`` and PVE/QemuMigrate.pm in qemu-server 9.2.6 do.
+
+A VM's entry can have ``snapshots``, a list of names, and ``ha: true``.
+"""
+
+import asyncio
+import re
+import time
+from collections.abc import Iterator, Mapping
+from typing import Any
+
+from talos_stacks.simulator.fake_providers.machines import SimulatorClient
+from talos_stacks.simulator.fake_providers.proxmoxve import site, vm_changes, vm_state
+from talos_stacks.simulator.fake_providers.proxmoxve.machines import is_running
+from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
+from talos_stacks.simulator.fake_providers.resource import ProviderError, get
+from talos_stacks.simulator.settings import speed
+
+_SECONDS = 10.0
+_SECONDS_PER_LOCAL_DISK = 5.0
+_SMALL_DISKS = {"efiDisk": ("efidisk0", "efi"), "tpmState": ("tpmstate0", "tpm")}
+_POLL_INTERVAL = 0.05
+
+Entry = Mapping[str, Any]
+
+
+def volumes(vm: Entry) -> dict[str, str]:
+    """Return the volume of each drive. A disk without a datastore is a device of the host."""
+    has, found = vm["has"], {}
+    for disk in has["disks"]:
+        datastore, path = disk.get("datastoreId"), disk.get("pathInDatastore")
+        found[disk["interface"]] = f"{datastore}:{path}" if datastore else str(path)
+    for name, (drive, suffix) in _SMALL_DISKS.items():
+        if has.get(name):
+            found[drive] = f"{has[name]['datastoreId']}:vm-{has['vmId']}-{suffix}"
+    if drive := has.get("initialization"):
+        found[drive.get("interface", "ide2")] = f"{drive['datastoreId']}:vm-{has['vmId']}-cloudinit"
+    return found
+
+
+def local_volumes(vm: Entry) -> list[str]:
+    """Return the volumes that only the VM's host has."""
+    return [volume for volume in volumes(vm).values() if site.storage_scope("", volume.partition(":")[0]) == ""]
+
+
+def missing_mappings(vm: Entry, target: str) -> list[str]:
+    """Return the VM's PCI slots whose mapping has no device on a host."""
+    missing = []
+    for device in get(vm["has"], "hostpcis", default=[]):
+        counts = site.pci_device_counts(device["mapping"]) if device.get("mapping") else None
+        if counts is not None and not counts.get(target):
+            missing.append(device["device"])
+    return missing
+
+
+async def migrate(store: Store, machines: SimulatorClient, number: str, target: str, timeout: float) -> None:
+    """Migrate a VM, live if it runs. Raises ProviderError. The task goes on if this process ends or gives up."""
+    vm = store.read()["vms"][number]
+    vm["running"] = await is_running(vm, machines)
+    vm_changes.check_unlocked(vm)
+    for problem in _problems(vm, target):
+        raise ProviderError(f"VM migrate: migration aborted: {problem}")
+    seconds = _SECONDS + _SECONDS_PER_LOCAL_DISK * len(local_volumes(vm))
+    with store.transaction() as state:
+        if vm["running"]:
+            vm_state.check_start({**vm["has"], "nodeName": target}, state)
+        task = {"target": target, "ends": time.time() + seconds / speed()}
+        state["vms"][number] |= {"running": vm["running"], "lock": "migrate", "migration": task}
+    if seconds > timeout:
+        raise ProviderError("VM migrate: timeout while waiting for task")
+    while "migration" in store.read()["vms"][number]:
+        await asyncio.sleep(_POLL_INTERVAL)
+    # Proxmox VE does not compare the CPUs. The guest then uses an instruction that its new host lacks.
+    has_host_cpu = get(vm["has"], "cpu", "type") in ("host", "max")
+    if vm["running"] and vm["machine"] and has_host_cpu and site.cpu_of(vm["node"]) != site.cpu_of(target):
+        await machines.power(vm["uuid"], "cycle")
+
+
+def _problems(vm: Entry, target: str) -> Iterator[str]:
+    """Yield why the task fails. A datastore or a host that is missing raises ProviderError."""
+    has = vm["has"]
+    for drive, volume in volumes(vm).items():
+        if not volume.startswith("/"):
+            site.check_disk(target, volume.partition(":")[0], drive)
+    devices = get(has, "hostpcis", default=[])
+    if local := [device["device"] for device in devices if not device.get("mapping")]:
+        yield f"can't migrate VM which uses local devices: {', '.join(local)}"
+    if missing := missing_mappings(vm, target):
+        yield f"can't migrate to '{target}': missing mapped devices {', '.join(missing)}"
+    if devices and vm["running"]:
+        yield f"can't live migrate running VM which uses following mapped devices: {devices[0]['device']}"
+    for volume in local_volumes(vm):
+        if problem := _volume_problem(vm, volume):
+            yield f"can't migrate local disk '{volume}': {problem}"
+    for device in get(has, "networkDevices", default=[]):
+        if vm["running"] and not site.has_bridge(target, device["bridge"]):
+            yield f"bridge '{device['bridge']}' does not exist"
+
+
+def _volume_problem(vm: Entry, volume: str) -> str:
+    if volume.startswith("/"):
+        return "local file/device"
+    if (owner := re.search(r"vm-(\d+)-", volume)) and int(owner[1]) != vm["has"]["vmId"]:
+        return f"owned by other VM (owner = VM {owner[1]})"
+    if not vm.get("snapshots") or volume.endswith("-cloudinit"):
+        return ""
+    if vm["running"]:
+        return "online storage migration not possible if non-replicated snapshot exists"
+    return "" if site.datastore_type(volume.partition(":")[0]) == "zfspool" else "non-migratable snapshot exists"

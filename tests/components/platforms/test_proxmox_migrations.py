@@ -1,0 +1,153 @@
+"""Migrations of VMs between the hosts of a fake Proxmox VE."""
+
+import pulumi
+import pytest
+
+from talos_stacks.pulumi_state import tokens
+from talos_stacks.pulumi_state.vm_migrations import MIGRATE
+from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
+from tests.components.platforms import test_proxmox_changes
+from tests.components.platforms.deployment import Deployment
+from tests.components.platforms.plugin import StepError
+from tests.components.platforms.test_proxmox_changes import CSI_DISK, REPLACE, UPDATE, WORKER, cluster, worker_vm
+
+deployed = test_proxmox_changes.deployed
+stack = test_proxmox_changes.stack
+describe_site = test_proxmox_changes.describe_site
+
+
+@pytest.fixture(autouse=True)
+def fast_migrations(monkeypatch):
+    monkeypatch.setenv("LAB_SPEED", "10000")
+
+
+def hosts(stack):
+    """Return the hosts of the control plane and of the worker."""
+    return [vm["node"] for vm in Store(stack.site.path).read()["vms"].values()]
+
+
+def vm_steps(steps):
+    return [step for step in steps if step.kind == "VmLegacy"]
+
+
+def migrate_outside_pulumi(stack, host):
+    with worker_vm(stack) as vm:
+        vm["node"] = host
+
+
+def test_changed_host_migrates_live_once_and_ha_then_has_the_last_word(stack):
+    topology = cluster(host="pve2")
+    assert vm_steps(stack.up(topology)) == [UPDATE]
+    assert (hosts(stack), stack.site.machines.calls) == (["pve", "pve2"], [])
+    migrate_outside_pulumi(stack, "pve")
+    assert stack.preview(topology) == []
+    stack.refresh()
+    assert stack.up(cluster(host="pve2", cores=4)) == [UPDATE]
+    assert hosts(stack) == ["pve", "pve"]
+
+
+def test_difference_from_an_earlier_release_migrates_only_on_request(stack, monkeypatch):
+    next(item for item in stack.state.values() if item["type"] == tokens.PROXMOX_PLATFORM)["outputs"] = {}
+    topology = cluster(host="pve2")
+    assert vm_steps(stack.up(topology)) == vm_steps(stack.preview(topology)) == []
+    monkeypatch.setenv(MIGRATE, WORKER)
+    assert stack.up(topology) == [UPDATE]
+    assert hosts(stack) == ["pve", "pve2"]
+
+
+def test_changed_default_migrates_only_the_vms_on_the_old_default(stack):
+    migrate_outside_pulumi(stack, "pve3")
+    stack.up(cluster({"host": "pve2"}))
+    assert hosts(stack) == ["pve2", "pve3"]
+
+
+def test_failed_migration_is_repeated(stack, describe_site):
+    describe_site(memory={"pve2": 1})
+    with pytest.raises(StepError, match="pve2 cannot allocate the memory"):
+        stack.up(cluster(host="pve2"))
+    describe_site()
+    stack.refresh()
+    assert vm_steps(stack.up(cluster(host="pve2"))) == [UPDATE]
+    assert hosts(stack) == ["pve", "pve2"]
+
+
+@pytest.mark.parametrize("reached", ["pve", "pve2"])
+def test_revert_undoes_an_unfinished_migration(stack, describe_site, reached):
+    describe_site(memory={"pve2": 1})
+    with pytest.raises(StepError):
+        stack.up(cluster(host="pve2"))
+    migrate_outside_pulumi(stack, reached)
+    stack.refresh()
+    stack.up(cluster())
+    assert hosts(stack) == ["pve", "pve"]
+
+
+def test_replacement_needs_no_migration(stack, describe_site):
+    describe_site(missingPrivileges=["VM.Migrate"])
+    steps = stack.up(cluster(host="pve2"), replace=[stack.resource("VmLegacy", WORKER)["urn"]])
+    assert (vm_steps(steps), hosts(stack)) == ([REPLACE], ["pve", "pve2"])
+
+
+@pytest.mark.parametrize(
+    ("site", "entry", "has"),
+    [
+        ({}, {"running": False}, {}),
+        ({"cpus": {"pve2": "another"}}, {}, {"cpu": {"cores": 2, "type": "host"}}),
+        ({}, {}, {"hostpcis": [{"device": "hostpci0", "mapping": "gpu0"}]}),
+    ],
+    ids=["stopped", "host CPU", "PCI mapping"],
+)
+def test_preview_announces_the_reboot_of_an_offline_migration(stack, describe_site, monkeypatch, site, entry, has):
+    warnings = []
+    monkeypatch.setattr("pulumi.log.warn", warnings.append)
+    describe_site(**site)
+    with worker_vm(stack) as vm:
+        vm.update(entry)
+        vm["has"].update(has)
+    assert vm_steps(stack.preview(cluster(host="pve2"))) == [UPDATE]
+    assert [warning.partition(":")[0] for warning in warnings] == ["host"]
+
+
+STORES = {
+    "nfs": {"content": ["import", "images"], "shared": True},
+    "local-lvm": {"content": ["images"], "hosts": ["pve"]},
+}
+
+
+@pytest.mark.parametrize(
+    ("site", "entry", "errors"),
+    [
+        (
+            {"hosts": ["pve", "pve3"], "missingPrivileges": ["VM.Migrate"]},
+            {"lock": "backup"},
+            [
+                "no such host; use pve or pve3",
+                "lacks VM.Migrate on /vms/121; run `pveum role modify",
+                "locked (backup)",
+            ],
+        ),
+        (
+            {"datastores": STORES, "bridges": {"vmbr0": ["pve"]}},
+            {"snapshots": ["before"]},
+            [
+                "pve2 lacks the datastore local-lvm, which a migration cannot change; keep the VM on pve while you move"
+                " its disks to nfs",
+                "cannot copy its snapshot before from local-lvm; delete it",
+                "platform.bridge: vmbr0 is not a bridge on pve2",
+            ],
+        ),
+        ({}, {"ha": True}, ["token lacks Sys.Console on /", "local-lvm:vm-9999-pvc-1 belongs to VM 9999"]),
+        ({}, {"node": "pve3"}, ["has its VM on pve3, but the state says pve"]),
+    ],
+    ids=["host", "storage", "HA", "stale state"],
+)
+def test_what_cannot_migrate_is_rejected_before_any_change(stack, describe_site, site, entry, errors):
+    describe_site(**site)
+    with worker_vm(stack) as vm:
+        vm.update(entry)
+        vm["has"]["disks"].append(CSI_DISK)
+    before = stack.site.path.read_text()
+    with pytest.raises(pulumi.RunError, match=r"nodes\[1\].host: pve2 cannot take small-worker") as caught:
+        Deployment.up(stack, cluster(host="pve2"))
+    assert [error for error in errors if error not in str(caught.value)] == []
+    assert stack.site.path.read_text() == before
