@@ -50,6 +50,7 @@ INTEGRATION = (
     "tests/components/platforms/test_openstack.py",
     "tests/components/platforms/test_openstack_quota.py",
     "tests/components/platforms/test_proxmox_changes.py",
+    "tests/components/platforms/test_proxmox_migrations.py",
     "tests/components/platforms/test_replacements.py",
     "tests/components/platforms/test_shared_site.py",
     "tests/components/platforms/test_successors.py",

@@ -212,6 +212,14 @@ def _host(options: argparse.Namespace) -> int:
     return 0
 
 
+def _migrate(options: argparse.Namespace) -> int:
+    from talos_stacks.simulator.lab import vm_migration  # imports the fake provider
+
+    run = _running_lab(options)
+    _print(vm_migration.migrate(run, read(run.stack, options.project), options.node, options.host))
+    return 0
+
+
 def _join(options: argparse.Namespace) -> int:
     _print(report.format_machine(control.join(options.machine, at=_running_lab(options).socket)))
     return 0
@@ -227,6 +235,7 @@ HANDLERS: Mapping[str, Callable[[argparse.Namespace], int]] = {
     "fault": _fault,
     "power": _power,
     "host": _host,
+    "migrate": _migrate,
     "join": _join,
     "down": _down,
 }

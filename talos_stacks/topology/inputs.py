@@ -873,8 +873,7 @@ class ProxmoxNodeArgs(_NodeArgs):
     vm_id: int | None = field(default=None, metadata={"key": "vmId"})
     """The VM ID, at least 100. Defaults to the last octet of the address that the node was created with."""
     host: str | None = None
-    """The Proxmox host to create the VM on. Defaults to `platform.host`; changing it does not move an existing
-    VM."""
+    """The VM's Proxmox host. Defaults to `platform.host`. Changing it migrates the VM."""
     bios: Literal["ovmf", "seabios"] | None = None
     """The firmware: ovmf (UEFI) or seabios (legacy BIOS). Changing it replaces the VM."""
     cpu: str | None = None
@@ -926,7 +925,8 @@ class ProxmoxSettingsArgs:
     insecure: bool | None = None
     """Skip TLS certificate verification for the Proxmox VE API."""
     host: str
-    """The default Proxmox host to create VMs on. A node can override it."""
+    """The default Proxmox host. A node can override it. Changing it migrates the other VMs that are on the old one,
+    unless that host is offline."""
     datastore: str
     """The datastore for the VM disks. A node can override it."""
     image_datastore: str | None = field(default=None, metadata={"key": "imageDatastore"})

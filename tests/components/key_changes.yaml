@@ -399,7 +399,7 @@ elsewhere:
 # Keys whose change affects no resource or machine config, and needs no message.
 silent:
   apiServer.oidc.extraScopes: affects only a stack output; see test_talos_access.py
-  nodes.*.host: the VM is not moved, and a message says so once the state has its host; see test_proxmox.py
+  nodes.*.host: migrates the VM only if the state has the previous host; see test_proxmox_migrations.py
   backup.endpoint: affects only the next snapshot
   backup.recipients: affects only the next snapshot
   backup.region: affects only the next snapshot

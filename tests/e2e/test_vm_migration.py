@@ -38,8 +38,7 @@ def test_vms_migrate_as_the_preview_says_and_only_when_asked(rehearsal, tmp_path
         assert hosts(lab) == {CONTROL_PLANE: "pve2", WORKER: "pve2"}
         assert lab.machines_with("boot", since) == [WORKER]
 
-        with Store(lab.run.folder / "proxmox.json").transaction() as proxmox:
-            proxmox["vms"]["121"]["node"] = "pve"
+        lab.cli("lab", "migrate", WORKER, "pve")
         worker["memory"] += 1024
         lab.save()
         output = lab.cli("up", "--yes")

@@ -70,6 +70,11 @@ def _add_host(parser: argparse.ArgumentParser) -> None:
     )
 
 
+def _add_migrate(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument("node", metavar="NODE", help="the name of the VM's node")
+    parser.add_argument("host", metavar="HOST", help="the Proxmox VE host to put the VM on")
+
+
 @dataclass(frozen=True)
 class Action:
     """One subcommand. ``example`` holds its arguments."""
@@ -119,6 +124,7 @@ ACTIONS = (
     Action("fault", "inject a fault into a machine, or clear it", "worker-01 reboot-late seconds=300", _add_fault),
     Action("power", "power a machine on or off, or power-cycle it without a shutdown", "worker-01 off", _add_power),
     Action("host", "take a Proxmox VE host down, or bring it back", "pve2 down", _add_host),
+    Action("migrate", "migrate a VM outside Pulumi, as Proxmox VE's HA does", "worker-01 pve2", _add_migrate),
     Action("join", "reinstall a kubeadm machine and rejoin it with kubeadm join", "worker-01", _add_machine),
     Action("down", "stop a lab and delete its files", "", _add_keep, takes_all=True),
 )

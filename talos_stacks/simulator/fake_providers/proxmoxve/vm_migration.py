@@ -6,7 +6,7 @@ A VM's entry can have ``snapshots``, a list of names, and ``ha: true``.
 import asyncio
 import re
 import time
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from typing import Any
 
 from talos_stacks.simulator.fake_providers.machines import SimulatorClient
@@ -74,6 +74,20 @@ async def migrate(store: Store, machines: SimulatorClient, number: str, target: 
     has_host_cpu = get(vm["has"], "cpu", "type") in ("host", "max")
     if vm["running"] and vm["machine"] and has_host_cpu and site.cpu_of(vm["node"]) != site.cpu_of(target):
         await machines.power(vm["uuid"], "cycle")
+
+
+async def recover(store: Store, machines: SimulatorClient, number: str, target: str, shared: Collection[str]) -> None:
+    """Restart a VM on another host, as HA does once it has fenced the VM's own. ``shared`` adds shared datastores."""
+    with store.transaction() as state:
+        vm = state["vms"][number]
+        if local := [volume for volume in local_volumes(vm) if volume.partition(":")[0] not in shared]:
+            raise ProviderError(f"only {vm['node']} has its disk {local[0]}")
+        vm_state.check_references({**vm["has"], "nodeName": target}, state)
+        vm_state.check_start({**vm["has"], "nodeName": target}, state)
+        was_running = vm["running"]
+        vm |= {"node": target, "running": True}
+    if vm["machine"]:
+        await machines.power(vm["uuid"], "cycle" if was_running else "on")
 
 
 def _problems(vm: Entry, target: str) -> Iterator[str]:

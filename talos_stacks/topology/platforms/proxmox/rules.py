@@ -157,9 +157,9 @@ def check_control_plane_resources(topology: Topology) -> Iterator[Finding]:
 
 
 def check_host_quorum(topology: Topology) -> Iterator[Finding]:
-    """Warn when losing one of several hosts would cost etcd its quorum, given three or more control plane nodes."""
+    """Warn when losing one of several hosts would cost etcd its quorum, unless etcd has only one member."""
     settings, total = topology.platform, len(topology.controlplanes)
-    if not isinstance(settings, ProxmoxSettings) or total < 3 or len({*map(settings.host_of, topology.nodes)}) == 1:
+    if not isinstance(settings, ProxmoxSettings) or total < 2 or len({*map(settings.host_of, topology.nodes)}) == 1:
         return
     per_host = Counter(map(settings.host_of, topology.controlplanes))
     for host, count in per_host.items():
@@ -170,7 +170,9 @@ def check_host_quorum(topology: Topology) -> Iterator[Finding]:
             )
             path: Path = ("nodes", index, "host") if node.host else ("platform", "host")
             limit = total - loss.majority
-            hint = f"put at most {limit} on each host, which requires {-(-total // limit)} hosts"
+            hint = "use three control plane nodes on three hosts"
+            if limit:
+                hint = f"put at most {limit} on each host, which requires {-(-total // limit)} hosts"
             yield Finding.at(path, host, loss.words("control plane nodes"), hint)
 
 

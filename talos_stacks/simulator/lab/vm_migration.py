@@ -1,0 +1,37 @@
+"""Migrate a VM of a lab outside Pulumi, as HA or an operator does."""
+
+import asyncio
+import math
+
+from talos_stacks.simulator.errors import LabError
+from talos_stacks.simulator.fake_providers.machines import SimulatorClient
+from talos_stacks.simulator.fake_providers.proxmoxve import hosts, vm_migration
+from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
+from talos_stacks.simulator.fake_providers.resource import ProviderError
+from talos_stacks.simulator.run import Run
+from talos_stacks.simulator.stackfile import StackFile
+
+
+def migrate(run: Run, stack: StackFile, name: str, target: str) -> str:
+    """Migrate a VM, or restart it on ``target`` if its host is down, and describe the result. Raises LabError."""
+    if stack.platform != "proxmox":
+        raise LabError(f"{stack.name} is not on Proxmox VE, so its machines cannot migrate")
+    store = Store(run.folder / "proxmox.json")
+    state = store.read()
+    numbers = {vm["name"]: number for number, vm in state["vms"].items()}
+    if name not in numbers:
+        raise LabError(f"unknown VM {name}; VMs in this lab: {', '.join(sorted(numbers)) or 'none'}")
+    source = state["vms"][numbers[name]]["node"]
+    if source == target:
+        return f"{name} is already on {target}"
+    machines = SimulatorClient(run.socket)
+    try:
+        hosts.check_online(state, target)
+        if hosts.is_online(state, source):
+            asyncio.run(vm_migration.migrate(store, machines, numbers[name], target, math.inf))
+            return f"{name} has migrated from {source} to {target}"
+        shared = stack.cluster["platform"].get("sharedDatastores") or ()
+        asyncio.run(vm_migration.recover(store, machines, numbers[name], target, shared))
+    except ProviderError as error:
+        raise LabError(f"{name} stays on {source}: {error}") from None
+    return f"{name} was restarted on {target}, because {source} is offline"
