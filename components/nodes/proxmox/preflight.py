@@ -78,7 +78,7 @@ class Preflight:
     ) -> list[Finding]:
         try:
             errors = self._check_ids(created) if created else []
-            for node in (*replaced, *filter(_has_own_place, created)):
+            for node in (*replaced, *filter(self._has_own_place, created)):
                 errors += self._check_names(node, None)
             for node in kept:
                 errors += self._check_names(node, self._vms[node.name], migrates=node.name in migrating)
@@ -89,6 +89,11 @@ class Preflight:
             pulumi.log.info(f"could not check the VM IDs and datastores: {error}")
             return []
         return errors
+
+    def _has_own_place(self, node: ProxmoxNode) -> bool:
+        """Return whether a new VM names its own datastore or bridge, on a host whose datastores the token can see."""
+        names_one = node.datastore or node.bridge or (node.ephemeral and node.ephemeral.datastore)
+        return bool(names_one and self._datastores(self._settings.host_of(node)))
 
     def _check_ids(self, nodes: list[ProxmoxNode]) -> list[Finding]:
         """Report the IDs that are taken. VMs and containers share the IDs of the whole Proxmox cluster."""
@@ -162,11 +167,6 @@ class Preflight:
 
     def _ask(self, subject: str, query: Callable[[Client], Awaitable[T]]) -> T | None:
         return run_blocking(self._queries.ask(subject, query)) if self._queries else None
-
-
-def _has_own_place(node: ProxmoxNode) -> bool:
-    """Return whether a node names a datastore or a bridge that the other VMs have not shown to exist."""
-    return bool(node.datastore or node.bridge or (node.ephemeral and node.ephemeral.datastore))
 
 
 def _reject(errors: Sequence[Finding]) -> None:

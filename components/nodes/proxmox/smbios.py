@@ -29,8 +29,8 @@ class Smbios:
     """The SMBIOS settings of a VM whose serial number the stack file decides."""
 
     inputs: proxmoxve.VmLegacySmbiosArgs
-    is_managed: bool = False
-    """Whether the existing VM is to change. Otherwise, only a new VM gets the inputs."""
+    is_managed: bool
+    """Whether the VM is new or is to change. Otherwise, only its replacement gets the inputs."""
 
 
 async def find_smbios(topology: Topology, vms: Mapping[str, DeployedVm], queries: Queries) -> dict[str, Smbios]:
@@ -53,7 +53,7 @@ async def find_smbios(topology: Topology, vms: Mapping[str, DeployedVm], queries
         if must_change:
             found[node.name] = Smbios(proxmoxve.VmLegacySmbiosArgs(**{**fields, "serial": serial}), is_managed=True)
         elif serial:
-            found[node.name] = Smbios(proxmoxve.VmLegacySmbiosArgs(serial=serial))
+            found[node.name] = Smbios(proxmoxve.VmLegacySmbiosArgs(serial=serial), vm is None and not node.adopt)
     return found
 
 

@@ -144,7 +144,7 @@ def test_vm_as_people_have_it_is_adopted_unchanged_or_its_differences_are_named(
         "nodes[1].datastore: local-lvm does not match small-worker, which has local-zfs",
         "nodes[1].ephemeral.datastore: local-lvm does not match small-worker, which has local-zfs",
         "nodes[1].ephemeral.size: 60 does not match small-worker, which has 50",
-        "nodes[1].smbiosSerial: h=small-worker;i=121 does not match small-worker, which has theirs",
+        'nodes[1].smbiosSerial: "h=small-worker;i=121" does not match small-worker, which has theirs',
         "nodes[1].vlan: 0 does not match small-worker, which has 30",
     ]
     adopter = Deployment(stack.site)
