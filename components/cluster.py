@@ -20,6 +20,7 @@ from talos_stacks.internal_variables import CHECK_DELETION, ONLY_STATE
 from talos_stacks.lifecycle.address_move.spec import Move
 from talos_stacks.lifecycle.node.blank_machines import blank_machines
 from talos_stacks.lifecycle.node.task_inputs import health_checks_of
+from talos_stacks.lifecycle.rollout.steps import GROWTH_NOTE
 from talos_stacks.machine_identity import Roster
 from talos_stacks.machineconfig.provenance.lookup import SourceLookup
 from talos_stacks.machineconfig.schematic import Schematic, installed_schematic
@@ -46,7 +47,7 @@ from .machine_secrets import MachineSecrets, MachineSecretsArgs, check_importabl
 from .moving_nodes import MovingNodes, check_invocation
 from .nodes import PLATFORMS
 from .nodes.base import FoundationNetwork, NodeArgs, PlatformArgs, PlatformModule, ProvisionedNode
-from .nodes.disks import check_disk_sizes, nodes_gaining_disks
+from .nodes.disks import check_disk_sizes, growing_volumes, nodes_gaining_disks
 from .nodes.erasures import ErasureGuard
 from .nodes.held import HeldMachine
 from .nodes.imports import ResourceImporter, prepend_hook
@@ -70,6 +71,7 @@ from .sdk_patches import run_blocking
 from .secrets_rotation import SecretsRotation
 from .state.address_mapping import AddressMapping
 from .state.cert_renewal import CertRenewal
+from .state.disk_gaps import remove_disk_gaps
 from .state.failed_creates import replace_failed_creates
 from .state.failed_updates import require_refresh_after_failure
 from .state.previous import PreviousState, StateReader, renamed_cluster_error
@@ -138,7 +140,9 @@ class Cluster(pulumi.ComponentResource):
     ) -> None:
         """Register the components whose state migrations read the state."""
         state, renewal, addresses = PreviousState(), CertRenewal(), AddressMapping(plan.topology)
-        migrations = pulumi.ResourceOptions(state_migrations=[state.read_during(renewal.migrate, addresses.read)])
+        migrations = pulumi.ResourceOptions(
+            state_migrations=[state.read_during(renewal.migrate, remove_disk_gaps, addresses.read)]
+        )
         super().__init__(tokens.CLUSTER, name, None, pulumi.ResourceOptions.merge(opts, migrations))
         current_program().cluster_name = name
         bring_up_state = StateReader()
@@ -369,7 +373,7 @@ async def create_shared(
         removal=removal_config(topology, StateIndex(previous.resources), change.replaced),
     )
     configs = {node.name: _config_of(node, plan, secrets) for node in topology.nodes if not node.hold}
-    update = StoredUpdate(previous.deployed, topology)
+    update = StoredUpdate(previous.deployed, topology, _growing_volumes(change))
     await update.begin(initial, configs)
     state, retiring = previous.resources, change.unprotected
     schematics = {**plan.schematics, **{node.name: Schematic.of(topology.image_of(node)) for node in retiring}}
@@ -450,6 +454,8 @@ async def create_machines(
     """Register each node's machine behind the rollout's gates, and generate its machine config."""
     plan, topology, module, previous = change.plan, change.plan.topology, change.module, change.previous
     deployed, rollout = previous.deployed, _create_rollout(change, shared)
+    if rollout.growing and pulumi.runtime.is_dry_run():
+        pulumi.log.info(GROWTH_NOTE + ", ".join(rollout.growing))
     reboots = RebootWarnings(topology, module.reboots)
     gates = prepend_hook(shared.obstacles.hook, prepend_hook(reboots.hook, rollout.machine_gates))
     migration = MigrationOrder(topology, topology.migration) if topology.migration else None
@@ -550,7 +556,18 @@ def _create_rollout(change: CheckedChange, shared: SharedResources) -> Rollout:
         power=power,
         causes=causes,
         replaced=change.replaced,
+        growing=_growing_volumes(change),
     )
+
+
+def _growing_volumes(change: CheckedChange) -> dict[str, dict[str, int]]:
+    """A move and a replacement boot the node anyway, and a kubeadm migration has its own order."""
+    topology, previous = change.plan.topology, change.previous
+    if topology.migration:
+        return {}
+    growing = growing_volumes(change.module, topology, previous.resources, previous.deployed)
+    booting = {*change.replaced, *(move.node.name for move in change.moves)}
+    return {name: volumes for name, volumes in growing.items() if name not in booting}
 
 
 def _power_behavior(module: PlatformModule, shared: SharedResources) -> PowerBehavior:

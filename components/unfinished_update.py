@@ -48,7 +48,8 @@ def is_recorded(state: DeployedState, topology: Topology) -> bool:
 class StoredUpdate:
     """The record of this update in the outputs of two components. A preview leaves them unknown, for saved plans."""
 
-    def __init__(self, state: DeployedState, topology: Topology) -> None:
+    def __init__(self, state: DeployedState, topology: Topology, growing: Collection[str] = ()) -> None:
+        self._growing = growing
         self._state = state
         self._topology = topology
         self._id = uuid.uuid4().hex
@@ -66,7 +67,10 @@ class StoredUpdate:
 
         texts = {name: await config.future() or "" for name, config in configs.items()}
         record = self._record = UpdateRecord(self._state, self._topology, texts)
-        outputs = {BEGUN: begun_output(self._id, record.leaving), TARGETS: pulumi.Output.secret(record.begin().packed)}
+        outputs = {
+            BEGUN: begun_output(self._id, record.leaving, self._growing),
+            TARGETS: pulumi.Output.secret(record.begin().packed),
+        }
         await store_outputs(holder, outputs)
 
     async def finish(

@@ -134,6 +134,10 @@ class ResizableDisk:
     desired_size: int
     current_size: float | None
     """The size in the state, in the same unit, or None for a new disk."""
+    volume: str = ""
+    """The ID of the Talos volume on a data disk, such as ``u-local``. Empty for the system disk."""
+    unit: int = 2**30
+    """The bytes in one unit of size."""
 
 
 def machine_timeouts(topology: Topology) -> pulumi.CustomTimeouts:

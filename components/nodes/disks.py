@@ -3,11 +3,16 @@
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
+from talos_stacks.deployed.state import DeployedState
 from talos_stacks.findings import Finding
+from talos_stacks.machineconfig.disk_settings import VolumeSettings, volume_settings
 from talos_stacks.pulumi_state import Resource, StateIndex, StateResource
 from talos_stacks.topology import Topology
 
-from .base import OutputsLookup, PlatformModule
+from .base import OutputsLookup, PlatformModule, ResizableDisk
+
+_BOOT_PARTITIONS = 3 << 30
+"""More bytes than Talos takes in front of the volumes on a system disk."""
 
 
 def check_disk_sizes(module: PlatformModule, topology: Topology, state: Sequence[Resource]) -> Iterator[Finding]:
@@ -34,6 +39,35 @@ def nodes_gaining_disks(module: PlatformModule, topology: Topology, state: Seque
         if any(disk.desired_size > (disk.current_size or 0) for disk in module.disks(topology, node, known)):
             names.add(node.name)
     return names
+
+
+def growing_volumes(
+    module: PlatformModule, topology: Topology, state: Sequence[Resource], deployed: DeployedState
+) -> dict[str, dict[str, int]]:
+    """Return the volumes that need a reboot to fill a larger disk, by node. Each has the bytes of that disk.
+
+    An unfinished update may have resized a disk already, so all disks count on the nodes that it set out to grow.
+    """
+    known = _outputs_in(state)
+    growing: dict[str, dict[str, int]] = {}
+    for node in topology.nodes:
+        if node.hold or node.name not in deployed.nodes:
+            continue
+        is_resumed = node.name in deployed.begun.growing
+        for disk in module.disks(topology, node, known):
+            if not disk.current_size or (disk.desired_size <= disk.current_size and not is_resumed):
+                continue
+            old_size = 0 if is_resumed else int(disk.current_size * disk.unit)
+            for volume in volume_settings(deployed.nodes[node.name].configuration):
+                if _gains_room(volume, disk, old_size):
+                    growing.setdefault(node.name, {})[volume.id] = disk.desired_size * disk.unit
+    return growing
+
+
+def _gains_room(volume: VolumeSettings, disk: ResizableDisk, old_size: int) -> bool:
+    is_on_disk = volume.id == disk.volume if disk.volume else volume.is_on_system_disk
+    old_room = max(old_size - (0 if disk.volume else _BOOT_PARTITIONS), 0)
+    return is_on_disk and volume.grown_size(disk.desired_size * disk.unit) > volume.grown_size(old_room)
 
 
 def _outputs_in(state: Sequence[Resource]) -> OutputsLookup:

@@ -69,6 +69,10 @@ class ResourceImporter:
         hook = pulumi.ResourceHook(f"import check for {name}", reject_changes, options)
         return prepend_hook(hook, other_hooks or pulumi.ResourceHookBinding())
 
+    def reject(self, differences: Iterable[Finding]) -> None:
+        """Reject differences that the provider is not asked about."""
+        self._rejections.reject(map(str, differences))
+
     def fail_preview_on_changes(self, machines: Iterable[pulumi.Resource]) -> None:
         """Fail a preview with all rejected changes, once Pulumi has diffed every machine."""
         self._rejections.fail_preview(machines)

@@ -35,6 +35,8 @@ class RolloutContext:
     """Finds the patch or stack file key that sets a config field."""
     held: frozenset[str] = frozenset()
     """The nodes that nothing may change. ``topology`` lacks them, unless they are its only control planes."""
+    growing: Mapping[str, Mapping[str, int]] = field(default_factory=dict)
+    """The volumes that need a reboot to fill a larger disk, by node. Each has the bytes of that disk."""
 
 
 class RolloutPart:

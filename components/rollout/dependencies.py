@@ -106,12 +106,13 @@ class NodeOrder:
         """Return the dependencies of a Membership, which all later steps of a node follow. It waits for its group."""
 
         async def resolve() -> Sequence[pulumi.Resource]:
-            if await self._follows_control_planes(node):
+            if can_wait and await self._follows_control_planes(node):
                 await self.wait_for_turn(node)
+            await self._rollout.grow_volumes(node)
             return list(static)
 
         can_wait = node.name in self._replacements.names or self._order.workers_before_group(node.name)
-        is_static = pulumi.runtime.is_dry_run() or not can_wait
+        is_static = pulumi.runtime.is_dry_run() or not (can_wait or node.name in self._rollout.growing)
         return list(static) if is_static else pulumi.Output.from_input(resolve())
 
     def release_dependencies(self, node: Node, *static: pulumi.Resource) -> Dependencies:

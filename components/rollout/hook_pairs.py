@@ -59,9 +59,13 @@ class HookPairs(RolloutPart):
 
     async def finish(self, args: pulumi.ResourceHookArgs) -> None:
         """Run the second half of a node's operation, if it has begun one."""
-        if operation := self._begun.pop(args.name, None):
+        await self.finish_node(args.name)
+
+    async def finish_node(self, name: str) -> None:
+        """Do the same for an operation in which no provider takes a step."""
+        if operation := self._begun.pop(name, None):
             await self.gates.runner.finish(operation)
-            self._taken_early.update((args.name, kind) for kind in operation.shared)
+            self._taken_early.update((name, kind) for kind in operation.shared)
 
     async def fail(self, args: pulumi.ErrorHookArgs | pulumi.ResourceHookArgs) -> bool:
         """Stop the rollout, because the provider has failed."""

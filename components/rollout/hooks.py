@@ -56,6 +56,7 @@ class Rollout:
         power: PowerBehavior | None = None,
         causes: SourceLookup | None = None,
         replaced: Collection[str] = (),
+        growing: Mapping[str, Mapping[str, int]] | None = None,
     ) -> None:
         """Set up the rollout of one update.
 
@@ -69,13 +70,15 @@ class Rollout:
             power: When the platform powers a machine off. By default, it never does.
             causes: Finds the patch or stack file key to name when a change is reverted.
             replaced: The nodes that this update removes and joins again.
+            growing: The volumes that need a reboot to fill a larger disk, by node. Each has the bytes of that disk.
         """
         self._state = state = state or DeployedState()
         self._credentials_output = credentials
         self._topology = changing = topology.without_held_nodes()
         self._wait_options = wait_options = WaitOptions(timeout=topology.rollout.timeout, report=log_progress)
         self.registry = NodeRegistry()
-        self.planner = Planner(topology, state, self.registry, replaced)
+        self.growing = growing = growing or {}
+        self.planner = Planner(topology, state, self.registry, replaced, growing)
         # A held control plane counts for quorum as a leaving one does, and no gate waits for its health.
         exempt = [*leaving, *(node for node in topology.controlplanes if node not in changing.nodes)]
         blank = blank_machines(changing, state.configured)
@@ -92,6 +95,7 @@ class Rollout:
             schematics,
             causes,
             frozenset(node.name for node in topology.held),
+            growing,
         )
         self.workload = WorkloadGate(context, self.probe)
         self._gates = Gates(context, self.probe)
@@ -188,6 +192,10 @@ class Rollout:
         interrupted = await self._preparation.interrupted() if is_upgrade else ()
         change = NodeChange(nodes=await self.planner.changing_nodes())
         await self._gates.scheduler.wait_for_predecessors(node, interrupted, change)
+
+    async def grow_volumes(self, node: Node) -> None:
+        """Reboot a node for its larger disks once the platform has resized them, unless its machine's update has."""
+        await self._machines.grow_volumes(node)
 
     async def goes_first(self, node: Node) -> bool:
         """Return whether a worker is unhealthy, half done or yet to join, and so does not wait for earlier zones."""

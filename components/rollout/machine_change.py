@@ -3,18 +3,29 @@
 from collections.abc import Awaitable, Callable, Collection, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
+from typing import TYPE_CHECKING
 
 import pulumi
 
+from talos_stacks.clients.talos import NotReady
+from talos_stacks.health.workload.spec import HealthChecks
+from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.spec import Outage
 from talos_stacks.lifecycle.node.task_inputs import outage_fields
 from talos_stacks.lifecycle.rollout.operation import NodeOperation
+from talos_stacks.lifecycle.rollout.scheduler import RolloutStopped
 from talos_stacks.lifecycle.rollout.steps import Step, StepKind
+from talos_stacks.once import Once
+from talos_stacks.pulumi_cli.invocation import is_partial_update
 from talos_stacks.topology import Node
 
 from .context import RolloutContext
-from .hook_pairs import HookPairs, start_heartbeat
+from .hook_pairs import HookPairs, ResourcesOf, start_heartbeat
 from .preparation import NodeHooks, Preparation
+from .registry import wait_for_steps
+
+if TYPE_CHECKING:  # not needed in a preview
+    from talos_stacks.lifecycle.node.growth import VolumeGrowth
 
 
 @dataclass(frozen=True)
@@ -50,9 +61,18 @@ class MachineHooks(NodeHooks):
         super().__init__(context, pairs, preparation)
         self._power = power
         self._blank_machines = blank_machines
+        self._growing = context.growing
+        self._updated: set[str] = set()
+        self._grown = {name: Once(partial(self._grow_without_update, name)) for name in context.growing}
+
+    async def grow_volumes(self, node: Node) -> None:
+        """Reboot a node for disks that are resources of their own, or that an interrupted update has resized."""
+        if node.name in self._grown and not is_partial_update(pulumi.get_stack()):
+            await self._grown[node.name]()
 
     async def before_change(self, args: pulumi.ResourceHookArgs) -> None:
         """Begin the change of a node's machine."""
+        self._updated.add(args.name)
         operation = await self._describe_change(args, self._topology.node(args.name))
         await self._pairs.begin(operation)
         start_heartbeat(operation)
@@ -100,18 +120,52 @@ class MachineHooks(NodeHooks):
         if node.is_controlplane and self._accepts_outage and not await self._probe.is_configured(node):
             # A failed change may have left it off. Etcd then has no quorum to check until this change starts it.
             return NodeOperation(node, StepKind.MACHINE, action, needs_slot=False)
-        await self._preparation.prepare_cluster()
         operation = NodeOperation(node, StepKind.MACHINE, action, follow_up=self._continue_drain, locks_quorum=True)
+        takes_down = self._power.powers_off(args) or node.name in self._growing
+        machines = {name: machine.resources for name, machine in self._registry.machines.items()}
+        await self._schedule(operation, lambda name: machines.get(name, ()), takes_down=takes_down)
+        operation.change = replace(operation.change, is_exclusive=self._power.rewires(args))
+        return operation
+
+    async def _schedule(self, operation: NodeOperation, resources_of: ResourcesOf, *, takes_down: bool) -> None:
+        """Add the steps that share the operation's drain, and its place in the rollout."""
+        node = operation.node
+        await self._preparation.prepare_cluster()
         operation.interrupted = await self._preparation.left_drained()
-        powers_off = self._power.powers_off(args)
-        if powers_off:
+        if takes_down:
             await self._pairs.share_drain(operation, await self._steps_after_power_off(node))
         if StepKind.UPGRADE in operation.shared:
             operation.interrupted = await self._preparation.start_upgrades()
-        machines = {name: machine.resources for name, machine in self._registry.machines.items()}
-        change = await self._pairs.describe(operation, lambda name: machines.get(name, ()))
-        operation.change = replace(change, takes_down=powers_off, is_exclusive=self._power.rewires(args))
-        return operation
+        operation.change = replace(await self._pairs.describe(operation, resources_of), takes_down=takes_down)
+
+    async def _grow_without_update(self, name: str) -> None:
+        node = self._topology.node(name)
+        resources = self._registry.machines[name].resources
+        await wait_for_steps(resources)
+        ids = [await resource.id.future() for resource in resources if isinstance(resource, pulumi.CustomResource)]
+        if name in self._updated or not all(ids):  # A resource has no ID if its step has failed.
+            return
+        if not node.is_controlplane:
+            for control_plane in self._topology.controlplanes:
+                await self.grow_volumes(control_plane)
+        operation = NodeOperation(node, StepKind.MACHINE, follow_up=self._continue_drain)
+        try:
+            if await self._wait_for_response(node) or not await (await self._growth(operation)).needs_reboot():
+                return
+            await self._schedule(operation, lambda peer: [self._registry.memberships.get(peer)], takes_down=True)
+            await self._pairs.begin(operation)
+            await self._pairs.finish_node(name)
+        except (NotReady, OperationError, RolloutStopped) as error:
+            raise pulumi.RunError(str(error)) from None
+
+    async def _growth(self, operation: NodeOperation) -> "VolumeGrowth":
+        from talos_stacks.lifecycle.node.growth import VolumeGrowth
+
+        task = Outage(**outage_fields(self._topology, operation.node, self._control_planes))
+        if operation.prior.was_serving:  # The checks have passed before the drain, and need not pass without the node.
+            task = replace(task, health_checks=HealthChecks())
+        disk_sizes = self._growing[operation.node.name]
+        return VolumeGrowth(task, disk_sizes, await self._credentials(), self._wait_options.report)
 
     @property
     def _accepts_outage(self) -> bool:
@@ -164,6 +218,12 @@ class MachineHooks(NodeHooks):
         if operation.shared:
             await self._probe.wait_until_healthy(operation.node)
             await self._pairs.shared_drain.run(operation)
+        if operation.node.name in self._growing:
+            growth = await self._growth(operation)
+            if await growth.needs_reboot():
+                operation.may_be_cordoned = True
+                operation.note_outage(await growth.reboot())
+            await growth.verify()
 
     async def _is_running_again(self, operation: NodeOperation) -> bool | None:
         """Return whether a machine runs after a change that may have powered it off, or None if that is unknown."""

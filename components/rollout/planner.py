@@ -23,13 +23,19 @@ class Planner:
     """The plan of one update. Like the registry, use it only in hooks and late dependencies."""
 
     def __init__(
-        self, topology: Topology, state: DeployedState, registry: NodeRegistry, replaced: Collection[str] = ()
+        self,
+        topology: Topology,
+        state: DeployedState,
+        registry: NodeRegistry,
+        replaced: Collection[str] = (),
+        growing: Collection[str] = (),
     ) -> None:
         """``replaced`` names the nodes that the update removes and joins again."""
         self._topology = topology
         self._state = state
         self._registry = registry
         self._replaced = frozenset(replaced)
+        self._growing = frozenset(growing)
         self.plan = Once(self._plan)
         """Returns the plan, without the machine changes that only their hooks learn of."""
 
@@ -62,7 +68,7 @@ class Planner:
 
     @cached_property
     def _facts(self) -> UpdateFacts:
-        return UpdateFacts(self._replaced, is_partial=is_partial_update(pulumi.get_stack()))
+        return UpdateFacts(self._replaced, is_partial=is_partial_update(pulumi.get_stack()), growing=self._growing)
 
     async def _plan(self) -> RolloutPlan:
         return plan_changes(await self._pending(self._topology.nodes), self._facts)

@@ -73,9 +73,11 @@ class Client(JsonClient):
             for entry in await self.get("/cluster/mapping/pci")
         }
 
-    async def run_task(self, host: str, method: str, url_path: str, poll_interval: float) -> None:
+    async def run_task(
+        self, host: str, method: str, url_path: str, poll_interval: float, parameters: Mapping[str, str] | None = None
+    ) -> None:
         """Send a request that starts a task on a host, and wait until the task has succeeded."""
-        task = quote((await self._request_json(method, url_path))["data"], safe="")
+        task = quote((await self._request_json(method, url_path, params=parameters))["data"], safe="")
         while (status := await self.get(f"/nodes/{host}/tasks/{task}/status"))["status"] == "running":
             await asyncio.sleep(poll_interval)
         if not _TASK_SUCCESS.fullmatch(status["exitstatus"]):

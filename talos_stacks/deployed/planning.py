@@ -25,6 +25,8 @@ class UpdateFacts:
     """The nodes and kinds of steps that Pulumi runs. The program is not told."""
     running_configs: Mapping[str, str] = field(default_factory=dict, repr=False)
     """The configs that the nodes were found to run."""
+    growing: Set[str] = frozenset()
+    """The nodes that need a reboot to fill a larger disk."""
 
 
 def plan_changes(pending: PendingChanges, facts: UpdateFacts, *, only: Node | None = None) -> RolloutPlan:
@@ -36,7 +38,8 @@ def plan_changes(pending: PendingChanges, facts: UpdateFacts, *, only: Node | No
         deployed |= _leaving_nodes(pending, facts)
     desired = {node.name: desired_node(pending, node) for node in nodes}
     return plan_rollout(
-        deployed, Desired(desired, topology, facts.replaced, facts.machines, facts.is_partial, facts.selected)
+        deployed,
+        Desired(desired, topology, facts.replaced, facts.machines, facts.is_partial, facts.selected, facts.growing),
     )
 
 

@@ -3,7 +3,7 @@
 import json
 import re
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any
 
 from talos_stacks.machinery import Configuration
@@ -60,6 +60,23 @@ class VolumeSettings:
     filesystem: str
     key_types: tuple[str, ...]
     """The types of its encryption keys, in alphabetical order. There are none if it is not encrypted."""
+    size_limit: str = field(default="", repr=False)
+    """``maxSize`` as the config writes it."""
+
+    @property
+    def is_on_system_disk(self) -> bool:
+        """Whether its selector asks for the system disk."""
+        return re.search(r"(?<!!)system_disk", self.selector) is not None
+
+    def grown_size(self, available: int) -> int:
+        """Return the bytes that a boot gives an existing partition at least, or 0 if it never grows."""
+        if not (self.grows and self.is_partition):
+            return 0
+        amount = self.size_limit.removeprefix("-")
+        limit = int(available * float(amount[:-1]) / 100) if amount.endswith("%") else absolute_size(amount)
+        if amount != self.size_limit:  # Talos leaves that much free in a new volume, but grows one only to that size.
+            return min(limit, available - limit)
+        return min(limit or available, available)
 
 
 def cel_comparison(key: str, value: str) -> str:
@@ -141,6 +158,7 @@ def _volume(name: str, values: Mapping[str, Any], keys: list[Mapping[str, Any]])
         is_partition=values.get("volumeType") != "disk",
         filesystem=get(values, "filesystem", "type") or "",
         key_types=tuple(kind for kind in _KEY_TYPES if any(key and key.get(kind) is not None for key in keys)),
+        size_limit=limit,
     )
 
 

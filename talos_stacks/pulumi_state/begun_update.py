@@ -42,6 +42,8 @@ class BegunUpdate:
     targets: Mapping[str, Targets] = field(default_factory=dict)
     is_unfinished: bool = False
     """False if the last update has succeeded. ``targets`` then has only the nodes that it could not query."""
+    growing: Collection[str] = ()
+    """The nodes whose volumes an unfinished update set out to grow."""
 
     @classmethod
     def of(cls, state: StateIndex) -> "BegunUpdate":
@@ -49,9 +51,11 @@ class BegunUpdate:
         stored = state.cluster.outputs(tokens.MACHINE_SECRETS).get(TARGETS)
         unchecked = _finished(state).get("unchecked") or ()
         is_unfinished = has_unfinished_update(state)
+        begun = state.cluster.outputs(tokens.MACHINE_SECRETS).get(BEGUN) if is_unfinished else None
+        growing = tuple((begun or {}).get("growing") or ())
         if not isinstance(stored, str) or not (is_unfinished or unchecked):
-            return cls(is_unfinished=is_unfinished)
-        update = cls(_unpack(stored), is_unfinished)
+            return cls(is_unfinished=is_unfinished, growing=growing)
+        update = cls(_unpack(stored), is_unfinished, growing)
         return update if is_unfinished else update.only(unchecked)
 
     def only(self, names: Collection[str]) -> "BegunUpdate":
@@ -65,9 +69,12 @@ class BegunUpdate:
         return base64.b64encode(zlib.compress(json.dumps(values).encode())).decode()
 
 
-def begun_output(update_id: str, leaving: Collection[str]) -> dict[str, Any]:
+def begun_output(update_id: str, leaving: Collection[str], growing: Collection[str] = ()) -> dict[str, Any]:
     """Return the value of ``BEGUN``. ``leaving`` names the nodes that the update removes."""
-    return {"id": update_id, "leaving": sorted(leaving)}
+    output: dict[str, Any] = {"id": update_id, "leaving": sorted(leaving)}
+    if growing:
+        output["growing"] = sorted(growing)
+    return output
 
 
 def finished_output(update_id: str, unchecked: Collection[str]) -> dict[str, Any]:

@@ -8,6 +8,8 @@ from talos_stacks.pulumi_state.vm_migrations import VmMigration
 
 _DISK_SIZE = "size"
 """The input for a disk's size. A disk grows without a reboot."""
+DISK_REVISION = "disks."
+"""Starts the tag that counts the changes of a VM's disks which bypass the provider, and need a restart."""
 DEFAULTS = "__defaults"
 """The key under which Pulumi's Terraform bridge lists the inputs that it has added to an object."""
 
@@ -45,6 +47,8 @@ def diff_inputs(old: Any, new: Any, path: tuple[str, ...] = ()) -> Iterator[Chan
 def reboot_causes(old: Any, new: Any, causes: Mapping[str, str], outputs: Any = None) -> set[str]:
     """Return the stack file keys that cause a reboot, given a machine's old and new inputs, and its old outputs."""
     changed = [".".join(path) for path, _, _ in diff_state(old, outputs or old, new) if path[-1] != _DISK_SIZE]
+    if disk_revision(new) > disk_revision(outputs or old):
+        changed.append("disks")
     longest_prefixes = (
         max((prefix for prefix in causes if f"{path}.".startswith(f"{prefix}.")), key=len, default="")
         for path in changed
@@ -54,3 +58,10 @@ def reboot_causes(old: Any, new: Any, causes: Mapping[str, str], outputs: Any = 
     if migration and not migration.is_live:
         keys.add("host")
     return keys
+
+
+def disk_revision(machine: Any) -> int:
+    """Return the number in the ``DISK_REVISION`` tag of a machine's inputs or outputs, or 0 without one."""
+    tags = (machine or {}).get("tags") or ()
+    numbers = (tag.removeprefix(DISK_REVISION) for tag in tags if str(tag).startswith(DISK_REVISION))
+    return max((int(number) for number in numbers if number.isdigit()), default=0)

@@ -119,11 +119,20 @@ def attach_csi_volume(things: dict[str, Any], server: dict[str, Any]) -> None:
 
 def test_volumes_of_the_csi_driver_are_never_detached(stack: Deployment) -> None:
     drift(stack, attach_csi_volume)
-    with pytest.raises(pulumi.RunError, match=rf"would detach fr-par-1/{ID}.*`kubectl drain {WORKER}`"):
-        stack.up(cluster(rootVolume={"size": 30}))
     stack.refresh()
     assert stack.up(cluster(type="PRO2-XS")) == [Step("update", "Server", WORKER)]
     assert slots(stack) == [*VOLUMES, "pvc"]
+
+
+def test_volumes_grow_and_are_added_beside_those_of_the_csi_driver(stack: Deployment) -> None:
+    drift(stack, attach_csi_volume)
+    changed = cluster(rootVolume={"size": 30}, volumes=VOLUMES | {"more": {"size": 77}})
+    assert stack.up(changed) == [Step("create", "Volume", f"{WORKER}-more"), Step("update", "Server", WORKER)]
+    assert slots(stack) == [*VOLUMES, "pvc", "more"]
+    assert inventory(stack)[stack.resource("Server", WORKER)["id"]]["root"] == 30
+    assert stack.preview(changed) == []
+    stack.refresh()
+    assert stack.preview(changed) == []
 
 
 def test_volume_that_is_attached_during_the_update_is_not_detached(
@@ -133,7 +142,9 @@ def test_volume_that_is_attached_during_the_update_is_not_detached(
 
     async def attach_after_preflight(request: httpx.Request) -> httpx.Response:
         response = await api(request)
-        if request.url.path.endswith("/servers"):
+        if request.url.path.endswith(stack.resource("Server", WORKER)["id"].rpartition("/")[2]) and "pvc" not in slots(
+            stack
+        ):
             drift(stack, attach_csi_volume)
         return response
 

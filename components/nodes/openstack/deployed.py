@@ -22,6 +22,8 @@ _UNMANAGED = ("keyPair", "metadata", "tags")
 """The inputs that the stack file cannot set, and that an imported server keeps."""
 _UNREADABLE = ("configDrive", "blockDevices[0].volumeType")
 """The inputs that the provider never reads for an imported server."""
+EXTENDED_SIZE = "talos-stacks:boot-volume-size"
+"""The metadata key that records the size of an extended boot volume. The block device keeps its first size."""
 
 
 class DeployedResources:
@@ -73,7 +75,22 @@ class DeployedServer:
     @property
     def current_boot_volume_size(self) -> int:
         """The size of the boot volume in GiB, or 0 without one."""
-        return int((self._value("inputs", "blockDevices") or [{}])[0].get("volumeSize") or 0)
+        created = int((self._value("inputs", "blockDevices") or [{}])[0].get("volumeSize") or 0)
+        return max(created, int(self._value("inputs", "metadata", EXTENDED_SIZE) or 0))
+
+    @property
+    def extended_size(self) -> int | None:
+        """The size to which this update extends the boot volume, if it does."""
+        if self.exists and self.boot_volume and not self.is_replaced:
+            return self.boot_volume.size if self.boot_volume.size > self.current_boot_volume_size else None
+        return None
+
+    @property
+    def metadata(self) -> Mapping[str, str] | None:
+        """The metadata that records an extension, or None if the metadata stays as it is."""
+        if self.extended_size is None:
+            return None
+        return {**(self._value("inputs", "metadata") or {}), EXTENDED_SIZE: str(self.extended_size)}
 
     @property
     def current_zone(self) -> str:
@@ -110,11 +127,13 @@ class DeployedServer:
 
     @property
     def changes_boot_volume(self) -> bool:
-        """Whether the stack file adds, removes or changes the boot volume. A refresh does not read it."""
+        """Whether the stack file adds, removes, shrinks or retypes the boot volume. A refresh does not read it."""
         current, desired = (self._value("inputs", "blockDevices") or [{}])[0], self.boot_volume
         size, volume_type = (desired.size, desired.type) if desired else (None, None)
         changes_type = not self._is_imported and current.get("volumeType") != volume_type
-        return bool(self.id) and (current.get("volumeSize") != size or changes_type)
+        created = current.get("volumeSize")
+        can_extend = created and size and size > created and not self.node.adopt
+        return bool(self.id) and ((created != size and not can_extend) or changes_type)
 
     @property
     def is_replaced(self) -> bool:
@@ -127,6 +146,10 @@ class DeployedServer:
         A replacement gets every input as the program declares it, including the ignored ones.
         """
         ignored = [*CREATE_ONLY_INPUTS, *_UNMANAGED, *(_UNREADABLE if self._is_imported else ())]
+        if self.extended_size:
+            ignored.remove("metadata")
+        if self.id and self.boot_volume and not self.changes_boot_volume:
+            ignored.append("blockDevices[0].volumeSize")
         if self.id:
             # The provider drops a network that was renamed, and one of a server without addresses.
             changes = {

@@ -1,6 +1,7 @@
 """One OpenStack server with its port, volumes and load balancer membership."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
+from functools import partial
 
 import pulumi
 from pulumi_openstack import blockstorage, compute, loadbalancer, networking
@@ -10,6 +11,7 @@ from talos_stacks.ports import KUBERNETES_API_PORT
 from talos_stacks.pulumi_state import tokens
 
 from ..base import NodeArgs, NodeComponent, ProvisionedNode, machine_timeouts
+from ..direct import with_direct_change
 from .deployed import DeployedServer
 from .platform import Platform
 from .provider import server_of, settings_of
@@ -47,9 +49,11 @@ class Node(NodeComponent):
         self._platform: Platform = args.platform
         self._settings = settings_of(args.topology)
         self._child = pulumi.ResourceOptions(parent=self, provider=self._platform.provider)
-        server = self._server(self._port())
+        port = self._port()
+        volumes = {key: self._volume(key) for key in self._node.volumes}
+        server = self._server(port, [volume for key, volume in volumes.items() if self._is_growing(key)])
         # Volume attachments count as part of the machine, so they are deleted only after the node is drained.
-        resources = (server, *self._volumes(server))
+        resources = (server, *self._attachments(server, volumes))
         if self._node.is_controlplane and self._platform.api_endpoint.pool:
             self._add_pool_member(self._platform.api_endpoint.pool)
         self.provisioned = ProvisionedNode(name, str(self._node.address), resources=resources, component=self)
@@ -84,7 +88,8 @@ class Node(NodeComponent):
             opts=opts,
         ).id
 
-    def _server(self, port: pulumi.Input[str]) -> compute.Instance:
+    def _server(self, port: pulumi.Input[str], growing: Sequence[blockstorage.Volume]) -> compute.Instance:
+        """The ``growing`` volumes go first, so that a reboot for the server's change fills them too."""
         deployed = DeployedServer(self._args.topology, self._node, self._platform.deployed)
         # A refresh erases the record of a failed creation. New user data is then the way to ask for a new server.
         blank = self._args.blank_machine
@@ -115,6 +120,7 @@ class Node(NodeComponent):
             # The config drive holds the address. Talos reads the drive only if it also has user data. Otherwise Talos
             # queries the metadata service, which a server without an address cannot reach.
             config_drive=True,
+            metadata=deployed.metadata,
             user_data=_EMPTY_USER_DATA + retry,
             # Left to its default, it would take whatever value a refresh finds.
             power_state="active",
@@ -125,7 +131,7 @@ class Node(NodeComponent):
                 protect=self._args.protected or None,  # None inherits the option
                 delete_before_replace=True,
                 custom_timeouts=machine_timeouts(self._args.topology),
-                depends_on=[*self._args.providers, *removals],
+                depends_on=[*self._args.providers, *removals, *growing],
             ),
         )
 
@@ -133,40 +139,50 @@ class Node(NodeComponent):
         own = pulumi.ResourceHookBinding(
             before_create=[self._platform.preflight.hook] if deployed.id else None, on_error=[self._platform.fault_hook]
         )
-        hooks = pulumi.ResourceHookBinding.merge(own, self._args.hooks)
+        gates = self._args.hooks
+        if size := deployed.extended_size:
+            gates = with_direct_change(self._name, partial(self._platform.extend_boot_volume, self._name, size), gates)
+        hooks = pulumi.ResourceHookBinding.merge(own, gates)
         if not self._node.adopt:
             return hooks
         location = self._args.topology.place_of(self._node)
         return self._args.importer.hooks(self._name, location, _SERVER_KEYS, {"name"}, hooks)
 
-    def _volumes(self, server: compute.Instance) -> Iterator[compute.VolumeAttach]:
-        region, adoption = self._settings.region, self._args.importer
-        for key, settings in self._node.volumes.items():
-            name, gates, attachment_id = f"{self._name}-{key}", None, None
-            if settings.adopt:
-                location = (*self._args.topology.place_of(self._node), "volumes", key)
-                gates = adoption.hooks(name, location, _VOLUME_KEYS, {"enableOnlineResize", "name"})
-                attachment_id = f"{self._node.adopt}/{settings.adopt}" if self._node.adopt else None
-            # Another zone would replace the volume with an empty one. Cinder may also choose or change the zone itself.
-            zone = ["availabilityZone"] if name in self._platform.deployed.of_kind("Volume") else []
-            ignored = [*_UNMANAGED_VOLUME_INPUTS, *zone]
-            volume = blockstorage.Volume(
-                name,
-                name=name,
-                region=region,
-                size=settings.size,
-                volume_type=settings.type,
-                availability_zone=settings.availability_zone,
-                enable_online_resize=True,
-                opts=self._options(
-                    adoption.options("Volume", name, settings.adopt), hooks=gates, ignore_changes=ignored
-                ),
-            )
-            attach_options = self._options(
-                adoption.options("VolumeAttach", name, attachment_id), delete_before_replace=True
+    def _is_growing(self, key: str) -> bool:
+        size = self._platform.deployed.value("Volume", f"{self._name}-{key}", "outputs", "size")
+        return bool(size and size < self._node.volumes[key].size)
+
+    def _volume(self, key: str) -> blockstorage.Volume:
+        name, settings, adoption = f"{self._name}-{key}", self._node.volumes[key], self._args.importer
+        gates = None
+        if settings.adopt:
+            location = (*self._args.topology.place_of(self._node), "volumes", key)
+            gates = adoption.hooks(name, location, _VOLUME_KEYS, {"enableOnlineResize", "name"})
+        # Another zone would replace the volume with an empty one. Cinder may also choose or change the zone itself.
+        zone = ["availabilityZone"] if name in self._platform.deployed.of_kind("Volume") else []
+        ignored = [*_UNMANAGED_VOLUME_INPUTS, *zone]
+        return blockstorage.Volume(
+            name,
+            name=name,
+            region=self._settings.region,
+            size=settings.size,
+            volume_type=settings.type,
+            availability_zone=settings.availability_zone,
+            enable_online_resize=True,
+            opts=self._options(adoption.options("Volume", name, settings.adopt), hooks=gates, ignore_changes=ignored),
+        )
+
+    def _attachments(
+        self, server: compute.Instance, volumes: Mapping[str, blockstorage.Volume]
+    ) -> Iterator[compute.VolumeAttach]:
+        for key, volume in volumes.items():
+            name, adopted = f"{self._name}-{key}", self._node.volumes[key].adopt
+            import_id = f"{self._node.adopt}/{adopted}" if adopted and self._node.adopt else None
+            options = self._options(
+                self._args.importer.options("VolumeAttach", name, import_id), delete_before_replace=True
             )
             yield compute.VolumeAttach(
-                name, region=region, instance_id=server.id, volume_id=volume.id, opts=attach_options
+                name, region=self._settings.region, instance_id=server.id, volume_id=volume.id, opts=options
             )
 
     def _add_pool_member(self, pool: pulumi.Input[str]) -> None:

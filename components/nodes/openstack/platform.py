@@ -63,6 +63,10 @@ class Platform(pulumi.ComponentResource):
         """Return why Nova would reject an update of a node's server, or its deletion if ``update`` is None."""
         return await self._queries.obstacles(name, update)
 
+    async def extend_boot_volume(self, name: str, size: int) -> None:
+        """Extend the boot volume of a node's server. Raises ``pulumi.RunError``."""
+        await self._queries.extend_boot_volume(name, size)
+
     def image(self, node: Node) -> images.Image:
         """Return a node's boot image, and upload it if no other node shares it."""
         boot, topology = self._disk_image(node), self._args.topology

@@ -22,7 +22,7 @@ _REFRESHED = ("ACTIVE", "PAUSED", "SHELVED", "SHELVED_OFFLOADED", "SHUTOFF")
 
 
 class Queries:
-    """Read-only requests with the stack's credentials. They share one token."""
+    """Requests with the stack's credentials. They share one token."""
 
     def __init__(self, topology: Topology, config: pulumi.Config, resources: DeployedResources) -> None:
         self._topology, self._config, self._resources = topology, config, resources
@@ -43,7 +43,7 @@ class Queries:
         """Return why Nova would reject an update of a server, or its deletion if ``update`` is None."""
         server_id = self._resources.value("Instance", name, "id")
         changes = {path[0]: value for path, _, value in changed_inputs(update)} if update else {}
-        if not server_id or (update and changes.keys().isdisjoint({"flavorName", "powerState"})):
+        if not server_id or (update and changes.keys().isdisjoint({"flavorName", "metadata", "powerState"})):
             return []  # It is being imported, or only gets a new name, which Nova always allows.
 
         async def query(session: "Session") -> list[str]:
@@ -60,6 +60,21 @@ class Queries:
             return reasons
 
         return await self._ask(f"whether Nova would change the server of {name}", query) or []
+
+    async def extend_boot_volume(self, name: str, size: int) -> None:
+        """Extend the boot volume of a node's server. Raises ``pulumi.RunError``."""
+        from talos_stacks.clients.openstack import CloudError  # most previews do not need httpx
+
+        from .boot_volume import extend_boot_volume
+
+        session = await open_session(self._topology, self._config)
+        if session is None:
+            raise pulumi.RunError(f"{name}: its boot volume can be extended only if {SECRET} is set")
+        server_id = self._resources.value("Instance", name, "id")
+        try:
+            await extend_boot_volume(session, server_id, size, self._topology.rollout.timeout)
+        except CloudError as error:
+            raise pulumi.RunError(f"{name}: {error}; remove the cause, or restore bootVolume.size") from None
 
     async def has_lost_server_group(self, group_id: str) -> bool:
         """Return whether Nova says that a server group does not exist."""

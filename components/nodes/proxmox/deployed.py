@@ -8,6 +8,7 @@ from talos_stacks.machinery.values import get
 from talos_stacks.pulumi_state import Resource, StateIndex
 from talos_stacks.topology import ProxmoxNode, Topology
 
+from .disk_tags import owned_disks
 from .provider import vm_of
 
 
@@ -54,6 +55,8 @@ class DeployedVm:
 
     def devices(self, name: str) -> list[Mapping[str, Any]]:
         """Return a list such as ``disks``. A disk that was removed in Proxmox VE leaves an empty item."""
+        if name == "disks":
+            return owned_disks(self.outputs)
         return [device or {} for device in self.outputs.get(name) or ()]
 
     def is_replaced_by(self, node: ProxmoxNode) -> bool:

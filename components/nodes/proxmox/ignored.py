@@ -86,6 +86,11 @@ def _device_options(
     for index, disk in enumerate(disks):
         if stored is None or stored[index : index + 1] == [disk.interface] or index == 0:
             yield from (f"disks[{index}].{name}" for name in _DISK_OPTIONS if name != "cache" or not disk.cache)
+    serials = {disk.get("interface"): disk.get("serial") for disk in deployed.devices("disks")} if deployed else {}
+    for index, disk in enumerate(disks[1:], start=1):
+        has_no_serial = stored and stored[index : index + 1] == [disk.interface] and not serials[disk.interface]
+        if node.adopt or has_no_serial:  # as Proxmox VE creates a disk
+            yield f"disks[{index}].serial"
     count = len(node.interfaces)
     for index in range(min(count, len(deployed.devices("networkDevices"))) if deployed else count):
         yield from (f"networkDevices[{index}].{name}" for name in _NIC_OPTIONS)

@@ -65,6 +65,12 @@ class Node(NodeComponent):
         migration = platform.migrations.planned.get(name)
         if not migration:
             ignored += MIGRATION_INPUTS
+        args.importer.reject(platform.shared_vms.differences.get(name, ()))
+        gates = platform.shared_vms.hooks(node, gates)
+        tags = {"talos", args.topology.name, node.role}
+        if shared := platform.shared_vms.shared.get(name):
+            ignored = ["disks", *(path for path in ignored if not path.startswith("disks["))]
+            tags.update(shared.tags)
         vm = proxmoxve.VmLegacy(
             name,
             name=name,
@@ -74,7 +80,7 @@ class Node(NodeComponent):
             timeout_migrate=max(timeout, DEFAULT_MIGRATION_SECONDS) if migration else None,
             vm_id=node.desired_vm_id(deployed.vm_id if deployed else None),
             pool_id=platform.pool.pool_id,
-            tags=sorted({"talos", args.topology.name, node.role}),
+            tags=sorted(tags),
             machine="q35",
             bios=node.bios,
             efi_disk=devices.efi_disk(node, settings),

@@ -20,6 +20,7 @@ from .preflight import Preflight
 from .provider import provider, settings_of
 from .queries import Queries
 from .raw_pci import find_raw_pci
+from .shared_vms import SharedVms
 from .smbios import find_smbios
 
 
@@ -42,6 +43,8 @@ class Platform(pulumi.ComponentResource):
         self.unread_tpms = run_blocking(find_unread_tpms(args.topology, self.deployed, queries))
         self.raw_pci = run_blocking(find_raw_pci(args.topology, self.deployed, queries))
         self.smbios = run_blocking(find_smbios(args.topology, self.deployed, queries))
+        self.shared_vms = SharedVms(args.topology, self.deployed, queries)
+        run_blocking(self.shared_vms.find())
         pool = settings.pool_of(args.topology.name)
         is_imported = is_rebuilding(args.config) and not StateIndex(args.state).only("PoolLegacy")
         self.pool = proxmoxve.PoolLegacy(

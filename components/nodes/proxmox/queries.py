@@ -1,6 +1,5 @@
 """Ask Proxmox VE about the stack's VMs. The provider has no function for a VM's lock, protection or disks."""
 
-import re
 from collections.abc import Awaitable, Callable, Iterator, Mapping
 from typing import Any, TypeVar
 
@@ -12,10 +11,11 @@ from talos_stacks.topology import ProxmoxNode, ProxmoxSettings
 
 from ..inputs import changed_inputs
 from .deployed import DeployedVm
+from .disk_tags import has_disk_tags, owned_disks
+from .drives import drives_in
 from .provider import API_TOKEN
 
 T = TypeVar("T")
-_DISK = re.compile(r"(ide|sata|scsi|virtio)\d+")
 
 
 class Queries:
@@ -93,16 +93,17 @@ def _obstacles(vm: DeployedVm, config: Mapping[str, Any], update: pulumi.Resourc
     if lock := config.get("lock"):
         yield f"has a locked VM ({lock}); wait for that task, or run `qm unlock {vm.vm_id}` if none is running"
     known = {disk.get("interface") for disk in vm.devices("disks")}
-    wanted = {disk["interface"] for disk in (update.new_inputs or {})["disks"]} if update else set()
+    wanted = {disk.get("interface") for disk in owned_disks(update.new_inputs or {})} if update else set()
     if config.get("protection") and (update is None or (known - wanted) & config.keys()):
         action = "cannot lose a disk" if update else "cannot be deleted"
         yield f"has a protected VM, which {action}; run `qm set {vm.vm_id} --protection 0`"
-    if update and any(path[0] == "disks" for path, _, _ in changed_inputs(update)):
+    if update is None or has_disk_tags(update.new_inputs or {}):
+        return
+    if any(path[0] == "disks" for path, _, _ in changed_inputs(update)):
         # The provider then deletes every disk that is not among its inputs (``vmUpdate``), or takes it over.
-        for interface, disk in sorted(config.items()):
-            if _DISK.fullmatch(interface) and interface not in known and "media=cdrom" not in disk.split(","):
+        for interface, drive in drives_in(config).items():
+            if interface not in known:
                 yield (
-                    f"has the disk {disk.partition(',')[0]} at {interface}, which is not in the stack file, and a"
-                    " change of the VM's disks would detach it or take it over; detach it first, or drain the node if"
-                    " a CSI driver attached it"
+                    f"has got the disk {drive.volume} at {interface} since this update began, and the provider would"
+                    " detach it; run `talos-stacks up` again, which leaves that disk attached"
                 )

@@ -6,6 +6,7 @@ from talos_stacks.topology import Node, Topology
 from talos_stacks.topology.platforms.proxmox.node import interface_of, key_of
 
 from ..base import OutputsLookup, ResizableDisk
+from .disk_tags import owned_disks
 from .provider import vm_of
 
 
@@ -15,8 +16,10 @@ def disks(topology: Topology, node: Node, known: OutputsLookup) -> Iterator[Resi
     vm_id = outputs.get("vmId")
     if (vm_id, outputs.get("bios")) != (vm.desired_vm_id(vm_id), vm.bios):  # the VM is new or will be replaced
         return
-    sizes = {disk.get("interface"): disk.get("size") for disk in outputs["disks"] if disk}
+    owned = owned_disks(outputs)
+    sizes = {disk.get("interface"): disk.get("size") for disk in owned}
     location = topology.place_of(node)
-    yield ResizableDisk((*location, "diskSize"), vm.disk_size, sizes.get("scsi0"))
+    yield ResizableDisk((*location, "diskSize"), vm.disk_size, owned[0].get("size"))
     for name, disk in vm.extra_disks.items():
-        yield ResizableDisk((*location, *key_of(name), "size"), disk.size, sizes.get(interface_of(disk)))
+        volume = f"u-{name}" if name in vm.volumes else "EPHEMERAL"
+        yield ResizableDisk((*location, *key_of(name), "size"), disk.size, sizes.get(interface_of(disk)), volume)

@@ -1,18 +1,20 @@
 """Ask Scaleway about the cluster's Instances, whose current settings the Pulumi state may not have."""
 
-from collections.abc import Awaitable, Callable, Iterator
+from collections.abc import Awaitable, Callable, Iterator, Sequence
 from functools import partial
 from typing import TypeVar
 
 import pulumi
 
 from talos_stacks.clients.scaleway import Client, ScalewayError
-from talos_stacks.clients.scaleway.instances import Server, get_server
+from talos_stacks.clients.scaleway.instances import Server, attach_volume, get_server, grow_volume
+from talos_stacks.pulumi_state.inputs import disk_revision
 from talos_stacks.topology import ScalewayNode, Topology
 
 from .attachments import names_by_id, plan_attachments
 from .deployed import Deployed
-from .provider import LOOKUP_TIMEOUT, instance_of
+from .provider import LOOKUP_TIMEOUT, instance_of, settings_of
+from .sizes import GB
 
 T = TypeVar("T")
 
@@ -32,20 +34,12 @@ def is_resized(node: ScalewayNode, deployed: Deployed) -> bool:
     return str(deployed.servers.get(node.name, {}).get("type", node.type)).upper() != node.type.upper()
 
 
-def detachment(
-    topology: Topology, node: ScalewayNode, deployed: Deployed, server: Server | None
-) -> tuple[str, str] | None:
-    """Return the problem and the fix if sending an Instance's list of volumes would detach those of the CSI driver."""
+def other_volumes(topology: Topology, node: ScalewayNode, deployed: Deployed, server: Server | None) -> list[str]:
+    """Return the IDs of an Instance's volumes that the stack does not manage, such as those of the CSI driver."""
     locality = deployed.locality_of(topology, node)
     attached = {*deployed.attached(node.name), *map(locality.zoned, server.volumes if server else ())}
     managed = {*names_by_id(topology, node, deployed), *(volume["id"] for volume in deployed.volumes.values())}
-    if not (others := sorted(attached - managed)):
-        return None
-    return (
-        f"adding or growing a volume of {node.name} would detach {', '.join(others)}, which the stack does not manage",
-        f"run `kubectl drain {node.name}` so that the CSI driver detaches its volumes, then"
-        " `talos-stacks pulumi refresh`",
-    )
+    return sorted(attached - managed)
 
 
 class Instances:
@@ -60,6 +54,31 @@ class Instances:
             if node.adopt
         }
         self._ids = adopted | {name: server["id"] for name, server in deployed.servers.items()}
+        self.shared = {name for name, server in deployed.servers.items() if disk_revision(server)}
+        """The nodes whose volumes change through Scaleway's API, because the provider would detach others."""
+
+    async def find_shared(self) -> None:
+        """Add the nodes whose volumes change while any Instance has others, which a drain may move to them."""
+        topology, deployed = self._topology, self._deployed
+        kept = [node for node in self._nodes.values() if node.name in deployed.servers]
+        changed = {node.name for node in kept if plan_attachments(topology, node, deployed).is_sent and not node.adopt}
+        for node in kept if changed - self.shared else ():
+            if other_volumes(topology, node, deployed, await self._get(node.name)):
+                self.shared |= changed
+                return
+
+    async def change_volumes(self, name: str, volume_ids: Sequence[pulumi.Output[str]]) -> None:
+        """Grow an Instance's root volume, and attach those of these volumes that it lacks. Raises RunError."""
+        zone, _, server_id = self._ids[name].partition("/")
+        root, stored = settings_of(self._topology).root_volume_of(self._nodes[name]), self._deployed.root_volume(name)
+        try:
+            async with Client(str(await self._key.future())) as client:
+                if stored["volumeType"] == "sbs_volume" and root.size > stored["sizeInGb"]:
+                    await grow_volume(client, zone, stored["volumeId"].rpartition("/")[2], root.size * GB)
+                for volume_id in volume_ids:
+                    await attach_volume(client, zone, server_id, str(await volume_id.future()).rpartition("/")[2])
+        except ScalewayError as error:
+            raise pulumi.RunError(f"{name}: its volumes could not be changed: {error}") from None
 
     async def without_image(self) -> set[str]:
         """Return the nodes whose Instance had no image when it was imported: it was deleted, or there never was one."""
@@ -90,9 +109,12 @@ class Instances:
                 f" `scw instance server update {server.id} protected=false zone={zone}`"
             )
         # The CSI driver may have attached a volume since the start of the update, while other nodes were drained.
-        is_sent = node and plan_attachments(self._topology, node, self._deployed).is_sent
-        if node and is_sent and (problem := detachment(self._topology, node, self._deployed, server)):
-            yield f"cannot be changed: {'; '.join(problem)}"
+        is_sent = node and name not in self.shared and plan_attachments(self._topology, node, self._deployed).is_sent
+        if node and is_sent and (others := other_volumes(self._topology, node, self._deployed, server)):
+            yield (
+                f"cannot be changed: the provider would detach {', '.join(others)}, which was attached during this"
+                " update; run `talos-stacks up` again, which leaves it attached"
+            )
 
     async def _get(self, name: str) -> Server | None:
         if not self._ids.get(name):

@@ -1,6 +1,7 @@
 """One Scaleway Instance with its private NIC, address and volumes."""
 
 from collections.abc import Mapping, Sequence
+from functools import partial
 
 import pulumi
 from pulumiverse_scaleway import block, instance
@@ -8,9 +9,11 @@ from pulumiverse_scaleway import block, instance
 from talos_stacks.findings import Path
 from talos_stacks.lifecycle.foundation_guard.spec import CLUSTER_TAG, tags_for_stack
 from talos_stacks.pulumi_state import tokens
+from talos_stacks.pulumi_state.inputs import DISK_REVISION, disk_revision
 from talos_stacks.topology.platforms.scaleway.node import BlockVolume, volume_entries
 
 from ..base import NodeArgs, NodeComponent, ProvisionedNode, machine_timeouts
+from ..direct import with_direct_change
 from ..imports import prepend_hook
 from .attachments import plan_attachments
 from .deployed import Outputs
@@ -71,6 +74,19 @@ class Node(NodeComponent):
             ignored.append("rootVolume.volumeId")
         if deployed.has_swapped_root(self._name, root.type):
             ignored.append("rootVolume")
+        tags = ["talos", args.topology.name, node.role, *_stack_tags(deployed.servers.get(self._name), node.adopt)]
+        volume_ids = [volumes[name].id for name in attachments.order]
+        gates = args.hooks
+        is_shared = self._name in self._platform.instances.shared
+        if is_shared:  # The provider then only reads the volumes, in the update that a new tag causes.
+            tags.append(f"{DISK_REVISION}{disk_revision(deployed.servers[self._name]) + attachments.is_sent}")
+            if root.type == "sbs_volume":
+                ignored.append("rootVolume.sizeInGb")
+            if attachments.is_sent:
+                change = partial(self._platform.instances.change_volumes, self._name, volume_ids)
+                gates = with_direct_change(self._name, change, gates)
+        if is_shared or attachments.is_left_alone:
+            ignored.append("additionalVolumeIds")
         import_id = locality.zoned(node.adopt.id) if node.adopt else None
         return instance.Server(
             self._name,
@@ -80,18 +96,18 @@ class Node(NodeComponent):
             # Without it, an update succeeds although the Instance could not be started.
             state="started",
             image=self._platform.images.image_id(node),
-            tags=["talos", args.topology.name, node.role, *_stack_tags(deployed.servers.get(self._name), node.adopt)],
+            tags=tags,
             placement_group_id=self._platform.placement_groups[self._name].id,
             root_volume=instance.ServerRootVolumeArgs(volume_type=root.type, size_in_gb=root.size),
-            additional_volume_ids=[volumes[name].id for name in attachments.order],
+            additional_volume_ids=volume_ids,
             project_id=locality.project,
             zone=locality.zone,
             opts=self._options(
                 args.importer.options("Server", self._name, import_id),
-                ignore_changes=[*ignored, "additionalVolumeIds"] if attachments.is_left_alone else ignored,
+                ignore_changes=ignored,
                 # Only a record: it has one value, and gaining or losing a trigger replaces nothing.
                 replacement_trigger=root.type if root.type == "sbs_volume" else None,
-                hooks=self._server_hooks(),
+                hooks=self._server_hooks(gates),
                 protect=args.protected or None,  # None inherits the option
                 delete_before_replace=True,
                 # Otherwise a new machine would start with the old machine's /var.
@@ -101,9 +117,9 @@ class Node(NodeComponent):
             ),
         )
 
-    def _server_hooks(self) -> pulumi.ResourceHookBinding:
+    def _server_hooks(self, gates: pulumi.ResourceHookBinding) -> pulumi.ResourceHookBinding:
         args = self._args
-        hooks = prepend_hook(self._platform.volume_removal_hook, args.hooks)
+        hooks = prepend_hook(self._platform.volume_removal_hook, gates)
         if self._node.adopt:
             location = args.topology.place_of(self._node)
             hooks = args.importer.hooks(self._name, location, _SERVER_KEYS, {"name", "state", "tags"}, hooks)

@@ -35,8 +35,9 @@ class Platform(pulumi.ComponentResource):
         run_blocking(require_possible(args, self.deployed))
         for warning in check_zones(topology, self.deployed, args.state):
             pulumi.log.warn(str(warning))
-        self._instances = Instances(topology, self.deployed, key)
-        self.nodes_without_image = run_blocking(self._instances.without_image())
+        self.instances = Instances(topology, self.deployed, key)
+        run_blocking(self.instances.find_shared())
+        self.nodes_without_image = run_blocking(self.instances.without_image())
         self.provider = provider(name, locality, args.config, self)
         child = pulumi.ResourceOptions(parent=self, provider=self.provider)
         self.network = get_or_create_network(topology, args.foundation_network, child)
@@ -66,11 +67,11 @@ class Platform(pulumi.ComponentResource):
 
     async def is_running(self, name: str) -> bool | None:
         """Return whether Scaleway reports a node's Instance as running, or None if it does not answer."""
-        return await self._instances.is_running(name)
+        return await self.instances.is_running(name)
 
     async def obstacles(self, name: str, update: pulumi.ResourceHookArgs | None) -> Sequence[str]:
         """Return what stands in the way of updating a node's Instance, or of deleting it if ``update`` is None."""
-        return await self._instances.obstacles(name, is_deleted=update is None)
+        return await self.instances.obstacles(name, is_deleted=update is None)
 
 
 def _volume_removal_hook() -> pulumi.ResourceHook:

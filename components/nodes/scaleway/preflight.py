@@ -11,16 +11,15 @@ import pulumi
 
 from talos_stacks.clients.scaleway import Client
 from talos_stacks.clients.scaleway.instances import Server, ServerType, list_servers, server_types, shortages
-from talos_stacks.findings import NOTHING, Finding, did_you_mean
+from talos_stacks.findings import Finding, did_you_mean
 from talos_stacks.lifecycle.foundation_guard.spec import CLUSTER_TAG, stack_from_tags
 from talos_stacks.topology import ScalewayNode, Topology
 from talos_stacks.topology.platforms.scaleway.node import volume_entries
 
 from ..base import PlatformArgs
-from .attachments import plan_attachments
 from .changes import check_network, check_root_volume, is_created
 from .deployed import Deployed
-from .instances import detachment, is_resized, query
+from .instances import is_resized, query
 from .provider import SECRET_KEY, Locality, instance_of, locality_of
 
 
@@ -62,16 +61,12 @@ async def _check_offers(
 async def _check_instances(
     topology: Topology, deployed: Deployed, localities: Collection[Locality], key: pulumi.Output[str]
 ) -> list[Finding]:
-    """Compare the new and the changed nodes with the project's Instances in the cluster's zones."""
+    """Compare the new nodes with the project's Instances in the cluster's zones."""
     errors: list[Finding] = []
     nodes = [instance_of(node) for node in topology.nodes]
     new = [node for node in nodes if node.name not in deployed.servers]
-    reattached = [node for node in nodes if plan_attachments(topology, node, deployed).is_sent]
-    if new or reattached:
+    if new:
         servers = await query(key, "existing Instances", partial(_servers, localities)) or {}
-        for node in reattached:
-            if problem := detachment(topology, node, deployed, servers.get(deployed.servers[node.name]["id"])):
-                errors.append(Finding.at(topology.place_of(node), NOTHING, *problem))
         errors += [error for node in new for error in _check_new_node(topology, node, deployed, servers)]
     return errors
 

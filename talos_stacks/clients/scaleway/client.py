@@ -49,6 +49,10 @@ class Client(JsonClient):
         """Create a resource."""
         return await self._request_json("POST", path, json=body)
 
+    async def patch(self, path: str, body: Mapping[str, Any]) -> dict[str, Any]:
+        """Change some fields of a resource."""
+        return await self._request_json("PATCH", path, json=body)
+
     async def delete(self, path: str) -> None:
         """Delete a resource. Like Scaleway's SDK, this sends an empty object to IPAM."""
         await self._request("DELETE", path, json={} if path.startswith("/ipam/") else None)

@@ -82,6 +82,23 @@ def _parse_server(server: dict[str, Any]) -> Server:
     )
 
 
+async def attach_volume(client: Client, zone: str, server_id: str, volume_id: str) -> None:
+    """Attach a block storage volume to an Instance, unless it is attached. Its other volumes stay."""
+    server = await get_server(client, zone, server_id)
+    if server is None or volume_id not in server.volumes:
+        body = {"volume_id": volume_id, "volume_type": "sbs_volume"}
+        await client.post(f"/instance/v1/zones/{zone}/servers/{server_id}/attach-volume", body)
+    await _poll(client, f"/block/v1/zones/{zone}/volumes/{volume_id}", lambda volume: volume["status"] == "in_use")
+
+
+async def grow_volume(client: Client, zone: str, volume_id: str, size: int) -> None:
+    """Return once a block storage volume has at least ``size`` bytes."""
+    path = f"/block/v1/zones/{zone}/volumes/{volume_id}"
+    if (await client.get(path))["size"] < size:
+        await client.patch(path, {"size": size})
+    await _poll(client, path, lambda volume: volume["size"] >= size and volume["status"] == "in_use")
+
+
 async def delete_server(client: Client, zone: str, server_id: str) -> None:
     """Delete an Instance and its root volume on block storage. Scaleway only detaches block storage volumes."""
     path = f"/instance/v1/zones/{zone}/servers/{server_id}"

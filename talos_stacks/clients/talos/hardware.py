@@ -52,6 +52,11 @@ async def read_contents(client: Client) -> tuple[Content, ...]:
     return tuple(contents.values())
 
 
+async def read_discovered(client: Client) -> tuple[Content, ...]:
+    """Return the size of each disk and partition, with one call. Unlike `read_contents`, this recognizes no MBR."""
+    return tuple((await read_specs(client, "runtime", "DiscoveredVolumes.block", Content)).values())
+
+
 async def read_disks(client: Client) -> tuple[Disk, ...]:
     """Return all block devices, including loop devices and CD-ROM drives."""
     return tuple((await read_specs(client, "runtime", "Disks.block", Disk)).values())

@@ -11,6 +11,7 @@ from talos_stacks.health import controllers
 from talos_stacks.health.manifest_status import manifest_faults
 from talos_stacks.lifecycle.inspection.disks import INSTALL_DISK, MOVE_HINT, select_disks
 from talos_stacks.lifecycle.inspection.fault import Fault
+from talos_stacks.lifecycle.inspection.growth import find_room
 from talos_stacks.lifecycle.inspection.links import link_faults
 from talos_stacks.machineconfig.disk_settings import VolumeSettings, install_disk, volume_settings
 from talos_stacks.machineconfig.link_settings import link_settings
@@ -42,12 +43,17 @@ class RunningNode:
 
 
 async def probe_volumes(running: RunningNode) -> AsyncIterator[Fault]:
-    """Require the phase ready for each volume, with the filesystem and encryption of the config."""
+    """Require the phase ready for each volume, with the filesystem and encryption of the config. Note unused room."""
     statuses = await hardware.read_volumes(running.client)
+    has_partitions = any(status.parent_location for status in statuses.values())
+    contents = await hardware.read_discovered(running.client) if has_partitions and running.config.complete else ()
     for volume in volume_settings(running.config):
         status = statuses.pop(volume.id, None)
         for fault in _volume_faults(volume, status) if status is not None else ():
             yield fault
+        if status is not None and (room := find_room(volume, status, contents)) and room.can_grow:
+            hint = f"Talos grows a volume only at boot, so run `talos-stacks reboot {running.node.name}`"
+            yield Fault(f"volume {volume.id}", str(room), hint, "its disk's size", blocks=False)
         if status is None and not volume.is_system:
             yield Fault(f"volume {volume.id}", "has no VolumeStatus", _VOLUME_HINT, repr(volume))
     for name, status in statuses.items():

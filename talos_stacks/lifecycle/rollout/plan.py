@@ -2,7 +2,7 @@
 
 A node that stays takes these steps, as far as it needs them:
 
-1. Its machine is changed.
+1. Its machine is changed. Talos fills a larger disk at the next boot, which may be that of a later step.
 2. Talos is upgraded.
 3. Kubernetes is upgraded, on all nodes together and one component at a time.
 4. Its config is applied.
@@ -50,6 +50,12 @@ class Desired:
     """Whether the update has ``--target`` or ``--exclude``. No step then runs in the drain of another."""
     selected: Container[tuple[str, StepKind]] | None = None
     """The nodes and kinds of steps that Pulumi runs, or None if that is unknown."""
+    growing: Set[str] = frozenset()
+    """The nodes that need a reboot to fill a larger disk."""
+
+    def grows(self, name: str) -> bool:
+        """Return whether a node reboots for a larger disk. A partial update does that only with a machine's update."""
+        return name in self.growing and (name in self.machines or not self.is_partial)
 
     def includes(self, name: str, kind: StepKind) -> bool:
         """Return whether a node takes a step of this kind if it needs one."""
@@ -87,7 +93,10 @@ def early_config(old: NodeState, new: NodeState) -> str:
 def _steps_of(name: str, old: NodeState | None, desired: Desired) -> list[Step]:
     new = desired.nodes.get(name)
     if old and new and old.has_data and name not in desired.replaced:
-        return list(_changes(name, old, new, desired))
+        changes = list(_changes(name, old, new, desired))
+        if not desired.machines.get(name) and desired.grows(name) and any(step.shares_drain for step in changes):
+            changes[0] = replace(changes[0], reboots=False)
+        return changes
     steps = []
     if old:
         steps.append(_removal(name, old, desired))
@@ -113,16 +122,16 @@ def _changes(name: str, old: NodeState, new: NodeState, desired: Desired) -> Ite
         yield Step(StepKind.CONFIG)  # records the config, and closes the firewall to the old addresses
         return
 
-    powers_off = desired.machines.get(name, False)
-    if name in desired.machines:
-        yield Step(StepKind.MACHINE, drains=powers_off, reboots=powers_off)
+    goes_down = desired.machines.get(name, False) or desired.grows(name)
+    if goes_down or name in desired.machines:
+        yield Step(StepKind.MACHINE, drains=goes_down, reboots=goes_down)
 
     upgrade = TalosUpgrade.between(old.talos, new.talos) if desired.includes(name, StepKind.UPGRADE) else None
     if upgrade:
         step = Step(StepKind.UPGRADE, drains=True, reboots=True)
-        yield _in_same_drain(step) if powers_off and desired.shares_drains else step
+        yield _in_same_drain(step) if goes_down and desired.shares_drains else step
 
-    has_open_drain = desired.shares_drains and (powers_off or upgrade is not None)
+    has_open_drain = desired.shares_drains and (goes_down or upgrade is not None)
     upgrades_kubernetes = desired.includes(name, StepKind.KUBERNETES) and image_changes(old.kubernetes, new.kubernetes)
     config, changes = _config_step(name, old, new, desired)
     must_follow_kubernetes = upgrades_kubernetes and _may_need_new_kubernetes(changes)

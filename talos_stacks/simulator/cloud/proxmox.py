@@ -1,4 +1,4 @@
-"""The part of the Proxmox VE API that the program calls directly. It only reads the fake provider's state."""
+"""The part of the Proxmox VE API that the program calls directly. It works on the fake provider's state."""
 
 import re
 import ssl
@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
 
-from talos_stacks.simulator.cloud import proxmox_migration
+from talos_stacks.simulator.cloud import proxmox_disks, proxmox_migration
 from talos_stacks.simulator.fake_providers.proxmoxve import hosts, site, vm_migration, vm_state
 from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
 from talos_stacks.simulator.fake_providers.store import State
@@ -28,6 +28,7 @@ class Api:
     ) -> None:
         """Without ``machines``, no guest has shut its VM down."""
         self._store, self._cluster, self._machines = store, cluster, machines
+        self.disks = proxmox_disks.DiskTasks(store)
 
     async def answer(self, request: Request) -> Response:
         """Handle a request. Any API token is accepted."""
@@ -37,6 +38,8 @@ class Api:
         route = f"{request.method} {urlsplit(request.path).path.removeprefix('/api2/json')}"
         if (host := re.match(r"\w+ /nodes/([^/]+)/", route)) and not hosts.is_online(state, host[1]):
             return Response(hosts.NO_ROUTE_STATUS)
+        if response := await self.disks.answer(route, request.query):
+            return response
         if route == "GET /nodes":
             return _data([_host(state, name) for name in hosts.names(state, self._cluster())])
         if route == "GET /cluster/resources" and request.query == {"type": "vm"}:
@@ -109,7 +112,7 @@ def _config(vm: Mapping[str, Any]) -> dict[str, Any]:
     if drive := has.get("initialization"):
         config[drive.get("interface", "ide2")] += ",media=cdrom"
     for disk in has["disks"]:
-        config[disk["interface"]] = f"{disk.get('datastoreId')}:{disk.get('pathInDatastore')},size={disk.get('size')}G"
+        config[disk["interface"]] = proxmox_disks.describe(disk)
     config["smbios1"] = vm_state.smbios_option(vm)
     for device in has.get("hostpcis") or ():
         config[device["device"]] = device.get("id") or f"mapping={device.get('mapping')}"
@@ -123,6 +126,7 @@ def _config(vm: Mapping[str, Any]) -> dict[str, Any]:
 async def serve(run: Run, certificate: Path, *stacks: StackFile, machines: Machines | None = None) -> None:
     """Listen at the stacks' endpoints. Without an isolated network, listen on a free loopback port instead."""
     api = Api(Store(run.folder / "proxmox.json"), lambda: read(run.stack, run.project).cluster, machines)
+    api.disks = proxmox_disks.DiskTasks(Store(run.folder / "proxmox.json"), run.socket)
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.load_cert_chain(certificate)
     server = HttpServer(api.answer)

@@ -9,7 +9,9 @@ from pathlib import Path
 from typing import Any
 from unittest.mock import patch
 
+import pulumi
 from pulumi.runtime._callbacks import _CallbackServicer
+from talos_stacks.components.state.disk_gaps import remove_disk_gaps
 from talos_stacks.components.state.previous import PreviousState
 
 from talos_stacks.pulumi_state import resource_kind, resource_name
@@ -67,6 +69,8 @@ class Deployment:
         return engine
 
     def _run(self, cluster: Any, state: dict[str, Resource], replace: Collection[str], *, preview: bool) -> list[Step]:
+        if migrated := remove_disk_gaps(pulumi.StateMigrationArgs("", list(state.values()))):
+            state.update({resource["urn"]: dict(resource) for resource in migrated.new_state})
         engine = Engine(self.site, self.plugin, state, preview=preview, replace=replace)
         with (
             patch.dict(os.environ, PULUMI_OPTION_REPLACE=",".join(replace)),

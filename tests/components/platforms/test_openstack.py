@@ -18,6 +18,7 @@ from talos_stacks.clients.openstack_forwards import FloatingIp, ForwardingRule, 
 from talos_stacks.clients.scaleway.gateway import PortForward
 from talos_stacks.internal_variables import MANAGED_PORT_FORWARDS
 from talos_stacks.pulumi_state import tokens
+from talos_stacks.simulator.cloud.openstack.boot_volumes import BootVolumes
 from talos_stacks.simulator.cloud.openstack.compute import Compute
 from talos_stacks.simulator.fake_providers.openstack.cloud import LIMITS, Cloud
 from talos_stacks.simulator.fake_providers.store import Store
@@ -67,8 +68,13 @@ def stack(deployed: Deployment, tmp_path: Path, monkeypatch: pytest.MonkeyPatch)
     cloud = Cloud(stack.site.machines, Store("openstack", ("things",), stack.site.path), dict)
     nova = Compute({}, AsyncMock(), cloud.transaction)
 
-    async def call(_: Session, service: str, method: str, path: str, headers: Any = None) -> httpx.Response:
-        response = nova.answer(method, f"v2.1{path}", None)
+    async def call(
+        _: Session, service: str, method: str, path: str, body: Any = None, headers: Any = None
+    ) -> httpx.Response:
+        if service == "compute":
+            response = nova.answer(method, f"v2.1{path}", body)
+        else:
+            response = BootVolumes(cloud.transaction).answer(method, path.removeprefix("/"), body)
         return httpx.Response(response.status, content=response.body)
 
     monkeypatch.setattr(Session, "call", call)
@@ -113,7 +119,7 @@ def test_renamed_network_replaces_no_server(stack: Deployment) -> None:
     stack.refresh()
     assert stack.resource("Instance", WORKER)["inputs"]["networks"] == []
     assert stack.up(cluster()) == []
-    assert replaced(stack.up(cluster(bootVolume={"size": 50}))) == {"Instance", "VolumeAttach"}
+    assert replaced(stack.up(cluster(bootVolume={"size": 30}))) == {"Instance", "VolumeAttach"}
     assert ports(stack) == [stack.resource("Port", WORKER)["id"]]
 
 
@@ -240,7 +246,7 @@ def test_server_is_not_deleted_if_its_successor_lacks_a_source(stack: Deployment
     with pytest.raises(pulumi.RunError, match=r"small-worker cannot be created again, because its .* was deleted"):
         stack.preview(cluster(), replace=[stack.resource("Instance", WORKER)["urn"]])
     stack.refresh()
-    assert "Instance" in replaced(stack.up(cluster(bootVolume={"size": 50})))
+    assert "Instance" in replaced(stack.up(cluster(bootVolume={"size": 30})))
 
 
 def test_servers_outlive_their_image_and_their_group(stack: Deployment) -> None:
@@ -382,3 +388,14 @@ def test_guest_agent_is_checked_after_the_installed_image_has_left_the_state(
         stack.preview(raw)
     monkeypatch.setattr(Session, "get", AsyncMock(return_value={PROPERTY: "yes"}))
     assert "Instance" not in {step.kind for step in stack.preview(raw)}
+
+
+def test_boot_volume_grows_in_place_and_cannot_go_back(stack: Deployment) -> None:
+    larger = cluster(bootVolume={"size": 50, "type": "ssd"})
+    assert stack.up(larger) == [Step("update", "Instance", WORKER)]
+    with in_cloud(stack, "Instance", WORKER) as server:
+        assert server["boot_size"] == 50
+    stack.refresh()
+    assert stack.preview(larger) == []
+    with pytest.raises(pulumi.RunError, match=r"bootVolume.size: 40 is less than the current size on .* \(50\)"):
+        stack.preview(cluster())

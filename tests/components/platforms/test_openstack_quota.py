@@ -70,7 +70,7 @@ def api(monkeypatch: pytest.MonkeyPatch) -> Api:
     return api
 
 
-LARGER = {"flavor": "m1.large", "bootVolume": {"size": 50}}
+LARGER = {"flavor": "m1.large", "bootVolume": {"size": 50, "type": "ssd"}}
 JUST_ENOUGH = {"totalInstancesUsed": 10, "totalCoresUsed": 18, "totalRAMUsed": 47104, "totalGigabytesUsed": 990}
 
 

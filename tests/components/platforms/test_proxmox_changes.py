@@ -307,11 +307,66 @@ def test_disk_of_a_csi_driver_is_never_detached(stack):
     assert stack.up(cluster()) == []
     stack.refresh()
     assert stack.up(cluster(cores=4)) == [UPDATE]
-    for change in ({"diskSize": 64}, {"volumes": VOLUMES | {"more": {"slot": 9, "size": 1}}}):
-        with pytest.raises(pulumi.RunError, match="small-worker has the disk local-lvm:vm-9999-pvc-1 at scsi9"):
-            stack.up(cluster(cores=4, **change))
+    with pytest.raises(pulumi.RunError, match="slot: 9 is taken: small-worker has the disk local-lvm:vm-9999-pvc-1"):
+        stack.up(cluster(cores=4, volumes=VOLUMES | {"more": {"slot": 9, "size": 1}}))
     with worker_vm(stack) as vm:
         assert vm["has"]["disks"][-1] == CSI_DISK
+
+
+def attached(stack):
+    with worker_vm(stack) as vm:
+        return {disk["interface"]: (disk["datastoreId"], disk["size"]) for disk in vm["has"]["disks"]}
+
+
+def test_disks_change_beside_one_that_the_stack_does_not_own(stack):
+    with worker_vm(stack) as vm:
+        vm["has"]["disks"].append(CSI_DISK)
+    more = {"more": {"slot": 1, "size": 7}}
+    stack.up(cluster(volumes=VOLUMES | more))
+    last = cluster(diskSize=64, volumes={"data": {"slot": 2, "size": 150, "datastore": "local-zfs"}, **more})
+    assert stack.up(last) == [UPDATE]
+    assert stack.preview(last) == []
+    stack.refresh()
+    assert stack.preview(last) == []
+    local = {"scsi0": ("local-lvm", 64), "scsi1": ("local-lvm", 7), "scsi9": ("local-lvm", 1)}
+    assert attached(stack) == {**local, "scsi2": ("local-zfs", 150)}
+    with worker_vm(stack) as vm:
+        assert CSI_DISK in vm["has"]["disks"]
+    with pytest.raises(pulumi.RunError, match=r"more.size: 5 is less than the current size on small-worker \(7\)"):
+        stack.preview(cluster(diskSize=64, volumes={"more": {"slot": 1, "size": 5}}))
+
+
+def test_disk_that_a_drain_detaches_is_not_attached_again(stack, monkeypatch):
+    with worker_vm(stack) as vm:
+        vm["has"]["disks"].append(CSI_DISK)
+
+    async def drain(self, name, update):
+        if update:
+            with worker_vm(stack) as vm:
+                vm["has"]["disks"].remove(CSI_DISK)
+        return []
+
+    monkeypatch.setattr("talos_stacks.components.nodes.proxmox.queries.Queries.obstacles", drain)
+    assert stack.up(cluster(diskSize=64)) == [UPDATE]
+    assert [size for _, size in attached(stack).values()] == [64, 100, 200]
+
+
+@pytest.mark.parametrize("listed", [(), ("logs",), ("data", "logs")])
+def test_disks_without_serial_numbers_are_adopted_as_they_are(stack, listed):
+    with worker_vm(stack) as vm:
+        for disk in vm["has"]["disks"]:
+            disk["serial"] = ""
+        before = vm["has"]["disks"]
+    del stack.state[stack.resource("VmLegacy", WORKER)["urn"]]
+    volumes = {name: VOLUMES[name] for name in listed}
+    with pytest.raises(pulumi.RunError, match=r"volumes.logs.size: 201 does not match small-worker, which has 200"):
+        stack.preview(cluster(adopt=True, vmId=121, volumes=volumes | {"logs": {"slot": 4, "size": 201}}))
+    stack.up(cluster(adopt=True, vmId=121, volumes=volumes))
+    assert stack.up(cluster(volumes=volumes)) == []
+    with worker_vm(stack) as vm:
+        assert vm["has"]["disks"] == before
+    assert stack.up(cluster(volumes=volumes, diskSize=64)) == [UPDATE]
+    assert [size for _, size in attached(stack).values()] == [64, 100, 200]
 
 
 def test_device_options_that_the_stack_file_cannot_set_are_kept(stack):

@@ -1,5 +1,6 @@
 """The identity service (Keystone), which also routes requests to the other services."""
 
+import asyncio
 import json
 import secrets
 import ssl
@@ -9,7 +10,9 @@ from http import HTTPStatus
 from typing import TYPE_CHECKING, Any
 from urllib.parse import urlsplit
 
-from talos_stacks.simulator.cloud.openstack.compute import Compute, ServerMachine, handle_limits
+from talos_stacks.simulator import control
+from talos_stacks.simulator.cloud.openstack.boot_volumes import BootVolumes, Resized
+from talos_stacks.simulator.cloud.openstack.compute import Compute, ServerMachine
 from talos_stacks.simulator.cloud.openstack.floating_ips import PATH as FLOATING_IPS_PATH
 from talos_stacks.simulator.cloud.openstack.floating_ips import FloatingIps
 from talos_stacks.simulator.cloud.openstack.images import handle_image
@@ -17,6 +20,7 @@ from talos_stacks.simulator.cloud.openstack.networking import Service, Transacti
 from talos_stacks.simulator.fake_providers.machines import SimulatorClient
 from talos_stacks.simulator.fake_providers.openstack import existing
 from talos_stacks.simulator.fake_providers.openstack.cloud import Cloud
+from talos_stacks.simulator.fake_providers.openstack.server import describe_disks
 from talos_stacks.simulator.fake_providers.store import Store
 from talos_stacks.simulator.journal import Journal
 from talos_stacks.simulator.machine.http import HttpServer, Request, Response
@@ -71,12 +75,15 @@ class Api:
 
 
 def build_services(
-    servers: Mapping[str, ServerMachine], stop: Callable[[str], Awaitable[object]], change: Transaction
+    servers: Mapping[str, ServerMachine],
+    stop: Callable[[str], Awaitable[object]],
+    change: Transaction,
+    resized: Resized | None = None,
 ) -> Mapping[str, Service]:
     """Return the handlers by service type. ``servers`` has the machines by server id, and ``stop`` powers one off."""
     return {
         "compute": Compute(servers, stop, change).answer,
-        "block-storage": handle_limits,
+        "block-storage": BootVolumes(change, resized).answer,
         "network": partial(handle_network, change),
         "load-balancer": partial(handle_load_balancer, change),
         "image": partial(handle_image, change),
@@ -98,6 +105,12 @@ async def serve(
     servers = {server: machine for server, uuid in ids.items() if cluster and (machine := cluster.find(uuid))}
     store = Store("openstack", ("things",), run.folder / "openstack.json")
     change = Cloud(SimulatorClient(), store, lambda: existing.from_cluster(stack.cluster)).transaction
+
+    async def resized(server_id: str) -> None:
+        with change() as inventory:
+            disks = describe_disks(server_id, inventory)
+        await asyncio.to_thread(control.set_disks, server_id, disks, at=run.socket)
+
     url = urlsplit(stack.identity_service)
     floating_ips = None
     if outside:
@@ -109,7 +122,10 @@ async def serve(
             partial(read, run.stack, run.project), lambda: store.read()["things"], external, journal
         )
     api = Api(
-        f"{url.scheme}://{url.netloc}", stack.openstack_region, build_services(servers, stop, change), floating_ips
+        f"{url.scheme}://{url.netloc}",
+        stack.openstack_region,
+        build_services(servers, stop, change, resized),
+        floating_ips,
     )
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.load_cert_chain(run.folder / "factory.pem")

@@ -6,9 +6,13 @@ from http import HTTPStatus
 from typing import Any, Protocol, Unpack
 
 from talos_stacks.simulator.cloud.openstack.networking import Transaction, mark_deleted
+from talos_stacks.simulator.fake_providers.cloud import dependents
+from talos_stacks.simulator.fake_providers.openstack.server import boot_volume_size
 from talos_stacks.simulator.journal import Details, JournalEvent
 from talos_stacks.simulator.machine.http import Response
 
+BOOT_VOLUME = "boot-"
+"""Precedes a server's id in that of its boot volume."""
 _GROUPS = "v2.1/os-server-groups/"
 
 
@@ -52,6 +56,20 @@ class Compute:
         if method == "GET" and path.startswith(_GROUPS):
             return self._show_group(path.removeprefix(_GROUPS))
         server_id, _, action = path.removeprefix("v2.1/servers/").partition("/")
+        if (method, action) == ("GET", "os-volume_attachments"):
+            return self._list_volumes(server_id)
+        return self._answer_server(method, server_id, action, body)
+
+    def _list_volumes(self, server_id: str) -> Response:
+        with self._change() as inventory:
+            attached = [
+                (item.get("device"), item["uses"][1]) for item in dependents(inventory, server_id, "attachment")
+            ]
+            if boot_volume_size(server_id, inventory):
+                attached.append(("/dev/vda", BOOT_VOLUME + server_id))
+        return Response.of({"volumeAttachments": [{"device": device, "volumeId": key} for device, key in attached]})
+
+    def _answer_server(self, method: str, server_id: str, action: str, body: Any) -> Response:
         machine = self._servers.get(server_id)
         if (method, action) == ("GET", "") and (created := self._describe_created(server_id)):
             return Response.of({"server": created})

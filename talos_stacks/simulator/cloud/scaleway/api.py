@@ -9,6 +9,7 @@ from urllib.parse import parse_qs, urlsplit
 from talos_stacks.simulator.cloud.objectstorage import scaleway_keys
 from talos_stacks.simulator.cloud.scaleway.gateways import Gateways
 from talos_stacks.simulator.cloud.scaleway.objects import KINDS, describe, offers
+from talos_stacks.simulator.cloud.scaleway.volumes import Volumes
 from talos_stacks.simulator.fake_providers.cloud import dependents
 from talos_stacks.simulator.fake_providers.store import Store
 from talos_stacks.simulator.journal import Journal
@@ -32,6 +33,7 @@ class Api:
         self._store = inventory_store(run)
         self._key = scaleway_keys(run)["scalewaySecretKey"]
         self._gateways = gateways
+        self._volumes = Volumes(self._store, run.socket)
         self._offers = offers(cluster)
 
     async def answer(self, request: Request) -> Response:
@@ -40,6 +42,8 @@ class Api:
             return Response.of({"message": "authentication is denied"}, HTTPStatus.UNAUTHORIZED)
         url = urlsplit(request.path)
         query = parse_qs(url.query)
+        if response := await self._volumes.answer(request.method, url.path.split("/")[1:], request.body):
+            return response
         match request.method, url.path.split("/")[1:]:
             case "GET", ["vpc-gw", _, _, zone, "gateway-networks"]:
                 return self._list_gateway_networks(zone, *query["private_network_ids"])

@@ -13,9 +13,12 @@ MISSING = "unknown"
 
 
 def find_flavor(name: str) -> Properties:
-    """Return a flavor. One whose name ends in ``diskless`` has no root disk. Raises ProviderError."""
+    """Return a flavor. Its root disk has 64 GiB, unless its name ends like ``diskless`` or ``disk80``."""
     if name.startswith(MISSING):
         raise ProviderError(f"Unable to find flavor with name {name}")
+    disk = name.rpartition("disk")[2]
+    if "disk" in name and disk.isdigit():
+        return {"name": name, "disk": int(disk)}
     return {"name": name, "disk": 0 if name.endswith("diskless") else 64}
 
 

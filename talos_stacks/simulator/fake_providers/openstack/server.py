@@ -200,6 +200,8 @@ class Server(OpenStackResource):
         elif "powerState" in names:
             await machines.power(resource_id, "on" if updated["powerState"] == "active" else "off")
         elif "flavorName" in names:
+            if find_flavor(planned["flavorName"])["disk"] > find_flavor(state["flavorName"])["disk"]:
+                await self._cloud.update_disks(resource_id, describe_disks)
             await machines.power(resource_id, "cycle")
         return updated
 
@@ -234,9 +236,16 @@ class Server(OpenStackResource):
         )
 
 
+def boot_volume_size(server_id: str, inventory: Inventory) -> int:
+    """Return the GiB of a server's boot volume, or 0 without one. The provider does not see that it was extended."""
+    created = get(inventory, server_id, "state", "blockDevices", 0, "volumeSize", default=0)
+    return int(get(inventory, server_id, "boot_size", default=created))
+
+
 def describe_disks(server_id: str, inventory: Inventory) -> list[dict[str, Any]]:
     """Return the hardware description of a server's disks. A virtio serial number has 20 characters."""
-    root = get(inventory, server_id, "state", "blockDevices", 0, "volumeSize", default=64)
+    flavor = find_flavor(get(inventory, server_id, "state", "flavorName", default=""))
+    root = boot_volume_size(server_id, inventory) or flavor["disk"] or 64
     disks = [{"name": "/dev/vda", "size": root * _GIB}]
     for attachment in dependents(inventory, server_id, "attachment"):
         volume = attachment["uses"][1]
@@ -282,7 +291,7 @@ def _admit_update(resource_id: str, planned: Properties, inventory: Inventory) -
     """Return the attributes that an update keeps. Raises ProviderError if Nova cannot change the server."""
     server = inventory[resource_id]
     before = planned | server.get("state", {})
-    if any(planned.get(name) != before.get(name) for name in ("flavorName", "powerState")):
+    if any(planned.get(name) != before.get(name) for name in ("flavorName", "metadata", "powerState")):
         require_unlocked(resource_id, inventory)
     if planned["flavorName"] != before["flavorName"]:
         find_flavor(planned["flavorName"])

@@ -183,7 +183,7 @@ class Vm(Resource):
         if stored["machine"] and vm_state.is_cut_off(vm) != vm_state.is_cut_off(stored["has"]):
             await self._machines.set_connected(stored["uuid"], is_connected=not vm_state.is_cut_off(vm))
         await self._apply_power_state(state, vm, stored)
-        return vm
+        return {**vm, "disks": vm_disks.read(vm, attached)} if vm.get("disks") else vm  # ``vmUpdate`` ends with a read
 
     async def _migrate(self, resource_id: str, state: Properties, planned: Properties) -> None:
         """Migrate the VM before any other change, as ``vmUpdate`` does. HA migrates a VM that it manages."""

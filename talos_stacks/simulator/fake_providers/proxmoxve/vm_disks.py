@@ -14,7 +14,10 @@ def plan(state: Properties | None, disks: Value) -> Value:
         return disks
     before = get(state, "disks", default=[])
     paths = [disk.get(_PATH) if disk.get("interface") else UNKNOWN for disk in before] + [UNKNOWN] * len(disks)
-    return [{_PATH: path, **disk} if path else disk for disk, path in zip(disks, paths, strict=False)]
+    return [
+        {_PATH: path, **disk} if path and disk.get("interface") else disk
+        for disk, path in zip(disks, paths, strict=False)
+    ]
 
 
 def attach(vm: Properties, current: list[Properties], unused: list[str]) -> tuple[list[Properties], list[str]]:

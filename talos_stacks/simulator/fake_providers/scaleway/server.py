@@ -144,6 +144,10 @@ class Server(ScalewayResource):
             await self._power_on(resource_id)
         if "rootVolume" in changed:  # The provider then sends the list too, which detaches all other volumes.
             state = state | {_VOLUMES: UNKNOWN}
+        else:  # It sends no size, which may have grown since the state was read.
+            root = {"rootVolume": self._reported(resource_id)["rootVolume"]}
+            state = state | root
+            planned = planned | root
         await super().update(resource_id, state, planned | {"type": state["type"]}, inputs)
         await self._cloud.update_disks(resource_id, describe_disks)
         if "type" in changed:

@@ -1,0 +1,27 @@
+"""Remove the empty items that a refresh leaves in a VM's list of disks, for each disk that was detached.
+
+Pulumi passes an ignored list to the provider as the state has it, and an empty item is no valid input.
+"""
+
+import copy
+
+import pulumi
+
+from talos_stacks.pulumi_state import tokens
+
+
+def remove_disk_gaps(args: pulumi.StateMigrationArgs) -> pulumi.StateMigrationResult | None:
+    """Migrate the VMs whose whole list of disks is ignored."""
+    state = list(args.old_state)
+    has_changed = False
+    for index, resource in enumerate(state):
+        if resource["type"] != tokens.PROXMOX_VM or "disks" not in (resource.get("ignoreChanges") or ()):
+            continue
+        vm = copy.deepcopy(dict(resource))
+        for values in (vm.get("inputs") or {}, vm.get("outputs") or {}):
+            if isinstance(values.get("disks"), list):
+                values["disks"] = [disk for disk in values["disks"] if disk and disk.get("interface")]
+        if vm != resource:
+            state[index] = vm
+            has_changed = True
+    return pulumi.StateMigrationResult(state) if has_changed else None

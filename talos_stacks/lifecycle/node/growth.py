@@ -1,0 +1,100 @@
+"""Make a node's volumes fill their larger disks. Each step follows from what the node reports."""
+
+import contextlib
+from collections.abc import Mapping
+from functools import partial
+
+from talos_stacks import progress
+from talos_stacks.clients.talos import Credentials, NotReady, TalosError, hardware
+from talos_stacks.clients.talos.pool import ClientPool
+from talos_stacks.health.conditions import Unmet
+from talos_stacks.health.polling import Report, WaitOptions, poll_until
+from talos_stacks.lifecycle.inspection.growth import VolumeRoom, find_room
+from talos_stacks.lifecycle.node.kubernetes_node import operation_context
+from talos_stacks.lifecycle.node.outage import Disruption, NodeOutage
+from talos_stacks.lifecycle.node.reboot import NodeReboot
+from talos_stacks.lifecycle.node.spec import Outage, PriorState
+from talos_stacks.machineconfig.disk_settings import volume_settings
+from talos_stacks.machinery import parse_configuration
+
+_RESIZE_SECONDS = 30.0
+"""How long a machine may take to see that its platform has resized a disk."""
+_WAITING_FOR = "its volumes to grow"
+
+
+class VolumeGrowth:
+    """The growth of one node's volumes. Methods raise OperationError."""
+
+    def __init__(self, task: Outage, disk_sizes: Mapping[str, int], credentials: Credentials, report: Report) -> None:
+        """``disk_sizes`` has the size in bytes of the disk of each volume, by volume ID."""
+        self._task = task
+        self._disk_sizes = disk_sizes
+        self._report = report
+        self._context = partial(operation_context, task.timeout, credentials, report)
+
+    async def needs_reboot(self) -> bool:
+        """Return whether a volume can grow, or the node does not show a larger disk yet."""
+        async with self._context() as (client_pool, wait_options):
+            with contextlib.suppress(NotReady):
+                rooms = await self._wait(client_pool, wait_options, until_grown=False)
+                return any(room.can_grow for room in rooms.values())
+        return True
+
+    async def reboot(self) -> PriorState:
+        """Drain and reboot the node, and return its state before."""
+        async with self._context() as (client_pool, wait_options):
+            outage = NodeOutage(self._task, client_pool, wait_options)
+            reboot = NodeReboot(self._task, outage.node, client_pool, wait_options)
+            boot = await reboot.current_boot()
+            self._report(progress.activity(self._task.machine, "reboots, because Talos grows a volume only at boot"))
+            await outage.take_down(
+                Disruption.REBOOT, partial(reboot.reboot, boot), partial(reboot.wait_for_reboot, boot)
+            )
+        return outage.prior
+
+    async def verify(self) -> None:
+        """Wait until the node shows the larger disks, and no volume can grow any further."""
+        async with self._context() as (client_pool, wait_options):
+            rooms = await self._wait(client_pool, wait_options, until_grown=True)
+        for name, room in rooms.items():
+            sizes = f"{room.size / 2**30:.0f} GiB of its disk's {room.disk_size / 2**30:.0f} GiB"
+            self._report(progress.activity(self._task.machine, f"volume {name} has {sizes}"))
+
+    async def _wait(
+        self, client_pool: ClientPool, wait_options: WaitOptions, *, until_grown: bool
+    ) -> dict[str, VolumeRoom]:
+        async def probe() -> dict[str, VolumeRoom] | Unmet:
+            try:
+                rooms = await self._read(client_pool)
+            except TalosError as error:
+                return Unmet(error.message, error.hint, _WAITING_FOR)
+            if isinstance(rooms, Unmet):
+                return rooms
+            for name, room in rooms.items():
+                if room.disk_size < self._disk_sizes[name]:
+                    seen = f"the disk of volume {name} still has {room.disk_size / 2**30:.0f} GiB"
+                    hint = "stop and start the machine on its platform, and run `talos-stacks up` again"
+                    return Unmet(seen, hint, _WAITING_FOR, final_after=_RESIZE_SECONDS)
+                if until_grown and room.can_grow:
+                    hint = f"see `talosctl -n {self._task.machine.address} logs controller-runtime`"
+                    return Unmet(f"volume {name} {room}", hint, _WAITING_FOR, final_after=_RESIZE_SECONDS)
+            return rooms
+
+        return await poll_until(self._task.machine, probe, wait_options)
+
+    async def _read(self, client_pool: ClientPool) -> dict[str, VolumeRoom] | Unmet:
+        """A volume that has failed, or that the config no longer has, is left to the effect gate."""
+        client = await client_pool.client(self._task.machine)
+        config = parse_configuration(await client.machine_configuration(), lenient=True)
+        statuses = await hardware.read_volumes(client)
+        contents = await hardware.read_discovered(client)
+        rooms = {}
+        for volume in volume_settings(config):
+            if volume.id not in self._disk_sizes:
+                continue
+            status = statuses.get(volume.id)
+            if status is None or status.phase not in (status.READY, status.FAILED):
+                return Unmet(f"volume {volume.id} is not ready", "see `talos-stacks status`", _WAITING_FOR)
+            if room := find_room(volume, status, contents):
+                rooms[volume.id] = room
+        return rooms

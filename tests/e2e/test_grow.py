@@ -1,0 +1,37 @@
+"""A larger disk ends as a larger volume, with the drains and reboots that the preview has promised."""
+
+import pytest
+
+from talos_stacks.simulator.rehearsal.replay import History
+from tests.e2e.support.rehearsal import Rehearsal
+from tests.e2e.support.small import small_cluster
+
+pytestmark = [pytest.mark.stack, pytest.mark.exhaustive]
+
+CONTROL_PLANE, WORKER = "small-controlplane", "small-worker"
+SYSTEM_DISKS = {
+    "openstack": lambda size: {"bootVolume": {"size": size}},
+    "proxmox": lambda size: {"diskSize": size},
+    "scaleway": lambda size: {"rootVolume": {"size": size}},
+}
+
+
+@pytest.mark.parametrize("kind", SYSTEM_DISKS)
+def test_system_disk_and_data_volume_grow_with_one_reboot_each(rehearsal: Rehearsal, kind: str) -> None:
+    rehearsal.topology = small_cluster(kind)
+    volume = {"size": 100} | ({"slot": 1} if kind == "proxmox" else {})
+    rehearsal.node(CONTROL_PLANE).update(SYSTEM_DISKS[kind](30))
+    rehearsal.node(WORKER)["volumes"] = {"data": volume}
+    rehearsal.save()
+    with rehearsal.deployed():
+        rehearsal.node(CONTROL_PLANE).update(SYSTEM_DISKS[kind](60))
+        volume["size"] = 200
+        rehearsal.save()
+        plan, since = rehearsal.plan(), len(rehearsal.journal())
+        output = rehearsal.up()
+        rehearsal.assert_kept(plan, since)
+        history = History(rehearsal.journal(), since)
+        assert (history.drains, history.reboots) == (2, 2)
+        assert "volume EPHEMERAL has 5" in output and "volume u-data has" in output
+        assert "has room for" not in output
+        assert rehearsal.steps() == {}
