@@ -8,14 +8,17 @@ import copy
 import pulumi
 
 from talos_stacks.pulumi_state import tokens
+from talos_stacks.pulumi_state.inputs import DISK_TAG
 
 
 def remove_disk_gaps(args: pulumi.StateMigrationArgs) -> pulumi.StateMigrationResult | None:
-    """Migrate the VMs whose whole list of disks is ignored."""
+    """Migrate the VMs whose tags record their disks. For others, the provider fills a gap with a new disk."""
     state = list(args.old_state)
     has_changed = False
     for index, resource in enumerate(state):
-        if resource["type"] != tokens.PROXMOX_VM or "disks" not in (resource.get("ignoreChanges") or ()):
+        if resource["type"] != tokens.PROXMOX_VM:
+            continue
+        if not any(tag.startswith(DISK_TAG) for tag in (resource.get("outputs") or {}).get("tags") or ()):
             continue
         vm = copy.deepcopy(dict(resource))
         for values in (vm.get("inputs") or {}, vm.get("outputs") or {}):

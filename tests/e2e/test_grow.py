@@ -2,6 +2,7 @@
 
 import pytest
 
+from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
 from talos_stacks.simulator.rehearsal.replay import History
 from tests.e2e.support.rehearsal import Rehearsal
 from tests.e2e.support.small import small_cluster
@@ -35,3 +36,24 @@ def test_system_disk_and_data_volume_grow_with_one_reboot_each(rehearsal: Rehear
         assert "volume EPHEMERAL has 5" in output and "volume u-data has" in output
         assert "has room for" not in output
         assert rehearsal.steps() == {}
+
+
+def test_csi_volume_stays_while_the_other_disks_change(rehearsal: Rehearsal) -> None:
+    rehearsal.topology = small_cluster("proxmox")
+    del rehearsal.topology["nodes"][1]
+    node = rehearsal.node(CONTROL_PLANE)
+    node["volumes"] = {"raw": {"slot": 1, "size": 10, "filesystem": "none"}}
+    rehearsal.save()
+    store = Store(rehearsal.run.folder / "proxmox.json")
+    csi = {"interface": "scsi9", "datastoreId": "local-lvm", "pathInDatastore": "vm-9999-pvc-1", "size": 1}
+    with rehearsal.deployed():
+        with store.transaction() as proxmox:
+            proxmox["vms"]["111"]["has"]["disks"].append(csi)
+        since = len(rehearsal.journal())
+        node.update(diskSize=64, volumes={})
+        rehearsal.save()
+        assert "volume EPHEMERAL has 62 GiB" in rehearsal.up()
+        assert History(rehearsal.journal(), since).drains == 1
+        system, other = store.read()["vms"]["111"]["has"]["disks"]
+        assert (system["size"], other) == (64, csi)
+        assert rehearsal.steps("--refresh") == {}

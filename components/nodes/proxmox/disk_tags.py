@@ -10,8 +10,11 @@ from dataclasses import dataclass
 from typing import Any
 
 from talos_stacks.findings import Path
+from talos_stacks.pulumi_state.inputs import DISK_TAG
 
-_TAG = re.compile(r"disk\.(?P<interface>[a-z]+\d+)\.(?P<size>\d+)\.(?P<digest>[0-9a-f]{4})(?:\.(?P<serial>.+))?")
+_TAG = re.compile(
+    re.escape(DISK_TAG) + r"(?P<interface>[a-z]+\d+)\.(?P<size>\d+)\.(?P<digest>[0-9a-f]{4})(?:\.(?P<serial>.+))?"
+)
 
 
 @dataclass(frozen=True)
@@ -35,7 +38,7 @@ class WantedDisk:
     def tag(self) -> str:
         """The tag. Proxmox VE stores tags in lowercase, so a plus sign marks each capital letter."""
         serial = re.sub("[A-Z]", r"+\g<0>", self.serial).lower()
-        return f"disk.{self.interface}.{self.size}.{self.digest}.{serial}".removesuffix(".")
+        return f"{DISK_TAG}{self.interface}.{self.size}.{self.digest}.{serial}".removesuffix(".")
 
 
 def has_disk_tags(vm: Mapping[str, Any]) -> bool:
