@@ -4,7 +4,7 @@ import asyncio
 import json
 import os
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from functools import cached_property
 from typing import Any, TypedDict
 
@@ -27,6 +27,7 @@ from talos_stacks.machineconfig.schematic import Schematic, installed_schematic
 from talos_stacks.migration.secrets_source import SecretsSource
 from talos_stacks.pulumi_state import Resource, StateIndex, StateResource, tokens
 from talos_stacks.pulumi_state.begun_update import FINISHED
+from talos_stacks.pulumi_state.host_outage import HostOutage
 from talos_stacks.pulumi_state.inputs import reboot_causes
 from talos_stacks.topology import KubeadmNode, Node, Topology
 from talos_stacks.topology.platform_trust import check_platform_trust
@@ -40,20 +41,21 @@ from .changes.irreversible_steps import irreversible_steps
 from .changes.pinned_images import effective_installer
 from .cluster_args import ClusterArgs
 from .health import when_healthy
+from .host_outage import report_outage, require_confirmation, require_silence
 from .images import BootImages, BootImagesArgs
 from .lost_state import is_rebuilding, reject_leftover_key
 from .machine_config import MachineConfigArgs, config_text
 from .machine_secrets import MachineSecrets, MachineSecretsArgs, check_importable
 from .moving_nodes import MovingNodes, check_invocation
 from .nodes import PLATFORMS
-from .nodes.base import FoundationNetwork, NodeArgs, PlatformArgs, PlatformModule, ProvisionedNode
+from .nodes.base import FoundationNetwork, NodeArgs, OutageArgs, PlatformArgs, PlatformModule, ProvisionedNode
 from .nodes.disks import check_disk_sizes, growing_volumes, nodes_gaining_disks
 from .nodes.erasures import ErasureGuard
 from .nodes.held import HeldMachine
 from .nodes.imports import ResourceImporter, prepend_hook
 from .nodes.obstacles import ObstacleCheck
 from .nodes.reboots import RebootWarnings
-from .nodes.replacements import ReplacementGuard
+from .nodes.replacements import ReplacementGuard, requested_replacements
 from .oidc_kubeconfig import oidc_kubeconfig
 from .plan import Plan, filled_secrets, validation_error
 from .plan import check_changes as check_change_rules
@@ -157,6 +159,9 @@ class Cluster(pulumi.ComponentResource):
         if plan.topology.held and not previous.deployed.is_bootstrapped:
             pulumi.log.warn("`hold` has no effect until the cluster is in the state, so this update needs every node")
             plan = replace(plan, topology=plan.topology.ignoring_holds())
+        previous = await with_outage(plan, module, previous)
+        if previous.outage.held:
+            plan = replace(plan, topology=plan.topology.holding(previous.outage.held))
         previous = replace(previous, deployed=await with_unfinished_work(previous.deployed, plan.topology))
         change = await check_changes(self, in_machine_zones(plan, previous.deployed), module, previous)
         reject_obstacles(previous.deployed, change.replaced)
@@ -222,6 +227,8 @@ class Previous:
     secrets_to_import: SecretsSource | None
     """The source of the machine secrets, or None once the state has them."""
     has_renewed_certificate: bool
+    outage: HostOutage = field(default_factory=HostOutage)
+    """What the platform's offline hosts mean for the machines in the state."""
 
 
 async def read_previous(plan: Plan, readers: StateReaders) -> Previous:
@@ -233,6 +240,23 @@ async def read_previous(plan: Plan, readers: StateReaders) -> Previous:
     # After a rename, the cluster has no state. The applied configurations do, and they depend on the secrets.
     source = None if readers.state.has_secrets or deployed.nodes else plan.secrets_source
     return Previous(resources, deployed, state.machines, source, readers.renewal.has_renewed)
+
+
+async def with_outage(plan: Plan, module: PlatformModule, previous: Previous) -> Previous:
+    """Ask the platform for offline hosts. Raises ``pulumi.RunError`` if the update needs one of them."""
+    topology, resources = plan.topology, previous.resources
+    is_destroy = bool(os.environ.get(CHECK_DELETION))
+    replaced = requested_replacements(resources, set(module.replaced_nodes(topology, resources)))
+    if any(check_platform_trust(topology, resources, os.environ)):
+        return previous  # The credential must not go to that server. `check_changes` reports it.
+    outage, errors = await module.find_outage(OutageArgs(topology, plan.config, resources, replaced, is_destroy))
+    if errors:
+        raise validation_error(errors)
+    report_outage(outage)
+    if not is_destroy:
+        await require_silence(outage, topology, previous.deployed)
+        require_confirmation(outage, topology, resources, replaced)
+    return replace(previous, outage=outage)
 
 
 @dataclass(frozen=True)
@@ -291,7 +315,7 @@ async def check_changes(cluster: Cluster, plan: Plan, module: PlatformModule, pr
         # A component that is not named after its cluster has an old name that only the user knows.
         old_name = deployed.cluster_name if deployed.cluster_name != topology.name else "OLD_NAME"
         raise renamed_cluster_error(str(await cluster.urn.future()), old_name)
-    require_refresh_after_failure(resources)
+    require_refresh_after_failure(resources, previous.outage)
     if deployed.kubeconfig:
         reject_leftover_key(plan.config)
     platform_errors = [
@@ -299,7 +323,7 @@ async def check_changes(cluster: Cluster, plan: Plan, module: PlatformModule, pr
         *check_disk_sizes(module, topology, resources),
         *module.check_changes(topology, resources),
     ]
-    stack_change = StackChange(deployed, plan, module, plan.secrets_source)
+    stack_change = StackChange(deployed, plan, module, plan.secrets_source, offline_hosts=previous.outage.held)
     guard = ReplacementGuard(resources, set(module.replaced_nodes(topology, resources)))
     platform_errors += check_ephemeral_disk(stack_change, guard.rejoining)
     check_change_rules(stack_change, [*platform_errors, *check_replacements(stack_change, guard.rejoining)])
@@ -394,6 +418,7 @@ async def create_shared(
             network,
             replaced=guard.requested,
             moving={*(move.node.name for move in change.moves), *previous.deployed.ahead.addresses},
+            outage=previous.outage,
         ),
         pulumi.ResourceOptions(parent=cluster, transformations=[guard.transform, failed_creates, erasures.transform]),
     )

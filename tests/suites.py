@@ -51,6 +51,7 @@ INTEGRATION = (
     "tests/components/platforms/test_openstack_quota.py",
     "tests/components/platforms/test_proxmox_changes.py",
     "tests/components/platforms/test_proxmox_migrations.py",
+    "tests/components/platforms/test_proxmox_outage.py",
     "tests/components/platforms/test_replacements.py",
     "tests/components/platforms/test_shared_site.py",
     "tests/components/platforms/test_successors.py",

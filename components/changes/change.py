@@ -1,5 +1,6 @@
 """The input of every change rule."""
 
+from collections.abc import Mapping
 from dataclasses import dataclass, field
 from functools import cached_property
 
@@ -22,6 +23,8 @@ class StackChange:
     platform: PlatformModule
     secrets_source: SecretsSource | None = None
     """The file or folder that ``secrets.importFrom`` names."""
+    offline_hosts: Mapping[str, str] = field(default_factory=dict, kw_only=True)
+    """The host of each node that is held only because that host is offline."""
     _rendered: dict[str, FinalConfig | None] = field(default_factory=dict, init=False, repr=False, compare=False)
 
     @property

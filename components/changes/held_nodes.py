@@ -14,6 +14,7 @@ from .change import StackChange
 from .token_issuer import rejects_new_tokens
 
 _MANUAL = "docs/how-to/nodes.md#hold-a-node"
+_HOST_MANUAL = "docs/how-to/proxmox.md#if-a-host-is-down"
 
 
 def check_deployed(change: StackChange) -> Iterator[Finding]:
@@ -87,4 +88,8 @@ def _needs_of_control_plane(change: StackChange, node: Node) -> Iterator[str]:
 
 
 def _at(change: StackChange, node: Node, problem: str, hint: str) -> Finding:
+    if host := change.offline_hosts.get(node.name):
+        problem = f"is held while its host {host} is offline, and the hold {problem}"
+        hint = f"wait for {host}, retire the node, or rebuild it with another `host` and a free `vmId` ({_HOST_MANUAL})"
+        return Finding.at(change.topology.place_of(node), node.name, problem, hint)
     return Finding.at((*change.topology.place_of(node), "hold"), True, problem, hint)

@@ -2,7 +2,7 @@
 
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any, ClassVar
 
 import pulumi
@@ -10,6 +10,7 @@ import pulumi
 from talos_stacks.findings import Finding, Path, did_you_mean
 from talos_stacks.machineconfig.schematic import DiskImage, disk_image
 from talos_stacks.pulumi_state import Resource, StateResource
+from talos_stacks.pulumi_state.host_outage import HostOutage
 from talos_stacks.topology import Node as NodeModel
 from talos_stacks.topology import Topology
 
@@ -39,6 +40,19 @@ class FoundationNetwork:
 
 
 @dataclass(frozen=True)
+class OutageArgs:
+    """What a platform needs to decide about VMs on offline hosts."""
+
+    topology: Topology
+    config: pulumi.Config
+    state: Sequence[Resource]
+    replaced: Collection[str]
+    """The nodes whose machines this update replaces."""
+    deletes_all: bool = False
+    """Whether the cluster is about to be destroyed."""
+
+
+@dataclass(frozen=True)
 class PlatformArgs:
     """The arguments of a platform's ``Platform`` component."""
 
@@ -57,6 +71,8 @@ class PlatformArgs:
     """The nodes whose machines this update replaces."""
     moving: Collection[str] = ()
     """The nodes that get another address in this update."""
+    outage: HostOutage = field(default_factory=HostOutage, kw_only=True)
+    """The hosts that are offline, and what this update gives up on them."""
 
     def disk_image(self, node: NodeModel, image_format: str = "qcow2") -> DiskImage:
         """Return the image that a node's machine boots from."""
@@ -233,6 +249,11 @@ class PlatformModule(ABC):
     def rewires(update: pulumi.ResourceHookArgs, /) -> bool:
         """Return whether a machine's update attaches it to another network, which may cut its node off."""
         return False
+
+    @staticmethod
+    async def find_outage(args: OutageArgs, /) -> tuple[HostOutage, Sequence[Finding]]:
+        """Return what offline hosts mean for this update, and an error for each machine that they prevent."""
+        return HostOutage(), ()
 
     @staticmethod
     def kubernetes_secrets(platform: Any, /) -> SecretInputs:

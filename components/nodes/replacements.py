@@ -28,7 +28,7 @@ class ReplacementGuard:
         index = StateIndex(state)
         live = {item.urn: item for item in index if item.exists}
         machines, targets = index.machines, replace_targets()
-        self.requested = {name for name in replaced_by_stack_file if name in machines}
+        self.requested = requested_replacements(state, replaced_by_stack_file)
         """The nodes whose machines this update replaces."""
         self._nodes: dict[tuple[str, str], str] = {}
         """The node of each guarded resource by type and name; empty for a resource that nodes share."""
@@ -36,22 +36,19 @@ class ReplacementGuard:
         self._resources = {_key(item): item for item in live.values()}
         memberships = index.existing(tokens.MEMBERSHIP)
         for name, machine in machines.items():
-            urns = [machine.urn, *(memberships[name].replace_with if name in memberships else ())]
+            urns = _machine_urns(index, machine)
             parts = list(with_sources(urns, live))
             own = [item for item in parts if item.is_part_of_node(name)]
-            targeted = [item.urn for item in own if item.is_tainted or is_targeted(item.urn, targets)]
+            targeted = [item.urn for item in own if _is_requested(item, targets)]
             if name in memberships and name not in replaced_by_stack_file:
                 self._nodes |= {_key(item): "" for item in parts if not item.is_part_of_node(name)}
                 # A port or a volume outlives its machine, so the request for a new machine does not cover it.
                 allowed = [*targeted, *urns] if targeted else []
                 guarded = (item for item in own if item.urn not in allowed and not item.creation_error)
                 self._nodes |= {_key(item): name for item in guarded}
-            self.requested |= {name} if targeted else set()
             self._machine_urns.update(urns)
         self.rejoining = {
-            name
-            for name, item in memberships.items()
-            if name in self.requested or item.is_tainted or is_targeted(item.urn, targets)
+            name for name, item in memberships.items() if name in self.requested or _is_requested(item, targets)
         }
         """The nodes that this update removes and joins again on request, with or without a new machine."""
         self.rejections = Rejections("a provider wants to replace machines, which would erase their nodes:")
@@ -82,6 +79,27 @@ class ReplacementGuard:
         )
         hint = f"undo that and run `talos-stacks up --refresh`, or accept it with `{command}` ({_MANUAL})"
         self.rejections.reject([f"{node}: its {resource.kind} {args.name} {cause}; {hint}"])
+
+
+def requested_replacements(state: Sequence[Resource], replaced_by_stack_file: Collection[str]) -> set[str]:
+    """Return the nodes whose machines this update replaces, for the stack file, a taint or ``--replace``."""
+    index, targets = StateIndex(state), replace_targets()
+    live = {item.urn: item for item in index if item.exists}
+    requested = set()
+    for name, machine in index.machines.items():
+        own = [item for item in with_sources(_machine_urns(index, machine), live) if item.is_part_of_node(name)]
+        if name in replaced_by_stack_file or any(_is_requested(item, targets) for item in own):
+            requested.add(name)
+    return requested
+
+
+def _machine_urns(index: StateIndex, machine: StateResource) -> list[str]:
+    membership = index.recorded(tokens.MEMBERSHIP).get(machine.name)
+    return [machine.urn, *(membership.replace_with if membership and membership.exists else ())]
+
+
+def _is_requested(resource: StateResource, targets: Sequence[str]) -> bool:
+    return resource.is_tainted or is_targeted(resource.urn, targets)
 
 
 def _key(resource: StateResource) -> tuple[str, str]:

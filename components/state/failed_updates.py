@@ -11,18 +11,26 @@ from collections.abc import Sequence
 import pulumi
 
 from talos_stacks.pulumi_state import Resource, StateIndex
+from talos_stacks.pulumi_state.host_outage import HostOutage
 
 
-def require_refresh_after_failure(resources: Sequence[Resource]) -> None:
+def require_refresh_after_failure(resources: Sequence[Resource], outage: HostOutage | None = None) -> None:
     """Raise ``pulumi.RunError`` if the last update of a resource has failed, and no refresh has followed.
 
     A preview only warns, so that the pull request with the correction can be merged.
     """
-    failures = [
-        f"  {item.kind} {item.name}: {item.update_error}" for item in StateIndex(resources) if item.update_error
-    ]
-    if not failures:
+    outage = outage or HostOutage()
+    failed = [item for item in StateIndex(resources) if item.update_error and item.urn not in outage.urns]
+    if not failed:
         return
+    failures = []
+    for item in failed:
+        failures.append(f"  {item.kind} {item.name}: {item.update_error}")
+        if (host := item.outputs.get("nodeName")) in outage.offline:
+            failures.append(
+                f"  {host} is offline, so no refresh can read that; wait for it, or give up the VM by another `host`"
+                " and a free `vmId` (docs/how-to/proxmox.md#if-a-host-is-down)"
+            )
     message = "\n".join(
         [
             "an earlier update failed, and left values in the state that the platform may not have:",

@@ -53,10 +53,13 @@ class Client(JsonClient):
         """Return whether each host is online. The status ``unknown`` only means that it sends no statistics."""
         return {entry["node"]: entry["status"] != "offline" for entry in await self.get("/nodes")}
 
+    async def guests(self) -> dict[int, Mapping[str, Any]]:
+        """Return the VMs and containers by ID, also those on offline hosts. Their status may be out of date."""
+        return {guest["vmid"]: guest for guest in await self.get("/cluster/resources", type="vm")}
+
     async def find_guest(self, vm_id: int) -> Mapping[str, Any] | None:
         """Return the VM or container with an ID, on any host. Its status may be out of date."""
-        guests = await self.get("/cluster/resources", type="vm")
-        return next((guest for guest in guests if guest["vmid"] == vm_id), None)
+        return (await self.guests()).get(vm_id)
 
     async def vm_config(self, host: str, vm_id: int) -> dict[str, Any]:
         """Return a VM's configuration, with its pending changes."""
@@ -72,6 +75,16 @@ class Client(JsonClient):
             entry["id"]: set(re.findall(r"(?:^|,)node=([^,]+)", ",".join(entry["map"])))
             for entry in await self.get("/cluster/mapping/pci")
         }
+
+    async def files(self, host: str, datastore: str) -> set[str]:
+        """Return the IDs of the files and disks on a datastore."""
+        return {entry["volid"] for entry in await self.get(f"/nodes/{host}/storage/{datastore}/content")}
+
+    async def stop_permanently(self, host: str, vm_id: int, poll_interval: float) -> None:
+        """Cut a VM's power, and then keep it from starting at boot."""
+        path = f"/nodes/{host}/qemu/{vm_id}"
+        await self.run_task(host, "POST", f"{path}/status/stop", poll_interval)
+        await self._request("PUT", f"{path}/config", params={"onboot": 0})
 
     async def run_task(
         self, host: str, method: str, url_path: str, poll_interval: float, parameters: Mapping[str, str] | None = None

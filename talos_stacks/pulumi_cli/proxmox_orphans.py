@@ -24,7 +24,7 @@ def delete_orphan(stack: PulumiStack, resource: Resource) -> str:
     """Delete the orphan of a pending ``resource`` and describe the outcome. Return "" if it cannot be identified."""
     pending = StateResource.of(resource)
     inputs = pending.inputs
-    # A lab's Proxmox VE API only reads.
+    # A lab's Proxmox VE API deletes nothing.
     if is_simulated() or pending.kind != "VmLegacy" or not all(inputs.get(key) for key in _IDENTITY):
         return ""
     resources, config = StateIndex.of_deployment(stack.deployment()), stack.config("--show-secrets")

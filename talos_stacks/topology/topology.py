@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network
 from typing import Annotated, Any
 
@@ -171,9 +171,16 @@ class Topology(Model):
 
     def ignoring_holds(self) -> Topology:
         """Return a copy in which no node is held."""
-        released = {node.name: node.model_copy(update={"hold": False}) for node in self.held}
-        copy = self.model_copy(update={"nodes": tuple(released.get(node.name, node) for node in self.nodes)})
-        copy._written = tuple(released.get(node.name, node) for node in self._written)
+        return self._with_hold([node.name for node in self.held], hold=False)
+
+    def holding(self, names: Iterable[str]) -> Topology:
+        """Return a copy in which these nodes are held too."""
+        return self._with_hold(names, hold=True)
+
+    def _with_hold(self, names: Iterable[str], *, hold: bool) -> Topology:
+        changed = {name: self.node(name).model_copy(update={"hold": hold}) for name in names}
+        copy = self.model_copy(update={"nodes": tuple(changed.get(node.name, node) for node in self.nodes)})
+        copy._written = tuple(changed.get(node.name, node) for node in self._written)
         return copy
 
     def without_held_nodes(self) -> Topology:

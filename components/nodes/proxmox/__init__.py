@@ -9,6 +9,7 @@ from .changes import check_changes
 from .deployed import replaced_nodes
 from .networks import rewires
 from .node import Node
+from .outage import find_outage
 from .platform import Platform
 from .provider import environment
 from .sizes import disks
@@ -32,6 +33,7 @@ class Proxmox(PlatformModule):
     environment = staticmethod(environment)
     check_changes = staticmethod(check_changes)
     replaced_nodes = staticmethod(replaced_nodes)
+    find_outage = staticmethod(find_outage)
     is_running = staticmethod(Platform.is_running)
     unconfirmed_change = staticmethod(Platform.unconfirmed_change)
     obstacles = staticmethod(Platform.obstacles)

@@ -41,7 +41,7 @@ def system_disk(node: ProxmoxNode, settings: ProxmoxSettings, platform: Platform
     return proxmoxve.VmLegacyDiskArgs(
         interface="scsi0",
         datastore_id=settings.datastore_of(node),
-        import_from=platform.image(node).id,
+        import_from=platform.image_id(node),
         size=node.disk_size,
         cache=settings.cache_of(node),
         discard="on",

@@ -11,6 +11,7 @@ from talos_stacks.topology import Node
 
 from ..base import PlatformArgs
 from .provider import settings_of
+from .queries import Queries
 
 _DEFAULT_DOWNLOAD_SECONDS = 600
 """The provider's default. It includes the time that the Image Factory takes to build the image."""
@@ -30,7 +31,26 @@ class Images:
         """``opts`` must depend on the pool, whose creation fails if another stack has it."""
         self._args, self._opts, self._settings = args, opts, settings_of(args.topology)
         self._deployed = {name: file.inputs for name, file in StateIndex(args.state).recorded("File").items()}
+        self._ids = {name: str(file.id) for name, file in StateIndex(args.state).existing("File").items()}
+        self._unchanged: dict[str, str | None] = {}
+        """The ID of each registered file that this update does not download."""
         self.files: dict[str, download.File] = {}
+        for name, file in StateIndex(args.state).recorded("File").items():
+            if file.inputs["nodeName"] in args.outage.offline and file.urn not in args.outage.urns:
+                self._keep(name)
+
+    def is_available(self, node: Node) -> bool:
+        """Return whether an online host can download a node's boot image."""
+        return self._host_of(node) not in self._args.outage.offline
+
+    def _host_of(self, node: Node) -> str:
+        """Return the host that downloads a node's image. Any online one can do that for a shared datastore."""
+        settings, offline = self._settings, self._args.outage.offline
+        host = settings.image_host_of(node)
+        if settings.shares_images and host in offline:
+            others = map(settings.host_of, self._args.topology.nodes)
+            return min((other for other in others if other not in offline), default=host)
+        return host
 
     def file(self, node: Node) -> download.File:
         """Return a node's boot image, and download it unless its host or shared datastore already gets it."""
@@ -40,8 +60,11 @@ class Images:
         if node.hold and (kept := self._keep_files_of(node)):
             return kept[0]
         if name not in self.files:
-            host, registered = settings.image_host_of(node), self._args.registered[self._args.schematics[node.name]]
+            host = self._host_of(node)
+            registered = self._args.registered[self._args.schematics[node.name]]
             file_name = self._file_name(name, location, host, boot)
+            if self._ids.get(name, "").endswith(f"/{file_name}"):
+                self._unchanged[name] = self._ids[name]
             timeout = self._args.topology.rollout.timeout
             self.files[name] = download.File(
                 name,
@@ -60,23 +83,44 @@ class Images:
             )
         return self.files[name]
 
+    async def require_for_successor(self, node: Node, queries: Queries) -> None:
+        """Raise ``pulumi.RunError`` if the state has the image of a VM that is replaced, and its datastore does not.
+
+        An image that this update downloads needs no check, because the old VM is deleted only after the download.
+        """
+        file = self.file(node)
+        name = next(name for name in self.files if self.files[name] is file)
+        if (file_id := self._unchanged.get(name)) is None:
+            return
+        host, datastore = self._settings.host_of(node), file_id.partition(":")[0]
+        files = await queries.ask(f"the boot image of {node.name}", lambda client: client.files(host, datastore))
+        if files is not None and file_id not in files:
+            raise pulumi.RunError(
+                f"no VM was changed: {node.name} cannot be created again, because {host} lacks its boot image"
+                f" {file_id}; run `talos-stacks up --refresh`, which downloads it again"
+            )
+
     def _keep_files_of(self, node: Node) -> list[download.File]:
         """Register the deployed files of a host that only held nodes use, because that host may be down."""
         host = self._settings.image_host_of(node)
         if any(self._settings.image_host_of(other) == host and not other.hold for other in self._args.topology.nodes):
             return []
-        deployed = {name: inputs for name, inputs in self._deployed.items() if inputs["nodeName"] == host}
-        for name in sorted(deployed.keys() - self.files.keys()):
-            inputs = deployed[name]
+        return [self._keep(name) for name, inputs in self._deployed.items() if inputs["nodeName"] == host]
+
+    def _keep(self, name: str) -> download.File:
+        """Register a deployed file as it is."""
+        if name not in self.files:
+            inputs = self._deployed[name]
+            self._unchanged[name] = self._ids.get(name)
             self.files[name] = download.File(
                 name,
-                node_name=host,
+                node_name=inputs["nodeName"],
                 datastore_id=inputs["datastoreId"],
                 content_type=inputs["contentType"],
                 url=inputs["url"],
                 opts=pulumi.ResourceOptions.merge(self._opts, pulumi.ResourceOptions(ignore_changes=["*"])),
             )
-        return [self.files[name] for name in deployed]
+        return self.files[name]
 
     def _file_name(self, name: str, location: str, host: str, boot: DiskImage) -> str:
         """Return a unique name. A file from an earlier release keeps its plain name until it is downloaded again."""

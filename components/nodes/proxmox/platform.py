@@ -7,6 +7,7 @@ import pulumi_proxmoxve as proxmoxve
 from pulumi_proxmoxve import download
 
 from talos_stacks.pulumi_state import StateIndex, tokens
+from talos_stacks.pulumi_state.host_outage import STALE_VMS
 from talos_stacks.topology import Node
 
 from ...lost_state import is_rebuilding
@@ -34,6 +35,7 @@ class Platform(pulumi.ComponentResource):
         super().__init__(tokens.PROXMOX_PLATFORM, name, None, opts)
         settings = settings_of(args.topology)
         self.provider = provider(name, settings, args.config, self)
+        self._outage = args.outage
         self.deployed = deployed_vms(args.state)
         self._queries = queries = Queries(settings, args.config, self.deployed, self.provider)
         self.preflight = Preflight(args.topology, self.deployed, self.provider, queries)
@@ -55,11 +57,13 @@ class Platform(pulumi.ComponentResource):
         )
         self._images = Images(args, pulumi.ResourceOptions(parent=self, provider=self.provider, depends_on=[self.pool]))
         for node in args.topology.nodes:
-            self.image(node)
+            self.image_id(node)
+            if node.name in args.replaced:
+                run_blocking(self._images.require_for_successor(node, queries))
         for line in describe_migrated_vms(args, {*migrations.planned, *migrations.postponed, *args.replaced}):
             pulumi.log.info(line)
         images = [image.id for image in self._images.files.values()]
-        self.register_outputs({"images": images, **migrations.record.platform_outputs()})
+        self.register_outputs({"images": images, **migrations.record.platform_outputs(), **_stale_vms_output(args)})
 
     async def is_running(self, name: str) -> bool | None:
         """Return whether a node's VM runs, or None if Proxmox VE does not answer."""
@@ -80,11 +84,22 @@ class Platform(pulumi.ComponentResource):
 
     async def obstacles(self, name: str, update: pulumi.ResourceHookArgs | None) -> Sequence[str]:
         """Return why Proxmox VE would reject an update of a node's VM, or its deletion if ``update`` is None."""
+        if name in self._outage.given_up:
+            return []
         return await self._queries.obstacles(name, update)
 
     def image(self, node: Node) -> download.File:
         """Return a node's boot image."""
         return self._images.file(node)
+
+    def image_id(self, node: Node) -> pulumi.Output[str] | None:
+        """Return the ID of a node's boot image, or None if only an offline host could have it. No new VM gets None."""
+        return self.image(node).id if self._images.is_available(node) else None
+
+
+def _stale_vms_output(args: PlatformArgs) -> dict[str, object]:
+    """A saved plan must allow any value."""
+    return {STALE_VMS: pulumi.UNKNOWN if pulumi.runtime.is_dry_run() else dict(args.outage.stale_vms)}
 
 
 def describe_migrated_vms(args: PlatformArgs, skipped: Collection[str] = ()) -> Iterator[str]:

@@ -57,6 +57,8 @@ class Queries:
                 return [
                     f"has no VM {vm.vm_id} that the token can see; if it was deleted, run `talos-stacks pulumi refresh`"
                 ]
+            if not (await client.hosts()).get(guest["node"]):
+                return [f"has its VM on {guest['node']}, which has gone offline; run `talos-stacks up` again"]
             if guest["node"] != vm.host:
                 return [
                     f"{STALE_HOST} {guest['node']}, but the state says {vm.host}; run `talos-stacks pulumi refresh`"
@@ -76,16 +78,23 @@ class Queries:
 
     async def ask(self, subject: str, query: Callable[[Client], Awaitable[T]]) -> T | None:
         """Run a query. If that is not possible, warn that ``subject`` was not checked, and return None."""
-        secret = self._config.get_secret(API_TOKEN)  # a program that passes its own provider may have none
         reason = f"{API_TOKEN} is not set to an API token"
-        if secret is not None and is_token(token := await secret.future() or ""):
+        if client := await open_client(self._settings, self._config):
             try:
-                async with Client(self._settings.endpoint, token, insecure=self._settings.insecure) as client:
+                async with client:
                     return await query(client)
             except ProxmoxError as error:
                 reason = str(error)
         pulumi.log.warn(f"could not check {subject}: {reason}")
         return None
+
+
+async def open_client(settings: ProxmoxSettings, config: pulumi.Config) -> Client | None:
+    """Return a client, or None without an API token. A program that passes its own provider may have none."""
+    secret = config.get_secret(API_TOKEN)
+    if secret is not None and is_token(token := await secret.future() or ""):
+        return Client(settings.endpoint, token, insecure=settings.insecure)
+    return None
 
 
 def _obstacles(vm: DeployedVm, config: Mapping[str, Any], update: pulumi.ResourceHookArgs | None) -> Iterator[str]:

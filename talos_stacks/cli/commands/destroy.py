@@ -10,6 +10,7 @@ from collections.abc import Iterator
 from talos_stacks.cli.deployed import backend, pulumi, state
 from talos_stacks.cli.deployed.cluster_context import load_topology, run_async
 from talos_stacks.cli.deployed.leftovers import describe_leftovers
+from talos_stacks.cli.deployed.offline_hosts import give_up, revoke_unused_consent
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, selected_stack
 from talos_stacks.cli.output.confirm import add_yes_option, confirm
@@ -20,12 +21,13 @@ from talos_stacks.clients.talos import Credentials
 from talos_stacks.deployed.roster import recorded_roster
 from talos_stacks.deployed.state import DeployedState
 from talos_stacks.findings import WARNING_PREFIX, join_names
-from talos_stacks.internal_variables import CHECK_DELETION, DEPLOYED_ROSTER, DESTROY
+from talos_stacks.internal_variables import CHECK_DELETION, DEPLOYED_ROSTER, DESTROY, REPORT_OUTAGE
 from talos_stacks.lifecycle.node.direct_route import describe_missing_route, without_direct_route
 from talos_stacks.machine_identity import MachineIdentity, Roster
 from talos_stacks.pulumi_cli.shims import with_language_host
 from talos_stacks.pulumi_cli.stack import PulumiStack, combined_output
 from talos_stacks.pulumi_state import StateIndex, tokens
+from talos_stacks.pulumi_state.host_outage import HostOutage, stale_vms
 from talos_stacks.topology import Topology
 from talos_stacks.topology.state_check import DELETION_PREFIX
 
@@ -71,8 +73,10 @@ def run(options: argparse.Namespace) -> int:
         deployed = deployed.with_import_of(topology)
     _require_own_cluster(stack, topology, resources, deployed)
     effects = list(_describe_effects(stack, resources, deployed))
-    if topology and resources.machines:
-        _require_deletable(stack)
+    outage = HostOutage()
+    if topology and (resources.machines or stale_vms(resources)):
+        outage = _require_deletable(stack)
+        effects += [f"{WARNING_PREFIX}{caution}" for caution in outage.cautions]
         effects += describe_leftovers(stack, exported)
     elif topology and topology.platform.kind == "bare-metal":
         _require_direct_routes(stack, topology, deployed, exported)
@@ -81,6 +85,8 @@ def run(options: argparse.Namespace) -> int:
     confirm(options, "\n".join(effects), stack.name)
     if tuple(StateIndex(backend.decrypted_resources(stack))) != tuple(resources):
         raise CliError(f"nothing was destroyed, because the state of {stack.name} has changed; run this command again")
+    revoke_unused_consent(stack, resources)
+    give_up(stack, outage)
     if protected := state.protected_urns(resources):
         pulumi.run(stack, "state", "unprotect", "--yes", *protected)
     arguments = (
@@ -144,20 +150,20 @@ def _require_direct_routes(
         raise CliError(describe_missing_route(missing, "resetting all nodes at once"))
 
 
-def _require_deletable(stack: StackFile) -> None:
-    """Raise CliError if the platform would keep a machine after its node was reset.
+def _require_deletable(stack: StackFile) -> HostOutage:
+    """Raise CliError if the platform would keep a machine after its node was reset. Return what must be given up.
 
     Only the program knows the platforms. If it fails for another reason, the cluster can still be destroyed.
     """
     target = PulumiStack(pulumi.pulumi_executable(), stack.name, stack.folder)
-    output = combined_output(
-        target.run("preview", environment=with_language_host(os.environ | {CHECK_DELETION: "yes"}, target.executable))
-    )
+    environment = with_language_host(os.environ | {CHECK_DELETION: "yes", REPORT_OUTAGE: "yes"}, target.executable)
+    output = combined_output(target.run("preview", environment=environment))
     result = re.search(rf"{DELETION_PREFIX}(\[.*\])", output)
     if result is None:
         print_progress("==> the preview fails, so the machines were not checked for locks and protection")
     elif obstacles := json.loads(result[1]):
         raise CliError("\n  ".join(["nothing was destroyed, because these machines cannot be deleted:", *obstacles]))
+    return HostOutage.find(output)
 
 
 def _describe_effects(stack: StackFile, resources: StateIndex, deployed: DeployedState) -> Iterator[str]:

@@ -9,6 +9,7 @@ from typing import Any
 from urllib.parse import urlsplit
 
 from talos_stacks.simulator.cloud import proxmox_disks, proxmox_migration
+from talos_stacks.simulator.fake_providers.machines import SimulatorClient
 from talos_stacks.simulator.fake_providers.proxmoxve import hosts, site, vm_migration, vm_state
 from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
 from talos_stacks.simulator.fake_providers.store import State
@@ -18,15 +19,21 @@ from talos_stacks.simulator.stackfile import StackFile, read
 
 Machines = Callable[[], Awaitable[list[dict[str, Any]]]]
 """Returns the status of the simulated machines."""
+Power = Callable[[str, str], Awaitable[object]]
 
 
 class Api:
     """Answers for one state file. ``cluster`` returns the stack file's cluster, whose bridges and mappings exist."""
 
     def __init__(
-        self, store: Store, cluster: Callable[[], Mapping[str, Any]], machines: Machines | None = None
+        self,
+        store: Store,
+        cluster: Callable[[], Mapping[str, Any]],
+        machines: Machines | None = None,
+        power: Power | None = None,
     ) -> None:
-        """Without ``machines``, no guest has shut its VM down."""
+        """Without ``machines``, no guest has shut its VM down. ``power`` switches a VM's machine."""
+        self._power = power
         self._store, self._cluster, self._machines = store, cluster, machines
         self.disks = proxmox_disks.DiskTasks(store)
 
@@ -44,7 +51,27 @@ class Api:
             return _data([_host(state, name) for name in hosts.names(state, self._cluster())])
         if route == "GET /cluster/resources" and request.query == {"type": "vm"}:
             return _data([_guest(state, number) for number in state["vms"]])
-        return await self._describe(route, request, state["vms"])
+        if match := re.fullmatch(r"GET /nodes/([^/]+)/storage/([^/]+)/content", route):
+            prefix = f"{site.storage_scope(match[1], match[2])}/{match[2]}:"
+            return _data([{"volid": key.partition("/")[2]} for key in state["files"] if key.startswith(prefix)])
+        return await self._stop_permanently(route, request.query) or await self._describe(route, request, state["vms"])
+
+    async def _stop_permanently(self, route: str, query: Mapping[str, str]) -> Response | None:
+        """Handle the requests that stop a stale VM, and turn ``onboot`` off."""
+        if re.fullmatch(r"GET /nodes/[^/]+/tasks/[^/]*qmstop[^/]*/status", route):
+            return _data({"status": "stopped", "exitstatus": "OK"})
+        if match := re.fullmatch(r"POST /nodes/([^/]+)/qemu/(\d+)/status/stop", route):
+            with self._store.transaction() as state:
+                vm = state["vms"][match[2]]
+                vm["running"] = False
+            if vm["machine"] and self._power:
+                await self._power(vm["uuid"], "off")
+            return _data(f"UPID:{match[1]}:qmstop:{match[2]}")
+        if (match := re.fullmatch(r"PUT /nodes/[^/]+/qemu/(\d+)/config", route)) and query == {"onboot": "0"}:
+            with self._store.transaction() as state:
+                state["vms"][match[1]]["has"]["onBoot"] = False
+            return _data(None)
+        return None
 
     async def _describe(self, route: str, request: Request, vms: Mapping[str, Any]) -> Response:
         if route == "GET /cluster/mapping/pci":
@@ -102,7 +129,7 @@ def _guest(state: State, number: str) -> dict[str, Any]:
 
 
 def _config(vm: Mapping[str, Any]) -> dict[str, Any]:
-    """Return a VM's lock, protection, CPU type, drives and bridges."""
+    """Return a VM's name, lock, protection, CPU type, drives and bridges."""
     has = vm["has"]
     config: dict[str, Any] = {"protection": int(bool(has.get("protection")))}
     config |= vm_migration.volumes(vm)
@@ -111,6 +138,7 @@ def _config(vm: Mapping[str, Any]) -> dict[str, Any]:
         config[f"net{number}"] = f"virtio={device.get('macAddress')},bridge={device.get('bridge')}"
     if drive := has.get("initialization"):
         config[drive.get("interface", "ide2")] += ",media=cdrom"
+    config |= {"name": vm["name"], "onboot": int(bool(has.get("onBoot")))}
     for disk in has["disks"]:
         config[disk["interface"]] = proxmox_disks.describe(disk)
     config["smbios1"] = vm_state.smbios_option(vm)
@@ -125,7 +153,12 @@ def _config(vm: Mapping[str, Any]) -> dict[str, Any]:
 
 async def serve(run: Run, certificate: Path, *stacks: StackFile, machines: Machines | None = None) -> None:
     """Listen at the stacks' endpoints. Without an isolated network, listen on a free loopback port instead."""
-    api = Api(Store(run.folder / "proxmox.json"), lambda: read(run.stack, run.project).cluster, machines)
+    api = Api(
+        Store(run.folder / "proxmox.json"),
+        lambda: read(run.stack, run.project).cluster,
+        machines,
+        SimulatorClient(run.socket).power,
+    )
     api.disks = proxmox_disks.DiskTasks(Store(run.folder / "proxmox.json"), run.socket)
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.load_cert_chain(certificate)

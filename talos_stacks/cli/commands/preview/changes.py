@@ -10,8 +10,9 @@ from talos_stacks.cli.commands.render import origins_table
 from talos_stacks.cli.configs.compare import ComparableConfig, running_and_rendered
 from talos_stacks.cli.configs.difference import cause_finder, format_change
 from talos_stacks.cli.configs.rendered_configs import PreparedStack, prepare
-from talos_stacks.cli.deployed import running_configs
+from talos_stacks.cli.deployed import backend, running_configs
 from talos_stacks.cli.deployed.cluster_context import accepted_credentials, load_topology
+from talos_stacks.cli.deployed.offline_hosts import exclusion_flags, unreachable_environment
 from talos_stacks.cli.deployed.state import read as read_state
 from talos_stacks.cli.deployed.unfinished import with_unfinished_work
 from talos_stacks.cli.errors import CliError
@@ -27,7 +28,7 @@ from talos_stacks.machineconfig.impact import FORMAT, Effect, Impact, effects, w
 from talos_stacks.machineconfig.manual_edits import manual_edits
 from talos_stacks.machineconfig.paths import format_config_path
 from talos_stacks.machineconfig.renames import compare_for_display, find_renames
-from talos_stacks.pulumi_state import tokens
+from talos_stacks.pulumi_state import StateIndex, tokens
 from talos_stacks.pulumi_state.vm_migrations import STALE_HOST, VmMigration
 from talos_stacks.topology import Node
 
@@ -178,11 +179,25 @@ class Preview:
 def preview_stack(stack: StackFile, *, refresh: bool) -> Preview:
     """Run a preview and summarize it. It refreshes the state where ``up`` will. Raises CliError."""
     if refresh:
-        return summarize(stack, run_preview(stack, "--refresh"), query_nodes=True)
+        return summarize(stack, _run_refreshing_preview(stack), query_nodes=True)
     summary = summarize(stack, run_preview(stack))
     if summary.is_resumed or any(STALE_HOST in error for error in summary.errors):
-        return summarize(stack, run_preview(stack, "--refresh"))
+        return summarize(stack, _run_refreshing_preview(stack))
     return summary
+
+
+def _run_refreshing_preview(stack: StackFile) -> PulumiPreview:
+    """Leave out the VMs on hosts that are down. An excluded VM cannot be given up, so then nothing is refreshed."""
+    digest = run_preview(stack, "--refresh")
+    if not digest.unreachable:
+        return digest
+    environment = unreachable_environment(digest.unreachable)
+    flags = exclusion_flags(StateIndex(backend.resources(stack)), digest.unreachable)
+    digest = run_preview(stack, "--refresh", *flags, environment=environment)
+    if not (digest.errors or digest.outage.urns):
+        return replace(digest, is_partial=False)
+    digest = run_preview(stack, environment=environment)
+    return replace(digest, warnings=(*digest.warnings, "the state was not refreshed, because a host is offline"))
 
 
 def summarize(
@@ -227,7 +242,7 @@ def build_preview(
     if summary.errors:
         return summary
     prepared = prepare(stack, state)
-    topology = prepared.plan.topology
+    topology = prepared.plan.topology.holding(digest.outage.held)
     state = with_unfinished_work(state, topology)
     moved_back = {name: (state.addresses[name], str(topology.node(name).address)) for name in state.ahead.addresses}
     summary = _with_unchecked_nodes(replace(summary, moving={**summary.moving, **moved_back}), state)

@@ -7,13 +7,16 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from talos_stacks.cli.deployed.backend import pulumi_executable
+from talos_stacks.cli.deployed.offline_hosts import NO_ROUTE, next_steps
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.stackfile import StackFile
+from talos_stacks.internal_variables import REPORT_OUTAGE
 from talos_stacks.progress import EventKind
 from talos_stacks.pulumi_cli.flags import selects_resources
 from talos_stacks.pulumi_cli.shims import with_language_host
 from talos_stacks.pulumi_cli.stack import PulumiStack, parse_json
 from talos_stacks.pulumi_state import StateResource, tokens, urn_name, urn_type
+from talos_stacks.pulumi_state.host_outage import REPORT_PREFIX, HostOutage
 
 _NO_CHANGE_OPS = frozenset({"same", "read", "refresh"})
 _EXIT_CODE_ERROR = re.compile(r"program exited with non-zero exit code: 1$", re.I)
@@ -61,12 +64,16 @@ class PulumiPreview:
     """The digests of what the program has read, if the preview is that of an update."""
     is_partial: bool = False
     """Whether Pulumi was told to leave some resources alone."""
+    outage: HostOutage = field(default_factory=HostOutage)
+    """What the update does about offline hosts."""
+    unreachable: tuple[str, ...] = ()
+    """The URNs of the resources that failed because their hosts are down."""
 
 
 def run_preview(stack: StackFile, *options: str, environment: Mapping[str, str] | None = None) -> PulumiPreview:
     """Run a preview with additional Pulumi options and variables. Raises CliError if Pulumi prints no JSON."""
     pulumi = PulumiStack(pulumi_executable(), stack.name, stack.folder)
-    variables = with_language_host({**os.environ, **(environment or {})}, pulumi.executable)
+    variables = with_language_host({**os.environ, **(environment or {}), REPORT_OUTAGE: "yes"}, pulumi.executable)
     result = pulumi.run("preview", "--json", *options, environment=variables)
     try:
         preview = parse_json(result.stdout)
@@ -79,12 +86,18 @@ def run_preview(stack: StackFile, *options: str, environment: Mapping[str, str] 
     errors = _messages(diagnostics, "error")
     if result.returncode and not errors:
         errors = (f"`pulumi preview` exited with code {result.returncode}",)
+    notes = _messages(diagnostics, "info", "info#err")
+    outage = HostOutage.find("\n".join(notes))
+    failed = [entry for entry in diagnostics if entry["severity"] == "error" and NO_ROUTE in entry["message"]]
+    errors = (*errors, *next_steps(*errors))
     return PulumiPreview(
         tuple(_parse_step(step) for step in steps if step["op"] not in _NO_CHANGE_OPS),
-        _messages(diagnostics, "warning"),
+        (*_messages(diagnostics, "warning"), *outage.cautions),
         tuple(message for message in errors if not _EXIT_CODE_ERROR.search(message)) or errors,
-        _messages(diagnostics, "info", "info#err"),
+        tuple(note for note in notes if REPORT_PREFIX not in note),
         is_partial=selects_resources(options, variables),
+        outage=outage,
+        unreachable=tuple({entry["urn"] for entry in failed if urn_type(entry.get("urn") or "::") in tokens.MACHINES}),
     )
 
 

@@ -1,6 +1,6 @@
 """List the machines and volumes that an update erases, as the state has them."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass, replace
 
 from talos_stacks.cli.commands.preview.pulumi_preview import Step
@@ -24,8 +24,8 @@ class Erasure:
     """Identifies it to the program and the provider."""
 
 
-def find_erasures(steps: Sequence[Step], state: StateIndex) -> list[Erasure]:
-    """Return what the steps of a preview erase, sorted by node."""
+def find_erasures(steps: Sequence[Step], state: StateIndex, given_up: Collection[str] = ()) -> list[Erasure]:
+    """Return what the steps of a preview erase, sorted by node. ``given_up`` names nodes whose hosts are offline."""
     addresses = {name: item.input("address") for name, item in state.recorded(tokens.MEMBERSHIP).items()}
     erasures = set(_kubeadm_machines(steps))
     already_deleted = {resource.urn for resource in state if resource.is_pending_replacement}
@@ -39,7 +39,8 @@ def find_erasures(steps: Sequence[Step], state: StateIndex) -> list[Erasure]:
     erasures.update(_reset_machines(steps, state))
     for resource in filter(has_storage, deleted):
         node = resource.node_name
-        description = f"{_label(node, addresses.get(node))}: {_describe_storage(resource)}"
+        fate = "given up" if node in given_up else "deleted"
+        description = f"{_label(node, addresses.get(node))}: {_describe_storage(resource, fate)}"
         erasures.add(Erasure(node, description, storage_key(resource)))
     return sorted(erasures)
 
@@ -80,11 +81,11 @@ def _label(node: str, address: object) -> str:
     return f"{node} ({address})" if address else node
 
 
-def _describe_storage(resource: StateResource) -> str:
+def _describe_storage(resource: StateResource, fate: str) -> str:
     if resource.is_volume:
         size = _format_size(resource.output("size") or resource.output("sizeInGb"))
-        return f"the volume {resource.name}{size} with the ID {resource.id} is deleted"
-    return f"the VM with the ID {resource.id} is deleted, with {_describe_disks(resource)}"
+        return f"the volume {resource.name}{size} with the ID {resource.id} is {fate}"
+    return f"the VM with the ID {resource.id} is {fate}, with {_describe_disks(resource)}"
 
 
 def _describe_disks(machine: StateResource) -> str:

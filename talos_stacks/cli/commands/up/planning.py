@@ -14,14 +14,16 @@ from talos_stacks.cli.commands.up.erasures import Erasure, find_erasures
 from talos_stacks.cli.commands.up.fingerprint import Fingerprint, changed_error
 from talos_stacks.cli.commands.up.preparation import open_stack
 from talos_stacks.cli.commands.up.renaming import follow_new_name
+from talos_stacks.cli.deployed.offline_hosts import refresh_without, revoke_unused_consent, unreachable_environment
 from talos_stacks.cli.deployed.pulumi import reaching_reset_nodes
 from talos_stacks.cli.deployed.unfinished import wait_for_unfinished_nodes
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.output.terminal import colorize, print_result
 from talos_stacks.cli.project.all_stacks import conflicts_with_other_stacks
 from talos_stacks.cli.project.stackfile import StackFile, read
+from talos_stacks.findings import join_names
 from talos_stacks.internal_variables import CONFIRMED_ERASURES, CONFIRMED_INPUTS, INPUTS_REPORT, REVERT_EDITS
-from talos_stacks.pulumi_state import StateIndex, tokens
+from talos_stacks.pulumi_state import StateIndex, tokens, urn_name
 from talos_stacks.pulumi_state.begun_update import has_unfinished_update, needs_refresh
 from talos_stacks.pulumi_state.vm_migrations import STALE_HOST
 
@@ -107,6 +109,7 @@ def plan_update(request: UpdateRequest, state: StateIndex | None = None) -> Plan
     stack, flags = request.stack, [*request.flags]
     if state is None:
         state = open_stack(stack, yes=request.yes)
+    state = revoke_unused_consent(stack, state)
     is_resumed = has_unfinished_update(state)
     if request.refresh or needs_refresh(state):
         flags.append("--refresh")
@@ -122,7 +125,11 @@ def plan_update(request: UpdateRequest, state: StateIndex | None = None) -> Plan
     stack = read(stack.name, stack.folder)  # the request is older than the fingerprint
     plan = replace(plan, request=replace(request, stack=stack))
     try:
-        preview, changes = _preview(plan)
+        preview = plan.run_preview()
+        if preview.unreachable and "--refresh" in flags:
+            plan, state = _refresh_reachable(plan, state, preview.unreachable)
+            preview = plan.run_preview()
+        changes = _summarize(plan, preview)
     except CliError as error:
         if follow_new_name(stack, state, str(error), yes=request.yes):
             return plan_update(request)
@@ -134,7 +141,8 @@ def plan_update(request: UpdateRequest, state: StateIndex | None = None) -> Plan
         # Only now is it known which nodes need their config again, and the program must check those steps too.
         edited = sorted({name for edit in changes.edited for name in edit.machines})
         plan = replace(plan, environment={**plan.environment, REVERT_EDITS: ",".join(edited)})
-        preview, changes = _preview(plan)
+        preview = plan.run_preview()
+        changes = _summarize(plan, preview)
     return _with_preview(plan, state, preview, changes)
 
 
@@ -159,16 +167,26 @@ def plan_again(confirmed: PlannedUpdate) -> PlannedUpdate:
     return plan
 
 
-def _preview(plan: PlannedUpdate) -> tuple[PulumiPreview, Preview]:
-    stack, preview = plan.request.stack, plan.run_preview()
+def _refresh_reachable(plan: PlannedUpdate, state: StateIndex, urns: Sequence[str]) -> tuple[PlannedUpdate, StateIndex]:
+    """Refresh all but the VMs on hosts that are down. Return the plan, which refreshes no more, and the new state."""
+    stack = plan.request.stack
+    print_result(f"==> the host of {join_names(sorted(map(urn_name, urns)))} is down; refreshing the rest of the state")
+    state = refresh_without(stack, state, urns)
+    flags = [flag for flag in plan.flags if flag != "--refresh"]
+    environment = {**plan.environment, **unreachable_environment(urns)}
+    return replace(plan, flags=flags, environment=environment, fingerprint=Fingerprint.of(stack, state)), state
+
+
+def _summarize(plan: PlannedUpdate, preview: PulumiPreview) -> Preview:
+    stack = plan.request.stack
     if preview.errors:
         raise CliError("\n".join([*preview.errors, f"nothing was changed in {stack.name}"]))
-    return preview, summarize(stack, preview, query_nodes=plan.request.refresh, query_reapplied=True)
+    return summarize(stack, preview, query_nodes=plan.request.refresh, query_reapplied=True)
 
 
 def _with_preview(plan: PlannedUpdate, state: StateIndex, preview: PulumiPreview, changes: Preview) -> PlannedUpdate:
     """Add what the user confirms. Raises CliError for a forbidden erasure, or if a file has changed meanwhile."""
-    stack, erasures = plan.request.stack, find_erasures(preview.steps, state)
+    stack, erasures = plan.request.stack, find_erasures(preview.steps, state, preview.outage.given_up)
     if erasures and not plan.request.may_erase:
         problem = f"nothing was changed in {stack.name}, because this command erases nothing, but its update would:"
         raise CliError("\n".join([problem, *(erasure.description for erasure in erasures)]))

@@ -16,6 +16,7 @@ from talos_stacks.cli.commands.up.confirmation import confirm_plan
 from talos_stacks.cli.commands.up.order_gate import with_order_warnings
 from talos_stacks.cli.commands.up.planning import PlannedUpdate, UpdateRequest, plan_again, plan_update
 from talos_stacks.cli.commands.up.preparation import recover_dead_update
+from talos_stacks.cli.deployed.offline_hosts import give_up
 from talos_stacks.cli.deployed.pulumi import as_cli_error, pulumi_stack
 from talos_stacks.cli.deployed.update import PULUMI_WRAPPER, run_update
 from talos_stacks.cli.errors import CliError
@@ -65,6 +66,8 @@ def apply_update(plan: PlannedUpdate, on_unverified: Callable[[], object] = lamb
                 f"the last update of {stack.name} did not finish; to check its nodes and finish it, add --yes"
             )
         return 0
+    if plan.preview:
+        give_up(stack, plan.preview.outage)
     # An update without steps still lifts leftover cordons, and saves refreshed values and the stack's outputs.
     log, started = _new_log(stack), time.monotonic()
     result = run_update(

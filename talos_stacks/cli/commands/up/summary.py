@@ -3,6 +3,7 @@
 from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 
+from talos_stacks.cli.deployed.offline_hosts import next_steps
 from talos_stacks.cli.deployed.update import UpdateResult
 from talos_stacks.cli.output.html_report import format_seconds
 from talos_stacks.cli.output.terminal import colorize, printable
@@ -34,6 +35,7 @@ def lines(
         yield _with_command("To resume, run:", command)
     elif result.code:
         yield wrap(f"{colorize('error:', 'red')} {printable(result.cause)}")
+        yield from map(wrap, next_steps(result.cause))
         yield _with_command("Remove the cause, then resume with:", command)
 
 

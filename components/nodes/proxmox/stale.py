@@ -1,0 +1,69 @@
+"""The VMs that earlier updates gave up. Each still has its node's address, certificates and etcd data.
+
+The API cannot change such a VM while its host is offline. Root on another host can, because its configuration is in
+the cluster file system. A host reads that after it has quorum, and before it starts any VM (``startall`` in
+PVE/API2/Nodes.pm).
+"""
+
+from collections.abc import Callable, Mapping
+from typing import Any
+
+import pulumi
+
+from talos_stacks.clients.proxmox import Client, ProxmoxError
+
+_POLL_INTERVAL = 1.0  # seconds
+
+
+def describe_fence(host: str, vm_id: int) -> str:
+    """Return how to keep a VM on an offline host from starting."""
+    return (
+        f"So that VM {vm_id} does not start when {host} returns, run this as root on another host:"
+        f" `sed -i '/^onboot:/d' /etc/pve/nodes/{host}/qemu-server/{vm_id}.conf`"
+    )
+
+
+async def handle_stale_vms(
+    client: Client,
+    recorded: Mapping[int, str],
+    guests: Mapping[int, Mapping[str, Any]],
+    pool: str | None,
+    is_offline: Callable[[str], bool],
+) -> dict[int, str]:
+    """Report the recorded VMs that still exist, and return them. An update also stops those that start at boot.
+
+    Raises ``pulumi.RunError`` if one cannot be stopped.
+    """
+    remaining = {}
+    for vm_id, name in recorded.items():
+        guest = guests.get(vm_id)
+        # Another guest may have the ID by now. An offline host's guests are listed without their names.
+        if guest is None or guest.get("pool") not in (None, pool) or guest.get("name") not in (None, name):
+            continue
+        host = guest["node"]
+        if is_offline(host):
+            pulumi.log.warn(f"the old VM of {name} was given up on {host}. {describe_fence(host, vm_id)}")
+        elif (config := await client.vm_config(host, vm_id)).get("name") == name:
+            await _report(client, name, guest, starts_at_boot=bool(config.get("onboot")))
+        else:
+            continue
+        remaining[vm_id] = name
+    return remaining
+
+
+async def _report(client: Client, name: str, guest: Mapping[str, Any], *, starts_at_boot: bool) -> None:
+    """A VM that runs without ``onboot`` was started on purpose, such as to copy its data, and is left alone."""
+    host, vm_id = guest["node"], guest["vmid"]
+    subject = f"{host} is back with VM {vm_id}, the stale VM of {name} that was given up"
+    removal = f"to delete it with its disks, run this on {host}: `qm stop {vm_id}; qm destroy {vm_id} --purge`"
+    if not starts_at_boot:
+        condition = "It runs" if guest.get("status") == "running" else "Do not start it"
+        pulumi.log.warn(f"{subject}. {condition}, with the address and the identity of {name}; {removal}")
+    elif pulumi.runtime.is_dry_run():
+        pulumi.log.warn(f"{subject}. The update stops it first, and keeps it from starting at boot; {removal}")
+    else:
+        try:
+            await client.stop_permanently(host, vm_id, _POLL_INTERVAL)
+        except ProxmoxError as error:
+            raise pulumi.RunError(f"nothing was changed: {subject}. It cannot be stopped: {error}; {removal}") from None
+        pulumi.log.warn(f"{subject}. It is now stopped, and no longer starts at boot; {removal}")

@@ -1,0 +1,76 @@
+"""What an update does about VMs on offline hosts, as the program tells it to a command, and as the state records it.
+
+A provider cannot delete such a VM. So it is given up: a command marks it with ``retainOnDelete`` once the user has
+confirmed that, and Pulumi then drops it from the state. A program cannot mark a resource that it does not register.
+"""
+
+import json
+from collections.abc import Mapping, Sequence
+from dataclasses import asdict, dataclass, field
+from typing import Any, Self
+
+from talos_stacks.pulumi_state import tokens
+from talos_stacks.pulumi_state.index import StateIndex
+from talos_stacks.pulumi_state.resource import StateResource
+
+REPORT_PREFIX = "host outage: "
+"""The start of the program's message for ``REPORT_OUTAGE``. The rest of the line is ``HostOutage.text``."""
+STALE_VMS = "staleVms"
+"""The output of the ``Platform`` component that has the node's name for the ID of each VM that was given up."""
+
+
+@dataclass(frozen=True)
+class HostOutage:
+    """The effect of offline hosts on one update. The default is none."""
+
+    offline: Sequence[str] = ()
+    """The hosts that the stack uses, and that cannot be reached."""
+    held: Mapping[str, str] = field(default_factory=dict)
+    """The host of each node that is held for that reason."""
+    given_up: Mapping[str, str] = field(default_factory=dict)
+    """The host of each node whose VM is given up."""
+    urns: Sequence[str] = ()
+    """The resources that leave the state without being deleted."""
+    cautions: Sequence[str] = ()
+    """What the user must know before confirming that."""
+    stale_vms: Mapping[str, str] = field(default_factory=dict)
+    """The value of ``STALE_VMS`` after this update."""
+
+    @property
+    def text(self) -> str:
+        """One line of JSON."""
+        return json.dumps(asdict(self))
+
+    @classmethod
+    def find(cls, output: str) -> Self:
+        """Return the outage that a program has reported in its output."""
+        _, found, rest = output.partition(REPORT_PREFIX)
+        return cls(**json.JSONDecoder().raw_decode(rest)[0]) if found else cls()
+
+
+def stale_vms(state: StateIndex) -> Mapping[str, str]:
+    """Return the stored value of ``STALE_VMS``."""
+    return state.outputs(tokens.PROXMOX_PLATFORM).get(STALE_VMS) or {}
+
+
+def marked_vms(state: StateIndex) -> list[StateResource]:
+    """Return the VMs that a command has marked for an update that then did not give them up."""
+    recorded = stale_vms(state)
+    return [vm for vm in state.machines.values() if vm.is_retained and vm.id in recorded]
+
+
+def mark(deployment: dict[str, Any], outage: HostOutage) -> None:
+    """Change an exported state so that the next update gives up the resources."""
+    for entry in deployment["resources"]:
+        if entry["urn"] in outage.urns:
+            entry["retainOnDelete"] = True
+        if entry["type"] == tokens.PROXMOX_PLATFORM:
+            entry.setdefault("outputs", {})[STALE_VMS] = dict(outage.stale_vms)
+
+
+def unmark(deployment: dict[str, Any]) -> None:
+    """Change an exported state so that its ``marked_vms`` are deleted as usual."""
+    urns = {vm.urn for vm in marked_vms(StateIndex.of_deployment(deployment))}
+    for entry in deployment["resources"]:
+        if entry["urn"] in urns:
+            entry.pop("retainOnDelete", None)

@@ -1,0 +1,174 @@
+"""Updates while a host of the fake Proxmox VE is down."""
+
+import asyncio
+from pathlib import Path
+from typing import Any
+
+import pulumi
+import pytest
+
+from talos_stacks.internal_variables import REPORT_OUTAGE, UNREACHABLE_VMS
+from talos_stacks.pulumi_state import StateIndex
+from talos_stacks.pulumi_state.host_outage import HostOutage, mark, marked_vms, unmark
+from talos_stacks.simulator.fake_providers.proxmoxve import hosts
+from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
+from tests.components.platforms.deployment import Deployment
+from tests.components.platforms.engine import Step
+from tests.components.platforms.plugin import StepError
+from tests.components.platforms.sites import Site
+from tests.e2e.support.small import small_cluster
+
+WORKER = "small-worker"
+REBUILT = {"host": "pve", "vmId": 1121}
+
+
+def cluster(platform: dict[str, Any] | None = None, **worker: Any) -> Any:
+    topology = small_cluster("proxmox") | {"manifests": {}}
+    topology["platform"] |= platform or {}
+    topology["nodes"][1] |= {"host": "pve2", **worker}
+    return topology
+
+
+@pytest.fixture(scope="module")
+def deployed(tmp_path_factory: pytest.TempPathFactory) -> Deployment:
+    stack = Deployment(Site("proxmox", tmp_path_factory.mktemp("proxmox")))
+    stack.up(cluster())
+    return stack
+
+
+@pytest.fixture
+def stack(deployed: Deployment, tmp_path: Path) -> Deployment:
+    """A stack whose worker is on a host that is down."""
+    stack = deployed.copy(tmp_path)
+    asyncio.run(hosts.take_down(Store(stack.site.path), stack.site.machines, "pve2"))
+    return stack
+
+
+@pytest.fixture
+def log(monkeypatch: pytest.MonkeyPatch) -> list[str]:
+    lines: list[str] = []
+    for level in ("info", "warn"):
+        monkeypatch.setattr(pulumi.log, level, lambda line, *_, **__: lines.append(line))
+    monkeypatch.setenv(REPORT_OUTAGE, "yes")
+    return lines
+
+
+def bring_back(stack: Deployment) -> None:
+    asyncio.run(hosts.bring_up(Store(stack.site.path), stack.site.machines, "pve2"))
+
+
+def confirm(stack: Deployment, topology: Any, log: list[str]) -> HostOutage:
+    """Do what `talos-stacks up` does before its update."""
+    log.clear()
+    stack.preview(topology)
+    outage = HostOutage.find("\n".join(log))
+    mark({"resources": list(stack.state.values())}, outage)
+    return outage
+
+
+def vms(stack: Deployment) -> dict[str, Any]:
+    return Store(stack.site.path).read()["vms"]
+
+
+def test_provider_cannot_reach_a_vm_on_a_host_that_is_down(stack: Deployment) -> None:
+    assert not vms(stack)["121"]["running"]
+    for operation in (stack.refresh, stack.destroy):
+        with pytest.raises(StepError, match="HTTP 595"):
+            operation()
+
+
+def test_vm_is_given_up_only_after_a_confirmation(stack: Deployment, log: list[str]) -> None:
+    with pytest.raises(pulumi.RunError, match=r"nothing was changed: .* can only give up; run `talos-stacks up"):
+        stack.up(cluster(**REBUILT))
+    outage = confirm(stack, cluster(**REBUILT), log)
+    assert outage.given_up == {WORKER: "pve2"} and "/etc/pve/nodes/pve2/qemu-server/121.conf" in outage.cautions[0]
+    assert Step("replace", "VmLegacy", WORKER) in stack.up(cluster(**REBUILT))
+    assert {number: vm["node"] for number, vm in vms(stack).items()} == {"111": "pve", "121": "pve2", "1121": "pve"}
+    assert all(resource["inputs"].get("nodeName") != "pve2" for resource in stack.state.values())
+
+
+@pytest.mark.parametrize(
+    ("worker", "error"),
+    [
+        ({"vmId": 1121}, r"nodes\[1\].host: pve2 is offline, so small-worker cannot be created there; use pve"),
+        ({"host": "pve", "bios": "seabios"}, r"vmId: 121 stays taken while pve2 is offline; .* `vmId: 1121`"),
+    ],
+)
+def test_vm_stays_if_its_successor_cannot_be_created(stack: Deployment, worker: dict[str, Any], error: str) -> None:
+    with pytest.raises(pulumi.RunError, match=error):
+        stack.preview(cluster(**worker))
+
+
+@pytest.mark.parametrize("by_command", [False, True])
+def test_vm_stays_if_the_boot_image_of_its_successor_is_gone(
+    deployed: Deployment, tmp_path: Path, by_command: bool
+) -> None:
+    stack = deployed.copy(tmp_path)
+    with Store(stack.site.path).transaction() as proxmox:
+        proxmox["files"].clear()
+    targets = [stack.resource("VmLegacy", WORKER)["urn"]] if by_command else []
+    with pytest.raises(pulumi.RunError, match=r"boot image .* run `talos-stacks up --refresh`"):
+        stack.up(cluster() if by_command else cluster(vmId=1121), targets)
+    assert set(vms(stack)) == {"111", "121"}
+
+
+def test_consent_ends_when_the_host_returns(stack: Deployment, log: list[str]) -> None:
+    confirm(stack, cluster(**REBUILT), log)
+    bring_back(stack)
+    with pytest.raises(pulumi.RunError, match="no longer known to be offline"):
+        stack.up(cluster(**REBUILT))
+    unmark({"resources": list(stack.state.values())})
+    assert marked_vms(StateIndex(stack.state.values())) == []
+
+
+def test_stale_vm_is_stopped_once_and_reported_until_it_is_gone(stack: Deployment, log: list[str]) -> None:
+    topology = cluster(**REBUILT)
+    outage = confirm(stack, topology, log)
+    stack.up(topology)
+
+    def run(operation: Any) -> str:
+        mark({"resources": list(stack.state.values())}, HostOutage(stale_vms=outage.stale_vms))  # as Pulumi keeps it
+        log.clear()
+        operation(topology)
+        return "\n".join(log)
+
+    assert "sed -i" in run(stack.preview)
+    bring_back(stack)
+    assert "The update stops it first" in run(stack.preview) and vms(stack)["121"]["running"]
+    output = run(stack.up)
+    assert "`qm stop 121; qm destroy 121 --purge`" in output and "1121" not in output
+    assert {number for number, vm in vms(stack).items() if vm["running"]} == {"111", "1121"}
+    assert "Do not start it" in run(stack.preview)
+    with Store(stack.site.path).transaction() as proxmox:
+        proxmox["vms"]["121"]["name"] = "another-guest"
+    assert "qm destroy" not in run(stack.preview)
+
+
+def test_vm_that_ha_has_recovered_is_not_given_up(stack: Deployment, log: list[str]) -> None:
+    with Store(stack.site.path).transaction() as proxmox:
+        proxmox["vms"]["121"] |= {"node": "pve", "running": True}
+    stack.site.machines.off.clear()
+    stack.refresh()
+    assert stack.up(cluster()) == []
+    assert HostOutage.find("\n".join(log)) == HostOutage(offline=["pve2"], urns=[], cautions=[])
+
+
+def test_host_that_a_refresh_could_not_reach_counts_as_offline(
+    deployed: Deployment, tmp_path: Path, log: list[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv(UNREACHABLE_VMS, WORKER)
+    assert confirm(deployed.copy(tmp_path), cluster(**REBUILT), log).given_up == {WORKER: "pve2"}
+
+
+def test_another_host_downloads_shared_images_while_the_default_host_is_down(tmp_path: Path) -> None:
+    def shared(talos: str) -> Any:
+        topology = cluster({"host": "pve3", "imageDatastore": "nfs", "sharedDatastores": ["nfs"]})
+        topology["nodes"][0]["host"] = "pve"
+        topology["versions"]["talos"] = talos
+        return topology
+
+    stack = Deployment(Site("proxmox", tmp_path))
+    stack.up(shared("v1.13.8"))
+    asyncio.run(hosts.take_down(Store(stack.site.path), stack.site.machines, "pve3"))
+    assert stack.preview(shared("v1.13.8")) == []
+    assert [step[:2] for step in stack.up(shared("v1.13.9"))] == [("create", "File")]
