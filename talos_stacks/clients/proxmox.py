@@ -12,6 +12,8 @@ import httpx
 from talos_stacks.clients.json_api import JsonClient, provider_verification
 
 _TIMEOUT = 20.0  # seconds, for each request
+NO_ROUTE = 595
+"""The status of a request that Proxmox VE cannot pass on to its host. The response has no body."""
 _MAX_MESSAGE = 200  # characters
 _TASK_SUCCESS = re.compile(r"OK|WARNINGS: \d+")
 _TOKEN = re.compile(r"\S+@\S+!\S+=[a-zA-Z0-9-]+")
@@ -97,4 +99,6 @@ class Client(JsonClient):
             raise ProxmoxError(HTTPStatus.OK, status["exitstatus"])
 
     def _error(self, status: int | None, message: str, body: Mapping[str, Any]) -> ProxmoxError:
+        if status == NO_ROUTE:
+            message = f"a host does not answer ({message}); try again once it is back, or is listed as offline"
         return ProxmoxError(status, message)

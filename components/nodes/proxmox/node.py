@@ -44,7 +44,6 @@ class Node(NodeComponent):
         if node.adopt:
             keys = input_keys(node, disks)
             gates = args.importer.hooks(name, args.topology.place_of(node), keys, _HARMLESS_INPUTS, gates)
-        gates = pulumi.ResourceHookBinding.merge(gates, platform.preflight.hooks(node))
         has_unread_tpm = name in platform.unread_tpms
         ignored = list(
             ignored_inputs(

@@ -41,7 +41,7 @@ class Platform(pulumi.ComponentResource):
         self.preflight = Preflight(args.topology, self.deployed, self.provider, queries)
         self.migrations = migrations = Migrations(args, self.deployed, queries)
         run_blocking(migrations.plan())
-        self.preflight.check(migrations.planned, migrations.errors)
+        self.preflight.check(migrations.planned, migrations.errors, args.replaced)
         self.unread_tpms = run_blocking(find_unread_tpms(args.topology, self.deployed, queries))
         self.raw_pci = run_blocking(find_raw_pci(args.topology, self.deployed, queries))
         self.smbios = run_blocking(find_smbios(args.topology, self.deployed, queries))

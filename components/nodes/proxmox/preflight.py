@@ -46,28 +46,19 @@ class Preflight:
         self._bridges = cache(self._list_bridges)
         self._mappings = cache(self._list_mappings)
 
-    def check(self, migrating: Collection[str] = (), known_errors: Sequence[Finding] = ()) -> None:
-        """Raise ``pulumi.RunError`` if a VM cannot be created or changed. Only new names and hosts cause a query."""
+    def check(
+        self, migrating: Collection[str] = (), known_errors: Sequence[Finding] = (), requested: Collection[str] = ()
+    ) -> None:
+        """Raise ``pulumi.RunError`` if a VM cannot be created or changed. Only new names and hosts cause a query.
+
+        ``requested`` names the nodes that are replaced, also without a change of the stack file.
+        """
         nodes = [vm_of(node) for node in self._topology.nodes]
         new = [node for node in nodes if node.name not in self._vms and not node.adopt]
         existing = [node for node in nodes if node.name in self._vms]
-        replaced = [node for node in existing if self._vms[node.name].is_replaced_by(node)]
+        replaced = [node for node in existing if node.name in requested or self._vms[node.name].is_replaced_by(node)]
         kept = [node for node in existing if node not in replaced]
         _reject([*known_errors, *self._find_errors([*new, *replaced], replaced, kept, migrating)])
-
-    def hooks(self, node: ProxmoxNode) -> pulumi.ResourceHookBinding | None:
-        """Return the hook that checks ``talos-stacks replace`` in its preview, if the new VM gets another host."""
-        deployed = self._vms.get(node.name)
-        if deployed is None or deployed.host == self._settings.host_of(node):
-            return None
-
-        def check_in_preview(_: pulumi.ResourceHookArgs) -> None:
-            if pulumi.runtime.is_dry_run():  # In an update, this hook runs after the old VM is deleted.
-                _reject(self._find_errors([], [node], []))
-
-        options = pulumi.ResourceHookOptions(on_dry_run=True)
-        hook = pulumi.ResourceHook(f"host capacity check for {node.name}", check_in_preview, options)
-        return pulumi.ResourceHookBinding(before_create=[hook])
 
     def _find_errors(
         self,

@@ -5,7 +5,7 @@ from typing import Any, TypeVar
 
 import pulumi
 
-from talos_stacks.clients.proxmox import Client, ProxmoxError, is_token
+from talos_stacks.clients.proxmox import NO_ROUTE, Client, ProxmoxError, is_token
 from talos_stacks.pulumi_state.vm_migrations import STALE_HOST
 from talos_stacks.topology import ProxmoxNode, ProxmoxSettings
 
@@ -57,13 +57,18 @@ class Queries:
                 return [
                     f"has no VM {vm.vm_id} that the token can see; if it was deleted, run `talos-stacks pulumi refresh`"
                 ]
-            if not (await client.hosts()).get(guest["node"]):
-                return [f"has its VM on {guest['node']}, which has gone offline; run `talos-stacks up` again"]
             if guest["node"] != vm.host:
                 return [
                     f"{STALE_HOST} {guest['node']}, but the state says {vm.host}; run `talos-stacks pulumi refresh`"
                 ]
-            return list(_obstacles(vm, await client.vm_config(vm.host, vm.vm_id), update))
+            try:
+                config = await client.vm_config(vm.host, vm.vm_id)
+            except ProxmoxError as error:
+                if error.status != NO_ROUTE:
+                    raise
+                # Proxmox VE lists a dead host as online until Corosync has noticed.
+                return [f"has its VM on {vm.host}, which does not answer; run the same command again in a minute"]
+            return list(_obstacles(vm, config, update))
 
         return await self.ask(f"the lock, protection and disks of {name}", query) or []
 

@@ -45,7 +45,9 @@ class Api:
         route = f"{request.method} {urlsplit(request.path).path.removeprefix('/api2/json')}"
         if (host := re.match(r"\w+ /nodes/([^/]+)/", route)) and not hosts.is_online(state, host[1]):
             return Response(hosts.NO_ROUTE_STATUS)
-        if response := await self.disks.answer(route, request.query):
+        if response := await self._stop_permanently(route, request.query) or await self.disks.answer(
+            route, request.query
+        ):
             return response
         if route == "GET /nodes":
             return _data([_host(state, name) for name in hosts.names(state, self._cluster())])
@@ -54,7 +56,7 @@ class Api:
         if match := re.fullmatch(r"GET /nodes/([^/]+)/storage/([^/]+)/content", route):
             prefix = f"{site.storage_scope(match[1], match[2])}/{match[2]}:"
             return _data([{"volid": key.partition("/")[2]} for key in state["files"] if key.startswith(prefix)])
-        return await self._stop_permanently(route, request.query) or await self._describe(route, request, state["vms"])
+        return await self._describe(route, request, state["vms"])
 
     async def _stop_permanently(self, route: str, query: Mapping[str, str]) -> Response | None:
         """Handle the requests that stop a stale VM, and turn ``onboot`` off."""
