@@ -52,8 +52,8 @@ test-real: setup ## test the whole lifecycle on four real machines, and ERASE th
 	@$(BIN)/python -m tests.real
 
 .PHONY: chaos
-chaos: setup tools ## apply random changes, faults and kills to a simulated cluster: make chaos N=1000 [SEED=7] [ENGINE=yes] [STORAGE=longhorn]
-	@$(BIN)/python -m tests.chaos --steps $(or $(N),100) $(if $(SEED),--seed $(SEED))$(if $(ENGINE), --engine)$(if $(STORAGE), --storage $(STORAGE))
+chaos: setup tools ## apply random changes, faults and kills to a simulated cluster: make chaos N=1000 [SEED=7] [ENGINE=yes] [VMS=yes] [STORAGE=longhorn]
+	@$(BIN)/python -m tests.chaos --steps $(or $(N),100) $(if $(SEED),--seed $(SEED))$(if $(ENGINE), --engine)$(if $(VMS), --vms)$(if $(STORAGE), --storage $(STORAGE))
 
 .PHONY: check
 check: setup ## check formatting, lint, types and import contracts

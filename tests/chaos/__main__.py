@@ -1,4 +1,4 @@
-"""Run a chaos campaign: ``python -m tests.chaos --steps 1000 [--seed 7] [--engine]``."""
+"""Run a chaos campaign: ``python -m tests.chaos --steps 1000 [--seed 7] [--engine | --vms]``."""
 
 import argparse
 import secrets
@@ -8,9 +8,10 @@ from functools import partial
 from pathlib import Path
 
 from talos_stacks.simulator.settings import STORAGE_SYSTEMS
-from tests.chaos.campaign import campaign
+from tests.chaos.campaign import Campaign, campaign
 from tests.chaos.cluster import Cluster
 from tests.chaos.forked import ForkedCluster
+from tests.chaos.vms import VmCampaign, VmCluster
 
 
 def main() -> None:
@@ -20,13 +21,18 @@ def main() -> None:
     parser.add_argument("--minutes", type=float, default="inf", help="start no round after this many minutes")
     parser.add_argument("--seed", type=int, default=secrets.randbelow(1_000_000))
     parser.add_argument("--engine", action="store_true", help="run `pulumi up`, which takes ten times as long")
+    parser.add_argument("--vms", action="store_true", help="change the hosts of Proxmox VE VMs, with `pulumi up`")
     parser.add_argument("--storage", choices=STORAGE_SYSTEMS, help="simulate this system, its budgets and incidents")
     options = parser.parse_args()
     cluster = Cluster if options.engine else ForkedCluster
+    kind = Campaign
+    if options.vms:
+        cluster = VmCluster
+        kind = VmCampaign
     sys.stdout.write(f"==> seed {options.seed}, {options.steps} steps\n")
     with (
         tempfile.TemporaryDirectory() as folder,
-        campaign(cluster(Path(folder)), options.seed, partial(print, flush=True), options.storage) as chaos,
+        campaign(cluster(Path(folder)), options.seed, partial(print, flush=True), options.storage, kind) as chaos,
     ):
         steps = chaos.run(options.steps, options.minutes)
     sys.stdout.write(f"==> {steps} steps: every round converged, and no invariant was violated\n")

@@ -70,7 +70,8 @@ class Campaign:
         """
         done, end = 0, time.monotonic() + 60 * minutes
         while done < steps and time.monotonic() < end:
-            done += self._round()
+            self._files = Files.of(self._cluster)
+            done += self._choose_round()
             violations = self._violations()[self._expected_violations :]
             assert not violations, violations
             self._assert_drained()
@@ -97,8 +98,7 @@ class Campaign:
     def _violations(self) -> list[Json]:
         return control.status(at=self._cluster.run.socket)["violations"]
 
-    def _round(self) -> int:
-        self._files = Files.of(self._cluster)
+    def _choose_round(self) -> int:
         if self._incidents:
             return self._run_incident(self._incidents.pop())
         if self._cluster.has_workloads and self._incident_random.random() < 0.1:
@@ -139,7 +139,7 @@ class Campaign:
     def _change_mind(self) -> int:
         """Revert the edits of an unfinished update, or add another. The next update may be killed too."""
         if self._change_random.random() < 0.7:
-            description = revert(self._cluster, self._files)
+            description = self._revert()
         else:
             description = self._change_random.choice((change_sysctl, change_environment))(
                 self._cluster, self._change_random
@@ -152,6 +152,9 @@ class Campaign:
             self._cluster.resume()
         self._assert_converged()
         return 1
+
+    def _revert(self) -> str:
+        return revert(self._cluster, self._files)
 
     def _kill_after(self) -> int:
         """Choose the number of events after which an update is killed. 0 lets it finish."""
@@ -224,7 +227,11 @@ class Campaign:
 
 @contextmanager
 def campaign(
-    cluster: Cluster, seed: int, report: Callable[[str], None], storage: str | None = None
+    cluster: Cluster,
+    seed: int,
+    report: Callable[[str], None],
+    storage: str | None = None,
+    kind: type[Campaign] = Campaign,
 ) -> Iterator[Campaign]:
     """Start a campaign on a new cluster whose machines boot and install quickly. ``storage`` names a preset."""
     if storage:
@@ -234,4 +241,4 @@ def campaign(
         patch.setenv("LAB_SPEED", "100")
         patch.setenv("LAB_LONGHORN_DISKS", "repair")
         with cluster.deployed():
-            yield Campaign(cluster, seed, report)
+            yield kind(cluster, seed, report)

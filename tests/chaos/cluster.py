@@ -19,6 +19,7 @@ class Cluster(Rehearsal):
     short_timeout, long_timeout = 20, 120
     """``rollout.timeout`` with a fault, and without one."""
     can_upgrade_kubernetes = True
+    up_options: tuple[str, ...] = ()
 
     def __init__(self, folder: Path) -> None:
         super().__init__(folder)
@@ -52,7 +53,7 @@ class Cluster(Rehearsal):
     def attempt(self, events: int) -> str:
         """Run an update until its ``kill_condition`` holds. Return ``killed``, ``failed`` or ``succeeded``."""
         is_reached = self.kill_condition(events)
-        with background_up(self) as process:
+        with background_up(self, *self.up_options) as process:
             if kill_engine_when(self, process, lock_holder(self, process), lambda _: is_reached()):
                 process.wait(60)
                 recover(self)
@@ -61,7 +62,7 @@ class Cluster(Rehearsal):
 
     def resume(self) -> None:
         """Run an update that must succeed."""
-        self.up()
+        self.up(*self.up_options)
 
     def problems(self) -> list[str]:
         """Return what a preview or `status` finds pending, and the missing, unexpected, cordoned or annotated Nodes."""

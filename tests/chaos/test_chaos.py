@@ -55,3 +55,9 @@ def test_no_volume_loses_its_last_replica(storage: str) -> None:
 def test_campaign_with_pulumi_converges_after_every_round(tmp_path: Path, record_property: RecordProperty) -> None:
     with campaign(Cluster(tmp_path), SEEDS[0], print) as chaos:
         record_property("steps", chaos.run(3))
+
+
+@pytest.mark.exhaustive
+@pytest.mark.timeout(2400)
+def test_campaign_on_proxmox_leaves_each_vm_on_its_host() -> None:
+    assert run_campaign(SEEDS[0], 12, "--vms") > 0

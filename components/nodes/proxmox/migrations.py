@@ -28,7 +28,6 @@ MIGRATION_INPUTS = ("migrate", "nodeName", "reboot", "timeoutMigrate")
 """The inputs whose changes Pulumi ignores unless the VM migrates."""
 DEFAULT_MIGRATION_SECONDS = 1800
 """The provider's default."""
-_PRIVILEGE_HINT = "run `pveum role modify TalosStacks --append 1 --privs VM.Migrate`, with the name of the token's role"
 
 
 class Migrations:
@@ -118,8 +117,12 @@ class Migrations:
             problems.append(("there is no such host", f"use {join_names(sorted(hosts), conjunction='or')}"))
         elif not hosts[target]:
             problems.append((f"{target} is offline", "start it, or use another host"))
-        if "VM.Migrate" not in await client.privileges(f"/vms/{vm.vm_id}"):
-            problems.append((f"the token lacks VM.Migrate on /vms/{vm.vm_id}", _PRIVILEGE_HINT))
+        # The provider first asks whether HA manages the VM, which needs the second.
+        for privilege, path in (("VM.Migrate", f"/vms/{vm.vm_id}"), ("Sys.Audit", "/")):
+            if privilege not in await client.privileges(path):
+                command = f"pveum role modify TalosStacks --append 1 --privs {privilege}"
+                hint = f"run `{command}`, with the name of the token's role on that path"
+                problems.append((f"the token lacks {privilege} on {path}", hint))
         if lock := (await client.vm_config(vm.host, vm.vm_id)).get("lock"):
             hint = f"wait for that task, or run `qm unlock {vm.vm_id}` if none is running"
             problems.append((f"its VM is locked ({lock})", hint))

@@ -38,4 +38,4 @@ def datastores(host: str) -> list[dict[str, Any]]:
 
 def permissions(path: str) -> dict[str, dict[str, int]]:
     """Return which of the privileges for a migration the token has."""
-    return {path: {name: 1 for name in ("Sys.Console", "VM.Migrate") if not site.lacks_privilege(name)}}
+    return {path: {name: 1 for name in ("Sys.Audit", "Sys.Console", "VM.Migrate") if not site.lacks_privilege(name)}}

@@ -118,11 +118,12 @@ STORES = {
     ("site", "entry", "errors"),
     [
         (
-            {"hosts": ["pve", "pve3"], "missingPrivileges": ["VM.Migrate"]},
+            {"hosts": ["pve", "pve3"], "missingPrivileges": ["VM.Migrate", "Sys.Audit"]},
             {"lock": "backup"},
             [
                 "no such host; use pve or pve3",
                 "lacks VM.Migrate on /vms/121; run `pveum role modify",
+                "lacks Sys.Audit on /;",
                 "locked (backup)",
             ],
         ),

@@ -189,11 +189,11 @@ class Vm(Resource):
         """Migrate the VM before any other change, as ``vmUpdate`` does. HA migrates a VM that it manages."""
         stored = self._session.store.read()["vms"].get(resource_id, {})
         vm_changes.check_host(resource_id, stored.get("node"), state["nodeName"])
-        path, privilege = ("/", "Sys.Console") if stored.get("ha") else (f"/vms/{resource_id}", "VM.Migrate")
-        if self._session.uses_token and site.lacks_privilege(privilege):
-            raise ProviderError(
-                f"received an HTTP 403 response - Reason: Permission check failed ({path}, {privilege})"
-            )
+        needed = ("/", "Sys.Console") if stored.get("ha") else (f"/vms/{resource_id}", "VM.Migrate")
+        for path, privilege in (("/", "Sys.Audit"), needed):
+            if self._session.uses_token and site.lacks_privilege(privilege):
+                reason = f"Permission check failed ({path}, {privilege})"
+                raise ProviderError(f"received an HTTP 403 response - Reason: {reason}")
         target = planned["nodeName"]
         self._session.reach(target)
         await vm_migration.migrate(self._session.store, self._machines, resource_id, target, planned["timeoutMigrate"])
