@@ -56,7 +56,7 @@ class Migrations:
                 self.record.accept(node.name, self._settings.host_of(node))
 
     def _may_migrate(self, node: ProxmoxNode) -> bool:
-        if node.name not in self._vms or node.name in self._args.replaced:
+        if node.name not in self._vms or node.name in self._args.replaced or node.retire:
             return False
         has_changed = self.record.previous_host(node.name) not in (None, self._settings.host_of(node))
         return has_changed or self._is_due(node)
@@ -92,10 +92,10 @@ class Migrations:
         has_left_default = source != self.record.previous_host(node.name) or not hosts.get(source)
         if source == target or (self._follows_default(node) and has_left_default):
             self.record.accept(node.name, target)
-        elif node.hold or node.adopt:
-            self._postpone(node, f"once you remove its `{'hold' if node.hold else 'adopt'}`")
         elif not hosts.get(source):
             self._postpone(node, f"once {source} is online")
+        elif node.hold or node.adopt:
+            self._postpone(node, f"once you remove its `{'hold' if node.hold else 'adopt'}`")
         elif source != vm.host and StateIndex(self._args.state).needs_refresh:
             self._postpone(node, "after a refresh")  # Only a preview gets here.
         elif source != vm.host:

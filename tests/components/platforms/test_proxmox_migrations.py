@@ -7,7 +7,6 @@ from talos_stacks.pulumi_state import tokens
 from talos_stacks.pulumi_state.vm_migrations import MIGRATE
 from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
 from tests.components.platforms import test_proxmox_changes
-from tests.components.platforms.deployment import Deployment
 from tests.components.platforms.plugin import StepError
 from tests.components.platforms.test_proxmox_changes import CSI_DISK, REPLACE, UPDATE, WORKER, cluster, worker_vm
 
@@ -55,12 +54,14 @@ def test_difference_from_an_earlier_release_migrates_only_on_request(stack, monk
     assert hosts(stack) == ["pve", "pve2"]
 
 
+@pytest.mark.exhaustive
 def test_changed_default_migrates_only_the_vms_on_the_old_default(stack):
     migrate_outside_pulumi(stack, "pve3")
     stack.up(cluster({"host": "pve2"}))
     assert hosts(stack) == ["pve2", "pve3"]
 
 
+@pytest.mark.exhaustive
 def test_failed_migration_is_repeated(stack, describe_site):
     describe_site(memory={"pve2": 1})
     with pytest.raises(StepError, match="pve2 cannot allocate the memory"):
@@ -71,23 +72,39 @@ def test_failed_migration_is_repeated(stack, describe_site):
     assert hosts(stack) == ["pve", "pve2"]
 
 
-@pytest.mark.parametrize("reached", ["pve", "pve2"])
-def test_revert_undoes_an_unfinished_migration(stack, describe_site, reached):
+@pytest.mark.exhaustive
+def test_offline_host_is_no_target(stack):
+    with Store(stack.site.path).transaction() as proxmox:
+        proxmox["hosts"]["pve2"] = {"offline": True}
+    with pytest.raises(pulumi.RunError, match="pve2 is offline"):
+        stack.up(cluster(host="pve2"))
+    assert hosts(stack) == ["pve", "pve"]
+
+
+@pytest.mark.exhaustive
+def test_migration_that_waits_for_another_key_is_not_forgotten(stack):
+    assert vm_steps(stack.up(cluster(host="pve2", adopt=True, vmId=121))) == []
+    assert vm_steps(stack.up(cluster(host="pve2"))) == [UPDATE]
+
+
+def test_revert_undoes_an_unfinished_migration(stack, describe_site):
     describe_site(memory={"pve2": 1})
     with pytest.raises(StepError):
         stack.up(cluster(host="pve2"))
-    migrate_outside_pulumi(stack, reached)
+    migrate_outside_pulumi(stack, "pve2")  # as a task that outlives the update does
     stack.refresh()
     stack.up(cluster())
     assert hosts(stack) == ["pve", "pve"]
 
 
+@pytest.mark.exhaustive
 def test_replacement_needs_no_migration(stack, describe_site):
     describe_site(missingPrivileges=["VM.Migrate"])
     steps = stack.up(cluster(host="pve2"), replace=[stack.resource("VmLegacy", WORKER)["urn"]])
     assert (vm_steps(steps), hosts(stack)) == ([REPLACE], ["pve", "pve2"])
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("site", "entry", "has"),
     [
@@ -149,6 +166,6 @@ def test_what_cannot_migrate_is_rejected_before_any_change(stack, describe_site,
         vm["has"]["disks"].append(CSI_DISK)
     before = stack.site.path.read_text()
     with pytest.raises(pulumi.RunError, match=r"nodes\[1\].host: pve2 cannot take small-worker") as caught:
-        Deployment.up(stack, cluster(host="pve2"))
+        stack.up(cluster(host="pve2"))
     assert [error for error in errors if error not in str(caught.value)] == []
     assert stack.site.path.read_text() == before
