@@ -134,6 +134,20 @@ async def test_node_is_drained_and_shut_down_then_uncordoned(cluster):
     assert await worker.leftovers() == []
 
 
+async def test_change_that_the_platform_does_not_show_fails_and_uncordons(cluster):
+    async def confirm_update(name):
+        raise pulumi.RunError(f"{name} is not on its new host")
+
+    worker = TalosUpgrade(cluster, "w1")
+    hooks = machine_hooks(cluster, shuts_down=True, confirm_update=confirm_update)
+    await hooks.before_update[-1](MACHINE_UPDATE)
+    await worker.machine.power_on()
+    await new_rollout(cluster).probe.wait_for_cluster()
+    with pytest.raises(pulumi.RunError, match="w1 is not on its new host"):
+        await hooks.after_update[-1](MACHINE_UPDATE)
+    assert await worker.leftovers() == []
+
+
 @pytest.mark.parametrize("hook", ["after_update", "on_error"])
 async def test_update_says_that_a_machine_stays_off(cluster, monkeypatch, hook):
     worker, hooks, messages = TalosUpgrade(cluster, "w1"), machine_hooks(cluster, shuts_down=True), []
