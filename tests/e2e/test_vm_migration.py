@@ -1,14 +1,12 @@
 """Migrations of VMs between Proxmox VE hosts, with Pulumi and the commands."""
 
-import shutil
+import sys
 
 import pytest
 import yaml
 
 from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
-from tests.e2e.support.rehearsal import CHECKOUT
 from tests.e2e.support.small import small_cluster
-from tests.e2e.test_plans import pipeline
 
 pytestmark = [pytest.mark.stack, pytest.mark.exhaustive]
 
@@ -23,7 +21,6 @@ def test_vms_migrate_as_the_preview_says_and_only_when_asked(rehearsal, tmp_path
     site = {"hosts": ["pve", "pve2", "pve3"], "cpus": {"pve2": "another"}}
     (tmp_path / "site.yaml").write_text(yaml.safe_dump(site))
     monkeypatch.setenv("LAB_PROXMOX_SITE", str(tmp_path / "site.yaml"))
-    shutil.copytree(CHECKOUT / "pipelines", rehearsal.project / "pipelines")
     rehearsal.topology = small_cluster("proxmox")
     control_plane, worker = rehearsal.node(CONTROL_PLANE), rehearsal.node(WORKER)
     worker["cpu"] = "host"
@@ -50,7 +47,8 @@ def test_vms_migrate_as_the_preview_says_and_only_when_asked(rehearsal, tmp_path
         urn = next(resource["urn"] for resource in lab.state() if resource["urn"].endswith(f"VmLegacy::{WORKER}"))
         lab.cli("up", "--yes", "--migrate", WORKER, "--target", urn)
         assert hosts(lab) == {CONTROL_PLANE: "pve2", WORKER: "pve2"}
-        pipeline(lab, "plan")
-        pipeline(lab, "apply")
+        plan = str(lab.run.folder / "plan.json")
+        for command in ("plan", "apply"):
+            lab.command(sys.executable, "-m", "talos_stacks.pulumi_cli", command, "--stack", lab.stack, plan)
         assert hosts(lab) == {CONTROL_PLANE: "pve3", WORKER: "pve2"}
         assert lab.steps() == {} and lab.journal("violation") == []
