@@ -7,7 +7,8 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
 from talos_stacks.findings import NOTHING, Finding
-from talos_stacks.machinery.encryption import IDENTITY, provider_names
+from talos_stacks.machinery.encryption import ENCRYPTION_KIND, IDENTITY, listed_resources, provider_names
+from talos_stacks.machinery.fields import SECRETBOX_KEY
 from talos_stacks.releases.talos_features import encrypts_in_steps
 from talos_stacks.releases.versions import parse_tag
 from talos_stacks.topology import Node, Topology
@@ -18,6 +19,9 @@ from .change import StackChange
 _ENCRYPTION = ("apiServer", "encryption")
 _ACCEPT_UNREADABLE = ("rollout", "acceptUnreadableSecrets")
 _MANUAL = "docs/how-to/migrate-from-kubeadm.md#enable-encryption-at-rest"
+_CUSTOM_MANUAL = "docs/how-to/migrate-from-kubeadm.md#encrypted-clusters"
+_STACK_PROVIDERS = (IDENTITY, f"secretbox {SECRETBOX_KEY}")
+"""The providers that ``apiServer.encryption`` can configure without a patch."""
 
 
 @dataclass(frozen=True)
@@ -55,6 +59,7 @@ def check_secrets_stay_readable(change: StackChange) -> Iterator[Finding]:
         yield _setting_finding(topology, message, _intermediate_step(topology, dropping[0]))
     else:
         yield from _check_enabling(topology, control_planes)
+        yield from _check_other_resources(change)
 
 
 def check_leftover_acceptance(change: StackChange) -> Iterator[Finding]:
@@ -81,6 +86,8 @@ def describe_next_step(change: StackChange) -> Iterator[str]:
             "new Secrets are encrypted at rest from now on, and existing ones when they are rewritten: run"
             " `talos-stacks kubeadm finish --yes` after this update to rewrite them"
         )
+    elif change.topology.api_server.encryption == "custom":
+        return
     elif any(len(keys.new) > len(keys.old) for keys in control_planes):
         yield "API servers can read encrypted Secrets after this update: then set `apiServer.encryption` to `writes`"
 
@@ -96,6 +103,8 @@ def _check_enabling(topology: Topology, control_planes: Sequence[_Providers]) ->
     )
     if topology.kubeadm:
         hint = f"set `apiServer: {{ encryption: {topology.versions.plain} }}` until the kubeadm section is removed"
+        if topology.api_server.encryption == "custom":
+            hint = f"restore the previous {ENCRYPTION_KIND} until the kubeadm section is removed"
         yield Finding.at(("kubeadm",), NOTHING, f"{message}; the kubeadm control planes never get the key", hint)
     elif any(keys.old[0] == keys.new[0] for keys in control_planes):
         return  # An interrupted update has already enabled it on some. Going back would make Secrets unreadable.
@@ -109,6 +118,26 @@ def _check_enabling(topology: Topology, control_planes: Sequence[_Providers]) ->
         yield Finding.at(_ACCEPT_UNREADABLE, NOTHING, message, hint)
 
 
+def _check_other_resources(change: StackChange) -> Iterator[Finding]:
+    """Reject dropping the provider that writes a resource other than Secrets."""
+    resources: set[str] = set()
+    for old, _ in change.existing_nodes:
+        resources.update(listed_resources(old.configuration))
+    for resource in sorted(resources - {"secrets"}):
+        if dropping := [keys for keys in _compare(change, resource) if keys.drops_write_key]:
+            message = f"would make the current {resource} unreadable on {node_list(keys.node for keys in dropping)}"
+            yield _setting_finding(change.topology, message, _patch_step(dropping[0]))
+
+
+def _patch_step(keys: _Providers) -> str:
+    """Return the next step for providers that a patch lists."""
+    if keys.lacks_new_write_key:
+        step = f"keep {keys.old[0]} first, list {keys.new[0]} after it"
+    else:
+        step = f"list {keys.new[0]} first, keep {keys.old[0]} after it"
+    return f"in the patch with the {ENCRYPTION_KIND}, {step}, and run `up` ({_CUSTOM_MANUAL})"
+
+
 def _setting_finding(topology: Topology, message: str, hint: str) -> Finding:
     return Finding.at(_ENCRYPTION, topology.api_server.encryption or NOTHING, message, hint)
 
@@ -117,14 +146,18 @@ def _intermediate_step(topology: Topology, keys: _Providers) -> str:
     """Return the hint that names the setting to apply first, or to stay at."""
     if not topology.versions.encryption_in_steps:
         return "restore the encryption key"
+    if topology.api_server.encryption == "custom":
+        return _patch_step(keys)
+    if keys.old[0] not in _STACK_PROVIDERS:
+        return f"restore the previous value, and the patch that has {keys.old[0]} ({_CUSTOM_MANUAL})"
     setting = "reads" if keys.lacks_new_write_key or keys.new[0] == IDENTITY else "writes"
     return f"set it to `{setting}` and run `up` first ({_MANUAL})"
 
 
-def _compare(change: StackChange) -> list[_Providers]:
+def _compare(change: StackChange, resource: str = "secrets") -> list[_Providers]:
     """Return the providers of every existing control plane, including those that do not change."""
     return [
-        _Providers(node, provider_names(old.configuration), provider_names(new.configuration))
+        _Providers(node, provider_names(old.configuration, resource), provider_names(new.configuration, resource))
         for old, node in change.existing_nodes
         if node.is_controlplane and old.is_controlplane and (new := change.render(node))
     ]

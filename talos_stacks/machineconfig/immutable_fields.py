@@ -11,6 +11,8 @@ from talos_stacks.machineconfig.disk_settings import is_selector_repair
 from talos_stacks.machineconfig.paths import MAIN, Documents, as_v1alpha1, format_config_path, locate_field
 from talos_stacks.machineconfig.placeholder import has_placeholder
 from talos_stacks.machinery import ConfigError, Configuration, parse_configuration
+from talos_stacks.machinery.encryption import ENCRYPTION_KIND, document_keys
+from talos_stacks.machinery.fields import SECRETBOX_KEY
 from talos_stacks.machinery.values import get
 
 _IDENTITY = "nodes with different values cannot discover each other; it must not change in a running cluster"
@@ -103,7 +105,7 @@ def parse_pair(old_text: str, new_text: str) -> tuple[Documents, Documents] | No
 def immutable_changes(old: Documents, new: Documents) -> tuple[ImmutableChange, ...]:
     """Return the changed read-once fields between two parsed configs."""
     old, new = in_same_format(old, new)
-    return (*_fields(old, new), *_volumes(old, new))
+    return (*_fields(old, new), *_encryption_keys(old, new), *_volumes(old, new))
 
 
 def _values(configuration: Configuration) -> Documents:
@@ -119,6 +121,20 @@ def _fields(old: Documents, new: Documents) -> Iterator[ImmutableChange]:
     taints = ("machine", "nodeTaints")
     if get(right, "machine", "type") == "worker" and get(left, *taints) != get(right, *taints):
         yield ImmutableChange(format_config_path(*locate_field(taints, new)), _WORKER_TAINTS)
+
+
+def _encryption_keys(old: Documents, new: Documents) -> Iterator[ImmutableChange]:
+    """Report a key that keeps its name but gets another secret. ``_fields`` reports Talos's own key."""
+    before = document_keys(old.get(ENCRYPTION_KIND) or {})
+    for (resource, name), secret in document_keys(new.get(ENCRYPTION_KIND) or {}).items():
+        previous = before.get((resource, name), secret)
+        is_changed = previous != secret and not has_placeholder(previous + secret)
+        if is_changed and (resource, name) != ("secrets", f"secretbox {SECRETBOX_KEY}"):
+            consequence = (
+                f"{resource} that were encrypted with {name} can no longer be read; restore its secret, and add the"
+                " new one under another name"
+            )
+            yield ImmutableChange(f"{ENCRYPTION_KIND}:config", consequence)
 
 
 def _volumes(old: Documents, new: Documents) -> Iterator[ImmutableChange]:

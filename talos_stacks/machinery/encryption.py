@@ -8,13 +8,13 @@ from talos_stacks.machinery.documents import Document, document
 from talos_stacks.machinery.fields import SECRETBOX_KEY
 from talos_stacks.machinery.secrets import Bundle
 from talos_stacks.machinery.structure import Release
+from talos_stacks.machinery.values import get
 from talos_stacks.releases.talos_features import encrypts_in_steps
 
 ENCRYPTION_KIND = "KubeEtcdEncryptionConfig"
 IDENTITY = "identity"
 """The provider that reads and writes unencrypted data."""
 _FIELDS = {"secretboxEncryptionSecret": f"secretbox {SECRETBOX_KEY}", "aescbcEncryptionSecret": "aescbc key1"}
-_SECRETS = frozenset(("secrets", "*.", "*.*"))
 
 
 def providers_of(bundle: Bundle) -> list[dict[str, Any]]:
@@ -40,13 +40,15 @@ def apply_encryption_mode(documents: list[Document], mode: str, bundle: Bundle, 
     """Apply an encryption-at-rest mode to the base documents of a control plane node.
 
     "none" configures no key. "reads" can decrypt Secrets but writes them unencrypted. "writes" encrypts them, and can
-    still read unencrypted ones.
+    still read unencrypted ones. "custom" leaves the whole document to a patch.
     """
     cluster = next(base.values["cluster"] for base in documents if "cluster" in base.values)
     if mode == "writes" and "secretboxEncryptionSecret" in cluster:  # Talos adds the identity provider itself
         return documents
     cluster.pop("secretboxEncryptionSecret", None)
     others = [base for base in documents if base.kind != ENCRYPTION_KIND]
+    if mode == "custom":
+        return others
     if not encrypts_in_steps(release):  # no such document yet; without a key, Talos uses identity
         return others
     keys = providers_of(bundle)
@@ -55,14 +57,43 @@ def apply_encryption_mode(documents: list[Document], mode: str, bundle: Bundle, 
     return [*others, document(ENCRYPTION_KIND, config=config)]
 
 
-def provider_names(configuration: Configuration) -> tuple[str, ...]:
-    """Return the names of the providers that read Secrets, such as "secretbox key2". The first one also writes."""
-    for encryption in configuration.of_kind(ENCRYPTION_KIND):
-        for resource in encryption.values.get("config", {}).get("resources") or ():
-            if _SECRETS.intersection(resource.get("resources") or ()):
-                return tuple(_provider_names(resource.get("providers") or ())) or (IDENTITY,)
+def provider_names(configuration: Configuration, resource: str = "secrets") -> tuple[str, ...]:
+    """Return the names of the providers that read a resource, such as "secretbox key2". The first one also writes."""
+    patterns = {resource, f"*.{resource.partition('.')[2]}", "*.*"}
+    for entry in _entries(configuration):
+        if patterns.intersection(entry.get("resources") or ()):
+            return tuple(_provider_names(entry.get("providers") or ())) or (IDENTITY,)
+    if resource != "secrets" or configuration.of_kind(ENCRYPTION_KIND):
         return (IDENTITY,)
     return (*(name for field, name in _FIELDS.items() if configuration.find("cluster", field)), IDENTITY)
+
+
+def listed_resources(configuration: Configuration) -> Iterator[str]:
+    """Yield the resources and wildcards that the encryption document has an entry for."""
+    for entry in _entries(configuration):
+        yield from entry.get("resources") or ()
+
+
+def document_keys(values: Mapping[str, Any]) -> dict[tuple[str, str], str]:
+    """Return the secrets in an encryption document, by resource and by a name such as "secretbox key2"."""
+    secrets: dict[tuple[str, str], str] = {}
+    for entry in get(values, "config", "resources") or ():
+        for name, secret in _named_secrets(entry.get("providers") or ()):
+            for resource in entry.get("resources") or ():
+                secrets.setdefault((resource, name), secret)
+    return secrets
+
+
+def _named_secrets(providers: Iterable[Mapping[str, Any]]) -> Iterator[tuple[str, str]]:
+    for entry in providers:
+        for provider, settings in entry.items():
+            for key in (settings or {}).get("keys") or ():
+                yield f"{provider} {key.get('name')}", str(key.get("secret"))
+
+
+def _entries(configuration: Configuration) -> Iterator[Mapping[str, Any]]:
+    for encryption in configuration.of_kind(ENCRYPTION_KIND):
+        yield from get(encryption.values, "config", "resources") or ()
 
 
 def _provider_names(entries: Iterable[Mapping[str, Any]]) -> Iterator[str]:

@@ -65,10 +65,10 @@ class ApiServerArgs:
     the firewall."""
     oidc: OidcArgs | None = None
     """Let users log in with tokens from an OpenID Connect provider."""
-    encryption: Literal["none", "reads", "writes"] | None = None
-    """Encryption at rest for Secrets: none, reads (decrypt only; needs Talos 1.14) or writes (encrypt, and still
-    read plaintext). If omitted, Talos's generated setting applies, which suits a cluster that was created with
-    it."""
+    encryption: Literal["none", "reads", "writes", "custom"] | None = None
+    """Encryption at rest for Secrets: none, reads (decrypt only; needs Talos 1.14), writes (encrypt, and still read
+    plaintext) or custom (a patch has the whole KubeEtcdEncryptionConfig; needs Talos 1.14). If omitted, Talos's
+    generated setting applies, which suits a cluster that was created with it."""
 
 
 @dataclass(frozen=True, kw_only=True)

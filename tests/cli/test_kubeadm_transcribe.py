@@ -6,13 +6,16 @@ from typing import Any
 
 import httpx
 import pytest
+import yaml
 
 from talos_stacks.cli.commands.kubeadm import reading
 from talos_stacks.clients.kubernetes import Client
+from talos_stacks.migration.kubeadm.encryption_steps import read_entries
 from tests.cli.support import Run
 from tests.compatibility.pins import assert_pinned_keys
 from tests.migration.kubeadm import golden
 from tests.migration.kubeadm.clusters import arguments, configuration
+from tests.migration.kubeadm.encrypted import ENCRYPTED_CLUSTER, encryption_file, parse_entries
 
 ENCRYPTION = """kind: EncryptionConfiguration
 resources: [{ resources: [secrets], providers: [{ secretbox: { keys: [{ name: key2, secret: c2VjcmV0 }] } }] }]
@@ -248,3 +251,29 @@ def _api(requests: list[str]) -> Client:
     client = Client("https://127.0.0.1:6443", httpx.create_ssl_context())
     client._http = httpx.AsyncClient(transport=httpx.MockTransport(respond), base_url="https://127.0.0.1:6443")
     return client
+
+
+def test_own_encryption_config_survives_a_contract_raise_and_is_never_in_plaintext(checkout: Path, run: Run) -> None:
+    entries = parse_entries("[secrets: aesgcm main, aescbc key1, identity] [configmaps, *.apps: secretbox main]")
+    file = encryption_file(entries)
+    texts = {"kubeadm.yaml": ENCRYPTED_CLUSTER, "encryption.yaml": json.dumps(file)}
+    code, report, _ = transcribe(run, checkout, texts, "--out", ".", "--talos", "v1.14.9")
+    assert code == 0 and "secretbox main from the stack secret kubeadmSecretboxMain" in report
+    stack, patch = checkout / "Pulumi.corp.yaml", checkout / "patches/controlplane/72-corp-encryption.yaml.j2"
+    stack.write_text(fill_blanks(stack.read_text()))
+    written = report + stack.read_text() + patch.read_text()
+    assert not any(secret in written for secret in re.findall(r'"secret": "(.*?)"', json.dumps(file)))
+
+    def assert_same_providers(folder: str) -> None:
+        code, summary, _ = run("check", "--stack", "corp", "--without-secrets")
+        assert code == 0 and summary.startswith("corp: no findings"), summary
+        assert run("render", "--stack", "corp", "--out", folder)[0] == 0
+        final = (checkout / folder / "cp-1/final.yaml").read_text()
+        (document,) = (item for item in yaml.safe_load_all(final) if item.get("kind") == "KubeEtcdEncryptionConfig")
+        assert [*map(str, read_entries(document["config"]))] == [*map(str, read_entries(file))]
+        assert "EncryptionSecret:" not in final
+
+    assert_same_providers("before")
+    code, out, err = run("raise-contract", "--stack", "corp", "--yes")
+    assert code == 0 and "contract: v1.14" in stack.read_text(), out + err
+    assert_same_providers("after")

@@ -20,6 +20,7 @@ from talos_stacks.machineconfig.layers import ANY_ROLE_FOLDERS
 from talos_stacks.machineconfig.link_settings import LINK_KINDS
 from talos_stacks.machinery.checks.conflicts import conflicting_fields
 from talos_stacks.machinery.checks.cross_document import CONTROL_PLANE_KINDS
+from talos_stacks.machinery.encryption import ENCRYPTION_KIND
 from talos_stacks.machinery.fields import FIELD_MAPPINGS, Path
 from talos_stacks.machinery.moved_fields import MOVED_FIELDS
 from talos_stacks.machinery.values import get
@@ -49,9 +50,11 @@ def check_contract_format(node_patches: NodePatches) -> Iterator[Finding]:
                         message = f"{format_path(field)} {problem} in contract {contract}"
                         yield node_patches.finding(part, entry, message, _with_layer(hint, part))
     elif uses_documents(node_patches.topology.talos_of(node_patches.node)):  # otherwise, see unknown-kind
+        has_own_encryption = node_patches.topology.api_server.encryption == "custom"
+        kinds = _KINDS - {ENCRYPTION_KIND} if has_own_encryption else _KINDS
         for part in node_patches.parts:
             kind = part.document.kind
-            for entry in part.document.root.keys if kind in _KINDS else ():
+            for entry in part.document.root.keys if kind in kinds else ():
                 if hint := hint_for_older_contract(kind, entry):
                     yield node_patches.finding(part, entry, f"{kind} cannot be used with contract {contract}", hint)
 

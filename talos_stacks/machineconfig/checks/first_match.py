@@ -97,7 +97,7 @@ def _encryption(final: FinalConfig) -> Iterator[Finding]:
             f"these keys for {name} are never used, because the keys in {final.source_of(earlier, title)} come first"
         )
         yield final.finding(message, "remove them", title=title, path=path, value=str(name))
-    if final.topology.api_server.encryption in ("none", "reads") or final.topology.kubeadm:
+    if final.topology.api_server.encryption in ("none", "reads", "custom") or final.topology.kubeadm:
         return
     for title, path, providers in final.all_at("config", "resources", "*", "providers", kinds=(ENCRYPTION_KIND,)):
         if isinstance(providers, list) and len(providers) > 1 and get(providers[0], "identity") is not None:

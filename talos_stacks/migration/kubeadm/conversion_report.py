@@ -12,6 +12,7 @@ OVERLAP = "controlplane/70-{}-overlap"
 ADMISSION = "controlplane/70-{}-admission"
 """The patch that removes Talos's PodSecurity policy before CONTROL_PLANES adds the cluster's own."""
 CONTROL_PLANES = "controlplane/71-{}-kubeadm"
+ENCRYPTION = "controlplane/72-{}-encryption"
 NODES = "all/71-{}-kubeadm"
 _WAIVE_FLAG = Location(file="--waive")
 

@@ -1,17 +1,32 @@
 """Convert encryption at rest, so that the kubeadm and Talos API servers can read each other's Secrets."""
 
-from collections.abc import Iterator, Mapping
+import re
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from itertools import chain, count
 from typing import Any
 
+from talos_stacks.findings import join_names
+from talos_stacks.machinery.encryption import ENCRYPTION_KIND, IDENTITY
 from talos_stacks.migration.kubeadm.configuration import Argument
-from talos_stacks.migration.kubeadm.conversion_report import CONTROL_PLANES, OVERLAP, ConversionBuilder
+from talos_stacks.migration.kubeadm.conversion_report import CONTROL_PLANES, ENCRYPTION, OVERLAP, ConversionBuilder
+from talos_stacks.migration.kubeadm.encryption_steps import (
+    FIELD_KEYS,
+    Entry,
+    Key,
+    describe_problems,
+    describe_steps,
+    for_document,
+    for_fields,
+    read_entries,
+)
 from talos_stacks.migration.kubeadm.source_cluster import SourceCluster
 from talos_stacks.migration.yaml_writer import Commented, SecretReference
+from talos_stacks.releases.compatibility import DEFAULT_TALOS
 from talos_stacks.releases.talos_features import encrypts_in_steps
 from talos_stacks.releases.versions import Version
 
-_KEYS = {"secretbox": ("key2", "secretboxEncryptionSecret"), "aescbc": ("key1", "aescbcEncryptionSecret")}
-"""The providers that Talos supports: its key name, which is stored with each Secret, and the machine config field."""
+_MANUAL = "docs/how-to/migrate-from-kubeadm.md#encrypted-clusters"
+_KUBESPRAY_FILE = "/secrets_encryption.yaml"
 _SECRETBOX_PATH = ("cluster", "secretboxEncryptionSecret")
 _REASON = "the kubeadm API servers can decrypt Secrets only with their own keys"
 
@@ -29,39 +44,85 @@ def disable(existing: SourceCluster, talos: Version, out: ConversionBuilder) -> 
 
 
 def convert(existing: SourceCluster, argument: Argument, talos: Version, out: ConversionBuilder) -> None:
-    """Reuse kubeadm's key if Talos supports it. This cannot be waived, because Secrets would be unreadable."""
+    """Reuse kubeadm's keys if Talos supports them. This cannot be waived, because objects would be unreadable."""
     document = existing.document("EncryptionConfiguration", argument, "", out)
     if document is None:
         return
-    problem = next(_incompatibilities(document), "")
-    if problem:
-        hint = "switch to a secretbox key named key2, or list identity first; then rewrite all Secrets"
-        out.reject(argument.location, argument.value, f"{problem}, which Talos cannot read", hint)
+    entries = read_entries(document)
+    marked = for_document(entries) if encrypts_in_steps(talos) else for_fields(entries)
+    if problems := describe_problems(marked):
+        message = f"{join_names(problems)}, which Talos cannot read"
+        out.reject(argument.location, argument.value, message, _hint(argument, entries, marked))
         return
-    providers = {name for resource in document["resources"] for entry in resource["providers"] for name in entry}
-    if providers == {"identity"}:
+    keys = [key for key in _all_keys(entries) if key.provider != IDENTITY]
+    if not keys:
         disable(existing, talos, out)
-        return
-    for provider in sorted(providers & _KEYS.keys()):
-        _, setting = _KEYS[provider]
-        secret = f"kubeadm{setting[0].upper()}{setting[1:]}"
+    elif encrypts_in_steps(talos):
+        _convert_to_document(entries, keys, argument, out)
+    else:
+        _convert_to_fields({key.provider for key in keys}, argument, out)
+
+
+def _all_keys(entries: Sequence[Entry]) -> Iterator[Key]:
+    for entry in entries:
+        yield from entry.keys
+
+
+def _hint(argument: Argument, entries: Sequence[Entry], marked: Sequence[Entry]) -> str:
+    hint = describe_steps(marked)
+    if argument.value.endswith(_KUBESPRAY_FILE):
+        hint += ", and never run Kubespray after step 1, because it would overwrite the file"
+    if not describe_problems(for_document(entries)):
+        hint = f"pass `--talos {DEFAULT_TALOS}`, which takes the file as it is but needs etcd 3.6, or else {hint}"
+    return f"{hint} ({_MANUAL})"
+
+
+def _convert_to_document(
+    entries: Sequence[Entry], keys: Sequence[Key], argument: Argument, out: ConversionBuilder
+) -> None:
+    """Give the Talos API servers the same entries in the same order. Each key becomes a stack secret."""
+    names: dict[Key, str] = {}
+    for key in dict.fromkeys(keys):
+        names[key] = _secret_name(key, names.values())
+        out.carry(argument.location, argument.value, f"{ENCRYPTION_KIND}, {key} from the stack secret {names[key]}")
+    resources = [
+        {"resources": list(entry.resources), "providers": [_provider(key, names) for key in entry.keys]}
+        for entry in entries
+    ]
+    why = "Keep this patch and its stack secrets. Existing objects cannot be read without these keys and their names."
+    out.patch(ENCRYPTION, ("apiVersion",), "v1alpha1")
+    out.patch(ENCRYPTION, ("kind",), ENCRYPTION_KIND)
+    out.patch(ENCRYPTION, ("config",), {"resources": resources}, why)
+    note = f"A patch has the cluster's own {ENCRYPTION_KIND}, so Talos's key is not used."
+    out.stack.setdefault("apiServer", {})["encryption"] = Commented("custom", (note,))
+
+
+def _provider(key: Key, names: Mapping[Key, str]) -> dict[str, Any]:
+    if key.provider == IDENTITY:
+        return {IDENTITY: {}}
+    return {key.provider: {"keys": [{"name": key.name, "secret": SecretReference(names[key])}]}}
+
+
+def _secret_name(key: Key, taken: Collection[str]) -> str:
+    """Name a key's stack secret after its provider and name. Two entries may use one name for different keys."""
+    words = re.findall("[A-Za-z0-9]+", str(key))
+    if str(key) in FIELD_KEYS:
+        words = [key.provider, "encryption", "secret"]
+    base = "kubeadm" + "".join(word.capitalize() for word in words)
+    candidates = chain([base], (f"{base}No{number}" for number in count(2)))
+    return next(name for name in candidates if name not in taken)
+
+
+def _convert_to_fields(providers: Collection[str], argument: Argument, out: ConversionBuilder) -> None:
+    for provider in sorted(providers):
+        setting = f"{provider}EncryptionSecret"
+        secret = f"kubeadm{provider.capitalize()}EncryptionSecret"
         why = f"Keep this {provider} key. Existing Secrets are encrypted with it and cannot be read without it."
         out.patch(CONTROL_PLANES, ("cluster", setting), SecretReference(secret), why)
         out.carry(argument.location, argument.value, f"cluster.{setting}, from the stack secret {secret}")
     if "secretbox" not in providers:
         out.patch(OVERLAP, _SECRETBOX_PATH, {"$patch": "delete"}, f"Talos's key is removed because {_REASON}.")
     _add_waiver(out)
-
-
-def _incompatibilities(document: Mapping[str, Any]) -> Iterator[str]:
-    for resource in document.get("resources") or [{}]:
-        if resource.get("resources") != ["secrets"]:
-            yield "encrypts resources other than Secrets"
-        for provider in resource.get("providers") or ():
-            for name, settings in provider.items():
-                names = [key.get("name") for key in (settings or {}).get("keys") or ()]
-                if name != "identity" and (name not in _KEYS or names != [_KEYS[name][0]]):
-                    yield f"encrypts with {name} and {', '.join(map(str, names)) or 'no key'}"
 
 
 def _add_waiver(out: ConversionBuilder) -> None:

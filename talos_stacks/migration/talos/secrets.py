@@ -4,12 +4,17 @@ from typing import Any
 
 from talos_stacks.machineconfig.redaction import MACHINE_SECRET_PATHS
 from talos_stacks.machinery.importing import ImportedSecrets, import_secrets_yaml
+from talos_stacks.machinery.pki import generate_secrets
 from talos_stacks.machinery.yaml.emit import dump
 from talos_stacks.migration.talos.machine import Machine
+from talos_stacks.releases.talos_features import FAST_SECRETS_CONTRACT
 
 
-def secrets_of(control_plane: Machine) -> ImportedSecrets:
-    """Return the secrets, as ``talosctl gen secrets --from-controlplane-config`` does. Raises SecretsImportError."""
+def secrets_of(control_plane: Machine, *, uses_own_key: bool = True) -> ImportedSecrets:
+    """Return the secrets, as ``talosctl gen secrets --from-controlplane-config`` does. Raises SecretsImportError.
+
+    Without ``uses_own_key``, the config need not have the stack's encryption key, and a new one is generated.
+    """
     tree: dict[str, Any] = {}
     for path, bundle_path in MACHINE_SECRET_PATHS.items():
         if value := control_plane.configuration.find(*path):
@@ -18,6 +23,9 @@ def secrets_of(control_plane: Machine) -> ImportedSecrets:
             for key in parents:
                 parent = parent.setdefault(key, {})
             parent[last] = value
+    if not uses_own_key:
+        unused = generate_secrets(str(FAST_SECRETS_CONTRACT)).secretbox_encryption_secret
+        tree.setdefault("secrets", {}).setdefault("secretboxencryptionsecret", unused)
     if "secretboxencryptionsecret" in tree.get("secrets", {}):  # a bundle has one key, so a patch keeps the older one
         tree["secrets"].pop("aescbcencryptionsecret", None)
     return import_secrets_yaml(dump([tree]))

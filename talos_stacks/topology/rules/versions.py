@@ -105,8 +105,12 @@ def check_declined_defaults(topology: Topology) -> Iterator[Finding]:
 
 
 def check_encryption_mode(topology: Topology) -> Iterator[Finding]:
-    """Reject `encryption: reads` before Talos 1.14, because earlier versions cannot use a key only to decrypt."""
+    """Reject `encryption: reads` and `custom` before Talos 1.14, which is the first to take a list of providers."""
     mode, talos = topology.api_server.encryption, topology.versions.talos
+    if mode == "custom" and not topology.versions.encryption_in_steps:
+        message = f"requires Talos {encrypts_in_steps.contract}; {talos} has no KubeEtcdEncryptionConfig"
+        hint = f"use Talos {encrypts_in_steps.contract} or newer on every control plane node"
+        yield Finding.at(("apiServer", "encryption"), mode, message, hint)
     if mode == "reads" and not topology.versions.encryption_in_steps:
         since = encrypts_in_steps.contract
         message = f"requires Talos {since}; on {talos}, an API server with a key always encrypts with it"

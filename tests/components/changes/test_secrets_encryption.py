@@ -1,9 +1,26 @@
 """Changing the encryption at rest of Secrets in a running cluster."""
 
+import json
+import shutil
+from pathlib import Path
+from typing import Any
+
 import pytest
 from talos_stacks.components.changes.change import StackChange
 
-from tests.components.changes.support import Edit, change_of, errors, lab_plan, notes, warnings
+from talos_stacks.machineconfig.plan import Plan
+from tests.checkout import ROOT
+from tests.components.changes.support import (
+    PLATFORM,
+    Edit,
+    change_of,
+    deployed_resources,
+    errors,
+    lab_plan,
+    notes,
+    read_state,
+    warnings,
+)
 
 MANUAL = "(docs/how-to/migrate-from-kubeadm.md#enable-encryption-at-rest)"
 OLD, NEW = "v1.13.9", "v1.14.1"
@@ -116,3 +133,51 @@ def test_leftover_acceptance_gets_a_warning():
 def test_new_control_plane_does_not_count_as_enabling_encryption():
     change = change_of(deployed=lab_plan(lambda cluster: cluster["nodes"].pop(1)))
     assert errors(change) == [] and not any("at rest" in note for note in notes(change))
+
+
+def own_list(folder: Path, secrets: str, config_maps: str = "") -> Plan:
+    """Return the plan of a stack whose patch lists the providers, such as "main identity", of two resources."""
+
+    def provider(name: str) -> dict[str, Any]:
+        if name == "identity":
+            return {name: {}}
+        return {"secretbox": {"keys": [{"name": name, "secret": "c2VjcmV0"}]}}
+
+    def edit(cluster):
+        cluster["apiServer"] = {"encryption": "custom"}
+        cluster["versions"] |= {"talos": NEW, "contract": "v1.13"}
+
+    lists = {"secrets": secrets.split(), "configmaps": config_maps.split()}
+    entries = [{"resources": [name], "providers": [*map(provider, keys)]} for name, keys in lists.items() if keys]
+    patch = {"apiVersion": "v1alpha1", "kind": "KubeEtcdEncryptionConfig", "config": {"resources": entries}}
+    shutil.copytree(ROOT / "patches", folder)
+    (folder / "controlplane/75-encryption.yaml").write_text(json.dumps(patch))
+    return lab_plan(edit, folder)
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "hint"),
+    [
+        (("main",), ("main next",), ""),
+        (("main next",), ("next main",), ""),
+        (("main",), ("next",), "keep secretbox main first, list secretbox next after it"),
+        (("main",), ("next main",), "keep secretbox main first, list secretbox next after it"),
+        (("main next",), ("next",), "list secretbox next first, keep secretbox main after it"),
+        (("main", "main identity"), ("main",), "list identity first, keep secretbox main after it"),
+        (("main", "main identity"), ("main", "identity main"), ""),
+        (("main", "identity main"), ("main",), ""),
+    ],
+)
+def test_own_providers_change_in_steps_that_keep_every_resource_readable(tmp_path, old, new, hint):
+    state = read_state(deployed_resources(own_list(tmp_path / "old", *old), talos=NEW))
+    change = StackChange(state, own_list(tmp_path / "new", *new), PLATFORM)
+    assert [hint in error for error in errors(change)] == ([True] if hint else [])
+    assert not any("`writes`" in note for note in notes(change))
+
+
+def test_own_providers_cannot_be_replaced_by_the_stacks_key(tmp_path):
+    def edit(cluster):
+        cluster["versions"] |= {"talos": NEW, "contract": "v1.13"}
+
+    (error,) = errors(change_of(edit, deployed=own_list(tmp_path / "old", "main identity"), talos=NEW))
+    assert "restore the previous value, and the patch that has secretbox main" in error

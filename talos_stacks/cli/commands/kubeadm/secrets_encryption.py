@@ -7,7 +7,8 @@ from typing import Any
 from talos_stacks.clients.kubernetes import Client, unless_not_found
 from talos_stacks.machineconfig.immutable_fields import ENCRYPTION_KEYS
 from talos_stacks.machinery import parse_configuration
-from talos_stacks.machinery.encryption import IDENTITY, provider_names
+from talos_stacks.machinery.encryption import ENCRYPTION_KIND, IDENTITY, provider_names
+from talos_stacks.machinery.fields import SECRETBOX_KEY
 
 NAMESPACE = "/api/v1/namespaces/kube-system"
 _KEY_ANNOTATION = "talos-stacks.dev/secrets-encrypted-with"
@@ -24,8 +25,11 @@ def fingerprint(configurations: Iterable[str]) -> str | None:
 
 def _encryption_key(configuration: str) -> str:
     parsed = parse_configuration(configuration)
-    if provider_names(parsed)[0] == IDENTITY:
+    writer = provider_names(parsed)[0]
+    if writer == IDENTITY:
         return ""
+    if writer != f"secretbox {SECRETBOX_KEY}" and parsed.of_kind(ENCRYPTION_KIND):
+        return writer  # in a patch's own list, a new key needs a new name
     return "\0".join(filter(None, (parsed.find("cluster", key) for key in ENCRYPTION_KEYS)))
 
 

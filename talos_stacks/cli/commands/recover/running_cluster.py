@@ -29,7 +29,8 @@ def read_secrets(topology: Topology, roster: Roster, credentials: Credentials) -
         raise CliError("\n".join(["the state was not rebuilt", *problems, "use the stack file of the last update"]))
     if not run_async(lambda: etcd.existence(topology.controlplanes, credentials, wait_options=COMMAND_PROBE)).exists:
         raise CliError("no control plane has etcd; first run `talos-stacks etcd restore SNAPSHOT --talosconfig FILE`")
-    return secrets_of(Machine(label(node), configuration)).bundle
+    uses_own_key = topology.api_server.encryption not in ("none", "custom")
+    return secrets_of(Machine(label(node), configuration), uses_own_key=uses_own_key).bundle
 
 
 def _wrong_machines(configs: Sequence[RunningConfig], roster: Roster) -> Iterator[str]:

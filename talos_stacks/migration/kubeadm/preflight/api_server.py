@@ -1,7 +1,7 @@
 """Check that Talos nodes can use the kubeadm API servers: certificate SANs and encryption at rest."""
 
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from cryptography import x509
 
@@ -18,6 +18,10 @@ _API_SERVER_SAN = "kubernetes.default.svc"
 _RENEW_HINT = (
     "add both to apiServer.certSANs in the ConfigMap kubeadm-config; then, on each control plane node, move away"
     " pki/apiserver.crt and .key, run `kubeadm init phase certs apiserver --config` with it, and restart the pod"
+)
+_KEYS_HINT = (
+    "keep its keys out of the project: pass it to `talos-stacks kubeadm transcribe`, store the stack secrets that its"
+    " report names, then waive this"
 )
 _PROVIDE_HINT = "pass /etc/kubernetes/pki/apiserver.crt from each of these nodes"
 
@@ -85,5 +89,10 @@ def check_encryption_keys(cluster: PreflightCluster) -> Iterator[Problem]:
     for argument in cluster.arguments("apiServer").get("encryption-provider-config", ()):
         out = ConversionBuilder({})
         encryption.convert(cluster, argument, cluster.plan.talos, out)
-        severity = Severity.STOP if cluster.first("EncryptionConfiguration") else Severity.UNKNOWN
-        yield from (Problem(severity, finding) for finding in out.unsupported)
+        for finding in out.unsupported:
+            if cluster.first("EncryptionConfiguration"):
+                yield Problem(Severity.STOP, finding)
+            elif cluster.plan.topology:
+                yield Problem(Severity.UNKNOWN, replace(finding, hint=_KEYS_HINT))
+            else:
+                yield Problem(Severity.UNKNOWN, finding)
