@@ -17,6 +17,7 @@ INTEGRATION = (
     "tests/docs/test_site.py",
     "tests/project/test_project.py::test_file_history",
     "tests/migration/kubeadm/test_real_kubeadm.py",
+    "tests/migration/kubeadm/test_real_steps.py",
     "tests/migration/talos/test_encrypted_values.py",
     "tests/simulator/machine/test_kubectl.py",
     "tests/simulator/machine/test_kubernetes.py",
@@ -149,6 +150,7 @@ KUBEADM = (
     "tests/simulator/simulation/test_kubeadm.py",
     "tests/e2e/test_kubeadm_migration.py",
     "tests/e2e/test_kubeadm_migration_faults.py",
+    "tests/e2e/test_kubespray_migration.py",
 )
 """The files that start a kubeadm cluster. They share that worker in CI, and another in the exhaustive tests."""
 LONGEST = (

@@ -17,7 +17,10 @@ from talos_stacks.topology import Node
 from .context import RolloutContext, RolloutPart
 from .etcd_backup import back_up_etcd
 
-_KEEPALIVED_HINT = "run `sudo systemctl stop keepalived` on that node; the Talos nodes then take over the VIP at once"
+_RELEASE_HINT = (
+    "run `sudo systemctl stop keepalived` on that node, or move kube-vip's manifest out of /etc/kubernetes/manifests;"
+    " the Talos nodes then take over the VIP at once"
+)
 
 
 class MigrationGates(RolloutPart):
@@ -49,7 +52,7 @@ class MigrationGates(RolloutPart):
         await self.start()
 
     async def wait_for_vip_release(self, node: Node) -> None:
-        """Wait until keepalived has released the VIP, because two owners are worse than none. Raises NotReady."""
+        """Wait until keepalived or kube-vip releases the VIP: two owners are worse than none. Raises NotReady."""
         vip, addresses = str(self._topology.network.vip), self._kubeadm_addresses
         reported: set[str] = set()
 
@@ -61,8 +64,8 @@ class MigrationGates(RolloutPart):
             holder = addresses[certificates.index(vip_certificate)]
             if holder not in reported:
                 reported.add(holder)
-                self._wait_options.report(progress.notice(node, f"{holder} holds {vip}; {_KEEPALIVED_HINT}"))
-            return Unmet(f"{holder} holds {vip}", _KEEPALIVED_HINT, f"keepalived to release {vip}")
+                self._wait_options.report(progress.notice(node, f"{holder} holds {vip}; {_RELEASE_HINT}"))
+            return Unmet(f"{holder} holds {vip}", _RELEASE_HINT, f"keepalived to release {vip} (or kube-vip)")
 
         await poll_until(node, find_holder, self._wait_options)
 

@@ -55,9 +55,10 @@ KINDS: Mapping[str, Mapping[str, Parameter]] = {
     "etcd-behind": {},  # the etcd member does not catch up, and stays a learner
     "etcd-slow": {"stalls": STALLS},  # etcd is paused for part of every second
     "keepalived-off": {},  # keepalived is stopped on this kubeadm machine
+    "kube-vip-off": {},  # kube-vip's manifest is removed from this kubeadm machine
     "token-expired": {},  # the kubeadm cluster's bootstrap token has expired
 }
-_KUBEADM_ONLY = {"keepalived-off", "token-expired"}
+_KUBEADM_ONLY = {"keepalived-off", "kube-vip-off", "token-expired"}
 _NEEDS_KUBERNETES = {"budget-at-zero": "pods", "manifest-missing": "manifests"}
 _ANY_MACHINE = {"etcd-slow"}
 

@@ -1,6 +1,7 @@
 """`talos-stacks kubeadm import`: its inputs and errors, and that it prints no secret."""
 
 import io
+import subprocess
 from collections.abc import Mapping
 from pathlib import Path
 from types import SimpleNamespace
@@ -95,3 +96,19 @@ def test_all_errors_are_reported_and_nothing_is_stored(secrets: Secrets, checkou
     assert [line.split(" is ")[0] for line in others] == ["  ca.key", "  the bootstrap token"]
     assert "ABCDEF" not in err
     assert "nowhere is not a directory" in run("kubeadm", "import", "nowhere", "--token", "token")[2]
+
+
+def test_linked_pki_folder_needs_tar_to_follow_links(
+    secrets: Secrets, checkout: Path, run: Run, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    (checkout / "pki").rename(checkout / "ssl")
+    (checkout / "pki").symlink_to("ssl")
+
+    def import_with(mode: str) -> tuple[int, str, str]:
+        archive = subprocess.run(["tar", mode, "-f", "-", "pki"], cwd=checkout, capture_output=True, check=True)
+        set_stdin(monkeypatch, archive.stdout)
+        return run("kubeadm", "import", "-", "--token", "token")
+
+    code, _, err = import_with("-c")
+    assert code == 1 and "pki only as a symbolic link; create it with `tar ch`" in err
+    assert import_with("-ch")[0] == 0 and list(secrets) == ["machineSecrets"]

@@ -1,6 +1,6 @@
 """Read the configuration of a kubeadm cluster from its API, without changing anything."""
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from http import HTTPStatus
 from typing import Any
 
@@ -15,17 +15,47 @@ async def read(
 ) -> list[dict[str, Any]]:
     """Return kubeadm's ConfigMaps, the Nodes, the kube-system pods, and the extra ``lists`` (queries by path).
 
+    It adds the ConfigMaps that those lists' workloads on the host network use, because they may name a local address.
     Missing objects are skipped. Extra lists that the user may not read are reported and skipped.
     Raises KubernetesError.
     """
     objects = [await _config_map(client, name) for name in _CONFIG_MAPS]
     objects.append({**await client.get("/api/v1/nodes"), "kind": "NodeList"})
     objects.append({**await client.get(f"{_SYSTEM}/pods"), "kind": "PodList"})
-    objects += [await _list(client, path, query, report) for path, query in lists.items()]
+    objects += [await _read_optional(client, path, query, report) for path, query in lists.items()]
+    known = {f"{_SYSTEM}/configmaps/{name}" for name in _CONFIG_MAPS}
+    for path in sorted(set(_config_map_paths(objects)) - known):
+        if config_map := await _read_optional(client, path, {}, report):
+            objects.append({**config_map, "kind": "ConfigMap"})
     return [item for item in objects if item]
 
 
-async def _list(client: Client, path: str, query: Mapping[str, str], report: Callable[[str], None]) -> dict[str, Any]:
+def config_map_names(pod: Mapping[str, Any]) -> Iterator[str]:
+    """Yield the names of the ConfigMaps that a pod spec mounts or takes environment variables from."""
+    references = []
+    for volume in pod.get("volumes") or ():
+        references.append(volume.get("configMap"))
+        references += (source.get("configMap") for source in (volume.get("projected") or {}).get("sources") or ())
+    for container in (*(pod.get("initContainers") or ()), *(pod.get("containers") or ())):
+        references += (source.get("configMapRef") for source in container.get("envFrom") or ())
+        references += ((entry.get("valueFrom") or {}).get("configMapKeyRef") for entry in container.get("env") or ())
+    yield from (str(reference.get("name")) for reference in references if reference)
+
+
+def _config_map_paths(responses: Sequence[Mapping[str, Any]]) -> Iterator[str]:
+    for response in responses:
+        for item in response.get("items") or ():
+            spec = item.get("spec") or {}
+            job = spec.get("jobTemplate", {}).get("spec", spec)
+            pod = job.get("template", {}).get("spec", spec)
+            if pod.get("hostNetwork"):
+                namespace = item["metadata"].get("namespace", "default")
+                yield from (f"/api/v1/namespaces/{namespace}/configmaps/{name}" for name in config_map_names(pod))
+
+
+async def _read_optional(
+    client: Client, path: str, query: Mapping[str, str], report: Callable[[str], None]
+) -> dict[str, Any]:
     try:
         return await client.get(path, **query)
     except KubernetesError as error:

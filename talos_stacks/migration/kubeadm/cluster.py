@@ -5,6 +5,7 @@ from ipaddress import ip_address
 from talos_stacks.findings import NOTHING
 from talos_stacks.machinery.values import get
 from talos_stacks.migration.kubeadm.conversion_report import CONTROL_PLANES, ConversionBuilder
+from talos_stacks.migration.kubeadm.nodes import control_plane_addresses
 from talos_stacks.migration.kubeadm.source_cluster import SourceCluster
 from talos_stacks.migration.kubeadm.spellings import normalize_host, normalize_subnet, parse_version
 from talos_stacks.migration.kubeadm.static_pods import StaticPod
@@ -16,6 +17,7 @@ from talos_stacks.topology.addresses import is_unassignable
 
 _PORT = str(KUBERNETES_API_PORT)
 _LOCAL = ("127.0.0.1", "localhost")
+_KUBESPRAY_NAME = "lb-apiserver.kubernetes.local"
 _REGISTRY = "registry.k8s.io"
 _DROPPED_FIELDS = {
     ("featureGates",): "these gates affect only kubeadm",
@@ -96,16 +98,43 @@ def convert_endpoint(existing: SourceCluster, out: ConversionBuilder) -> None:
     location, text = config.location("controlPlaneEndpoint"), config.endpoint
     if not text:
         message = "is missing, so clients use a single control plane node that will be removed"
-        hint = "set it to a load balancer or DNS name, then renew the certificates and kubeconfigs"
-        out.reject(location, NOTHING, message, hint)
+        out.reject(location, NOTHING, message, _endpoint_hint(existing))
         return
     host, colon, port = text.rpartition(":")
     if not colon or (port and not port.isdecimal()) or (text.count(":") > 1 and not host.endswith("]")):
         host, port = text, ""
     host, port = normalize_host(host), str(int(port)) if port else _api_server_port(existing)
+    if _is_single_machine(host.strip("[]"), existing):
+        message = "is served only by kubeadm machines, so it stops working when they are removed"
+        out.reject(location, text, message, _endpoint_hint(existing), "controlPlaneEndpoint")
+        return
+    if host == _KUBESPRAY_NAME:
+        why = "Kubespray puts this name in /etc/hosts; Talos nodes need it in DNS or in a StaticHostConfig"
+        out.change(location, text, why)
     host = f"[{host}]" if ":" in host and not host.startswith("[") else host
     out.stack["endpoint"] = f"https://{host}:{port}"
     out.carry(location, text, "endpoint in the stack file")
+
+
+def is_loopback(host: str) -> bool:
+    """Return whether a name or an address always means the local machine."""
+    try:
+        return ip_address(host.strip("[]")).is_loopback
+    except ValueError:
+        return host.lower() == "localhost"
+
+
+def _is_single_machine(host: str, existing: SourceCluster) -> bool:
+    return is_loopback(host) or host in control_plane_addresses(existing)
+
+
+def _endpoint_hint(existing: SourceCluster) -> str:
+    if existing.configuration.is_from_kubespray:
+        return (
+            "put a load balancer or VIP in front of the API servers, set it as Kubespray's loadbalancer_apiserver, and"
+            " run upgrade-cluster.yml (docs/how-to/migrate-from-kubeadm.md#kubespray)"
+        )
+    return "set it to a load balancer or DNS name, then renew the certificates and kubeconfigs"
 
 
 def _api_server_port(existing: SourceCluster) -> str:

@@ -23,6 +23,8 @@ _COMMA_SEPARATED = frozenset(
 )
 """Flags for which repeating the flag equals one comma-separated value."""
 MISSING_HOST_PATH = "is a host path that does not exist on Talos"
+_SYSTEM_CAS = ("/usr/share/ca-certificates", "/etc/pki/tls", "/etc/pki/ca-trust")
+"""The folders of the operating system's CAs, which Kubespray mounts."""
 _PASSWORD = re.compile(r"://[^/@]*:[^/@]+@")
 _SECRET = re.compile(r"(?i)passw|secret|token|credential|_key$")
 _MOUNT_HINT = "add and mount the file in your own patch (machine.files, under /var), then waive this"
@@ -76,6 +78,10 @@ class ComponentConverter:
     def _convert_volume(self, volume: Volume) -> None:
         if any(f"{path}/".startswith(f"{volume.mount_path.rstrip('/')}/") for path in self.replaced):
             self.out.change(volume.location, volume.host_path, "not mounted because Talos provides its own file")
+            return
+        if volume.host_path in _SYSTEM_CAS:
+            why = "not mounted because Talos has its own CA bundle; add private CAs with a TrustedRootsConfig"
+            self.out.change(volume.location, volume.host_path, why)
             return
         message = f"is mounted as {volume.name} but does not exist on Talos"
         name = f"{self.running.section}.extraVolumes.{volume.name}"

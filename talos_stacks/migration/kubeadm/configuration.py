@@ -119,6 +119,11 @@ class ClusterConfiguration:
         if self._findings:
             raise FindingsError(self._findings)
 
+    @property
+    def is_from_kubespray(self) -> bool:
+        """Whether the certificates are where Kubespray puts them. It makes /etc/kubernetes/pki a link to there."""
+        return self.certificates == "/etc/kubernetes/ssl"
+
     def location(self, *path: str | int) -> Location:
         """Return the location of a value in the input."""
         return self._document.location(*path)

@@ -10,11 +10,19 @@ from talos_stacks.migration.kubeadm.components import (
 )
 from talos_stacks.migration.kubeadm.configuration import Argument
 from talos_stacks.migration.kubeadm.conversion_report import CONTROL_PLANES, NODES, ConversionBuilder
+from talos_stacks.migration.kubeadm.nodes import control_plane_addresses
 from talos_stacks.migration.kubeadm.source_cluster import SourceCluster
+from talos_stacks.migration.kubeadm.static_pods import is_local_proxy
 
 _CLOUD_PATH = ("cluster", "externalCloudProvider", "enabled")
 _ETCD_DATA_DIR = "/var/lib/etcd"
+_FLEX_FLAG = "flex-volume-plugin-dir"
+_FLEX_DEFAULT = "/usr/libexec/kubernetes/kubelet-plugins/volume/exec"
 _SCHEDULER_FIELDS_SET_BY_TALOS = frozenset({"apiVersion", "kind", "clientConnection"})
+_STACKING_HINT = (
+    "take a snapshot, then turn one member at a time into kubeadm's static pod, with the same CA and data"
+    " (docs/how-to/migrate-from-kubeadm.md#etcd-under-systemd)"
+)
 
 
 def convert_control_plane(existing: SourceCluster, out: ConversionBuilder) -> None:
@@ -27,6 +35,8 @@ def convert_control_plane(existing: SourceCluster, out: ConversionBuilder) -> No
     _convert_etcd(existing, out)
     for pod in existing.other_pods:
         why = "is removed with its machine; if it holds the endpoint's address, keep it until network.vip takes over"
+        if is_local_proxy(pod):
+            why = "is removed with its machine; Talos nodes reach the API through KubePrism"
         out.change(pod.location("metadata", "name"), (pod.value.get("metadata") or {}).get("name"), why)
 
 
@@ -53,6 +63,8 @@ def _convert_controller_manager(existing: SourceCluster, out: ConversionBuilder)
             arguments[0], "networking.serviceSubnet", out
         ),
     }
+    if [argument.value for argument in running.arguments.get(_FLEX_FLAG, ())] == [_FLEX_DEFAULT]:
+        special = {**special, _FLEX_FLAG: lambda arguments: _report_flex_default(arguments[0], out)}
     ComponentConverter(running, out, special).convert()
     if "cluster-name" not in running.arguments and config.cluster_name != "kubernetes":
         name = Argument("cluster-name", config.cluster_name, config.location("clusterName"))
@@ -60,6 +72,10 @@ def _convert_controller_manager(existing: SourceCluster, out: ConversionBuilder)
     if "controllers" not in running.arguments:
         why = "Talos runs no bootstrapsigner, so `kubeadm join` cannot use cluster-info once a Talos node is the leader"
         out.change(config.location("controllerManager", "extraArgs", "controllers"), "", why)
+
+
+def _report_flex_default(argument: Argument, out: ConversionBuilder) -> None:
+    out.carry(argument.location, argument.value, "is the controller manager's default and needs no patch")
 
 
 def _convert_scheduler_config(existing: SourceCluster, argument: Argument, out: ConversionBuilder) -> None:
@@ -76,7 +92,18 @@ def reject_external_etcd(existing: SourceCluster, out: ConversionBuilder) -> Non
     if config.external_etcd:
         message = "is an external etcd, but Talos can join only a stacked etcd"
         hint = "move etcd onto the control plane nodes first, or restore a snapshot of it in a new cluster"
+        if _is_on_control_planes(existing):
+            message = "runs on the control plane nodes, but as a service that kubeadm does not manage"
+            hint = _STACKING_HINT
         out.reject(config.location("etcd", "external"), ", ".join(config.external_endpoints), message, hint)
+
+
+def _is_on_control_planes(existing: SourceCluster) -> bool:
+    """Return whether every external etcd member has an API server's address. Kubespray lists those in certSANs."""
+    config = existing.configuration
+    addresses = control_plane_addresses(existing) or set(config.cert_sans)
+    hosts = {url.partition("://")[2].rpartition(":")[0].strip("[]") for url in config.external_endpoints}
+    return bool(hosts) and hosts <= addresses
 
 
 def _convert_etcd(existing: SourceCluster, out: ConversionBuilder) -> None:

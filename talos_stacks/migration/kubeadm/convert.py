@@ -11,6 +11,7 @@ from talos_stacks.migration.kubeadm.api_server import convert_api_server
 from talos_stacks.migration.kubeadm.cluster import convert_cluster
 from talos_stacks.migration.kubeadm.control_plane import convert_control_plane
 from talos_stacks.migration.kubeadm.conversion_report import ConversionBuilder, ReportLine, Waived
+from talos_stacks.migration.kubeadm.kube_vip import convert_kube_vip
 from talos_stacks.migration.kubeadm.kubelet import convert_kubelet
 from talos_stacks.migration.kubeadm.nodes import convert_nodes
 from talos_stacks.migration.kubeadm.objects import Object
@@ -61,6 +62,7 @@ def convert(
     existing, out = SourceCluster(objects), ConversionBuilder(waivers)
     convert_cluster(existing, talos, out)
     convert_addons(existing, out)
+    convert_kube_vip(existing, out)
     convert_api_server(existing, talos, out)
     convert_control_plane(existing, out)
     convert_kubelet(existing, out)

@@ -98,4 +98,11 @@ def default_arguments(section: str, config: ClusterConfiguration) -> dict[str, t
         "cluster": config.cluster_name,
         "data": config.text("etcd", "local", "dataDir") or "/var/lib/etcd",
     }
-    return {name: (text.format_map(values),) for name, text in _ARGUMENTS[section].items()}
+    arguments: dict[str, tuple[str, ...]] = {
+        name: (text.format_map(values),) for name, text in _ARGUMENTS[section].items()
+    }
+    if section == "apiServer" and config.external_etcd:
+        arguments["etcd-servers"] = (",".join(config.external_endpoints),)
+        for name, field in (("etcd-cafile", "caFile"), ("etcd-certfile", "certFile"), ("etcd-keyfile", "keyFile")):
+            arguments[name] = (str(config.external_etcd.get(field)),)
+    return arguments

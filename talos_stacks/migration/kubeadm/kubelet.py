@@ -27,7 +27,7 @@ _HOST_SPECIFIC = frozenset(
     (
         *("cgroupDriver", "containerRuntimeEndpoint", "imageServiceEndpoint", "resolvConf", "volumePluginDir"),
         *("kubeReservedCgroup", "systemReservedCgroup", "enforceNodeAllocatable", "kubeletCgroups"),
-        *("systemCgroups", "cgroupRoot"),
+        *("systemCgroups", "cgroupRoot", "address"),
     )
 )
 """Fields that depend on the host's operating system. Talos sets its own values."""
@@ -52,7 +52,7 @@ _CONFIG = ("machine", "kubelet", "extraConfig")
 def convert_kubelet(existing: SourceCluster, out: ConversionBuilder) -> None:
     """Convert custom kubelet settings to ``machine.kubelet``."""
     _convert_extra_args(existing, out)
-    document = existing.first("KubeletConfiguration")
+    document = _configuration(existing, out)
     if document is None:
         location = existing.configuration.location()
         why = "no KubeletConfiguration was provided (ConfigMap kubelet-config), so kubelets get Talos's defaults"
@@ -74,6 +74,18 @@ def convert_kubelet(existing: SourceCluster, out: ConversionBuilder) -> None:
         else:
             out.patch(NODES, (*_CONFIG, field), value)
             out.carry(document.location(field), value, ".".join((*_CONFIG, field)))
+
+
+def _configuration(existing: SourceCluster, out: ConversionBuilder) -> Object | None:
+    """Return the KubeletConfiguration that the kubelets use, if it was provided."""
+    documents = existing.all("KubeletConfiguration")
+    files = [item for item in documents if not item.file.startswith("ConfigMap ")]
+    if existing.configuration.is_from_kubespray and files:
+        documents = files
+    elif existing.configuration.is_from_kubespray and documents:
+        why = "Kubespray's kubelets read /etc/kubernetes/kubelet-config.yaml instead; pass a worker's copy"
+        out.change(documents[0].location(), "", why)
+    return next(iter(documents), None)
 
 
 def _convert_extra_args(existing: SourceCluster, out: ConversionBuilder) -> None:

@@ -47,6 +47,13 @@ def kubeadm_node_objects(existing: SourceCluster) -> list[Object]:
     return [node for node in existing.all("Node") if "Talos" not in _info(node, "osImage")]
 
 
+def control_plane_addresses(existing: SourceCluster) -> set[str]:
+    """Return the addresses of the kubeadm control plane nodes, from their Nodes and their API servers."""
+    addresses = {address_of(node) for node in kubeadm_node_objects(existing) if is_control_plane(node)}
+    addresses.update(pod.address.rpartition(":")[0] for pod in existing.pods)
+    return addresses - {""}
+
+
 def _entry(name: str, is_control_plane: bool, address: str) -> dict[str, Any]:
     return {
         "name": name or Blank("the node's hostname"),

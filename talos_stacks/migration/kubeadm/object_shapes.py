@@ -8,15 +8,17 @@ _CONTAINER: Shape = {
     "name": str,
     "command": [object],
     "args": [object],
-    "env": [{}],
+    "env": [{"valueFrom": {"configMapKeyRef": {}}}],
+    "envFrom": [{"configMapRef": {}}],
     "volumeMounts": [{}],
     **dict.fromkeys(("livenessProbe", "readinessProbe", "startupProbe"), _PROBE),
     "resources": {"requests": {}, "limits": {}},
     "securityContext": {"capabilities": {"add": [str]}},
 }
+_VOLUME: Shape = {"hostPath": {}, "configMap": {}, "projected": {"sources": [{"configMap": {}}]}}
 _POD: Shape = {
     "metadata": _METADATA,
-    "spec": {"containers": [_CONTAINER], "initContainers": [_CONTAINER], "volumes": [{"hostPath": {}}]},
+    "spec": {"containers": [_CONTAINER], "initContainers": [_CONTAINER], "volumes": [_VOLUME], "nodeSelector": {}},
 }
 _WORKLOAD: Shape = {"spec": {"template": _POD, "replicas": int, "updateStrategy": {}}}
 _SELECTOR_TERMS: Shape = [{"matchExpressions": [{"values": [object]}]}]
@@ -26,7 +28,7 @@ SHAPES: Shape = {
     "AdmissionConfiguration": {"plugins": [{"name!": str}]},
     "ConfigMap": {"data": {"Corefile": str}},
     "CronJob": {"spec": {"jobTemplate": _WORKLOAD}},
-    "EncryptionConfiguration": {"resources!": [{"providers!": [{"*": {"keys": [{}]}}]}]},
+    "EncryptionConfiguration": {"resources!": [{"resources": [str], "providers!": [{"*": {"keys": [{}]}}]}]},
     "IPPool": {"spec": {}},
     "KubeletConfiguration": {"clusterDNS": [str]},
     "Node": {

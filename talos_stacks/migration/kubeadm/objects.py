@@ -70,7 +70,7 @@ def _load(text: str) -> Iterator[Any]:
 
 
 def read_value(file: str, value: object) -> Iterator[Object]:
-    """Yield an object, the items of a list, or the documents in one of kubeadm's ConfigMaps."""
+    """Yield an object, or the items of a list. Also yield the documents in one of kubeadm's ConfigMaps."""
     if not isinstance(value, Mapping) or not value.get("kind"):
         return
     kind = str(value["kind"])
@@ -80,14 +80,15 @@ def read_value(file: str, value: object) -> Iterator[Object]:
         for item in (entry for entry in value["items"] if isinstance(entry, Mapping)):
             # The API omits the kind of list items.
             yield from read_value(file, {"kind": kind.removesuffix("List"), **item})
-    elif kind == "ConfigMap":
+        return
+    yield Object(_describe(kind, value) if "uid" in (value.get("metadata") or {}) else file, value)
+    if kind == "ConfigMap":
         yield from _config_map(value)
-    else:
-        yield Object(_describe(kind, value) if "uid" in (value.get("metadata") or {}) else file, value)
 
 
 def from_api(values: Iterable[Mapping[str, Any]]) -> Iterator[Object]:
     """Yield the objects in API responses. Each list also yields a marker, which shows that an empty list was read."""
+    yield Object("the API", {"kind": "ConfigMapList"})  # those that the checks need are read one by one
     for value in values:
         if str(value["kind"]).endswith("List"):
             yield Object("the API", {"kind": value["kind"]})
@@ -101,7 +102,8 @@ def served_certificate(address: str, certificate: str) -> Object:
 
 def _config_map(value: Mapping[str, Any]) -> Iterator[Object]:
     name = str((value.get("metadata") or {}).get("name", ""))
-    if re.sub(r"-1\.[0-9]+$", "", name) not in _CONFIG_MAPS:
+    namespace = get(value, "metadata", "namespace") or "kube-system"
+    if namespace != "kube-system" or re.sub(r"-1\.[0-9]+$", "", name) not in _CONFIG_MAPS:
         return
     for key, text in (value.get("data") or {}).items():
         if key == COREFILE:

@@ -4,11 +4,14 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from talos_stacks.findings import Finding, FindingsError, Location
+from talos_stacks.machinery.values import get
 from talos_stacks.migration.kubeadm.configuration import Argument, ClusterConfiguration
 from talos_stacks.migration.kubeadm.conversion_report import ConversionBuilder
 from talos_stacks.migration.kubeadm.effective_args import EffectiveSettings, effective_settings
 from talos_stacks.migration.kubeadm.objects import Object
 from talos_stacks.migration.kubeadm.static_pods import other_pods, static_pods
+
+_OTHER_DISTRIBUTIONS = {"+k3s": "k3s", "+rke2": "RKE2"}
 
 
 class SourceCluster:
@@ -17,6 +20,8 @@ class SourceCluster:
     def __init__(self, objects: Sequence[Object]) -> None:
         self._objects = objects
         matches = self.all("ClusterConfiguration")
+        if not matches:
+            self._reject_other_distributions()
         if len(matches) != 1:
             files = ", ".join(item.file for item in matches) or "none"
             message = f"exactly one ClusterConfiguration is needed, found: {files}"
@@ -25,6 +30,20 @@ class SourceCluster:
         self.configuration = ClusterConfiguration(matches[0])
         self.pods = static_pods(objects)
         self.other_pods = other_pods(objects)
+
+    def _reject_other_distributions(self) -> None:
+        """Raise FindingsError for a k3s or RKE2 cluster, whose kubelets have versions such as v1.33.5+k3s1."""
+        for node in self.all("Node"):
+            path = ("status", "nodeInfo", "kubeletVersion")
+            version = str(get(node.value, *path))
+            for suffix, name in _OTHER_DISTRIBUTIONS.items():
+                if suffix in version:
+                    message = f"{version} is {name}, which Talos nodes cannot join"
+                    hint = (
+                        "create a new cluster and move the workloads to it"
+                        " (docs/how-to/migrate-from-kubeadm.md#k3s-and-rke2)"
+                    )
+                    raise FindingsError([Finding(node.location(*path), message, hint)])
 
     def all(self, kind: str) -> list[Object]:
         """Return all objects of a kind. Qualify an ambiguous kind with its API group: ``audit.k8s.io/Policy``."""

@@ -49,6 +49,11 @@ def other_pods(objects: Sequence[Object]) -> tuple[Object, ...]:
     return tuple(item for item in objects if _is_static(item) and not any(_components(item)))
 
 
+def is_local_proxy(pod: Object) -> bool:
+    """Return whether a static pod is Kubespray's proxy, which forwards a node's 127.0.0.1:6443 to the API servers."""
+    return get(pod.value, "metadata", "labels", "k8s-app") in ("kube-nginx", "kube-haproxy")
+
+
 def _is_static(pod: Object) -> bool:
     """Return whether an object is a static pod manifest, or its mirror pod, on a non-Talos node."""
     metadata = pod.value.get("metadata") or {}

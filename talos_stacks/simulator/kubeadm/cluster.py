@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Any
 
 from talos_stacks.simulator.journal import JournalEvent
+from talos_stacks.simulator.kubeadm import kubespray
 from talos_stacks.simulator.kubeadm.control_plane import KubeadmControlPlane
 from talos_stacks.simulator.kubeadm.keepalived import keepalived
 from talos_stacks.simulator.kubeadm.machine import KubeadmMachine
@@ -66,6 +67,8 @@ class KubeadmCluster:
                 while not all(machine.kubelet.joined for machine in self.machines):
                     await asyncio.sleep(0.1)
                 await self._kubeadm.install_addons(first, founder.root)
+                if site.description.is_kubespray and founder.control_plane:
+                    await kubespray.use_local_proxy(founder.control_plane)
                 while not all(machine.kubelet.ready for machine in self.machines):
                     await asyncio.sleep(0.1)
         except TimeoutError as error:

@@ -13,6 +13,7 @@ from talos_stacks.simulator.tools import ETCD
 
 API = "kubeadm.k8s.io/v1beta4"
 PKI = "/etc/kubernetes/pki"
+KUBESPRAY_PKI = "/etc/kubernetes/ssl"
 GROUPS = ("system:bootstrappers:kubeadm:default-node-token", "system:bootstrappers:nodes")
 """Groups of the bootstrap token: kubeadm's default, and the one that Talos nodes need."""
 
@@ -49,12 +50,17 @@ class ClusterSpec:
         return [node for node in self.nodes if node.is_control_plane]
 
     @property
+    def is_kubespray(self) -> bool:
+        """Whether the cluster has Kubespray's layout, which its ``certificatesDir`` selects."""
+        return self.overrides.get("certificatesDir") == KUBESPRAY_PKI
+
+    @property
     def ca_folder(self) -> Path | None:
         """The folder with existing CAs and keys, if ``certificatesDir`` is not kubeadm's default."""
         directory = str(self.overrides.get("certificatesDir") or PKI)
-        return None if directory == PKI else Path(directory)
+        return None if directory in (PKI, KUBESPRAY_PKI) else Path(directory)
 
-    def documents(self, node: NodeSpec, token: str, certificates: str = PKI) -> str:
+    def documents(self, node: NodeSpec, token: str, certificates: str = "") -> str:
         """Return kubeadm's configuration for one node, as YAML documents in JSON syntax.
 
         Without a user's ClusterConfiguration, the API server certificates include localhost, which Talos kubelets need.
@@ -70,7 +76,7 @@ class ClusterSpec:
             **(self.overrides or {"apiServer": {"certSANs": ["localhost", "127.0.0.1"]}}),
             "kind": "ClusterConfiguration",
             "kubernetesVersion": self.kubernetes,
-            "certificatesDir": certificates,
+            "certificatesDir": certificates or (KUBESPRAY_PKI if self.is_kubespray else PKI),
             "networking": networking | dict(self.overrides.get("networking") or {}),
             **self._etcd_override(),
         }

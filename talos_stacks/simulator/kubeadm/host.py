@@ -7,6 +7,7 @@ from talos_stacks.ports import KUBERNETES_API_PORT
 from talos_stacks.simulator.journal import JournalEvent
 from talos_stacks.simulator.kubeadm.control_plane import KubeadmControlPlane
 from talos_stacks.simulator.kubeadm.description import NodeSpec
+from talos_stacks.simulator.kubeadm.kubespray import local_proxy
 from talos_stacks.simulator.kubeadm.site import KubeadmEnvironment
 
 _ROLE = "node-role.kubernetes.io/control-plane"
@@ -34,9 +35,22 @@ class KubeadmHost:
         return self._site.token
 
     def servers(self) -> Sequence[tuple[str, int]]:
-        """Return the local API server on a control plane node, then the cluster endpoint."""
+        """Return the local API server on a control plane node, then the cluster endpoint.
+
+        A local proxy knows only the control plane nodes that the cluster started with.
+        """
+        if self._has_local_proxy:
+            return [(node.address, KUBERNETES_API_PORT) for node in self._site.description.control_planes]
         host, _, port = self._site.description.endpoint.rpartition(":")
         return [(self.address, KUBERNETES_API_PORT), (host, int(port))] if self._control_plane else [(host, int(port))]
+
+    def serves_api_locally(self, port: int) -> bool:
+        """Return whether the API server or a local proxy listens at this port of 127.0.0.1."""
+        return port == KUBERNETES_API_PORT and bool(self._control_plane or self._has_local_proxy)
+
+    @property
+    def _has_local_proxy(self) -> bool:
+        return self._site.description.is_kubespray and not self._control_plane
 
     def server_name(self) -> str | None:
         """Return None: each server's certificate is verified against the host that the kubelet connects to."""
@@ -62,6 +76,8 @@ class KubeadmHost:
     def static_pods(self) -> Iterator[dict[str, Any]]:
         """Yield the pods from the static pod manifests."""
         yield from (pod.manifest for pod in (self._control_plane.pods.values() if self._control_plane else ()))
+        if self._has_local_proxy:
+            yield local_proxy()
 
     async def label_node(self) -> None:
         """Add the role labels to a control plane Node."""

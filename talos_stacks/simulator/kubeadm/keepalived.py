@@ -1,4 +1,4 @@
-"""Simulated keepalived, which keeps the VIP on one of the kubeadm control plane nodes."""
+"""Simulated keepalived or kube-vip, which keeps the VIP on one of the kubeadm control plane nodes."""
 
 import asyncio
 from collections.abc import Iterator, Sequence
@@ -10,6 +10,7 @@ from talos_stacks.simulator.machine.invariants import TWO_OWNERS
 
 OFF = "keepalived-off"
 """The fault that stops keepalived on a machine."""
+_STOPPED = (OFF, "kube-vip-off")
 _INTERVAL = 0.5  # real seconds
 
 
@@ -24,7 +25,7 @@ async def keepalived(ip: str, machines: Sequence[KubeadmMachine], simulation: Si
         eligible = [
             machine
             for machine in machines
-            if machine.control_plane and machine.control_plane.running and not machine.fault(OFF)
+            if machine.control_plane and machine.control_plane.running and not any(map(machine.fault, _STOPPED))
         ]
         if holder and holder not in eligible:
             if holder.control_plane:

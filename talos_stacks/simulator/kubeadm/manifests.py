@@ -34,6 +34,8 @@ class StaticPod:
         """
         for argument in self._container["command"][1:]:
             name, _, value = argument.removeprefix("--").partition("=")
+            if name == "bind-address":
+                value = address
             parts = value.replace(_LOCAL, address).split(",")
             yield name, ",".join(dict.fromkeys(self._host_path(root, part) for part in parts))
         if self.name == "kube-apiserver":

@@ -6,6 +6,8 @@ from typing import Any
 _ADMINISTRATORS = "kubeadm:cluster-admins"
 _RBAC = "rbac.authorization.k8s.io"
 _PLUGIN = "network-plugin"
+API_ADDRESS = "kubernetes-services-endpoint"
+"""The optional ConfigMap from which the plugin, like Calico, takes the address of the API."""
 
 
 def objects() -> Iterator[tuple[str, dict[str, Any]]]:
@@ -44,6 +46,7 @@ def _cni_pod_spec() -> dict[str, Any]:
             {
                 "name": _PLUGIN,
                 "image": f"registry.example.com/{_PLUGIN}:v1",
+                "envFrom": [{"configMapRef": {"name": API_ADDRESS, "optional": True}}],
                 "volumeMounts": [{"name": "cni", "mountPath": "/host/etc/cni/net.d"}],
             }
         ],

@@ -6,6 +6,7 @@ import shutil
 from pathlib import Path
 
 from talos_stacks.simulator.errors import LabError
+from talos_stacks.simulator.kubeadm import kubespray
 from talos_stacks.simulator.kubeadm.description import ClusterSpec, NodeSpec
 
 _SHARED = ("ca", "front-proxy-ca", "etcd/ca", "sa")
@@ -32,6 +33,8 @@ class Kubeadm:
         """
         kubernetes = root / "etc/kubernetes"
         pki, manifests = kubernetes / "pki", kubernetes / "manifests"
+        if self._spec.is_kubespray:
+            kubespray.write_files(root, self._token)
         for folder in (pki / "etcd", manifests, root / "var/lib/etcd"):
             folder.mkdir(parents=True, mode=0o700, exist_ok=True)
         if shared := first / "etc/kubernetes/pki" if first else self._spec.ca_folder:

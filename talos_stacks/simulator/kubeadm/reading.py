@@ -45,7 +45,7 @@ def read_cluster_configuration() -> dict[str, Any]:
 def runs_older_etcd(configuration: Mapping[str, Any]) -> bool:
     """Return whether a ClusterConfiguration names an etcd 3.5 image. Otherwise the lab's default etcd runs."""
     local = (configuration.get("etcd") or {}).get("local") or {}
-    return str(local.get("imageTag", "")).startswith("3.5.")
+    return str(local.get("imageTag", "")).removeprefix("v").startswith("3.5.")
 
 
 def read_cluster_spec(stack: StackFile, kubernetes: str, configuration: Mapping[str, Any]) -> ClusterSpec:

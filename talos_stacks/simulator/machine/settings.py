@@ -150,6 +150,11 @@ class Settings:
         return bool(section(section(self.machine.get("features")).get("kubePrism")).get("enabled", False))
 
     @property
+    def kube_prism_port(self) -> int:
+        """The local port that KubePrism listens at."""
+        return int(section(section(self.machine.get("features")).get("kubePrism")).get("port") or 7445)
+
+    @property
     def talos_api_access(self) -> Document | None:
         """The roles and namespaces that ServiceAccounts of ``talos.dev`` may use. None if the feature is off."""
         feature = section(section(self.machine.get("features")).get("kubernetesTalosAPIAccess"))

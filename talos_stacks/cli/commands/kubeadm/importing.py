@@ -33,7 +33,7 @@ With -, they are read from a tar archive on standard input and never written to 
 arguments end up in the shell's history."""
 _EPILOG = f"""examples:
   talos-stacks kubeadm import pki --token token.txt --stack prod
-  ssh cp-01 sudo tar c -C /etc/kubernetes pki | talos-stacks kubeadm import - --stack prod --token \\
+  ssh cp-01 sudo tar ch -C /etc/kubernetes pki | talos-stacks kubeadm import - --stack prod --token \\
     <(ssh cp-01 sudo {CREATE_TOKEN})"""
 
 
@@ -78,11 +78,14 @@ def _read_folder(folder: Path) -> dict[str, str]:
 def _read_archive() -> dict[str, str]:
     """Read the PKI files from a tar archive on standard input, at any depth."""
     files: dict[str, str] = {}
+    links: list[str] = []
     try:
         with tarfile.open(fileobj=sys.stdin.buffer, mode="r|*") as archive:
             for member in archive:
                 *folders, name = PurePosixPath(member.name).parts or ("",)
                 name = f"etcd/{name}" if folders[-1:] == ["etcd"] else name
+                if member.issym() and (name in FILES or name in ("pki", "etcd")):
+                    links.append(member.name)
                 file = archive.extractfile(member) if name in FILES and member.isfile() else None
                 if file is None:
                     continue
@@ -91,6 +94,10 @@ def _read_archive() -> dict[str, str]:
                 files[name] = file.read().decode(errors="surrogateescape")
     except tarfile.TarError:
         raise CliError("standard input is not a complete tar archive") from None
+    if links and len(files) < len(FILES):
+        raise CliError(
+            f"the archive has {links[0]} only as a symbolic link; create it with `tar ch`, which follows links"
+        )
     return files
 
 

@@ -6,9 +6,11 @@ from typing import Any
 
 from talos_stacks.clients.kubernetes.budgets import has_unhealthy_pods
 from talos_stacks.findings import show
+from talos_stacks.migration.kubeadm.kube_vip import find_kube_vip
 from talos_stacks.migration.kubeadm.objects import Object
 from talos_stacks.migration.kubeadm.preflight.cluster import PreflightCluster, Workload, location_of, name_of
 from talos_stacks.migration.kubeadm.preflight.report import INPUT, Problem, blocker, unknown, warning
+from talos_stacks.migration.kubeadm.static_pods import is_local_proxy
 from talos_stacks.ports import KUBERNETES_API_PORT
 from talos_stacks.releases.talos_features import lacks_kubelet_plugin_folder
 
@@ -23,6 +25,7 @@ _PLUGINS = "/usr/libexec/kubernetes"
 _MISSING = (
     *("/etc/kubernetes/pki", "/etc/kubernetes/admin.conf", "/etc/kubernetes/kubelet.conf"),
     *("/etc/kubernetes/controller-manager.conf", "/etc/kubernetes/scheduler.conf"),
+    *("/etc/kubernetes/super-admin.conf", "/etc/kubernetes/ssl", "/etc/ssl/etcd"),
     *("/var/lib/docker", "/run/docker.sock", "/run/docker", "/run/dockershim.sock", "/run/crio"),
     *("/run/systemd", "/run/dbus", "/run/log/journal", "/var/log/journal", "/var/log/syslog"),
 )
@@ -74,7 +77,9 @@ def check_probes(cluster: PreflightCluster) -> Iterator[Problem]:
 def check_endpoint_health(cluster: PreflightCluster) -> Iterator[Problem]:
     """Report that the load balancer's health check cannot be inspected from inside the cluster."""
     config = cluster.configuration
-    if config.endpoint and not _sets_anonymous_auth(cluster) and not cluster.other_pods:
+    has_own_holder = not all(map(is_local_proxy, cluster.other_pods))
+    has_own_holder = has_own_holder or any(instance.api_address for instance in find_kube_vip(cluster))
+    if config.endpoint and not _sets_anonymous_auth(cluster) and not has_own_holder:
         message = f"cannot determine how {show(config.endpoint)} checks the health of the API servers"
         hint = "make sure that it uses a TCP check (Talos rejects anonymous HTTPS checks), then waive this"
         yield unknown(config.location("controlPlaneEndpoint"), message, hint)

@@ -12,6 +12,8 @@ from talos_stacks.migration.kubeadm.preflight import (
     cilium,
     cloud,
     etcd,
+    kube_vip,
+    local_api,
     machines,
     settings,
     token,
@@ -48,6 +50,11 @@ CHECKS: Mapping[str, Check] = {
     ),
     "bootstrap-token": Check(token.check_tokens, "an unexpired bootstrap token lets kubeadm and Talos nodes join"),
     "endpoint-health": Check(addons.check_endpoint_health, "load balancers use TCP health checks for the API servers"),
+    "local-api-address": Check(local_api.check_addresses, "no workload reaches the API through a proxy on its node"),
+    "local-api-proxy": Check(local_api.check_proxies, "kubelets behind a local proxy keep an API server"),
+    "kube-vip": Check(
+        kube_vip.check_addresses, "each address of kube-vip has one owner during and after the migration"
+    ),
     "anonymous-probe": Check(addons.check_probes, "API server health probes are authenticated"),
     "host-path": Check(addons.check_host_paths, "workloads mount only host paths that exist on Talos"),
     "disruption-budget": Check(addons.check_budgets, "PodDisruptionBudgets allow an eviction"),

@@ -27,7 +27,8 @@ class _WithoutFiles(SourceCluster):
 
 def convert_settings(cluster: PreflightCluster) -> ConversionBuilder:
     """Convert the control plane's settings from the ClusterConfiguration and the provided static pods."""
-    existing, out = _WithoutFiles([*cluster.all("ClusterConfiguration"), *cluster.all("Pod")]), ConversionBuilder({})
+    existing = _WithoutFiles([*cluster.all("ClusterConfiguration"), *cluster.all("Pod"), *cluster.all("Node")])
+    out = ConversionBuilder({})
     out.stack["versions"] = {"talos": str(cluster.plan.talos)}
     convert_endpoint(existing, out)
     convert_api_server(existing, cluster.plan.talos, out)

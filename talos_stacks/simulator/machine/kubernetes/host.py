@@ -5,6 +5,7 @@ from typing import Any, Protocol
 
 from talos_stacks.clients.kubernetes.nodes import UNINITIALIZED
 from talos_stacks.health.node_addons import is_calico_installation
+from talos_stacks.ports import KUBERNETES_API_PORT
 from talos_stacks.simulator.journal import JournalEvent
 from talos_stacks.simulator.machine.context import BootContext
 from talos_stacks.simulator.machine.kubernetes.control_plane import ControlPlane
@@ -38,6 +39,9 @@ class Host(Protocol):
 
     def servers(self) -> Sequence[tuple[str, int]]:
         """Return the API servers to try, in order."""
+
+    def serves_api_locally(self, port: int) -> bool:
+        """Return whether a pod on the host network reaches the API at this port of 127.0.0.1."""
 
     def server_name(self) -> str | None:
         """Return the name to verify API server certificates against, or None for the host that is connected to."""
@@ -98,6 +102,13 @@ class TalosHost:
     def servers(self) -> Sequence[tuple[str, int]]:
         """Return the local API server, the cluster endpoint and the API servers that KubePrism knows."""
         return servers(self._session)
+
+    def serves_api_locally(self, port: int) -> bool:
+        """Return whether the node's own API server or KubePrism listens at the port."""
+        settings = self._session.settings
+        if port == KUBERNETES_API_PORT and settings.is_control_plane:
+            return True
+        return settings.kube_prism and port == settings.kube_prism_port
 
     def server_name(self) -> str | None:
         """Return localhost if the kubelet connects locally, to KubePrism or to its own node's API server."""

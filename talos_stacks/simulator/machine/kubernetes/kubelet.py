@@ -17,6 +17,7 @@ from talos_stacks.simulator.clock import Clock
 from talos_stacks.simulator.journal import JournalEvent
 from talos_stacks.simulator.machine import durations
 from talos_stacks.simulator.machine.http import Client, Response
+from talos_stacks.simulator.machine.kubernetes.api_clients import ApiClients, is_cni_pod
 from talos_stacks.simulator.machine.kubernetes.cloud_controller import CloudController
 from talos_stacks.simulator.machine.kubernetes.host import Host
 from talos_stacks.simulator.machine.pki import CertKeyPair, client_context, issued_by
@@ -50,6 +51,7 @@ class PodlessKubelet:
         self._report_at = self._renew_at = 0.0
         self._has_network = False  # a CNI pod, such as Cilium's, is running
         self._is_cordoned = False
+        self._api_clients = ApiClients(host, self._request)
 
     @property
     def ready(self) -> bool:
@@ -173,6 +175,7 @@ class PodlessKubelet:
             node = await self._request(f"/api/v1/nodes/{self._host.name}")  # a drain is shorter than a heartbeat
             if node and node.status == 200:
                 self._record_cordon(node.json())
+        failing = await self._api_clients.failing(pods)
         for pod in pods:
             metadata = pod["metadata"]
             path = f"/api/v1/namespaces/{metadata['namespace']}/pods/{metadata['name']}"
@@ -180,16 +183,23 @@ class PodlessKubelet:
                 await self._request(
                     path, "DELETE", {"gracePeriodSeconds": 0, "preconditions": {"uid": metadata["uid"]}}
                 )
-                continue
-            self._has_network = self._has_network or _is_cni_pod(pod)
-            if not _is_ready(pod) and _MIRROR not in (metadata.get("annotations") or {}):
-                await self._request(
-                    f"{path}/status", "PATCH", {"status": _running_status(pod, self._host.address)}, _MERGE
-                )
+            elif failing is not None:
+                await self._run_pod(pod, path, crashes=metadata["uid"] in failing)
         if response and response.status == 200:
             await self._sync_mirror_pods({pod["metadata"]["name"]: pod for pod in pods})
         if self._controller:
             await self._controller.reconcile(pods, self._request, network=self.ready)
+
+    async def _run_pod(self, pod: dict[str, Any], path: str, *, crashes: bool) -> None:
+        if is_cni_pod(pod):
+            self._has_network = not crashes
+        if crashes and (_is_ready(pod) or pod.get("status", {}).get("phase") != "Running"):
+            status = _crashing_status(pod, self._host.address)
+        elif not crashes and not _is_ready(pod) and _MIRROR not in (pod["metadata"].get("annotations") or {}):
+            status = _running_status(pod, self._host.address)
+        else:
+            return
+        await self._request(f"{path}/status", "PATCH", {"status": status}, _MERGE)
 
     async def _renew_lease(self) -> None:
         if time.monotonic() < self._renew_at:
@@ -262,10 +272,14 @@ def _summary(pod: dict[str, Any]) -> tuple[bool, list[str | None]]:
     ]
 
 
-def _is_cni_pod(pod: dict[str, Any]) -> bool:
-    """Return whether a pod mounts the CNI configuration directory."""
-    paths = (volume.get("hostPath", {}).get("path", "") for volume in pod["spec"].get("volumes", ()))
-    return any(path.startswith("/etc/cni") for path in paths)
+def _crashing_status(pod: dict[str, Any], address: str) -> dict[str, Any]:
+    status = _running_status(pod, address)
+    for condition in status["conditions"]:
+        if condition["type"] in ("ContainersReady", "Ready"):
+            condition["status"] = "False"
+    for container in status["containerStatuses"]:
+        container.update(ready=False, state={"waiting": {"reason": "CrashLoopBackOff"}})
+    return status
 
 
 def _running_status(pod: dict[str, Any], address: str) -> dict[str, Any]:
