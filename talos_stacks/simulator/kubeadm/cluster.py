@@ -35,6 +35,7 @@ class KubeadmCluster:
         self._kubeadm = Kubeadm(site.programs / KUBEADM, site.description, site.token)
         self.machines: list[KubeadmMachine] = []
         self._tasks: set[asyncio.Task[None]] = set()
+        site.simulation.has_cni_daemon_set = True
         site.simulation.faults.watch(self._on_fault_change)
 
     def find(self, name: str) -> KubeadmMachine | None:

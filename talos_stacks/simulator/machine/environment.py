@@ -48,6 +48,8 @@ class Simulation:
     """Limits the kubelets that call an API server at once. Hundreds would all time out on a busy host, and retry."""
     is_cni_installed: Callable[[], bool] = lambda: False
     """Return whether a cluster with ``cni: none`` has got its CNI. The mini API server has no pods that could tell."""
+    has_cni_daemon_set: bool = False
+    """Whether the cluster comes from kubeadm, so that a node's pod network depends on a pod of its CNI plugin."""
     has_fixed_wiring: bool = True
     """Whether a machine is lost if it changes its VLAN or gateway, or stops admitting its operator."""
     leases: dict[str, dict[str, float]] = field(default_factory=lambda: defaultdict(dict))

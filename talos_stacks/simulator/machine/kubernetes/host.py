@@ -91,6 +91,8 @@ class TalosHost:
     @property
     def has_pod_network(self) -> bool:
         """Whether the configuration names a CNI plugin, or has Calico's operator install one. That is not simulated."""
+        if self._session.simulation.has_cni_daemon_set and not self._session.settings.is_control_plane:
+            return False  # a worker's configuration names no plugin
         if self._session.settings.cni != "none":
             return True
         for peer in self._session.control_planes():
