@@ -12,6 +12,7 @@ import httpx
 import pytest
 import yaml
 
+from talos_stacks.machinery.pem import convert_key
 from talos_stacks.machinery.pki import CLIENT_AUTH
 from talos_stacks.migration.kubeadm.pki import import_pki
 from talos_stacks.migration.secrets_source import pki_files
@@ -48,7 +49,7 @@ def running(program: Path, flags: Mapping[str, object], log: Path) -> Iterator[N
 
 
 def client_of(ca: Path, key: Path, port: int) -> httpx.Client:
-    authority = CertificateAuthority(ca.read_bytes(), key.read_bytes())
+    authority = CertificateAuthority(ca.read_bytes(), convert_key(key.read_text()).encode())
     context = client_context(authority.crt, authority.issue("admin", [CLIENT_AUTH], organization="system:masters"))
     context.check_hostname = False
     return httpx.Client(base_url=f"https://127.0.0.1:{port}", verify=context, timeout=30, trust_env=False)
