@@ -1,5 +1,6 @@
 """A campaign on Proxmox VE, whose rounds change where the VMs are. It needs Pulumi, because a provider acts."""
 
+from collections import Counter
 from collections.abc import Callable, Mapping
 from pathlib import Path
 from random import Random
@@ -7,6 +8,7 @@ from random import Random
 from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
 from tests.chaos.campaign import Campaign
 from tests.chaos.cluster import Cluster
+from tests.chaos.operations import change_sysctl, names_with_role
 from tests.e2e.support.small import small_cluster
 
 HOSTS = ("pve1", "pve2", "pve3")
@@ -72,20 +74,56 @@ def migrate_as_ha(cluster: VmCluster, random: Random) -> str:
     return f"HA migrates {name} to {host}, and it gets more memory"
 
 
+def lose_host(cluster: VmCluster, random: Random) -> str:
+    """Take down a host that etcd can spare. The other nodes change, and then it returns, or its nodes are rebuilt."""
+    placed, control_planes = cluster.hosts(), names_with_role(cluster, "controlplane")
+    votes = Counter(placed[name] for name in control_planes)
+    candidates = sorted({host for host in placed.values() if votes[host] <= 1})
+    if not candidates:
+        return "no host can fail without costing etcd its quorum"
+    host = random.choice(candidates)
+    lost = sorted(name for name in placed if placed[name] == host)
+    cluster.cli("lab", "host", host, "down")
+    change = change_sysctl(cluster, random)
+    cluster.cli("up", "--yes", "--refresh")
+    if random.random() < 0.3:
+        cluster.cli("lab", "host", host, "up")
+        cluster.cli("up", "--yes")
+        return f"{host} reboots with {', '.join(lost)}, during {change}"
+    store = Store(cluster.run.folder / "proxmox.json")
+    stale = {vm["name"]: number for number, vm in store.read()["vms"].items() if vm["node"] == host}
+    for name in lost:
+        target = cluster.expected_hosts[name] = random.choice([other for other in HOSTS if other != host])
+        cluster.node(name).update(host=target, vmId=int(stale[name]) + 1000)
+    cluster.save()
+    cluster.cli("up", "--yes")
+    cluster.cli("lab", "host", host, "up")
+    output = " ".join(cluster.cli("up", "--yes").split())
+    with store.transaction() as proxmox:
+        for number in stale.values():
+            assert f"qm destroy {number} --purge" in output, output
+            assert not proxmox["vms"].pop(number)["running"]
+    return f"{host} dies during {change}, {', '.join(lost)} are rebuilt, and the stale VMs are deleted"
+
+
 VM_EDITS: Mapping[Callable[[VmCluster, Random], str], int] = {migrate_vms: 3, migrate_as_ha: 1}
 """The edits and their weights. A campaign starts with each of them."""
 
 
 class VmCampaign(Campaign):
-    """Rolls out ``VM_EDITS`` with the faults, kills and reverts of any campaign."""
+    """Rolls out ``VM_EDITS`` with the faults, kills and reverts of any campaign, and takes hosts down."""
 
     _cluster: VmCluster
 
     def __init__(self, cluster: Cluster, seed: int, report: Callable[[str], None]) -> None:
         super().__init__(cluster, seed, report)
         self._first_edits = list(VM_EDITS)
+        self._has_lost_host = False
 
     def _choose_round(self) -> int:
+        if not self._has_lost_host or self._incident_random.random() < 0.2:  # Even a short campaign has one.
+            self._has_lost_host = True
+            return self._run_incident(lambda _, random: lose_host(self._cluster, random))
         if self._first_edits:
             edit = self._first_edits.pop(0)
         else:
