@@ -1,12 +1,10 @@
 """An installed user needs only `talos-stacks`, so no message, help text or project file advises another command."""
 
-import ast
 import re
-from collections.abc import Iterator
-from pathlib import Path
 
 import pytest
 
+from tests.advice.collection import source_strings
 from tests.checkout import ROOT
 from tools.docs.cli import CHECKOUT_MAKEFILE, PROJECT_MAKEFILES, make_targets
 
@@ -27,25 +25,8 @@ TEMPLATES = ("talos_stacks/**/*.j2", "talos_stacks/cli/commands/new/project/*.md
 STACK_FILES = ("Pulumi.*.yaml", "docs/examples/*/Pulumi.*.yaml")
 
 
-def strings(path: Path) -> Iterator[tuple[int, str]]:
-    """Yield the line and the text of each string, except for docstrings."""
-    nodes = list(ast.walk(ast.parse(path.read_text(encoding="utf-8"))))
-    docstrings = {node.value for node in nodes if isinstance(node, ast.Expr)}
-    for node in nodes:
-        if isinstance(node, ast.Constant) and isinstance(node.value, str) and node not in docstrings:
-            yield node.lineno, node.value
-
-
 def test_messages_advise_only_talos_stacks() -> None:
-    paths = [path for package in ("components", "talos_stacks") for path in (ROOT / package).rglob("*.py")]
-    candidates = (path for path in paths if re.search("make |pulumi|talos-stacks-|[A-Z]=", path.read_text("utf-8")))
-    found = [
-        f"{name}:{line}: {match[0]}"
-        for path in candidates
-        if (name := path.relative_to(ROOT).as_posix()) not in EXEMPT
-        for line, text in strings(path)
-        for match in ADVICE.finditer(text)
-    ]
+    found = [str(text) for text in source_strings() if text.file not in EXEMPT and ADVICE.search(text.text)]
     assert found == []
 
 

@@ -29,7 +29,7 @@ def check_disk_keys(change: StackChange) -> Iterator[Finding]:
                 f"does not match how the disks of {node.name} were created ({', '.join(paths)}): the node could not"
                 " open them after its next boot",
                 "restore the previous settings, or keep one of the old keys for one update; to recreate the disks,"
-                f" retire the node and add it again ({_MANUAL})",
+                f" retire the node and add it again, which loses their data ({_MANUAL})",
             )
 
 

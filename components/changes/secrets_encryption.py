@@ -84,7 +84,7 @@ def describe_next_step(change: StackChange) -> Iterator[str]:
     if any(keys.starts_encrypting for keys in control_planes):
         yield (
             "new Secrets are encrypted at rest from now on, and existing ones when they are rewritten: run"
-            " `talos-stacks kubeadm finish --yes` after this update to rewrite them"
+            " `talos-stacks kubeadm finish` after this update, which shows how"
         )
     elif change.topology.api_server.encryption == "custom":
         return

@@ -13,10 +13,11 @@ from types import ModuleType
 from typing import Any, NoReturn
 
 from talos_stacks.cli.errors import describe_error
-from talos_stacks.cli.options import selected_organization
+from talos_stacks.cli.options import selected_organization, stack_for_hints
 from talos_stacks.cli.output.terminal import colorize, print_result
 from talos_stacks.cli.output.wrapping import wrap
 from talos_stacks.findings import nearest
+from talos_stacks.pulumi_cli.hints import hints_for
 from talos_stacks.pulumi_cli.organization import use_organization
 
 COMMAND_GROUPS = {
@@ -153,10 +154,11 @@ class _Parser(argparse.ArgumentParser):
 
 def main(arguments: Sequence[str] | None = None) -> int:
     """Run a command and return its exit code. Errors go to stderr, without a traceback."""
-    with ExitStack() as selection:  # the hints of an error need the organization too
+    with ExitStack() as selection:  # the hints of an error need the stack too
         try:
             options = _parse_arguments(sys.argv[1:] if arguments is None else arguments)
             selection.enter_context(use_organization(selected_organization(options)))
+            selection.enter_context(hints_for(stack_for_hints(options)))
             code: int = options.run(options)
             return code
         except BrokenPipeError:  # the reader is gone, so the entry point exits silently

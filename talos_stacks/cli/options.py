@@ -211,6 +211,17 @@ def selected_organization(options: argparse.Namespace) -> str:
     return name.organization
 
 
+def stack_for_hints(options: argparse.Namespace) -> str:
+    """Return the stack that --stack names, or "" if a suggested command would select it without that option."""
+    name: StackName | None = getattr(options, "stack_name", None)
+    if name is None or name == _stack_in_environment():
+        return ""
+    if name.organization or os.environ.get("PULUMI_STACK") or "project" not in options:
+        return name.stack
+    is_only_stack = stack_names(options.project or _nearest_project()) == (name.stack,)
+    return "" if is_only_stack else name.stack
+
+
 def selected_stack_ref(options: argparse.Namespace) -> StackRef:
     """Return the stack that --stack or PULUMI_STACK names, or else the default one, without reading its file.
 

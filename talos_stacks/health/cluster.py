@@ -68,7 +68,7 @@ async def wait_to_join(
         others = [member for member in cluster.members if member.name != machine.name]
         reasons = [
             *cluster.member_list_problems(),
-            *(_join_blocker(member) for member in others if not _is_healthy_voter(member)),
+            *(_join_blocker(member, cluster) for member in others if not _is_healthy_voter(member)),
         ]
         return _unmet("all etcd members to be up and voting before another joins", reasons)
 
@@ -80,7 +80,7 @@ def _is_healthy_voter(member: MemberState) -> bool:
     return member.up is True and not member.info.is_learner
 
 
-def _join_blocker(member: MemberState) -> Reason:
+def _join_blocker(member: MemberState, cluster: EtcdCluster) -> Reason:
     if member.up is True:
         return Reason(f"{member.name} is still a learner", "wait until it is promoted")
     detail = f": {member.view.problem}" if member.view and member.view.problem else ""
@@ -88,8 +88,16 @@ def _join_blocker(member: MemberState) -> Reason:
     if member.view and member.view.responds:
         hint = member.view.hint or hint
     else:
-        hint += f", or, if it is permanently lost, run `etcdctl member remove {member.id}` on another member"
+        hint += f", or, if it is permanently lost, {_describe_removal(member, cluster)}"
     return Reason(f"{member.name} is not up{detail}", hint)
+
+
+def _describe_removal(member: MemberState, cluster: EtcdCluster) -> str:
+    """Say how to remove a member. Only kubeadm machines have etcdctl."""
+    for view in cluster.control_planes:
+        if view.up and view.has_talos:
+            return f"run `talosctl -n {view.address} etcd remove-member {member.id}`"
+    return f"run `etcdctl member remove {member.id}` on another member"
 
 
 async def wait_for_member(

@@ -178,7 +178,8 @@ def _keep_hint(state: MemberState, view: NodeView, etcd: EtcdCluster) -> str:
         )
     return (
         "the node is running: put it back into the stack file; to retire it, make it leave etcd with"
-        f" `talosctl -n {view.address} reset`, one node at a time and only while all others are up"
+        f" `talosctl -n {view.address} reset`, one node at a time and only while all others are up; that erases all its"
+        " disks, including local volumes, and powers it off"
     )
 
 

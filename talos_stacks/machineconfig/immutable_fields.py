@@ -25,6 +25,10 @@ _DISK = (
     "an installed Talos stays on its disk, even after the default reset; run `up` with"
     " `rollout.reset.systemLabelsToWipe: []`, then retire the node, boot it from installation media, and add it again"
 )
+_TYPE = (
+    "a node keeps the machine type that it was installed with; restore it, retire the node, which erases it, and add it"
+    " as a new one"
+)
 _NETWORK = "existing pods and Services keep their addresses, splitting the cluster's network; this needs a new cluster"
 _VOLUME = "the volume already exists and is not changed; this needs a wipe of the volume"
 _REGISTERED = "a node registers only once, so its taints do not change; set them through the Kubernetes API"
@@ -47,7 +51,7 @@ _FIELDS: dict[tuple[str, ...], str] = {
     ("cluster", "aggregatorCA"): "API servers with the old CA reject the new one until all of them have changed",
     ("cluster", "serviceAccount"): "tokens signed with the old key are rejected, including those of running pods",
     **{("cluster", key): "etcd data encrypted with the old key can no longer be read" for key in ENCRYPTION_KEYS},
-    ("machine", "type"): "a node keeps the machine type that it was installed with; reset it first",
+    ("machine", "type"): _TYPE,
     ("machine", "ca"): f"{_OLD_CA} `talos-stacks rotate-ca talos`",
     ("machine", "install", "disk"): _DISK,
     ("machine", "install", "diskSelector"): _DISK,
@@ -64,7 +68,10 @@ _VOLUMES = (_SYSTEM, "UserVolumeConfig", "RawVolumeConfig", "SwapVolumeConfig")
 _DISK_SIZE = re.compile(r"disk\.size *[<>=]+ *\d+u")
 _PARTITIONS = {"STATE": "state", "EPHEMERAL": "ephemeral"}
 """The volumes that machine.systemDiskEncryption configures, with their keys in that section."""
-_ENCRYPTED = "a volume's encryption is fixed when it is created; this needs a wipe: talosctl reset"
+_ENCRYPTED = (
+    "a volume's encryption is fixed when it is created; this needs a wipe, which loses the volume's data"
+    " (docs/how-to/secrets.md#encrypt-disks)"
+)
 _KEYS = "Talos unlocks the volume with an existing key before it adds new ones, so one of the old keys must stay"
 
 
@@ -149,12 +156,10 @@ def _volumes(old: Documents, new: Documents) -> Iterator[ImmutableChange]:
                 if _fixed_settings(sides[0]) != _fixed_settings(sides[1]) and not _follows_its_disk(*sides):
                     yield ImmutableChange(f"{title}:{key}", _VOLUME)
             if kind != _SYSTEM or name not in _PARTITIONS:
-                yield from _encryption_changes(
-                    f"{title}:encryption", name, before.get("encryption"), after.get("encryption")
-                )
+                yield from _encryption_changes(f"{title}:encryption", before.get("encryption"), after.get("encryption"))
     for name in _PARTITIONS:
         (_, before), (display_path, after) = _partition_encryption(old, name), _partition_encryption(new, name)
-        yield from _encryption_changes(display_path or _partition_encryption(old, name)[0], name, before, after)
+        yield from _encryption_changes(display_path or _partition_encryption(old, name)[0], before, after)
 
 
 def _partition_encryption(documents: Documents, name: str) -> tuple[str, Any]:
@@ -166,12 +171,11 @@ def _partition_encryption(documents: Documents, name: str) -> tuple[str, Any]:
     return (".".join(old), encryption) if encryption else ("", None)
 
 
-def _encryption_changes(display_path: str, name: str, before: Any, after: Any) -> Iterator[ImmutableChange]:
+def _encryption_changes(display_path: str, before: Any, after: Any) -> Iterator[ImmutableChange]:
     """Report a change in a volume's encryption. Only the keys of an existing volume can be changed."""
     before, after = before or {}, after or {}
     if _without_keys(before) != _without_keys(after):
-        label = f" --system-labels-to-wipe {name}" if name in _PARTITIONS else ""
-        yield ImmutableChange(display_path, f"{_ENCRYPTED}{label}", locks_out=True)
+        yield ImmutableChange(display_path, _ENCRYPTED, locks_out=True)
     elif before.get("keys") != after.get("keys"):
         yield ImmutableChange(f"{display_path}.keys", _KEYS, locks_out=not _keeps_a_key(before["keys"], after["keys"]))
 

@@ -10,6 +10,7 @@ import sys
 from collections.abc import Sequence
 
 from talos_stacks.pulumi_cli import recover, shims
+from talos_stacks.pulumi_cli.hints import address_hints
 from talos_stacks.pulumi_cli.lock_holders import require_unlocked
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack, variables_for
 from talos_stacks.pulumi_cli.stack_errors import explain_other_organization, precheck_error
@@ -46,11 +47,11 @@ def main(arguments: Sequence[str], recover_nodes: recover.NodeRecovery = lambda 
 
             arguments = plans.pulumi_arguments(executable, arguments)
     except PulumiError as error:
-        sys.stderr.write(f"{error}\n")
+        sys.stderr.write(address_hints(f"{error}\n"))
         return 1
     if reason := precheck_error(executable, arguments):
         elsewhere = explain_other_organization(PulumiStack.selected_by(executable, arguments))
-        sys.stderr.write(f"{elsewhere or reason}\n")
+        sys.stderr.write(address_hints(f"{elsewhere or reason}\n"))
         return 1
     if arguments and arguments[0] in NODE_COMMANDS:
         from talos_stacks.pulumi_cli import port_forwards  # imports the topology models, too slow for a preview

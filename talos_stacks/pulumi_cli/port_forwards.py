@@ -24,6 +24,7 @@ from talos_stacks.internal_variables import MANAGED_PORT_FORWARDS
 from talos_stacks.machineconfig.security_groups import security_group_rules
 from talos_stacks.ports import TALOS_API_PORT
 from talos_stacks.project import PROJECT
+from talos_stacks.pulumi_cli.hints import address_hints
 from talos_stacks.pulumi_cli.openstack_gateway import EVERYONE, OpenStackGateway, floating_ip
 from talos_stacks.pulumi_cli.processes import forward_signals_to
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack
@@ -267,4 +268,4 @@ def _print_if_new(line: str, last_message: str) -> str:
 
 
 def _print(line: object) -> None:
-    sys.stderr.write(f"{line}\n")
+    sys.stderr.write(address_hints(f"{line}\n"))

@@ -8,6 +8,7 @@ from importlib import import_module
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from talos_stacks.pulumi_cli.hints import address_hints
 from talos_stacks.pulumi_cli.lock_holders import LockHolder, holders_in_error, holders_in_files, require_dead_holders
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack, combined_output, project_name
 from talos_stacks.pulumi_cli.stack_errors import CORRUPT_STATE, LOCKED, NO_STACK, explain_error
@@ -272,10 +273,10 @@ def run(stack: PulumiStack, force: bool, restore: str, recover_nodes: Callable[[
     try:
         actions = recover(stack, force, restore) + recover_nodes()
     except PulumiError as error:
-        sys.stderr.write(f"{explain_error(str(error), stack.name) or error}\n")
+        sys.stderr.write(address_hints(f"{explain_error(str(error), stack.name) or error}\n"))
         return 1
     for line in actions or ["nothing to recover"]:
-        sys.stdout.write(f"{line}\n")
+        sys.stdout.write(address_hints(f"{line}\n"))
     from talos_stacks.pulumi_cli.port_forwards import close_leftover_ports  # slow to import
 
     if close_leftover_ports(stack):

@@ -17,6 +17,7 @@ from talos_stacks.simulator import control, settings
 from talos_stacks.simulator.errors import LabError
 from talos_stacks.simulator.lab import lifecycle
 from talos_stacks.simulator.lab.exec import execute
+from talos_stacks.simulator.lab.prefix import hints_for_lab, is_plain_pulumi, lab_prefix
 from talos_stacks.simulator.networking.namespace import NamespaceError
 from talos_stacks.simulator.rehearsal import bringup, report
 from talos_stacks.simulator.rehearsal.credentials import current_credentials
@@ -97,6 +98,11 @@ def _add(options: argparse.Namespace) -> int:
 
 
 def _rehearse(options: argparse.Namespace) -> int:
+    with hints_for_lab(options.stack, options.project):
+        return _deploy(options)
+
+
+def _deploy(options: argparse.Namespace) -> int:
     if options.snapshot is None:
         if options.identity:
             raise LabError("--identity decrypts a snapshot; add --snapshot FILE, or remove --identity")
@@ -121,8 +127,11 @@ def _run(options: argparse.Namespace) -> int:
     else:
         lifecycle.reject_crashed(run)
         _start(options)
-    with current_credentials(run):
+    with current_credentials(run), hints_for_lab(run.stack, options.project):
         code = execute(run, command)
+    if code and is_plain_pulumi(command):
+        prefix = lab_prefix(run.stack, options.project)
+        _print_error(f"This ran in {run}. Start any command that it suggests with: {prefix}")
     if code and bringup.was_killed(run):
         _print_error(bringup.recovery_hint(run))
     return code
@@ -132,7 +141,7 @@ def _shell(options: argparse.Namespace) -> int:
     run = _running_lab(options)
     _apply_variables(run)
     _print(f"==> this shell runs in {run}, with {join_names(report.available_commands())}; type exit to leave")
-    with current_credentials(run):
+    with current_credentials(run), hints_for_lab(run.stack, options.project):
         return execute(run, [os.environ.get("SHELL") or "/bin/sh"])
 
 

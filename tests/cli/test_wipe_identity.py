@@ -13,6 +13,7 @@ from talos_stacks.lifecycle.node.reboot import NodeReboot
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.simulator.machine.block.partitions import Partitions
 from talos_stacks.simulator.machine.devices import Disk
+from tests.advice.following import follow
 from tests.cli.machines import Commands
 from tests.lifecycle.kubernetes_upgrade.support import api
 from tests.simulator.machine.lab import has_booted, until
@@ -81,6 +82,19 @@ async def test_name_stays_bound_after_an_update(commands):
     code, _, err = await commands.run("wipe", "w1", "OLD", "--yes")
     assert code == 0, err
     assert volumes(commands) == {"u-keep": "/dev/sdb"} and await leftovers(commands) == []
+
+
+@pytest.mark.exhaustive
+async def test_advice_forgets_an_unfinished_wipe_and_erases_nothing(commands, tmp_path):
+    await time_out_during_a_swap(commands)
+    lab = commands.lab
+    control_planes = [NodeRef("cp1", lab.named("cp1").hardware.address)]
+    await remove_leftover_cordons([lab.named("w1").hardware.address], control_planes, lab.credentials(), print)
+    _, _, err = await commands.run("wipe", "w1", "/dev/sdb", "--yes")
+    await follow(lab, err, tmp_path)
+    assert volumes(commands) == {"u-keep": "/dev/sdb"}
+    _, _, err = await commands.run("wipe", "w1", "/dev/sdb")
+    assert "serial KEEP" in err and "confirm it with --yes" in err
 
 
 async def test_swap_during_the_question_wipes_the_disk_that_was_shown(commands, monkeypatch):

@@ -114,7 +114,7 @@ async def test_removal_is_suggested_only_for_unreachable_members() -> None:
         last.services["etcd"] = ("Failed", False)
         assert "see `talosctl -n 127.7.0.3 service etcd`" in (message := await error()) and "remove" not in message
         last.before = down
-        assert "if it is permanently lost" in (message := await error()) and "etcdctl member remove" in message
+        assert "if it is permanently lost" in (message := await error()) and "127.7.0.1 etcd remove-member" in message
 
 
 async def test_reboot_is_detected_by_a_new_boot_id() -> None:

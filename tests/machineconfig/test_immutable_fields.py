@@ -101,7 +101,7 @@ def test_message_explains_the_consequence_without_values() -> None:
 
 def test_encryption_changes_explain_wipe_and_key_rules() -> None:
     (wipe,) = changed_bootstrap_fields(configuration(), configuration(STATE))
-    assert str(wipe).endswith("this needs a wipe: talosctl reset --system-labels-to-wipe STATE")
+    assert "this needs a wipe, which loses the volume's data" in str(wipe)
     new = STATE.replace("nodeID: {}", "static: {passphrase: hunter2}")
     (keys,) = changed_bootstrap_fields(configuration(STATE), configuration(new))
     assert str(keys).endswith("one of the old keys must stay") and "hunter2" not in str(keys)

@@ -1,5 +1,6 @@
 """The summary that is printed after a rehearsal."""
 
+import subprocess
 from pathlib import Path
 from typing import Any
 
@@ -33,6 +34,12 @@ def test_summary_lists_installed_clients(summary: Any) -> None:
     text = summary("talosctl", "kubectl")
     assert "a shell with pulumi, talos-stacks, talosctl and kubectl\n" in text
     assert "Not on PATH" not in text
+
+
+def test_summary_says_how_to_put_the_command_on_path(summary: Any) -> None:
+    export = summary().partition("First run: ")[2].splitlines()[0]
+    subprocess.run(["/bin/sh", "-c", f"{export}; command -v talos-stacks"], check=True, capture_output=True)
+    assert "First run" not in summary("talos-stacks")
 
 
 def test_summary_suggests_an_alternative_to_a_missing_client(summary: Any) -> None:

@@ -64,7 +64,7 @@ def _check_private(balancer: pulumi.Resource, has_frontend: bool, public_address
         if not has_frontend:
             raise pulumi.RunError(
                 f"{problem}, so the Kubernetes API was not put behind it; install the version of pulumiverse-scaleway"
-                " that talos-stacks pins, then run `talos-stacks up --replace` with the URN of LoadBalancer api"
+                " that talos-stacks pins, then run `talos-stacks up --replace URN` with the URN of LoadBalancer api"
             )
         pulumi.log.warn(f"{problem}, so the Kubernetes API is open to the Internet")
     return balancer

@@ -26,6 +26,7 @@ from talos_stacks.findings import Finding, format_path, plural
 from talos_stacks.machineconfig import Plan
 from talos_stacks.machineconfig.checks import CHECKS
 from talos_stacks.project import ignored_stack_files
+from talos_stacks.pulumi_cli.hints import address_hints_to
 from talos_stacks.topology.stackfile import StackFileError, project_file_errors
 from talos_stacks.validation import validate_stack
 
@@ -93,6 +94,8 @@ def run(options: argparse.Namespace) -> int:
         replace(result, findings=tuple(finding for finding in result.findings if finding not in project_findings))
         for result in results
     ]
+    if len(results) > 1:
+        results = [_with_stack_in_hints(result) for result in results]
     if options.output == "json":
         findings = [_to_json(result.name, finding) for result in results for finding in result.findings]
         findings += [_to_json(None, finding) for finding in project_findings]
@@ -116,6 +119,13 @@ class _StackResult:
     plan: Plan | None = None
     warnings: tuple[Finding, ...] = ()
     has_cluster: bool = True
+
+
+def _with_stack_in_hints(result: _StackResult) -> _StackResult:
+    def address(finding: Finding) -> Finding:
+        return replace(finding, hint=address_hints_to(result.name, finding.hint))
+
+    return replace(result, findings=tuple(map(address, result.findings)), warnings=tuple(map(address, result.warnings)))
 
 
 def _list_checks(options: argparse.Namespace) -> int:

@@ -8,7 +8,7 @@ import shtab
 
 from talos_stacks.cli import main
 from talos_stacks.cli.options import Parsers, add_command
-from talos_stacks.cli.output.terminal import print_result
+from talos_stacks.cli.output.terminal import print_verbatim
 
 _STACK_COMPLETERS = {"bash": "_talos_stacks_names", "zsh": "_talos_stacks_names"}
 _SHELL_FUNCTIONS = {
@@ -48,7 +48,9 @@ def run(options: argparse.Namespace) -> int:
             action.complete = _STACK_COMPLETERS  # type: ignore[attr-defined]
         elif action.type is Path:
             action.complete = shtab.DIR if action.metavar == "DIR" else shtab.FILE  # type: ignore[attr-defined]
-    print_result(shtab.complete(parser, shell=options.shell, preamble=_SHELL_FUNCTIONS.get(options.shell, "")).rstrip())
+    print_verbatim(
+        shtab.complete(parser, shell=options.shell, preamble=_SHELL_FUNCTIONS.get(options.shell, "")).rstrip()
+    )
     return 0
 
 

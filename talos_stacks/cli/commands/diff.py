@@ -29,13 +29,14 @@ from talos_stacks.cli.options import (
     resolve_project,
     selected_stack,
 )
-from talos_stacks.cli.output.terminal import colorize, print_json, print_result, warn
+from talos_stacks.cli.output.terminal import colorize, print_json, print_result, print_verbatim, warn
 from talos_stacks.cli.project import revisions
 from talos_stacks.cli.project.stackfile import StackFile, read
 from talos_stacks.deployed.state import DeployedState
 from talos_stacks.findings import FindingsError, plural
 from talos_stacks.health.reconfigure import reconfigure_hint
 from talos_stacks.lifecycle.node.routes import use_routes
+from talos_stacks.pulumi_cli.hints import address_hints
 from talos_stacks.topology import Node, stackfile
 
 _ABOUT = """Compare each node's running machine config with the one that the files produce now. Differences are
@@ -233,15 +234,16 @@ def _report(
     options: argparse.Namespace, diffs: list[NodeDifference], secrets: list[SecretDifference], errors: list[str]
 ) -> int:
     secrets = [] if options.node else secrets
+    errors = list(map(address_hints, errors))
     differing = [diff for diff in diffs if diff.differs]
     if options.output == "json":
         listed = {"secrets": list(map(asdict, secrets))} if secrets else {}
-        print_json({"nodes": [diff.to_json() for diff in diffs], **listed, "errors": errors})
+        print_json({"nodes": [diff.to_json() for diff in diffs], **listed, "errors": errors}, verbatim=True)
     else:
         has_several_stacks = len({diff.stack for diff in diffs}) > 1
         for diff in differing:
             for line in diff.lines(name_stack=has_several_stacks):
-                print_result(line)
+                print_verbatim(line)
         for secret in secrets:
             print_result(str(secret))
         if diffs or not errors:

@@ -8,7 +8,7 @@ from typing import Any
 from talos_stacks.cli.configs.rendered_configs import prepare
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import Parsers, add_command, add_output_option, add_stack_option, selected_stacks
-from talos_stacks.cli.output.terminal import colorize, print_json, print_result
+from talos_stacks.cli.output.terminal import colorize, print_json, print_verbatim
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.machineconfig.paths import (
     Path,
@@ -67,11 +67,14 @@ def run(options: argparse.Namespace) -> int:
         hint = f"; similar paths: {', '.join(similar)}" if similar else ""
         raise CliError(f"{node.name} has no value at {options.path}, and no patch deletes one{hint}")
     if options.output == "json":
-        print_json({"node": node.name, "stack": prepared.stack, "entries": [_to_json(entry) for entry in entries]})
+        print_json(
+            {"node": node.name, "stack": prepared.stack, "entries": [_to_json(entry) for entry in entries]},
+            verbatim=True,
+        )
         return 0
     for entry in entries:
         for line in _format_entry(entry):
-            print_result(line)
+            print_verbatim(line)
     return 0
 
 

@@ -20,6 +20,7 @@ from talos_stacks.machineconfig.diff import compare
 from talos_stacks.machineconfig.templates.context import NodeFacts
 from talos_stacks.machinery import client_certificate, talosconfig
 from talos_stacks.machinery.secrets import write_secrets_yaml
+from talos_stacks.pulumi_cli.organization import qualify
 from talos_stacks.topology.port_forwards import talosctl_endpoints
 
 README = "README.md"
@@ -145,7 +146,8 @@ def _readme(prepared: PreparedStack, stack_state: DeployedState, pending: Sequen
 
 Written by `talos-stacks export --stack {prepared.stack}`. With these files, you can manage the cluster with talosctl
 {versions.talos.contract} or newer. From then on, run neither `talos-stacks up` nor `destroy`, which would
-destroy the cluster. `talos-stacks pulumi stack rm --force` removes the stack and leaves the nodes alone.
+destroy the cluster. `talos-stacks pulumi stack rm {qualify(prepared.stack)} --force --preserve-config` deletes the
+stack's state, with its copy of the secrets, and leaves the nodes alone.
 {pending_help}
 ```console
 export TALOSCONFIG=$PWD/talosconfig

@@ -5,7 +5,7 @@ import json
 from pathlib import Path
 
 from talos_stacks.cli.options import Parsers, add_command, resolve_project
-from talos_stacks.cli.output.terminal import print_result
+from talos_stacks.cli.output.terminal import print_result, print_verbatim
 from talos_stacks.topology.schema import stack_schema
 
 FILE = Path("docs", "stack.schema.json")
@@ -33,7 +33,7 @@ def run(options: argparse.Namespace) -> int:
         path.write_text(schema_text(), encoding="utf-8")
         print_result(f"wrote {path}")
     else:
-        print_result(schema_text().rstrip())
+        print_verbatim(schema_text().rstrip())
     return 0
 
 

@@ -12,6 +12,7 @@ from talos_stacks.machineconfig.immutable_fields import ImmutableChange
 from talos_stacks.machineconfig.provenance.trace import MISSING
 from talos_stacks.machineconfig.redaction import Redacted
 from talos_stacks.machinery.yaml import emit
+from talos_stacks.pulumi_cli.hints import address_hints
 
 _MAX_VALUE_LENGTH = 240
 _SIGNS = {"removed": ("-", "red"), "changed": ("~", "yellow"), "added": ("+", "green")}
@@ -59,7 +60,7 @@ class NodeDifference:
                 f"  {colorize(cause, 'dim')}" if cause else ""
             )
         for read_once in self.read_once:
-            yield f"  {colorize(f'! {read_once}', 'yellow')}"
+            yield f"  {colorize(address_hints(f'! {read_once}'), 'yellow')}"
 
     def to_json(self) -> dict[str, Any]:
         """Return the differences as JSON data."""
@@ -69,7 +70,8 @@ class NodeDifference:
             "only": self.only or None,
             "changes": [self._change_json(change) for change in self.changes],
             "readOnce": [
-                {"path": read_once.path, "consequence": read_once.consequence} for read_once in self.read_once
+                {"path": read_once.path, "consequence": address_hints(read_once.consequence)}
+                for read_once in self.read_once
             ],
         }
 

@@ -17,7 +17,8 @@ _CLOUD_FINALIZER = "service.kubernetes.io/load-balancer-cleanup"
 """A cloud controller manager adds this to a Service before it creates the load balancer."""
 _ADVICE = (
     "they may still be billed, and a load balancer can block the deletion of the network. To remove them, first delete"
-    " their Services and PersistentVolumeClaims: docs/how-to/nodes.md#destroy-a-cluster"
+    " their Services and PersistentVolumeClaims. That deletes the volumes' data, so copy what you need before:"
+    " docs/how-to/nodes.md#destroy-a-cluster"
 )
 
 

@@ -8,7 +8,7 @@ import sys
 from collections.abc import Iterator
 from typing import IO
 
-from talos_stacks.pulumi_cli.organization import qualify_hints
+from talos_stacks.pulumi_cli.hints import address_hints
 
 _COLORS = {"red": 31, "green": 32, "yellow": 33, "dim": 2, "bold": 1}
 _CONTROL_CHARACTERS = re.compile(r"[\x00-\x08\x0b-\x1f\x7f-\x9f]")
@@ -32,22 +32,31 @@ def printable(text: str, stream: IO[str] | None = None) -> str:
 
 def print_result(text: str = "") -> None:
     """Print a line to stdout."""
-    sys.stdout.write(f"{qualify_hints(text)}\n")
+    sys.stdout.write(f"{address_hints(text)}\n")
+
+
+def print_verbatim(text: str) -> None:
+    """Print data to stdout, such as a part of a machine config. Commands in it are no hints, and stay as they are."""
+    sys.stdout.write(f"{text}\n")
 
 
 def warn(text: str) -> None:
     """Print a warning to stderr."""
-    sys.stderr.write(f"{colorize('warning:', 'yellow', sys.stderr)} {qualify_hints(text)}\n")
+    sys.stderr.write(f"{colorize('warning:', 'yellow', sys.stderr)} {address_hints(text)}\n")
 
 
 def print_progress(text: str) -> None:
     """Print a progress line to stderr."""
-    sys.stderr.write(f"{qualify_hints(text)}\n")
+    sys.stderr.write(f"{address_hints(text)}\n")
 
 
-def print_json(value: object) -> None:
-    """Print a value to stdout as indented JSON."""
-    print_result(json.dumps(value, indent=2, ensure_ascii=False))
+def print_json(value: object, *, verbatim: bool = False) -> None:
+    """Print a value to stdout as indented JSON. ``verbatim`` is for one that holds data instead of messages."""
+    text = json.dumps(value, indent=2, ensure_ascii=False)
+    if verbatim:
+        print_verbatim(text)
+    else:
+        print_result(text)
 
 
 @contextlib.contextmanager

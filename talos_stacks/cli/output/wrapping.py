@@ -7,7 +7,7 @@ import sys
 from collections.abc import Iterator
 from typing import IO
 
-from talos_stacks.pulumi_cli.organization import qualify_hints
+from talos_stacks.pulumi_cli.hints import address_hints
 
 _WORD = re.compile(r" *(?:`[^`]*`|[^ ])+")
 """A word with the spaces before it. A command in backticks is one word, so that it can be copied."""
@@ -28,7 +28,7 @@ def wrap(text: str, stream: IO[str] | None = None, *, hanging: int = 2) -> str:
     Continuation lines get ``hanging`` more spaces than their first line. A word that fits no line stays whole.
     """
     stream = stream or sys.stdout
-    text = qualify_hints(text)  # while each command is still on one line
+    text = address_hints(text)  # while each command is still on one line
     if not stream.isatty():
         return text
     columns, _ = terminal_size(stream)

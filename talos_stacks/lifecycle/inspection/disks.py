@@ -71,7 +71,8 @@ def _install_faults(selector: InstallDisk, matches: Sequence[Disk] | None, insta
             problem = (
                 f"{selector.text} matches {_names(matches)}, but Talos is installed on {installed_on} and stays there"
             )
-            yield Fault(INSTALL_DISK, problem, f"select {installed_on}, or wipe it and boot the machine again")
+            hint = f"select {installed_on}, or wipe it, which erases its /var too, and boot the machine again"
+            yield Fault(INSTALL_DISK, problem, hint)
     elif not matches or len(matches) > 1:
         yield _selector_fault(INSTALL_DISK, selector.text, matches, selector.text)
 

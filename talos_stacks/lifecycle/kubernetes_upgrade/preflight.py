@@ -82,7 +82,7 @@ class Preflight:
         if target and _changes_minor_version(target.contract, configurations):
             for lines in await asyncio.gather(*map(self._check_requested_apis, self._control_planes)):
                 problems += lines
-            hint = "delete them, and recreate them after the upgrade"
+            hint = "save them to a file, delete them, and recreate them in the new API version after the upgrade"
             for resource in await stored_removed_resources(api, resources_removed_by(target.contract)):
                 problems.append(f"{resource}: objects exist that Kubernetes {self._version} cannot read; {hint}")
         return problems

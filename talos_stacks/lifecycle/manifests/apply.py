@@ -1,7 +1,8 @@
 """Apply the objects of the manifests with server-side apply, except those that another tool has taken over."""
 
 import base64
-from collections.abc import Container, Mapping, Sequence
+from collections import defaultdict
+from collections.abc import Callable, Container, Mapping, Sequence
 from dataclasses import dataclass, field
 from http import HTTPStatus
 from typing import Any
@@ -10,6 +11,7 @@ from talos_stacks.clients.kubernetes import Client, KubernetesError, inventory, 
 from talos_stacks.clients.kubernetes.gitops import external_owner
 from talos_stacks.clients.kubernetes.objects import Object, Objects, Reference, Resource
 from talos_stacks.lifecycle.manifests.errors import describe_rejection
+from talos_stacks.lifecycle.manifests.fixes import CORRECT, describe_fix
 
 _STAGES = {"Namespace": 0, "CustomResourceDefinition": 1, "ConfigMap": 2, "Secret": 2, "ServiceAccount": 2}
 """The apply order: kinds that other objects depend on come first."""
@@ -35,6 +37,8 @@ class Outcome:
     changed: dict[Reference, str] = field(default_factory=dict)
     waiting: dict[Reference, str] = field(default_factory=dict)
     rejected: dict[Reference, str] = field(default_factory=dict)
+    fixes: dict[Reference, str] = field(default_factory=dict)
+    """The fix for each object that the API server has rejected."""
     taken_over: dict[Reference, str] = field(default_factory=dict)
     """The skipped objects, each with the tool that has taken it over."""
     live: dict[Reference, tuple[str, Object]] = field(default_factory=dict)
@@ -44,6 +48,13 @@ class Outcome:
     def actions(self) -> dict[Reference, str]:
         """Whether each changed object was ``created`` or ``updated``."""
         return {key: "created" if before == "is missing" else "updated" for key, before in self.changed.items()}
+
+    def describe_rejections(self, name: Callable[[Reference], str] = str) -> str:
+        """Return a line for each rejected object. Objects with the same fix share the line that follows them."""
+        by_fix: defaultdict[str, list[str]] = defaultdict(list)
+        for reference, reason in self.rejected.items():
+            by_fix[self.fixes.get(reference, CORRECT)].append(f"{name(reference)}: {reason}")
+        return "\n".join("\n".join([*lines, fix]) for fix, lines in by_fix.items())
 
 
 class Applier:
@@ -88,7 +99,14 @@ class Applier:
                 if error.status is None:
                     raise
                 (outcome.waiting if error.is_transient else outcome.rejected)[reference] = describe_rejection(error)
+                if not error.is_transient:
+                    live = await self._read_rejected(resource.path(reference.namespace, reference.name), error)
+                    outcome.fixes[reference] = describe_fix(reference, error, item.object, live)
         return outcome
+
+    async def _read_rejected(self, path: str, error: KubernetesError) -> Object | None:
+        """Return the live object if Kubernetes has rejected fields of it. Other errors may be those of reading it."""
+        return await self.objects.get(path) if error.causes else None
 
     async def _apply_object(self, desired: DesiredObject, resource: Resource, outcome: Outcome) -> None:
         reference = desired.reference

@@ -20,10 +20,6 @@ from talos_stacks.lifecycle.node.kubernetes_node import operation_context, poll_
 from talos_stacks.lifecycle.node.spec import NodeRef
 
 MANUAL = "docs/how-to/manifests.md#object-ownership"
-REJECTED_HINT = (
-    "correct the manifest or revert the change; to change an immutable field, `kubectl delete` the object and run `up`"
-    " again to recreate it"
-)
 
 
 async def sync_manifests(
@@ -68,8 +64,7 @@ class _Sync:
             current = await read_desired_manifests(self._manifests, self._client_pool, self._wait_options)
         self._report_taken_over()
         if self._outcome.rejected:
-            lines = [f"{self._name(reference)}: {reason}" for reference, reason in self._outcome.rejected.items()]
-            raise OperationError("\n".join([*lines, f"{REJECTED_HINT}; nothing was deleted"]))
+            raise OperationError(f"{self._outcome.describe_rejections(self._name)}; nothing was deleted")
         await self._retry("obsolete objects to be pruned", self._prune if prunes else self._record_prunable)
         await self._retry("the manifests' workloads to roll out", self._rolled_out)
         return {**dict.fromkeys(current.staged, STAGED), **self._drift}

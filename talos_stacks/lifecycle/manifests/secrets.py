@@ -15,7 +15,7 @@ from talos_stacks.health.polling import Report, WaitOptions
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.manifests.apply import Applier, DesiredObject, Outcome
 from talos_stacks.lifecycle.manifests.desired import DesiredManifests, read_desired_manifests
-from talos_stacks.lifecycle.manifests.run import MANUAL, REJECTED_HINT, format_reasons, retry_with_api
+from talos_stacks.lifecycle.manifests.run import MANUAL, format_reasons, retry_with_api
 from talos_stacks.lifecycle.manifests.spec import Manifests, Secrets
 from talos_stacks.lifecycle.node.kubernetes_node import operation_context
 
@@ -50,7 +50,7 @@ class _Writer:
                 )
             )
         if self._outcome.rejected:
-            raise OperationError(f"{format_reasons(self._outcome.rejected)}; {REJECTED_HINT}")
+            raise OperationError(self._outcome.describe_rejections())
         for reference in self._postponed:
             report(progress.notice("", f"{reference} {_NO_NAMESPACE}; run `up` again once it does"))
         return dict.fromkeys(map(str, self._postponed), _NO_NAMESPACE)

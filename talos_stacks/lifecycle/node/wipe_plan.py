@@ -185,7 +185,8 @@ def _describe_earlier_run(node: str, name: str, target: Target, observed: DataDi
     now = f"is now {disks[0].device_name}" if len(disks) == 1 else _describe_mismatch(disks)
     return (
         f"in a wipe that did not finish, {name} was the disk with {target.identity}, which {now}; name"
-        f" the disk by its serial, WWID or bus path, or forget that wipe: kubectl annotate node {node} {COMMAND}-"
+        f" the disk by its serial, WWID or bus path, or forget that wipe:"
+        f" `kubectl annotate node {node} {COMMAND}-`"
     )
 
 

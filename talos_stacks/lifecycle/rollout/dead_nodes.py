@@ -5,5 +5,5 @@ def describe_choices(name: str) -> str:
     """Name the ways to go on."""
     return (
         f"repair the node, leave it out with `hold: true`, run `talos-stacks replace {name}`, or set `retire: true`"
-        " (docs/how-to/nodes.md#hold-a-node)"
+        "; the last two give up the node's local data (docs/how-to/nodes.md#hold-a-node)"
     )

@@ -174,7 +174,8 @@ class ServerControl:
             if hostname != self._node.name and any(node.name == hostname for node in self._topology.nodes):
                 raise OperationError(
                     f"nothing was wiped, because its BMC manages the server of the node {hostname}; correct bmc.url"
-                    " and its address, or wipe that disk yourself"
+                    f" and its address. Only if the disk is a leftover that {hostname} does not run from, wipe it"
+                    " yourself, which erases its /var"
                 )
             try:
                 await client.require_identity()

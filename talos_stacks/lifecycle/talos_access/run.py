@@ -84,7 +84,8 @@ class _Objects:
         if namespace and not is_managed(namespace):
             raise OperationError(
                 f"the namespace {NAMESPACE} already exists, and whoever can read Secrets in it would get Talos roles;"
-                " delete it, or remove talosAccess"
+                " remove talosAccess, or move what you need to another namespace and then delete this one, which"
+                " deletes everything in it"
             )
         if namespace and namespace["metadata"].get("deletionTimestamp"):
             return {str(NAMESPACE_OBJECT): "is still being deleted"}

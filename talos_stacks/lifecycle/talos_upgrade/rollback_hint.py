@@ -15,7 +15,6 @@ from talos_stacks.releases.compatibility import ETCD
 from talos_stacks.releases.versions import Contract, parse_tag
 
 _CAUSE = "if the new version is the cause"
-_ROLL_BACK = f"{_CAUSE}, run `talosctl rollback` on the node, then `talos-stacks up`"
 _KEEP = (
     f"{_CAUSE}, do not boot the old one: no member is seen to run its etcd, which cannot start once all members have"
     " run a newer one; repair the node on the new version, downgrade etcd first, or restore a snapshot from before the"
@@ -26,11 +25,20 @@ _KEEP = (
 async def find_rollback_hint(release: TalosInstallation, previous: str, client_pool: ClientPool) -> str:
     """Return the hint for a node that ran the Talos version ``previous``, which is empty if it is unknown."""
     if not release.is_control_plane:
-        return _ROLL_BACK
+        return _describe_rollback(release)
     statuses = await asyncio.gather(*(_read_status(client_pool, node) for node in release.control_planes))
     if can_start_old_etcd(previous, release.version, filter(None, statuses)):
-        return _ROLL_BACK
+        return _describe_rollback(release)
     return _KEEP
+
+
+def _describe_rollback(release: TalosInstallation) -> str:
+    """Name the node, as talosctl would otherwise reboot the default nodes of the user's talosconfig."""
+    condition = " while the other control planes are up" if release.is_control_plane else ""
+    return (
+        f"{_CAUSE}, run `talosctl -n {release.machine.address} rollback`{condition}; then set another version in the"
+        " stack file, and run `talos-stacks up`"
+    )
 
 
 def can_start_old_etcd(previous: str, target: str, statuses: Iterable[EtcdStatus]) -> bool:

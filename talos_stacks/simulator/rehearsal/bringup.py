@@ -1,5 +1,6 @@
 """Rehearse a stack: validate it, deploy its base revision in a lab, apply the working tree and report the outcome."""
 
+import os
 import subprocess
 import sys
 import time
@@ -8,6 +9,7 @@ from shlex import quote
 
 from talos_stacks.cli.deployed.update import PULUMI_WRAPPER, UpdateResult
 from talos_stacks.findings import join_names
+from talos_stacks.internal_variables import LAB_PREFIX
 from talos_stacks.pulumi_cli.entrypoint import INTERRUPTED
 from talos_stacks.pulumi_cli.lock_holders import holders_in_files
 from talos_stacks.pulumi_cli.locks import hold
@@ -212,7 +214,8 @@ def check(stack: StackFile) -> None:
     """
     command = [sys.executable, "-P", "-m", "talos_stacks.cli", "check", "--without-secrets"]
     command += ["--project", str(stack.path.parent), "--stack", stack.name]
-    if subprocess.run(command, check=False).returncode:
+    outside_lab = {name: value for name, value in os.environ.items() if name != LAB_PREFIX}  # it checks the real files
+    if subprocess.run(command, env=outside_lab, check=False).returncode:
         raise LabError("nothing was started")
 
 

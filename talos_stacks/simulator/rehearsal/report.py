@@ -1,8 +1,10 @@
 """Format the lab's terminal output, and write the cluster's credentials to files."""
 
 import json
+import shlex
 import shutil
 import subprocess
+import sys
 import tempfile
 import textwrap
 from collections.abc import Mapping, Sequence
@@ -54,13 +56,14 @@ def summary(run: Run, outcome: Outcome | float, page: Path | None = None) -> str
     files = {"report": page, "Pulumi's log": run.engine_log}
     figures = _format_figures(history) if narrative.has_figures(outcome, history) else []
     if outcome.failure:
-        paragraphs = [figures, _format_files(files), _format_failure(outcome, outcome.failure)]
+        paragraphs = [figures, _format_files(files), _format_activation(), _format_failure(outcome, outcome.failure)]
     else:
         machines = control.list_machines(at=run.socket)
         paragraphs = [
             [printable(_table(machines))] if machines else [],
             [colorize(printable(narrative.headline(outcome, history)), "bold"), *figures],
             _format_files({name: run.folder / name for name in CREDENTIALS} | files),
+            _format_activation(),
             _format_next_steps(run, outcome.seconds, has_machines=bool(machines)),
         ]
     return "\n" + "\n\n".join("\n".join(lines) for lines in paragraphs if lines)
@@ -86,6 +89,14 @@ def _format_figures(history: History) -> list[str]:
 
 def _format_files(files: Mapping[str, Path | None]) -> list[str]:
     return [printable(f"{name:13} {path}") for name, path in files.items() if path and path.exists()]
+
+
+def _format_activation() -> list[str]:
+    """Say how to make the suggested commands work if this one was started by its path, as `make lab` does."""
+    folder = Path(sys.executable).parent
+    if shutil.which("talos-stacks") or not (folder / "talos-stacks").exists():
+        return []
+    return [f'Your shell does not find talos-stacks. First run: export PATH={shlex.quote(str(folder))}:"$PATH"']
 
 
 def _format_failure(outcome: Outcome, failure: Failure) -> list[str]:

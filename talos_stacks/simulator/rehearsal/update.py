@@ -6,6 +6,7 @@ import sys
 from dataclasses import replace
 
 from talos_stacks.cli.deployed.update import PULUMI_WRAPPER, UpdateResult, run_update
+from talos_stacks.pulumi_cli.hints import address_hints
 from talos_stacks.simulator import journal
 from talos_stacks.simulator.journal import JournalEvent
 from talos_stacks.simulator.lab.exec import wrap_command
@@ -31,9 +32,9 @@ def deploy(
         result = run_update(pulumi, options, title, run.engine_log, run.environment(), verbose=verbose, brief=is_base)
         if plan is not None:
             result = _check_plan(run, plan, start, result, resumes=resumes)
-        warnings += result.warnings
+        warnings += tuple(map(address_hints, result.warnings))
         if result.code:
-            return UpdateResult(result.code, result.cause, warnings)
+            return UpdateResult(result.code, address_hints(result.cause), warnings)
     return UpdateResult(0, warnings=warnings)
 
 

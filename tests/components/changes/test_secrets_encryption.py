@@ -63,7 +63,7 @@ def test_notes_name_the_next_step():
         in notes(encryption("none", "reads"))
     )
     (note,) = (note for note in notes(encryption("reads", "writes")) if "at rest" in note)
-    assert note.endswith("`talos-stacks kubeadm finish --yes` after this update to rewrite them")
+    assert note.endswith("`talos-stacks kubeadm finish` after this update, which shows how")
 
 
 def test_plaintext_provider_cannot_be_removed_while_it_writes():
@@ -92,7 +92,7 @@ def test_enabling_before_talos_1_14_requires_acceptance():
     assert "choose a quiet time and set this key to true for one update" in error
     change = encryption("none", None, OLD, rollout={"acceptUnreadableSecrets": True})
     assert errors(change) == warnings(change) == []
-    assert any("`talos-stacks kubeadm finish --yes` after this update" in note for note in notes(change))
+    assert any("`talos-stacks kubeadm finish` after this update" in note for note in notes(change))
 
 
 def test_key_that_a_patch_had_deleted_counts_as_new(patches):

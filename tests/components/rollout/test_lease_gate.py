@@ -22,6 +22,7 @@ from talos_stacks.lifecycle.rollout.operation import NodeOperation
 from talos_stacks.lifecycle.rollout.scheduler import RolloutStopped
 from talos_stacks.lifecycle.rollout.steps import StepKind
 from talos_stacks.lifecycle.rotation.apply import ConfigUpdater
+from tests.advice.following import follow
 from tests.components.rollout.support import lab_topology
 from tests.simulator.machine.lab import etcd, running, until
 from tests.simulator.machine.support import SYSCTL, dead_route
@@ -164,6 +165,19 @@ async def test_update_right_after_a_kill_does_not_cut_off_the_next_worker(lab):
     await lab.apply(lab.named("w1"), config_of(lab, "w1"))
     await Update(lab).finish()
     assert await unverified(lab) == []
+
+
+@pytest.mark.exhaustive
+async def test_advice_for_a_node_whose_change_is_not_the_cause_lets_the_update_continue(lab, tmp_path):
+    await Update(lab).apply("w1", dead_route(lab, "8/29"))
+    await until_cut_off(lab, "w1")
+    with pytest.raises(NotReady, match="if the change is not the cause") as error:
+        await Update(lab, timeout=4).change("w2", SYSCTL)
+    await follow(lab, error.value.hint, tmp_path)
+    update = Update(lab)
+    await update.change("w2", SYSCTL)
+    await lab.apply(lab.named("w1"), config_of(lab, "w1"))
+    assert update.applied == ["w2"] and await unverified(lab) == []
 
 
 async def test_node_that_was_cut_off_before_blocks_nothing(lab):

@@ -198,11 +198,12 @@ async def test_nothing_is_pruned_before_talos_1_13(cluster: Cluster) -> None:
 
 
 async def test_rejected_object_is_named_and_blocks_pruning(cluster: Cluster) -> None:
+    cluster.store.put(f"{MAPS}/own", "ConfigMap", "talos")
     cluster.store.fixed.add(f"{MAPS}/own")
-    expected = r"ConfigMap default/own of manifest own: spec.selector is immutable\n.*`kubectl delete` the object"
+    expected = r"ConfigMap default/own of manifest own: spec.selector is immutable\n.*delete configmap own`, then"
     with pytest.raises(OperationError, match=expected) as caught:
         await cluster.sync()
-    assert config_maps(cluster) == {"old"} and "hunter2" not in str(caught.value)
+    assert config_maps(cluster) == {"old", "own"} and "hunter2" not in str(caught.value)
 
 
 async def test_taken_over_object_is_reported_once_and_is_not_drift(cluster: Cluster) -> None:

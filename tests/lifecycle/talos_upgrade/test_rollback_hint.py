@@ -8,6 +8,7 @@ import pytest
 from talos_stacks.clients.talos import Code, NotReady, TalosError
 from talos_stacks.health.polling import WaitOptions
 from talos_stacks.lifecycle.node.annotations import ANNOTATION, Marker, Phase, marker_in
+from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.talos_upgrade import observe
 
 OLD, NEW = ("3.6.12", "3.6.0"), ("3.7.1", "3.7.0")
@@ -36,10 +37,11 @@ async def client_of(member):
 @pytest.mark.parametrize(("previous", "target", "members", "is_advised"), CASES.values(), ids=CASES)
 async def test_rollback_is_advised_only_if_the_old_etcd_can_start(monkeypatch, previous, target, members, is_advised):
     monkeypatch.setattr(observe, "poll_until", AsyncMock(side_effect=NotReady("cp", "ready", "unready", "look")))
-    release = SimpleNamespace(machine="cp", version=target, is_control_plane=bool(members), control_planes=members)
+    node = NodeRef("cp", "10.0.0.1")
+    release = SimpleNamespace(machine=node, version=target, is_control_plane=bool(members), control_planes=members)
     observer = observe.Observer(release, SimpleNamespace(client=client_of), None, WaitOptions(), adopt=False)
     marker = marker_in({ANNOTATION: Marker(Phase.INSTALLED, "boot", "image", previous=previous).text})
     with pytest.raises(NotReady, match="look; if the new version is the cause") as error:
         await observer.wait_until_ready(marker)
-    assert ("talosctl rollback" in str(error.value)) == is_advised
+    assert ("`talosctl -n 10.0.0.1 rollback`" in str(error.value)) == is_advised
     assert ("restore a snapshot" in str(error.value)) != is_advised

@@ -1,6 +1,7 @@
 """A real Kubernetes control plane on a simulated machine, and kubelets that join it."""
 
 import contextlib
+import json
 import os
 import re
 import signal
@@ -36,7 +37,9 @@ from talos_stacks.simulator.machine.mini_apiserver import operators
 from talos_stacks.simulator.machine.pki import client_context
 from talos_stacks.simulator.machine.storage import StorageLayout
 from talos_stacks.simulator.tools.kubernetes import ensure_programs
+from tests.advice.following import commands_in, follow
 from tests.checkout import ROOT
+from tests.cli.machines import member
 from tests.clients.kubernetes.static_pods import StaticPod, static_pods
 from tests.lifecycle.talos_upgrade.support import TalosUpgrade
 from tests.simulator.machine.lab import Lab, etcd, running, until
@@ -377,6 +380,73 @@ async def test_apply_keeps_scaled_replicas_and_rejects_selector_change(client: C
     (refused,) = (await apply(client, web("other", "a:2"))).rejected.values()
     assert refused == "spec.selector is immutable"
     await client.delete(f"{APPS}/scaled")
+
+
+def definition(*versions: str) -> dict[str, Any]:
+    """Return a CRD that stores the last of these versions."""
+    schema = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
+    listed = [{"name": name, "served": True, "storage": name == versions[-1], "schema": schema} for name in versions]
+    names = {"plural": "releases", "kind": "Release"}
+    return {
+        "apiVersion": "apiextensions.k8s.io/v1",
+        "kind": "CustomResourceDefinition",
+        "metadata": {"name": "releases.example.net"},
+        "spec": {"group": "example.net", "scope": "Namespaced", "names": names, "versions": listed},
+    }
+
+
+async def test_advice_migrates_a_crd_and_keeps_its_objects(cluster: Lab, client: Client, tmp_path: Path) -> None:
+    paths = [f"/apis/example.net/VERSION/namespaces/{name}/releases" for name in ("default", "kube-system")]
+    release = {"apiVersion": "example.net/v1beta2", "kind": "Release", "metadata": {"name": "web"}, "spec": {"a": 1}}
+    await apply(client, definition("v1beta2"))
+    await until(partial(Objects(client).resource, "example.net", "Release", "v1beta2"), "the kind is served")
+    for path in paths:
+        await client.post(path.replace("VERSION", "v1beta2"), release)
+
+    advice = (await apply(client, definition("v1"))).describe_rejections()
+    assert "a CRD that still has v1beta2 but stores v1" in advice and commands_in(advice) == []
+    assert not (await apply(client, definition("v1beta2", "v1"))).rejected
+    await until(partial(Objects(client).resource, "example.net", "Release", "v1"), "the new version is served")
+    await follow(cluster, (await apply(client, definition("v1"))).describe_rejections(), tmp_path)
+
+    assert not (await apply(client, definition("v1"))).rejected
+    stored = await member(cluster, "cp1").range("/registry/example.net/")
+    assert [json.loads(value)["apiVersion"] for value in stored.values()] == ["example.net/v1"] * 2
+    for path in paths:
+        assert (await client.get(f"{path.replace('VERSION', 'v1')}/web"))["spec"] == {"a": 1}
+
+
+async def test_advice_recreates_a_stateful_set_and_keeps_its_claim(
+    cluster: Lab, client: Client, tmp_path: Path
+) -> None:
+    def database(size: str) -> dict[str, Any]:
+        labels = {"app": "database"}
+        claim = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": size}}}
+        spec = {
+            "selector": {"matchLabels": labels},
+            "template": {"metadata": {"labels": labels}, "spec": {"containers": [{"name": "a", "image": "a:1"}]}},
+            "volumeClaimTemplates": [{"metadata": {"name": "data"}, "spec": claim}],
+            "persistentVolumeClaimRetentionPolicy": {"whenDeleted": "Delete"},
+        }
+        return {"apiVersion": "apps/v1", "kind": "StatefulSet", "metadata": {"name": "database"}, "spec": spec}
+
+    path = "/api/v1/namespaces/default/persistentvolumeclaims/data-database-0"
+    await apply(client, database("1Gi"))
+    before = await until(partial(Objects(client).get, path), "the claim exists")
+    await follow(cluster, (await apply(client, database("2Gi"))).describe_rejections(), tmp_path)
+    assert (await apply(client, database("2Gi"))).changed
+    after = (await client.get(path))["metadata"]
+    assert after["uid"] == before["metadata"]["uid"] and "deletionTimestamp" not in after
+    await client.delete("/apis/apps/v1/namespaces/default/statefulsets/database")
+
+
+async def test_advice_recreates_an_object_without_data(cluster: Lab, client: Client, tmp_path: Path) -> None:
+    frozen = config_map(a="1") | {"metadata": {"name": "frozen"}, "immutable": True}
+    await apply(client, frozen)
+    changed = frozen | {"data": {"a": "2"}}
+    await follow(cluster, (await apply(client, changed)).describe_rejections(), tmp_path)
+    assert not (await apply(client, changed)).rejected
+    assert (await client.get(f"{MAPS}/frozen"))["data"] == {"a": "2"}
 
 
 async def test_powered_off_node_and_its_pods_are_not_ready(cluster: Lab, client: Client) -> None:

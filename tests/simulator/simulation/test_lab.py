@@ -253,6 +253,19 @@ def test_version_flag_prints_the_package_version(lab: Lab) -> None:
     assert (result.returncode, result.stdout) == (0, f"talos-stacks-lab {version('talos-stacks')}\n")
 
 
+def test_advice_from_a_lab_runs_in_the_lab_wherever_it_is_pasted(lab: Lab) -> None:
+    (lab.project / "Pulumi.trial.yaml").write_text(LOOPBACK)
+    error = lab("run", "trial", "--", "talos-stacks", "etcd", "status", "--project", str(lab.project)).stderr
+    prefix = f"talos-stacks lab run --stack trial --project {lab.project} -- "
+    assert f"`{prefix}talos-stacks up --stack trial`" in error
+    pasted = f"{prefix}printenv LAB_STACK"
+    path = os.pathsep.join([str(Path(sys.executable).parent), os.defpath])
+    environment = os.environ | {"LAB_HOME": str(lab.home), "PATH": path}
+    outside = subprocess.run(["sh", "-c", pasted], env=environment, capture_output=True, text=True, check=False)
+    assert outside.stdout == lab("run", "trial", "--", "sh", "-c", pasted).stdout == "trial\n"
+    assert lab("run", "trial", "--", "pulumi", "nonsense").stderr.endswith(f"suggests with: {prefix.strip()}\n")
+
+
 def test_commands_are_on_path_inside_the_lab(lab: Lab) -> None:
     (lab.project / "Pulumi.trial.yaml").write_text(LOOPBACK)
     assert lab("start", "trial").returncode == 0

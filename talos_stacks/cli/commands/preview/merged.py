@@ -6,6 +6,7 @@ from typing import Any
 
 from talos_stacks.lifecycle.rollout.steps import PLAN_NOTE
 from talos_stacks.machineconfig.impact import Impact
+from talos_stacks.pulumi_cli.hints import address_hints_to
 from talos_stacks.pulumi_state.vm_migrations import VmMigration
 
 Json = Mapping[str, Any]
@@ -65,7 +66,11 @@ def merge_messages(previews: Sequence[Json], key: str) -> tuple[str, ...]:
         for message in preview[key]:
             if not message.startswith(PLAN_NOTE):
                 stacks.setdefault(message, []).append(preview["stack"])
-    return tuple(f"{', '.join(names)}: {message}" for message, names in stacks.items())
+    merged = []
+    for message, names in stacks.items():
+        stack = names[0] if len(names) == 1 else "NAME"
+        merged.append(f"{', '.join(names)}: {address_hints_to(stack, message)}")
+    return tuple(merged)
 
 
 def _changes(preview: Json) -> Iterator[tuple[str, str, Json]]:

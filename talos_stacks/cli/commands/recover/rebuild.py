@@ -116,7 +116,8 @@ def _prepare_state(
     if has_other_secrets and resources.machines:
         raise CliError(
             f"an update after the loss has given {stack.name} new secrets, and VMs for"
-            f" {join_names(list(resources.machines))}; delete any duplicate VMs on the platform, run"
+            f" {join_names(list(resources.machines))}; on the platform, delete only the VMs that this update created,"
+            " as the older ones have the cluster's data. Run"
             f" `talos-stacks pulumi stack rm {stack.name} --force --preserve-config`, and then this command again"
         )
     if deployment is None or has_other_secrets:

@@ -27,6 +27,7 @@ from talos_stacks.lifecycle.snapshots.create import newest_snapshot_time
 from talos_stacks.lifecycle.snapshots.errors import SnapshotError
 from talos_stacks.lifecycle.snapshots.settings import storage_for
 from talos_stacks.machineconfig.plan import unchecked_plan
+from talos_stacks.pulumi_cli.hints import address_hints_to
 from talos_stacks.topology import Topology
 
 Row = dict[str, Any]
@@ -72,7 +73,7 @@ def show_all(options: argparse.Namespace, order: StackOrder, exports: Mapping[st
 
 def _complete_row(name: str, result: Row | Unreadable) -> Row:
     if isinstance(result, Unreadable):
-        return {**_EMPTY, "stack": name, "state": "unreadable", "error": result.error}
+        return {**_EMPTY, "stack": name, "state": "unreadable", "error": address_hints_to(name, result.error)}
     return {**_EMPTY, "stack": name, **result}
 
 
@@ -94,8 +95,8 @@ def _read_row(export: Export, stack: StackFile) -> Row:
         "pending": None if desired.error_summary else status.todo,
         "snapshot": _read_snapshot(stack, desired.topology),
         "nextCertificate": {"name": certificate, "expires": expiry},
-        "findings": status.findings,
-        "notes": status.notes,
+        "findings": [address_hints_to(stack.name, finding) for finding in status.findings],
+        "notes": [address_hints_to(stack.name, note) for note in status.notes],
     }
     if observed.is_unreachable:
         return row | {"state": "unreachable", "error": f"no node of {stack.name} is reachable"}

@@ -4,6 +4,7 @@ import argparse
 import shlex
 import sys
 from collections.abc import Iterator
+from contextlib import contextmanager
 from dataclasses import replace
 from pathlib import Path
 
@@ -24,6 +25,7 @@ from talos_stacks.cli.project.stack_order import StackOrder
 from talos_stacks.cli.project.stackfile import read
 from talos_stacks.findings import join_names
 from talos_stacks.pulumi_cli.entrypoint import INTERRUPTED
+from talos_stacks.pulumi_cli.hints import address_hints, hints_for
 from talos_stacks.pulumi_cli.plans import enforcing_options
 
 
@@ -51,6 +53,17 @@ def update_all(options: argparse.Namespace) -> int:
     return rollout.apply()
 
 
+@contextmanager
+def _hints_about(name: str) -> Iterator[None]:
+    """Name a stack in the commands that are suggested during the block, and in those of its error."""
+    with hints_for(name):
+        try:
+            yield
+        except CliError as error:
+            error.args = (address_hints(str(error)),)
+            raise
+
+
 class _ProjectRollout:
     """One run of `up --all`. It stores nothing: the next run's previews show what is left."""
 
@@ -67,7 +80,8 @@ class _ProjectRollout:
         errors = []
         for name in self._names:
             try:
-                self._plan_stack(name)
+                with _hints_about(name):
+                    self._plan_stack(name)
             except CliError as error:
                 errors.append(f"{name}: {error}")
         if errors:
@@ -97,7 +111,8 @@ class _ProjectRollout:
         code = 0
         try:
             for name in self._names:
-                code = self._apply_stack(name)
+                with _hints_about(name):
+                    code = self._apply_stack(name)
                 if code:
                     break
                 done += 1

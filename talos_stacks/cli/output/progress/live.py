@@ -8,7 +8,7 @@ from talos_stacks.cli.output.html_report import format_duration
 from talos_stacks.cli.output.progress.rows import Row
 from talos_stacks.cli.output.terminal import colorize, printable
 from talos_stacks.cli.output.wrapping import terminal_size, wrap
-from talos_stacks.pulumi_cli.organization import qualify_hints
+from talos_stacks.pulumi_cli.hints import address_hints
 
 _NO_WRAP, _WRAP, _ERASE_BELOW = "\x1b[?7l", "\x1b[?7h", "\x1b[J"
 _INDENT = "    "
@@ -29,7 +29,7 @@ class LiveDisplay:
 
     def print(self, line: str) -> None:
         """Print a line above the table."""
-        self._draw(self._frame, above=f"{qualify_hints(line)}\n")
+        self._draw(self._frame, above=f"{address_hints(line)}\n")
 
     def observe(self, text: str, elapsed: float) -> None:
         """Do nothing, because the next refresh shows the node's new state."""

@@ -6,7 +6,7 @@ from typing import IO
 from talos_stacks.cli.output.html_report import format_duration, format_seconds
 from talos_stacks.cli.output.progress.rows import Row
 from talos_stacks.cli.output.terminal import printable
-from talos_stacks.pulumi_cli.organization import qualify_hints
+from talos_stacks.pulumi_cli.hints import address_hints
 
 _HEARTBEAT_SECONDS = 60.0
 """After this long without a line, the view says what the update is waiting for."""
@@ -21,7 +21,7 @@ class PlainDisplay:
 
     def print(self, line: str) -> None:
         """Print a line."""
-        self._stream.write(f"{qualify_hints(line)}\n")
+        self._stream.write(f"{address_hints(line)}\n")
         self._stream.flush()
 
     def observe(self, text: str, elapsed: float) -> None:

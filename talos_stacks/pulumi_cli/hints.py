@@ -1,0 +1,69 @@
+"""Make the commands that a message suggests address the stack, and the lab, that the message is about.
+
+Messages are written as if the project had one real stack. Whatever prints one passes it through ``address_hints``.
+"""
+
+import os
+import re
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+
+from talos_stacks.internal_variables import LAB_PREFIX
+from talos_stacks.pulumi_cli.organization import qualify_hints
+
+STACK_COMMANDS = (
+    *("access", "destroy", "diff", "discover", "doctor", "etcd", "export", "kubeadm finish", "kubeadm import"),
+    *("preview", "raise-contract", "reboot", "recover", "replace", "reset", "rotate-ca", "rotate-token"),
+    *("status", "up", "wipe"),
+)
+"""The commands that work on the state or the machines of one stack."""
+CLIENTS = ("etcdctl", "helm", "kubectl", "openstack", "pulumi", "pvesm", "pveum", "qm", "scw", "talosctl")
+"""Other programs that reach a state, a cluster or a platform, with the user's own credentials."""
+
+_OWN = "|".join(STACK_COMMANDS)
+_PULUMI = "apply|config|destroy|plan|preview|recover|refresh|stack (?!init|ls|rm|select)[a-z]+|state|up"
+_WITHOUT_STACK = re.compile(
+    rf"`(?P<command>(?:\w+=[^\s`]* )*talos-stacks (?:{_OWN}|rehearse|pulumi (?:{_PULUMI}))(?![\w-])"
+    r"(?:(?! --stack| --all\b| [<>|] )[^`\n])*)(?=`| [<>|] )"
+)
+_OWN_COMMAND = rf"talos-stacks (?:{_OWN}|import cluster|login|pulumi)(?![\w-])"
+_REACHES_CLUSTER = re.compile(
+    rf"(?:`(?:\w+=[^\s`]* )*(?={_OWN_COMMAND}|(?:{'|'.join(CLIENTS)}) ))|(?:(?:: |^ +)(?={_OWN_COMMAND}))",
+    re.MULTILINE,
+)
+"""What precedes a command: a backtick and any variables, which a lab passes on. Ours may also end or fill a line."""
+
+
+@dataclass
+class _Selection:
+    stack: str = ""
+
+
+_selection = _Selection()
+
+
+@contextmanager
+def hints_for(stack: str) -> Iterator[None]:
+    """Add this stack to suggested commands during the block. With "", they select the right stack by themselves."""
+    before = _selection.stack
+    _selection.stack = stack
+    try:
+        yield
+    finally:
+        _selection.stack = before
+
+
+def address_hints(text: str) -> str:
+    """Add the stack, its organization and the way into the lab to the commands in a message, unless they have them."""
+    if _selection.stack:
+        text = _WITHOUT_STACK.sub(lambda match: f"`{match['command']} --stack {_selection.stack}", text)
+    if prefix := os.environ.get(LAB_PREFIX):
+        text = _REACHES_CLUSTER.sub(lambda match: f"{match[0]}{prefix} ", text)
+    return qualify_hints(text)
+
+
+def address_hints_to(stack: str, text: str) -> str:
+    """Address the commands in a message to a stack, in a command that works on several."""
+    with hints_for(stack):
+        return address_hints(text)

@@ -1,0 +1,89 @@
+"""Advice that removes, erases or rolls back is followed as it is printed, on simulated machines with real etcd."""
+
+import re
+
+import pytest
+
+from talos_stacks.clients.talos import NotReady
+from talos_stacks.health.cluster import wait_to_join
+from talos_stacks.health.etcd import wait_for_quorum_check
+from talos_stacks.health.polling import WaitOptions
+from talos_stacks.health.quorum import MemberOperation
+from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.lifecycle.node.spec import NodeRef
+from tests.advice.following import follow
+from tests.cli.machines import member
+from tests.lifecycle.talos_upgrade.support import TalosUpgrade
+from tests.simulator.machine.lab import bring_up, etcd, running, until
+
+pytestmark = pytest.mark.exhaustive
+STATIC_POD = (
+    "machine: {pods: [{apiVersion: v1, kind: Pod, metadata: {name: own}, spec: {containers: [{name: a, image: a}]}}]}"
+)
+
+
+@pytest.fixture
+async def lab(tmp_path):
+    """Three control plane nodes and a worker, with a key in etcd that must survive."""
+    async for lab in running(tmp_path, etcd()):
+        await bring_up(lab)
+        await member(lab, "cp1").put("kept", b"yes")
+        yield lab
+
+
+def nodes(lab, *names):
+    return [NodeRef(name, lab.named(name).hardware.address) for name in names]
+
+
+async def may_reboot_without_cp3(lab, timeout):
+    """Run the quorum check of a stack file that has lost the entry of cp3."""
+    listed = nodes(lab, "cp1", "cp2")
+    options = WaitOptions(timeout=timeout)
+    await wait_for_quorum_check(
+        MemberOperation.GOES_DOWN, listed[0], listed, lab.credentials(), wait_options=options, accept_loss=True
+    )
+
+
+async def may_join(lab, timeout):
+    options = WaitOptions(timeout=timeout)
+    control_planes = nodes(lab, "cp1", "cp2", "cp3")
+    await wait_to_join(NodeRef("cp4", f"{lab.network}.14"), control_planes, lab.credentials(), wait_options=options)
+
+
+async def assert_only_cp3_left(lab):
+    assert sorted(item.name for item in await member(lab, "cp1").members()) == ["cp1", "cp2"]
+    assert await member(lab, "cp2").get("kept") == b"yes"
+    assert {entry["machine"] for entry in lab.events("reset")} <= {"cp3"}
+
+
+@pytest.mark.parametrize("gate", [may_reboot_without_cp3, may_join])
+async def test_dead_member_is_removed(lab, gate, tmp_path):
+    await lab.named("cp3").power_off()
+    with pytest.raises(NotReady, match="if it is permanently lost") as error:
+        await gate(lab, 15)
+    await follow(lab, error.value.hint, tmp_path)
+    await gate(lab, 60)
+    await assert_only_cp3_left(lab)
+
+
+async def test_running_member_that_the_stack_lacks_is_reset(lab, tmp_path):
+    with pytest.raises(NotReady, match="erases all its disks") as error:
+        await may_reboot_without_cp3(lab, 10)
+    await follow(lab, error.value.hint, tmp_path)
+    await may_reboot_without_cp3(lab, 60)
+    await assert_only_cp3_left(lab)
+
+
+async def test_only_the_unready_node_is_rolled_back(lab, tmp_path):
+    machine = lab.named("cp2")
+    await lab.apply(machine, lab.configuration("cp2", "controlplane", STATIC_POD, vip=True))
+    before, upgrade = machine.version, TalosUpgrade(lab, "cp2", timeout=25.0)
+    lab.journal.watch(lambda entry: entry["event"] == "reboot" and lab.faults.set("cp2", "static-pod-unready"))
+    with pytest.raises(OperationError, match="if the new version is the cause") as error:
+        await upgrade.run()
+    boots = len(lab.events("boot"))
+    await follow(lab, re.split("if the new version is the cause", str(error.value))[1], tmp_path)
+    await until(lambda: lab.events("boot")[boots:], "the reboot")
+    assert machine.version == before
+    assert [entry["machine"] for entry in lab.events("boot")[boots:]] == ["cp2"]
+    assert await member(lab, "cp1").get("kept") == b"yes" and lab.events("violation") == []
