@@ -33,6 +33,8 @@ _REACHES_CLUSTER = re.compile(
     re.MULTILINE,
 )
 """What precedes a command: a backtick and any variables, which a lab passes on. Ours may also end or fill a line."""
+_NEXT_COMMAND = re.compile(rf"(?:;|&&|\|) (?={_OWN_COMMAND}|(?:{'|'.join(CLIENTS)}) )")
+"""What precedes a further command in the same backticks."""
 
 
 @dataclass
@@ -59,8 +61,16 @@ def address_hints(text: str) -> str:
     if _selection.stack:
         text = _WITHOUT_STACK.sub(lambda match: f"`{match['command']} --stack {_selection.stack}", text)
     if prefix := os.environ.get(LAB_PREFIX):
-        text = _REACHES_CLUSTER.sub(lambda match: f"{match[0]}{prefix} ", text)
+        text = _enter_lab(prefix, text)
     return qualify_hints(text)
+
+
+def _enter_lab(prefix: str, text: str) -> str:
+    def add_prefix(match: re.Match[str]) -> str:
+        return f"{match[0]}{prefix} "
+
+    text = _REACHES_CLUSTER.sub(add_prefix, text)
+    return re.sub(rf"`{re.escape(prefix)}[^`]*`", lambda line: _NEXT_COMMAND.sub(add_prefix, line[0]), text)
 
 
 def address_hints_to(stack: str, text: str) -> str:

@@ -123,6 +123,7 @@ def test_commands_that_change_something_name_their_target():
         ("`talos-stacks up --all`", f"`{PREFIX} talos-stacks up --all`"),
         ("run: talos-stacks recover --stack prod", f"run: {PREFIX} talos-stacks recover --stack prod"),
         ("`talosctl -n 10.0.0.1 reset`", f"`{PREFIX} talosctl -n 10.0.0.1 reset`"),
+        ("`qm stop 1; qm destroy 1`", f"`{PREFIX} qm stop 1; {PREFIX} qm destroy 1`"),
         ("`talos-stacks rehearse`", "`talos-stacks rehearse --stack prod`"),
         ("`talos-stacks update`", "`talos-stacks update`"),
         ("error: kubectl is not on PATH", "error: kubectl is not on PATH"),
