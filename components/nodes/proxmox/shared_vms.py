@@ -17,7 +17,7 @@ from talos_stacks.clients.proxmox import Client, ProxmoxError
 from talos_stacks.findings import Finding, Path
 from talos_stacks.pulumi_state.inputs import DISK_REVISION, disk_revision
 from talos_stacks.topology import ProxmoxNode, Topology
-from talos_stacks.topology.platforms.proxmox.node import interface_of, key_of, serial_of
+from talos_stacks.topology.platforms.proxmox.node import EPHEMERAL, interface_of, key_of, serial_of
 
 from ..direct import with_direct_change
 from .deployed import DeployedVm
@@ -122,7 +122,9 @@ class SharedVms:
         candidates = (name for name in (*boot_order, "scsi0", *drives) if name in drives and name not in listed)
         wanted = self._wanted(node, next(candidates, "scsi0"))
         is_listed_alike = drives.keys() == {disk.interface for disk in wanted} and wanted[0].interface == min(drives)
-        is_shared = node.name in self.shared or not is_listed_alike
+        # Without a serial number, only a tag tells later updates which disk holds /var.
+        is_var_unmarked = bool(node.ephemeral) and all(drive.serial != EPHEMERAL for drive in drives.values())
+        is_shared = node.name in self.shared or not is_listed_alike or is_var_unmarked
         if is_shared:
             vm = self._vms.get(node.name)
             self.shared[node.name] = SharedVm(wanted, disk_revision(vm.outputs) if vm else 0)

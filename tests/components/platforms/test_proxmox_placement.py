@@ -153,3 +153,15 @@ def test_vm_as_people_have_it_is_adopted_unchanged_or_its_differences_are_named(
     with worker_vm(stack) as vm:
         for name in ("disks", "hostpcis", "memory", "networkDevices", "smbios"):
             assert vm["has"][name] == has[name]
+
+
+def test_adopted_disk_for_var_without_a_serial_number_is_never_detached(stack):
+    with Store(stack.site.path).transaction() as proxmox:
+        proxmox["pools"].clear()
+        proxmox["vms"]["121"]["has"]["disks"][1]["serial"] = ""
+    topology, adopter = cluster(adopt=True, vmId=121), Deployment(stack.site)
+    topology["nodes"][0] |= {"adopt": True, "vmId": 111}
+    adopter.up(topology)
+    assert adopter.preview(cluster()) == []
+    with pytest.raises(pulumi.RunError, match="/var of small-worker is on its disk scsi1"):
+        adopter.preview(cluster(ephemeral=None, diskSize=32))
