@@ -145,7 +145,8 @@ class Vm(Resource):
     async def update(self, resource_id: str, state: Properties, planned: Properties, inputs: Properties) -> Properties:
         """Update the VM, and reboot it if the real provider would. A VM that then fails to start stays off."""
         self._session.reach(state["nodeName"])
-        self._check_token_permissions(planned)
+        # ``vmUpdate`` sends a setting that needs root only if it has changed.
+        self._check_token_permissions({name: planned.get(name) for name in changed_properties(state, planned)})
         vm_changes.check_update(state, planned)
         if planned["nodeName"] != state["nodeName"]:
             await self._migrate(resource_id, state, planned)
