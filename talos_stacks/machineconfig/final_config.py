@@ -1,6 +1,6 @@
 """Build a node's final machine config from its patches and placeholder secrets, for checks that need all of it."""
 
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property, lru_cache
 from typing import Any
@@ -9,8 +9,9 @@ from talos_stacks.findings import Finding, Location
 from talos_stacks.machineconfig.generation import generate_args
 from talos_stacks.machineconfig.model import Patch, project_path
 from talos_stacks.machineconfig.paths import MAIN, Path, all_at, leaves, locate_field, value_at
-from talos_stacks.machineconfig.placeholder import has_placeholder, placeholder_bundle, substitute_secrets
+from talos_stacks.machineconfig.placeholder import has_placeholder, placeholder_bundle
 from talos_stacks.machineconfig.provenance.origins import Origins, trace_origins
+from talos_stacks.machineconfig.samples import is_sample, with_samples
 from talos_stacks.machineconfig.templates.context import NodeFacts
 from talos_stacks.machinery import (
     Bundle,
@@ -18,7 +19,6 @@ from talos_stacks.machinery import (
     Configuration,
     KeyPair,
     generate_configuration,
-    read_patches,
     validate,
 )
 from talos_stacks.machinery.contract import DEFAULT_RELEASE
@@ -29,9 +29,6 @@ from talos_stacks.topology.platforms import PLATFORMS
 
 _RSA_KEY_LENGTH = 3243
 """Length of the longest private key in a config: a 4096-bit RSA key in PEM format."""
-_DECODED = (float("inf"), 0)
-_SAMPLE_VALUES = ("1", "true", "192.0.2.1", "192.0.2.0/24", "https://192.0.2.1", "1s", "1GiB")
-"""Substitutes for a secret in fields where Talos requires a specific format."""
 
 
 @dataclass(frozen=True)
@@ -54,7 +51,7 @@ class FinalConfig:
         """The origin of every value. It costs as much as all checks together, so use it only to report findings."""
         return trace_origins(
             generate_args(self.topology, self.node, (), sizing_bundle(), lenient=self.lenient),
-            _fill_secrets(self.patches),
+            with_samples(self.patches),
         )
 
     @cached_property
@@ -176,7 +173,7 @@ def build_shared_config(
     With ``lenient``, patch values that Talos cannot decode are dropped.
     """
     patches = tuple(patches)
-    filled = _fill_secrets(patches)
+    filled = with_samples(patches)
     try:
         generated = generate_sections(generate_args(topology, node, filled, sizing_bundle(), lenient=lenient))
     except ConfigError as error:
@@ -217,40 +214,7 @@ def _merge_failure(topology: Topology, node: Node, patches: Sequence[Patch], err
     return Finding(Location(nodes=(node.name,)), str(error), "fix the patches")
 
 
-def _fill_secrets(patches: Sequence[Patch]) -> tuple[Patch, ...]:
-    return tuple(_with_sample_secrets(patch) if has_placeholder(patch.text) else patch for patch in patches)
-
-
-@lru_cache(maxsize=4096)
-def _with_sample_secrets(patch: Patch) -> Patch:
-    """Replace each unresolved secret in a patch with a sample value that Talos can decode."""
-    text = patch.text
-    while (reached := _decoding_progress(text)) < _DECODED:
-        attempts = (_substitute(text, {key: sample}) for key in sorted(patch.secrets) for sample in _SAMPLE_VALUES)
-        better = next((attempt for attempt in attempts if _decoding_progress(attempt) > reached), None)
-        if better is None:
-            return patch
-        text = better
-    return replace(patch, text=text)
-
-
-def _substitute(text: str, values: Mapping[str, str]) -> str:
-    try:
-        return substitute_secrets(text, values)
-    except ConfigError:  # the checks report this, with its line number
-        return text
-
-
 def _is_sample_value(value: str, row: str) -> bool:
     """Return whether ``row`` has a placeholder, and ``value`` is not literal text from that row."""
-    is_literal = value not in ("", *_SAMPLE_VALUES) and not has_placeholder(value) and value in row
+    is_literal = value and not is_sample(value) and not has_placeholder(value) and value in row
     return has_placeholder(row) and not is_literal
-
-
-def _decoding_progress(text: str) -> tuple[float, int]:
-    """Return a score that rises as Talos decodes more of a patch: the line of the first error, then fewer errors."""
-    try:
-        read_patches([text], DEFAULT_RELEASE)
-    except ConfigError as error:
-        return min(problem.line or 0 for problem in error.problems), -len(error.problems)
-    return _DECODED

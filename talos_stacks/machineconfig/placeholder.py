@@ -7,7 +7,7 @@ and how many times ``| flow`` has quoted it, so that any value can be escaped co
 import base64
 import json
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import replace
 from functools import lru_cache
 
@@ -157,6 +157,26 @@ def substitute_secrets(text: str, values: Mapping[str, str]) -> str:
     A scalar that contains a secret is quoted, except for a number or boolean in a field of that type. Line numbers do
     not change. Placeholders that are not in ``values`` are kept. Raises ConfigError if the text is not valid YAML.
     """
+    return _rewrite_scalars(text, lambda node, kind, source: _format_scalar(node, kind, source, values))
+
+
+def replace_secret_scalars(text: str, replacement: Callable[[ScalarNode, Type | None], str | None]) -> str:
+    """Replace whole scalars that contain a placeholder, given their Talos type, or keep those that get None."""
+
+    def rewrite(node: ScalarNode, kind: Type | None, source: str) -> str:
+        new = replacement(node, kind)
+        anchors = re.findall(r"&\S+ ", _properties(source))
+        return source if new is None else "".join(anchors) + new + "\n" * source.count("\n")
+
+    return _rewrite_scalars(text, rewrite)
+
+
+def secrets_in(text: str) -> list[str]:
+    """Return the names of the secrets whose placeholders a text has."""
+    return [_secret_name(match) for match in _PLACEHOLDER.finditer(text)]
+
+
+def _rewrite_scalars(text: str, rewrite: Callable[[ScalarNode, Type | None, str], str]) -> str:
     if _PREFIX not in text:
         return text
     scalars = (scalar for root in compose(text) for scalar in _scalars(root, _kind_of(root)))
@@ -166,8 +186,13 @@ def substitute_secrets(text: str, values: Mapping[str, str]) -> str:
     for _, (node, kind) in sorted(by_offset.items(), reverse=True):
         if _PREFIX in node.value:
             start, end = node.start_mark.index, node.end_mark.index
-            text = text[:start] + _format_scalar(node, kind, text[start:end], values) + text[end:]
+            text = text[:start] + rewrite(node, kind, text[start:end]) + text[end:]
     return text
+
+
+def _properties(source: str) -> str:
+    match = _PROPERTIES.match(source)
+    return match[0] if match else ""
 
 
 def child_type_of(kind: Type | None, key: str | int) -> Type | None:
@@ -179,8 +204,7 @@ def child_type_of(kind: Type | None, key: str | int) -> Type | None:
 
 
 def _format_scalar(node: ScalarNode, kind: Type | None, source: str, values: Mapping[str, str]) -> str:
-    properties = _PROPERTIES.match(source)
-    before = properties[0] if properties else ""
+    before = _properties(source)
     in_quotes = source[len(before) : len(before) + 1] == '"'
     value = _PLACEHOLDER.sub(lambda match: _escaped_value(match, values, in_quotes), node.value)
     if isinstance(kind, Scalar) and kind.name in _UNQUOTED and node.tag == PLAIN and _NUMBER.fullmatch(value):

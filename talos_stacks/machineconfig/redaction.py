@@ -335,11 +335,18 @@ def _secret_paths(path: Path, value: Any, other: Any, is_secret: Callable[[str],
 
 
 def _redacted(documents: Documents, secret_paths: Mapping[DocumentPath, bool]) -> Documents:
-    """Return the documents with ``secret_paths`` redacted. A fully redacted document also loses its name."""
+    """Return the documents with ``secret_paths`` redacted. A fully redacted document also loses its name.
+
+    It gets a number instead, which does not depend on the order of the documents.
+    """
+    nameless = sorted(title for title in documents if (title, ()) in secret_paths and title != MAIN)
     shown: dict[str, Any] = {}
     for title, values in documents.items():
         below = {path: certain for (document, path), certain in secret_paths.items() if document == title}
-        name = f"{kind_of(title)}/(secret {len(shown)})" if () in below and title != MAIN else title
+        name = title
+        if title in nameless:
+            of_kind = [other for other in nameless if kind_of(other) == kind_of(title)]
+            name = f"{kind_of(title)}/(secret {of_kind.index(title) + 1})"
         shown[name] = _redacted_below((), values, below) if below else values
     return shown
 

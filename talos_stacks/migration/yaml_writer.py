@@ -38,7 +38,9 @@ class SecretReference:
 
     name: str
     is_number: bool = False
-    """Whether the secret is written without quotes, as a numeric field requires."""
+    """Whether the secret is written without quotes, as a numeric or Boolean field requires."""
+    tag: str = ""
+    """The YAML tag that gives the secret its type in a free-form map, such as ``!!int``."""
 
 
 @dataclass(frozen=True)
@@ -97,7 +99,8 @@ def _scalar(value: Any) -> Any:
     if isinstance(value, Blank):
         return Excerpt(f" # fill in: {value.description}")
     if isinstance(value, SecretReference):
-        return Verbatim(f'{{{{ secret("{value.name}"){"" if value.is_number else " | flow"} }}}}')
+        call = f'{{{{ secret("{value.name}"){"" if value.is_number else " | flow"} }}}}'
+        return Verbatim(f"{value.tag} {call}".lstrip())
     if isinstance(value, str) and _TEMPLATE.search(value):
         value = Expression(literal(value))
     return Verbatim(f"{{{{ {value.text} | flow }}}}") if isinstance(value, Expression) else value

@@ -2,7 +2,7 @@
 
 import argparse
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any
 
 from talos_stacks.cli.configs.rendered_configs import prepare
@@ -23,6 +23,7 @@ from talos_stacks.machineconfig.placeholder import with_all_markers
 from talos_stacks.machineconfig.provenance.origins import Origins
 from talos_stacks.machineconfig.provenance.trace import ValueEvent, ValueEvents
 from talos_stacks.machineconfig.redaction import looks_secret
+from talos_stacks.machineconfig.samples import SampledPaths
 from talos_stacks.machinery.yaml import emit
 from talos_stacks.topology.node_ranges import expand_nodes
 from talos_stacks.trees import map_strings
@@ -60,7 +61,8 @@ def run(options: argparse.Namespace) -> int:
     prepared = prepare(_select_stack(options))
     node = prepared.node(options.node)
     origins = prepared.origins(node)
-    entries = _explain_path(origins, options.path.rstrip("."))
+    sampled = prepared.sampled_paths(node)
+    entries = [_without_sample(entry, sampled) for entry in _explain_path(origins, options.path.rstrip("."))]
     if not entries:
         deleted_paths = (format_config_path(title, path) for title, path, _ in origins.removed)
         similar = similar_paths(origins.documents, options.path, deleted_paths)
@@ -90,6 +92,14 @@ class Explanation:
     def display_path(self) -> str:
         """The document and path, in the form that the command takes."""
         return format_config_path(self.title, self.path)
+
+
+def _without_sample(entry: Explanation, sampled: SampledPaths) -> Explanation:
+    """Show the secret instead of the sample that stands for it in a field such as an address or a number."""
+    if (entry.title, entry.path) not in sampled:
+        return entry
+    *earlier, last = entry.steps
+    return replace(entry, steps=(*earlier, replace(last, value=sampled[entry.title, entry.path])))
 
 
 def _explain_path(origins: Origins, text: str) -> list[Explanation]:

@@ -144,6 +144,7 @@ def _render_files(prepared: PreparedStack, options: argparse.Namespace) -> dict[
             secret_paths = rendered_side(prepared, node, final).secret_paths
         elif origins:
             secret_paths = {path for section in origins.sections for path in _placeholder_paths(section)}
+            secret_paths = {*secret_paths, *prepared.sampled_paths(node)}
         secrets = sorted(hide(format_config_path(*path)) for path in secret_paths)
         if options.show_secrets:
             files[f"{node.name}/{SECRETS}"] = _json(secrets)

@@ -38,7 +38,7 @@ def rendered_side(prepared: PreparedStack, node: Node, text: str) -> ComparableC
     rendered = parse_documents(text)
     if prepared.uses_placeholders:
         return with_secret_paths(rendered, secret_paths(rendered, rendered))
-    with_placeholders = prepared.without_secrets(node)
+    with_placeholders = prepared.with_placeholders(node)
     return with_secret_paths(
         rendered, secret_paths(rendered, None if with_placeholders is None else parse_documents(with_placeholders))
     )
@@ -51,13 +51,14 @@ def with_secret_paths(rendered: Documents, secret_paths: frozenset[DocumentPath]
 
 def running_and_rendered(prepared: PreparedStack, node: Node, text: str) -> tuple[ComparableConfig, ComparableConfig]:
     """Prepare `text`, a node's running config, and the node's rendered config, in that order. Raises CliError."""
-    with_placeholders = prepared.without_secrets(node)
-    texts = [text, prepared.final(node), *([] if with_placeholders is None else [with_placeholders])]
+    version = str(prepared.plan.topology.talos_of(node))
+    with_placeholders = prepared.with_placeholders(node)
     try:
-        live, rendered, *others = normalize_configs(texts, str(prepared.plan.topology.talos_of(node)))
+        live, rendered = normalize_configs([text, prepared.final(node)], version)
+        hidden = None if with_placeholders is None else normalize_configs([with_placeholders], version)[0]
     except ConfigError:
         raise CliError(f"{node.name}: cannot parse its running machine config") from None
-    new = with_secret_paths(rendered, secret_paths(rendered, others[0] if others else None))
+    new = with_secret_paths(rendered, secret_paths(rendered, hidden))
     return ComparableConfig(live, redact_live(live, new.redacted, prepared.secret_values)), new
 
 

@@ -3,6 +3,7 @@
 import difflib
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from functools import partial
 from typing import TYPE_CHECKING
 
 from talos_stacks.cli.errors import CliError
@@ -21,6 +22,7 @@ from talos_stacks.machineconfig.placeholder import (
 )
 from talos_stacks.machineconfig.provenance.origins import Origins, trace_origins
 from talos_stacks.machineconfig.provenance.trace import Origin
+from talos_stacks.machineconfig.samples import SampledPaths, sampled_paths, with_placeholders, with_samples
 from talos_stacks.machinery import Bundle, ConfigError, GenerateArgs, generate_configuration
 from talos_stacks.topology import Node
 
@@ -83,9 +85,13 @@ class PreparedStack:
     def final(self, node: Node) -> str:
         """Return a node's final machine config. Raises CliError."""
         try:
-            return generate_configuration(self._arguments(node))
+            return with_placeholders(generate_configuration(self._arguments(node)), self.sampled_paths(node))
         except ConfigError as error:
             raise self._config_error(node, error) from None
+
+    def sampled_paths(self, node: Node) -> SampledPaths:
+        """Return the fields of a node's config that Talos cannot decode with their placeholder. Raises ConfigError."""
+        return sampled_paths(self.patches(node), partial(self._generate, node, self.bundle))
 
     def finals(self) -> dict[str, str]:
         """Return the final machine configs of all nodes, by name."""
@@ -102,17 +108,27 @@ class PreparedStack:
     def without_secrets(self, node: Node) -> str | None:
         """Return a node's machine config with placeholders for all secrets, or None if that is invalid."""
         try:
-            patches = self.plan.patches[node.name]
-            return generate_configuration(
-                generate_args(self.plan.topology, node, patches, placeholders_like(self.bundle))
-            )
+            return self._generate(node, placeholders_like(self.bundle), self.plan.patches[node.name])
         except ConfigError:
             return None
+
+    def with_placeholders(self, node: Node) -> str | None:
+        """Return ``without_secrets``, even if Talos could not decode a placeholder in it, or else None."""
+        patches = self.plan.patches[node.name]
+        generate = partial(self._generate, node, placeholders_like(self.bundle))
+        try:
+            return with_placeholders(generate(with_samples(patches)), sampled_paths(patches, generate))
+        except ConfigError:
+            return None
+
+    def _generate(self, node: Node, bundle: Bundle, patches: Sequence[Patch]) -> str:
+        return generate_configuration(generate_args(self.plan.topology, node, patches, bundle))
 
     def origins(self, node: Node) -> Origins:
         """Return the origin of each value in a node's machine config. Raises CliError."""
         try:
-            return trace_origins(self._arguments(node), self.patches(node), self._stack_file_origins(node))
+            patches = with_samples(self.patches(node))
+            return trace_origins(self._arguments(node), patches, self._stack_file_origins(node))
         except ConfigError as error:
             raise self._config_error(node, error) from None
 
@@ -136,7 +152,7 @@ class PreparedStack:
         return by_path
 
     def _arguments(self, node: Node) -> GenerateArgs:
-        return generate_args(self.plan.topology, node, self.patches(node), self.bundle)
+        return generate_args(self.plan.topology, node, with_samples(self.patches(node)), self.bundle)
 
 
 def prepare(stack: StackFile, state: "DeployedState | None" = None) -> PreparedStack:

@@ -38,6 +38,7 @@ from talos_stacks.machineconfig.checks import (
     manifests,
     mounts,
     network,
+    peers,
     pods,
     policies,
     primary_link,
@@ -250,11 +251,18 @@ FINAL_CHECKS: tuple[Check[FinalConfig], ...] = (
 )
 """Checks of one node's final config."""
 
-STACK_CHECKS: tuple[Check[Sequence[FinalConfig]], ...] = (Check("address-twice", addresses.check_duplicate_addresses),)
+STACK_CHECKS: tuple[Check[Sequence[FinalConfig]], ...] = (
+    Check("address-twice", addresses.check_duplicate_addresses),
+    Check("unlike-peers", peers.check_setup_of_peers, warning=True),
+)
 """Checks that compare the final configs of all nodes."""
 
 _WARNING_IDS = frozenset(
-    (*(check.id for check in WARNING_CHECKS), *(check.id for check in FINAL_CHECKS if check.warning))
+    (
+        *(check.id for check in WARNING_CHECKS),
+        *(check.id for check in FINAL_CHECKS if check.warning),
+        *(check.id for check in STACK_CHECKS if check.warning),
+    )
 )
 
 _MERGE_FAILED = "cannot-be-merged"

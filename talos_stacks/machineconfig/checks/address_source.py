@@ -12,6 +12,8 @@ from talos_stacks.findings import Finding, Path
 from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.link_settings import INTERFACES, LinkSettings, link_settings
 from talos_stacks.machineconfig.paths import MAIN
+from talos_stacks.machineconfig.placeholder import has_placeholder
+from talos_stacks.machineconfig.samples import is_sample
 from talos_stacks.machinery.values import get
 
 _WITHOUT_UPLINK = ("DummyLinkConfig", "WireguardConfig", "VethConfig")
@@ -64,7 +66,7 @@ def _loss(final: FinalConfig) -> _Loss | None:
     if final.lenient or not (documents or config.find(*INTERFACES)) or _is_configured_elsewhere(final):
         return None
     links = [link for link in link_settings(config) if not link.is_ignored]
-    if any(own.ip == address for link in links for own in link.addresses):
+    if any(own.ip == address for link in links for own in link.addresses) or _has_secret_address(final, links):
         return None
     if address.version == 6:  # any link that is up can get the address from router advertisements
         if not documents or any(link.name != "lo" and not link.created_name for link in links):
@@ -78,6 +80,18 @@ def _loss(final: FinalConfig) -> _Loss | None:
         cause = f"{documents[0].title} turns off Talos's default DHCP on all links"
         return _Loss(cause, documents[0].title, (), is_certain=not leased)
     return _loss_by_entry(final, is_leased=bool(leased))
+
+
+def _has_secret_address(final: FinalConfig, links: Sequence[LinkSettings]) -> bool:
+    """Return whether a link has an address that is known only with the stack's secrets."""
+    if not any(has_placeholder(patch.text) for patch in final.patches):
+        return False
+    entries = (
+        *final.all_at(*INTERFACES, "*", "addresses", "*"),
+        *final.all_at(*INTERFACES, "*", "vlans", "*", "addresses", "*"),
+    )
+    has_sample = any(is_sample(str(address)) for link in links for address in link.addresses)
+    return has_sample or any(has_placeholder(text) for _, _, text in entries)
 
 
 def _is_configured_elsewhere(final: FinalConfig) -> bool:

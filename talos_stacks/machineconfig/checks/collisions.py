@@ -7,7 +7,7 @@ from dataclasses import replace
 from talos_stacks.findings import Finding, format_path
 from talos_stacks.machineconfig.checks.moved_fields import CONFLICTING, REPLACED
 from talos_stacks.machineconfig.checks.node_patches import NodePatches, PatchPart
-from talos_stacks.machineconfig.deletes import deletes_document
+from talos_stacks.machineconfig.deletes import only_deletes
 from talos_stacks.releases.talos_features import uses_documents
 
 # Kinds in one group cannot share a name (ConflictsWithKinds in Talos's machinery; volumes mount at /var/mnt/NAME).
@@ -39,13 +39,13 @@ _VOLUME_NAME = re.compile(r"[A-Za-z0-9-]{1,34}")
 def check_duplicate_documents(node_patches: NodePatches) -> Iterator[Finding]:
     """Reject a document that appears twice in one file, or a named document that appears twice in one patch layer.
 
-    Documents in different layers are merged.
+    Documents in different layers are merged. A document that only deletes may precede one that sets the values anew.
     """
     files: dict[tuple[str, str, str], PatchPart] = {}
     levels: dict[tuple[str, str, str], PatchPart] = {}
     for part in node_patches.parts:
         document = part.document
-        if not document.is_mapping or deletes_document(document):
+        if not document.is_mapping or only_deletes(document):
             continue
         file_key = (part.patch.source, document.kind, document.name)
         level_key = (part.layer, document.kind, document.name)

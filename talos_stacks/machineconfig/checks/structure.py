@@ -20,7 +20,7 @@ from talos_stacks.machinery.errors import ConfigError
 from talos_stacks.machinery.fields import v1alpha1_field_of
 from talos_stacks.machinery.patches import read_patch
 from talos_stacks.machinery.problems import ConfigProblem
-from talos_stacks.machinery.structure import DOCUMENTS, ListOf, MapOf, Release, Scalar, Struct, Type
+from talos_stacks.machinery.structure import DOCUMENTS, AnyMap, ListOf, MapOf, Release, Scalar, Struct, Type
 from talos_stacks.releases.compatibility import NEXT_TALOS
 
 _KIND_SUFFIX = "Config"
@@ -104,6 +104,8 @@ def _is_secret_placeholder(part: PatchPart, problem: ConfigProblem) -> bool:
     """Return whether a value is a secret placeholder, whose real format is not known yet."""
     for entry, kind, _ in typed_entries(part.document):
         if entry.path == problem.path:
+            if isinstance(kind, AnyMap):  # the problem is located at the map, and not at its tagged value
+                return "its tag" in problem.message and any(has_placeholder(one.text) for one in entry.walk())
             return has_placeholder(entry.text) and isinstance(kind, Scalar)
     return False
 

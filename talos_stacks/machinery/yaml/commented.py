@@ -2,7 +2,7 @@
 
 import re
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any
 
 from talos_stacks.findings import Path
@@ -78,13 +78,13 @@ def _item_lines(item: Any, indent: str) -> list[str]:
         return entry_lines(f"{indent}-", item, indent)
     lines = list(block_lines(value, f"{indent}  "))
     while lines[0].lstrip().startswith("#"):  # the comments above the first key go above the dash
-        comments = Comments((*comments.above, lines.pop(0).lstrip()), comments.beside)
+        comments = replace(comments, above=(*comments.above, lines.pop(0).lstrip()))
     return _with_comments([f"{indent}- {lines[0].lstrip()}", *lines[1:]], comments, indent)
 
 
 def _with_comments(lines: list[str], comments: Comments, indent: str) -> list[str]:
     first = f"{lines[0]} {comments.beside}" if comments.beside else lines[0]
-    return [*(indent + line for line in comments.above), first, *lines[1:]]
+    return [*(indent + line for line in comments.above), first, *lines[1:], *(indent + line for line in comments.below)]
 
 
 def _in_brackets(values: Inline | list[Any]) -> str:

@@ -69,6 +69,7 @@ class Comments:
 
     above: tuple[str, ...] = ()
     beside: str = ""
+    below: tuple[str, ...] = ()
 
 
 def read_spans(text: str) -> list[Span]:

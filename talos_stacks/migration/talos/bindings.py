@@ -12,7 +12,7 @@ from talos_stacks.machineconfig.redaction import kind_of
 from talos_stacks.machinery.fields import v1alpha1_field_of
 from talos_stacks.migration.talos.known_secrets import KnownSecrets
 from talos_stacks.migration.yaml_writer import Expression, literal
-from talos_stacks.releases.versions import ImageRef
+from talos_stacks.releases.versions import ImageRef, release_of
 
 _INSTALLER = ("machine", "install", "image")
 _INSTALL_DISK = ("machine", "install", "diskSelector", "match")
@@ -75,7 +75,8 @@ class Bindings:
             yield str(vip), Expression(_VIP)
             yield f"!{vip}/32", Expression.joining('"!"', _VIP, '"/32"')
         if kind in LINK_KINDS or (kind == MAIN and path[: len(INTERFACES)] == INTERFACES):
-            yield facts.address_with_prefix, Expression("facts.address_with_prefix")
+            if not self.known.names_in(facts.address_with_prefix):
+                yield facts.address_with_prefix, Expression("facts.address_with_prefix")
             if facts.gateway and path[-1] == "gateway":
                 yield str(facts.gateway), Expression("facts.gateway")
             if facts.link_name and path[-1] in _LINK_NAME_KEYS:
@@ -94,7 +95,8 @@ class Bindings:
         if field not in _KUBERNETES_IMAGES:
             return None
         version, reference = str(topology.versions.kubernetes), ImageRef.parse(value)
-        repository, variant = reference.repository, reference.tag.partition("-")[2]
+        repository = reference.repository
+        variant = reference.tag.removeprefix(release_of(reference.tag)).partition("-")[2]  # not a prerelease
         suffix = f"-{variant}" if variant else ""
         image = Expression.joining(literal(f"{repository}:"), _KUBERNETES, *([literal(suffix)] if suffix else []))
         if value == f"{repository}:{version}{suffix}":

@@ -1,18 +1,18 @@
-"""Derive the patches that turn one machine config into another, and find the part that several nodes share."""
+"""Derive the patches that turn one machine config into another."""
 
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
 from talos_stacks.findings import Path
-from talos_stacks.machineconfig.checks.machine import KERNEL_ARGUMENTS
-from talos_stacks.machineconfig.link_settings import INTERFACES, LINK_KINDS
 from talos_stacks.machineconfig.paths import MAIN, Documents
+from talos_stacks.machineconfig.placeholder import child_type_of
 from talos_stacks.machineconfig.provenance.trace import MISSING
 from talos_stacks.machineconfig.redaction import is_machine_secret, kind_of
 from talos_stacks.machinery import ConfigError, parse_configuration
 from talos_stacks.machinery.fields import FIELD_MAPPINGS
 from talos_stacks.machinery.patches import apply_patches, read_patch
+from talos_stacks.machinery.structure import V1ALPHA1, Struct, Type
 from talos_stacks.machinery.yaml.emit import dump
 
 DELETE = {"$patch": "delete"}
@@ -30,14 +30,18 @@ _MERGED_KINDS = frozenset(("VolumeConfig", "TimeSyncConfig", *(mapping.kind for 
 """The documents that hold values from the stack file or machine secrets. A patch changes them field by field."""
 ORDERED_KINDS = ("KubeAuthorizerConfig", "KubeAdmissionControlConfig")
 """The generated documents whose order matters. They are replaced and shared all together."""
-_NODE_KINDS = (*LINK_KINDS, "HostnameConfig", "UnattendedInstallConfig")
-_NODE_FIELDS = (*DISKS, INTERFACES, ("machine", "install", "image"), ("machine", "network", "hostname"))
-"""What stays in a node's own patches, so that a node that is added later gets it from the built-in ones."""
+APPENDED_LISTS = (
+    *(("machine", *path.split(".")) for path in ("files", "pods", "kernel.modules", "kubelet.extraMounts")),
+    ("machine", "udev", "rules"),
+    ("cluster", "inlineManifests"),
+    ("cluster", "extraManifests"),
+)
+"""The lists to which Talos appends the entries of each patch, so that several files can contribute to them."""
 
 
 @dataclass(frozen=True)
 class Difference:
-    """Two patches, keyed by document. One patch cannot both delete a value and set it again."""
+    """Two patches, keyed by document. One document cannot both delete a value and set it again."""
 
     removed: Documents = field(default_factory=dict, repr=False)
     added: Documents = field(default_factory=dict, repr=False)
@@ -56,21 +60,6 @@ def difference(old: Documents, new: Documents, ignored: Collection[Path] = ()) -
         removals |= {title: removal} if removal else {}
         additions |= {title: addition} if addition else {}
     return Difference(removals, additions)
-
-
-def shared(differences: Sequence[Difference]) -> Difference:
-    """Return the part that all differences have in common, without the settings that belong to one node."""
-    sides = [[getattr(item, side) for item in differences] for side in ("removed", "added")]
-    unequal = [
-        kind
-        for kind in ORDERED_KINDS
-        if any(_of_kind(patch, kind) != _of_kind(patches[0], kind) for patches in sides for patch in patches)
-    ]
-    removed, added = (
-        {title: values for title, values in _common(patches).items() if kind_of(title) not in (*_NODE_KINDS, *unequal)}
-        for patches in sides
-    )
-    return Difference(removed, added)
 
 
 def _of_kind(documents: Documents, kind: str) -> list[Any]:
@@ -128,32 +117,15 @@ def _diff_values(before: Any, after: Any, path: Path, ignored: Collection[Path])
         return DELETE, MISSING
     if not before or (not isinstance(after, dict | list) and (after or after is False)):
         return None, after
-    if isinstance(before, list) and isinstance(after, list) and _is_appended(before, after):
-        return None, after[len(before) :]
+    if isinstance(before, list) and isinstance(after, list) and after[: len(before)] == before:
+        return (None, after[len(before) :]) if is_appendable(path, after) else (DELETE, after)
     return DELETE, after
 
 
-def _is_appended(old: list[Any], new: list[Any]) -> bool:
-    """Return whether a patch only needs to append. This is limited to strings, because named entries are merged."""
-    return new[: len(old)] == old and all(isinstance(item, str) for item in new)
-
-
-def _common(trees: Sequence[Mapping[str, Any]], parent: Path = ()) -> dict[str, Any]:
-    """Return what is equal in all trees. Most documents with a kind are compared as a whole."""
-    common: dict[str, Any] = {}
-    first, *others = trees
-    for key, value in first.items():
-        values, key_path = [other.get(key, MISSING) for other in others], (*parent, key)
-        field_path = key_path[1:] if key_path[0] == MAIN else None
-        has_node_fields = any(path[: len(key_path) - 1] == field_path for path in _NODE_FIELDS)
-        if field_path == KERNEL_ARGUMENTS and value == DELETE:
-            continue  # a node that is added later needs the arguments of its image
-        if not has_node_fields and all(other == value for other in values):
-            common[key] = value
-        elif key_path[0] not in (MAIN, *SPLIT_KINDS) or field_path in (*REPLACED_MAPS, *_NODE_FIELDS):
-            continue
-        elif all(isinstance(other, dict) and "$patch" not in other for other in (value, *values)):
-            inner = _common([value, *values], key_path)
-            if inner.keys() - (() if parent else _IDENTITY_KEYS):
-                common[key] = inner
-    return common
+def is_appendable(path: Path, items: Sequence[Any]) -> bool:
+    """Return whether Talos appends a patch's items to a list. It merges named entries, and replaces some lists."""
+    parent: Type | None = V1ALPHA1
+    for key in path[:-1]:
+        parent = child_type_of(parent, key)
+    own = parent.by_name.get(str(path[-1])) if isinstance(parent, Struct) else None
+    return not (own and own.replaces) and (path in APPENDED_LISTS or all(isinstance(item, str) for item in items))

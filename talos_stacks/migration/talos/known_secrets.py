@@ -1,24 +1,36 @@
 """Find the values of a project's encrypted files in the text that an import would write."""
 
 import re
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
 from itertools import groupby
 
+from talos_stacks.findings import Path
+from talos_stacks.machinery.scalars import KINDS
+from talos_stacks.machinery.yaml.load import PLAIN, ScalarNode
 from talos_stacks.migration.talos.decoding import decodings_of
 
 _MIN_EMBEDDED = 3
 """A shorter value counts only as a whole text, because it would match everywhere."""
 _MIN_INSIDE_WORD = 8
 """A shorter value counts only as a whole word."""
+BOOLEANS = ("true", "false")
+_REWRITTEN_TYPES = ("duration", "address", "prefix", "addressport", "mac", "url")
+"""The types whose values Talos writes in its own form, such as 5m0s for 5m."""
+_IPV4 = re.compile(r"\d{1,3}(\.\d{1,3}){3}(/\d+)?")
 _SHORTENED = re.compile(r".{4,64}?(?=\.\.\.)")
 """The text before an ellipsis. Findings and Go's YAML library show only the start of a long value."""
 
 
 class KnownSecrets:
-    """Secret values by the name that they have in their encrypted file."""
+    """Secret values by the name that they have in their encrypted file.
+
+    A Boolean cannot be recognized by its value. It counts only under the key with which its name ends.
+    """
 
     def __init__(self, values: Mapping[str, str]) -> None:
-        self._values = {name: value for name, value in values.items() if value.strip()}
+        self._values = {name: value for name, value in values.items() if value.strip() and value not in BOOLEANS}
+        self._booleans = [(name.partition(" ")[0], value) for name, value in values.items() if value in BOOLEANS]
         self._patterns = {
             name: re.compile("|".join(map(_pattern, _spellings(value)))) for name, value in self._values.items()
         }
@@ -26,6 +38,11 @@ class KnownSecrets:
     def name_of(self, text: str) -> str | None:
         """Return the name of the secret that is exactly this text."""
         return next((name for name, value in self._values.items() if value == text), None)
+
+    def is_at(self, path: Path, value: object) -> bool:
+        """Return whether the scalar at a path of a config is or contains a secret."""
+        names = (name for name, own in self._booleans if own == str(value).lower())
+        return any(re.search(rf"[.:]{re.escape(str(path[-1]))}$", name) for name in names) or bool(self.names_in(value))
 
     def names_in(self, value: object) -> list[str]:
         """Return the names of the secrets in a value at any depth, also escaped, indented or encoded."""
@@ -57,12 +74,21 @@ class KnownSecrets:
 def _spellings(value: str) -> set[str]:
     """Return a value as it is, trimmed, in YAML's single quotes, and as the lines that indenting leaves intact."""
     lines = (line.strip() for line in value.splitlines())
-    whole = (value, value.strip(), value.replace("'", "''"))
+    whole = (value, value.strip(), value.replace("'", "''"), *_as_talos_writes(value))
     return {*whole, *(line for line in lines if len(line) >= _MIN_INSIDE_WORD and "-----" not in line)}
+
+
+def _as_talos_writes(value: str) -> Iterator[str]:
+    for name in _REWRITTEN_TYPES if not value.isdecimal() else ():
+        with suppress(ValueError):
+            if written := KINDS[name].read(ScalarNode(PLAIN, value)):
+                yield written
 
 
 def _pattern(value: str) -> str:
     escaped = r"\s+".join(map(re.escape, re.split(" +", value)))  # YAML may fold a line at a space
     if len(value) < _MIN_EMBEDDED:
         return rf"\A{escaped}\Z"
+    if _IPV4.fullmatch(value):  # 10.0.0.1 is no part of 10.0.0.10
+        return rf"(?<!\d){escaped}(?!\d)"
     return escaped if len(value) >= _MIN_INSIDE_WORD else rf"(?<![A-Za-z0-9]){escaped}(?![A-Za-z0-9])"

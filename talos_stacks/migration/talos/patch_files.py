@@ -1,6 +1,6 @@
-"""Write the patch files that give each node of a stack a certain machine config, widest level first."""
+"""Write the patch files that give each node of a stack a certain machine config, widest scope first."""
 
-from collections.abc import Callable, Collection, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
@@ -12,13 +12,20 @@ from talos_stacks.machineconfig.placeholder import resolve_patch_secrets
 from talos_stacks.machineconfig.plan import unchecked_plan
 from talos_stacks.machinery import Bundle, generate_configuration
 from talos_stacks.migration.talos.bindings import Bindings
-from talos_stacks.migration.talos.derive_patches import DISKS, Difference, difference
-from talos_stacks.migration.talos.levels import ALL, levels_of, patches_at, with_ignored_settings
+from talos_stacks.migration.talos.derive_patches import DISKS, difference
+from talos_stacks.migration.talos.levels import with_ignored_settings
 from talos_stacks.migration.talos.machine import Machine
+from talos_stacks.migration.talos.node_templates import NodeData
+from talos_stacks.migration.talos.scopes import Scope
 from talos_stacks.migration.talos.settings import PatchSetting
-from talos_stacks.migration.talos.topics import split_by_topic
+from talos_stacks.migration.talos.sharing import STEPS, Needs, Sharing
+from talos_stacks.migration.talos.topics import Placed, split_by_topic
+from talos_stacks.migration.talos.units import Key, Share, units_of
 from talos_stacks.migration.talos.writing import PatchWriter, SecretCollector
 from talos_stacks.topology import Topology
+
+_Rendered = tuple[NodeFacts, Documents, Documents]
+"""A node, with its generated config and the wanted one."""
 
 
 @dataclass
@@ -33,26 +40,53 @@ class PatchFiles:
     """Selects the other patches whose effect the configs include."""
     texts: dict[str, str] = field(default_factory=dict, init=False)
     """The written files, by their path in the project."""
-    settings: list[PatchSetting] = field(default_factory=list, init=False)
-    """What those files contain."""
+    _placed: dict[str, Sequence[Placed]] = field(default_factory=dict, init=False)
 
-    def write(self, topology: Topology, *, unknown_disks: Collection[str] = (), taken: Collection[str] = ()) -> None:
-        """Write the files, under other paths than ``taken``. The nodes in ``unknown_disks`` get no install disk."""
-        names = [machine.name for machine in self.machines]
-        for groups in levels_of(self.machines):
-            remaining = self._differences(topology, unknown_disks, for_all=ALL in groups)
-            for level, members in groups.items():
-                change, writer = patches_at(level, members, remaining), PatchWriter(topology.name, self.secrets)
-                (self.project / "patches" / level).mkdir(parents=True, exist_ok=True)
-                for name, settings in sorted(split_by_topic(change, members[0].patches, topology.name, names).items()):
-                    file = f"patches/{level}/{name}"
-                    while file in taken or file in self.texts:
-                        file = f"{file.removesuffix('.yaml.j2')}-more.yaml.j2"
-                    self.texts[file] = writer.text(settings)
-                    (self.project / file).write_text(self.texts[file], encoding="utf-8")
-                    self.settings += [placed.setting for placed in settings]
+    @property
+    def settings(self) -> list[PatchSetting]:
+        """What the written files contain."""
+        return [placed.setting for file in self._placed.values() for placed in file]
 
-    def render(self, topology: Topology) -> Iterator[tuple[NodeFacts, Documents, Documents]]:
+    def write(
+        self,
+        topology: Topology,
+        *,
+        unknown_disks: Collection[str] = (),
+        taken: Collection[str] = (),
+        store_data: Callable[[NodeData], Topology] | None = None,
+    ) -> None:
+        """Write the files.
+
+        Args:
+            topology: The stack.
+            unknown_disks: The nodes that get no install disk.
+            taken: The paths that no file may have.
+            store_data: Sets the nodes' ``data`` and returns the new stack. Without it, no data is added.
+        """
+        rendered = list(self.render(topology))
+        for step in STEPS:
+            needs = self._needs(rendered, unknown_disks, for_all=step is Sharing.for_all)
+            keys = list(dict.fromkeys(key for units in needs.values() for key in units))
+            while True:
+                sharing = Sharing(self.machines, topology, needs, self.secrets.known, store_data is not None)
+                by_scope: dict[Scope, list[Share]] = {}
+                for scope, share in (placement for key in keys for placement in step(sharing, key)):
+                    if not self._redefines(scope, share):
+                        by_scope.setdefault(scope, []).append(share)
+                stack = store_data(sharing.data) if store_data else topology
+                files = [file for scope, own in by_scope.items() for file in self._write(scope, own, stack, taken)]
+                if not files or step is Sharing.for_nodes:
+                    break
+                result = list(self.render(stack))
+                undone = _undone(by_scope, needs, self._needs(result, unknown_disks))
+                if not undone:
+                    topology = stack
+                    rendered = result
+                    break
+                keys = [key for key in keys if key not in undone]
+                self._remove(files)
+
+    def render(self, topology: Topology) -> Iterator[_Rendered]:
         """Yield each node with its generated config and the wanted one. Raises PlanError if rendering fails."""
         plan, errors = unchecked_plan(topology, self.project / "patches")
         if errors:
@@ -65,18 +99,51 @@ class PatchFiles:
             ours, theirs = normalize_configs([text, machine.configuration.text], str(topology.talos_of(node)))
             yield NodeFacts(topology, node), ours, theirs
 
-    def _differences(
-        self, topology: Topology, unknown_disks: Collection[str], *, for_all: bool
-    ) -> dict[str, Difference]:
-        """Return the patches that each node still needs, by node name."""
-        rendered = list(self.render(topology))
+    def _redefines(self, scope: Scope, share: Share) -> bool:
+        """Return whether a folder already has a named document of a unit, which `check` allows only once."""
+        titles = {setting.title for setting in share.unit.added if "/" in setting.title}
+        files = (own for file, own in self._placed.items() if file.startswith(f"patches/{scope.folder}/"))
+        return any(placed.setting.title in titles for own in files for placed in own)
+
+    def _write(self, scope: Scope, shares: Sequence[Share], topology: Topology, taken: Collection[str]) -> list[str]:
+        writer = PatchWriter(scope.condition(topology.name), self.secrets)
+        (self.project / "patches" / scope.folder).mkdir(parents=True, exist_ok=True)
+        files = []
+        for name, settings in sorted(split_by_topic(scope, shares, topology, self.machines).items()):
+            stem = f"patches/{scope.folder}/{name}"
+            while (file := f"{stem}.yaml.j2") in taken or file in self.texts:
+                stem += f"-{scope.names[0] if scope.names else 'more'}"
+            self.texts[file] = writer.text(settings)
+            self._placed[file] = settings
+            (self.project / file).write_text(self.texts[file], encoding="utf-8")
+            files.append(file)
+        return files
+
+    def _remove(self, files: Sequence[str]) -> None:
+        for file in files:
+            (self.project / file).unlink()
+            del self.texts[file], self._placed[file]
+
+    def _needs(self, rendered: Sequence[_Rendered], unknown_disks: Collection[str], *, for_all: bool = False) -> Needs:
         changes = {
             facts.node.name: difference(ours, theirs, DISKS if facts.node.name in unknown_disks else ())
             for facts, ours, theirs in rendered
         }
         workers = [changes[machine.name] for machine in self.machines if for_all and not machine.is_control_plane]
+        needs = {}
         for facts, _, theirs in rendered:
             change = changes[facts.node.name]
             change = with_ignored_settings(change, theirs, workers) if facts.node.is_controlplane else change
-            changes[facts.node.name] = replace(change, added=Bindings(facts, self.secrets.known).apply(change.added))
-        return changes
+            bound = Bindings(facts, self.secrets.known).apply(change.added)
+            needs[facts.node.name] = units_of(replace(change, added=bound))
+        return needs
+
+
+def _undone(by_scope: Mapping[Scope, Sequence[Share]], before: Needs, after: Needs) -> set[Key]:
+    """Return the keys whose new patch has no effect on one of its nodes, because a later patch overrides it."""
+    shares = (share for own in by_scope.values() for share in own)
+    return {
+        share.key
+        for share in shares
+        if any(after[machine.name].get(share.key) == before[machine.name][share.key] for machine in share.holders)
+    }

@@ -34,31 +34,35 @@ from talos_stacks.machinery.contract import DEFAULT_RELEASE
 from talos_stacks.machinery.yaml.emit import dump
 from talos_stacks.migration.talos.bindings import VARIABLES
 from talos_stacks.migration.talos.machine import Machine
+from talos_stacks.migration.talos.node_templates import NODE_VARIABLES
 from talos_stacks.migration.talos.patch_files import PatchFiles
+from talos_stacks.migration.talos.scopes import is_scope_condition
 from talos_stacks.migration.talos.source_patches import SourcePatch
-from talos_stacks.migration.talos.writing import SecretCollector, cluster_condition
+from talos_stacks.migration.talos.writing import SecretCollector
 from talos_stacks.migration.yaml_writer import SecretReference
 from talos_stacks.releases.versions import Contract
 from talos_stacks.topology import Node, Topology
 
 _STRING = r'"(?:\\.|[^"\\\n])*"'
-_WORD = "|".join(map(re.escape, (*VARIABLES, "secret", "string", "if", "else", "not")))
+_WORDS = (*reversed(NODE_VARIABLES), *VARIABLES, "secret", "string", "if", "else", "not")
+_WORD = "|".join([*map(re.escape, _WORDS), r"node\.data\.\w+"])
 _OWN_EXPRESSION = re.compile(
     rf"(?<=[ \n])\{{\{{ (?:(?:{_STRING}|(?:{_WORD})\b|[ ()~|=])+? \| flow|secret\({_STRING}\)) \}}\}}(?=[:\n]| +#)"
     r"|\{\{ '\{' \}\}"
 )
 """An expression as an import writes it: a whole key or value, or an escape in a comment."""
-_LEVELS = {"all": "all", "controlplane": "role", "worker": "role", "node": "node"}
+_LEVELS = {"all": "all", "controlplane": "role", "worker": "role", "platform": "group", "node": "node"}
 
 
 def is_derivable(cluster: str, template: str, renderings: Collection[Patch]) -> bool:
     """Return whether a patch has only the logic that an import writes, so that deriving it again loses nothing."""
-    start, end = f"{cluster_condition(cluster)}\n", "{% endif %}\n"
+    condition, _, body = template.partition("\n")
+    end = "{% endif %}\n"
     if not template:  # an interrupted raise has created the file
         return True
-    if not (template.startswith(start) and template.endswith(end)):
+    if not (is_scope_condition(cluster, condition) and body.endswith(end)):
         return False
-    plain = _OWN_EXPRESSION.sub("", template.removesuffix(end)).removeprefix(start)
+    plain = _OWN_EXPRESSION.sub("", f"\n{body.removesuffix(end)}")
     return as_template(plain) == plain and all(map(_has_only_text_secrets, renderings))
 
 
@@ -135,8 +139,9 @@ class Rederivation:
             if patch.file in self.files:
                 topic = patch.source.rpartition("/")[2].partition(f"-{self.old.topology.name}-")[2]
                 text = as_plain(rewrite_patch(patch.text, options).template) or ""
+                is_for_group = "node.name in" in self.files[patch.file].partition("\n")[0]
                 if not topic.startswith("without."):
-                    yield SourcePatch(topic, text, _LEVELS[patch.source.partition("/")[0]])
+                    yield SourcePatch(topic, text, "group" if is_for_group else _LEVELS[patch.source.partition("/")[0]])
 
 
 def _config(plan: Plan, node: Node, counts: Callable[[Patch], bool]) -> Documents:

@@ -9,6 +9,7 @@ from typing import Any
 
 from talos_stacks.findings import Finding, FindingsError, Location
 from talos_stacks.machineconfig import Plan, PlanError, make_plan
+from talos_stacks.machineconfig.checks.peers import lacks_custom_links
 from talos_stacks.machineconfig.link_settings import INTERFACES, LINK_KINDS
 from talos_stacks.machineconfig.paths import MAIN, Documents
 from talos_stacks.machineconfig.placeholder import machine_secrets
@@ -16,10 +17,13 @@ from talos_stacks.machineconfig.redaction import kind_of
 from talos_stacks.machineconfig.sources import Sources
 from talos_stacks.machinery import Bundle
 from talos_stacks.machinery.values import get
+from talos_stacks.migration.talos.image_names import name_images
 from talos_stacks.migration.talos.install_disk import UNKNOWN_DISK
 from talos_stacks.migration.talos.known_secrets import KnownSecrets
 from talos_stacks.migration.talos.machine import Machine
+from talos_stacks.migration.talos.node_templates import NodeData
 from talos_stacks.migration.talos.patch_files import PatchFiles
+from talos_stacks.migration.talos.patch_owners import with_own_patches
 from talos_stacks.migration.talos.required_values import blanks_in, with_placeholders
 from talos_stacks.migration.talos.secrets import secrets_of
 from talos_stacks.migration.talos.stack import check_machines, stack_of
@@ -29,7 +33,7 @@ from talos_stacks.migration.talos.warnings import copied_files, import_warnings
 from talos_stacks.migration.talos.writing import SecretCollector, stack_file
 from talos_stacks.migration.yaml_writer import Blank
 from talos_stacks.ports import KUBERNETES_API_PORT
-from talos_stacks.topology import load
+from talos_stacks.topology import Topology, load
 
 
 @dataclass(frozen=True)
@@ -72,6 +76,7 @@ class _Import:
 
     def __init__(self, machines: Sequence[Machine], project: Path, known_secrets: Mapping[str, str]) -> None:
         check_machines(machines)
+        machines = with_own_patches(machines)
         self._machines, self._project = machines, project
         self._bundle = secrets_of(next(machine for machine in machines if machine.is_control_plane)).bundle
         private = {name: value for value, name in machine_secrets(self._bundle) if not name.endswith(".crt>")}
@@ -82,13 +87,15 @@ class _Import:
 
     def run(self, stack: str) -> ImportedCluster:
         cluster = self._cluster
+        name_images(cluster)
         warnings = settle(cluster, self._known)
         if cluster["endpoint"] == f"https://{cluster['network'].get('vip')}:{KUBERNETES_API_PORT}":
             del cluster["endpoint"]  # so that it follows the VIP
         exposed = exposed_secrets(cluster, self._known)
         self._prefer_built_in_links()
         unknown_disks = [node["name"] for node in cluster["nodes"] if node.get("installDisk") == UNKNOWN_DISK]
-        self._patches.write(load(with_placeholders(cluster)), unknown_disks=unknown_disks)
+        self._patches.write(load(with_placeholders(cluster)), unknown_disks=unknown_disks, store_data=self._store_data)
+        self._mark_intended_differences()
         files = self._patches.texts
         plan, waived = self._waive_findings(files)
         self._cluster["waivers"] = merge_waivers(self._cluster["waivers"], self._machines)
@@ -106,6 +113,20 @@ class _Import:
             exposed,
         )
 
+    def _store_data(self, data: NodeData) -> Topology:
+        for node in self._cluster["nodes"]:
+            node.pop("data", None)
+            if data[node["name"]]:
+                node["data"] = data[node["name"]]
+        return load(with_placeholders(self._cluster))
+
+    def _mark_intended_differences(self) -> None:
+        """Write ``customLinks: false`` for a node that `check` would otherwise take for an incomplete new one."""
+        topology = load(with_placeholders(self._cluster))
+        for node in self._cluster["nodes"]:
+            if lacks_custom_links(topology, topology.node(node["name"])):
+                node["customLinks"] = False
+
     def _prefer_built_in_links(self) -> None:
         """Remove ``customLinks`` from the nodes whose links the built-in patches write exactly as they are."""
         trial, network = copy.deepcopy(self._cluster), self._cluster["network"]
@@ -114,7 +135,8 @@ class _Import:
             node["customLinks"] = not has_name and node["role"] == "controlplane" and "vip" in network
         rendered = self._patches.render(load(with_placeholders(trial)))
         for node, (facts, ours, theirs) in zip(self._cluster["nodes"], rendered, strict=True):
-            if not facts.node.custom_links and _links(ours) == _links(theirs):
+            is_public = not self._known.names_in(_links(theirs))
+            if not facts.node.custom_links and _links(ours) == _links(theirs) and is_public:
                 del node["customLinks"]
 
     def _waive_findings(self, files: Collection[str]) -> tuple[Plan, list[Finding]]:

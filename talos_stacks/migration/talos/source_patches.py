@@ -9,12 +9,14 @@ from typing import Any
 from talos_stacks.findings import Path
 from talos_stacks.machineconfig.paths import MAIN, title_of
 from talos_stacks.machinery import ConfigError
-from talos_stacks.machinery.yaml.editing import Comments, comments_of
-from talos_stacks.machinery.yaml.spans import Span, read_spans
+from talos_stacks.machinery.yaml.spans import Comments, Span, read_spans
 from talos_stacks.migration.talos.derive_patches import DELETE
 from talos_stacks.migration.talos.settings import PatchSetting
+from talos_stacks.migration.talos.source_comments import comments_in
 from talos_stacks.migration.yaml_writer import Expression
 
+_TEMPLATE_COMMENT = re.compile(r"^[ \t]*\{\{-? */\*(.*?)\*/ *-?\}\}[ \t]*$", re.MULTILINE | re.DOTALL)
+_HEADER = ("apiVersion", "kind", "name")
 _ACTION_LINE = re.compile(r"^[ \t]*(?:\{\{.*\}\}[ \t]*)$", re.MULTILINE)
 _COMPUTED = re.compile(r"(\s#.*|^#.*)|\{\{.*?\}\}|\$\{[^}\n]*\}", re.MULTILINE)
 """A comment, or else a template action or a variable."""
@@ -30,22 +32,24 @@ class SourcePatch:
     """The file's name without its folder. Empty for a patch inside another file."""
     text: str = field(repr=False)
     level: str = ""
-    """``all``, ``role`` or ``node``: the nodes that the project gives the patch to. Empty if that is not known."""
+    """``all``, ``role``, ``group`` or ``node``: the nodes that the project gives it to. Empty if that is not known."""
     is_encrypted: bool = False
     """Whether the file is stored encrypted, in which case its comments may be secret."""
 
     @cached_property
     def documents(self) -> tuple["SourceDocument", ...]:
         """The documents that are maps. There are none if the text is not YAML without its template actions."""
-        text = _COMPUTED.sub(lambda match: match[1] or _ANY, _ACTION_LINE.sub("", self.text))
+        text = _TEMPLATE_COMMENT.sub(lambda match: _as_comment(match[1]), self.text)
+        text = _COMPUTED.sub(lambda match: match[1] or _ANY, _ACTION_LINE.sub("", text))
         try:
-            return tuple(
-                SourceDocument(self, root, {} if self.is_encrypted else comments_of(text, document=index))
-                for index, root in enumerate(read_spans(text))
-                if root.is_collection and not root.is_list
-            )
+            roots = read_spans(text)
         except ConfigError:
             return ()
+        maps = [root for root in roots if root.is_collection and not root.is_list]
+        return tuple(
+            SourceDocument(self, root, {} if self.is_encrypted else comments_in(text, maps, index))
+            for index, root in enumerate(maps)
+        )
 
 
 @dataclass(frozen=True, eq=False)
@@ -59,7 +63,7 @@ class SourceDocument:
     @cached_property
     def title(self) -> str:
         """The title of the document that this one patches."""
-        return title_of({str(child.path[-1]): _text(child) for child in self.root.children})
+        return title_of({str(child.path[-1]): scalar_text(child) for child in self.root.children})
 
     def trail(self, path: Path) -> list[Span]:
         """Return the entries from the root to a path of keys, or none if the document does not have it."""
@@ -77,9 +81,25 @@ class SourceDocument:
         trail = self.trail(setting.path) if is_same else []
         return _score(trail[-1], setting.value) if trail else 0
 
-    def comments_for(self, values: Any) -> Iterator[tuple[Path, Path]]:
-        """Yield the path of each entry of ``values`` that has comments here, with the path of those comments."""
-        return ((path, span.path) for path, span in _pairs(self.root, values, ()) if span.path in self.comments)
+    def is_literal(self, setting: PatchSetting) -> bool:
+        """Return whether the document has a setting without any value that the other tool computes."""
+        spans = (span for own in self.trail(setting.path)[-1:] for span in own.walk() if not span.is_collection)
+        return not any(_ANY in scalar_text(span) for span in spans)
+
+    def subject_of(self, path: Path) -> Path:
+        """Return the setting that a comment at a path introduces: the first one of that section or document."""
+        is_header = self.title != MAIN and path[0] in _HEADER
+        span = self.root if is_header else self.root.trail(path)[-1]
+        while span.children and not span.is_list:
+            entries = [child for child in span.children if span.path or child.path[-1] not in _HEADER]
+            if not entries:
+                break
+            span = entries[0]
+        return span.path
+
+    def paths_in(self, values: Any) -> dict[Path, Path]:
+        """Return the path in ``values`` of each entry of this document that they have."""
+        return {span.path: path for path, span in reversed([*_pairs(self.root, values, ())])}
 
     def in_order(self, values: Any) -> Any:
         """Return a copy with the keys in this document's order. Other keys follow."""
@@ -93,22 +113,13 @@ def source_of(setting: PatchSetting, patches: Iterable[SourcePatch]) -> SourceDo
     return best if best and best.score(setting) else None
 
 
-def notes_on(path: Path, patches: Iterable[SourcePatch]) -> tuple[str, ...]:
-    """Return the comments on a field of the main document, and on the parents that contain nothing else."""
-    for document in (document for patch in patches for document in patch.documents if document.title == MAIN):
-        trail = document.trail(path)
-        spans = [*trail[-1].walk()] if trail else []
-        while len(trail) > 2 and len(trail[-2].children) == 1:
-            trail.pop()
-            spans.insert(0, trail[-1])
-        found = [document.comments[span.path] for span in spans if span.path in document.comments]
-        if notes := tuple(line for comments in found for line in (*comments.above, comments.beside) if line):
-            return notes
-    return ()
-
-
-def _text(span: Span) -> str:
+def scalar_text(span: Span) -> str:
+    """Return the text of a scalar."""
     return str(getattr(span.event, "value", _ANY))  # an alias has no value of its own
+
+
+def _as_comment(text: str) -> str:
+    return "\n".join(f"# {line.strip()}".rstrip() for line in text.strip().splitlines())
 
 
 def _child(span: Span, key: object) -> Span | None:
@@ -125,7 +136,7 @@ def _score(span: Span, value: Any) -> int:
     if value == DELETE:
         return sum(entry.path[-1] == "$patch" for entry in span.walk())
     if not span.is_collection:
-        text = _text(span)
+        text = scalar_text(span)
         return int(_ANY in text or isinstance(value, Expression) or text.lower() == str(value).lower())
     if isinstance(value, list) and value:
         return sum(_score(found, item) for item in value if (found := _item(span, item)))

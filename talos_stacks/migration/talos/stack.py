@@ -16,7 +16,7 @@ from talos_stacks.migration.talos.machine import Machine
 from talos_stacks.migration.talos.network import network_of
 from talos_stacks.releases.compatibility import NEWEST_TALOS, NEXT_TALOS, OLDEST_TALOS
 from talos_stacks.releases.talos_features import can_generate
-from talos_stacks.releases.versions import Contract, ImageRef, Version
+from talos_stacks.releases.versions import Contract, ImageRef, Version, release_of
 from talos_stacks.topology.platforms import PLATFORMS
 from talos_stacks.topology.topology import DEFAULT_IMAGE
 
@@ -102,6 +102,13 @@ def _version_errors(machines: Sequence[Machine]) -> Iterator[Finding]:
             tag = ImageRef.parse(str(machine.configuration.find(*image.split(".")) or "")).tag
             detail = f" in its tag {show(tag)}" if tag else ""
             yield Finding(Location(file=machine.source), f"{image} has no version{detail}", hint)
+    for machine in machines:
+        release = release_of(ImageRef.parse(str(machine.configuration.find("machine", "kubelet", "image"))).tag)
+        if machine.kubernetes and release != str(machine.kubernetes):
+            message = f"is for the Kubernetes prerelease {release}, but versions.kubernetes must be a release"
+            hint = f"run `talosctl upgrade-k8s --to {machine.kubernetes}`, and import the configs that result"
+            yield Finding(Location(file=machine.source), message, hint)
+            break
     for talos, source in {machine.talos: machine.source for machine in reversed(machines)}.items():
         if talos and talos.contract < OLDEST_TALOS:
             message = f"is for Talos {talos}, but a stack needs {OLDEST_TALOS} to {NEWEST_TALOS}"

@@ -1,19 +1,27 @@
-"""Split the patches of one level into files: those that the project had, and otherwise one for each topic."""
+"""Split the patches of one scope into files: those that the project had, and otherwise one for each topic."""
 
 import re
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from itertools import pairwise
 
 from talos_stacks.machineconfig.link_settings import LINK_KINDS
-from talos_stacks.machineconfig.paths import MAIN
+from talos_stacks.machineconfig.paths import MAIN, leaves
 from talos_stacks.machineconfig.redaction import kind_of
 from talos_stacks.machinery.fields import v1alpha1_field_of
-from talos_stacks.migration.talos.derive_patches import ORDERED_KINDS, Difference
-from talos_stacks.migration.talos.settings import PatchSetting, settings_in
-from talos_stacks.migration.talos.source_patches import SourceDocument, SourcePatch, source_of
+from talos_stacks.migration.talos.derive_patches import APPENDED_LISTS
+from talos_stacks.migration.talos.machine import Machine
+from talos_stacks.migration.talos.scopes import Scope
+from talos_stacks.migration.talos.settings import PatchSetting
+from talos_stacks.migration.talos.source_patches import SourceDocument, source_of
+from talos_stacks.migration.talos.units import Share
+from talos_stacks.releases.talos_features import uses_documents
+from talos_stacks.topology import Topology
 
 _FIRST, _LAST = 71, 79
+_FIRST_FOR_GROUP = 75
+"""A patch for some nodes of a folder follows those for all of them."""
+_WITHOUT, _GENERAL = "without", "general"
 _TOPICS = {
     "hostname": r"machine\.network\.hostname|HostnameConfig",
     "dns": r"machine\.network\.(nameservers|\w*[sS]earchDomain|extraHost)|.*\.hostDNS|Resolver|StaticHost",
@@ -33,56 +41,106 @@ _TOPICS = {
     "manifests": r"cluster\.(inline|extra)Manifest|Kube\w+Manifest",
 }
 """The topic for the paths and kinds that start with a pattern. Any other section or kind is a topic of its own."""
-_APPENDED_LISTS = (
-    *(("machine", *path.split(".")) for path in ("files", "pods", "kernel.modules", "kubelet.extraMounts")),
-    ("machine", "udev", "rules"),
-    ("cluster", "inlineManifests"),
-    ("cluster", "extraManifests"),
-)
-"""The lists to which Talos appends the entries of each patch, so that several files can contribute to them."""
 _LEVEL_NAMES = frozenset(("all", "controlplane", "control-plane", "worker", "workers"))
 
 
 @dataclass(frozen=True)
 class Placed:
-    """A setting with the topic of its file, and the document of the project that it came from."""
+    """A setting with the topic of its file."""
 
     setting: PatchSetting
     topic: str
-    source: SourceDocument | None = None
+    sources: Sequence[SourceDocument | None] = ()
+    """The document of the project that each of its nodes has it from."""
+    makes_way: bool = False
+    """Whether it is a deletion that must precede another setting."""
+
+    @property
+    def source(self) -> SourceDocument | None:
+        """The first of its sources."""
+        return next(filter(None, self.sources), None)
 
 
 def split_by_topic(
-    change: Difference, sources: Sequence[SourcePatch], cluster: str, nodes: Collection[str]
+    scope: Scope, shares: Sequence[Share], topology: Topology, machines: Sequence[Machine]
 ) -> dict[str, list[Placed]]:
-    """Return the settings of each file, by its name. The deletions that make way for other values come first."""
-
-    def place(setting: PatchSetting) -> Placed:
-        source = source_of(setting, ranked)
-        name = _topic_of_file(source.patch.name) if source and kind_of(setting.title) not in ORDERED_KINDS else ""
-        return Placed(setting, _topic(setting) if not name or name in (*_LEVEL_NAMES, *nodes) else name, source)
-
-    def likelihood(patch: SourcePatch) -> int:
-        """Rank the patches that may be for other nodes by how much of this level they have."""
-        return 0 if patch.level else sum(document.score(setting) for document in patch.documents for setting in added)
-
-    added, early, late = settings_in(change.added), [], []
-    ranked = sorted(sources, key=likelihood)
-    for setting in settings_in(change.removed):
-        placed = place(setting)
-        is_kept = (
-            placed.source and kind_of(setting.title) not in ORDERED_KINDS and not any(map(setting.overlaps, added))
-        )
-        late += [placed] if is_kept else []
-        early += [] if is_kept else [Placed(setting, "")]
-    parts = [[place(part) for part in _entries(setting)] for setting in added]
-    numbers = _numbers([(a.topic, b.topic) for entries in parts for a, b in pairwise(entries)])
+    """Return the settings of each file, by its name without the suffix."""
+    parts = [list(_place(share, machines)) for share in shares]
+    has_patches = any(patch.name for machine in machines for patch in machine.patches)
+    topics = _Topics([placed for entries in parts for placed in entries], scope.is_whole_folder, has_patches)
+    parts = [[replace(placed, topic=topics.of(placed)) for placed in entries] for entries in parts]
+    first = _FIRST_FOR_GROUP if scope.names else _FIRST
+    numbers = _numbers([(a.topic, b.topic) for entries in parts for a, b in pairwise(entries)], first)
     if numbers is None:
-        parts, numbers = [[replace(entry, topic=entries[0].topic) for entry in entries] for entries in parts], {}
-    files = {f"70-{cluster}-without.yaml.j2": early} if early else {}
-    for placed in (*late, *(entry for entries in parts for entry in entries)):
-        files.setdefault(f"{numbers.get(placed.topic, _FIRST)}-{cluster}-{_file(placed.topic)}", []).append(placed)
+        parts = [[replace(entry, topic=entries[0].topic) for entry in entries] for entries in parts]
+        numbers = {}
+    files: dict[str, list[Placed]] = {}
+    for placed in (entry for entries in parts for entry in entries):
+        topic = _WITHOUT if _needs_own_file(placed, topology) else placed.topic
+        number = first - 1 if topic == _WITHOUT else numbers.get(topic, first)
+        files.setdefault(f"{number}-{topology.name}-{topic}", []).append(placed)
     return files
+
+
+def _needs_own_file(placed: Placed, topology: Topology) -> bool:
+    """Return whether a deletion would repeat a document in its patch, which Talos accepts only from 1.14."""
+    setting = placed.setting
+    is_in_document = setting.title != MAIN and (bool(setting.path) or "$patch" not in setting.value)
+    return placed.makes_way and is_in_document and not uses_documents(topology.versions.contract)
+
+
+def _place(share: Share, machines: Sequence[Machine]) -> Iterator[Placed]:
+    """Yield the settings of a unit, with the topic of the project's file that has them, or else without one."""
+    unit = share.unit
+    unnamed = {*_LEVEL_NAMES, *(machine.name for machine in machines)}
+    entries = []
+    for setting in [part for added in unit.added for part in _entries(added)] or unit.removed:
+        sources = [source_of(setting, machine.patches) for machine in share.holders]
+        topics = {_topic_of_file(source.patch.name) for source in sources if source}
+        entries.append(Placed(setting, topics.pop() if len(topics) == 1 and not topics & unnamed else "", sources))
+    topic = next((entry.topic for entry in entries if entry.topic), "")
+    if unit.settings[0].path not in APPENDED_LISTS:
+        entries = [replace(entry, topic=topic) for entry in entries]
+    for setting in unit.removed if unit.added else ():
+        yield Placed(setting, entries[0].topic, makes_way=True)
+    yield from entries
+
+
+class _Topics:
+    """Finds a file for each setting of a scope that has none in the project."""
+
+    def __init__(self, settings: Sequence[Placed], is_whole_folder: bool, has_patches: bool) -> None:
+        self._is_whole_folder, self._has_patches = is_whole_folder, has_patches
+        self._subjects: dict[str, set[str]] = {}
+        for placed in settings:
+            if placed.topic:
+                self._subjects.setdefault(placed.topic, set()).add(_topic(placed.setting))
+        self._homeless = [placed for placed in settings if not placed.topic and not self._related_file(placed)]
+
+    def of(self, placed: Placed) -> str:
+        """Return a setting's topic. A project that has patch files gets at most one more in each folder."""
+        if placed.topic or not self._is_whole_folder:
+            return placed.topic or _topic(placed.setting)
+        if not self._has_patches:
+            return _WITHOUT if _is_deletion(placed) else _topic(placed.setting)
+        return self._related_file(placed) or self._broadest_file() or self._new_file()
+
+    def _related_file(self, placed: Placed) -> str:
+        files = (name for name, own in self._subjects.items() if _topic(placed.setting) in own)
+        return "" if _is_deletion(placed) else next(files, "")
+
+    def _broadest_file(self) -> str:
+        """Return the project's file with the most subjects, if it has several."""
+        files = (name for name, own in self._subjects.items() if len(own) > 1)
+        return max(files, key=lambda name: len(self._subjects[name]), default="")
+
+    def _new_file(self) -> str:
+        topics = {_WITHOUT if _is_deletion(placed) else _topic(placed.setting) for placed in self._homeless}
+        return topics.pop() if len(topics) == 1 else _GENERAL
+
+
+def _is_deletion(placed: Placed) -> bool:
+    return not placed.makes_way and any(path[-1] == "$patch" for path, _ in leaves({"": placed.setting.value}))
 
 
 def _file(topic: str) -> str:
@@ -90,15 +148,15 @@ def _file(topic: str) -> str:
 
 
 def _entries(setting: PatchSetting) -> Iterator[PatchSetting]:
-    if setting.path in _APPENDED_LISTS and setting.value:
+    if setting.path in APPENDED_LISTS and setting.value:
         yield from (replace(setting, value=[entry]) for entry in setting.value)
     else:
         yield setting
 
 
-def _numbers(orders: Sequence[tuple[str, str]]) -> Mapping[str, int] | None:
+def _numbers(orders: Sequence[tuple[str, str]], start: int) -> Mapping[str, int] | None:
     """Number the topics so that the first of each pair is merged first. Return None if that is impossible."""
-    numbers = {topic: _FIRST for pair in orders for topic in pair}
+    numbers = {topic: start for pair in orders for topic in pair}
     while wrong := [(a, b) for a, b in orders if (numbers[a], _file(a)) > (numbers[b], _file(b))]:
         first, second = wrong[0]
         numbers[second] = numbers[first] + (_file(second) < _file(first))

@@ -9,19 +9,25 @@ from talos_stacks.migration.talos.images import by_schematic_id
 from talos_stacks.migration.talos.known_secrets import KnownSecrets
 from talos_stacks.migration.talos.required_values import with_placeholders
 from talos_stacks.topology import TopologyError, load
+from talos_stacks.topology.network import DEFAULT_SUBNETS
 
 _OPTIONAL_NETWORK_KEYS = ("interface", "gateway", "vip", "nameservers", "timeServers")
 """The keys that a patch can replace."""
 _OWN_WORDS = ("secrets", "kind", "role", "image", "cni", "contract", "installerName")
 """The keys whose values the import chooses, which may equal a secret by chance."""
+_NETWORK_DEFAULTS = {"dnsDomain": "cluster.local", "discovery": True}
 _SCHEMATIC_KEYS = ("extensions", "extraKernelArgs")
 
 
 def settle(cluster: dict[str, Any], known: KnownSecrets) -> list[Finding]:
-    """Remove the optional keys whose values are secret or invalid in a stack file, and return a warning for each.
+    """Remove defaults, and the optional keys whose values are secret or invalid, with a warning for each of those.
 
     Raises FindingsError if the cluster is still invalid.
     """
+    secret_defaults = {key: [own[4]] for key, own in DEFAULT_SUBNETS.items() if known.names_in(own[4])}
+    for key, default in (_NETWORK_DEFAULTS | secret_defaults).items():
+        if cluster["network"].get(key) == default:
+            del cluster["network"][key]
     warnings = []
     for path, section in _optional_keys(cluster):
         if names := known.names_in(section[path[-1]]):

@@ -9,14 +9,16 @@ from talos_stacks.findings import Path
 from talos_stacks.machineconfig.paths import MAIN
 from talos_stacks.machineconfig.placeholder import child_type_of
 from talos_stacks.machineconfig.redaction import kind_of, looks_secret, manifest_looks_secret
-from talos_stacks.machinery.structure import DOCUMENTS, V1ALPHA1, Struct, Type
-from talos_stacks.machinery.yaml.commented import Annotated, Inline
+from talos_stacks.machinery.structure import DOCUMENTS, V1ALPHA1, Scalar, Struct, Type
+from talos_stacks.machinery.yaml.commented import Annotated, Inline, annotate
 from talos_stacks.machinery.yaml.spans import Comments
 from talos_stacks.migration import yaml_writer
 from talos_stacks.migration.secrets_source import MACHINE_SECRETS_KEY
 from talos_stacks.migration.talos.known_secrets import KnownSecrets
+from talos_stacks.migration.talos.placed_comments import comments_for
 from talos_stacks.migration.talos.settings import patch_of
-from talos_stacks.migration.talos.source_patches import SourceDocument, SourcePatch, notes_on
+from talos_stacks.migration.talos.source_patches import SourceDocument, SourcePatch
+from talos_stacks.migration.talos.stack_comments import comments_on_list, notes_on_key
 from talos_stacks.migration.talos.topics import Placed
 from talos_stacks.migration.yaml_writer import SecretReference, block
 
@@ -27,16 +29,6 @@ _TYPE_KEYS = (("apiVersion",), ("kind",))
 _RESERVED_NAMES = (MACHINE_SECRETS_KEY, "cluster", "foundation")
 """The config keys that the program reads for another purpose."""
 _TEMPLATE_START = re.compile(r"\{(?=[{%#])")
-_NETWORK_DEFAULTS = (("dnsDomain", "cluster.local"), ("discovery", True))
-_KEY_FIELDS = {
-    "nameservers": "machine.network.nameservers",
-    "timeServers": "machine.time.servers",
-    "kubeProxy": "cluster.proxy.disabled",
-    "discovery": "cluster.discovery.enabled",
-    "allowSchedulingOnControlPlanes": "cluster.allowSchedulingOnControlPlanes",
-    **{key: f"cluster.network.{key}" for key in ("cni", "podSubnets", "serviceSubnets", "dnsDomain")},
-}
-"""The machine config field that each stack key replaces."""
 
 
 class SecretCollector:
@@ -52,27 +44,35 @@ class SecretCollector:
             return {self._key(title, path, key): self.extract(title, (*path, key), item) for key, item in value.items()}
         if isinstance(value, list):
             return [self.extract(title, (*path, index), item) for index, item in enumerate(value)]
-        if path in _TYPE_KEYS or path[-1] == "$patch" or not isinstance(value, str | int) or value == "":
+        if path in _TYPE_KEYS or path[-1] == "$patch" or not isinstance(value, str | int | float) or value == "":
             return value
+        text = str(value).lower() if isinstance(value, bool) else str(value)
         is_text = isinstance(value, str) and value not in ("true", "false") and not _PUBLIC_KEYS.intersection(path)
-        is_secret = self.known.names_in(value) or (is_text and looks_secret(path, value))
-        return replace(self._hide(title, path, str(value)), is_number=isinstance(value, int)) if is_secret else value
+        if not (self.known.is_at(path, value) or (is_text and looks_secret(path, value))):
+            return value
+        reference = self._hide(title, path, text)
+        if isinstance(value, str):
+            return reference
+        is_free_form = not isinstance(_type_at(title, path), Scalar)
+        return replace(reference, is_number=True, tag=f"!!{type(value).__name__}" if is_free_form else "")
 
     def public_comments(self, lines: Iterable[str]) -> list[str]:
         """Return the lines of a comment that have no secret. A setting that is commented out can have one."""
         return [line for line in lines if line and not self.known.names_in(line) and not manifest_looks_secret(line)]
 
+    def public(self, comments: Comments) -> Comments:
+        """Return the comments of an entry without the lines that may have a secret."""
+        above, beside, below = map(self.public_comments, (comments.above, [comments.beside], comments.below))
+        return Comments(tuple(above), "".join(beside), tuple(below))
+
     def _key(self, title: str, path: Path, key: str) -> str | SecretReference:
         """Hide a key of a free-form map. A field of Talos's own may equal a secret by chance, but reveals nothing."""
-        parent: Type | None = V1ALPHA1 if title == MAIN else DOCUMENTS.get(kind_of(title))
-        for step in path:
-            parent = child_type_of(parent, step)
-        is_secret = not isinstance(parent, Struct) and key != "$patch" and self.known.names_in(key)
+        is_secret = not isinstance(_type_at(title, path), Struct) and key != "$patch" and self.known.names_in(key)
         return self._hide(title, (*path, "key"), key) if is_secret else key
 
     def _hide(self, title: str, path: Path, value: str) -> SecretReference:
         """Store a value under its name in the encrypted file, or else under a name made of its path."""
-        if name := self.known.name_of(value):
+        if (name := self.known.name_of(value)) and not self.known.names_in(name):
             return SecretReference(self._register(name.lower() if name.isupper() else name, value))
         parts = [*([] if title == MAIN else title.split("/", 1)), *(key for key in path if key not in _TOP_LEVEL_KEYS)]
         description = " ".join(str(part) for part in parts if not self.known.names_in(part))
@@ -88,42 +88,43 @@ class SecretCollector:
         return free
 
 
-def cluster_condition(cluster: str) -> str:
-    """Return the first line of an imported patch, which keeps other stacks from using it."""
-    return f'{{% if cluster.name == "{cluster}" %}}'
+def _type_at(title: str, path: Path) -> Type | None:
+    kind: Type | None = V1ALPHA1 if title == MAIN else DOCUMENTS.get(kind_of(title))
+    for step in path:
+        kind = child_type_of(kind, step)
+    return kind
 
 
 class PatchWriter:
-    """Writes the patches of one level, with each comment of the project's patches at most once."""
+    """Writes the patches of one scope, with each comment of the project's patches at most once."""
 
-    def __init__(self, cluster: str, secrets: SecretCollector) -> None:
-        self._cluster, self._secrets = cluster, secrets
+    def __init__(self, condition: str, secrets: SecretCollector) -> None:
+        self._condition, self._secrets = condition, secrets
         self._used: set[tuple[SourceDocument, Path]] = set()
 
     def text(self, settings: Sequence[Placed]) -> str:
-        """Return the text of one file."""
-        lines = [cluster_condition(self._cluster)]
-        for index, (title, values) in enumerate(patch_of(placed.setting for placed in settings).items()):
-            sources = [placed.source for placed in settings if placed.source and placed.setting.title == title]
-            lines += ["---"] if index else []
-            lines += self._document(title, values, list(dict.fromkeys(sources)))
-        return "\n".join([*lines, "{% endif %}"]) + "\n"
+        """Return the text of one file. A deletion that makes way for a value precedes it as a document of its own."""
+        documents = []
+        for makes_way in (True, False):
+            part = [placed for placed in settings if placed.makes_way == makes_way]
+            for title, values in patch_of(placed.setting for placed in part).items():
+                own = [placed for placed in part if placed.setting.title == title]
+                documents.append("\n".join(self._document(title, values, own)))
+        return "\n".join([self._condition, "\n---\n".join(documents), "{% endif %}"]) + "\n"
 
-    def _document(self, title: str, values: Any, sources: Sequence[SourceDocument]) -> Iterator[str]:
-        values = sources[0].in_order(values) if sources else values
-        comments: dict[Path, Comments] = {}
-        for source in sources:
-            for path, own_path in source.comments_for(values):
-                if (source, own_path) not in self._used:
-                    self._used.add((source, own_path))
-                    old, new = comments.get(path, Comments()), source.comments[own_path]
-                    above, beside = (self._lines(lines) for lines in (new.above, [new.beside]))
-                    comments[path] = Comments((*old.above, *above), old.beside or "".join(beside))
+    def _document(self, title: str, values: Any, settings: Sequence[Placed]) -> Iterator[str]:
+        if first := next((placed.source for placed in settings if placed.source), None):
+            values = first.in_order(values)
+        found = comments_for(values, settings, self._used)
+        comments = {path: _escaped(self._secrets.public(own)) for path, own in found.items()}
         return block(_with_comments((), values, self._secrets.extract(title, (), values), comments))
 
-    def _lines(self, comments: Sequence[str]) -> list[str]:
-        """Return comments without those that may be secret, and escaped for a template."""
-        return [_TEMPLATE_START.sub("{{ '{' }}", line) for line in self._secrets.public_comments(comments)]
+
+def _escaped(comments: Comments) -> Comments:
+    def escape(line: str) -> str:
+        return _TEMPLATE_START.sub("{{ '{' }}", line)
+
+    return Comments(tuple(map(escape, comments.above)), escape(comments.beside), tuple(map(escape, comments.below)))
 
 
 def _with_comments(path: Path, plain: Any, value: Any, comments: Mapping[Path, Comments]) -> Any:
@@ -141,14 +142,23 @@ def stack_file(
 ) -> str:
     """Return the text of the stack file. A key has the comments of the setting that it replaces in ``sources``."""
 
+    collector = secrets or SecretCollector()
+
     def annotated(key: str, value: Any) -> Any:
-        notes = notes_on(tuple(_KEY_FIELDS[key].split(".")), sources) if key in _KEY_FIELDS else ()
-        lines = (secrets or SecretCollector()).public_comments(notes)
+        lines = collector.public_comments(notes_on_key(key, sources))
         return Annotated(value, Comments(tuple(lines))) if lines else value
 
-    network = {key: value for key, value in cluster["network"].items() if (key, value) not in _NETWORK_DEFAULTS}
+    def annotated_image(image: Mapping[str, Any]) -> Any:
+        comments = {
+            (key, *path): collector.public(own)
+            for key, value in image.items()
+            for path, own in comments_on_list(key, value, sources).items()
+        }
+        return annotate(image, comments)
+
     short = {
-        "network": {key: annotated(key, value) for key, value in network.items()},
+        "network": {key: annotated(key, value) for key, value in cluster["network"].items()},
+        "images": {name: annotated_image(image) for name, image in cluster.get("images", {}).items()},
         "nodes": [{key: _inline(value) for key, value in node.items()} for node in cluster["nodes"]],
         **{key: Inline(cluster[key]) for key in ("secrets", "platform")},
     }

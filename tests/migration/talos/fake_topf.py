@@ -40,7 +40,7 @@ def _render(folder: Path) -> Iterator[tuple[str, str]]:
         levels = ("all", node["role"], f"node/{node['host']}")
         files = [file for level in levels for file in sorted((root / level).rglob("*.y*ml*"))]
         patches = [
-            json.dumps({"machine": {"install": {"image": _installer(cluster | node, folder)}}}),
+            _installer_patch(cluster | node, folder),
             *(_render_patch(file, {**cluster, "node": node}) for file in files),
         ]
         arguments = GenerateArgs(
@@ -53,6 +53,13 @@ def _render(folder: Path) -> Iterator[tuple[str, str]]:
             patches,
         )
         yield f"{node['host']}.yaml", generate_configuration(arguments)
+
+
+def _installer_patch(settings: dict[str, Any], folder: Path) -> str:
+    image = _installer(settings, folder)
+    if settings["talosVersion"].startswith("1.14."):
+        return json.dumps({"apiVersion": "v1alpha1", "kind": "UnattendedInstallConfig", "installer": {"image": image}})
+    return json.dumps({"machine": {"install": {"image": image}}})
 
 
 def _installer(settings: dict[str, Any], folder: Path) -> str:

@@ -112,7 +112,7 @@ an_extension_service_with_a_key_in_a_variable:
       schematic: { customization: { systemExtensions: { officialExtensions: [siderolabs/tailscale] } } }
       extensionServices: [{ name: tailscale, environment: ["TS_AUTHKEY=${KEY}"] }]
   files: { talenv.yaml: "KEY: hush-vpn" }
-  has: { images: { default: {}, image1: { extensions: [siderolabs/tailscale] } } }
+  has: { images: { default: {}, tailscale: { extensions: [siderolabs/tailscale] } } }
 secure_boot_beside_a_board:
   nodes:
     cp-1: { machineSpec: { secureboot: true } }
@@ -120,7 +120,7 @@ secure_boot_beside_a_board:
       schematic:
         overlay: &board { image: siderolabs/sbc-raspberrypi, name: rpi_generic }
         customization: { extraKernelArgs: &arguments [net.ifnames=0, talos.platform=metal] }
-  has: { images: { default: { secureBoot: true }, image1: { overlay: *board, extraKernelArgs: *arguments } } }
+  has: { images: { default: { secureBoot: true }, rpi-generic: { overlay: *board, extraKernelArgs: *arguments } } }
 extensions_that_are_not_sorted:
   cluster:
     worker: { schematic: { customization: { systemExtensions: { officialExtensions: [siderolabs/zfs, siderolabs/drbd] } } } }

@@ -64,7 +64,7 @@ an_extension_service_on_a_node_with_its_own_schematic:
   files:
     images/vpn.yaml: "customization: { systemExtensions: { officialExtensions: [siderolabs/tailscale] } }"
     node/worker-1/vpn.yaml: "{ apiVersion: v1alpha1, kind: ExtensionServiceConfig, name: tailscale, environment: [TS_AUTHKEY=hush-vpn] }"
-  has: { images: { default: {}, image1: { extensions: [siderolabs/tailscale] } } }
+  has: { images: { default: {}, tailscale: { extensions: [siderolabs/tailscale] } } }
 secure_boot_from_another_factory:
   cluster: { factory: images.example.net, secureboot: true, schematicId: "@image.yaml" }
   files: { image.yaml: "customization: { extraKernelArgs: [net.ifnames=0] }" }
@@ -84,3 +84,123 @@ an_older_talos_with_pods_on_its_control_plane:
     all/name.yaml.tpl: 'machine: { network: { hostname: "{{ .Node.Host }}" } }'
     control-plane/pods.yaml: "cluster: { allowSchedulingOnControlPlanes: true }"
   has: { allowSchedulingOnControlPlanes: true, versions: { talos: v1.11.6, kubernetes: v1.33.1, contract: v1.11 } }
+templates_for_every_node:
+  cluster: { clusterEndpoint: "https://10.1.0.10:6443" }
+  nodes: &five
+    cp-1: { data: { mac: "02:00:00:00:11:0a", id: 11 } }
+    cp-2: { host: cp-2, ip: 10.1.0.12, role: control-plane, data: { mac: "02:00:00:00:12:0a", id: 12 } }
+    worker-1: { data: { mac: "02:00:00:00:21:0a", id: 21 } }
+    worker-2: { host: worker-2, ip: 10.1.0.22, role: worker, data: { mac: "02:00:00:00:22:0a", id: 22 } }
+    worker-3: { host: worker-3, ip: 10.1.0.23, role: worker, data: { mac: "02:00:00:00:23:0a", id: 23 } }
+  addresses: &addresses { cp-2: 10.1.0.12, worker-2: 10.1.0.22, worker-3: 10.1.0.23 }
+  files:
+    all/names.yaml.tpl: 'machine: { certSANs: ["{{ .Node.Host }}.example.net", talos.example.net] }'
+    all/kubelet.yaml: "machine: { kubelet: { nodeIP: { validSubnets: [10.1.0.0/24] }, extraConfig: { maxPods: 150 } } }"
+    all/links.yaml.tpl: &links |
+      apiVersion: v1alpha1
+      kind: LinkAliasConfig
+      name: uplink
+      selector:
+        match: mac(link.permanent_addr) == "{{ .Node.Data.mac }}"
+      ---
+      # A second port can join later.
+      apiVersion: v1alpha1
+      kind: BondConfig
+      name: bond0
+      links: [uplink]
+      bondMode: active-backup
+      addresses: [{ address: "{{ .Node.IP }}/24" }]
+      routes: [{ gateway: 10.1.0.1 }]
+      ---
+      apiVersion: v1alpha1
+      kind: VLANConfig
+      name: bond0.30
+      parent: bond0
+      vlanID: 30
+      addresses: [{ address: "10.30.0.{{ .Node.Data.id }}/24" }]
+    control-plane/vip.yaml: &vip "{ apiVersion: v1alpha1, kind: Layer2VIPConfig, name: 10.1.0.10, link: bond0 }"
+    worker/modules.yaml: "machine: { kernel: { modules: [{ name: nbd }, { name: rbd }] } }"
+    node/worker-3/input.yaml: "machine: { kernel: { modules: [{ name: uinput }] } }"
+  plaintext: ["# A second port can join later."]
+only_documents_of_talos_114:
+  cluster: { clusterEndpoint: "https://10.1.0.10:6443", talosVersion: 1.14.1 }
+  nodes: *five
+  addresses: *addresses
+  files:
+    all/disk.yaml: |
+      apiVersion: v1alpha1
+      kind: UnattendedInstallConfig
+      provisioning:
+        diskSelector:
+          match: disk.serial == "S1"
+        # The disks are new.
+        wipe: false
+    all/links.yaml.tpl: *links
+    all/dns.yaml: |
+      apiVersion: v1alpha1
+      kind: ResolverConfig
+      # The router knows our names.
+      nameservers: [{ address: 10.1.0.1 }]
+      searchDomains: { disableDefault: true }
+      ---
+      { apiVersion: v1alpha1, kind: TimeSyncConfig, ntp: { servers: [time.example.net] } }
+    all/cluster.yaml: |
+      apiVersion: v1alpha1
+      kind: KubeNetworkConfig
+      podSubnets: [10.42.0.0/16] # the old cluster had the default
+      serviceSubnets: [10.43.0.0/16]
+    all/kubelet.yaml.tpl: |
+      apiVersion: v1alpha1
+      kind: KubeletConfig
+      config:
+        maxPods: 150 # large nodes
+      ---
+      apiVersion: v1alpha1
+      kind: KubeNodeConfig
+      nodeIP: { validSubnets: [10.1.0.0/24] }
+      labels: { example.net/host: "{{ .Node.Host }}" }
+    all/tuning.yaml: |
+      { apiVersion: v1alpha1, kind: SysctlConfig, params: { vm.swappiness: "10" } }
+      ---
+      { apiVersion: v1alpha1, kind: KernelModuleConfig, name: nbd }
+      ---
+      { apiVersion: v1alpha1, kind: EtcFileConfig, name: nfsmount.conf, mode: 0o644, contents: "[ NFSMount_Global_Options ]\n" }
+    control-plane/vip.yaml: *vip
+    control-plane/cilium.yaml: |
+      # Cilium is the CNI.
+      apiVersion: v1alpha1
+      kind: KubeFlannelCNIConfig
+      $patch: delete
+      ---
+      apiVersion: v1alpha1
+      kind: KubeProxyConfig
+      enabled: false # Cilium routes the services
+      ---
+      { apiVersion: v1alpha1, kind: KubeCoreDNSConfig, enabled: false }
+    control-plane/api.yaml: |
+      apiVersion: v1alpha1
+      kind: KubeAPIServerConfig
+      certExtraSANs: [127.0.0.1, 10.1.0.10]
+      extraArgs: { enable-aggregator-routing: "true" }
+      ---
+      # Every namespace is ours.
+      apiVersion: v1alpha1
+      kind: KubeAdmissionControlConfig
+      name: PodSecurity
+      $patch: delete
+      ---
+      apiVersion: v1alpha1
+      kind: KubeNodeConfig
+      # The control planes run pods too.
+      taints:
+        node-role.kubernetes.io/control-plane: { $patch: delete }
+    node/worker-3/tuning.yaml: '{ apiVersion: v1alpha1, kind: SysctlConfig, params: { vm.swappiness: "60" } }'
+  has: { allowSchedulingOnControlPlanes: true, versions: { talos: v1.14.1, kubernetes: v1.33.1, contract: v1.14 } }
+  plaintext:
+    - "# The router knows our names."
+    - "# the old cluster had the default"
+    - "# large nodes"
+    - "# Cilium is the CNI."
+    - "# Cilium routes the services"
+    - "# Every namespace is ours."
+    - "# The control planes run pods too."

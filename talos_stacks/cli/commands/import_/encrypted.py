@@ -107,10 +107,11 @@ def _protected_values(path: Path, stored: str, text: str) -> Iterator[Secret]:
         raise CliError(f"{path} is not valid YAML after decryption") from None
     plaintext = dict(leaves(documents_in(stored)))
     for key_path, value in leaves(documents):
-        if value in (None, [], {}) or isinstance(value, bool) or plaintext.get(key_path) == value:
+        if value in (None, [], {}) or plaintext.get(key_path) == value:
             continue
         if not _is_syntax(key_path, documents):
-            yield ".".join(map(str, key_path[1:] if len(documents) == 1 else key_path)), str(value)
+            text = str(value).lower() if isinstance(value, bool) else str(value)
+            yield ".".join(map(str, key_path[1:] if len(documents) == 1 else key_path)), text
 
 
 def _is_syntax(key_path: KeyPath, documents: list[Any]) -> bool:

@@ -10,16 +10,16 @@ from tempfile import TemporaryDirectory
 from typing import Any
 
 from talos_stacks.cli.commands.import_.common import first_ipv4
-from talos_stacks.cli.commands.import_.encrypted import documents_in, read_source
+from talos_stacks.cli.commands.import_.encrypted import documents_in, is_encrypted, read_source
 from talos_stacks.cli.commands.import_.programs import Program
 from talos_stacks.cli.commands.import_.source_secrets import Secret, SourceSecrets
-from talos_stacks.cli.commands.import_.talos_files import files_in
+from talos_stacks.cli.commands.import_.talos_files import files_in, kind_of_file
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.texts import read_text_file
 from talos_stacks.machineconfig.paths import leaves
 from talos_stacks.machinery import ConfigError
 from talos_stacks.machinery.yaml.load import load
-from talos_stacks.migration.talos import Machine, NodeSpec, images_in, machines_per_file, node_name
+from talos_stacks.migration.talos import Machine, NodeSpec, SourcePatch, images_in, machines_per_file, node_name
 
 
 def add_plaintext_option(parser: argparse.ArgumentParser) -> None:
@@ -104,6 +104,13 @@ def images_near(folder: Path) -> Iterator[dict[str, Any]]:
     for _, text in files_in(folder):
         if "customization:" in text or "overlay:" in text:
             yield from images_in(documents_in(text))
+
+
+def schematics_near(folder: Path) -> Iterator[SourcePatch]:
+    """Yield a project's schematic files, which lend their comments to the stack's images."""
+    for _, text in files_in(folder):
+        if kind_of_file(text) == "schematic" and not is_encrypted(text):
+            yield SourcePatch("", text, "all")
 
 
 def parse_yaml_map(text: str, path: Path) -> dict[str, Any]:

@@ -9,20 +9,32 @@ from typing import Any
 from talos_stacks.cli.errors import CliError
 from talos_stacks.findings import FindingsError, plural
 from talos_stacks.migration.talos import KnownSecrets
+from talos_stacks.migration.talos.known_secrets import BOOLEANS
 from talos_stacks.trees import map_strings
 
 Secret = tuple[str, str]
 """A name and a value. A name has several values if the tool may change the value on its way into a config."""
 
-_PUBLIC = re.compile(r"v?1\.\d{1,2}\.\d{1,2}(-(alpha|beta|rc)\.\d+)?|true|false")
-"""A Talos or Kubernetes version, or a boolean."""
-_SETTING = re.compile(r"\d{1,4}|\d{1,3}(\.\d{1,3}){3}(/\d+)?|([0-9a-f]{0,4}:){2,7}[0-9a-f]{0,4}(/\d+)?", re.IGNORECASE)
-"""A small number, or an IP or MAC address."""
+_PUBLIC = re.compile(r"v?1\.\d{1,2}\.\d{1,2}(-(alpha|beta|rc)\.\d+)?")
+"""A Talos or Kubernetes version."""
+_SETTING = re.compile(
+    r"true|false|\d{1,4}|\d{1,3}(\.\d{1,3}){3}(/\d+)?|([0-9a-f]{0,4}:){2,7}[0-9a-f]{0,4}(/\d+)?", re.IGNORECASE
+)
+"""A Boolean, a small number, or an IP or MAC address."""
 
 
 def is_setting(value: str) -> bool:
     """Return whether the value of an unencrypted variable is evidently no secret."""
     return bool(_SETTING.fullmatch(value))
+
+
+def booleans_by_key(secrets: Iterable[Secret], templates: Sequence[str]) -> Iterator[Secret]:
+    """Name each secret Boolean after the keys that templates give it to, which is how an import recognizes it."""
+    for name, value in secrets:
+        variable = re.escape(re.split(r"[.:]", name)[-1])
+        use = re.compile(rf"""([\w./-]+)["']?: *["']?(?:\$\{{?|\{{\{{[^}}]*[."]){variable}\b""")
+        for text in templates if value in BOOLEANS else ():
+            yield from ((f"{name}.{key}", value) for key in use.findall(text))
 
 
 class SourceSecrets:

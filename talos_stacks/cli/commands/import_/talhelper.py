@@ -17,8 +17,9 @@ from talos_stacks.cli.commands.import_.rendered import (
     nodes_in,
     parse_yaml_map,
     run_renderer,
+    schematics_near,
 )
-from talos_stacks.cli.commands.import_.source_secrets import Secret, SourceSecrets, is_setting
+from talos_stacks.cli.commands.import_.source_secrets import Secret, SourceSecrets, booleans_by_key, is_setting
 from talos_stacks.cli.commands.import_.talos_files import unused_files
 from talos_stacks.cli.commands.import_.variables import names_in, parse_variables, substitute
 from talos_stacks.cli.errors import CliError
@@ -77,7 +78,8 @@ def run(options: argparse.Namespace) -> int:
         hosts = {str(node.get("hostname")): str(node.get("ipAddress") or "") for node in nodes_in(config)}
         machines = machines_of_hosts(texts, hosts, [*images_in(config), *images_near(folder)], options.declared)
     patches = _patches_by_host(template, config, sources)
-    machines = [replace(machine, patches=patches.get(machine.label, ())) for machine in machines]
+    settings = (SourcePatch("", read_text_file(options.file), "all"), *schematics_near(folder))
+    machines = [replace(machine, patches=(*patches.get(machine.label, ()), *settings)) for machine in machines]
     used = [options.file, bundles[0], *(folder / file for file in sources)]
     return import_machines(options, machines, secrets, unused_files(folder, machines, used))
 
@@ -127,6 +129,7 @@ def _read_project(
         if name in encrypted or not (name in settings or is_setting(variables[name]))
         for value in _pasted_into_yaml(variables[name])
     ]
+    secrets += [*booleans_by_key(secrets, texts)]
     for name, value in (secret for source in sources.values() for secret in source.secrets):
         secrets += [(name, value), (name, substitute(value, variables))]
     return config, sources, secrets

@@ -7,7 +7,7 @@ from pathlib import Path
 
 from talos_stacks.cli.commands.import_.common import EXIT_CODES, add_import_options, import_machines
 from talos_stacks.cli.commands.import_.encrypted import SourceFile, is_encrypted, read_source
-from talos_stacks.cli.commands.import_.rendered import add_plaintext_option, images_near
+from talos_stacks.cli.commands.import_.rendered import add_plaintext_option, images_near, schematics_near
 from talos_stacks.cli.commands.import_.source_secrets import SourceSecrets
 from talos_stacks.cli.commands.import_.talos_files import FileKind, files_in, kind_of_file, unused_files
 from talos_stacks.cli.errors import CliError
@@ -58,7 +58,7 @@ def run(options: argparse.Namespace) -> int:
     folders = [options.folder, *(options.patches or [options.folder.resolve().parent / "patches"])]
     if missing := [str(folder) for folder in options.patches if not folder.is_dir()]:
         raise CliError(f"--patches: {', '.join(missing)} is not a directory")
-    patches = tuple(patch for folder in folders for patch in _patches_in(folder))
+    patches = tuple(patch for folder in folders for patch in (*_patches_in(folder), *schematics_near(folder)))
     images = tuple(image for folder in folders for image in images_near(folder))
     unused = unused_files(options.folder, machines, [Path(file) for machine in machines for file in machine.files])
     machines = tuple(replace(machine, patches=patches, images=images) for machine in machines)

@@ -18,8 +18,9 @@ from talos_stacks.cli.commands.import_.rendered import (
     nodes_in,
     parse_yaml_map,
     run_renderer,
+    schematics_near,
 )
-from talos_stacks.cli.commands.import_.source_secrets import Secret, SourceSecrets, is_setting
+from talos_stacks.cli.commands.import_.source_secrets import Secret, SourceSecrets, booleans_by_key, is_setting
 from talos_stacks.cli.commands.import_.talos_files import unused_files
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import Parsers, add_command
@@ -74,6 +75,7 @@ def run(options: argparse.Namespace) -> int:
         path.relative_to(root): read_source(path, folder, with_vals=path.suffix != ".tpl")
         for path in _patch_files(root)
     }
+    values += [*booleans_by_key(values, [source.text for source in sources.values()])]
     secrets = SourceSecrets([*values, *_patch_secrets(sources.values())], options.plaintext)
     with secrets.masked_errors():
         texts = run_renderer(_TOPF, [*_ALL_NODES, "render", "--output"], folder, bundles=[bundle])
@@ -81,15 +83,16 @@ def run(options: argparse.Namespace) -> int:
         images = [*_named_images(config, folder), *images_near(folder)]
         machines = machines_of_hosts(texts, hosts, images, options.declared)
     patches = {path: source.as_patch(path.name, _PATCH_FOLDERS[path.parts[0]]) for path, source in sources.items()}
-    machines = [_with_patches(machine, patches) for machine in machines]
+    schematics = tuple(schematics_near(folder))
+    machines = [_with_patches(machine, patches, schematics) for machine in machines]
     applied = (root / path for path, patch in patches.items() if any(patch in one.patches for one in machines))
     return import_machines(options, machines, secrets, unused_files(folder, machines, [file, bundle, *applied]))
 
 
-def _with_patches(machine: Machine, patches: Mapping[Path, SourcePatch]) -> Machine:
+def _with_patches(machine: Machine, patches: Mapping[Path, SourcePatch], schematics: Iterable[SourcePatch]) -> Machine:
     folders = ("all", "control-plane" if machine.is_control_plane else "worker", f"node/{machine.label}")
     own = (patch for path, patch in patches.items() if any(map(path.is_relative_to, folders)))
-    return replace(machine, patches=tuple(own))
+    return replace(machine, patches=(*own, *schematics))
 
 
 def _patch_secrets(sources: Iterable[SourceFile]) -> Iterator[Secret]:

@@ -26,7 +26,7 @@ from talos_stacks.machineconfig.link_settings import KIND_BY_INTERFACE_KEY
 from talos_stacks.machineconfig.model import Patch, project_path
 from talos_stacks.machineconfig.sources import Sources
 from talos_stacks.machinery import ConfigError
-from talos_stacks.migration.talos.writing import cluster_condition
+from talos_stacks.migration.talos.scopes import is_scope_condition
 from talos_stacks.releases.compatibility import OLDEST_CONTRACT
 from talos_stacks.releases.versions import Contract
 
@@ -96,8 +96,8 @@ class PatchPlanner:
         text = text if text.endswith("\n") else f"{text}\n"
         original = text if name.endswith(".j2") else as_template(text)
         # An import writes templates whose only logic is this condition, so that no other stack uses them.
-        start = f"{cluster_condition(self.rendered.topology.name)}\n"
-        is_imported = (form_for(original, OLDEST_CONTRACT) or form_for(original, contract)).startswith(start)
+        first_line = (form_for(original, OLDEST_CONTRACT) or form_for(original, contract)).partition("\n")[0]
+        is_imported = is_scope_condition(self.rendered.topology.name, first_line)
         users = [other for other in self.others if other.uses(source.rpartition("/")[0]) and not is_imported]
         oldest = min([contract, *(other.contract for other in users)])
         shared = without_unused_form(original, min(oldest, self.old_contract))

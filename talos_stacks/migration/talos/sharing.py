@@ -1,0 +1,216 @@
+"""Decide which nodes share each setting. Each step places a part of what the nodes still need, widest scope first."""
+
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+
+from talos_stacks.machineconfig.paths import MAIN
+from talos_stacks.migration.talos.derive_patches import is_appendable
+from talos_stacks.migration.talos.known_secrets import KnownSecrets
+from talos_stacks.migration.talos.levels import is_for_control_planes, is_for_one_node, is_identity, overrides_install
+from talos_stacks.migration.talos.machine import Machine
+from talos_stacks.migration.talos.node_templates import NodeData, NodeTemplate
+from talos_stacks.migration.talos.scopes import ALL, Scope
+from talos_stacks.migration.talos.source_patches import source_of
+from talos_stacks.migration.talos.units import Key, Share, Unit
+from talos_stacks.topology import Topology
+
+Needs = Mapping[str, Mapping[Key, Unit]]
+"""The units that each node still needs, by its name."""
+Placements = Iterator[tuple[Scope, Share]]
+_MIN_MAJORITY = 3
+"""How many nodes must agree before the value of a single other one counts as an exception."""
+
+
+@dataclass
+class Sharing:
+    """One step's view of the nodes. ``may_add_data`` allows it to move values that differ into ``data``."""
+
+    machines: Sequence[Machine]
+    topology: Topology
+    needs: Needs
+    known: KnownSecrets
+    may_add_data: bool
+    data: NodeData = field(init=False)
+    """The data of each node, with what the placements so far have added."""
+
+    def __post_init__(self) -> None:
+        """Start with the stack file's data."""
+        self.data = {node.name: dict(node.data) for node in self.topology.nodes}
+
+    def for_all(self, key: Key) -> Placements:
+        """Place what every node has."""
+        return self._for_folder(ALL, self.machines, key)
+
+    def for_groups_across_types(self, key: Key) -> Placements:
+        """Place what some control planes and some workers have."""
+        for share in self._groups(self.machines, key):
+            types = _by_type(share.holders)
+            if len(types) == 1:
+                continue
+            whole = [name for name, own in types.items() if len(own) == len(_by_type(self.machines)[name])]
+            is_personal = is_identity(share.unit) or share.unit.is_link
+            whole_type = whole[0] if len(whole) == 1 and len(types[whole[0]]) > 1 and not is_personal else ""
+            names = tuple(one.name for one in share.holders if one.configuration.machine_type != whole_type)
+            yield self._group_scope(ALL, share, names, whole_type), share
+
+    def for_types(self, key: Key) -> Placements:
+        """Place what every node of a type has."""
+        for name, members in _by_type(self.machines).items():
+            yield from self._for_folder(name, members, key)
+
+    def for_groups(self, key: Key) -> Placements:
+        """Place what some nodes of a type have."""
+        for name, members in _by_type(self.machines).items():
+            for share in self._groups(members, key):
+                names = tuple(machine.name for machine in share.holders)
+                yield self._group_scope(name, share, names), share
+
+    def for_nodes(self, key: Key) -> Placements:
+        """Place the rest."""
+        for machine in self._holders(self.machines, key):
+            yield Scope(f"node/{machine.name}"), Share(key, self.needs[machine.name][key], [machine])
+
+    def _holders(self, members: Sequence[Machine], key: Key) -> list[Machine]:
+        return [machine for machine in members if key in self.needs[machine.name]]
+
+    def _units(self, holders: Sequence[Machine], key: Key) -> list[Unit]:
+        return [self.needs[machine.name][key] for machine in holders]
+
+    def _group_scope(self, folder: str, share: Share, names: tuple[str, ...], whole_type: str = "") -> Scope:
+        if overrides_install(share.unit):
+            folder = f"platform/{self.topology.platform.kind}"
+        has_custom_links = all(self.topology.node(machine.name).custom_links for machine in share.holders)
+        return Scope(folder, share.unit.is_link and has_custom_links, (), names, whole_type)
+
+    def _for_folder(self, folder: str, members: Sequence[Machine], key: Key) -> Placements:
+        holders = self._holders(members, key)
+        if not holders or (folder == ALL and len(_by_type(holders)) < len(_by_type(members))):
+            return
+        first = self._units(holders, key)[0]
+        if self._is_narrower(folder, members, first):
+            return
+        found = self._templated(folder, members, key)
+        if not found and len(holders) == len(members) and not first.is_link:
+            found = self._with_exceptions(folder, members, key)
+        if not found and self._differs_by_parameters(holders, key):
+            found = self._templated(folder, members, key, may_add=True)
+        if found and not is_identity(found[1].unit):
+            yield found
+
+    @staticmethod
+    def _is_narrower(folder: str, members: Sequence[Machine], unit: Unit) -> bool:
+        """Return whether a unit may not suit the next node of a folder, although no node of it differs."""
+        lacks_workers = folder == ALL and all(machine.is_control_plane for machine in members)
+        if lacks_workers and is_for_control_planes(unit, members[0]):
+            return True
+        return len(members) == 1 and is_for_one_node(unit, members[0])
+
+    def _template(self, holders: Sequence[Machine], *, may_add: bool = False) -> NodeTemplate:
+        nodes = [self.topology.node(machine.name) for machine in holders]
+        return NodeTemplate(nodes, self.data, self.known, may_add=may_add)
+
+    def _templated(
+        self, folder: str, members: Sequence[Machine], key: Key, *, may_add: bool = False
+    ) -> tuple[Scope, Share] | None:
+        """Return one template for the nodes that have a key, if its condition selects exactly those."""
+        holders = self._holders(members, key)
+        template = self._template(holders, may_add=may_add)
+        unit = template.of(self._units(holders, key))
+        if unit is None or (len(holders) == 1 and unit.is_link):
+            return None
+        data = self.data | template.data
+        selected = [one for one in members if not unit.is_link or self.topology.node(one.name).custom_links]
+        having = [one for one in selected if all(name in data[one.name] for name in template.data_keys)]
+        if _names(having) != _names(holders):
+            return None
+        if not is_identity(unit):
+            self.data = data
+        # A node with customLinks has no network without the patch, so its missing data must be an error.
+        keys = () if unit.is_link and len(having) == len(selected) else tuple(template.data_keys)
+        return Scope(folder, unit.is_link, keys), Share(key, unit, holders)
+
+    def _differs_by_parameters(self, holders: Sequence[Machine], key: Key) -> bool:
+        """Return whether the values differ within a type, and do not come from different patches."""
+        origins = {self._origin(machine, key) for machine in holders}
+        groups = _by_type(holders).values()
+        is_by_type = all(self._template(group).of(self._units(group, key)) for group in groups)
+        return self.may_add_data and len(origins) == 1 and not is_by_type
+
+    def _origin(self, machine: Machine, key: Key) -> str:
+        """Return what identifies the project's patch with a node's unit, or an empty string."""
+        source = source_of(self.needs[machine.name][key].settings[0], machine.patches)
+        if source is None:
+            return ""
+        return source.patch.name if source.patch.level == "group" else source.patch.text
+
+    def _with_exceptions(self, folder: str, members: Sequence[Machine], key: Key) -> tuple[Scope, Share] | None:
+        """Return the value that the nodes of a folder start with, and that narrower patches extend or replace."""
+        units = self._units(members, key)
+        if not all(len(unit.added) == 1 and unit.added[0].value for unit in units):
+            return None
+        if len({type(unit.added[0].value) for unit in units}) > 1:  # Talos cannot change the type of a value
+            return None
+        for unit in sorted(units, key=lambda unit: (-units.count(unit), len(str(unit.added[0].value)))):
+            holders = [machine for machine, own in zip(members, units, strict=True) if own == unit]
+            is_start = all(_starts_with(other, unit) for other in units)
+            if is_start or self._is_rule(folder, members, Share(key, unit, holders)):
+                return Scope(folder), Share(key, unit, holders)
+        return None
+
+    @staticmethod
+    def _is_rule(folder: str, members: Sequence[Machine], share: Share) -> bool:
+        """Return whether the project gives a value to the whole folder, or else all nodes but one have it."""
+        setting, holder = share.unit.added[0], share.holders[0]
+        source = source_of(setting, holder.patches)
+        if source and source.patch.level:
+            return source.patch.level in ("all", "all" if folder == ALL else "role") and source.is_literal(setting)
+        is_majority = len(share.holders) == len(members) - 1 >= _MIN_MAJORITY
+        is_label = setting.is_within(("machine", "nodeLabels"), ("machine", "nodeAnnotations"))
+        has_every_type = len(_by_type(share.holders)) == len(_by_type(members))
+        return is_majority and has_every_type and not is_label and not is_for_one_node(share.unit, holder)
+
+    def _groups(self, members: Sequence[Machine], key: Key) -> Iterator[Share]:
+        """Yield each template that several nodes have from the same patch, or from none."""
+        by_origin: dict[str, list[Machine]] = {}
+        for machine in self._holders(members, key):
+            by_origin.setdefault(self._origin(machine, key), []).append(machine)
+        for holders in by_origin.values():
+            units = self._units(holders, key)
+            if template := self._template(holders).of(units):
+                shares = [Share(key, template, holders)]
+            else:
+                distinct = [unit for index, unit in enumerate(units) if unit not in units[:index]]
+                shares = [Share(key, unit, self._having(holders, key, unit)) for unit in distinct]
+            yield from (share for share in shares if len(share.holders) > 1)
+
+    def _having(self, members: Sequence[Machine], key: Key, unit: Unit) -> list[Machine]:
+        return [machine for machine in members if self.needs[machine.name][key] == unit]
+
+
+STEPS: tuple[Callable[[Sharing, Key], Placements], ...] = (
+    Sharing.for_all,
+    Sharing.for_groups_across_types,
+    Sharing.for_types,
+    Sharing.for_groups,
+    Sharing.for_nodes,
+)
+"""In the order in which Talos merges their patches."""
+
+
+def _starts_with(unit: Unit, start: Unit) -> bool:
+    """Return whether a later patch can turn one unit's list into that of another by appending to it."""
+    setting = unit.added[0]
+    if setting.title != MAIN or not isinstance(setting.value, list) or not is_appendable(setting.path, setting.value):
+        return False
+    return replace(unit, added=(replace(setting, value=setting.value[: len(start.added[0].value)]),)) == start
+
+
+def _by_type(machines: Sequence[Machine]) -> dict[str, list[Machine]]:
+    groups: dict[str, list[Machine]] = {}
+    for machine in machines:
+        groups.setdefault(machine.configuration.machine_type, []).append(machine)
+    return groups
+
+
+def _names(machines: Sequence[Machine]) -> list[str]:
+    return [machine.name for machine in machines]
