@@ -1,8 +1,9 @@
 """Replay what pulumi-proxmoxve did against the API code of Proxmox VE."""
 
+import asyncio
 from contextlib import contextmanager
 
-from talos_stacks.simulator.fake_providers.proxmoxve import package
+from talos_stacks.simulator.fake_providers.proxmoxve import hosts, package
 from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
 from tests.components import every_key
 from tests.components.platforms import sites
@@ -15,6 +16,7 @@ PACKAGE = "proxmoxve"
 SECRETS = {"apiToken": TOKEN}
 ASSIGNED = (
     "file:File.size",
+    "vmLegacy:VmLegacy.smbios.uuid",
     *(f"vmLegacy:VmLegacy.{path}" for path in ("disks.pathInDatastore", "macAddresses", "networkDevices.macAddress")),
 )
 _AGENT_DATA = "an import asks the guest agent for addresses, which the program never reads"
@@ -60,11 +62,16 @@ def _delete_vm(site, _):
         del state["vms"]["140"]
 
 
+def _take_host_down(site, _):
+    asyncio.run(hosts.take_down(Store(site.path), site.machines, "pve2"))
+
+
 BEFORE = {
     "life/03-foreign-disk": _attach_csi_disk,
     "life/05-add-volumes": _detach_csi_disk,
     "life/08-drift": _drift,
     "life/11-deleted-vm": _delete_vm,
+    "migrate/05-host-down": _take_host_down,
 }
 
 
