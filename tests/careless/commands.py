@@ -21,7 +21,7 @@ LEFT_OUT = {
     ),
     "It changes only a lab": (
         *("rehearse", "lab start", "lab add", "lab status", "lab shell", "lab run", "lab fault", "lab power"),
-        *("lab join", "lab down"),
+        *("lab join", "lab down", "lab host", "lab migrate"),
     ),
     "It reads neither a stack file nor a state": ("login",),
     "It needs a migrated kubeadm cluster, which cannot share a lab": ("kubeadm finish",),

@@ -144,7 +144,7 @@ class NodeTemplate:
 
 def _splits(text: str, variables: Mapping[str, str]) -> Iterator[list[str]]:
     """Yield the ways to read a text as literal parts that alternate with variables: all of them, then each alone."""
-    by_value = {value: name for name, value in reversed(variables.items()) if value and name != _LAST_OCTET}
+    by_value = {value: name for name, value in reversed(list(variables.items())) if value and name != _LAST_OCTET}
     parts = re.split(_whole_word("|".join(map(re.escape, sorted(by_value, key=len, reverse=True)))), text)
     yield [by_value[part] if index % 2 else part for index, part in enumerate(parts)]
     for name, value in variables.items():

@@ -52,7 +52,9 @@ def comments_on_list(key: str, items: Sequence[str], patches: Iterable[SourcePat
             texts = list(map(scalar_text, span.children))
             if span.path[-1:] != (_SCHEMATIC_LISTS[key],) or sorted(texts) != sorted(items):
                 continue
-            paths = {(): span.path, **{(items.index(text),): (*span.path, index) for index, text in enumerate(texts)}}
+            paths: dict[Path, Path] = {(): span.path}
+            for index, text in enumerate(texts):
+                paths[items.index(text),] = (*span.path, index)
             found = {path: document.comments[own] for path, own in paths.items() if own in document.comments} | found
     return found
 

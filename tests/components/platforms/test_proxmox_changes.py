@@ -1,69 +1,26 @@
 """Changes to a cluster that is deployed on a fake Proxmox VE."""
 
-import copy
-from collections.abc import Iterator
-from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
 import pulumi
 import pytest
-import yaml
 
 from talos_stacks.internal_variables import CHECK_DELETION
 from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
 from talos_stacks.topology.state_check import DELETION_PREFIX
 from tests.components.mocked import requests
+from tests.components.platforms import proxmox as support
 from tests.components.platforms.deployment import Deployment
 from tests.components.platforms.engine import Step
 from tests.components.platforms.plugin import StepError
+from tests.components.platforms.proxmox import AGENT, CSI_DISK, REPLACE, UPDATE, VOLUMES, WORKER, cluster, worker_vm
 from tests.components.platforms.sites import SECRETS, Site
 from tests.e2e.support.small import small_cluster
 
-WORKER = "small-worker"
-UPDATE, REPLACE = Step("update", "VmLegacy", WORKER), Step("replace", "VmLegacy", WORKER)
-AGENT = {"default": {"extensions": ["siderolabs/qemu-guest-agent"]}}
-VOLUMES = {"data": {"slot": 2, "size": 100}, "logs": {"slot": 4, "size": 200}}
-
-
-def cluster(platform: dict[str, Any] | None = None, **worker: Any) -> Any:
-    topology = small_cluster("proxmox") | {"images": copy.deepcopy(AGENT), "manifests": {}}
-    topology["platform"] |= {"imageDatastore": "nfs", **(platform or {})}
-    topology["nodes"][1] |= {
-        "tpm": True,
-        "volumes": VOLUMES,
-        "networkDevices": [{"mac": "bc:24:11:00:00:02"}],
-        **worker,
-    }
-    return topology
-
-
-@pytest.fixture(scope="module")
-def deployed(tmp_path_factory: pytest.TempPathFactory) -> Deployment:
-    stack = Deployment(Site("proxmox", tmp_path_factory.mktemp("proxmox")))
-    stack.up(cluster())
-    return stack
-
-
-@pytest.fixture
-def stack(deployed: Deployment, tmp_path: Path) -> Deployment:
-    return deployed.copy(tmp_path)
-
-
-@pytest.fixture
-def describe_site(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Any:
-    def describe(**description: Any) -> None:
-        (tmp_path / "site.yaml").write_text(yaml.safe_dump(description))
-        monkeypatch.setenv("LAB_PROXMOX_SITE", str(tmp_path / "site.yaml"))
-
-    return describe
-
-
-@contextmanager
-def worker_vm(stack: Deployment) -> Iterator[dict[str, Any]]:
-    """Yield the worker's VM in Proxmox VE, to read it or to change it behind Pulumi's back."""
-    with Store(stack.site.path).transaction() as proxmox:
-        yield proxmox["vms"]["121"]
+deployed = support.deployed
+stack = support.stack
+describe_site = support.describe_site
 
 
 def files(stack: Deployment) -> list[str]:
@@ -296,9 +253,6 @@ def test_agent_device_outlives_the_extension_without_a_wait(stack: Deployment, i
         as_released(stack)
     assert (UPDATE in stack.up(cluster() | {"images": {}})) is is_released
     assert has_agent_without_wait(stack)
-
-
-CSI_DISK = {"interface": "scsi9", "datastoreId": "local-lvm", "pathInDatastore": "vm-9999-pvc-1", "size": 1}
 
 
 def test_disk_of_a_csi_driver_is_never_detached(stack):

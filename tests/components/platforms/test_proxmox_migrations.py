@@ -6,13 +6,13 @@ import pytest
 from talos_stacks.pulumi_state import tokens
 from talos_stacks.pulumi_state.vm_migrations import MIGRATE
 from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
-from tests.components.platforms import test_proxmox_changes
+from tests.components.platforms import proxmox as support
 from tests.components.platforms.plugin import StepError
-from tests.components.platforms.test_proxmox_changes import CSI_DISK, REPLACE, UPDATE, WORKER, cluster, worker_vm
+from tests.components.platforms.proxmox import CSI_DISK, REPLACE, UPDATE, WORKER, cluster, worker_vm
 
-deployed = test_proxmox_changes.deployed
-stack = test_proxmox_changes.stack
-describe_site = test_proxmox_changes.describe_site
+deployed = support.deployed
+stack = support.stack
+describe_site = support.describe_site
 
 
 @pytest.fixture(autouse=True)

@@ -157,7 +157,7 @@ def key_of(name: str) -> Path:
 def smbios_serial(name: str, vm_id: int) -> str:
     """Return the serial number that has a VM's name and ID, as NoCloud options.
 
-    Source: docs/options-node.md in sergelogvinov/proxmox-csi-plugin, and ``acquireConfig`` in Talos's nocloud platform.
+    Source: the node options of sergelogvinov/proxmox-csi-plugin, and ``acquireConfig`` in Talos's nocloud platform.
     """
     return f"h={name};i={vm_id}"
 
