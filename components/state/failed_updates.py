@@ -26,7 +26,9 @@ def require_refresh_after_failure(resources: Sequence[Resource], outage: HostOut
     failures = []
     for item in failed:
         failures.append(f"  {item.kind} {item.name}: {item.update_error}")
-        if (host := item.outputs.get("nodeName")) in outage.offline:
+        # After a failed migration, the state has the target although the VM is still on its old host.
+        host = outage.held.get(item.name) or item.outputs.get("nodeName")
+        if host in outage.offline:
             failures.append(
                 f"  {host} is offline, so no refresh can read that; wait for it, or give up the VM by another `host`"
                 " and a free `vmId` (docs/how-to/proxmox.md#if-a-host-is-down)"

@@ -55,6 +55,16 @@ class Client(JsonClient):
         """Return whether each host is online. The status ``unknown`` only means that it sends no statistics."""
         return {entry["node"]: entry["status"] != "offline" for entry in await self.get("/nodes")}
 
+    async def has_quorum(self) -> bool:
+        """Return False if the Proxmox cluster is known to lack quorum. Only ``Sys.Audit`` on ``/`` shows that."""
+        try:
+            entries = await self.get("/cluster/status")
+        except ProxmoxError as error:
+            if error.status == HTTPStatus.FORBIDDEN:
+                return True
+            raise
+        return all(entry.get("quorate") for entry in entries if entry["type"] == "cluster")
+
     async def guests(self) -> dict[int, Mapping[str, Any]]:
         """Return the VMs and containers by ID, also those on offline hosts. Their status may be out of date."""
         return {guest["vmid"]: guest for guest in await self.get("/cluster/resources", type="vm")}

@@ -18,7 +18,10 @@ STACK_COMMANDS = (
     *("status", "up", "wipe"),
 )
 """The commands that work on the state or the machines of one stack."""
-CLIENTS = ("etcdctl", "helm", "kubectl", "openstack", "pulumi", "pvesm", "pveum", "qm", "scw", "talosctl")
+CLIENTS = (
+    *("etcdctl", "helm", "kubectl", "openstack", "pulumi", "scw", "talosctl"),
+    *("ha-manager", "pvecm", "pvesm", "pveum", "qm"),
+)
 """Other programs that reach a state, a cluster or a platform, with the user's own credentials."""
 
 _OWN = "|".join(STACK_COMMANDS)

@@ -17,6 +17,8 @@ REPORT_PREFIX = "host outage: "
 """The start of the program's message for ``REPORT_OUTAGE``. The rest of the line is ``HostOutage.text``."""
 STALE_VMS = "staleVms"
 """The output of the ``Platform`` component that has the node's name for the ID of each VM that was given up."""
+STOPS_STALE_VM = "The update stops it first"
+"""Part of a preview's warning. No resource has a step for that."""
 
 
 @dataclass(frozen=True)

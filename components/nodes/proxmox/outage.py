@@ -12,7 +12,7 @@ from typing import Any
 import pulumi
 
 from talos_stacks.clients.proxmox import ProxmoxError
-from talos_stacks.findings import Finding, join_names
+from talos_stacks.findings import Finding, Location, join_names
 from talos_stacks.internal_variables import UNREACHABLE_VMS
 from talos_stacks.pulumi_state import StateIndex, StateResource
 from talos_stacks.pulumi_state.host_outage import HostOutage, stale_vms
@@ -41,11 +41,12 @@ async def find_outage(args: OutageArgs) -> tuple[HostOutage, list[Finding]]:
             site = _Site(args, await client.hosts(), await client.guests())
             pool = state.outputs("PoolLegacy").get("poolId")
             remaining = await handle_stale_vms(client, site.unclaimed(recorded), site.guests, pool, site.is_offline)
+            has_quorum = not site.has_offline_host or await client.has_quorum()
     except ProxmoxError as error:
         hint = f"; if the host of platform.endpoint is down, use another one ({MANUAL})" if error.status is None else ""
         pulumi.log.warn(f"could not check whether the hosts are online: {error}{hint}")
         return unknown, []
-    errors = [] if args.deletes_all else list(site.placement_errors())
+    errors = [] if args.deletes_all else [*site.placement_errors(has_quorum=has_quorum), *site.ha_errors()]
     for line in () if errors else site.describe_holds():
         pulumi.log.warn(line)
     return site.outage(remaining), errors
@@ -65,13 +66,19 @@ class _Site:
         # HA may have recovered a VM elsewhere, so the state's host does not count.
         actual = {name: guests[vm.vm_id]["node"] for name, vm in self._vms.items() if vm.vm_id in guests}
         for name in actual.keys() & os.environ.get(UNREACHABLE_VMS, "").split():
-            self._hosts[actual[name]] = False
+            if actual[name] == self._vms[name].host:  # Otherwise HA has recovered the VM since the refresh.
+                self._hosts[actual[name]] = False
         self._given_up: dict[str, str] = {}
         self._kept: dict[str, str] = {}
         for name, host in actual.items():
             if self.is_offline(host):
                 is_deleted = args.deletes_all or name in args.replaced or name not in self._nodes
                 (self._given_up if is_deleted else self._kept)[name] = host
+
+    @property
+    def has_offline_host(self) -> bool:
+        """Whether any host of the Proxmox cluster is offline."""
+        return not all(self._hosts.values())
 
     def is_offline(self, host: str) -> bool:
         """Return whether a host is offline, or has been removed from the Proxmox cluster."""
@@ -93,16 +100,16 @@ class _Site:
             offline=sorted(filter(self.is_offline, used)),
             held={name: host for name, host in self._kept.items() if not self._nodes[name].hold},
             given_up=self._given_up,
-            urns=[resource.urn for resource in self._state if self._is_given_up(resource)],
-            cautions=list(self._cautions()),
+            urns=[resource.urn for resource in self._state if self._is_given_up(resource, stale)],
+            cautions=list(self._cautions(stale)),
             stale_vms={str(vm_id): name for vm_id, name in stale.items()},
         )
 
-    def _is_given_up(self, resource: StateResource) -> bool:
+    def _is_given_up(self, resource: StateResource, stale: Mapping[int, str]) -> bool:
         if resource.is_machine:
             return resource.name in self._given_up
         if resource.kind == "PoolLegacy":  # Proxmox VE deletes only an empty pool.
-            return self._args.deletes_all and bool(self._left_in_pool())
+            return self._args.deletes_all and bool(stale)
         if resource.kind != "File" or not self.is_offline(host := resource.inputs["nodeName"]):
             return False
         if self._args.deletes_all or resource.is_superseded or resource.is_retained:
@@ -110,21 +117,16 @@ class _Site:
         is_shared = resource.inputs["datastoreId"] in self._settings.shared_datastores
         return not is_shared and host in self._given_up.values() and host not in self._kept.values()
 
-    def _left_in_pool(self) -> list[int]:
-        """Return the IDs of the VMs that this update or an earlier one gives up, and that still exist."""
-        earlier = self.unclaimed(stale_vms(self._state)).keys() & self.guests.keys()
-        return sorted({*earlier, *(self._vms[name].vm_id for name in self._given_up)})
-
-    def _cautions(self) -> Iterator[str]:
+    def _cautions(self, stale: Mapping[int, str]) -> Iterator[str]:
         for name, host in self._given_up.items():
             vm_id = self._vms[name].vm_id
             yield (
                 f"{host} is offline, so the update gives up VM {vm_id} of {name} with all data on its disks. If {host}"
                 f" only reboots, wait for it instead. {describe_fence(host, vm_id)}"
             )
-        if self._args.deletes_all and (left := self._left_in_pool()):
+        if self._args.deletes_all and stale:
             pool = self._state.outputs("PoolLegacy").get("poolId")
-            commands = join_names([f"`qm destroy {vm_id} --purge`" for vm_id in left])
+            commands = join_names([f"`qm destroy {vm_id} --purge`" for vm_id in sorted(stale)])
             yield (
                 f"the pool {pool} stays with the VMs that are given up; stop them and run {commands} on their hosts,"
                 f" and then `pveum pool delete {pool}`"
@@ -139,8 +141,17 @@ class _Site:
                     f" it, set {self._rebuild_keys(self._nodes[name])} for it ({MANUAL})"
                 )
 
-    def placement_errors(self) -> Iterator[Finding]:
-        """Yield an error for each new VM whose host is offline, or whose ID a guest on an offline host has."""
+    def ha_errors(self) -> Iterator[Finding]:
+        """Yield an error for each VM that would be given up, but that HA would start again beside its successor."""
+        for name in self._given_up:
+            vm_id = self._vms[name].vm_id
+            if self.guests[vm_id].get("hastate") not in (None, "ignored", "disabled"):
+                message = f"VM {vm_id} of {name} cannot be given up, because HA would start it again"
+                hint = f"wait until HA has recovered it, or run `ha-manager remove vm:{vm_id}` as root on another host"
+                yield Finding(Location(path=("nodes",)), message, hint)
+
+    def placement_errors(self, *, has_quorum: bool) -> Iterator[Finding]:
+        """Yield an error for each new VM that the outage keeps from being created."""
         for name, node in self._nodes.items():
             vm = self._vms.get(name)
             if vm and name not in self._args.replaced:
@@ -157,6 +168,10 @@ class _Site:
                 problem = "is offline" if host in self._hosts else "is not in the Proxmox cluster"
                 hint = f"use {join_names(self._online_hosts(), conjunction='or')}"
                 yield Finding.at((*location, "host"), host, f"{problem}, so {name} cannot be created there", hint)
+            elif not has_quorum:
+                problem = f"cannot create the VM of {name}, because the Proxmox cluster has lost quorum"
+                hint = f"bring a host back, or make sure that the others are off and run `pvecm expected 1` ({MANUAL})"
+                yield Finding.at((*location, "host"), host, problem, hint)
             if owner and self.is_offline(owner["node"]):
                 problem = f"stays taken while {owner['node']} is offline"
                 hint = f"wait for that host, or set `vmId: {self._free_id(node)}` ({MANUAL})"

@@ -11,6 +11,7 @@ from typing import Any
 import pulumi
 
 from talos_stacks.clients.proxmox import Client, ProxmoxError
+from talos_stacks.pulumi_state.host_outage import STOPS_STALE_VM
 
 _POLL_INTERVAL = 1.0  # seconds
 
@@ -60,7 +61,7 @@ async def _report(client: Client, name: str, guest: Mapping[str, Any], *, starts
         condition = "It runs" if guest.get("status") == "running" else "Do not start it"
         pulumi.log.warn(f"{subject}. {condition}, with the address and the identity of {name}; {removal}")
     elif pulumi.runtime.is_dry_run():
-        pulumi.log.warn(f"{subject}. The update stops it first, and keeps it from starting at boot; {removal}")
+        pulumi.log.warn(f"{subject}. {STOPS_STALE_VM}, and keeps it from starting at boot; {removal}")
     else:
         try:
             await client.stop_permanently(host, vm_id, _POLL_INTERVAL)

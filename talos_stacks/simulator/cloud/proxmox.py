@@ -51,6 +51,8 @@ class Api:
             return response
         if route == "GET /nodes":
             return _data([_host(state, name) for name in hosts.names(state, self._cluster())])
+        if route == "GET /cluster/status":
+            return _data([{"type": "cluster", "quorate": int(hosts.has_quorum(state))}])
         if route == "GET /cluster/resources" and request.query == {"type": "vm"}:
             return _data([_guest(state, number) for number in state["vms"]])
         if match := re.fullmatch(r"GET /nodes/([^/]+)/storage/([^/]+)/content", route):

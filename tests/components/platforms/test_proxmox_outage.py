@@ -99,6 +99,20 @@ def test_vm_stays_if_its_successor_cannot_be_created(stack: Deployment, worker: 
         stack.preview(cluster(**worker))
 
 
+def test_vm_stays_if_proxmox_has_lost_quorum(stack: Deployment) -> None:
+    with Store(stack.site.path).transaction() as proxmox:
+        proxmox["hosts"]["pve2"]["decidesQuorum"] = True
+    with pytest.raises(pulumi.RunError, match="cannot create the VM of small-worker, because the Proxmox cluster has"):
+        stack.preview(cluster(**REBUILT))
+
+
+def test_vm_that_ha_would_start_again_is_not_given_up(stack: Deployment) -> None:
+    with Store(stack.site.path).transaction() as proxmox:
+        proxmox["vms"]["121"]["ha"] = True
+    with pytest.raises(pulumi.RunError, match=r"cannot be given up, .* `ha-manager remove vm:121`"):
+        stack.preview(cluster(**REBUILT))
+
+
 @pytest.mark.parametrize("by_command", [False, True])
 def test_vm_stays_if_the_boot_image_of_its_successor_is_gone(
     deployed: Deployment, tmp_path: Path, by_command: bool
@@ -144,10 +158,14 @@ def test_stale_vm_is_stopped_once_and_reported_until_it_is_gone(stack: Deploymen
     assert "qm destroy" not in run(stack.preview)
 
 
-def test_vm_that_ha_has_recovered_is_not_given_up(stack: Deployment, log: list[str]) -> None:
+def test_vm_that_ha_has_recovered_is_not_given_up(stack: Deployment, log: list[str], monkeypatch) -> None:
     with Store(stack.site.path).transaction() as proxmox:
         proxmox["vms"]["121"] |= {"node": "pve", "running": True}
     stack.site.machines.off.clear()
+    with monkeypatch.context() as patch:
+        patch.setenv(UNREACHABLE_VMS, WORKER)  # from a refresh before the recovery
+        assert confirm(stack, cluster(), log).offline == ["pve2"]
+    log.clear()
     stack.refresh()
     assert stack.up(cluster()) == []
     assert HostOutage.find("\n".join(log)) == HostOutage(offline=["pve2"], urns=[], cautions=[])

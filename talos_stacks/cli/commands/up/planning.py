@@ -25,6 +25,7 @@ from talos_stacks.findings import join_names
 from talos_stacks.internal_variables import CONFIRMED_ERASURES, CONFIRMED_INPUTS, INPUTS_REPORT, REVERT_EDITS
 from talos_stacks.pulumi_state import StateIndex, tokens, urn_name
 from talos_stacks.pulumi_state.begun_update import has_unfinished_update, needs_refresh
+from talos_stacks.pulumi_state.host_outage import STOPS_STALE_VM
 from talos_stacks.pulumi_state.vm_migrations import STALE_HOST
 
 _NOT_IN_PREVIEW = {"--continue-on-error", "--strict", "--suppress-outputs"}
@@ -76,10 +77,11 @@ class PlannedUpdate:
 
     @property
     def has_steps(self) -> bool:
-        """Whether Pulumi may change a resource."""
+        """Whether the update may change something."""
         if self.preview is None or (self.changes and self.changes.is_incomplete):
             return True
-        return bool(self.preview.steps or self.erasures)
+        stops_vm = any(STOPS_STALE_VM in warning for warning in self.preview.warnings)
+        return bool(self.preview.steps or self.erasures or stops_vm)
 
     def run_preview(self) -> PulumiPreview:
         """Run the program for a preview of this update."""

@@ -25,6 +25,11 @@ def is_online(state: State, host: str) -> bool:
     return not state["hosts"].get(host, {}).get("offline")
 
 
+def has_quorum(state: State) -> bool:
+    """Return whether the other hosts have quorum. They do, unless a host that is down has the deciding vote."""
+    return not any(host.get("offline") and host.get("decidesQuorum") for host in state["hosts"].values())
+
+
 def check_online(state: State, host: str) -> None:
     """Raise the provider's error for a request to a host that is down."""
     if not is_online(state, host):
