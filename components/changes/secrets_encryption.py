@@ -20,6 +20,7 @@ _ENCRYPTION = ("apiServer", "encryption")
 _ACCEPT_UNREADABLE = ("rollout", "acceptUnreadableSecrets")
 _MANUAL = "docs/how-to/migrate-from-kubeadm.md#enable-encryption-at-rest"
 _CUSTOM_MANUAL = "docs/how-to/migrate-from-kubeadm.md#encrypted-clusters"
+_RESTORE_PATCH = f"restore the previous {ENCRYPTION_KIND} until the kubeadm section is removed"
 _STACK_PROVIDERS = (IDENTITY, f"secretbox {SECRETBOX_KEY}")
 """The providers that ``apiServer.encryption`` can configure without a patch."""
 
@@ -72,9 +73,15 @@ def check_leftover_acceptance(change: StackChange) -> Iterator[Finding]:
 
 def check_removed_providers(change: StackChange) -> Iterator[Finding]:
     """Warn about removing a provider that older Secrets may still need."""
-    if removed := {name for keys in _compare(change) for name in keys.old[1:] if name not in keys.new}:
-        message = f"removes {', '.join(sorted(removed))}: Secrets that were written with it become unreadable"
-        hint = f"restore the previous value, unless all Secrets have been rewritten since ({_MANUAL})"
+    affected: dict[str, list[str]] = {}
+    for resource in ("secrets", *_other_resources(change)):
+        if removed := {name for keys in _compare(change, resource) for name in keys.old[1:] if name not in keys.new}:
+            affected.setdefault(", ".join(sorted(removed)), []).append("Secrets" if resource == "secrets" else resource)
+    for providers, resources in affected.items():
+        names = " and ".join(resources)
+        manual = _MANUAL if resources == ["Secrets"] else _CUSTOM_MANUAL
+        message = f"removes {providers}: {names} that were written with it become unreadable"
+        hint = f"restore the previous value, unless all {names} have been rewritten since ({manual})"
         yield _setting_finding(change.topology, message, hint)
 
 
@@ -104,7 +111,7 @@ def _check_enabling(topology: Topology, control_planes: Sequence[_Providers]) ->
     if topology.kubeadm:
         hint = f"set `apiServer: {{ encryption: {topology.versions.plain} }}` until the kubeadm section is removed"
         if topology.api_server.encryption == "custom":
-            hint = f"restore the previous {ENCRYPTION_KIND} until the kubeadm section is removed"
+            hint = _RESTORE_PATCH
         yield Finding.at(("kubeadm",), NOTHING, f"{message}; the kubeadm control planes never get the key", hint)
     elif any(keys.old[0] == keys.new[0] for keys in control_planes):
         return  # An interrupted update has already enabled it on some. Going back would make Secrets unreadable.
@@ -118,23 +125,52 @@ def _check_enabling(topology: Topology, control_planes: Sequence[_Providers]) ->
         yield Finding.at(_ACCEPT_UNREADABLE, NOTHING, message, hint)
 
 
-def _check_other_resources(change: StackChange) -> Iterator[Finding]:
-    """Reject dropping the provider that writes a resource other than Secrets."""
+def _other_resources(change: StackChange) -> list[str]:
+    """Return the resources and wildcards other than Secrets that an old or a new config lists."""
     resources: set[str] = set()
-    for old, _ in change.existing_nodes:
+    for old, node in change.existing_nodes:
         resources.update(listed_resources(old.configuration))
-    for resource in sorted(resources - {"secrets"}):
-        if dropping := [keys for keys in _compare(change, resource) if keys.drops_write_key]:
+        if node.is_controlplane and (new := change.render(node)):
+            resources.update(listed_resources(new.configuration))
+    return sorted(resources - {"secrets"})
+
+
+def _check_other_resources(change: StackChange) -> Iterator[Finding]:
+    """Reject a change that makes a resource other than Secrets unreadable, temporarily or permanently."""
+    for resource in _other_resources(change):
+        control_planes = _compare(change, resource)
+        if dropping := [keys for keys in control_planes if keys.drops_write_key]:
             message = f"would make the current {resource} unreadable on {node_list(keys.node for keys in dropping)}"
-            yield _setting_finding(change.topology, message, _patch_step(dropping[0]))
+            yield _setting_finding(change.topology, message, _patch_step(dropping[0], resource))
+        else:
+            yield from _check_new_writer(change.topology, control_planes, resource)
 
 
-def _patch_step(keys: _Providers) -> str:
-    """Return the next step for providers that a patch lists."""
+def _check_new_writer(topology: Topology, control_planes: Sequence[_Providers], resource: str) -> Iterator[Finding]:
+    """Reject writing a resource with a provider that not every control plane reads it with yet."""
+    lacking = [keys for keys in control_planes if keys.lacks_new_write_key]
+    if not lacking or len(topology.controlplanes) == 1:
+        return
+    writer = lacking[0].new[0]
+    message = (
+        f"would write {resource} with {writer}, which {node_list(keys.node for keys in lacking)} cannot read until"
+        " their own update"
+    )
+    if topology.kubeadm:
+        yield _setting_finding(topology, f"{message}; the kubeadm control planes never get it", _RESTORE_PATCH)
+    elif not any(keys.old[0] == keys.new[0] for keys in control_planes):  # or else an interrupted update must finish
+        hint = f"{_patch_step(lacking[0], resource)}; then move {writer} to the front in a second update"
+        yield _setting_finding(topology, message, hint)
+
+
+def _patch_step(keys: _Providers, resource: str = "") -> str:
+    """Return the next step for providers that a patch lists. ``resource`` may share its entry with others so far."""
     if keys.lacks_new_write_key:
         step = f"keep {keys.old[0]} first, list {keys.new[0]} after it"
     else:
         step = f"list {keys.new[0]} first, keep {keys.old[0]} after it"
+    if resource:
+        step = f"give {resource} an entry of its own, {step}"
     return f"in the patch with the {ENCRYPTION_KIND}, {step}, and run `up` ({_CUSTOM_MANUAL})"
 
 

@@ -137,6 +137,11 @@ def test_new_control_plane_does_not_count_as_enabling_encryption():
 
 def own_list(folder: Path, secrets: str, config_maps: str = "") -> Plan:
     """Return the plan of a stack whose patch lists the providers, such as "main identity", of two resources."""
+    return own_entries(folder, {"secrets": secrets, "configmaps": config_maps})
+
+
+def own_entries(folder: Path, lists: dict[str, str]) -> Plan:
+    """Return the plan of a stack whose patch has these entries, such as {"secrets configmaps": "main identity"}."""
 
     def provider(name: str) -> dict[str, Any]:
         if name == "identity":
@@ -147,8 +152,11 @@ def own_list(folder: Path, secrets: str, config_maps: str = "") -> Plan:
         cluster["apiServer"] = {"encryption": "custom"}
         cluster["versions"] |= {"talos": NEW, "contract": "v1.13"}
 
-    lists = {"secrets": secrets.split(), "configmaps": config_maps.split()}
-    entries = [{"resources": [name], "providers": [*map(provider, keys)]} for name, keys in lists.items() if keys]
+    entries = [
+        {"resources": names.split(), "providers": [*map(provider, keys.split())]}
+        for names, keys in lists.items()
+        if keys
+    ]
     patch = {"apiVersion": "v1alpha1", "kind": "KubeEtcdEncryptionConfig", "config": {"resources": entries}}
     shutil.copytree(ROOT / "patches", folder)
     (folder / "controlplane/75-encryption.yaml").write_text(json.dumps(patch))
@@ -181,3 +189,45 @@ def test_own_providers_cannot_be_replaced_by_the_stacks_key(tmp_path):
 
     (error,) = errors(change_of(edit, deployed=own_list(tmp_path / "old", "main identity"), talos=NEW))
     assert "restore the previous value, and the patch that has secretbox main" in error
+
+
+def own_change(folder: Path, old: dict[str, str], new: dict[str, str]) -> StackChange:
+    state = read_state(deployed_resources(own_entries(folder / "old", old), talos=NEW))
+    return StackChange(state, own_entries(folder / "new", new), PLATFORM)
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "step"),
+    [
+        ({"secrets": "a"}, {"secrets configmaps": "a"}, "keep identity first, list secretbox a after it"),
+        (
+            {"*.*": "a identity"},
+            {"configmaps": "identity", "*.*": "a identity"},
+            "list identity first, keep secretbox a",
+        ),
+    ],
+)
+def test_resource_that_only_the_new_config_lists_stays_readable(tmp_path, old, new, step):
+    (error,) = errors(own_change(tmp_path, old, new))
+    assert "would make the current configmaps unreadable" in error
+    assert f"give configmaps an entry of its own, {step}" in error
+
+
+@pytest.mark.parametrize(("old", "writer"), [("", "identity"), ("b", "b")])
+def test_every_control_plane_reads_a_resource_with_a_key_before_one_writes_with_it(tmp_path, old, writer):
+    start, between, end = ({"secrets": "a", "configmaps": keys} for keys in (old, f"{writer} c", f"c {writer}"))
+    (error,) = errors(own_change(tmp_path / "at-once", start, end))
+    assert "would write configmaps with secretbox c" in error
+    assert "list secretbox c after it" in error and "then move secretbox c to the front" in error
+    assert errors(own_change(tmp_path / "first", start, between)) == []
+    assert errors(own_change(tmp_path / "second", between, end)) == []
+
+
+@pytest.mark.parametrize(
+    ("old", "names"),
+    [({"secrets": "c", "configmaps": "c b"}, "configmaps"), ({"secrets configmaps": "c b"}, "Secrets and configmaps")],
+)
+def test_warning_about_a_removed_key_names_every_resource(tmp_path, old, names):
+    (warning,) = warnings(own_change(tmp_path, old, {"secrets configmaps": "c"}))
+    assert f"removes secretbox b: {names} that were written" in warning
+    assert f"unless all {names} have been rewritten" in warning
