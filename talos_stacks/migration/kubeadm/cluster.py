@@ -100,10 +100,7 @@ def convert_endpoint(existing: SourceCluster, out: ConversionBuilder) -> None:
         message = "is missing, so clients use a single control plane node that will be removed"
         out.reject(location, NOTHING, message, _endpoint_hint(existing))
         return
-    host, colon, port = text.rpartition(":")
-    if not colon or (port and not port.isdecimal()) or (text.count(":") > 1 and not host.endswith("]")):
-        host, port = text, ""
-    host, port = normalize_host(host), str(int(port)) if port else _api_server_port(existing)
+    host, _ = _split_endpoint(existing)
     if _is_single_machine(host.strip("[]"), existing):
         message = "is served only by kubeadm machines, so it stops working when they are removed"
         out.reject(location, text, message, _endpoint_hint(existing), "controlPlaneEndpoint")
@@ -111,9 +108,23 @@ def convert_endpoint(existing: SourceCluster, out: ConversionBuilder) -> None:
     if host == _KUBESPRAY_NAME:
         why = "Kubespray puts this name in /etc/hosts; Talos nodes need it in DNS or in a StaticHostConfig"
         out.change(location, text, why)
-    host = f"[{host}]" if ":" in host and not host.startswith("[") else host
-    out.stack["endpoint"] = f"https://{host}:{port}"
+    out.stack["endpoint"] = endpoint_url(existing)
     out.carry(location, text, "endpoint in the stack file")
+
+
+def endpoint_url(existing: SourceCluster) -> str:
+    """Return ``controlPlaneEndpoint``, which must be set, as a URL with an explicit port."""
+    host, port = _split_endpoint(existing)
+    host = f"[{host}]" if ":" in host and not host.startswith("[") else host
+    return f"https://{host}:{port}"
+
+
+def _split_endpoint(existing: SourceCluster) -> tuple[str, str]:
+    text = existing.configuration.endpoint
+    host, colon, port = text.rpartition(":")
+    if not colon or (port and not port.isdecimal()) or (text.count(":") > 1 and not host.endswith("]")):
+        host, port = text, ""
+    return normalize_host(host), str(int(port)) if port else _api_server_port(existing)
 
 
 def is_loopback(host: str) -> bool:

@@ -66,6 +66,11 @@ def convert_kube_vip(existing: SourceCluster, out: ConversionBuilder) -> None:
         location, address = instance.source.location(), instance.api_address
         if address and not instance.is_static:
             out.carry(location, address, "kube-vip also runs on the Talos nodes and keeps it, so leave out network.vip")
+        elif address and instance.serves_services:
+            why = (
+                "kube-vip also announces Services, so it must become a DaemonSet, which keeps it; leave out network.vip"
+            )
+            out.change(location, address, why)
         elif instance.suits_talos_vip:
             note = "kube-vip's address. Talos takes it over when the last kubeadm control plane node is removed."
             out.stack["network"]["vip"] = Commented(address, (note,))

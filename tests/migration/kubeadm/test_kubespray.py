@@ -75,6 +75,19 @@ def test_endpoint_that_only_old_machines_serve_is_a_blocker(endpoint: str) -> No
     assert "is served only by kubeadm machines" in finding.message and "loadbalancer_apiserver" in finding.hint
 
 
+@pytest.mark.parametrize("waiver", ["networks@controlPlaneEndpoint", "networks"])
+def test_local_endpoint_passes_if_the_stack_has_another_and_waives_the_difference(waiver: str) -> None:
+    def edit(cluster: Json) -> None:
+        cluster["kubeadm"]["waivers"] = [{"check": waiver, "reason": "every node has a local proxy"}]
+
+    objects = read_texts({"kubeadm.yaml": json.dumps(CLUSTER | {"controlPlaneEndpoint": "127.0.0.1:8443"})})
+    target = MigrationTarget.of(load(valid("kubeadm", edit)), datetime(2026, 12, 1, tzinfo=UTC))
+    result = preflight(objects, target, {waiver: "every node has a local proxy"})
+    endpoint = ("controlPlaneEndpoint",)
+    assert endpoint not in [finding.location.path for finding in result.with_severity(Severity.STOP)]
+    assert endpoint in [waived.finding.location.path for waived in result.waived]
+
+
 def test_etcd_under_systemd_is_one_finding_that_says_where_etcd_runs() -> None:
     etcd = systemd_etcd("10.0.0.11")
     flags = ["--etcd-servers=https://10.0.0.11:2379", f"--etcd-cafile={etcd['external']['caFile']}"]
@@ -96,6 +109,10 @@ def test_etcd_under_systemd_is_one_finding_that_says_where_etcd_runs() -> None:
         [daemon_set(variables(LOCAL))],
         [daemon_set(variables(LOCAL | {"KUBERNETES_SERVICE_PORT": "8443"}), nodeSelector={ROLE: ""})],
         [daemon_set({"args": ["--master=https://127.0.0.1:6443"]})],
+        [daemon_set({"args": ["--server=https://127.0.0.1:6443"]})],
+        [daemon_set({"args": ["--master=https://127.0.0.1:8443"]})],
+        [daemon_set({"args": ["--apiserver=https://127.0.0.1:8443"]})],
+        [config_map("kube-proxy", {"config": "clusters:\n- cluster:\n    server: https://127.0.0.1:8443"})],
         [
             daemon_set({}, volumes=[{"configMap": {"name": "own"}}]),
             config_map("own", {"cni.json": '{"k8s_api_root": "https://localhost:6443"}'}),
@@ -117,6 +134,11 @@ def test_local_api_address_blocks_until_it_is_changed_as_advised(documents: list
         [daemon_set({"args": ["--metrics=127.0.0.1:9090", "--upstream=https://127.0.0.1:9100"]})],
         [daemon_set({"args": ["--server=https://127.0.0.1:6443"]}, hostNetwork=False)],
         [config_map("unused", LOCAL)],
+        [daemon_set({"args": ["--server=https://127.0.0.1:8200"]})],
+        [
+            daemon_set({}, volumes=[{"configMap": {"name": "own"}}]),
+            config_map("own", {"agent.yaml": "server: https://127.0.0.1:8200"}),
+        ],
     ],
 )
 def test_loopback_address_that_works_on_talos_is_accepted(documents: list[Json]) -> None:
@@ -173,6 +195,16 @@ def test_kube_vip_must_become_a_daemon_set_for_what_talos_cannot_do(setting: str
     (finding,) = blockers("kube-vip", CLUSTER, kube_vip(static=True, **{setting: "true"}))
     assert finding.hint.startswith("deploy kube-vip as a DaemonSet")
     assert not blockers("kube-vip", CLUSTER, kube_vip(static=False, **{setting: "true"}))
+
+
+def test_kube_vip_that_also_serves_services_keeps_the_api_address() -> None:
+    pod = kube_vip(static=True, svc_enable="true")
+    files = converted(*map(json.dumps, (CLUSTER, SCHEDULER_CONFIGURATION, pod))).files
+    assert "vip: 192.168.1.120" not in files["Pulumi.corp.yaml"]
+    (finding,) = blockers("kube-vip", CLUSTER, pod)
+    assert "ServiceAccount" in finding.hint and "leave network.vip out" in finding.hint
+    (finding,) = blockers("kube-vip", CLUSTER, kube_vip(static=True, svc_enable="true", cp_enable="false"))
+    assert "network.vip" not in finding.hint
 
 
 @pytest.mark.parametrize(("version", "name"), [("v1.33.5+k3s1", "k3s"), ("v1.33.5+rke2r1", "RKE2")])

@@ -6,11 +6,6 @@ from talos_stacks.migration.kubeadm.kube_vip import KubeVip, find_kube_vip
 from talos_stacks.migration.kubeadm.preflight.cluster import PreflightCluster, location_of, name_of
 from talos_stacks.migration.kubeadm.preflight.report import Problem, blocker, warning
 
-_DAEMON_SET_HINT = (
-    "deploy kube-vip as a DaemonSet with the same settings, then move its manifest out of /etc/kubernetes/manifests on"
-    " each node"
-)
-
 
 def check_addresses(cluster: PreflightCluster) -> Iterator[Problem]:
     """Find an address that would have no owner after the migration, or two."""
@@ -18,7 +13,7 @@ def check_addresses(cluster: PreflightCluster) -> Iterator[Problem]:
         location, name = location_of(instance.source), name_of(instance.source)
         if instance.is_static and instance.serves_services:
             message = "announces the addresses of Services, and is removed with the kubeadm machines"
-            yield blocker(location, message, _DAEMON_SET_HINT, name)
+            yield blocker(location, message, _daemon_set_hint(instance), name)
         elif instance.api_address:
             yield from _check_api_address(cluster, instance)
 
@@ -34,7 +29,18 @@ def _check_api_address(cluster: PreflightCluster, instance: KubeVip) -> Iterator
     elif not is_talos_vip:
         message = f"holds {address}, and is removed with the kubeadm machines"
         if not instance.suits_talos_vip:
-            yield blocker(location, f"{message}; Talos can hold only an IPv4 address, with ARP", _DAEMON_SET_HINT, name)
+            message += "; Talos can hold only an IPv4 address, with ARP"
+            yield blocker(location, message, _daemon_set_hint(instance), name)
             return
         problem = blocker if topology else warning
         yield problem(location, message, f"set network.vip to {address} in the stack file", name)
+
+
+def _daemon_set_hint(instance: KubeVip) -> str:
+    hint = (
+        "deploy kube-vip as a DaemonSet with the same variables, and with a ServiceAccount and kube-vip's RBAC rules"
+        " instead of the mounted kubeconfig, then move its manifest out of /etc/kubernetes/manifests on each node"
+    )
+    if instance.api_address:
+        hint += "; leave network.vip out of the stack file"
+    return hint

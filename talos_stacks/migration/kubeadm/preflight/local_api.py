@@ -23,8 +23,12 @@ _HOST = "KUBERNETES_SERVICE_HOST"
 _PORT = "KUBERNETES_SERVICE_PORT"
 _LOOPBACK = r"(?<![\w.-])(localhost|127(?:\.\d+){3}|\[::1\])"
 _API_ADDRESS = re.compile(rf"{_LOOPBACK}:({_API_PORT})\b")
-_SERVER = re.compile(rf"(?:\bserver|\bmaster|apiserver)[\"']?\s*[:=]\s*[\"']?https://{_LOOPBACK}:(\d+)")
-"""The server in a kubeconfig or a flag, which is the API at any port."""
+_URL_VALUE = rf"[\"']?\s*[:=]\s*[\"']?https://{_LOOPBACK}:(\d+)"
+_API_SETTING = re.compile(rf"(?:\bmaster|apiserver){_URL_VALUE}")
+"""A flag or key whose name says that it is the API, at any port."""
+_SERVER = re.compile(rf"\bserver{_URL_VALUE}")
+"""The API only in a kubeconfig. Other programs use the same word for their own servers."""
+_KUBECONFIG_CLUSTER = re.compile(r"\bcluster[\"']?\s*:")
 _USUAL_CONFIG_MAPS = ("kube-proxy", "kubernetes-services-endpoint")
 """Where kube-proxy and Calico have the address."""
 _CONTROL_PLANE = "node-role.kubernetes.io/control-plane"
@@ -109,10 +113,12 @@ def _variable_address(variables: Mapping[str, Any]) -> Iterator[tuple[str, str]]
 
 
 def _addresses_in(value: object) -> Iterator[tuple[str, str]]:
-    for _, text in walk(value):
+    for path, text in walk(value):
         if isinstance(text, str):
             yield from _API_ADDRESS.findall(text)
-            yield from _SERVER.findall(text)
+            yield from _API_SETTING.findall(text)
+            if "kubeconfig" in str(path).lower() or _KUBECONFIG_CLUSTER.search(text):
+                yield from _SERVER.findall(text)
 
 
 def _first_missing(addresses: list[tuple[str, str]], users: list[Workload]) -> str:

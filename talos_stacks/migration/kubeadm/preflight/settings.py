@@ -7,7 +7,7 @@ from ipaddress import ip_network
 
 from talos_stacks.findings import Finding, format_path
 from talos_stacks.migration.kubeadm.api_server import convert_api_server
-from talos_stacks.migration.kubeadm.cluster import api_servers_by_tag, convert_endpoint
+from talos_stacks.migration.kubeadm.cluster import api_servers_by_tag, convert_endpoint, endpoint_url
 from talos_stacks.migration.kubeadm.configuration import Argument
 from talos_stacks.migration.kubeadm.control_plane import convert_control_plane
 from talos_stacks.migration.kubeadm.conversion_report import CONTROL_PLANES, ConversionBuilder
@@ -40,6 +40,8 @@ def check_supported(cluster: PreflightCluster) -> Iterator[Problem]:
     """Find unsupported settings. Each is waived by the name that `transcribe` uses for it."""
     etcd_locations = [problem.finding.location for problem in etcd.check_stacked(cluster)]
     for finding in convert_settings(cluster).unsupported:
+        if finding.check == "controlPlaneEndpoint" and _replaces_endpoint(cluster):
+            continue
         if finding.location not in etcd_locations:
             about = finding.check or format_path(finding.location.path)
             hint = f"{finding.hint} (object: {about})" if finding.check else finding.hint
@@ -67,6 +69,8 @@ def check_networks(cluster: PreflightCluster) -> Iterator[Problem]:
         return
     network, stack_url = topology.network, replace(topology.endpoint, given="").url
     url = convert_settings(cluster).stack.get("endpoint", stack_url)
+    if _replaces_endpoint(cluster):
+        url = endpoint_url(cluster)  # even if it is unsupported, so that the waiver matches a finding
     for path, actual, key, desired in (
         (("networking", "podSubnet"), config.pod_subnet, "network.podSubnets", network.pod_subnets),
         (("networking", "serviceSubnet"), config.service_subnet, "network.serviceSubnets", network.service_subnets),
@@ -86,6 +90,15 @@ def required_arguments(cluster: PreflightCluster) -> Iterator[tuple[str, str]]:
         yield from ((section, name) for name in values.get("extraArgs", ()))
     if "oidc-issuer-url" in cluster.arguments("apiServer"):
         yield "apiServer", "oidc-issuer-url"
+
+
+def _replaces_endpoint(cluster: PreflightCluster) -> bool:
+    """Return whether the stack has another endpoint than the cluster, and waives that difference."""
+    topology = cluster.plan.topology
+    if topology is None or topology.kubeadm is None or not cluster.configuration.endpoint:
+        return False
+    is_waived = any(name in topology.kubeadm.waived for name in ("networks", "networks@controlPlaneEndpoint"))
+    return is_waived and _canonical(endpoint_url(cluster)) != replace(topology.endpoint, given="").url
 
 
 def _canonical(text: str) -> str:
