@@ -130,7 +130,8 @@ def _restore_backup(
             f"{url} has no readable backup of it"
             if url.startswith(state_store.SCHEMES)
             else "`recover` cannot list this backend's backups; on Pulumi Cloud,"
-            " `talos-stacks pulumi stack history` lists the versions for `talos-stacks pulumi stack export --version`"
+            " `talos-stacks pulumi stack history` lists the versions for"
+            " `talos-stacks pulumi stack export --version VERSION`"
         )
         raise PulumiError(
             f"the state of {stack.name} was not restored: {problem}. Check that this is its backend, or restore"

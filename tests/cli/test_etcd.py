@@ -57,6 +57,7 @@ async def test_snapshot_warns_if_the_stack_cannot_decrypt_it(commands: Commands)
     code, _, err = await commands.run("etcd", "snapshot")
     assert code == 0 and keys.recipient_of(IDENTITY) in err and own not in err
     assert f"lacks the stack's own key {keys.recipient_of(own)}" in err
+    assert "etcd restore --identity FILE" in err
 
 
 async def test_out_file_is_replaced_atomically_and_only_with_force(commands: Commands) -> None:

@@ -103,7 +103,7 @@ def test_every_form_of_bucket_reaches_its_server_and_shows_its_error(stack, monk
 def test_pulumi_cloud_is_not_asked_for_files(stack, monkeypatch):
     monkeypatch.setattr(PulumiStack, "backend_url", lambda _: os.environ["AWS_ENDPOINT_URL"])
     monkeypatch.setattr(state_store, "_store", Mock(side_effect=AssertionError))
-    with pytest.raises(PulumiError, match="pulumi stack export --version"):
+    with pytest.raises(PulumiError, match="pulumi stack export --version VERSION"):
         recover(stack, force=False, restore="2026-12-01T00:00:00Z")
 
 

@@ -44,5 +44,5 @@ def check_own_recipient(backup: Backup | None, identity: str | None) -> Iterator
         return
     if set(own).isdisjoint(backup.recipients):
         message = f"lacks the stack's own key {own[0]}, so {IDENTITY} cannot decrypt the snapshots"
-        hint = "add that recipient, or keep the identity of another one for `talos-stacks etcd restore --identity`"
+        hint = "add that recipient, or keep the identity of another one for `talos-stacks etcd restore --identity FILE`"
         yield Finding.at(("backup", "recipients"), ", ".join(backup.recipients), message, hint)
