@@ -7,7 +7,7 @@ from typing import Any
 import pulumi
 
 from talos_stacks.findings import NOTHING, Finding, Path
-from talos_stacks.pulumi_state import Resource, StateIndex, tokens
+from talos_stacks.pulumi_state import Resource, StateIndex, StateResource, tokens
 from talos_stacks.pulumi_state.inputs import diff_inputs as diff_inputs  # a released name
 
 from .inputs import changed_inputs
@@ -36,8 +36,7 @@ class ResourceImporter:
         if resource := self._state.recorded(kind).get(name):
             inputs = resource.inputs
             ignored = [path for path in unreadable if not _has_value(inputs, path)]
-            # An import that was rejected or interrupted keeps its protection until the cluster is in the state.
-            is_importing = import_id is not None and resource.is_protected and not self._state.only(tokens.KUBECONFIG)
+            is_importing = import_id is not None and is_import_unfinished(resource, self._state)
             return pulumi.ResourceOptions(ignore_changes=ignored, protect=is_importing or None)
         if import_id is None:
             return pulumi.ResourceOptions()
@@ -76,6 +75,11 @@ class ResourceImporter:
     def fail_preview_on_changes(self, machines: Iterable[pulumi.Resource]) -> None:
         """Fail a preview with all rejected changes, once Pulumi has diffed every machine."""
         self._rejections.fail_preview(machines)
+
+
+def is_import_unfinished(resource: StateResource, state: StateIndex) -> bool:
+    """An import that was rejected or interrupted keeps its protection until the cluster is in the state."""
+    return resource.is_protected and not state.only(tokens.KUBECONFIG)
 
 
 def check_unchanged(

@@ -9,19 +9,46 @@ from talos_stacks.topology import Topology
 from talos_stacks.topology.platforms.proxmox.node import EPHEMERAL, ScsiController, interface_of
 from talos_stacks.topology.platforms.proxmox.rules import check_pool_name
 
+from ..imports import is_import_unfinished
 from . import positions
 from .deployed import deployed_vms
+from .disk_tags import has_disk_tags
 from .provider import settings_of, vm_of
 
 
 def check_changes(topology: Topology, state: Sequence[Resource]) -> Iterator[Finding]:
     """Yield an error for each change that the VMs cannot take, and for a pool that cannot be created."""
+    yield from _check_imports(topology, state)
     yield from _check_ephemeral(topology, state)
     yield from positions.check_changes(topology, state)
     yield from _check_controllers(topology, state)
     pool = settings_of(topology).pool_of(topology.name)
     if not any(resource.id == pool for resource in StateIndex(state).recorded("PoolLegacy").values()):
         yield from check_pool_name(topology)
+
+
+def _check_imports(topology: Topology, state: Sequence[Resource]) -> Iterator[Finding]:
+    """Reject detaching a disk after half an import. The state has all disks, and only its update tags the stack's."""
+    index = StateIndex(state)
+    resources = index.existing("VmLegacy")
+    vms = deployed_vms(state)
+    for node in map(vm_of, topology.nodes):
+        vm = vms.get(node.name)
+        if vm is None or node.adopt or node.hold or vm.is_replaced_by(node):
+            continue
+        if not vm.is_imported or has_disk_tags(vm.outputs):
+            continue
+        resource = resources[node.name]
+        # This also finds an import into a cluster that is in the state already.
+        awaits_update = resource.is_protected and topology.name not in (vm.outputs.get("tags") or ())
+        if not (awaits_update or is_import_unfinished(resource, index)):
+            continue
+        wanted = {interface_of(disk) for disk in node.extra_disks.values()}
+        attached = {disk["interface"] for disk in vm.devices("disks")[1:] if disk.get("interface")}
+        if unlisted := ", ".join(sorted(attached - wanted)):
+            message = f"is missing, but the import of {node.name} is unfinished, so its VM would lose {unlisted}"
+            hint = "restore `adopt` and finish the import with `talos-stacks up`"
+            yield Finding.at((*topology.place_of(node), "adopt"), NOTHING, message, hint)
 
 
 def _check_ephemeral(topology: Topology, state: Sequence[Resource]) -> Iterator[Finding]:

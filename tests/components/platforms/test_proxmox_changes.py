@@ -7,6 +7,7 @@ import pulumi
 import pytest
 
 from talos_stacks.internal_variables import CHECK_DELETION
+from talos_stacks.pulumi_state import tokens
 from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
 from talos_stacks.topology.state_check import DELETION_PREFIX
 from tests.components.mocked import requests
@@ -321,6 +322,23 @@ def test_disks_without_serial_numbers_are_adopted_as_they_are(stack, listed):
         assert vm["has"]["disks"] == before
     assert stack.up(cluster(volumes=volumes, diskSize=64)) == [UPDATE]
     assert [size for _, size in attached(stack).values()] == [64, 100, 200]
+
+
+@pytest.mark.parametrize("is_first_update", [True, False])
+def test_unfinished_import_detaches_no_disk(stack, is_first_update):
+    resource = stack.resource("VmLegacy", WORKER)
+    if is_first_update:
+        del stack.state[next(urn for urn, item in stack.state.items() if item["type"] == tokens.KUBECONFIG)]
+    else:
+        resource["outputs"]["tags"] = []
+    resource["protect"] = True
+    del resource["inputs"]["disks"][0]["importFrom"]
+    volumes = {"data": VOLUMES["data"]}
+    with pytest.raises(pulumi.RunError, match="would lose scsi4; restore `adopt` and finish the import"):
+        stack.up(cluster(volumes=volumes))
+    stack.up(cluster(adopt=True, vmId=121, volumes=volumes))
+    assert stack.up(cluster(volumes=volumes)) == []
+    assert "scsi4" in attached(stack)
 
 
 def test_device_options_that_the_stack_file_cannot_set_are_kept(stack):
