@@ -70,7 +70,19 @@ class Queries:
                 return [f"has its VM on {vm.host}, which does not answer; run the same command again in a minute"]
             return list(_obstacles(vm, config, update))
 
-        return await self.ask(f"the lock, protection and disks of {name}", query) or []
+        found = await self.ask(f"the lock, protection and disks of {name}", query)
+        if found is not None or update is None or not _provider_changes_disks(update):
+            return found or []
+        if await _read_token(self._config):
+            return [
+                "has a VM whose disks could not be read, and changing them would detach any that the stack file does"
+                " not list; run the same command again once Proxmox VE answers and the token may read the VM"
+            ]
+        pulumi.log.warn(
+            f"changing the disks of {name} detaches every disk that the stack file does not list, such as a CSI"
+            f" volume; to keep them attached, set {API_TOKEN} to an API token"
+        )
+        return []
 
     async def has_tpm(self, node: ProxmoxNode) -> bool | None:
         """Return whether the VM with a node's ID has a TPM, or None if that is unknown."""
@@ -96,10 +108,22 @@ class Queries:
 
 async def open_client(settings: ProxmoxSettings, config: pulumi.Config) -> Client | None:
     """Return a client, or None without an API token. A program that passes its own provider may have none."""
-    secret = config.get_secret(API_TOKEN)
-    if secret is not None and is_token(token := await secret.future() or ""):
+    if token := await _read_token(config):
         return Client(settings.endpoint, token, insecure=settings.insecure)
     return None
+
+
+async def _read_token(config: pulumi.Config) -> str | None:
+    secret = config.get_secret(API_TOKEN)
+    if secret is not None and is_token(token := await secret.future() or ""):
+        return token
+    return None
+
+
+def _provider_changes_disks(update: pulumi.ResourceHookArgs) -> bool:
+    if has_disk_tags(update.new_inputs or {}):
+        return False
+    return any(path[0] == "disks" for path, _, _ in changed_inputs(update))
 
 
 def _obstacles(vm: DeployedVm, config: Mapping[str, Any], update: pulumi.ResourceHookArgs | None) -> Iterator[str]:
@@ -111,9 +135,7 @@ def _obstacles(vm: DeployedVm, config: Mapping[str, Any], update: pulumi.Resourc
     if config.get("protection") and (update is None or (known - wanted) & config.keys()):
         action = "cannot lose a disk" if update else "cannot be deleted"
         yield f"has a protected VM, which {action}; run `qm set {vm.vm_id} --protection 0`"
-    if update is None or has_disk_tags(update.new_inputs or {}):
-        return
-    if any(path[0] == "disks" for path, _, _ in changed_inputs(update)):
+    if update is not None and _provider_changes_disks(update):
         # The provider then deletes every disk that is not among its inputs (``vmUpdate``), or takes it over.
         for interface, drive in drives_in(config).items():
             if interface not in known:

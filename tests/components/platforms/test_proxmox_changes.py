@@ -2,10 +2,12 @@
 
 from pathlib import Path
 from typing import Any
+from unittest.mock import AsyncMock
 
 import pulumi
 import pytest
 
+from talos_stacks.clients.proxmox import Client, ProxmoxError
 from talos_stacks.internal_variables import CHECK_DELETION
 from talos_stacks.pulumi_state import tokens
 from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
@@ -339,6 +341,21 @@ def test_unfinished_import_detaches_no_disk(stack, is_first_update):
     stack.up(cluster(adopt=True, vmId=121, volumes=volumes))
     assert stack.up(cluster(volumes=volumes)) == []
     assert "scsi4" in attached(stack)
+
+
+def test_disks_that_cannot_be_read_do_not_change(stack, monkeypatch):
+    monkeypatch.setattr(Client, "vm_config", AsyncMock(side_effect=ProxmoxError(500, "got timeout")))
+    with pytest.raises(pulumi.RunError, match="small-worker has a VM whose disks could not be read"):
+        stack.up(cluster(diskSize=64))
+    assert stack.preview(cluster(cores=4)) == [UPDATE]
+
+
+def test_disks_change_with_a_warning_without_an_api_token(stack, monkeypatch):
+    warnings = []
+    monkeypatch.setattr("pulumi.log.warn", warnings.append)
+    monkeypatch.setattr("talos_stacks.components.nodes.proxmox.queries.is_token", lambda token: False)
+    assert stack.up(cluster(diskSize=64)) == [UPDATE]
+    assert "detaches every disk that the stack file does not list" in str(warnings)
 
 
 def test_device_options_that_the_stack_file_cannot_set_are_kept(stack):
