@@ -91,16 +91,16 @@ class DriveChanges:
         if drive and drive.belongs_to(self._vm_id):
             await self._run("POST", "config", {"delete": interface})
 
-    async def apply(self, disk: WantedDisk) -> None:
-        """Create a disk, or change its cache mode, datastore and size as far as they differ."""
+    async def apply(self, disk: WantedDisk, *, only_grow: bool = False) -> None:
+        """Create a disk, or change its size and, unless ``only_grow`` is set, its cache mode and datastore."""
         drive = (await self.read()).get(disk.interface)
         if drive is None:
             options = {"discard": "on", "iothread": "1", "serial": disk.serial, "ssd": "1", "cache": disk.cache}
             await self._configure(disk.interface, f"{disk.datastore}:{disk.size}", options)
             return
-        if disk.cache and disk.cache != drive.cache:
+        if not only_grow and disk.cache and disk.cache != drive.cache:
             await self._configure(disk.interface, drive.volume, {**drive.options, "cache": disk.cache})
-        if disk.datastore != drive.datastore:
+        if not only_grow and disk.datastore != drive.datastore:
             await self._run("POST", "move_disk", {"disk": disk.interface, "storage": disk.datastore, "delete": "1"})
         if disk.size > drive.size:
             await self._run("PUT", "resize", {"disk": disk.interface, "size": f"{disk.size}G"})

@@ -149,16 +149,19 @@ class SharedVms:
     async def _change(self, node: ProxmoxNode) -> None:
         vm = self._vms[node.name]
         wanted = self.shared[node.name].wanted
+        owned = self._owned(node.name)
 
         async def change(client: Client) -> bool:
             changes = DriveChanges(client, vm.host, vm.vm_id)
             try:
                 if errors := list(self._check_slots(node, await changes.read())):
                     raise pulumi.RunError("\n".join(map(str, errors)))
-                for interface in sorted(self._owned(node.name).keys() - {disk.interface for disk in wanted}):
+                for interface in sorted(owned.keys() - {disk.interface for disk in wanted}):
                     await changes.detach(interface)
                 for disk in wanted:
-                    await changes.apply(disk)
+                    # The plan has no drain for a difference that the state lacks, such as a disk moved by hand.
+                    only_grow = disk.interface in owned and not _needs_restart(disk, owned[disk.interface])
+                    await changes.apply(disk, only_grow=only_grow)
             except ProxmoxError as error:
                 raise pulumi.RunError(f"{node.name}: its disks could not be changed: {error}") from None
             return True

@@ -358,6 +358,15 @@ def test_disks_change_with_a_warning_without_an_api_token(stack, monkeypatch):
     assert "detaches every disk that the stack file does not list" in str(warnings)
 
 
+def test_disk_that_was_moved_by_hand_stays_when_a_disk_grows(stack):
+    with worker_vm(stack) as vm:
+        vm["has"]["disks"].append(CSI_DISK)
+        vm["has"]["disks"][1]["datastoreId"] = "local-zfs"
+    assert stack.up(cluster(diskSize=64)) == [UPDATE]
+    disks = attached(stack)
+    assert (disks["scsi0"], disks["scsi2"]) == (("local-lvm", 64), ("local-zfs", 100))
+
+
 def test_device_options_that_the_stack_file_cannot_set_are_kept(stack):
     with worker_vm(stack) as vm:
         vm["has"]["disks"][1] |= {"backup": False, "cache": "writeback"}
