@@ -121,7 +121,9 @@ class SharedVms:
         boot_order = str(config.get("boot", "")).removeprefix("order=").split(";")
         candidates = (name for name in (*boot_order, "scsi0", *drives) if name in drives and name not in listed)
         wanted = self._wanted(node, next(candidates, "scsi0"))
-        is_listed_alike = drives.keys() == {disk.interface for disk in wanted} and wanted[0].interface == min(drives)
+        # An import lists all disks. One that was attached later is not in the state, and needs no tags yet.
+        stored = list(self._owned(node.name) if node.name in self._vms else drives)
+        is_listed_alike = set(stored) == {disk.interface for disk in wanted} and wanted[0].interface == stored[0]
         # Without a serial number, only a tag tells later updates which disk holds /var.
         is_var_unmarked = bool(node.ephemeral) and all(drive.serial != EPHEMERAL for drive in drives.values())
         is_shared = node.name in self.shared or not is_listed_alike or is_var_unmarked

@@ -367,6 +367,17 @@ def test_disk_that_was_moved_by_hand_stays_when_a_disk_grows(stack):
     assert (disks["scsi0"], disks["scsi2"]) == (("local-lvm", 64), ("local-zfs", 100))
 
 
+def test_disk_that_is_attached_after_an_import_changes_nothing(stack):
+    del stack.state[stack.resource("VmLegacy", WORKER)["urn"]]
+    topology = cluster(adopt=True, vmId=121)
+    stack.up(topology)
+    with worker_vm(stack) as vm:
+        vm["has"]["disks"].append(CSI_DISK)
+    assert stack.preview(topology) == []
+    stack.refresh()
+    assert stack.preview(topology) == []
+
+
 def test_device_options_that_the_stack_file_cannot_set_are_kept(stack):
     with worker_vm(stack) as vm:
         vm["has"]["disks"][1] |= {"backup": False, "cache": "writeback"}
