@@ -49,7 +49,7 @@ from .machine_secrets import MachineSecrets, MachineSecretsArgs, check_importabl
 from .moving_nodes import MovingNodes, check_invocation
 from .nodes import PLATFORMS
 from .nodes.base import FoundationNetwork, NodeArgs, OutageArgs, PlatformArgs, PlatformModule, ProvisionedNode
-from .nodes.disks import check_disk_sizes, growing_volumes, nodes_gaining_disks
+from .nodes.disks import check_disk_sizes, describe_unfilled_disks, growing_volumes, nodes_gaining_disks
 from .nodes.erasures import ErasureGuard
 from .nodes.held import HeldMachine
 from .nodes.imports import ResourceImporter, prepend_hook
@@ -481,6 +481,8 @@ async def create_machines(
     deployed, rollout = previous.deployed, _create_rollout(change, shared)
     if rollout.growing and pulumi.runtime.is_dry_run():
         pulumi.log.info(GROWTH_NOTE + ", ".join(rollout.growing))
+    for line in describe_unfilled_disks(module, topology, previous.resources, deployed):
+        pulumi.log.warn(line)
     reboots = RebootWarnings(topology, module.reboots)
     gates = prepend_hook(shared.obstacles.hook, prepend_hook(reboots.hook, rollout.machine_gates))
     migration = MigrationOrder(topology, topology.migration) if topology.migration else None

@@ -64,6 +64,25 @@ def growing_volumes(
     return growing
 
 
+def describe_unfilled_disks(
+    module: PlatformModule, topology: Topology, state: Sequence[Resource], deployed: DeployedState
+) -> Iterator[str]:
+    """Describe each growing data disk without a volume of its name. Only Talos knows whether another one is on it."""
+    known = _outputs_in(state)
+    for node in topology.nodes:
+        if node.hold or node.name not in deployed.nodes:
+            continue
+        for disk in module.disks(topology, node, known):
+            if not disk.volume or not disk.current_size or disk.desired_size <= disk.current_size:
+                continue
+            if all(volume.id != disk.volume for volume in volume_settings(deployed.nodes[node.name].configuration)):
+                yield (
+                    f"no reboot is planned for the larger disk {disk.volume.removeprefix('u-')} of {node.name}, so a"
+                    " volume that a patch puts on it keeps its size; afterwards, `talos-stacks status` names each"
+                    f" volume that can grow into unused room, and `talos-stacks reboot {node.name}` fills it"
+                )
+
+
 def _gains_room(volume: VolumeSettings, disk: ResizableDisk, old_size: int) -> bool:
     is_on_disk = volume.id == disk.volume if disk.volume else volume.is_on_system_disk
     old_room = max(old_size - (0 if disk.volume else _BOOT_PARTITIONS), 0)

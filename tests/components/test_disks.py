@@ -1,12 +1,13 @@
 """Shrinking an existing disk is rejected on every platform."""
 
 from collections.abc import Callable
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
 from google.protobuf.json_format import MessageToDict
 from talos_stacks.components.nodes import PLATFORMS
-from talos_stacks.components.nodes.disks import check_disk_sizes
+from talos_stacks.components.nodes.disks import check_disk_sizes, describe_unfilled_disks
 
 from talos_stacks.topology import load
 from tests.components.imported import SECRETS
@@ -66,6 +67,21 @@ def test_disk_can_grow_but_not_shrink(kind: str, key: str) -> None:
     )
     for allowed in (sized(100), sized(200)):
         assert not shrink_errors(kind, with_worker(kind, allowed), deployed)
+
+
+def test_larger_disk_without_a_volume_of_its_name_is_described() -> None:
+    def describe(size: int, volume: str) -> list[str]:
+        document = SimpleNamespace(kind="UserVolumeConfig", name=volume, values={})
+        config = SimpleNamespace(documents=[document], find=lambda *path: None)
+        deployed: Any = SimpleNamespace(nodes={"small-worker": SimpleNamespace(configuration=config)})
+        topology = load(with_worker("proxmox", sized(size)))
+        return list(describe_unfilled_disks(PLATFORMS["proxmox"](), topology, resources, deployed))
+
+    sized = SIZES["proxmox"]["volumes.local.size"]
+    resources = state(with_worker("proxmox", sized(100)))
+    (line,) = describe(200, "other")
+    assert line.startswith("no reboot is planned for the larger disk local of small-worker")
+    assert describe(200, "local") == describe(100, "other") == []
 
 
 def test_platform_wide_size_is_reported_at_its_key() -> None:
