@@ -10,6 +10,7 @@ from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project import stackfile
 from talos_stacks.clients.talos import kubernetes
 from talos_stacks.pulumi_state import tokens
+from talos_stacks.pulumi_state.host_outage import HostOutage
 from tests.checkout import ROOT
 
 DOWN = kubernetes.KubernetesProbeError("no connection")
@@ -28,7 +29,7 @@ def confirmation(monkeypatch, capsys):
         monkeypatch.setattr(destroy, "selected_stack", lambda _: stackfile.read(stack, ROOT))
         vm = {"urn": f"::::{tokens.CLUSTER}${tokens.PROXMOX_NODE}${tokens.PROXMOX_VM}::cp-1", "type": tokens.PROXMOX_VM}
         monkeypatch.setattr(destroy.backend, "decrypted_resources", lambda _: [vm])
-        monkeypatch.setattr(destroy, "_require_deletable", Mock())
+        monkeypatch.setattr(destroy, "_require_deletable", lambda _: HostOutage())
         deployed = Mock(locations=DEPLOYED, role_of=lambda name: "worker" if name == "w" else "controlplane")
         monkeypatch.setattr(destroy.state, "from_resources", lambda *_: deployed)
         monkeypatch.setattr(kubernetes, "Identity", Mock())

@@ -271,7 +271,7 @@ def test_health_gate_hooks_surround_each_change(kind: str, moment: str, hooks: l
 def test_no_other_resource_has_hooks(resources: Requests) -> None:
     with_hooks = {kind for (kind, _), request in resources.items() if request.hooks.ByteSize()}
     machine = {"VmLegacy", "Instance", "Server", "Membership", "Release", "ConfigurationApply"}
-    assert with_hooks <= {*machine, "Bootstrap", "Manifests", "Kubeconfig"}
+    assert with_hooks <= {*machine, "Bootstrap", "Manifests", "ManifestSecrets", "Kubeconfig"}
 
 
 def test_bootstrap_waits_only_for_its_own_node_config(resources: Requests, topology: Topology) -> None:

@@ -192,7 +192,7 @@ def test_vm_is_not_replaced_on_a_host_without_its_datastore(stack: Deployment, d
     error = "platform.datastore: local-lvm cannot hold the disks of small-worker on pve2"
     with pytest.raises(pulumi.RunError, match=error):
         stack.preview(cluster(host="pve2"), replace=[stack.resource("VmLegacy", WORKER)["urn"]])
-    with pytest.raises(pulumi.RunError, match=r"cannot check that small-worker can be created again: .*no node 'pve9'"):
+    with pytest.raises(pulumi.RunError, match="pve9 is not in the Proxmox cluster, so small-worker cannot be created"):
         stack.up(cluster(host="pve9", vmId=500))
     assert stack.site.machines.calls == []
 
