@@ -53,6 +53,7 @@ ERRORS: tuple[ChangeRule[Finding], ...] = (
     ChangeRule(rotation.check_counters, before_bootstrap=True),
     ChangeRule(migration.check_section_removed, before_bootstrap=True),
     ChangeRule(migration.check_up_to, before_bootstrap=True),
+    ChangeRule(migration.check_control_plane_first, before_bootstrap=True),
     ChangeRule(migration.check_versions, before_bootstrap=True),
     ChangeRule(migration.check_vip_handover, before_bootstrap=True),
     ChangeRule(held_nodes.check_deployed),

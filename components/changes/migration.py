@@ -31,6 +31,21 @@ def check_up_to(change: StackChange) -> Iterator[Finding]:
         yield Finding.at(("kubeadm", "upTo"), migration.kubeadm.up_to, message, hint)
 
 
+def check_control_plane_first(change: StackChange) -> Iterator[Finding]:
+    """Reject a migration that starts with a worker, whose Talos API needs a certificate from a Talos control plane."""
+    migration = change.topology.migration
+    if not migration or migration.order[0].is_controlplane:
+        return
+    if any(node.is_controlplane and node.name in change.state.joined for node in migration.order):
+        return
+    message = (
+        f"{migration.order[0].name} would join first, because the only kubeadm control plane leaves last, but a Talos"
+        " worker cannot start without a Talos control plane"
+    )
+    hint = "add a control plane node without `replaces`, which joins first; you can retire it after the migration"
+    yield Finding.at(("nodes",), NOTHING, message, hint)
+
+
 def check_versions(change: StackChange) -> Iterator[Finding]:
     """Reject upgrades during a kubeadm migration, because the kubeadm nodes would keep the old version."""
     migration, state, versions = change.topology.migration, change.state, change.topology.versions

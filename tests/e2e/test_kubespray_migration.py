@@ -32,7 +32,9 @@ def from_kubespray(migration: Rehearsal, configuration: Json) -> None:
     topology["versions"]["talos"] = TALOS
     topology["apiServer"]["encryption"] = "reads"
     topology["network"] |= {"podSubnets": ["10.233.64.0/18"], "serviceSubnets": ["10.233.0.0/18"]}
-    topology["nodes"] = topology["nodes"][::3]
+    first, second, _, worker, _ = topology["nodes"]
+    del second["replaces"]  # It joins first, and signs the worker's certificate.
+    topology["nodes"] = [first, second, worker]
     topology["kubeadm"]["nodes"] = topology["kubeadm"]["nodes"][::3]
     topology["kubeadm"]["waivers"].append({"check": "encryption-keys", "reason": "transcribe has converted it"})
 

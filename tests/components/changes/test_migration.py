@@ -50,6 +50,21 @@ def test_notes_give_the_order_and_the_point_of_no_return():
     ]
 
 
+@pytest.mark.parametrize("has_another", [False, True])
+def test_worker_cannot_join_before_any_talos_control_plane(has_another):
+    def edit(cluster):
+        gone = {"master-2", "master-3", "cp-3"} if has_another else {"master-2", "master-3", "cp-2", "cp-3"}
+        cluster["kubeadm"]["nodes"] = [node for node in cluster["kubeadm"]["nodes"] if node["name"] not in gone]
+        cluster["nodes"] = [node for node in cluster["nodes"] if node["name"] not in gone]
+        for node in cluster["nodes"]:
+            if node.get("replaces") in gone:
+                del node["replaces"]
+
+    plan = make_plan(valid("kubeadm", edit), patches=ROOT / "patches")
+    found = errors(StackChange(DeployedState(), plan, PLATFORM))
+    assert ["worker-1 would join first" in error for error in found] == ([] if has_another else [True])
+
+
 def test_migrated_nodes_get_no_note():
     assert notes(migration("cp-1", removed=["master-1"], up_to="cp-1")) == []
     assert notes(migration(*TALOS_NODES, removed=KUBEADM_NODES)) == []
