@@ -7,7 +7,7 @@ import copy
 
 import pulumi
 
-from talos_stacks.pulumi_state import tokens
+from talos_stacks.pulumi_state import StateResource, tokens
 from talos_stacks.pulumi_state.inputs import DISK_TAG
 
 
@@ -18,12 +18,13 @@ def remove_disk_gaps(args: pulumi.StateMigrationArgs) -> pulumi.StateMigrationRe
     for index, resource in enumerate(state):
         if resource["type"] != tokens.PROXMOX_VM:
             continue
-        if not any(tag.startswith(DISK_TAG) for tag in (resource.get("outputs") or {}).get("tags") or ()):
+        if not any(tag.startswith(DISK_TAG) for tag in StateResource.of(resource).outputs.get("tags") or ()):
             continue
         vm = copy.deepcopy(dict(resource))
-        for values in (vm.get("inputs") or {}, vm.get("outputs") or {}):
-            if isinstance(values.get("disks"), list):
-                values["disks"] = [disk for disk in values["disks"] if disk and disk.get("interface")]
+        decoded = StateResource.of(vm)  # It shares its lists with the copy.
+        for disks in (decoded.inputs.get("disks"), decoded.outputs.get("disks")):
+            if isinstance(disks, list):
+                disks[:] = [disk for disk in disks if disk and disk.get("interface")]
         if vm != resource:
             state[index] = vm
             has_changed = True

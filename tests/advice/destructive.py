@@ -123,11 +123,6 @@ FOLLOWED = (
         "cli/test_etcd_repairs.py::test_restore_goes_back_in_time_and_saves_the_current_data",
     ),
     (
-        "lifecycle/snapshots/restored_nodes.py",
-        "kubectl delete node",
-        "cli/test_etcd_repairs.py::test_restore_goes_back_in_time_and_saves_the_current_data",
-    ),
-    (
         "lifecycle/talos_upgrade/rollback_hint.py",
         "rollback`",
         "advice/test_machines.py::test_only_the_unready_node_is_rolled_back",

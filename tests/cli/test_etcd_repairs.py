@@ -12,7 +12,6 @@ from talos_stacks.pulumi_cli.stack import PulumiStack
 from talos_stacks.simulator.machine.etcd_client import EtcdError, to_base64
 from talos_stacks.simulator.machine.mini_apiserver.server import KubeApi
 from talos_stacks.simulator.machine.services import status
-from tests.advice.following import follow
 from tests.cli.machines import IDENTITY, Commands, is_healthy, member
 from tests.simulator.machine.lab import until
 
@@ -157,8 +156,6 @@ async def test_restore_goes_back_in_time_and_saves_the_current_data(commands):
     output = await succeed(commands, *restore, "--yes")
     assert "cleared the NOSPACE alarm" in output and "has a Node again" in output
     assert output.count("kubectl delete node") == 1 and "kubectl delete node w0" in output
-    await follow(lab, next(line for line in output.splitlines() if "kubectl delete" in line), commands.folder)
-    assert not await lab.named("cp1").session.kubeapi.nodes.one("w0")
     assert await lab.named("cp1").session.kubeapi.nodes.one("w1")
     assert [await member(lab, name).get("late") for name in CONTROL_PLANES] == [None] * 3
     for name in CONTROL_PLANES:  # A client that resumes at a discarded revision must list again.

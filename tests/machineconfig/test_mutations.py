@@ -30,6 +30,7 @@ from tests.topology.stacks import clusters
 
 TESTED_ELSEWHERE = {
     "firewall-node-ports",
+    "unlike-peers",
     *("kubeadm-encryption", "kubeadm-etcd", "kubeadm-snapshot", "message-size", "secret-in-clear", "size"),
     *("delete-misses", "extension-waits", "talos-warns", "talosctl-refuses", "kms-only", "bus-path", "node-fault"),
     *("unknown-argument", "unverified-argument", "etcd-image", "runtime-value", "resource-quantity"),

@@ -81,11 +81,12 @@ def test_kubeadm_and_talos_machines_have_different_faults() -> None:
         == ""
     )
     assert unsupported_reason("refuse", kubeadm=True, pods=True) == (
-        "refuse does not apply to kubeadm machines; they support etcd-slow, keepalived-off and token-expired"
+        "refuse does not apply to kubeadm machines; they support etcd-slow, keepalived-off, kube-vip-off and"
+        " token-expired"
     )
     assert unsupported_reason("token-expired", kubeadm=False, pods=True) == (
         "token-expired does not apply to Talos machines; they support all faults"
-        " except keepalived-off and token-expired"
+        " except keepalived-off, kube-vip-off and token-expired"
     )
 
 
