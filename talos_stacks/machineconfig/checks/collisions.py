@@ -39,7 +39,7 @@ _VOLUME_NAME = re.compile(r"[A-Za-z0-9-]{1,34}")
 def check_duplicate_documents(node_patches: NodePatches) -> Iterator[Finding]:
     """Reject a document that appears twice in one file, or a named document that appears twice in one patch layer.
 
-    Documents in different layers are merged. A document that only deletes may precede one that sets the values anew.
+    Documents in different layers are merged. A document that only deletes may precede one that sets the values.
     """
     files: dict[tuple[str, str, str], PatchPart] = {}
     levels: dict[tuple[str, str, str], PatchPart] = {}

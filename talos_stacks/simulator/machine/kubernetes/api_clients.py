@@ -20,7 +20,7 @@ class ApiClients:
     """Follows kube-proxy and the CNI plugin, which a Node needs to become ready.
 
     kube-proxy keeps running without the API, but sets up no Service, and reads its kubeconfig only at its start. A
-    plugin exits if it cannot reach its own address or, without one, the API's Service. It reads that address anew at
+    plugin exits if it cannot reach its own address or, without one, the API's Service. It reads that address at
     each restart.
     """
 
