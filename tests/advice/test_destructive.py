@@ -6,8 +6,7 @@ from pathlib import Path
 import pytest
 
 from tests.advice.collection import Text, guide_steps, messages
-from tests.advice.destructive import FOLLOWED, actions_in, is_followed
-from tests.checkout import ROOT
+from tests.advice.destructive import actions_in, followed, is_followed
 
 DELETES_CONTAINER = re.compile(
     r"delete (?:their Services and |the |this |that )?(?:crds?|namespaces?|pvc?|persistentvolume\w*)\b", re.IGNORECASE
@@ -30,14 +29,12 @@ def test_destructive_advice_is_listed():
         for action in actions_in(advice):
             if not is_followed(advice) and (advice.file, action) not in listed:
                 missing.append(f"[{action}] {advice}")
-    assert missing == [], "add a test to FOLLOWED in destructive.py, or the action to only_read.txt"
+    assert missing == [], "mark a test with `follows`, or add the action to only_read.txt"
 
 
-@pytest.mark.parametrize(("file", "phrase", "test"), FOLLOWED)
-def test_followed_hint_and_its_test_exist(file, phrase, test):
-    path, _, name = test.partition("::")
-    assert f"def {name}(" in (ROOT / "tests" / path).read_text()
-    assert any(advice.file.endswith(file) and phrase in advice.text for advice in messages())
+def test_every_followed_hint_exists():
+    advice = (*messages(), *guide_steps())
+    assert followed() and [marker for marker in followed() if not any(map(marker.covers, advice))] == []
 
 
 def test_deletion_of_a_crd_namespace_or_volume_names_the_data():

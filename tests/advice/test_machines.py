@@ -57,6 +57,8 @@ async def assert_only_cp3_left(lab):
 
 
 @pytest.mark.parametrize("gate", [may_reboot_without_cp3, may_join])
+@pytest.mark.follows("health/cluster.py", "remove-member")
+@pytest.mark.follows("health/members.py", "remove-member")
 async def test_dead_member_is_removed(lab, gate, tmp_path):
     await lab.named("cp3").power_off()
     with pytest.raises(NotReady, match="if it is permanently lost") as error:
@@ -66,6 +68,7 @@ async def test_dead_member_is_removed(lab, gate, tmp_path):
     await assert_only_cp3_left(lab)
 
 
+@pytest.mark.follows("health/members.py", "reset`")
 async def test_running_member_that_the_stack_lacks_is_reset(lab, tmp_path):
     with pytest.raises(NotReady, match="erases all its disks") as error:
         await may_reboot_without_cp3(lab, 10)
@@ -74,6 +77,7 @@ async def test_running_member_that_the_stack_lacks_is_reset(lab, tmp_path):
     await assert_only_cp3_left(lab)
 
 
+@pytest.mark.follows("lifecycle/talos_upgrade/rollback_hint.py", "rollback`")
 async def test_only_the_unready_node_is_rolled_back(lab, tmp_path):
     machine = lab.named("cp2")
     await lab.apply(machine, lab.configuration("cp2", "controlplane", STATIC_POD, vip=True))

@@ -60,6 +60,7 @@ async def test_snapshot_warns_if_the_stack_cannot_decrypt_it(commands: Commands)
     assert "etcd restore --identity FILE" in err
 
 
+@pytest.mark.follows("cli/commands/etcd/snapshot.py", "--force")
 async def test_out_file_is_replaced_atomically_and_only_with_force(commands: Commands) -> None:
     target = commands.folder / "mine.db.age"
     target.write_bytes(b"old")

@@ -55,6 +55,7 @@ def assert_joined(stack: Rehearsal) -> None:
 
 
 @pytest.mark.exhaustive
+@pytest.mark.follows("lifecycle/servers/run.py", ", or run `talos-stacks up --power-cycle")
 def test_servers_are_booted_replaced_and_powered_off(stack: Rehearsal) -> None:
     stack.start()
     output = preview = stack.pulumi("preview", "--non-interactive")

@@ -75,6 +75,7 @@ def test_rebuild_discards_new_secrets_and_stops_at_a_pending_change(rehearsal: R
 
 
 @pytest.mark.parametrize("kind", ["bare-metal", "proxmox"])
+@pytest.mark.follows("cli/commands/recover/running_cluster.py", "leave them out")
 def test_node_that_is_left_out_after_a_rejected_rebuild_is_not_erased(rehearsal: Rehearsal, kind: str) -> None:
     use_small_cluster(rehearsal, kind, allowSchedulingOnControlPlanes=True)
     with rehearsal.deployed():

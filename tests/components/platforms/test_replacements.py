@@ -185,6 +185,7 @@ def test_machine_and_volumes_are_deleted_only_if_the_plan_listed_them(deployed, 
     assert "small-worker" not in machines_by_node(stack.state.values())
 
 
+@pytest.mark.follows("components/nodes/replacements.py", "up --replace")
 def test_request_for_a_new_machine_does_not_cover_its_volume(tmp_path, monkeypatch):
     topology = small_cluster("openstack")
     topology["nodes"][1]["volumes"] = {"data": {"size": 100}}
