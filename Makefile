@@ -29,13 +29,14 @@ lock: setup ## update the lock files after a change to pyproject.toml
 
 # One more worker than cores, because a whole stack often waits for its machines. More would only compete for CPU.
 WORKERS ?= 3
-# The JUnit report is out/TARGET.xml. Set REPORT to keep the reports of several partial runs.
-PYTEST = $(BIN)/python -m pytest -n $(WORKERS) --no-loadscope-reorder --durations 25 --junit-xml out/$(or $(REPORT),$@).xml
+# The JUnit report, with all durations and skips, is out/TARGET.xml. Set REPORT to keep the reports of several partial runs.
+PYTEST = $(BIN)/python -m pytest -n $(WORKERS) --no-loadscope-reorder --no-header --progress -o console_output_style=classic \
+	--junit-xml out/$(or $(REPORT),$@).xml
 
 # tests/suites.py divides the tests. TESTS selects from both suites. A test builds the tools that it needs, except wheels.
 .PHONY: test
 test: setup $(if $(TESTS),wheels) ## run the fast tests, or any others: make test TESTS=tests/e2e
-	@$(BIN)/python -m talos_stacks.simulator.tools pulumi etcd etcdutl
+	@$(BIN)/python -m talos_stacks.simulator.tools pulumi etcd etcdutl >/dev/null
 	@$(PYTEST) $(or $(TESTS),--suite fast)
 	@echo "==> all tests passed; next: make lab"
 

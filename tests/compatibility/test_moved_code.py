@@ -5,7 +5,6 @@ from importlib import import_module
 from unittest.mock import AsyncMock
 
 import pytest
-from talos_stacks.clients.talos.controllers import failure
 
 from talos_stacks.deprecated.names import NAMES
 from talos_stacks.lifecycle.manifests.desired import DesiredManifests
@@ -24,6 +23,8 @@ def test_moved_names_import_under_both_package_names():
 
 
 def test_old_arguments_keep_their_meaning():
+    from talos_stacks.clients.talos.controllers import failure
+
     client = AsyncMock(**{"logs.return_value": ""})
     assert asyncio.run(failure(client, "a", None, "b")) is None
     assert asyncio.run(failure(client, "a", source=None, what="b")) is None

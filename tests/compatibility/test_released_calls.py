@@ -2,17 +2,14 @@
 
 import asyncio
 import sys
+import warnings
 from dataclasses import fields, replace
 from types import SimpleNamespace
 from unittest.mock import AsyncMock, Mock
 
 import pytest
-from talos_stacks.cli.html_report.timeline import Axis, Lane, Span
-from talos_stacks.cli.import_ import rendered
-from talos_stacks.machineconfig.checks.configuration import build_final_config
 
 from components.nodes import bare_metal
-from talos_stacks.cli import state
 from talos_stacks.findings import FindingsError
 from talos_stacks.machineconfig import make_plan
 from talos_stacks.machineconfig.placeholder import placeholder_bundle
@@ -22,7 +19,7 @@ from talos_stacks.machinery.patches import apply_patches
 from talos_stacks.migration.talos import Machine, images, network
 from talos_stacks.migration.talos import stack as imported
 from talos_stacks.pulumi_cli.stack import MEMBERSHIP_TYPE
-from talos_stacks.simulator import control, report
+from talos_stacks.simulator import control
 from talos_stacks.simulator.fake_providers.proxmoxve import vm_changes
 from talos_stacks.simulator.fake_providers.proxmoxve.functions import functions
 from talos_stacks.simulator.fake_providers.proxmoxve.vm import Vm
@@ -34,6 +31,14 @@ from tests.components.mocked import run_program
 from tests.machineconfig.stacks import PATCHES, raw
 from tests.migration.talos.clusters import DISK, NAME, STATIC, ExampleCluster
 from tests.simulator.recorded import JOURNAL, TALOS, report_page
+
+with warnings.catch_warnings(action="ignore", category=DeprecationWarning):
+    from talos_stacks.cli.html_report.timeline import Axis, Lane, Span
+    from talos_stacks.cli.import_ import rendered
+    from talos_stacks.machineconfig.checks.configuration import build_final_config
+
+    from talos_stacks.cli import state
+    from talos_stacks.simulator import report
 
 pytestmark = pytest.mark.filterwarnings("ignore:.* is deprecated; use:DeprecationWarning")
 
