@@ -41,6 +41,7 @@ nav:
       - how-to/openstack.md
       - how-to/scaleway.md
       - how-to/deploy.md
+      - how-to/state.md
       - how-to/rehearse.md
       - how-to/networking.md
       - how-to/network-changes.md
