@@ -15,9 +15,14 @@ pytestmark = pytest.mark.stack
 DISRUPTIONS = {"boot", "etcd-bootstrap", "etcd-down", "etcd-left", "installed", "reboot", "reset", "wiped"}
 
 
+def exhaustive(*values):
+    """Return a case that CI leaves out."""
+    return pytest.param(*values, marks=pytest.mark.exhaustive)
+
+
 def newest_in_ci(releases):
     """Return the releases as parameters, of which all but the last are exhaustive."""
-    return [*(pytest.param(release, marks=pytest.mark.exhaustive) for release in releases[:-1]), releases[-1]]
+    return [*map(exhaustive, releases[:-1]), releases[-1]]
 
 
 @pytest.fixture
@@ -46,12 +51,25 @@ def open_stack(tmp_path):
         lab.down()
 
 
-def preview(lab, *options):
-    """Return the resources that would change, after checking that none would be replaced or deleted."""
+def changing_steps(lab, *options):
+    """Return the steps of a preview that change a resource, after checking that none replaces or deletes one."""
     steps = first_json(lab.pulumi("preview", "--json", "--non-interactive", *options))["steps"]
     assert steps
     assert [(step["op"], step["urn"]) for step in steps if "replace" in step["op"] or "delete" in step["op"]] == []
-    return [kind_and_name(step["urn"]) for step in steps if step["op"] != "same"]
+    return [step for step in steps if step["op"] != "same"]
+
+
+def preview(lab, *options):
+    """Return the resources that would change."""
+    return [kind_and_name(step["urn"]) for step in changing_steps(lab, *options)]
+
+
+def is_bookkeeping(step):
+    """Return whether a step only adds or updates a lifecycle resource, or changes how an unchanged config is sent."""
+    kind = kind_and_name(step["urn"]).split()[0]
+    if kind == "ConfigurationApply":
+        return step["op"] == "update" and "machineConfigurationInput" not in step["diffReasons"]
+    return kind in ("talos-lifecycle", "Membership", "Release", "Kubernetes", "Manifests")
 
 
 def changed_resources(lab):
@@ -67,7 +85,10 @@ def test_up_on_a_running_cluster_disrupts_no_node(release, open_stack):
     lab, state = open_stack(release, "lab")
     lab.command(sys.executable, "-m", "tests.e2e.support.restore_machines", str(state))
     eventually(lambda: len(lab.journal("kubelet-joined")) >= 5, within=120, what="a Node for each machine")
-    assert preview(lab) == [] or release not in (FORMAT_3, FORMAT_4, FORMAT_5)
+    if release in (FORMAT_3, FORMAT_4, FORMAT_5):
+        assert preview(lab) == []
+    else:
+        assert [step["urn"] for step in changing_steps(lab) if not is_bookkeeping(step)] == []
     if release in (FORMAT_4, FORMAT_5):  # Its first update made the Kubernetes resource depend on the applies.
         assert preview(lab, "--target", "**:ConfigurationApply::lab-worker-01") == []
     before = len(lab.journal())
@@ -77,13 +98,16 @@ def test_up_on_a_running_cluster_disrupts_no_node(release, open_stack):
     assert preview(lab) == []
 
 
-@pytest.mark.parametrize(("release", "stack"), [(FORMAT_1, "homelab"), (FORMAT_2, "homelab"), (FORMAT_2, "openstack")])
+@pytest.mark.parametrize(
+    ("release", "stack"),
+    [(FORMAT_1, "homelab"), exhaustive(FORMAT_2, "homelab"), (FORMAT_2, "openstack")],
+)
 def test_preview_changes_no_vm(release, stack, open_stack):
     lab, _ = open_stack(release, stack)
     assert [name for name in preview(lab) if name.startswith(("VmLegacy ", "Instance "))] == []
 
 
-@pytest.mark.parametrize("stack", ["home", "homelab", "openstack", "staging"])
+@pytest.mark.parametrize("stack", ["home", exhaustive("homelab"), "openstack", "staging"])
 def test_format_3_previews_without_changes(stack, open_stack):
     lab, _ = open_stack(FORMAT_3, stack)
     # Only staging has a Secret, which leaves the configs of its control planes.
