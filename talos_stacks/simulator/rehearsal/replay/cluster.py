@@ -68,13 +68,13 @@ class History:
 
     @property
     def changed(self) -> list[MachineHistory]:
-        """The machines that have taken a step or are busy with one, in the order of their turns."""
+        """The machines that have taken a step or are busy with one, in the order in which they began."""
         changed = (machine for machine in self.machines.values() if machine.steps or len(machine.states) > 1)
         return sorted(changed, key=lambda machine: machine.turn[0])
 
     @property
     def order(self) -> list[list[MachineHistory]]:
-        """The changed machines in batches. A machine is in a batch if its turn began before the batch's had ended."""
+        """The changed machines in batches. A machine is in a batch if it began before the batch had ended."""
         batches: list[list[MachineHistory]] = []
         for machine in self.changed:
             if batches and machine.turn[0] < max(other.turn[1] for other in batches[-1]):
