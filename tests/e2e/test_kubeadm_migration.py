@@ -74,7 +74,7 @@ def test_migration_survives_a_kill_and_a_blocked_drain(migration: Rehearsal) -> 
         assert "violate the pod's disruption budget" in migrate_until_blocked_drain(migration, "old-1")
         assert powered_off[:2] == ["master-1", "master-2"] and "old-1" not in powered_off
         migrate(migration)
-    print("continuity:", continuity, "probes:", probes)  # noqa: T201 - the migration guide cites these
+    print("continuity:", continuity, "probes:", probes)  # noqa: T201 - verification.md cites these
     assert continuity["wrong"] == continuity["failed"] == probes["failed"] == []
     assert probes["interruptions"] <= 2 * 3, "only requests in flight on a stopping control plane may fail"
     assert probes["longest_gap"] < MAX_API_GAP

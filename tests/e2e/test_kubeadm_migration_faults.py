@@ -125,7 +125,7 @@ def test_keepalived_holds_vip_until_last_kubeadm_control_plane_leaves(migration:
         del migration.topology["kubeadm"]["upTo"]
         migration.save()
         migrate(migration)
-    print("VIP:", probes)  # noqa: T201 - the migration guide cites these
+    print("VIP:", probes)  # noqa: T201 - verification.md cites these
     assert probes["longest_gap"] < MAX_API_GAP
     assert migration.machines_with("vip-taken")[-1].startswith("cp-")
     assert_migrated(migration, before)

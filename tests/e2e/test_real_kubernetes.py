@@ -117,7 +117,7 @@ def assert_available(cluster: Rehearsal, kubeconfig: str, *, restarts: int = 3) 
         cluster.monitor(monitor_readyz, kubeconfig, VIP) as vip,
     ):
         yield
-    print("load balancer:", balanced, "VIP:", vip)  # noqa: T201 - docs/how-to/upgrade.md cites these
+    print("load balancer:", balanced, "VIP:", vip)  # noqa: T201 - verification.md cites these
     assert cluster.journal("violation") == []
     assert pods["samples"] and pods["minimum"] >= 1
     assert balanced["failed"] == [] and balanced["interruptions"] <= restarts * INTERRUPTIONS_PER_RESTART, balanced
