@@ -75,7 +75,8 @@ def test_node_of_a_dead_host_retires_and_its_cluster_is_destroyed(rehearsal: Reh
         rehearsal.node("other")["retire"] = True
         rehearsal.save()
         assert "the VM with the ID 122 is given up" in run(rehearsal, "up", "--yes")
-        output = run(rehearsal, "destroy", "--yes")
-        assert "`qm destroy 121 --purge` and `qm destroy 122 --purge`" in output
+        destroyed = rehearsal.cli_result("destroy", "--yes")
+        assert destroyed.returncode == 0, destroyed.stderr
+        assert "`qm destroy 121 --purge` and `qm destroy 122 --purge`" in " ".join(destroyed.stderr.split())
         assert rehearsal.state() == []
         assert set(Store(rehearsal.run.folder / "proxmox.json").read()["vms"]) == {"121", "122"}
