@@ -132,7 +132,7 @@ talhelper: setup
 
 .PHONY: bench
 bench: setup tools ## benchmark preview, creation, upgrade and status with up to 500 nodes; takes half an hour
-	@$(BIN)/python -m tools.bench.day_two
+	@$(BIN)/python -m tools.bench.day_two $(if $(AGAINST),--against "$(AGAINST)")
 	@$(BIN)/python -m tools.bench.many_clusters
 	@$(BIN)/python -m tools.bench.snapshot --output docs/reference/performance.md
 	@$(BIN)/python -m tools.bench.render --write $(if $(AGAINST),--against "$(AGAINST)") \

@@ -7,19 +7,15 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 from talos_stacks.simulator.journal import Entry, JournalEvent, read
-from talos_stacks.simulator.lab.exec import wrap_command
-from tools import ROOT
-from tools.bench import peer, processes
+from tools.bench import peer
 from tools.bench.chain import cordoned_seconds, kubelet_seconds, upgrade_path_seconds
 from tools.bench.day_two_report import write
-from tools.bench.day_two_results import KubernetesResult, KubernetesTimes, Result, StatusResult, UpgradeResult
-from tools.bench.measurements import wall
+from tools.bench.day_two_results import KubernetesResult, KubernetesTimes, Result, UpgradeResult
 from tools.bench.outages import measure_outages
-from tools.bench.processes import Cost
 from tools.bench.sections import DOCUMENT
 from tools.bench.stage import BenchLab, bench_lab
 from tools.bench.state_writes import measure_state
-from tools.bench.topologies import STACK
+from tools.bench.status import measure_status
 
 PARTS = ("state", "kubernetes", "talos", "outages", "status")
 NEXT_TALOS, PEER_TALOS = "v1.13.10", "v1.13.11"
@@ -27,8 +23,6 @@ NEXT_KUBERNETES = ("v1.36.3", "v1.36.4")
 """The patch releases after the ones that a generated cluster starts with."""
 WORKERS_AT_ONCE, KUBELETS_AT_ONCE = 5, 10
 """The number of workers that upgrade Talos, and Kubernetes, in parallel."""
-_SAMPLE_INTERVAL = 10.0
-"""Seconds between process samples. Only wall time matters here, and sampling competes for CPU."""
 
 
 def measure(parts: Sequence[str], options: argparse.Namespace) -> Iterator[tuple[str, Result]]:
@@ -46,7 +40,7 @@ def measure(parts: Sequence[str], options: argparse.Namespace) -> Iterator[tuple
     if "outages" in parts:
         yield "outages", measure_outages(NEXT_TALOS, PEER_TALOS)
     if "status" in parts:
-        yield "status", measure_status(options.status, options.rounds)
+        yield "status", measure_status(options.status, options.rounds, options.against)
 
 
 def measure_upgrade(stage: BenchLab) -> UpgradeResult:
@@ -78,20 +72,6 @@ def _upgrade(stage: BenchLab, software: str, version: str, workers_at_once: int)
     return stage.up().wall, read(stage.run.journal)[before:]
 
 
-def measure_status(nodes: int, rounds: int) -> StatusResult:
-    """Create a cluster and measure the median time of `talos-stacks status`."""
-    with bench_lab(nodes) as stage:
-        stage.set_up()
-        return StatusResult(nodes, wall([_status(stage) for _ in range(rounds)]))
-
-
-def _status(stage: BenchLab) -> Cost:
-    command = [sys.executable, "-m", "talos_stacks.cli", "status", "--project", str(stage.project), "--stack", STACK]
-    return processes.run(
-        wrap_command(stage.run, command), stage.environment() | {"PYTHONPATH": str(ROOT)}, interval=_SAMPLE_INTERVAL
-    )
-
-
 def main(arguments: Sequence[str] | None = None) -> int:
     """Run the benchmarks and update the document."""
     parser = argparse.ArgumentParser(prog="tools.bench.day_two", description=__doc__)
@@ -99,6 +79,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     parser.add_argument("--upgrade", type=int, default=50, metavar="NODES")
     parser.add_argument("--status", type=int, default=200, metavar="NODES")
     parser.add_argument("--rounds", type=int, default=5, help="status calls per median (default: 5)")
+    parser.add_argument("--against", metavar="REVISION", help="also measure `status` of this Git revision")
     parser.add_argument("--output", type=Path, default=DOCUMENT, help="the Markdown file to update")
     options = parser.parse_args(arguments)
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))  # unwind, so that the lab is stopped

@@ -105,7 +105,11 @@ class StatusResult:
 
     nodes: int
     wall: float
+    earlier: PeerResult | None = None
 
     def rows(self) -> Rows:
         """Yield the name and the value of each figure."""
         yield f"`talos-stacks status` of {self.nodes} nodes", f"**{self.wall:.2f} s**"
+        if earlier := self.earlier:
+            ratio = self.wall / earlier.wall
+            yield f"the same with {earlier.tool}", f"{earlier.wall:.2f} s; this one takes **{ratio:.2f}** times as long"
