@@ -1,5 +1,7 @@
 """Bind the gRPC services that the ``.proto`` files declare to grpclib, on the client and on the server."""
 
+from collections.abc import Mapping
+from functools import cache
 from typing import ClassVar
 
 from google.protobuf.descriptor import ServiceDescriptor
@@ -15,7 +17,8 @@ _CLIENT_METHODS = {
 }
 
 
-def declared_methods(service: ServiceDescriptor) -> dict[str, Handler]:
+@cache
+def declared_methods(service: ServiceDescriptor) -> Mapping[str, Handler]:
     """Return a service's methods by path, as handlers without a function."""
     return {
         f"/{service.full_name}/{method.name}": Handler(

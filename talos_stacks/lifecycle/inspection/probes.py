@@ -85,11 +85,15 @@ def _volume_faults(volume: VolumeSettings, status: hardware.VolumeStatus) -> Ite
 async def probe_system_disk(running: RunningNode) -> AsyncIterator[Fault]:
     """Compare the disk that Talos runs from with the install disk. Only a new installation can change it."""
     selector = install_disk(running.config) if running.node.selected_disk else None
-    if selector and (system_disk := await hardware.read_system_disk(running.client)):
-        matches = select_disks(selector.expression, await hardware.read_disks(running.client))
-        if matches is not None and all(disk.dev_path != system_disk for disk in matches):
-            problem = f"does not select {system_disk}, which Talos runs from"
-            yield Fault(INSTALL_DISK, problem, MOVE_HINT, selector.text, blocks=False)
+    if selector is None:
+        return
+    system_disk = await hardware.read_system_disk(running.client)
+    if not system_disk or selector.text == system_disk:
+        return
+    matches = select_disks(selector.expression, await hardware.read_disks(running.client))
+    if matches is not None and all(disk.dev_path != system_disk for disk in matches):
+        problem = f"does not select {system_disk}, which Talos runs from"
+        yield Fault(INSTALL_DISK, problem, MOVE_HINT, selector.text, blocks=False)
 
 
 async def probe_links(running: RunningNode) -> AsyncIterator[Fault]:
