@@ -1,6 +1,6 @@
 """Build a plan from a stack file without Pulumi: load the topology, render the patches and run the checks."""
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
@@ -71,13 +71,24 @@ def make_plan(raw_cluster: object, *, patches: Path, inline_secrets: bool = Fals
     return plan_from_sources(raw_cluster, Sources(patches), inline_secrets=inline_secrets)
 
 
-def plan_from_sources(raw_cluster: object, sources: Sources, *, inline_secrets: bool = False) -> Plan:
-    """Like ``make_plan``, for a given selection of patch files."""
+def plan_from_sources(
+    raw_cluster: object,
+    sources: Sources,
+    *,
+    inline_secrets: bool = False,
+    before_checks: Callable[[Plan], object] | None = None,
+) -> Plan:
+    """Like ``make_plan``, for a given selection of patch files.
+
+    ``before_checks`` gets the unchecked plan if all patches were rendered, to start work that runs beside the checks.
+    """
     try:
         topology = load(raw_cluster)
     except TopologyError as error:
         raise PlanError(error.findings) from None
     plan, findings = _render(topology, sources, inline_secrets=inline_secrets)
+    if before_checks and not findings:
+        before_checks(plan)
     return _check(plan, findings, sources)
 
 

@@ -2,13 +2,14 @@
 
 import argparse
 import json
-from collections.abc import Iterable, Iterator, Mapping
-from functools import cache
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from contextlib import ExitStack
+from functools import cache, partial
 from pathlib import Path
 from typing import Any
 
 from talos_stacks.cli.configs.render_output import FINAL, MANIFEST, ORIGINS, SECRETS, Rendering, write
-from talos_stacks.cli.configs.rendered_configs import PreparedStack, prepare
+from talos_stacks.cli.configs.rendered_configs import PreparedStack, prepare, prepare_with
 from talos_stacks.cli.configs.secrets_file import SECRETS_FILE, format_secrets
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import (
@@ -22,13 +23,16 @@ from talos_stacks.cli.options import (
 )
 from talos_stacks.cli.output.terminal import print_json, print_result, warn
 from talos_stacks.cli.project.stackfile import StackFile
+from talos_stacks.cli.second_core import computing
 from talos_stacks.findings import plural
 from talos_stacks.machineconfig.model import Patch
 from talos_stacks.machineconfig.paths import format_config_path
-from talos_stacks.machineconfig.placeholder import with_all_markers
+from talos_stacks.machineconfig.placeholder import placeholder_bundle, with_all_markers
+from talos_stacks.machineconfig.plan import Plan, plan_from_sources
 from talos_stacks.machineconfig.provenance.origins import Origins, SectionOrigins
 from talos_stacks.machineconfig.provenance.trace import ValueEvents
 from talos_stacks.machineconfig.redaction import DocumentPath, placeholder_paths
+from talos_stacks.machineconfig.sources import Sources
 from talos_stacks.project.git_ignore import keep_out_of_git
 from talos_stacks.sharing import once_per_object
 
@@ -85,12 +89,12 @@ def run(options: argparse.Namespace) -> int:
         raise CliError("--node needs --stack, because node names are specific to a stack")
     renderings: list[Rendering] = []
     summaries: list[dict[str, Any]] = []
-    for prepared in [_prepare_stack(stack, options) for stack in stacks]:
+    for prepared, files in [_render_stack(stack, options) for stack in stacks]:
         for warning in prepared.plan.warnings:
             warn(f"{prepared.stack}: {warning}")
         names = [node.name for node in prepared.nodes(options.node)]
         folder = _output_folder(options, prepared.stack)
-        renderings.append(Rendering(folder, _render_files(prepared, options), is_partial=bool(options.node)))
+        renderings.append(Rendering(folder, files, is_partial=bool(options.node)))
         summaries.append({"stack": prepared.stack, "folder": str(folder), "nodes": names})
     for rendering in renderings if options.show_secrets else ():
         rendering.check()
@@ -104,9 +108,25 @@ def run(options: argparse.Namespace) -> int:
     return 0
 
 
-def _prepare_stack(stack: StackFile, options: argparse.Namespace) -> PreparedStack:
-    if not options.show_secrets:
-        return prepare(stack)
+def _render_stack(stack: StackFile, options: argparse.Namespace) -> tuple[PreparedStack, dict[str, str]]:
+    """Validate a stack and render its files. With placeholders, a second core renders them during the checks."""
+    if options.show_secrets:
+        prepared = _prepare_with_secrets(stack)
+        return prepared, _render_files(prepared, options)
+    with ExitStack() as cleanup:
+        started: list[Callable[[], dict[str, str]]] = []
+
+        def start_rendering(plan: Plan) -> None:
+            unchecked = PreparedStack(stack, plan, placeholder_bundle())
+            started.append(cleanup.enter_context(computing(partial(_render_files, unchecked, options))))
+
+        planning = partial(plan_from_sources, stack.cluster, Sources(stack.patches), before_checks=start_rendering)
+        prepared = prepare_with(planning, stack, None)
+        (wait_for_files,) = started
+        return prepared, wait_for_files()
+
+
+def _prepare_with_secrets(stack: StackFile) -> PreparedStack:
     from talos_stacks.cli.deployed import state
 
     prepared = prepare(stack)
