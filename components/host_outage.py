@@ -23,7 +23,7 @@ def report_outage(outage: HostOutage) -> None:
     if not os.environ.get(REPORT_OUTAGE):
         for caution in outage.cautions:
             pulumi.log.warn(caution)
-    elif outage.offline or outage.urns:
+    elif outage.offline or outage.urns or outage.stale_vms or outage.migrated:
         pulumi.log.info(REPORT_PREFIX + outage.text)
 
 

@@ -6,6 +6,7 @@ from typing import Any
 from talos_stacks.deployed.state import DeployedState
 from talos_stacks.findings import Finding
 from talos_stacks.machineconfig.disk_settings import VolumeSettings, volume_settings
+from talos_stacks.machinery.cel.evaluate import evaluate
 from talos_stacks.pulumi_state import Resource, StateIndex, StateResource
 from talos_stacks.topology import Topology
 
@@ -27,7 +28,8 @@ def check_disk_sizes(module: PlatformModule, topology: Topology, state: Sequence
                     f"is less than the current size on {node.name} ({disk.current_size:.0f}), and a disk can only grow",
                     f"set it back to {disk.current_size:.0f}, or run `talos-stacks pulumi refresh` if the"
                     " disk never reached that size; for a"
-                    " smaller disk, retire the node and add it again (docs/how-to/nodes.md#retire-a-node)",
+                    " smaller disk, retire the node, which erases its disks, and add it again"
+                    " (docs/how-to/nodes.md#retire-a-node)",
                 )
 
 
@@ -46,47 +48,85 @@ def growing_volumes(
 ) -> dict[str, dict[str, int]]:
     """Return the volumes that need a reboot to fill a larger disk, by node. Each has the bytes of that disk.
 
+    A patch's volume has 0 if only the node knows which disk it is on. The node's data disks are then listed too, so
+    that the update can wait for their sizes.
+
     An unfinished update may have resized a disk already, so all disks count on the nodes that it set out to grow.
     """
-    known = _outputs_in(state)
-    growing: dict[str, dict[str, int]] = {}
-    for node in topology.nodes:
-        if node.hold or node.name not in deployed.nodes:
-            continue
-        is_resumed = node.name in deployed.begun.growing
-        for disk in module.disks(topology, node, known):
-            if not disk.current_size or (disk.desired_size <= disk.current_size and not is_resumed):
-                continue
-            old_size = 0 if is_resumed else int(disk.current_size * disk.unit)
-            for volume in volume_settings(deployed.nodes[node.name].configuration):
-                if _gains_room(volume, disk, old_size):
-                    growing.setdefault(node.name, {})[volume.id] = disk.desired_size * disk.unit
+    growing = {}
+    for name, disks, volumes in _deployed_nodes(module, topology, state, deployed):
+        sizes = _growing_on(disks, volumes, is_resumed=name in deployed.begun.growing)
+        if 0 in sizes.values():
+            sizes |= {disk.volume: disk.desired_size * disk.unit for disk in disks if disk.volume and disk.current_size}
+        if sizes:
+            growing[name] = sizes
     return growing
 
 
 def describe_unfilled_disks(
     module: PlatformModule, topology: Topology, state: Sequence[Resource], deployed: DeployedState
 ) -> Iterator[str]:
-    """Describe each growing data disk without a volume of its name. Only Talos knows whether another one is on it."""
+    """Describe each volume of a patch that may have filled a growing data disk, but that Talos does not grow."""
+    for name, disks, volumes in _deployed_nodes(module, topology, state, deployed):
+        fixed = [volume for volume in volumes if volume.is_partition and not (volume.grows or volume.size_limit)]
+        for disk in disks:
+            is_growing = disk.current_size and disk.desired_size > disk.current_size
+            if not disk.volume or not is_growing or any(volume.id == disk.volume for volume in volumes):
+                continue
+            for volume in fixed:
+                if _may_be_on(volume, disk, disks):
+                    yield (
+                        f"if the volume {volume.id} of {name} is on the larger disk {disk.volume.removeprefix('u-')},"
+                        " it grows only if its patch has `grow: true` under `provisioning`"
+                    )
+
+
+def _deployed_nodes(
+    module: PlatformModule, topology: Topology, state: Sequence[Resource], deployed: DeployedState
+) -> Iterator[tuple[str, list[ResizableDisk], list[VolumeSettings]]]:
+    """Yield the name, the disks and the deployed volumes of each node whose disks may be growing."""
     known = _outputs_in(state)
     for node in topology.nodes:
         if node.hold or node.name not in deployed.nodes:
             continue
-        for disk in module.disks(topology, node, known):
-            if not disk.volume or not disk.current_size or disk.desired_size <= disk.current_size:
+        disks = list(module.disks(topology, node, known))
+        is_growing = any(disk.current_size and disk.desired_size > disk.current_size for disk in disks)
+        if is_growing or node.name in deployed.begun.growing:
+            yield node.name, disks, list(volume_settings(deployed.nodes[node.name].configuration))
+
+
+def _growing_on(
+    disks: Sequence[ResizableDisk], volumes: Sequence[VolumeSettings], *, is_resumed: bool
+) -> dict[str, int]:
+    sizes: dict[str, int] = {}
+    for disk in disks:
+        if not disk.current_size or (disk.desired_size <= disk.current_size and not is_resumed):
+            continue
+        old_size = 0 if is_resumed else int(disk.current_size * disk.unit)
+        for volume in volumes:
+            if not _gains_room(volume, disk, old_size):
                 continue
-            if all(volume.id != disk.volume for volume in volume_settings(deployed.nodes[node.name].configuration)):
-                yield (
-                    f"no reboot is planned for the larger disk {disk.volume.removeprefix('u-')} of {node.name}, so a"
-                    " volume that a patch puts on it keeps its size; afterwards, `talos-stacks status` names each"
-                    f" volume that can grow into unused room, and `talos-stacks reboot {node.name}` fills it"
-                )
+            if _is_on(volume, disk):
+                sizes[volume.id] = disk.desired_size * disk.unit
+            elif _may_be_on(volume, disk, disks):
+                sizes.setdefault(volume.id, 0)
+    return sizes
+
+
+def _is_on(volume: VolumeSettings, disk: ResizableDisk) -> bool:
+    return volume.id == disk.volume if disk.volume else volume.is_on_system_disk
+
+
+def _may_be_on(volume: VolumeSettings, disk: ResizableDisk, disks: Sequence[ResizableDisk]) -> bool:
+    """Return whether a patch's selector may have matched a disk. The platform does not report what Talos sees of it."""
+    if not volume.selector or any(_is_on(volume, other) for other in disks):
+        return False
+    return evaluate(volume.selector, disk={}, system_disk=not disk.volume) is not False
 
 
 def _gains_room(volume: VolumeSettings, disk: ResizableDisk, old_size: int) -> bool:
-    is_on_disk = volume.id == disk.volume if disk.volume else volume.is_on_system_disk
     old_room = max(old_size - (0 if disk.volume else _BOOT_PARTITIONS), 0)
-    return is_on_disk and volume.grown_size(disk.desired_size * disk.unit) > volume.grown_size(old_room)
+    return volume.grown_size(disk.desired_size * disk.unit) > volume.grown_size(old_room)
 
 
 def _outputs_in(state: Sequence[Resource]) -> OutputsLookup:

@@ -17,13 +17,11 @@ REPORT_PREFIX = "host outage: "
 """The start of the program's message for ``REPORT_OUTAGE``. The rest of the line is ``HostOutage.text``."""
 STALE_VMS = "staleVms"
 """The output of the ``Platform`` component that has the node's name for the ID of each VM that was given up."""
-STOPS_STALE_VM = "The update stops it first"
-"""Part of a preview's warning. No resource has a step for that."""
 
 
 @dataclass(frozen=True)
 class HostOutage:
-    """The effect of offline hosts on one update. The default is none."""
+    """The effect of offline hosts, and of what they have left behind, on one update. The default is none."""
 
     offline: Sequence[str] = ()
     """The hosts that the stack uses, and that cannot be reached."""
@@ -37,6 +35,12 @@ class HostOutage:
     """What the user must know before confirming that."""
     stale_vms: Mapping[str, str] = field(default_factory=dict)
     """The value of ``STALE_VMS`` after this update."""
+    stopping: Mapping[str, str] = field(default_factory=dict)
+    """Those of ``stale_vms`` that the update stops. No resource has a step for that."""
+    fences: Mapping[str, str] = field(default_factory=dict)
+    """For each of ``stale_vms`` on an offline host, the command with which root keeps it from starting."""
+    migrated: Mapping[str, str] = field(default_factory=dict)
+    """The host of each node whose VM is not where the state says. Only a refresh lets Pulumi change that VM."""
 
     @property
     def text(self) -> str:

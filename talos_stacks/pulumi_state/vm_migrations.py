@@ -7,8 +7,6 @@ from typing import Any
 
 MIGRATE = "TALOS_STACKS_MIGRATE"
 """The variable that names the nodes whose VMs migrate even though their ``host`` has not changed."""
-STALE_HOST = "has its VM on"
-"""Follows the node's name in the error for a VM that has migrated since the last refresh."""
 
 
 @dataclass(frozen=True)

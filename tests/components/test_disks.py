@@ -1,18 +1,21 @@
 """Shrinking an existing disk is rejected on every platform."""
 
 from collections.abc import Callable
+from functools import cache
 from types import SimpleNamespace
 from typing import Any
 
 import pytest
 from google.protobuf.json_format import MessageToDict
 from talos_stacks.components.nodes import PLATFORMS
-from talos_stacks.components.nodes.disks import check_disk_sizes, describe_unfilled_disks
+from talos_stacks.components.nodes.disks import check_disk_sizes, describe_unfilled_disks, growing_volumes
 
 from talos_stacks.topology import load
 from tests.components.imported import SECRETS
 from tests.components.mocked import requests
 from tests.e2e.support.small import small_cluster
+from tests.lifecycle.inspection.support import GIB, config
+from tests.simulator.machine.devices import document
 
 SIZES: dict[str, dict[str, Callable[[int], dict[str, Any]]]] = {
     "bare-metal": {},
@@ -69,19 +72,47 @@ def test_disk_can_grow_but_not_shrink(kind: str, key: str) -> None:
         assert not shrink_errors(kind, with_worker(kind, allowed), deployed)
 
 
-def test_larger_disk_without_a_volume_of_its_name_is_described() -> None:
-    def describe(size: int, volume: str) -> list[str]:
-        document = SimpleNamespace(kind="UserVolumeConfig", name=volume, values={})
-        config = SimpleNamespace(documents=[document], find=lambda *path: None)
-        deployed: Any = SimpleNamespace(nodes={"small-worker": SimpleNamespace(configuration=config)})
-        topology = load(with_worker("proxmox", sized(size)))
-        return list(describe_unfilled_disks(PLATFORMS["proxmox"](), topology, resources, deployed))
+def with_raw_disk(size: int) -> Any:
+    return with_worker("proxmox", {"volumes": {"raw": {"slot": 1, "size": size, "filesystem": "none"}}})
 
-    sized = SIZES["proxmox"]["volumes.local.size"]
-    resources = state(with_worker("proxmox", sized(100)))
-    (line,) = describe(200, "other")
-    assert line.startswith("no reboot is planned for the larger disk local of small-worker")
-    assert describe(200, "local") == describe(100, "other") == []
+
+@cache
+def raw_disk_state() -> list[dict[str, Any]]:
+    return state(with_raw_disk(100))
+
+
+def after_growth(function: Any, size: int, provisioning: dict[str, Any], begun: tuple[str, ...] = ()) -> Any:
+    """Call a function for a worker with a raw disk of 100 GiB, and the volume of a patch."""
+    provisioning = {"diskSelector": {"match": "!system_disk"}, "minSize": "1GiB", **provisioning}
+    node = SimpleNamespace(configuration=config(document("UserVolumeConfig", name="own", provisioning=provisioning)))
+    deployed = SimpleNamespace(nodes={"small-worker": node}, begun=SimpleNamespace(growing=begun))
+    return function(PLATFORMS["proxmox"](), load(with_raw_disk(size)), raw_disk_state(), deployed)
+
+
+def test_volume_of_a_patch_gets_a_reboot_for_a_larger_data_disk() -> None:
+    assert after_growth(growing_volumes, 200, {"grow": True}) == {"small-worker": {"u-own": 0, "u-raw": 200 * GIB}}
+    assert after_growth(growing_volumes, 100, {"grow": True}) == {}
+
+
+@pytest.mark.parametrize(
+    "provisioning",
+    [{}, {"grow": True, "maxSize": "50GiB"}, {"grow": True, "diskSelector": {"match": "system_disk"}}],
+    ids=["fixed", "at its limit", "on another disk"],
+)
+def test_volume_of_a_patch_that_cannot_gain_room_gets_no_reboot(provisioning: dict[str, Any]) -> None:
+    assert after_growth(growing_volumes, 200, provisioning) == {}
+
+
+def test_volume_of_a_patch_without_grow_is_described() -> None:
+    (line,) = after_growth(describe_unfilled_disks, 200, {})
+    assert line.startswith("if the volume u-own of small-worker is on the larger disk raw, it grows only if")
+    assert list(after_growth(describe_unfilled_disks, 200, {"grow": True})) == []
+    assert list(after_growth(describe_unfilled_disks, 100, {})) == []
+
+
+def test_interrupted_growth_keeps_its_reboot_once_the_state_has_the_new_size() -> None:
+    growing = after_growth(growing_volumes, 100, {"grow": True}, begun=("small-worker",))
+    assert growing == {"small-worker": {"EPHEMERAL": 32 * GIB, "u-own": 0, "u-raw": 100 * GIB}}
 
 
 def test_platform_wide_size_is_reported_at_its_key() -> None:

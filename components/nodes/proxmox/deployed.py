@@ -49,6 +49,10 @@ class DeployedVm:
             return False
         return any("/" in (get(configs[0], family, "address") or "") for family in ("ipv4", "ipv6"))
 
+    def keeping_hint(self, name: str) -> str:
+        """Return the hint for a stack file that would replace this VM of a node, perhaps by mistake."""
+        return f"to keep the VM that {name} has, set `host: {self.host}` and `vmId: {self.vm_id}`"
+
     def must_move_to(self, datastore: str) -> bool:
         """Return whether the system disk must move, to be on a datastore."""
         return self.devices("disks")[0].get("datastoreId") != datastore

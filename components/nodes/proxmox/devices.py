@@ -81,14 +81,17 @@ def network_devices(node: ProxmoxNode, settings: ProxmoxSettings) -> list[proxmo
 
 
 def cloud_init(
-    topology: Topology, node: ProxmoxNode, settings: ProxmoxSettings, deployed: DeployedVm | None = None
+    topology: Topology, node: ProxmoxNode, settings: ProxmoxSettings, *, moves: bool = False
 ) -> proxmoxve.VmLegacyInitializationArgs:
-    """Return the cloud-init drive, which sets the VM's address before it has a machine config."""
+    """Return the cloud-init drive, which sets the VM's address before it has a machine config.
+
+    ``moves`` says that an existing drive changes its datastore.
+    """
     site = topology.site_of(node)
     return proxmoxve.VmLegacyInitializationArgs(
         datastore_id=settings.datastore_of(node),
         # A move keeps the format. A directory's default, qcow2, fails on LVM after the old drive is deleted.
-        file_format="raw" if deployed and deployed.must_move_to(settings.datastore_of(node)) else None,
+        file_format="raw" if moves else None,
         dns=proxmoxve.VmLegacyInitializationDnsArgs(servers=[str(server) for server in site.nameservers]),
         ip_configs=[_ip_config(topology, node)],
     )

@@ -6,11 +6,12 @@ The provider's list of disks then lacks those that were added later, and may hav
 import hashlib
 import re
 from collections.abc import Mapping
-from dataclasses import dataclass
-from typing import Any
+from dataclasses import dataclass, replace
+from typing import Any, get_args
 
 from talos_stacks.findings import Path
 from talos_stacks.pulumi_state.inputs import DISK_TAG
+from talos_stacks.topology.platforms.proxmox.node import CacheMode
 
 _TAG = re.compile(
     re.escape(DISK_TAG) + r"(?P<interface>[a-z]+\d+)\.(?P<size>\d+)\.(?P<digest>[0-9a-f]{4})(?:\.(?P<serial>.+))?"
@@ -28,11 +29,18 @@ class WantedDisk:
     datastore: str
     cache: str | None
     serial: str = ""
+    kept_cache: str | None = None
+    """The mode that its tag has recorded, if the stack file no longer has one."""
 
     @property
     def digest(self) -> str:
         """Stands for the datastore and the cache mode."""
-        return hashlib.sha256(f"{self.datastore} {self.cache}".encode()).hexdigest()[:4]
+        return hashlib.sha256(f"{self.datastore} {self.cache or self.kept_cache}".encode()).hexdigest()[:4]
+
+    def keeping_cache(self, digest: str | None) -> "WantedDisk":
+        """Return the disk with the cache mode that a digest stands for. Without a key, a disk keeps its mode."""
+        variants = (replace(self, kept_cache=mode) for mode in get_args(CacheMode))
+        return next((disk for disk in variants if disk.digest == digest), self)
 
     @property
     def tag(self) -> str:

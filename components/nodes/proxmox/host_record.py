@@ -52,7 +52,7 @@ class HostRecord:
 
     def platform_outputs(self) -> dict[str, Any]:
         """Return the outputs of ``Platform``."""
-        return _unknown_in_preview({_HOSTS: self._hosts, _BEGUN: self._begun})
+        return unknown_in_preview({_HOSTS: self._hosts, _BEGUN: self._begun})
 
     def node_outputs(self, name: str, host: pulumi.Output[str]) -> dict[str, Any]:
         """Return the outputs of a migrating VM's ``Node``, given the host that Pulumi has left the VM on."""
@@ -60,9 +60,9 @@ class HostRecord:
         def last_finished(actual: str) -> int:
             return self._begun[name] if actual == self._hosts[name] else self._finished.get(name, 0)
 
-        return _unknown_in_preview({_FINISHED: host.apply(last_finished)})
+        return unknown_in_preview({_FINISHED: host.apply(last_finished)})
 
 
-def _unknown_in_preview(outputs: dict[str, Any]) -> dict[str, Any]:
-    """A saved plan must allow any value."""
+def unknown_in_preview(outputs: dict[str, Any]) -> dict[str, Any]:
+    """Return a component's outputs. A preview leaves them unknown, because a saved plan must allow any value."""
     return dict.fromkeys(outputs, pulumi.UNKNOWN) if pulumi.runtime.is_dry_run() else outputs

@@ -43,6 +43,7 @@ def ignored_inputs(
     has_agent: bool,
     has_unread_tpm: bool,
     is_moving: bool = False,
+    moves_drives: bool = False,
 ) -> Iterator[str]:
     """Yield the paths to ignore. Pulumi warns about a path whose parent only the old or the new inputs have."""
     yield from (*UNMANAGED_INPUTS, *TIMEOUT_INPUTS)
@@ -51,7 +52,7 @@ def ignored_inputs(
     if deployed:
         yield "stopOnDestroy"  # not worth an update of every older VM
     yield from _device_options(node, disks, deployed)
-    yield from _small_disks(node, settings, deployed, is_moving=is_moving)
+    yield from _small_disks(node, settings, deployed, is_moving=is_moving, moves=moves_drives)
     # The provider powers the VM off for any change in ``agent``.
     if (deployed.has_agent == has_agent) if deployed else (node.adopt and not has_agent):
         yield "agent"
@@ -97,11 +98,10 @@ def _device_options(
 
 
 def _small_disks(
-    node: ProxmoxNode, settings: ProxmoxSettings, deployed: DeployedVm | None, *, is_moving: bool
+    node: ProxmoxNode, settings: ProxmoxSettings, deployed: DeployedVm | None, *, is_moving: bool, moves: bool
 ) -> Iterator[str]:
-    """The EFI disk and the cloud-init drive change their datastore only with the system disk, as that stops the VM."""
+    """The EFI disk and the cloud-init drive keep their datastore, unless ``moves`` is set."""
     outputs = deployed.outputs if deployed else {}
-    moves = deployed and deployed.must_move_to(settings.datastore_of(node))
     if node.bios == "ovmf" and outputs.get("efiDisk"):
         yield from ("efiDisk.preEnrolledKeys", "efiDisk.type", *(() if moves else ["efiDisk.datastoreId"]))
     elif node.bios == "ovmf" and (deployed is None or deployed.is_imported):

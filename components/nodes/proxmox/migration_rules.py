@@ -94,9 +94,10 @@ def _datastore_obstacles(facts: MigrationFacts) -> Iterator[tuple[str, str]]:
         return
     common = join_names(sorted(usable & _usable_datastores(source)), conjunction="or")
     hint = (
-        f"keep the VM on {source.name} while you move its disks to {common or 'a datastore that both hosts have'}, and"
-        f" change the host in the next update; or erase and rebuild the node on {target.name}, with a datastore that it"
-        f" has, by `talos-stacks replace {facts.node}`"
+        f"keep the VM on {source.name} while you move its disks to {common or 'a datastore that both hosts have'} (with"
+        " `datastore`, and with `qm disk move` for any that stays behind), and change the host in the next update; or"
+        f" set a datastore that {target.name} has, and erase the node and all its disks with"
+        f" `talos-stacks replace {facts.node}`"
     )
     yield f"{target.name} lacks the datastore {join_names(sorted(missing))}, which a migration cannot change", hint
 
@@ -118,7 +119,8 @@ def _disk_obstacle(facts: MigrationFacts, disk: Json) -> tuple[str, str] | None:
     if _snapshots(disk) and not disk.get("is_vmstate") and not _can_copy_snapshots(facts, volume):
         datastore = volume.partition(":")[0]
         names = join_names(sorted(_snapshots(disk)))
-        hint = f"delete it with `qm delsnapshot {facts.vm_id} NAME`, after which you cannot roll back to it"
+        commands = join_names([f"`qm delsnapshot {facts.vm_id} {name}`" for name in sorted(_snapshots(disk))])
+        hint = f"delete it with {commands}, after which you cannot roll back to it"
         return f"Proxmox VE cannot copy its snapshot {names} from {datastore}", hint
     return None
 

@@ -13,7 +13,7 @@ from talos_stacks.clients.proxmox import Client
 from talos_stacks.findings import Finding, Path, did_you_mean, join_names
 from talos_stacks.lifecycle.rollout.steps import PLAN_NOTE
 from talos_stacks.pulumi_state import StateIndex
-from talos_stacks.pulumi_state.vm_migrations import MIGRATE, STALE_HOST, VmMigration, requested_migrations
+from talos_stacks.pulumi_state.vm_migrations import MIGRATE, VmMigration, requested_migrations
 from talos_stacks.topology import ProxmoxNode
 
 from ..base import PlatformArgs
@@ -99,7 +99,7 @@ class Migrations:
         elif source != vm.host and StateIndex(self._args.state).needs_refresh:
             self._postpone(node, "after a refresh")  # Only a preview gets here.
         elif source != vm.host:
-            problem = f"it {STALE_HOST} {source}, but the state says {vm.host}"
+            problem = f"it has its VM on {source}, but the state says {vm.host}"
             self._reject(node, problem, "run `talos-stacks pulumi refresh`")
         elif problems := await self._first_obstacles(client, node, hosts):
             for problem, hint in problems:

@@ -45,6 +45,7 @@ class Node(NodeComponent):
             keys = input_keys(node, disks)
             gates = args.importer.hooks(name, args.topology.place_of(node), keys, _HARMLESS_INPUTS, gates)
         has_unread_tpm = name in platform.unread_tpms
+        moves_drives = name in platform.drive_moves
         ignored = list(
             ignored_inputs(
                 node,
@@ -54,6 +55,7 @@ class Node(NodeComponent):
                 has_agent=has_agent,
                 has_unread_tpm=has_unread_tpm,
                 is_moving=args.is_moving,
+                moves_drives=moves_drives,
             )
         )
         smbios = platform.smbios.get(name)
@@ -70,6 +72,7 @@ class Node(NodeComponent):
         if shared := platform.shared_vms.shared.get(name):
             ignored = ["disks", *(path for path in ignored if not path.startswith("disks["))]
             tags.update(shared.tags)
+        cloud_init = None if settings.dhcp else devices.cloud_init(args.topology, node, settings, moves=moves_drives)
         vm = proxmoxve.VmLegacy(
             name,
             name=name,
@@ -94,7 +97,7 @@ class Node(NodeComponent):
             cdrom=proxmoxve.VmLegacyCdromArgs(file_id="none"),
             boot_orders=["scsi0"],
             network_devices=devices.network_devices(node, settings),
-            initialization=None if settings.dhcp else devices.cloud_init(args.topology, node, settings, deployed),
+            initialization=cloud_init,
             smbios=smbios.inputs if smbios else None,
             hostpcis=[devices.pci(device) for device in node.pci],
             agent=devices.agent(has_agent, deployed),

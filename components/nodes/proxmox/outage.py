@@ -22,7 +22,7 @@ from ..base import OutageArgs
 from .deployed import deployed_vms
 from .provider import settings_of, vm_of
 from .queries import open_client
-from .stale import describe_fence, handle_stale_vms
+from .stale import StaleVms, describe_fence, fence_command, handle_stale_vms
 
 MANUAL = "docs/how-to/proxmox.md#if-a-host-is-down"
 
@@ -40,7 +40,7 @@ async def find_outage(args: OutageArgs) -> tuple[HostOutage, list[Finding]]:
         async with client:
             site = _Site(args, await client.hosts(), await client.guests())
             pool = state.outputs("PoolLegacy").get("poolId")
-            remaining = await handle_stale_vms(client, site.unclaimed(recorded), site.guests, pool, site.is_offline)
+            earlier = await handle_stale_vms(client, site.unclaimed(recorded), site.guests, pool, site.is_offline)
             has_quorum = not site.has_offline_host or await client.has_quorum()
     except ProxmoxError as error:
         hint = f"; if the host of platform.endpoint is down, use another one ({MANUAL})" if error.status is None else ""
@@ -49,7 +49,7 @@ async def find_outage(args: OutageArgs) -> tuple[HostOutage, list[Finding]]:
     errors = [] if args.deletes_all else [*site.placement_errors(has_quorum=has_quorum), *site.ha_errors()]
     for line in () if errors else site.describe_holds():
         pulumi.log.warn(line)
-    return site.outage(remaining), errors
+    return site.outage(earlier), errors
 
 
 class _Site:
@@ -68,6 +68,7 @@ class _Site:
         for name in actual.keys() & os.environ.get(UNREACHABLE_VMS, "").split():
             if actual[name] == self._vms[name].host:  # Otherwise HA has recovered the VM since the refresh.
                 self._hosts[actual[name]] = False
+        self._migrated = {name: host for name, host in actual.items() if host != self._vms[name].host}
         self._given_up: dict[str, str] = {}
         self._kept: dict[str, str] = {}
         for name, host in actual.items():
@@ -90,12 +91,13 @@ class _Site:
         claimed.update(node.vm_id for node in self._nodes.values() if node.adopt)
         return {int(vm_id): name for vm_id, name in recorded.items() if int(vm_id) not in claimed}
 
-    def outage(self, remaining: Mapping[int, str]) -> HostOutage:
-        """Return the outage. ``remaining`` has the VMs that earlier updates gave up, and that still exist."""
+    def outage(self, earlier: StaleVms) -> HostOutage:
+        """Return the outage. ``earlier`` has the VMs that earlier updates gave up."""
         used = {*self._given_up.values(), *self._kept.values(), self._settings.host}
         used.update(self._settings.host_of(node) for node in self._nodes.values())
         used.update(file.inputs["nodeName"] for file in self._state if file.kind == "File")
-        stale = {**remaining, **{self._vms[name].vm_id: name for name in self._given_up}}
+        stale = {**earlier.remaining, **{self._vms[name].vm_id: name for name in self._given_up}}
+        hosts = {vm_id: self.guests[vm_id]["node"] for vm_id in stale}
         return HostOutage(
             offline=sorted(filter(self.is_offline, used)),
             held={name: host for name, host in self._kept.items() if not self._nodes[name].hold},
@@ -103,6 +105,9 @@ class _Site:
             urns=[resource.urn for resource in self._state if self._is_given_up(resource, stale)],
             cautions=list(self._cautions(stale)),
             stale_vms={str(vm_id): name for vm_id, name in stale.items()},
+            stopping={str(vm_id): name for vm_id, name in earlier.stopping.items()},
+            fences={str(vm_id): fence_command(host, vm_id) for vm_id, host in hosts.items() if self.is_offline(host)},
+            migrated=self._migrated,
         )
 
     def _is_given_up(self, resource: StateResource, stale: Mapping[int, str]) -> bool:
@@ -128,8 +133,8 @@ class _Site:
             pool = self._state.outputs("PoolLegacy").get("poolId")
             commands = join_names([f"`qm destroy {vm_id} --purge`" for vm_id in sorted(stale)])
             yield (
-                f"the pool {pool} stays with the VMs that are given up; stop them and run {commands} on their hosts,"
-                f" and then `pveum pool delete {pool}`"
+                f"the pool {pool} stays with the VMs that are given up; to delete them with their disks, stop them"
+                f" and run {commands} on their hosts, and then `pveum pool delete {pool}`"
             )
 
     def describe_holds(self) -> Iterator[str]:
@@ -175,6 +180,8 @@ class _Site:
             if owner and self.is_offline(owner["node"]):
                 problem = f"stays taken while {owner['node']} is offline"
                 hint = f"wait for that host, or set `vmId: {self._free_id(node)}` ({MANUAL})"
+                if vm and name not in self._given_up:  # The stack file may be older than a rebuild.
+                    hint = f"{vm.keeping_hint(name)}; to replace it, {hint}"
                 yield Finding.at((*location, "vmId"), vm_id, problem, hint)
 
     def _online_hosts(self) -> list[str]:

@@ -14,6 +14,8 @@ from ...lost_state import is_rebuilding
 from ...sdk_patches import run_blocking
 from ..base import PlatformArgs
 from .deployed import deployed_vms
+from .drive_moves import DRIVE_MOVES, find_drive_moves
+from .host_record import unknown_in_preview
 from .ignored import find_unread_tpms
 from .images import Images
 from .migrations import Migrations
@@ -37,14 +39,16 @@ class Platform(pulumi.ComponentResource):
         self.provider = provider(name, settings, args.config, self)
         self._outage = args.outage
         self.deployed = deployed_vms(args.state)
-        self._queries = queries = Queries(settings, args.config, self.deployed, self.provider)
-        self.preflight = Preflight(args.topology, self.deployed, self.provider, queries)
+        deployed_pool = StateIndex(args.state).outputs("PoolLegacy").get("poolId")
+        self._queries = queries = Queries(settings, args.config, self.deployed, self.provider, deployed_pool)
+        self.preflight = Preflight(args.topology, self.deployed, self.provider, queries, has_pool=bool(deployed_pool))
         self.migrations = migrations = Migrations(args, self.deployed, queries)
         run_blocking(migrations.plan())
         self.preflight.check(migrations.planned, migrations.errors, args.replaced)
         self.unread_tpms = run_blocking(find_unread_tpms(args.topology, self.deployed, queries))
         self.raw_pci = run_blocking(find_raw_pci(args.topology, self.deployed, queries))
         self.smbios = run_blocking(find_smbios(args.topology, self.deployed, queries))
+        self.drive_moves = find_drive_moves(args.topology, self.deployed, args.state)
         self.shared_vms = SharedVms(args.topology, self.deployed, queries)
         run_blocking(self.shared_vms.find())
         pool = settings.pool_of(args.topology.name)
@@ -63,7 +67,8 @@ class Platform(pulumi.ComponentResource):
         for line in describe_migrated_vms(args, {*migrations.planned, *migrations.postponed, *args.replaced}):
             pulumi.log.info(line)
         images = [image.id for image in self._images.files.values()]
-        self.register_outputs({"images": images, **migrations.record.platform_outputs(), **_stale_vms_output(args)})
+        records = unknown_in_preview({STALE_VMS: dict(args.outage.stale_vms), DRIVE_MOVES: self.drive_moves})
+        self.register_outputs({"images": images, **migrations.record.platform_outputs(), **records})
 
     async def is_running(self, name: str) -> bool | None:
         """Return whether a node's VM runs, or None if Proxmox VE does not answer."""
@@ -95,11 +100,6 @@ class Platform(pulumi.ComponentResource):
     def image_id(self, node: Node) -> pulumi.Output[str] | None:
         """Return the ID of a node's boot image, or None if only an offline host could have it. No new VM gets None."""
         return self.image(node).id if self._images.is_available(node) else None
-
-
-def _stale_vms_output(args: PlatformArgs) -> dict[str, object]:
-    """A saved plan must allow any value."""
-    return {STALE_VMS: pulumi.UNKNOWN if pulumi.runtime.is_dry_run() else dict(args.outage.stale_vms)}
 
 
 def describe_migrated_vms(args: PlatformArgs, skipped: Collection[str] = ()) -> Iterator[str]:

@@ -19,6 +19,7 @@ from .deployed import DeployedVm
 from .keys import key_path
 from .provider import settings_of, vm_of
 from .queries import Queries
+from .stale import removal_command
 
 T = TypeVar("T")
 
@@ -36,8 +37,11 @@ class Preflight:
         vms: Mapping[str, DeployedVm],
         provider: pulumi.ProviderResource,
         queries: Queries | None = None,
+        *,
+        has_pool: bool = False,
     ) -> None:
-        """Without ``queries``, bridges and PCI mappings are not checked."""
+        """Without ``queries``, bridges and PCI mappings are not checked. ``has_pool`` says if the state has one."""
+        self._has_pool = has_pool
         self._topology, self._vms, self._queries = topology, vms, queries
         self._settings = settings_of(topology)
         self._options = pulumi.InvokeOptions(provider=provider)
@@ -96,15 +100,27 @@ class Preflight:
         for node in nodes:
             deployed, owner = self._vms.get(node.name), owners.get(node.vm_id)
             if owner and not (deployed and deployed.vm_id == node.desired_vm_id(deployed.vm_id)):
-                hint = "set a free vmId; an ID that this stack gives up is free in the next update"
-                if owner.name == node.name:
-                    hint = (
-                        "if an interrupted update left that VM, run `talos-stacks recover` or delete it;"
-                        " else set a free vmId"
-                    )
+                hint = self._taken_id_hint(node, owner)
                 message = f"already exists as {owner.name} on {owner.node_name}"
                 errors.append(Finding.at((*self._topology.place_of(node), "vmId"), node.vm_id, message, hint))
         return errors
+
+    def _taken_id_hint(self, node: ProxmoxNode, owner: Any) -> str:
+        """A VM with the node's name may be in use. No update has created one before the state had the pool."""
+        if owner.name != node.name:
+            return "set a free vmId; an ID that this stack gives up is free in the next update"
+        if deployed := self._vms.get(node.name):  # The stack file may be older than a rebuild.
+            return f"{deployed.keeping_hint(node.name)}; to replace it, set a free vmId"
+        if not self._has_pool or self._topology.name.lower() not in map(str.lower, owner.tags or ()):
+            return (
+                "that VM may be in use, so keep it; for another cluster, set a free vmId, and if this stack has lost"
+                " its state, see docs/how-to/lost-state.md"
+            )
+        return (
+            "if an interrupted update left that VM, run `talos-stacks recover`; if it stays, and its console shows no"
+            f" configured node, delete it with its disks on {owner.node_name}: `{removal_command(node.vm_id)}`;"
+            " otherwise, use a free vmId"
+        )
 
     def _check_names(self, node: ProxmoxNode, vm: DeployedVm | None, *, migrates: bool = False) -> list[Finding]:
         """Check the names that a VM does not use yet, or all of them for a new VM.

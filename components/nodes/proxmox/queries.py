@@ -6,7 +6,6 @@ from typing import Any, TypeVar
 import pulumi
 
 from talos_stacks.clients.proxmox import NO_ROUTE, Client, ProxmoxError, is_token
-from talos_stacks.pulumi_state.vm_migrations import STALE_HOST
 from talos_stacks.topology import ProxmoxNode, ProxmoxSettings
 
 from ..inputs import changed_inputs
@@ -27,8 +26,11 @@ class Queries:
         config: pulumi.Config,
         vms: Mapping[str, DeployedVm],
         provider: pulumi.ProviderResource,
+        pool: str | None = None,
     ) -> None:
+        """``pool`` is the one in the state."""
         self._settings, self._config, self._vms, self._provider = settings, config, vms, provider
+        self._pool = pool
 
     async def is_online(self, host: str) -> bool | None:
         """Return whether a host is an online member of the Proxmox cluster, or None if that is unknown."""
@@ -57,9 +59,15 @@ class Queries:
                 return [
                     f"has no VM {vm.vm_id} that the token can see; if it was deleted, run `talos-stacks pulumi refresh`"
                 ]
+            if self._is_another_guest(name, guest):
+                return [
+                    f"has the VM ID {vm.vm_id}, but that guest is named {guest['name']} and is not in the stack's pool;"
+                    f" if it is the node's VM, run `qm set {vm.vm_id} --name {name}`; if it has only got the ID of a"
+                    " deleted VM, give it another ID, and run `talos-stacks pulumi refresh`"
+                ]
             if guest["node"] != vm.host:
                 return [
-                    f"{STALE_HOST} {guest['node']}, but the state says {vm.host}; run `talos-stacks pulumi refresh`"
+                    f"has its VM on {guest['node']}, but the state says {vm.host}; run `talos-stacks pulumi refresh`"
                 ]
             try:
                 config = await client.vm_config(vm.host, vm.vm_id)
@@ -83,6 +91,12 @@ class Queries:
             f" volume; to keep them attached, set {API_TOKEN} to an API token"
         )
         return []
+
+    def _is_another_guest(self, name: str, guest: Mapping[str, Any]) -> bool:
+        """Proxmox VE gives the ID of a deleted VM to the next guest, and the provider knows a VM only by its ID."""
+        vm = self._vms[name]
+        awaits_its_name = vm.is_imported and vm.outputs.get("name") != name
+        return not awaits_its_name and guest.get("name") not in (None, name) and guest.get("pool") != self._pool
 
     async def has_tpm(self, node: ProxmoxNode) -> bool | None:
         """Return whether the VM with a node's ID has a TPM, or None if that is unknown."""

@@ -97,7 +97,8 @@ class SharedVms:
     def _compare(self, node: ProxmoxNode) -> SharedVm:
         """Compare a node's disks with the state."""
         owned = self._owned(node.name)
-        wanted = self._wanted(node, next(iter(owned), "scsi0"))
+        declared = self._wanted(node, next(iter(owned), "scsi0"))
+        wanted = [disk.keeping_cache(owned.get(disk.interface, {}).get("digest")) for disk in declared]
         revision = disk_revision(self._vms[node.name].outputs)
         has_same_disks = owned.keys() == {disk.interface for disk in wanted}
         if not has_same_disks or any(_needs_restart(disk, owned[disk.interface]) for disk in wanted):

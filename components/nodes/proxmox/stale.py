@@ -1,26 +1,48 @@
 """The VMs that earlier updates gave up. Each still has its node's address, certificates and etcd data.
 
-The API cannot change such a VM while its host is offline. Root on another host can, because its configuration is in
-the cluster file system. A host reads that after it has quorum, and before it starts any VM (``startall`` in
-PVE/API2/Nodes.pm).
+The API cannot change such a VM while its host is offline: its configuration, its lock and its firewall options all have
+``proxyto => 'node'``. Firewall rules do not, but apply only where the firewall is on already. ``startall`` would skip
+an HA resource, but adding one needs Sys.Console on ``/``, and arms the watchdog that reboots a host without quorum.
+
+Root on another host can change the VM, because its configuration is in the cluster file system. A host reads that after
+it has quorum, and before it starts any VM (``startall`` in PVE/API2/Nodes.pm).
 """
 
 from collections.abc import Callable, Mapping
+from dataclasses import dataclass, field
 from typing import Any
 
 import pulumi
 
 from talos_stacks.clients.proxmox import Client, ProxmoxError
-from talos_stacks.pulumi_state.host_outage import STOPS_STALE_VM
 
 _POLL_INTERVAL = 1.0  # seconds
+
+
+@dataclass
+class StaleVms:
+    """The recorded VMs that still exist. Each mapping has the node's name by VM ID."""
+
+    remaining: dict[int, str] = field(default_factory=dict)
+    stopping: dict[int, str] = field(default_factory=dict)
+    """Those that start at boot, and that an update therefore stops."""
+
+
+def fence_command(host: str, vm_id: int) -> str:
+    """Return the command that keeps a VM on an offline host from starting."""
+    return f"sed -i '/^onboot:/d' /etc/pve/nodes/{host}/qemu-server/{vm_id}.conf"
+
+
+def removal_command(vm_id: int) -> str:
+    """Return the command that deletes a VM with its disks."""
+    return f"qm stop {vm_id}; qm destroy {vm_id} --purge"
 
 
 def describe_fence(host: str, vm_id: int) -> str:
     """Return how to keep a VM on an offline host from starting."""
     return (
-        f"So that VM {vm_id} does not start when {host} returns, run this as root on another host:"
-        f" `sed -i '/^onboot:/d' /etc/pve/nodes/{host}/qemu-server/{vm_id}.conf`"
+        f"If {host} returns, VM {vm_id} starts with the node's address and credentials, and talos-stacks cannot prevent"
+        f" that. To prevent it, run this as root on another host: `{fence_command(host, vm_id)}`"
     )
 
 
@@ -30,12 +52,12 @@ async def handle_stale_vms(
     guests: Mapping[int, Mapping[str, Any]],
     pool: str | None,
     is_offline: Callable[[str], bool],
-) -> dict[int, str]:
+) -> StaleVms:
     """Report the recorded VMs that still exist, and return them. An update also stops those that start at boot.
 
     Raises ``pulumi.RunError`` if one cannot be stopped.
     """
-    remaining = {}
+    stale = StaleVms()
     for vm_id, name in recorded.items():
         guest = guests.get(vm_id)
         # Another guest may have the ID by now. An offline host's guests are listed without their names.
@@ -46,22 +68,24 @@ async def handle_stale_vms(
             pulumi.log.warn(f"the old VM of {name} was given up on {host}. {describe_fence(host, vm_id)}")
         elif (config := await client.vm_config(host, vm_id)).get("name") == name:
             await _report(client, name, guest, starts_at_boot=bool(config.get("onboot")))
+            if config.get("onboot"):
+                stale.stopping[vm_id] = name
         else:
             continue
-        remaining[vm_id] = name
-    return remaining
+        stale.remaining[vm_id] = name
+    return stale
 
 
 async def _report(client: Client, name: str, guest: Mapping[str, Any], *, starts_at_boot: bool) -> None:
     """A VM that runs without ``onboot`` was started on purpose, such as to copy its data, and is left alone."""
     host, vm_id = guest["node"], guest["vmid"]
     subject = f"{host} is back with VM {vm_id}, the stale VM of {name} that was given up"
-    removal = f"to delete it with its disks, run this on {host}: `qm stop {vm_id}; qm destroy {vm_id} --purge`"
+    removal = f"to delete it with its disks, run this on {host}: `{removal_command(vm_id)}`"
     if not starts_at_boot:
         condition = "It runs" if guest.get("status") == "running" else "Do not start it"
         pulumi.log.warn(f"{subject}. {condition}, with the address and the identity of {name}; {removal}")
     elif pulumi.runtime.is_dry_run():
-        pulumi.log.warn(f"{subject}. {STOPS_STALE_VM}, and keeps it from starting at boot; {removal}")
+        pulumi.log.warn(f"{subject}. The update stops it first, and keeps it from starting at boot; {removal}")
     else:
         try:
             await client.stop_permanently(host, vm_id, _POLL_INTERVAL)

@@ -1,10 +1,12 @@
 """Refresh a stack and give up its VMs while Proxmox VE hosts are offline. Every function raises CliError."""
 
 import os
-from collections.abc import Collection
+from collections.abc import Collection, Iterator
 
 from talos_stacks.cli.deployed.pulumi import as_cli_error, pulumi_stack
 from talos_stacks.cli.errors import CliError
+from talos_stacks.cli.output.terminal import colorize
+from talos_stacks.cli.output.wrapping import wrap
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.internal_variables import UNREACHABLE_VMS
 from talos_stacks.pulumi_cli.shims import with_language_host
@@ -24,6 +26,20 @@ _NEXT_STEP = (
 def next_steps(*errors: str) -> list[str]:
     """Return what to do, if one of the errors comes from a host that is down."""
     return [_NEXT_STEP] if any(NO_ROUTE in error for error in errors) else []
+
+
+def fence_lines(outage: HostOutage) -> Iterator[str]:
+    """Yield the step that ends a rebuild, which only root can take. Each command has a line of its own."""
+    if not outage.fences:
+        return
+    yield ""
+    yield colorize("ACTION REQUIRED: keep the VMs that are given up from starting", "red")
+    yield wrap(
+        "When its host returns, such a VM starts with its node's address and credentials, and runs the node's pods a"
+        " second time. Proxmox VE's API cannot prevent that. Run this now, as root on a host that is online:"
+    )
+    for command in outage.fences.values():
+        yield f"  {command}"
 
 
 def unreachable_environment(urns: Collection[str]) -> dict[str, str]:

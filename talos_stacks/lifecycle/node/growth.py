@@ -1,11 +1,11 @@
 """Make a node's volumes fill their larger disks. Each step follows from what the node reports."""
 
 import contextlib
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from functools import partial
 
 from talos_stacks import progress
-from talos_stacks.clients.talos import Credentials, NotReady, TalosError, hardware
+from talos_stacks.clients.talos import Client, Credentials, NotReady, TalosError, hardware
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.health.conditions import Unmet
 from talos_stacks.health.polling import Report, WaitOptions, poll_until
@@ -19,6 +19,7 @@ from talos_stacks.machinery import parse_configuration
 
 _RESIZE_SECONDS = 30.0
 """How long a machine may take to see that its platform has resized a disk."""
+_RESIZE_HINT = "stop and start the machine on its platform, and run `talos-stacks up` again"
 _WAITING_FOR = "its volumes to grow"
 
 
@@ -26,7 +27,10 @@ class VolumeGrowth:
     """The growth of one node's volumes. Methods raise OperationError."""
 
     def __init__(self, task: Outage, disk_sizes: Mapping[str, int], credentials: Credentials, report: Report) -> None:
-        """``disk_sizes`` has the size in bytes of the disk of each volume, by volume ID."""
+        """``disk_sizes`` has the size in bytes of the disk of each volume, by volume ID.
+
+        A volume with 0 may be on any disk. An ID that the config lacks stands for a disk without a volume of its name.
+        """
         self._task = task
         self._disk_sizes = disk_sizes
         self._report = report
@@ -73,8 +77,7 @@ class VolumeGrowth:
             for name, room in rooms.items():
                 if room.disk_size < self._disk_sizes[name]:
                     seen = f"the disk of volume {name} still has {room.disk_size / 2**30:.0f} GiB"
-                    hint = "stop and start the machine on its platform, and run `talos-stacks up` again"
-                    return Unmet(seen, hint, _WAITING_FOR, final_after=_RESIZE_SECONDS)
+                    return Unmet(seen, _RESIZE_HINT, _WAITING_FOR, final_after=_RESIZE_SECONDS)
                 if until_grown and room.can_grow:
                     hint = f"see `talosctl -n {self._task.machine.address} logs controller-runtime`"
                     return Unmet(f"volume {name} {room}", hint, _WAITING_FOR, final_after=_RESIZE_SECONDS)
@@ -88,8 +91,14 @@ class VolumeGrowth:
         config = parse_configuration(await client.machine_configuration(), lenient=True)
         statuses = await hardware.read_volumes(client)
         contents = await hardware.read_discovered(client)
+        volumes = {volume.id: volume for volume in volume_settings(config)}
+        if unnamed := [size for name, size in self._disk_sizes.items() if name not in volumes]:
+            located = [name for name in statuses if name == "STATE" or self._disk_sizes.get(name)]
+            if size := await _missing_size(client, unnamed, {statuses[name].parent_location for name in located}):
+                seen = f"no data disk has grown to {size / 2**30:.0f} GiB"
+                return Unmet(seen, _RESIZE_HINT, _WAITING_FOR, final_after=_RESIZE_SECONDS)
         rooms = {}
-        for volume in volume_settings(config):
+        for volume in volumes.values():
             if volume.id not in self._disk_sizes:
                 continue
             status = statuses.get(volume.id)
@@ -98,3 +107,12 @@ class VolumeGrowth:
             if room := find_room(volume, status, contents):
                 rooms[volume.id] = room
         return rooms
+
+
+async def _missing_size(client: Client, sizes: Collection[int], taken: Collection[str]) -> int:
+    """Return the largest of the sizes that is left without a disk, or 0. The paths in ``taken`` do not count."""
+    disks = [disk for disk in await hardware.read_disks(client) if disk.dev_path not in taken]
+    for rank, size in enumerate(sorted(sizes, reverse=True)):
+        if sum(disk.size >= size for disk in disks) <= rank:
+            return size
+    return 0

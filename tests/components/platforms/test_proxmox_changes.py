@@ -11,6 +11,8 @@ from talos_stacks.clients.proxmox import Client, ProxmoxError
 from talos_stacks.internal_variables import CHECK_DELETION
 from talos_stacks.pulumi_state import tokens
 from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
+from talos_stacks.simulator.fake_providers.proxmoxve.vm import Vm
+from talos_stacks.simulator.fake_providers.resource import ProviderError
 from talos_stacks.topology.state_check import DELETION_PREFIX
 from tests.components.mocked import requests
 from tests.components.platforms import proxmox as support
@@ -24,6 +26,7 @@ from tests.e2e.support.small import small_cluster
 deployed = support.deployed
 stack = support.stack
 describe_site = support.describe_site
+SMALL_DRIVES = ("efiDisk", "initialization", "tpmState")
 
 
 def files(stack: Deployment) -> list[str]:
@@ -182,8 +185,9 @@ def test_vm_stays_if_its_new_id_is_taken(stack: Deployment, describe_site: Any, 
 
 
 def test_second_stack_with_the_same_vm_ids_fails_its_preview(stack: Deployment) -> None:
-    with pytest.raises(pulumi.RunError, match=r"nodes\[1\].vmId: 121 already exists as small-worker on pve"):
+    with pytest.raises(pulumi.RunError, match=r"nodes\[1\].vmId: 121 already exists as small-worker on pve") as caught:
         Deployment(stack.site, "other").preview(cluster() | {"name": "other"})
+    assert "may be in use, so keep it" in str(caught.value) and "delete" not in str(caught.value)
 
 
 def test_vm_is_not_replaced_on_a_host_without_its_datastore(stack: Deployment, describe_site: Any) -> None:
@@ -444,6 +448,58 @@ def test_small_disks_move_with_the_system_disk_and_not_alone(stack, describe_sit
         vm["has"]["efiDisk"]["datastoreId"] = vm["has"]["initialization"]["datastoreId"] = "local-lvm"
     stack.refresh()
     assert stack.preview(topology) == []
+
+
+def drive_datastores(stack):
+    with worker_vm(stack) as vm:
+        return {drive["datastoreId"] for drive in (vm["has"]["disks"][0], *map(vm["has"].get, SMALL_DRIVES))}
+
+
+@pytest.mark.parametrize(("moved", "datastore"), [("disks", "local-zfs"), ("initialization", "local-lvm")])
+def test_interrupted_datastore_move_is_finished_or_undone_behind_a_drain(stack, monkeypatch, moved, datastore):
+    def target(name):
+        volumes = {key: volume | {"datastore": "local-lvm"} for key, volume in VOLUMES.items()}
+        return cluster(datastore=name, volumes=volumes)
+
+    with monkeypatch.context() as patch, pytest.raises(StepError, match="killed"):
+        patch.setattr(Vm, "update", AsyncMock(side_effect=ProviderError("killed")))
+        stack.up(target("local-zfs"))
+    with worker_vm(stack) as vm:
+        drive = vm["has"]["disks"][0] if moved == "disks" else vm["has"][moved]
+        drive["datastoreId"] = "local-zfs"
+    stack.refresh()
+    warnings = []
+    monkeypatch.setattr("pulumi.log.warn", warnings.append)
+    assert stack.preview(target(datastore)) == stack.up(target(datastore)) == [UPDATE]
+    assert [warning for warning in warnings if warning.startswith("datastore: ")] != []
+    assert drive_datastores(stack) == {datastore}
+    assert stack.preview(target(datastore)) == []
+
+
+def test_cache_mode_of_a_tagged_disk_stays_without_its_key(stack):
+    with worker_vm(stack) as vm:
+        vm["has"]["disks"].append(CSI_DISK)
+    volumes = VOLUMES | {"more": {"slot": 1, "size": 7}}  # only its tag records this disk
+    stack.up(cluster(volumes=volumes, diskCache="writeback"))
+    assert stack.up(cluster(volumes=volumes)) == []
+    assert stack.preview(cluster(volumes=volumes, diskCache="writeback")) == []
+    assert stack.preview(cluster(volumes=volumes, diskCache="unsafe")) == [UPDATE]
+
+
+@pytest.mark.parametrize("worker", [{"retire": True}, {"cores": 4}])
+def test_guest_that_has_got_the_id_of_a_deleted_vm_is_left_alone(stack, worker):
+    with worker_vm(stack) as vm:
+        vm.update(name="database", pool=None)
+    before = stack.site.path.read_text()
+    with pytest.raises(pulumi.RunError, match="small-worker has the VM ID 121, but that guest is named database"):
+        stack.up(cluster(**worker))
+    assert stack.site.path.read_text() == before
+
+
+def test_vm_that_was_renamed_in_its_pool_can_change(stack):
+    with worker_vm(stack) as vm:
+        vm["name"] = "renamed"
+    assert stack.preview(cluster(cores=4)) == [UPDATE]
 
 
 def test_vm_with_seabios_ignores_nothing_in_an_efi_disk():

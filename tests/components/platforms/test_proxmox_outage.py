@@ -1,25 +1,30 @@
 """Updates while a host of the fake Proxmox VE is down."""
 
 import asyncio
+import contextlib
+import re
 from pathlib import Path
 from typing import Any
 
 import pulumi
 import pytest
 
-from talos_stacks.internal_variables import REPORT_OUTAGE, UNREACHABLE_VMS
+from talos_stacks.internal_variables import CHECK_DELETION, REPORT_OUTAGE, UNREACHABLE_VMS
 from talos_stacks.pulumi_state import StateIndex
 from talos_stacks.pulumi_state.host_outage import HostOutage, mark, marked_vms, unmark
 from talos_stacks.simulator.fake_providers.proxmoxve import hosts
 from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
+from tests.components.platforms import proxmox as support
 from tests.components.platforms.deployment import Deployment
 from tests.components.platforms.engine import Step
 from tests.components.platforms.plugin import StepError
+from tests.components.platforms.proxmox_shell import follow
 from tests.components.platforms.sites import Site
 from tests.e2e.support.small import small_cluster
 
 WORKER = "small-worker"
 REBUILT = {"host": "pve", "vmId": 1121}
+describe_site = support.describe_site
 
 
 def cluster(platform: dict[str, Any] | None = None, **worker: Any) -> Any:
@@ -149,13 +154,83 @@ def test_stale_vm_is_stopped_once_and_reported_until_it_is_gone(stack: Deploymen
     assert "sed -i" in run(stack.preview)
     bring_back(stack)
     assert "The update stops it first" in run(stack.preview) and vms(stack)["121"]["running"]
+    assert HostOutage.find("\n".join(log)).stopping == {"121": WORKER}
     output = run(stack.up)
     assert "`qm stop 121; qm destroy 121 --purge`" in output and "1121" not in output
     assert {number for number, vm in vms(stack).items() if vm["running"]} == {"111", "1121"}
     assert "Do not start it" in run(stack.preview)
+    assert not HostOutage.find("\n".join(log)).stopping
     with Store(stack.site.path).transaction() as proxmox:
         proxmox["vms"]["121"]["name"] = "another-guest"
     assert "qm destroy" not in run(stack.preview)
+
+
+def rebuild(stack: Deployment, log: list[str]) -> HostOutage:
+    outage = confirm(stack, cluster(**REBUILT), log)
+    stack.up(cluster(**REBUILT))
+    return outage
+
+
+def running(stack: Deployment) -> dict[str, bool]:
+    return {number: vm["running"] for number, vm in vms(stack).items()}
+
+
+@pytest.mark.follows("proxmox/stale.py", "qm destroy")
+@pytest.mark.follows("proxmox/stale.py", "to delete it with its disks")
+def test_advice_keeps_a_stale_vm_off_and_then_deletes_it(stack: Deployment, log: list[str]) -> None:
+    outage = rebuild(stack, log)
+    assert f"`{outage.fences['121']}`" in outage.cautions[0]
+    follow(stack, outage.cautions[0])
+    bring_back(stack)
+    assert running(stack) == {"111": True, "121": False, "1121": True}
+    assert not confirm(stack, cluster(**REBUILT), log).fences
+    follow(stack, "\n".join(log))
+    assert running(stack) == {"111": True, "1121": True}
+    log.clear()
+    assert stack.preview(cluster(**REBUILT)) == log == []
+
+
+@pytest.mark.follows("proxmox/outage.py", "qm destroy")
+def test_advice_deletes_what_a_destroy_has_given_up(stack: Deployment, log: list[str], monkeypatch) -> None:
+    monkeypatch.setenv(CHECK_DELETION, "yes")
+    with contextlib.suppress(pulumi.RunError):  # The check ends the program.
+        stack.preview(cluster())
+    outage = HostOutage.find("\n".join(log))
+    mark({"resources": list(stack.state.values())}, outage)
+    stack.destroy()
+    bring_back(stack)
+    with Store(stack.site.path).transaction() as proxmox:
+        proxmox["vms"]["500"] = proxmox["vms"]["121"] | {"name": "database", "pool": None}
+    assert "stop them" in outage.cautions[-1]
+    follow(stack, f"`qm stop 121` {outage.cautions[-1]}")
+    assert running(stack) == {"500": True} and Store(stack.site.path).read()["pools"] == {}
+
+
+def test_interrupted_rebuild_resumes_and_remembers_the_stale_vm(stack: Deployment, log, describe_site) -> None:
+    topology = cluster(**REBUILT)
+    confirm(stack, topology, log)
+    unmark({"resources": list(stack.state.values())})  # The update never began, so the next command asks again.
+    assert confirm(stack, topology, log).given_up == {WORKER: "pve2"}
+    describe_site(memory={"pve": 1})
+    with pytest.raises(StepError, match="pve cannot allocate the memory"):
+        stack.up(topology)
+    describe_site()
+    outage = confirm(stack, topology, log)
+    assert (outage.given_up, list(outage.fences)) == ({}, ["121"])
+    stack.up(topology)
+    assert running(stack) == {"111": True, "121": False, "1121": True}
+    assert confirm(stack, topology, log).stale_vms == {"121": WORKER}
+
+
+@pytest.mark.parametrize("is_back", [False, True])
+def test_advice_for_a_stack_file_from_before_the_rebuild_keeps_the_new_vm(stack: Deployment, log, is_back) -> None:
+    rebuild(stack, log)
+    if is_back:
+        bring_back(stack)
+    with pytest.raises(pulumi.RunError) as caught:
+        stack.preview(cluster(vmId=121))
+    keys = re.search(r"; to keep the VM that small-worker has, set `host: (\w+)` and `vmId: (\d+)`", str(caught.value))
+    assert keys and stack.preview(cluster(host=keys[1], vmId=int(keys[2]))) == []
 
 
 def test_vm_that_ha_has_recovered_is_not_given_up(stack: Deployment, log: list[str], monkeypatch) -> None:
@@ -164,7 +239,8 @@ def test_vm_that_ha_has_recovered_is_not_given_up(stack: Deployment, log: list[s
     stack.site.machines.off.clear()
     with monkeypatch.context() as patch:
         patch.setenv(UNREACHABLE_VMS, WORKER)  # from a refresh before the recovery
-        assert confirm(stack, cluster(), log).offline == ["pve2"]
+        outage = confirm(stack, cluster(), log)
+        assert (outage.offline, outage.migrated) == (["pve2"], {WORKER: "pve"})
     log.clear()
     stack.refresh()
     assert stack.up(cluster()) == []

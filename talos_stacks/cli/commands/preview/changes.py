@@ -29,7 +29,7 @@ from talos_stacks.machineconfig.manual_edits import manual_edits
 from talos_stacks.machineconfig.paths import format_config_path
 from talos_stacks.machineconfig.renames import compare_for_display, find_renames
 from talos_stacks.pulumi_state import StateIndex, tokens
-from talos_stacks.pulumi_state.vm_migrations import STALE_HOST, VmMigration
+from talos_stacks.pulumi_state.vm_migrations import VmMigration
 from talos_stacks.topology import Node
 
 _RELEASE, _KUBERNETES, _APPLY, _MANIFESTS = "Release", "Kubernetes", "ConfigurationApply", "Manifests"
@@ -180,8 +180,9 @@ def preview_stack(stack: StackFile, *, refresh: bool) -> Preview:
     """Run a preview and summarize it. It refreshes the state where ``up`` will. Raises CliError."""
     if refresh:
         return summarize(stack, _run_refreshing_preview(stack), query_nodes=True)
-    summary = summarize(stack, run_preview(stack))
-    if summary.is_resumed or any(STALE_HOST in error for error in summary.errors):
+    digest = run_preview(stack)
+    summary = summarize(stack, digest)
+    if summary.is_resumed or digest.may_need_refresh:
         return summarize(stack, _run_refreshing_preview(stack))
     return summary
 

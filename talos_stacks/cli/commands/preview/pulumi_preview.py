@@ -69,6 +69,11 @@ class PulumiPreview:
     unreachable: tuple[str, ...] = ()
     """The URNs of the resources that failed because their hosts are down."""
 
+    @property
+    def may_need_refresh(self) -> bool:
+        """Whether the preview has failed while a VM is on another host than the state says."""
+        return bool(self.errors and self.outage.migrated)
+
 
 def run_preview(stack: StackFile, *options: str, environment: Mapping[str, str] | None = None) -> PulumiPreview:
     """Run a preview with additional Pulumi options and variables. Raises CliError if Pulumi prints no JSON."""

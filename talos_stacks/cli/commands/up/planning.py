@@ -25,8 +25,6 @@ from talos_stacks.findings import join_names
 from talos_stacks.internal_variables import CONFIRMED_ERASURES, CONFIRMED_INPUTS, INPUTS_REPORT, REVERT_EDITS
 from talos_stacks.pulumi_state import StateIndex, tokens, urn_name
 from talos_stacks.pulumi_state.begun_update import has_unfinished_update, needs_refresh
-from talos_stacks.pulumi_state.host_outage import STOPS_STALE_VM
-from talos_stacks.pulumi_state.vm_migrations import STALE_HOST
 
 _NOT_IN_PREVIEW = {"--continue-on-error", "--strict", "--suppress-outputs"}
 _SETS_CONFIG = re.compile(r"-c.*|--config(=.*)?", re.DOTALL)
@@ -80,8 +78,7 @@ class PlannedUpdate:
         """Whether the update may change something."""
         if self.preview is None or (self.changes and self.changes.is_incomplete):
             return True
-        stops_vm = any(STOPS_STALE_VM in warning for warning in self.preview.warnings)
-        return bool(self.preview.steps or self.erasures or stops_vm)
+        return bool(self.preview.steps or self.erasures or self.preview.outage.stopping)
 
     def run_preview(self) -> PulumiPreview:
         """Run the program for a preview of this update."""
@@ -126,6 +123,7 @@ def plan_update(request: UpdateRequest, state: StateIndex | None = None) -> Plan
         plan = replace(plan, fingerprint=Fingerprint.of(stack, state))
     stack = read(stack.name, stack.folder)  # the request is older than the fingerprint
     plan = replace(plan, request=replace(request, stack=stack))
+    preview = None
     try:
         preview = plan.run_preview()
         if preview.unreachable and "--refresh" in flags:
@@ -135,7 +133,7 @@ def plan_update(request: UpdateRequest, state: StateIndex | None = None) -> Plan
     except CliError as error:
         if follow_new_name(stack, state, str(error), yes=request.yes):
             return plan_update(request)
-        if STALE_HOST in str(error) and "--refresh" not in flags:
+        if preview and preview.may_need_refresh and "--refresh" not in flags:
             print_result("==> a VM has migrated outside Pulumi, so this update refreshes the state")
             return plan_update(replace(request, flags=[*request.flags, "--refresh"]), state)
         raise
@@ -210,9 +208,10 @@ def _with_preview(plan: PlannedUpdate, state: StateIndex, preview: PulumiPreview
 
 def _describe(preview: PulumiPreview, changes: Preview, erasures: Sequence[Erasure]) -> list[str]:
     lines = [*text.lines(changes)]
-    if (preview.steps or erasures) and not changes.has_changes:  # in place of "no changes"
+    stops = [f"stop VM {vm_id}, the stale VM of {name}" for vm_id, name in preview.outage.stopping.items()]
+    if (preview.steps or erasures or stops) and not changes.has_changes:  # in place of "no changes"
         lines[-1:] = [f"{step.op} {step.kind} {step.name}" for step in preview.steps]
-    return lines
+    return [*lines, *stops]
 
 
 def _describe_losses(stack: StackFile, changes: Preview) -> list[str]:

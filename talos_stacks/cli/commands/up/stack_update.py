@@ -16,7 +16,7 @@ from talos_stacks.cli.commands.up.confirmation import confirm_plan
 from talos_stacks.cli.commands.up.order_gate import with_order_warnings
 from talos_stacks.cli.commands.up.planning import PlannedUpdate, UpdateRequest, plan_again, plan_update
 from talos_stacks.cli.commands.up.preparation import recover_dead_update
-from talos_stacks.cli.deployed.offline_hosts import give_up
+from talos_stacks.cli.deployed.offline_hosts import fence_lines, give_up
 from talos_stacks.cli.deployed.pulumi import as_cli_error, pulumi_stack
 from talos_stacks.cli.deployed.update import PULUMI_WRAPPER, run_update
 from talos_stacks.cli.errors import CliError
@@ -90,11 +90,14 @@ def apply_update(plan: PlannedUpdate, on_unverified: Callable[[], object] = lamb
         return _confirm_and_apply(lambda: plan_again(plan))
     if summary.unverified(result):
         on_unverified()
-    if not plan.has_steps and not result.code:
-        print_result(summary.without_changes(stack.name, result))
-        return 0
-    held = list(plan.changes.rollout.held) if plan.changes else []
-    for line in summary.lines(stack.name, result, time.monotonic() - started, log, request.command, held):
+    if plan.has_steps or result.code:
+        held = list(plan.changes.rollout.held) if plan.changes else []
+        lines = [*summary.lines(stack.name, result, time.monotonic() - started, log, request.command, held)]
+    else:
+        lines = [summary.without_changes(stack.name, result)]
+    if plan.preview and (plan.preview.outage.given_up or plan.is_resumed):
+        lines += fence_lines(plan.preview.outage)
+    for line in lines:
         print_result(line)
     return result.code if result.code in (0, INTERRUPTED) else 1
 

@@ -36,8 +36,12 @@ def _vms(session: Session, _: Properties) -> Properties:
     """Like the provider, leave out the hosts that are down."""
     session.authorize()
     state = session.store.read()
-    vms = [(number, vm) for number, vm in state["vms"].items() if hosts.is_online(state, vm["node"])]
-    return {"vms": [{"vmId": int(number), "name": vm["name"], "nodeName": vm["node"]} for number, vm in vms]}
+    vms = []
+    for number, vm in state["vms"].items():
+        if hosts.is_online(state, vm["node"]):
+            tags = vm.get("has", {}).get("tags") or []
+            vms.append({"vmId": int(number), "name": vm["name"], "nodeName": vm["node"], "tags": tags})
+    return {"vms": vms}
 
 
 def _containers(session: Session, _: Properties) -> Properties:
