@@ -5,11 +5,20 @@ import json
 import pytest
 
 from talos_stacks.cli.deployed.update import UpdateResult
+from talos_stacks.pulumi_state import tokens
 from talos_stacks.pulumi_state.host_outage import REPORT_PREFIX, HostOutage
-from tests.cli import test_up
+from tests.cli.updates import fake_updates
 
-updates = test_up.updates
+JOIN = {"op": "create", "urn": f"urn:pulumi:lab::talos-stacks::{tokens.CONFIGURATION_APPLY}::lab-worker-01"}
 FENCE = "sed -i '/^onboot:/d' /etc/pve/nodes/pve2/qemu-server/121.conf"
+
+
+@pytest.fixture(autouse=True)
+def updates(checkout, fake_pulumi, monkeypatch):
+    """An empty stack."""
+    (fake_pulumi / "whoami").write_text(json.dumps({"url": "gs://state"}))
+    (fake_pulumi / "stack").write_text("{}")
+    return fake_updates(monkeypatch)
 
 
 def report(fake_pulumi, outage, *errors, steps=()):
@@ -40,7 +49,7 @@ def test_failed_preview_is_repeated_with_a_refresh_only_if_a_vm_has_migrated(
 
 @pytest.mark.parametrize("code", [0, 1])
 def test_rebuild_ends_with_the_command_that_keeps_the_old_vm_off(run, updates, fake_pulumi, code):
-    report(fake_pulumi, HostOutage(given_up={"w1": "pve2"}, fences={"121": FENCE}), steps=[test_up.JOIN])
+    report(fake_pulumi, HostOutage(given_up={"w1": "pve2"}, fences={"121": FENCE}), steps=[JOIN])
     updates.results.append(UpdateResult(code))
     result, out, _ = run("up", "--yes")
     assert result == code and "ACTION REQUIRED" in out and out.endswith(f"\n  {FENCE}\n")
