@@ -19,7 +19,7 @@ from talos_stacks.pulumi_cli.tools import PULUMI, ToolError, cache_folder, ensur
 from talos_stacks.pulumi_cli.tools.settings import download_host
 from talos_stacks.simulator.tools import ETCD, ETCDUTL, OLDER_ETCD, TOOLS, VERSITYGW
 from tests.pulumi_cli.mirror import archive, printing, running_mirror
-from tests.pulumi_cli.scripts import script
+from tests.pulumi_cli.scripts import FAKE_GO, script
 from tools.release.checksums import pin
 
 FOLDER = f"/pulumi/pulumi/releases/download/v{PULUMI.version}"
@@ -54,7 +54,7 @@ def pulumi(tmp_path):
 @pytest.fixture(autouse=True)
 def mirror(tmp_path, monkeypatch):
     """A mirror with Pulumi, for a Linux machine with an empty cache and only a fake Go on PATH."""
-    script(tmp_path / "bin/go", 'while [ "$1" != -o ]; do shift; done\necho built > "$2"')
+    script(tmp_path / "bin/go", FAKE_GO + 'echo built > "$2"')
     monkeypatch.setenv("PATH", str(tmp_path / "bin"))
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
     for name in [name for name in os.environ if name.lower().endswith("_proxy")]:

@@ -11,7 +11,7 @@ from talos_stacks.pulumi_cli import tools
 from talos_stacks.pulumi_cli.tools import PULUMI, Tool, ToolError, ensure_tool
 from talos_stacks.pulumi_cli.tools.build import GO_VERSION
 from talos_stacks.simulator.tools import ETCD, OLDER_ETCD, TOOLS
-from tests.pulumi_cli.scripts import script
+from tests.pulumi_cli.scripts import FAKE_GO, script
 
 
 @pytest.fixture
@@ -83,20 +83,33 @@ def test_missing_go_error_names_the_required_version(home: Path) -> None:
 
 def test_a_missing_program_is_built_once_from_its_pinned_module(home: Path) -> None:
     log = home / "log"
-    script(
-        home / "bin" / "go",
-        f'echo "$GOFLAGS $*" >> {log}\nwhile [ "$1" != -o ]; do shift; done\necho built > "$2"\n'
-        "i=0; while [ $i -lt 250 ]; do i=$((i+1)); echo package$i; done >&2",
-    )
+    script(home / "bin" / "go", f'echo "$GOFLAGS $*" >> {log}\n{FAKE_GO}echo built > "$2"')
     reported: list[str] = []
     program = ensure_tool(ETCD, reported.append)
     assert program.read_text() == "built\n"
     assert ensure_tool(ETCD, reported.append) == program
-    (line,) = log.read_text().splitlines()
-    assert line.startswith("-mod=readonly") or " -mod=readonly" in line
-    assert line.endswith(ETCD.package)
-    assert reported[0].startswith(f"==> building etcd-{ETCD.version}, once")
-    assert [text for text in reported if "package" in text] == ["    100 package100", "    200 package200"]
+    listing, building = log.read_text().splitlines()
+    for line in (listing, building):
+        assert "-mod=readonly" in line.split()
+        assert line.endswith(ETCD.package)
+    assert reported[:2] == [
+        f"==> building etcd-{ETCD.version}, once",
+        "    compiling takes about a minute on two cores",
+    ]
+    assert re.fullmatch(rf"==> built {re.escape(str(program))} in \d+ min \d+ s", reported[2])
+
+
+def test_build_reports_downloads_and_progress_by_the_size_of_uncached_packages(home: Path) -> None:
+    (home / "small.go").write_bytes(bytes(100))
+    (home / "large.go").write_bytes(bytes(300))
+    listing = "go: downloading a v1\\ngo: downloading b v1\\n"
+    listing += f"stale\\ta\\t{home}\\tlarge.go\\nstale\\tb\\t{home}\\tsmall.go"
+    script(home / "bin" / "go", f'[ "$1" = list ] && printf "{listing}"\n{FAKE_GO}echo a; echo b; echo built > "$2"')
+    reported: list[str] = []
+    ensure_tool(ETCD, reported.append)
+    assert reported[1] == "    downloading its Go modules"
+    assert reported[2].startswith("    compiling 2 packages takes about 10 s on ")
+    assert reported[3:5] == ["     75%  1 of 2 packages, about 10 s left", "    100%  2 of 2 packages, linking"]
 
 
 def test_failed_build_shows_last_lines_and_leaves_no_files(home: Path) -> None:

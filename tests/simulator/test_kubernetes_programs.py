@@ -18,7 +18,7 @@ from talos_stacks.simulator.tools.kubernetes import (
     version_in,
 )
 from talos_stacks.simulator.tools.kubernetes.__main__ import main
-from tests.pulumi_cli.scripts import script
+from tests.pulumi_cli.scripts import FAKE_GO, script
 
 V33, V34, V35 = (Contract(1, minor) for minor in (33, 34, 35))
 
@@ -74,7 +74,7 @@ def test_kubeadm_must_be_in_the_same_folder(path):
 
 @pytest.mark.parametrize("minor", MINORS, ids=str)
 def test_missing_minor_version_is_built_from_its_pins(path, minor):
-    script(path[0] / "go", 'while [ "$1" != -o ]; do shift; done\necho "$PWD $*" > "$2"')
+    script(path[0] / "go", FAKE_GO + 'echo "$PWD $*" > "$2"')
     folder = ensure_programs(minor, print, KUBEADM)
     assert folder == build_folder(minor) == find_programs(pinned_version(minor))
     for name in (*PROGRAMS, KUBEADM):
