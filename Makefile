@@ -79,9 +79,11 @@ include stacks.mk
 only-lab: as-variable
 	@$(if $(filter-out lab,$(STACK)),echo "make lab is for the stack lab; for this one: make rehearse STACK=$(STACK)" >&2; exit 1)
 
+STARTED := $(shell date +%s)
 .PHONY: lab
 lab: only-lab setup ## deploy a cluster on simulated machines
 	@$(LAB) up lab
+	@seconds=$$(($$(date +%s) - $(STARTED))); echo "==> make lab took $$((seconds / 60)) min $$((seconds % 60)) s in all"
 
 dist/wheels/.locked: requirements.txt
 	@echo "==> wheels of all that the program needs, into dist/wheels"

@@ -1,7 +1,9 @@
 """The make targets validate their arguments before doing anything."""
 
 import os
+import re
 import subprocess
+import time
 
 import pytest
 
@@ -65,6 +67,11 @@ def test_stack_passed_as_a_target_is_rejected(target: str) -> None:
     result = make(target, "homelab")
     assert result.returncode != 0 and result.stdout == ""
     assert result.stderr.startswith(f"pass the stack as a variable: make {target} STACK=homelab\n")
+
+
+def test_make_lab_ends_with_its_total_time() -> None:
+    result = make("lab", "--assume-old=setup", "LAB=echo", f"STARTED={int(time.time()) - 600}")
+    assert re.fullmatch(r"up lab\n==> make lab took 10 min \d+ s in all\n", result.stdout)
 
 
 def test_stack_name_is_quoted() -> None:

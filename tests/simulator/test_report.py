@@ -1,6 +1,9 @@
 """The summary that is printed after a rehearsal."""
 
+import shlex
+import shutil
 import subprocess
+import sys
 from pathlib import Path
 from typing import Any
 
@@ -12,6 +15,7 @@ from talos_stacks.simulator.rehearsal.outcome import Kind, Outcome
 from talos_stacks.simulator.run import Run
 from tests.simulator.recorded import FAILURE, JOURNAL, KUBERNETES, NEXT_STEP, TALOS, change, lab_with
 
+PROGRAM = Path(sys.executable).with_name("talos-stacks")
 MACHINE: dict[str, Any] = {"name": "cp-1", "address": "127.0.0.1", "stage": "running", "role": "controlplane"}
 
 
@@ -36,17 +40,43 @@ def test_summary_lists_installed_clients(summary: Any) -> None:
     assert "Not on PATH" not in text
 
 
-def test_summary_says_how_to_put_the_command_on_path(summary: Any) -> None:
-    export = summary().partition("First run: ")[2].splitlines()[0]
+def suggested_commands(text: str) -> list[list[str]]:
+    lines = text.partition("Next:\n")[2].partition("\n\n")[0].splitlines()
+    return [words for line in lines if (words := shlex.split(line, comments=True))]
+
+
+@pytest.mark.parametrize("on_path", [(), ("talos-stacks",)], ids=["not on PATH", "another on PATH"])
+@pytest.mark.parametrize("folder", [PROGRAM.parents[2], PROGRAM.parent], ids=["checkout", "beside the program"])
+def test_suggested_commands_start_this_installation(
+    summary: Any, monkeypatch: pytest.MonkeyPatch, on_path: tuple[str, ...], folder: Path
+) -> None:
+    monkeypatch.chdir(folder)
+    commands = suggested_commands(summary(*on_path))
+    assert [words[2] for words in commands] == ["run", "status", "shell", "down"]
+    for program, *_ in commands:
+        assert PROGRAM.samefile(shutil.which(program) or "")
+
+
+def test_suggested_commands_have_no_path_if_the_shell_finds_them(summary: Any, tmp_path: Path) -> None:
+    (tmp_path / "talos-stacks").symlink_to(PROGRAM)
+    assert {words[0] for words in suggested_commands(summary())} == {"talos-stacks"}
+
+
+def test_failure_says_how_to_put_the_command_on_path(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("PATH", str(tmp_path))
+    run = lab_with(tmp_path, JOURNAL)
+    outcome = change(FAILURE, "the installer failed")
+    export = report.summary(run, outcome).partition("First run: ")[2].splitlines()[0]
     subprocess.run(["/bin/sh", "-c", f"{export}; command -v talos-stacks"], check=True, capture_output=True)
-    assert "First run" not in summary("talos-stacks")
+    (tmp_path / "talos-stacks").touch(mode=0o755)
+    assert "First run" not in report.summary(run, outcome)
 
 
 def test_summary_suggests_an_alternative_to_a_missing_client(summary: Any) -> None:
     text = summary("kubectl")
     assert "a shell with pulumi, talos-stacks and kubectl\n" in text
-    assert "Not on PATH: talosctl, for use with the credentials above. In the lab's shell, try instead:\n" in text
-    assert "\n  talos-stacks diff --stack lab" in text
+    assert "Not on PATH: talosctl, for use with the credentials above." in text
+    assert " lab run --stack lab -- talos-stacks status --stack lab\n" in text
 
 
 def test_summary_without_clients_lists_only_the_lab_commands(summary: Any) -> None:

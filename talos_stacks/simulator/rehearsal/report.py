@@ -63,7 +63,6 @@ def summary(run: Run, outcome: Outcome | float, page: Path | None = None) -> str
             [printable(_table(machines))] if machines else [],
             [colorize(printable(narrative.headline(outcome, history)), "bold"), *figures],
             _format_files({name: run.folder / name for name in CREDENTIALS} | files),
-            _format_activation(),
             _format_next_steps(run, outcome.seconds, has_machines=bool(machines)),
         ]
     return "\n" + "\n\n".join("\n".join(lines) for lines in paragraphs if lines)
@@ -91,12 +90,31 @@ def _format_files(files: Mapping[str, Path | None]) -> list[str]:
     return [printable(f"{name:13} {path}") for name, path in files.items() if path and path.exists()]
 
 
+def _program_off_path() -> Path | None:
+    """Return this installation's talos-stacks if the shell finds none or another, as after `make lab`."""
+    program = Path(sys.executable).with_name("talos-stacks")
+    found = shutil.which("talos-stacks")
+    if not program.exists() or (found and program.samefile(found)):
+        return None
+    return program
+
+
 def _format_activation() -> list[str]:
-    """Say how to make the suggested commands work if this one was started by its path, as `make lab` does."""
-    folder = Path(sys.executable).parent
-    if shutil.which("talos-stacks") or not (folder / "talos-stacks").exists():
+    """Say how to make the commands in an error message work."""
+    program = _program_off_path()
+    if not program or shutil.which("talos-stacks"):
         return []
-    return [f'Your shell does not find talos-stacks. First run: export PATH={shlex.quote(str(folder))}:"$PATH"']
+    return [f'Your shell does not find talos-stacks. First run: export PATH={shlex.quote(str(program.parent))}:"$PATH"']
+
+
+def _spell_program() -> str:
+    """Return the word that starts this installation's talos-stacks in the user's shell."""
+    program = _program_off_path()
+    if not program:
+        return "talos-stacks"
+    if Path.cwd() in program.parent.parents:
+        program = program.relative_to(Path.cwd())
+    return shlex.quote(str(program))
 
 
 def _format_failure(outcome: Outcome, failure: Failure) -> list[str]:
@@ -108,21 +126,22 @@ def _format_failure(outcome: Outcome, failure: Failure) -> list[str]:
 
 
 def _format_next_steps(run: Run, seconds: float, *, has_machines: bool) -> list[str]:
-    def step(command: str, purpose: str) -> str:
-        return f"  {f'talos-stacks {command} --stack {run.stack}':{32 + len(run.stack)}}  {purpose}"
-
-    lines = [
-        f"The {'cluster' if has_machines else 'foundation'} of {run.stack} is up after {seconds:.0f} s. Next:",
-        step("lab shell", f"open a shell with {join_names(available_commands())}"),
-        step("lab status", "show machines, faults and invariant violations"),
-        step("lab down", "stop the lab"),
+    """Suggest commands, each on a line of its own so that it can be pasted."""
+    lab = f"{_spell_program()} lab"
+    stack = f"--stack {run.stack}"
+    lines = [f"The {'cluster' if has_machines else 'foundation'} of {run.stack} is up after {seconds:.0f} s. Next:"]
+    if has_machines:
+        lines += ["  # check the cluster", f"  {lab} run {stack} -- talos-stacks status {stack}"]
+    lines += [
+        "  # show machines, faults and invariant violations",
+        f"  {lab} status {stack}",
+        f"  # open a shell with {join_names(available_commands())}",
+        f"  {lab} shell {stack}",
+        "  # stop the lab",
+        f"  {lab} down {stack}",
     ]
     if has_machines and (missing := [name for name in CLIENTS if name not in available_commands()]):
-        lines += [
-            "",
-            f"Not on PATH: {join_names(missing)}, for use with the credentials above. In the lab's shell, try instead:",
-            step("diff", "compare the running machines with the stack"),
-        ]
+        lines += ["", f"Not on PATH: {join_names(missing)}, for use with the credentials above."]
     return lines
 
 
