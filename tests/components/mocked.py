@@ -101,6 +101,8 @@ def run_program(
     before = settings.SETTINGS
 
     async def run() -> None:
+        # A failure also fails the outputs of every dependent. The test gets the first error, and nobody reads the rest.
+        asyncio.get_running_loop().set_exception_handler(lambda loop, context: None)
         pulumi.runtime.set_mocks(
             monitor, project=project, stack=stack, preview=preview, monitor=(engine or RecordingMonitor)(monitor)
         )

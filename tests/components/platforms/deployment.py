@@ -1,6 +1,5 @@
 """Deploy the standard program to a fake platform, with a state that lasts from one update to the next."""
 
-import asyncio
 import copy
 import os
 import shutil
@@ -79,7 +78,7 @@ class Deployment:
             patch.object(_CallbackServicer, "register_resource_hook", lambda _, hook: engine.add_hook(hook)),
         ):
             run_program(
-                _program,
+                standard_program,
                 config={"talos-stacks:cluster": cluster},
                 secrets={f"talos-stacks:{key}": value for key, value in self.secrets.items()},
                 stack=self.name,
@@ -88,9 +87,3 @@ class Deployment:
             )
         engine.delete_obsolete()
         return engine.steps
-
-
-async def _program() -> None:
-    # A failed step also fails the outputs of every dependent. The test gets the first error, and nobody reads the rest.
-    asyncio.get_running_loop().set_exception_handler(lambda loop, context: None)
-    await standard_program()
