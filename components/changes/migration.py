@@ -65,7 +65,8 @@ def check_vip_handover(change: StackChange) -> Iterator[Finding]:
     if not migration or vip is None or any(old.is_controlplane for old in migration.left):
         return
     if pending := [node for node in migration.order[:-1] if node.name not in change.state.joined]:
-        message = f"belongs to keepalived while kubeadm control planes run, and {node_list(pending)} must join first"
+        holder = "keepalived or kube-vip"
+        message = f"belongs to {holder} while kubeadm control planes run, and {node_list(pending)} must join first"
         hint = f"set `upTo: {migration.order[-2].name}` under kubeadm, run `up`, then remove that key"
         yield Finding.at(("network", "vip"), vip, message, hint)
 

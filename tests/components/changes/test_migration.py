@@ -101,8 +101,9 @@ def test_earlier_up_to_and_upgrades_are_rejected(settings, error):
 
 def test_vip_requires_a_separate_update_for_the_last_control_plane():
     assert errors(migration("cp-1", vip=VIP)) == [
-        "network.vip: 192.168.1.120 belongs to keepalived while kubeadm control planes run, and cp-2 and worker-1 must"
-        " join first; set `upTo: worker-1` under kubeadm, run `up`, then remove that key"
+        "network.vip: 192.168.1.120 belongs to keepalived or kube-vip while kubeadm control planes run,"
+        " and cp-2 and worker-1 must join first; set `upTo: worker-1` under kubeadm, run `up`,"
+        " then remove that key"
     ]
     assert errors(migration("cp-1", up_to="worker-1", vip=VIP)) == []
     assert errors(migration("cp-1", "cp-2", "worker-1", vip=VIP)) == []
