@@ -13,6 +13,7 @@ from talos_stacks.topology import Topology, TopologyError, load
 from talos_stacks.topology.inputs import TopologyArgs
 from talos_stacks.trees import walk
 
+from .plain_hints import address_messages
 from .plan import Plan, default_config, prepare, read_config_object, validation_error, with_shared_settings
 from .project_folder import use_project_folder
 from .sdk_patches import require_pulumi_version
@@ -64,6 +65,7 @@ class ClusterArgs:
             opts: The cluster's resource options. A provider in them replaces the platform's credentials.
             other_errors: Errors to report together with the cluster's.
         """
+        address_messages()
         use_project_folder(self.folder)
         if self._plan and not other_errors:
             return self._plan

@@ -13,6 +13,7 @@ from talos_stacks.internal_variables import ONLY_STATE
 from .cluster import Cluster, state_check_result
 from .cluster_args import ClusterArgs
 from .confirmed_inputs import bind_program
+from .plain_hints import address_messages
 from .plan import default_config, read_config_object, read_stack_file, validation_error
 from .project_folder import use_project_folder
 from .providers import check_lifecycle_plugin
@@ -37,6 +38,7 @@ def load_stack(config: pulumi.Config | None = None, *, folder: str | Path | None
 
     ``folder`` is that of ``ClusterArgs``. Raises one ``pulumi.RunError`` with all errors.
     """
+    address_messages()
     use_project_folder(folder)
     bind_program(read_stack_file())
     config = config or default_config()

@@ -1,6 +1,7 @@
 """Make the commands that a message suggests address the stack, and the lab, that the message is about.
 
 Messages are written as if the project had one real stack. Whatever prints one passes it through ``address_hints``.
+If Pulumi prints it, ``plain_hints`` does that.
 """
 
 import os

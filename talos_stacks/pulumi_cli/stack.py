@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+from talos_stacks.internal_variables import RELAYS_MESSAGES
 from talos_stacks.project import PROJECT
 from talos_stacks.pulumi_cli.flags import STACK_FLAGS, flag_values
 from talos_stacks.pulumi_cli.organization import StackName, qualify
@@ -46,10 +47,11 @@ def run_pulumi(
     timeout: float | None = None,
 ) -> Result:
     """Run ``pulumi ARGUMENTS``, whatever its exit code. Raises OSError and subprocess.TimeoutExpired."""
+    variables = {**variables_for(arguments), "PULUMI_SKIP_UPDATE_CHECK": "true", RELAYS_MESSAGES: "yes"}
     return subprocess.run(
         [str(executable), *arguments, "--non-interactive", "--color", "never"],
         cwd=folder,
-        env={**(environment or os.environ), **variables_for(arguments), "PULUMI_SKIP_UPDATE_CHECK": "true"},
+        env={**(environment or os.environ), **variables},
         input=stdin,
         capture_output=True,
         text=True,

@@ -17,7 +17,7 @@ from talos_stacks.simulator import control, settings
 from talos_stacks.simulator.errors import LabError
 from talos_stacks.simulator.lab import lifecycle
 from talos_stacks.simulator.lab.exec import execute
-from talos_stacks.simulator.lab.prefix import hints_for_lab, is_plain_pulumi, lab_prefix
+from talos_stacks.simulator.lab.prefix import hints_for_lab
 from talos_stacks.simulator.networking.namespace import NamespaceError
 from talos_stacks.simulator.rehearsal import bringup, report
 from talos_stacks.simulator.rehearsal.credentials import current_credentials
@@ -129,9 +129,6 @@ def _run(options: argparse.Namespace) -> int:
         _start(options)
     with current_credentials(run), hints_for_lab(run.stack, options.project):
         code = execute(run, command)
-    if code and is_plain_pulumi(command):
-        prefix = lab_prefix(run.stack, options.project)
-        _print_error(f"This ran in {run}. Start any command that it suggests with: {prefix}")
     if code and bringup.was_killed(run):
         _print_error(bringup.recovery_hint(run))
     return code

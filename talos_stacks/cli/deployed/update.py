@@ -13,6 +13,7 @@ from typing import IO
 
 from talos_stacks.cli.output import progress
 from talos_stacks.cli.output.progress.rows import Row
+from talos_stacks.internal_variables import RELAYS_MESSAGES
 from talos_stacks.lifecycle.rollout.steps import RolloutPlan
 from talos_stacks.private_keys import redact_keys
 from talos_stacks.pulumi_cli.entrypoint import INTERRUPTED
@@ -65,7 +66,11 @@ def run_update(
         process = subprocess.Popen(
             [*pulumi, "up", *options, *flags],
             cwd=folder,
-            env={**environment, "PULUMI_DEBUG_COMMANDS": "true"},  # enables --event-log
+            env={
+                **environment,
+                RELAYS_MESSAGES: "yes",
+                "PULUMI_DEBUG_COMMANDS": "true",
+            },  # the last enables --event-log
             stdout=subprocess.PIPE,
             stderr=subprocess.PIPE,
         )

@@ -7,6 +7,12 @@ import grpc
 from pulumi.runtime.proto import engine_pb2, engine_pb2_grpc
 
 from talos_stacks.findings import WARNING_PREFIX
+from talos_stacks.pulumi_cli.plain_hints import address_plain_hints
+
+
+def address_hints_for(urn: str, text: str) -> str:
+    """Address the commands in a message to the stack of a resource."""
+    return address_plain_hints(urn.removeprefix("urn:pulumi:").partition("::")[0], text)
 
 
 class EngineLog:
@@ -36,6 +42,7 @@ class EngineLog:
     async def _send(self, request: engine_pb2.LogRequest) -> None:
         if not self._address:
             return
+        request.message = address_hints_for(request.urn, request.message)
         if self._stub is None:
             direct = [("grpc.enable_http_proxy", 0)]  # gRPC would send even loopback traffic through http_proxy
             self._stub = engine_pb2_grpc.EngineStub(grpc.aio.insecure_channel(self._address, options=direct))

@@ -9,7 +9,7 @@ from pulumi.provider.experimental.server import ProviderServicer
 
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.manifests.spec import HELD
-from talos_stacks.lifecycle.provider.log import EngineLog
+from talos_stacks.lifecycle.provider.log import EngineLog, address_hints_for
 from talos_stacks.lifecycle.provider.plugin import Plugin
 from talos_stacks.lifecycle.provider.process import engine_address, serve_plugin
 
@@ -26,7 +26,7 @@ class Servicer(ProviderServicer):
     async def Check(self, request: Any, context: Any) -> Any:  # noqa: N802
         """Validate the inputs, and copy them to the response as they are, which saves encoding them again."""
         request.ClearField("olds")
-        response = await _plain_errors(super().Check(request, context), context)
+        response = await _plain_errors(super().Check(request, context), context, request.urn)
         response.inputs.CopyFrom(request.news)
         return response
 
@@ -37,28 +37,28 @@ class Servicer(ProviderServicer):
             state[HELD].CopyFrom(last_inputs[HELD])
         elif HELD in state:
             del state[HELD]
-        return await _plain_errors(super().Diff(request, context), context)
+        return await _plain_errors(super().Diff(request, context), context, request.urn)
 
     async def Create(self, request: Any, context: Any) -> Any:  # noqa: N802
         """Create a resource."""
-        return await _plain_errors(super().Create(request, context), context)
+        return await _plain_errors(super().Create(request, context), context, request.urn)
 
     async def Update(self, request: Any, context: Any) -> Any:  # noqa: N802
         """Update a resource."""
-        return await _plain_errors(super().Update(request, context), context)
+        return await _plain_errors(super().Update(request, context), context, request.urn)
 
     async def Read(self, request: Any, context: Any) -> Any:  # noqa: N802
         """Read a resource's live state."""
-        return await _plain_errors(super().Read(request, context), context)
+        return await _plain_errors(super().Read(request, context), context, request.urn)
 
     async def Delete(self, request: Any, context: Any) -> Any:  # noqa: N802
         """Delete a resource using its latest inputs. Its outputs have the settings from its last real change."""
         for name, value in request.old_inputs.fields.items():
             request.properties.fields[name].CopyFrom(value)
-        return await _plain_errors(super().Delete(request, context), context)
+        return await _plain_errors(super().Delete(request, context), context, request.urn)
 
 
-async def _plain_errors(response: Awaitable[T], context: Any) -> T:
+async def _plain_errors(response: Awaitable[T], context: Any, urn: str = "") -> T:
     try:
         return await response
     except asyncio.CancelledError:
@@ -69,7 +69,7 @@ async def _plain_errors(response: Awaitable[T], context: Any) -> T:
         cause = error.__context__ or error
         if not isinstance(cause, OperationError):
             raise
-        await context.abort(grpc.StatusCode.UNKNOWN, str(cause))
+        await context.abort(grpc.StatusCode.UNKNOWN, address_hints_for(urn, str(cause)))
         raise
 
 

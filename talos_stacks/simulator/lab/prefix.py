@@ -2,7 +2,7 @@
 
 import os
 import shlex
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
@@ -30,8 +30,3 @@ def hints_for_lab(stack: str, project: Path) -> Iterator[None]:
             del os.environ[LAB_PREFIX]
         else:
             os.environ[LAB_PREFIX] = before
-
-
-def is_plain_pulumi(command: Sequence[str]) -> bool:
-    """Return whether Pulumi itself prints the command's messages, whose hints then lack the prefix."""
-    return Path(command[0]).name.endswith("pulumi") or [*command[:2]] == ["talos-stacks", "pulumi"]
