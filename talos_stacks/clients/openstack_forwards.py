@@ -67,7 +67,10 @@ class FloatingIp:
         existing = {forward for forward, rule in rules.items() if ports.get(forward.address) == rule.port}
         missing = set(forwards) - existing
         if taken := {forward.public for forward in missing} & {forward.public for forward in rules}:
-            hint = f"delete that entry of `openstack floating ip port forwarding list {self._address}`"
+            hint = (
+                f"delete that entry of `openstack floating ip port forwarding list {self._address}`, which cuts off"
+                " any other stack or service that uses it"
+            )
             if not subnet:
                 hint = "run `talos-stacks recover --talosconfig FILE` if this stack has lost its state"
             raise CloudError(

@@ -133,6 +133,7 @@ def test_conflict_leaves_patches_alone_until_it_is_resolved(update: Update, tmp_
     before, patches = configs(project), own_patches(project)
     code, out, _ = update("--yes")
     assert code == 2 and "conflict: patches/ keeps its copies" in out and "[firewall-locks-out]" in out
+    assert "undo your changes to the copies" in out
     assert (configs(project), own_patches(project)) == (before, patches)
     assert (project / "stacks.mk").exists() and update()[0] == 2
     firewall.write_bytes(released_files("98bf0404")["patches/all/29-firewall.yaml.j2"])

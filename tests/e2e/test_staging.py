@@ -138,7 +138,7 @@ def test_foundation_cannot_be_destroyed_while_a_cluster_uses_it(staging: Rehears
     before = {resource["urn"] for resource in staging.state("--stack", foundation)}
     output = staging.cli("destroy", "--yes", stack=foundation, fails=True)
     assert re.search(r"private network fr-par/\S+ is still used by stack staging \(6 addresses\)", output), output
-    assert "nothing was deleted. Destroy that stack first: `talos-stacks destroy --stack staging`" in output
+    assert "nothing was deleted. If you no longer need" in output and "`talos-stacks destroy --stack staging`" in output
     assert {resource["urn"] for resource in staging.state("--stack", foundation)} == before
 
 

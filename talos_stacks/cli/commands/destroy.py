@@ -48,7 +48,8 @@ _EPILOG = """examples:
 
 _SHARED_ETCD = (
     "{evidence}, so its nodes share one etcd cluster with kubeadm nodes, which would lose quorum;"
-    " remove the nodes one at a time with `talos-stacks reset`, or finish the migration and remove `kubeadm` first"
+    " finish the migration and remove `kubeadm` first. To return to kubeadm instead, undo one step at a time: the old"
+    " machine rejoins, and `talos-stacks reset NODE` erases its successor (docs/how-to/migrate-from-kubeadm.md#go-back)"
 )
 
 

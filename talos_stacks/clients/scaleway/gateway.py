@@ -49,7 +49,10 @@ class Gateway:
         existing = await self._ports(gateway) if gateway else {}
         missing = set(forwards) - existing.keys() if gateway else ()
         if taken := {port.public for port in missing} & {port.public for port in existing}:
-            message = f"gateway port {min(taken)} forwards to another target; delete its PAT rule"
+            message = (
+                f"gateway port {min(taken)} forwards to another target; delete its PAT rule, which cuts off any other"
+                " stack or service that uses it"
+            )
             raise ScalewayError(HTTPStatus.CONFLICT, message)
         for port in missing:
             rule = {"public_port": port.public, "private_ip": port.address, "private_port": port.private}

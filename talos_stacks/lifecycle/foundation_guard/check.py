@@ -28,5 +28,6 @@ async def require_unused_network(network: str, keys: Mapping[str, str]) -> None:
         )
         raise OperationError(
             f"private network {network} is still used by {stacks}; nothing was deleted."
-            f" Destroy that stack first: `talos-stacks destroy --stack {min(by_stack)}`"
+            f" If you no longer need that cluster and its data, run"
+            f" `talos-stacks destroy --stack {min(by_stack)}` first"
         )

@@ -15,7 +15,8 @@ from talos_stacks.machinery.cel.evaluate import evaluate
 
 INSTALL_DISK = "installDisk"
 MOVE_HINT = (
-    "select that disk, or erase the installation: reset or retire the node with `rollout.reset.systemLabelsToWipe: []`"
+    "select that disk, or erase the installation and its /var: reset or retire the node with"
+    " `rollout.reset.systemLabelsToWipe: []`"
 )
 _BOOT_PARTITIONS = 2202 << 20  # bytes: the boot loader, META and STATE
 _PARTITION_TABLE = 67  # sectors

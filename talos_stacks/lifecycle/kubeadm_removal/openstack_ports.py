@@ -63,6 +63,8 @@ class ServerNetwork:
         port, server = matches[0]["id"], matches[0]["device_id"]
         command = f"openstack server remove port {server} {port}" if server else f"openstack port delete {port}"
         hint = f"free it with `{command}`"
+        if server and server != self._server:
+            hint += ", which disconnects that server"
         if self._server and server in {self._server, ""}:
             try:
                 await (self._detach(port) if reused_port else self._delete_port(port, is_attached=bool(server)))

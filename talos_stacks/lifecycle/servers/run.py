@@ -183,6 +183,7 @@ class ServerControl:
                 raise OperationError(
                     f"{error.message}; correct bmc.url and its address; if {hostname} was a node of this cluster and is"
                     f" not needed, power the server off, and run `talos-stacks up --power-cycle {self._node.name}`"
+                    ", which wipes its system disk"
                 ) from None
             self._report("its disk has an old machine config; wiping the system disk")
             with ignore_lost_connection():

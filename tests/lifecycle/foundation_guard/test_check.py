@@ -36,7 +36,7 @@ async def test_guard_names_stacks_with_tagged_addresses(fake_api: FakeApi) -> No
         await check.require_unused_network(NETWORK, {"secretKey": "not-to-be-shown"})
     assert str(caught.value) == (
         f"private network {NETWORK} is still used by stack blog (1 address) and stack shop (2 addresses); nothing was"
-        " deleted. Destroy that stack first: `talos-stacks destroy --stack blog`"
+        " deleted. If you no longer need that cluster and its data, run `talos-stacks destroy --stack blog` first"
     )
     (url,) = urls
     assert url.path == "/ipam/v1/regions/fr-par/ips"

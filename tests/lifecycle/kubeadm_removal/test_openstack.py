@@ -162,7 +162,7 @@ async def test_port_detached_by_an_interrupted_run_is_deleted(folder: Path) -> N
 async def test_port_of_another_server_is_not_touched(folder: Path) -> None:
     old, things = OldMachine(), server_resources("other", PORT, ADDRESS)
     async with cloud(folder, {ID: old}, old.stop, things, subnet=SUBNET) as (config, requests):
-        with pytest.raises(NotReady, match=f"`openstack server remove port other {PORT}`"):
+        with pytest.raises(NotReady, match=f"`openstack server remove port other {PORT}`, which disconnects"):
             await network_of(config, ID, ONE_POLL).free_address()
     assert not [request for request in requests if request.method == "DELETE"]
 

@@ -42,7 +42,10 @@ def run(options: argparse.Namespace) -> int:
     if not node.is_controlplane:
         raise CliError(f"{node.name} is a worker and runs no etcd; `talos-stacks etcd status` lists the members")
     if len(context.members) == 1:
-        raise CliError(f"{node.name} has the only copy of the data; run `talos-stacks etcd restore SNAPSHOT` instead")
+        raise CliError(
+            f"{node.name} has the only copy of the data; if that copy is damaged, run"
+            " `talos-stacks etcd restore SNAPSHOT`, which erases its /var and all writes after the snapshot"
+        )
     lock, step = CommandLock(context), f"rejoin of {node.name}"
     if context.topology.backup is None:
         warn(describe_missing_backup(step))

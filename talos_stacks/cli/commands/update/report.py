@@ -32,7 +32,8 @@ def report_lines(plan: UpdatePlan) -> Iterator[str]:
     conflict = "conflict: patches/ keeps its copies of the built-in patches, because removing them leaves these errors:"
     yield from section(conflict, plan.conflicts)
     if plan.conflicts:
-        yield "  fix them, or delete the modified copies that you no longer need, then run the update again"
+        yield "  fix them, or undo your changes to the copies, then run the update again"
+        yield "  a copy that is deleted instead disables its built-in patch"
 
 
 def _file_lines(change: FileChange) -> Iterator[str]:
