@@ -12,7 +12,8 @@ _MARKER = "pytest.mark.follows"
 _STARTS = r"(?:^|[;.:,] |\bor |\band |\bthen |\bfirst |\balso |\| )"
 ACTIONS = {
     "comment-out": r"comment out|leave (?:them|the node's entry) out",
-    "delete": rf"{_STARTS}(?<!\$patch: )delete |kubectl .*delete|qm destroy|(?:openstack|scw) [^`]*delete"
+    "delete": rf"{_STARTS}(?<!\$patch: )(?<!^VALUE: )delete |kubectl .*delete|qm destroy"
+    r"|(?:openstack|scw) [^`]*delete\b"
     "|recreate the object",
     "destroy": r"`talos-stacks destroy|or destroy ",
     "force": r"--force|--discard-current|--lost|--power-cycle|RECONFIGURE=|=VALUE talos-stacks|kubectl annotate.*-`",
@@ -20,7 +21,7 @@ ACTIONS = {
     "migrate": r"storage migration",
     "rejoin": r"`talos-stacks etcd rejoin|^rejoin VALUE$",
     "remove-member": r"remove-member|etcdctl member remove",
-    "replace": r"talos-stacks (?:replace|up --replace)",
+    "replace": r"talos-stacks (?:(?<!^talos-stacks )replace|replace (?!VALUE$)|up --replace)",
     "reset": rf"`talos-stacks reset|`talosctl [^`]*reset|{_STARTS}reset (?:it|the|that|or) ",
     "restore": r"`talos-stacks etcd restore|recover [^`]*--restore|^restore SNAPSHOT$",
     "retire": rf"set `retire: true`|{_STARTS}retire ",
@@ -60,7 +61,7 @@ def followed() -> list[Followed]:
 
 def actions_in(advice: Text) -> list[str]:
     """Return the destructive actions that a text advises."""
-    if advice.is_help:
+    if advice.is_help or advice.is_label:
         return []
     return [action for action, pattern in ACTIONS.items() if re.search(pattern, advice.text, re.IGNORECASE)]
 

@@ -39,3 +39,17 @@ async def follow(lab: Lab, message: str, home: Path) -> None:
         )
         _, errors = await asyncio.wait_for(process.communicate(), 120)
         assert process.returncode == 0, f"{command}: {errors.decode()}"
+
+
+def own_command(message: str, start: str, **placeholders: object) -> list[str]:
+    """Return the arguments of the talos-stacks command in a message that has this start, with placeholders filled."""
+    found = re.search(rf"talos-stacks ({re.escape(start)}[^`]*)", " ".join(message.split()))
+    assert found, message
+    return [str(placeholders.get(word, word)) for word in shlex.split(found[1])]
+
+
+def option_in(message: str, verb: str) -> str:
+    """Return the option that follows these words in a message, such as "pass" or "overwrite it with"."""
+    found = re.search(rf"{verb} (--[\w-]+)", " ".join(message.split()))
+    assert found, message
+    return found[1]

@@ -59,6 +59,7 @@ async def assert_only_cp3_left(lab):
 @pytest.mark.parametrize("gate", [may_reboot_without_cp3, may_join])
 @pytest.mark.follows("health/cluster.py", "remove-member")
 @pytest.mark.follows("health/members.py", "remove-member")
+@pytest.mark.follows("docs/how-to/lost-state.md", "etcd remove-member")
 async def test_dead_member_is_removed(lab, gate, tmp_path):
     await lab.named("cp3").power_off()
     with pytest.raises(NotReady, match="if it is permanently lost") as error:
@@ -78,16 +79,27 @@ async def test_running_member_that_the_stack_lacks_is_reset(lab, tmp_path):
 
 
 @pytest.mark.follows("lifecycle/talos_upgrade/rollback_hint.py", "rollback`")
+@pytest.mark.follows("docs/how-to/upgrade.md", "ADDRESS rollback")
 async def test_only_the_unready_node_is_rolled_back(lab, tmp_path):
     machine = lab.named("cp2")
     await lab.apply(machine, lab.configuration("cp2", "controlplane", STATIC_POD, vip=True))
     before, upgrade = machine.version, TalosUpgrade(lab, "cp2", timeout=25.0)
-    lab.journal.watch(lambda entry: entry["event"] == "reboot" and lab.faults.set("cp2", "static-pod-unready"))
+
+    def break_new_version(entry):
+        if entry["event"] == "boot" and machine.version == upgrade.version:
+            lab.faults.set("cp2", "static-pod-unready")
+        elif entry["event"] == "boot":
+            lab.faults.clear("cp2")
+
+    lab.journal.watch(break_new_version)
     with pytest.raises(OperationError, match="if the new version is the cause") as error:
         await upgrade.run()
     boots = len(lab.events("boot"))
     await follow(lab, re.split("if the new version is the cause", str(error.value))[1], tmp_path)
     await until(lambda: lab.events("boot")[boots:], "the reboot")
     assert machine.version == before
-    assert [entry["machine"] for entry in lab.events("boot")[boots:]] == ["cp2"]
+    another = TalosUpgrade(lab, "cp2", timeout=120.0)
+    await another.run()
+    assert machine.version == another.version and await another.leftovers() == []
+    assert [entry["machine"] for entry in lab.events("boot")[boots:]] == ["cp2", "cp2"]
     assert await member(lab, "cp1").get("kept") == b"yes" and lab.events("violation") == []

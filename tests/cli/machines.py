@@ -19,7 +19,7 @@ from talos_stacks.simulator.machine.devices import Disk
 from talos_stacks.simulator.machine.etcd_client import EtcdClient
 from talos_stacks.simulator.machine.machine import Machine
 from tests.cli.states import deployed_state
-from tests.simulator.machine.lab import Lab
+from tests.simulator.machine.lab import Lab, until
 
 IDENTITY = keys.new_identity()
 
@@ -115,3 +115,27 @@ class Commands:
         exit_code, out, err = await self.run(*arguments, "--output", "json")
         assert exit_code == code, out + err
         return json.loads(out)
+
+
+async def is_leaderless(lab: Lab, name: str) -> bool:
+    return int((await member(lab, name).status()).get("leader", 0)) == 0
+
+
+async def raise_alarm(lab, kind, name=None):
+    owner = lab.named(name).member if name else 0
+    await member(lab, "cp1").call(
+        "/v3/maintenance/alarm", {"action": "ACTIVATE", "alarm": kind, "memberID": str(owner)}
+    )
+    await until(lambda: lab.named("cp1").session.frozen, "the alarm is active")
+
+
+async def succeed(commands, *arguments):
+    code, out, err = await commands.run(*arguments)
+    assert code == 0, out + err
+    return out + err
+
+
+async def fail(commands, *arguments):
+    code, out, err = await commands.run(*arguments)
+    assert code == 1, out + err
+    return err

@@ -19,6 +19,7 @@ from talos_stacks.clients.talos import Credentials
 from talos_stacks.deployed.state import AppliedConfig
 from talos_stacks.machinery import Bundle, generate_secrets
 from talos_stacks.topology import load
+from tests.advice.following import option_in
 from tests.checkout import ROOT
 from tests.cli.states import deployed_state
 from tests.compatibility.pins import assert_pinned_keys
@@ -106,13 +107,18 @@ def test_output_file_is_readable_only_by_its_owner(folder: Path, capsys: pytest.
     assert list(folder.glob(".*")) == []
 
 
+@pytest.mark.follows("cli/commands/access.py", "overwrite it with --force")
 def test_existing_file_is_kept_and_nothing_is_issued(folder: Path, capsys: pytest.CaptureFixture[str]) -> None:
     out = folder / "reader.yaml"
     out.write_text("mine")
     assert main(["access", "--stack", "homelab", "--out", str(out)]) == 1
-    assert f"{out} already exists; choose another file, or overwrite it with --force" in capsys.readouterr().err
+    error = capsys.readouterr().err
+    assert f"{out} already exists; choose another file, or overwrite it with --force" in error
     assert out.read_text() == "mine"
     assert audit_entries() == []
+    others = {path: path.read_bytes() for path in folder.iterdir() if path.is_file() and path != out}
+    assert main(["access", "--stack", "homelab", "--out", str(out), option_in(error, "overwrite it with")]) == 0
+    assert certificate(out.read_text()) and {path: path.read_bytes() for path in others} == others
 
 
 def test_force_replaces_a_symlink_without_following_it(folder: Path) -> None:

@@ -8,7 +8,7 @@ from talos_stacks.clients.talos import Client
 from talos_stacks.clients.talos.models import ClusterMember
 from talos_stacks.lifecycle.snapshots import keys
 from talos_stacks.lifecycle.snapshots.encryption import SnapshotFile
-from tests.cli.machines import IDENTITY, Commands, is_healthy, member
+from tests.cli.machines import IDENTITY, Commands, is_healthy, is_leaderless, member
 from tests.compatibility.pins import assert_pinned_keys
 from tests.simulator.machine.lab import Lab, until
 from tests.simulator.machine.support import state as etcd_state
@@ -61,6 +61,7 @@ async def test_snapshot_warns_if_the_stack_cannot_decrypt_it(commands: Commands)
 
 
 @pytest.mark.follows("cli/commands/etcd/snapshot.py", "--force")
+@pytest.mark.follows("docs/reference/upgrade-notes.md", "`etcd snapshot --out`")
 async def test_out_file_is_replaced_atomically_and_only_with_force(commands: Commands) -> None:
     target = commands.folder / "mine.db.age"
     target.write_bytes(b"old")
@@ -238,10 +239,6 @@ async def assert_status_reports_lost_quorum(commands):
     )
     code, out, _ = await commands.run("status", "--talosconfig", str(await commands.write_talosconfig()))
     assert code == 2 and "; etcd has lost quorum;" in out and f"etcd: {advice}" in out
-
-
-async def is_leaderless(lab: Lab, name: str) -> bool:
-    return int((await member(lab, name).status()).get("leader", 0)) == 0
 
 
 async def test_interrupted_restore_resumes_and_recovers_every_key(

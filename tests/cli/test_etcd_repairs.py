@@ -12,7 +12,7 @@ from talos_stacks.pulumi_cli.stack import PulumiStack
 from talos_stacks.simulator.machine.etcd_client import EtcdError, to_base64
 from talos_stacks.simulator.machine.mini_apiserver.server import KubeApi
 from talos_stacks.simulator.machine.services import status
-from tests.cli.machines import IDENTITY, Commands, is_healthy, member
+from tests.cli.machines import IDENTITY, Commands, fail, is_healthy, member, raise_alarm, succeed
 from tests.simulator.machine.lab import until
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module")]
@@ -25,26 +25,6 @@ def commands(cluster, tmp_path, monkeypatch):
     runner.patch_state(monkeypatch)
     monkeypatch.setattr(PulumiStack, "backend_url", lambda _: f"file://{tmp_path}")
     return runner
-
-
-async def raise_alarm(lab, kind, name=None):
-    owner = lab.named(name).member if name else 0
-    await member(lab, "cp1").call(
-        "/v3/maintenance/alarm", {"action": "ACTIVATE", "alarm": kind, "memberID": str(owner)}
-    )
-    await until(lambda: lab.named("cp1").session.frozen, "the alarm is active")
-
-
-async def succeed(commands, *arguments):
-    code, out, err = await commands.run(*arguments)
-    assert code == 0, out + err
-    return out + err
-
-
-async def fail(commands, *arguments):
-    code, out, err = await commands.run(*arguments)
-    assert code == 1, out + err
-    return err
 
 
 async def plaintext(path: Path) -> bytes:
@@ -135,6 +115,8 @@ async def test_member_without_data_rejoins_while_kubernetes_is_down(commands, mo
 
 
 @pytest.mark.follows("lifecycle/snapshots/restore.py", "--discard-current")
+@pytest.mark.follows("docs/how-to/etcd.md", "--discard-current --stack")
+@pytest.mark.follows("docs/how-to/troubleshooting.md", "--discard-current")
 async def test_restore_goes_back_in_time_and_saves_the_current_data(commands):
     """The snapshot has an alarm, lacks a worker's Node and has a removed one, and `backup.to` cannot be written."""
     lab, snapshot = commands.lab, str(commands.folder / "old.db.age")

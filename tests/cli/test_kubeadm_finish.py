@@ -17,6 +17,7 @@ from talos_stacks.health.members import NodeView
 from talos_stacks.machinery import Bundle, client_certificate, generate_secrets
 from talos_stacks.machinery.clients import kubeconfig_of
 from talos_stacks.migration.kubeadm.leftovers import NODES, TOKENS
+from tests.advice.following import commands_in
 from tests.cli.fake_nodes import FakeNodes
 from tests.cli.states import deployed_state, with_configs
 from tests.cli.support import Run
@@ -95,6 +96,16 @@ def test_remaining_steps_are_listed_in_order_without_changes(cluster: Cluster, r
         " see docs/how-to/migrate-from-kubeadm.md#enable-encryption-at-rest"
     )
     assert "`kubectl delete clusterrolebinding kubeadm:cluster-admins` revokes only admin.conf" in lines[3]
+
+
+@pytest.mark.follows("cli/commands/kubeadm/finish.py", "kubectl delete clusterrolebinding")
+@pytest.mark.follows("docs/how-to/migrate-from-kubeadm.md", "kubectl delete clusterrolebinding")
+def test_advice_revokes_admin_conf_and_stays_silent_afterward(cluster: Cluster, run: Run) -> None:
+    (command,) = commands_in(run("kubeadm", "finish", "--stack", "lab")[1])
+    _, _, kind, name = command.split()
+    del cluster.store.objects[f"/apis/rbac.authorization.k8s.io/v1/{kind}s/{name}"]
+    code, out, _ = run("kubeadm", "finish", "--stack", "lab", "--yes")
+    assert code == 0 and commands_in(out) == [] and "rotate-ca kubernetes" in out
 
 
 def test_unused_objects_are_deleted_once(cluster: Cluster, run: Run) -> None:
@@ -182,6 +193,7 @@ def test_secrets_are_rewritten_once_when_all_control_planes_have_the_key(cluster
     assert cluster.store.calls == []
 
 
+@pytest.mark.follows("cli/commands/kubeadm/finish.py", "delete it; they are in the state")
 def test_import_sources_are_listed_for_removal(cluster: Cluster, run: Run) -> None:
     checkout = cluster.fake_nodes.checkout
     file = checkout / "Pulumi.lab.yaml"
@@ -194,8 +206,11 @@ def test_import_sources_are_listed_for_removal(cluster: Cluster, run: Run) -> No
     assert (
         "machineSecrets is still in the stack's config; run `talos-stacks pulumi config rm machineSecrets --stack lab`"
     ) in out
+    (checkout / "secrets.yaml").unlink()
+    assert "has the machine secrets in plaintext" not in run("kubeadm", "finish", "--stack", "lab")[1]
 
 
+@pytest.mark.follows("cli/commands/kubeadm/finish.py", "delete it, or move it to a secret store")
 def test_trusted_key_copies_are_reported_by_path_only(cluster: Cluster, run: Run, tmp_path: Path) -> None:
     bundle, other = cluster.state.bundle, generate_secrets("v1.6")
 
@@ -224,3 +239,12 @@ def test_trusted_key_copies_are_reported_by_path_only(cluster: Cluster, run: Run
         f"{tmp_path}/pki/etcd/ca.key is the etcd CA key",
     ]
     assert "PRIVATE" not in out
+    for item in descriptions:
+        Path(item.partition(" is ")[0]).unlink()
+    assert str(tmp_path / "pki") not in run("kubeadm", "finish", str(tmp_path / "pki"), "--stack", "lab")[1]
+    assert sorted(path.name for path in (tmp_path / "pki").glob("*.*")) == [
+        "ended.conf",
+        "nginx.conf",
+        "other.conf",
+        "other.key",
+    ]

@@ -1,8 +1,16 @@
 """`talos-stacks reset`, `wipe` and `destroy` against simulated nodes with real etcd."""
 
-import pytest
+from unittest.mock import Mock
 
-from tests.cli.machines import Commands, add_data_disk
+import pytest
+import yaml
+
+from talos_stacks.clients.talos import Client
+from talos_stacks.clients.talos.hardware import read_hardware
+from talos_stacks.lifecycle.inspection.disks import disk_faults
+from talos_stacks.lifecycle.inspection.probes import probe_system_disk
+from tests.cli.machines import Commands, add_data_disk, succeed
+from tests.lifecycle.inspection.support import GIB, config
 from tests.simulator.machine.lab import Lab, until
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module")]
@@ -87,3 +95,23 @@ async def test_wiping_one_of_two_control_planes_needs_accept_quorum_loss(command
     assert code == 0, err
     assert "cp2: wiped /dev/sdb; the node is schedulable again" in out
     assert len(commands.lab.events("reset", "cp2")) == 1
+
+
+@pytest.mark.exhaustive
+@pytest.mark.follows("lifecycle/inspection/disks.py", "systemLabelsToWipe: []")
+@pytest.mark.follows("docs/how-to/nodes.md", "after `talos-stacks reset NODE`")
+async def test_advice_frees_a_node_for_another_install_disk(commands: Commands) -> None:
+    machine, moved = commands.lab.named("w1"), config(install={"disk": "/dev/sdb"})
+    address, system_disk = machine.hardware.address, machine.partitions.system_disk
+    add_data_disk(machine)
+    data = machine.partitions.add("/dev/sdb", "u-data", GIB)
+    async with Client(address, commands.lab.credentials()) as client:
+        (fault,) = [fault async for fault in probe_system_disk(Mock(config=moved, client=client))]
+    assert system_disk in fault.problem
+    setting = yaml.safe_load(fault.hint.split("`")[1].removeprefix("rollout.reset."))
+    commands.cluster["rollout"]["reset"] = setting
+    await succeed(commands, "reset", "w1", "--yes")
+    await until(lambda: machine.session and machine.session.stage == "maintenance", "maintenance")
+    async with Client(address, None) as client:
+        assert list(disk_faults(moved, await read_hardware(client), is_new=True)) == []
+    assert list(machine.partitions) == [data]

@@ -141,6 +141,8 @@ def test_retirement_keeps_safe_order_across_a_kill(cluster: Rehearsal) -> None:
     assert_converged(cluster)
 
 
+@pytest.mark.follows("docs/how-to/nodes.md", "Set `retire: true`")
+@pytest.mark.follows("docs/how-to/nodes.md", "Delete the entry")
 def test_dead_control_plane_is_removed_before_changes_that_it_blocks(cluster: Rehearsal) -> None:
     """No control plane may reboot, and none can join, while an etcd member is down."""
     since, dead = len(cluster.journal()), "lab-controlplane-05"
@@ -168,6 +170,7 @@ def four_control_planes(cluster: Rehearsal) -> None:
         cluster.up()
 
 
+@pytest.mark.follows("docs/how-to/nodes.md", "talos-stacks replace worker-01")
 def test_replace_command_resets_and_rejoins_control_plane(cluster: Rehearsal) -> None:
     name, since = "lab-controlplane-02", len(cluster.journal())
     cluster.cli("replace", name, "--yes")

@@ -201,6 +201,19 @@ async def test_copied_stack_neither_uses_nor_closes_the_forwards_of_the_original
     assert await gateway(cluster(), subnet).close(BOTH) == 0 and project.open_ports == {50111, 50121}
 
 
+@pytest.mark.follows("clients/openstack_forwards.py", "delete that entry")
+async def test_advice_frees_only_the_forward_that_is_taken(project: Project) -> None:
+    await gateway(cluster()).open(BOTH)
+    copy = gateway(cluster(), "copy")
+    with pytest.raises(CloudError, match=r"port 50111 forwards to .*list 203.0.113.20`, which cuts off any other"):
+        await copy.open({FIRST})
+    before = await copy._floating_ip.rules()
+    await project.call("network", "DELETE", f"{await copy._floating_ip._rules_path()}/{before[FIRST].id}")
+    assert await copy.open({FIRST}) == ""
+    after = await copy._floating_ip.rules()
+    assert after[FIRST].port == "copy-50111" and after[SECOND] == before[SECOND]
+
+
 @pytest.mark.usefixtures("project")
 async def test_unknown_floating_ip_is_reported_before_the_network_exists() -> None:
     with pytest.raises(CloudError, match="no such floating IP"):

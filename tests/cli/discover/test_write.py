@@ -6,6 +6,7 @@ import pytest
 
 from talos_stacks.clients.talos.hardware import Link
 from talos_stacks.topology import load
+from tests.advice.following import own_command
 from tests.cli.discover.support import (
     CONTROL_PLANE,
     HEAD,
@@ -272,3 +273,19 @@ def test_new_machine_does_not_inherit_a_disk_with_data_from_its_twins(run, boote
     assert run(*WRITE)[0] == 0
     disks = [node.install_disk for node in load(cluster_in(path)).workers]
     assert [(it.bus_path, it.serial) for it in disks] == [("/pci/sda", None), ("/pci/sda", None), (None, "B23")]
+
+
+@pytest.mark.follows("cli/project/inventory.py", "delete it and run")
+def test_advice_recreates_an_invalid_inventory_and_keeps_the_stack_file(run, booted, tmp_path):
+    path = write_project(tmp_path, STACK)
+    booted += [machine(10, disk("sda", serial="CP")), machine(21)]
+    assert run(*WRITE)[0] == 0
+    stack_file, inventory = path.read_text(), tmp_path / "hardware/office.json"
+    before = inventory.read_text()
+    inventory.write_text("{")
+    code, _, error = run(*WRITE)
+    assert code == 1
+    inventory.unlink()
+    code, _, error = run(*own_command(error, "discover"))
+    assert code == 0, error
+    assert (path.read_text(), inventory.read_text()) == (stack_file, before)

@@ -26,6 +26,8 @@ from talos_stacks.machinery.pki import SERVER_AUTH
 from talos_stacks.simulator.machine.devices import Disk
 from talos_stacks.simulator.machine.pki import new_ca, server_context
 from talos_stacks.topology import load
+from tests.advice.following import own_command
+from tests.cli.machines import add_data_disk
 from tests.lifecycle.servers.support import SECRETS, cluster_with
 from tests.serving import serve_in_thread
 from tests.simulator.machine.lab import until
@@ -144,12 +146,37 @@ async def test_confirmation_does_not_cut_the_power_of_another_node(lab, emulator
     assert set(emulator.requests) == {"GET"}
 
 
+async def boot_with_old_config(lab, hostname, monkeypatch):
+    """Run the worker's server with the config of a node, as if the ISO had loaded it from the disk."""
+    machine = await lab.in_maintenance("worker", 21, uuid=RUNNING)
+    await lab.apply(machine, lab.configuration(hostname))
+    await until(lambda: machine.session and machine.session.found_installation, "the installed system to boot")
+    for step in ("_start_iso", "_wait_for_bmc", "_start_blank"):
+        monkeypatch.setattr(ServerControl, step, AsyncMock())
+
+
+@pytest.mark.follows("lifecycle/servers/run.py", "was a node of this cluster and is not needed")
+@pytest.mark.follows("docs/reference/upgrade-notes.md", "Add `--power-cycle`")
+async def test_advice_wipes_only_the_system_disk_of_an_earlier_node(lab, bmc, monkeypatch):
+    await boot_with_old_config(lab, "earlier", monkeypatch)
+    topology, partitions = topology_in(lab, bmc(RUNNING), "demo"), lab.named("worker").partitions
+    add_data_disk(lab.named("worker"))
+    data = partitions.add("/dev/sdb", "u-data", 1 << 30)
+    with pytest.raises(OperationError, match=r"hostname is earlier, not small-worker.*wipes its system disk") as error:
+        await worker_control(lab, topology).boot(BootStep.BOOT)
+    assert not lab.events("reset")
+    _, option, node = own_command(str(error.value), "up")
+    assert option == "--power-cycle"
+    monkeypatch.setenv(POWER_CYCLE, node)
+    await worker_control(lab, topology).boot(BootStep.BOOT)
+    await until(lambda: lab.events("reset") and not partitions.system_disk, "the reset")
+    assert list(partitions) == [data]
+
+
 @pytest.mark.parametrize(
     ("cluster", "hostname", "is_confirmed", "error"),
     [
         ("demo", "small-worker", False, ""),
-        ("demo", "earlier", False, "its hostname is earlier, not small-worker.*--power-cycle small-worker"),
-        ("demo", "earlier", True, ""),
         ("demo", "small-controlplane", True, "its BMC manages the server of the node small-controlplane"),
         ("copy", "small-worker", True, "its cluster is demo, not copy"),
     ],
@@ -157,11 +184,7 @@ async def test_confirmation_does_not_cut_the_power_of_another_node(lab, emulator
 async def test_old_config_is_wiped_only_if_it_is_this_nodes(
     lab, bmc, monkeypatch, cluster, hostname, is_confirmed, error
 ):
-    machine = await lab.in_maintenance("worker", 21, uuid=RUNNING)
-    await lab.apply(machine, lab.configuration(hostname))
-    await until(lambda: machine.session and machine.session.found_installation, "the installed system to boot")
-    for step in ("_start_iso", "_wait_for_bmc", "_start_blank"):
-        monkeypatch.setattr(ServerControl, step, AsyncMock())
+    await boot_with_old_config(lab, hostname, monkeypatch)
     monkeypatch.setenv(POWER_CYCLE, "small-worker" if is_confirmed else "")
     control = worker_control(lab, topology_in(lab, bmc(RUNNING), cluster))
     if error:

@@ -120,12 +120,17 @@ async def test_deletion_keeps_the_objects_of_others(cluster: Cluster) -> None:
     assert cluster.messages[-1] == "Namespace talos-access was kept: it contains Role admin"
 
 
+@pytest.mark.follows("lifecycle/talos_access/run.py", "then delete this one")
 async def test_existing_namespace_of_that_name_is_not_adopted(cluster: Cluster) -> None:
     cluster.put(NAMESPACE, "Namespace")
     with pytest.raises(OperationError, match="namespace talos-access already exists"):
         await cluster.up()
     await RESOURCE.delete(INPUTS, cluster.call)
     assert cluster.calls == []
+    cluster.put(moved := "/api/v1/namespaces/other/secrets/mine", "Secret")
+    del cluster.objects[NAMESPACE]
+    await cluster.up()
+    assert {NAMESPACE, moved} < set(cluster.objects)
 
 
 @pytest.mark.usefixtures("two_polls")
