@@ -26,7 +26,8 @@ def when_healthy(
         except (NotReady, CredentialsError) as error:
             raise pulumi.RunError(
                 f"the resources that use the kubeconfig were not updated, because the cluster is unhealthy: {error}\n"
-                'Repair or retire the nodes, or use `cluster.outputs["kubeconfig"]`, which skips this check'
+                "Repair the nodes, or retire them, which erases them; or use"
+                ' `cluster.outputs["kubeconfig"]`, which skips this check'
             ) from None
         return text
 

@@ -7,6 +7,7 @@ from talos_stacks.lifecycle.rollout.order import RolloutOrder
 from talos_stacks.topology import Node, Topology
 
 _MAX_NAMES = 5
+_ENDPOINT_MANUAL = "docs/how-to/networking.md#kubernetes-api-endpoint"
 
 
 def name_list(names: Iterable[str]) -> str:
@@ -23,3 +24,15 @@ def api_outage_suffix(topology: Topology, rebooted: Collection[str]) -> str:
     """Return a warning to append to a message if one of fewer than three control planes reboots."""
     has_outage = RolloutOrder.of(topology).needed_for_api(rebooted)
     return "; the Kubernetes API is unavailable during the reboot" if has_outage else ""
+
+
+def removal_suffix(topology: Topology, name: str) -> str:
+    """Return what to append to the advice to retire or replace a node, if that would be rejected as things are."""
+    node, steps = topology.node(name), []
+    if node.hold:
+        steps.append("remove any `hold` from it")
+    if topology.controlplanes == (node,):
+        if topology.endpoint.address == node.address:
+            steps.append(f"give the cluster an endpoint that outlives it ({_ENDPOINT_MANUAL})")
+        steps.append("add a second control plane")
+    return f"; before {name} can leave, {join_names(steps)}" if steps else ""

@@ -9,9 +9,12 @@ from talos_stacks.lifecycle.address_move.spec import MANUAL, Move, find_moves
 from talos_stacks.lifecycle.rollout.steps import PLAN_NOTE
 from talos_stacks.machineconfig.address_move import has_static_address
 
+from ..messages import removal_suffix
 from .change import StackChange
 
-_SUCCESSOR = "add a node at the new address, move the local volumes' data there, and then retire this one"
+_SUCCESSOR = (
+    "add a node at the new address, move the local volumes' data there, and then retire this one, which erases it"
+)
 
 
 def check_addresses(change: StackChange) -> Iterator[Finding]:
@@ -76,12 +79,14 @@ def _find_obstacles(change: StackChange, move: Move) -> Iterator[tuple[str, str]
         yield "a node cannot change its primary IP family", f"{restore}, and list the new address after it"
     for name, address in state.addresses.items():
         if address == move.new.address:
-            yield f"still belongs to {name}", f"move or retire {name} in an earlier update; swap through a free address"
+            hint = f"in an earlier update, move {name}, or retire it, which erases it; swap through a free address"
+            yield f"still belongs to {name}", hint
     if node.name not in state.memberships or getattr(node, "adopt", False):
         yield "its import is unfinished", f"{restore}, run `up`, and remove any `adopt` before you move the node"
     has_lost_machine = change.platform.creates_machines and node.name not in state.machines
     if has_lost_machine or node.name not in state.joined & state.configured:
-        yield "its machine was reset or lost", f"{restore} until the node has joined again, or retire it"
+        hint = f"{restore}, and then let the node join again, or retire it, which deletes what is left of it"
+        yield "its machine was reset or lost", hint + removal_suffix(change.topology, node.name)
     if conflict := next(_find_conflicts(change, move), None):
         yield f"a move cannot share an update with {conflict}", "make the two changes in separate updates"
     if (mode := change.topology.rollout.apply_mode) in ("no_reboot", "staged"):

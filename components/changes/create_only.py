@@ -1,5 +1,6 @@
 """Rules for settings that apply only when a cluster is created. Changing them later has no effect."""
 
+import shlex
 from collections.abc import Iterator
 
 from talos_stacks.findings import Finding
@@ -46,7 +47,11 @@ def check_recover_from(change: StackChange) -> Iterator[Finding]:
     bootstrap = change.topology.bootstrap_given
     if bootstrap and bootstrap.recover_from != change.state.recover_from:
         message = "applies only to a new cluster, and this one is already bootstrapped: nothing is restored"
-        hint = "remove the key; if etcd has permanently lost quorum, use `talos-stacks etcd restore`"
+        hint = (
+            "remove the key; if etcd has permanently lost quorum, run"
+            f" `talos-stacks etcd restore {shlex.quote(bootstrap.recover_from)}`, which discards every later change"
+            " and erases /var on the control planes; add `--lost NAME` for each one that is dead"
+        )
         yield Finding.at(("bootstrap", "recoverFrom"), bootstrap.recover_from, message, hint)
 
 

@@ -7,6 +7,7 @@ from talos_stacks.findings import NOTHING, Finding
 from talos_stacks.machineconfig.immutable_fields import changed_bootstrap_fields
 from talos_stacks.topology import Node
 
+from ..messages import removal_suffix
 from .change import StackChange
 
 _LUKS = "luks2"
@@ -29,7 +30,8 @@ def check_disk_keys(change: StackChange) -> Iterator[Finding]:
                 f"does not match how the disks of {node.name} were created ({', '.join(paths)}): the node could not"
                 " open them after its next boot",
                 "restore the previous settings, or keep one of the old keys for one update; to recreate the disks,"
-                f" retire the node and add it again, which loses their data ({_MANUAL})",
+                " change the settings of one node at a time, retire that node and add it again, which loses their data"
+                f" ({_MANUAL}){removal_suffix(change.topology, node.name)}",
             )
 
 

@@ -6,6 +6,7 @@ from talos_stacks.findings import NOTHING, Finding
 from talos_stacks.machineconfig.disk_settings import ephemeral_selector, selected_slot
 from talos_stacks.topology.volume import SlottedDisk
 
+from ..messages import removal_suffix
 from .change import StackChange
 
 
@@ -27,6 +28,6 @@ def check_ephemeral_disk(change: StackChange, rejoining: Collection[str]) -> Ite
         message = f"cannot apply to {node.name}: its /var is on {current}, and Talos does not move it"
         hint = (
             f"{undo}, or set it for one node at a time and run `talos-stacks replace {node.name}`, which erases all"
-            " disks of that node (docs/how-to/nodes.md#replace-a-machine)"
+            f" disks of that node (docs/how-to/nodes.md#replace-a-machine){removal_suffix(change.topology, node.name)}"
         )
         yield Finding.at((*change.topology.place_of(node), "ephemeral"), NOTHING, message, hint)

@@ -15,21 +15,23 @@ from .token_issuer import rejects_new_tokens
 
 _MANUAL = "docs/how-to/nodes.md#hold-a-node"
 _HOST_MANUAL = "docs/how-to/proxmox.md#if-a-host-is-down"
+_RESTORE_MANUAL = "docs/how-to/etcd.md#restore-to-new-machines"
 
 
 def check_deployed(change: StackChange) -> Iterator[Finding]:
     """Reject holding a node that is not part of a running cluster."""
+    state = change.state
     for node in change.topology.held:
-        if node.name not in change.state.configured & change.state.memberships:
+        if node.name not in state.configured & state.memberships:
             hint = "remove `hold`, or leave the node's entry out until its machine is ready"
+            if node.name in {*state.nodes, *state.memberships, *state.machines}:  # Without its entry, it is removed.
+                hint = "remove `hold`, and run `up` to let it join"
             yield _at(change, node, f"cannot be applied: {node.name} has not joined the cluster", hint)
-        elif change.platform.creates_machines and node.name not in change.state.machines:
-            yield _at(
-                change,
-                node,
-                f"cannot be applied: the VM of {node.name} is gone",
-                "remove `hold` to create a new one, or retire the node",
-            )
+        elif change.platform.creates_machines and node.name not in state.machines:
+            hint = "remove `hold` to create a new one; to delete the node and its volumes, also set `retire: true`"
+            if change.topology.controlplanes == (node,):
+                hint = f"remove `hold`, and restore etcd from a snapshot ({_RESTORE_MANUAL})"
+            yield _at(change, node, f"cannot be applied: the VM of {node.name} is gone", hint)
 
 
 def check_lockout(change: StackChange) -> Iterator[Finding]:
@@ -90,6 +92,11 @@ def _needs_of_control_plane(change: StackChange, node: Node) -> Iterator[str]:
 def _at(change: StackChange, node: Node, problem: str, hint: str) -> Finding:
     if host := change.offline_hosts.get(node.name):
         problem = f"is held while its host {host} is offline, and the hold {problem}"
-        hint = f"wait for {host}, retire the node, or rebuild it with another `host` and a free `vmId` ({_HOST_MANUAL})"
+        hint = (
+            f"wait for {host}, retire the node, or rebuild it with another `host` and a free `vmId`; the last two give"
+            f" up all data on its disks ({_HOST_MANUAL})"
+        )
+        if change.topology.controlplanes == (node,):
+            hint = f"wait for {host}, because {node.name} is the only control plane and has all etcd data"
         return Finding.at(change.topology.place_of(node), node.name, problem, hint)
     return Finding.at((*change.topology.place_of(node), "hold"), True, problem, hint)

@@ -28,7 +28,8 @@ def check_missing_nodes(change: StackChange) -> Iterator[Finding]:
             NOTHING,
             f"{join_names(map(_label, control_planes))} are missing, but are {len(control_planes)} of the {total}"
             " control planes of this cluster and etcd members, and etcd stops without quorum",
-            f"restore their entries; retire control planes one at a time, with `retire: true` ({_MANUAL})",
+            "restore their entries; retire control planes one at a time, with `retire: true`, which erases them"
+            f" ({_MANUAL})",
         )
     if workers := [node for node in missing if not node.is_controlplane]:
         yield _missing(workers, "a worker of this cluster" if len(workers) == 1 else "workers of this cluster")
@@ -71,7 +72,8 @@ def check_roles(change: StackChange) -> Iterator[Finding]:
                 (*change.topology.place_of(node), "role"),
                 node.role,
                 f"is not the role that {node.name} was installed with ({role}); {_ROLE_IS_FIXED}",
-                f"restore the role; to change it, retire the node and add it as a new one ({_MANUAL})",
+                f"restore the role; to change it, retire the node, which erases it, and add it as a new one"
+                f" ({_MANUAL})",
             )
 
 
@@ -84,7 +86,8 @@ def check_reused_addresses(change: StackChange) -> Iterator[Finding]:
                 (*change.topology.place_of(node), "address"),
                 str(node.address),
                 f"of {node.name} still belongs to {old.name}, which is being removed: {reason}",
-                f"restore {old.name}, or retire it first and add {node.name} in the next update ({_MANUAL})",
+                f"restore {old.name}, or retire it first, which erases it, and add {node.name} in the next update"
+                f" ({_MANUAL})",
             )
 
 
@@ -96,7 +99,7 @@ def check_renamed_workers(change: StackChange) -> Iterator[Finding]:
             node.name,
             f"renames {old.name} ({old.address}), which keeps running: its pods restart without a drain, and the Node"
             f" {old.name} is deleted",
-            f"to drain and reset the node, retire {old.name} first and add {node.name} in the next update",
+            f"to drain and erase the node, retire {old.name} first and add {node.name} in the next update",
         )
 
 
@@ -142,7 +145,7 @@ def _renamed(change: StackChange) -> list[tuple[AppliedConfig, Node]]:
 
 
 def _missing_control_plane(change: StackChange, old: AppliedConfig, total: int) -> Finding:
-    steps = f"add a control plane on another machine, then retire {old.name} ({_MANUAL})"
+    steps = f"add a control plane on another machine, then retire {old.name}, which erases it ({_MANUAL})"
     for node in change.topology.nodes:
         if str(node.address) == old.address and node.name not in change.state.nodes:
             message = (
@@ -165,7 +168,7 @@ def _missing(nodes: Sequence[AppliedConfig], description: str) -> Finding:
         ("nodes",),
         NOTHING,
         f"{name_list(map(_label, nodes))} {verb} missing, but {verb} {description}",
-        f"restore {entries}; to retire {them}, set `retire: true` there and run `up` ({_MANUAL})",
+        f"restore {entries}; to retire {them}, set `retire: true` there and run `up`, which erases {them} ({_MANUAL})",
     )
 
 

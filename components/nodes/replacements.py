@@ -32,6 +32,7 @@ class ReplacementGuard:
         """The nodes whose machines this update replaces."""
         self._nodes: dict[tuple[str, str], str] = {}
         """The node of each guarded resource by type and name; empty for a resource that nodes share."""
+        self._machines = machines
         self._machine_urns: set[str] = set()
         self._resources = {_key(item): item for item in live.values()}
         memberships = index.existing(tokens.MEMBERSHIP)
@@ -73,10 +74,12 @@ class ReplacementGuard:
         node, resource = self._nodes[key], self._resources[key]
         inputs = _differing_inputs(resource, args.new_inputs or {}, self._ignored[key])
         cause = f"differs in {join_names(inputs)}" if inputs else "has the same inputs, so the provider has changed"
-        is_machine = resource.urn in self._machine_urns
-        command = (
-            f"talos-stacks replace {node}" if is_machine else f"talos-stacks up --replace {shlex.quote(resource.urn)}"
-        )
+        command = f"talos-stacks replace {node}"
+        if resource.urn not in self._machine_urns:
+            command = f"talos-stacks up --replace {shlex.quote(resource.urn)}"
+            machine = self._machines[node]
+            if resource.is_volume and resource.urn in machine.input_sources:  # It cannot be swapped while mounted.
+                command += f" --replace {shlex.quote(machine.urn)}"
         hint = f"undo that and run `talos-stacks up --refresh`, or accept it with `{command}` ({_MANUAL})"
         self.rejections.reject([f"{node}: its {resource.kind} {args.name} {cause}; {hint}"])
 

@@ -22,8 +22,9 @@ _DOMAIN = (
 )
 _OLD_CA = "certificates from the old CA are rejected immediately; rotate it with"
 _DISK = (
-    "an installed Talos stays on its disk, even after the default reset; run `up` with"
-    " `rollout.reset.systemLabelsToWipe: []`, then retire the node, boot it from installation media, and add it again"
+    "an installed Talos stays on its disk, even after the default reset; retire the node with"
+    " `rollout.reset.systemLabelsToWipe: []`, which erases its whole system disk; then remove that key, boot the"
+    " machine from installation media, and add it again"
 )
 _TYPE = (
     "a node keeps the machine type that it was installed with; restore it, retire the node, which erases it, and add it"

@@ -111,7 +111,10 @@ def _empty_folder_error(name: str, sources: Sources) -> tuple[str, str]:
     folder = f"{MANIFESTS}/{name}"
     if disabled := sources.disabled_in(folder):
         files = ", ".join(map(project_path, disabled.values()))
-        return "has no manifests: all of them are disabled", f"delete {files}, or remove the entry"
+        hint = f"delete {files}, or remove the entry"
+        if any(map(sources.is_renamed_patch, disabled.values())):
+            hint = f"remove .disabled from the name of {files}, or remove the entry"
+        return "has no manifests: all of them are disabled", hint
     suggestion = nearest(name, set(sources.manifest_folders) - {name})
     hint = f'did you mean "{suggestion}"?' if suggestion else f"add YAML files to {project_path(folder)}/, or remove it"
     return f"has no manifests: {project_path(folder)}/ is empty or missing", hint

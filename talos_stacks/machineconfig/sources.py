@@ -105,6 +105,13 @@ class Sources:
         folder = _folder_of(source)
         return patch_id(source) in (*map(patch_id, self.own_files(folder)), *self.disabled_in(folder))
 
+    def is_renamed_patch(self, marker: str) -> bool:
+        """Return whether a ``.disabled`` file is the project's only copy of the patch that it disables."""
+        if self.inherits or patch_id(marker) in map(patch_id, self.own_files(_folder_of(marker))):
+            return False
+        path = self.root / marker
+        return path.is_file() and path.stat().st_size > 0
+
     def copy_to(self, root: Path) -> None:
         """Copy the project's patches to a scratch project's ``root``, where the same built-in patches then apply."""
         if self.root.is_dir():

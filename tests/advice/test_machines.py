@@ -2,8 +2,11 @@
 
 import re
 
+import pulumi
 import pytest
+from talos_stacks.components.rollout.reverted_nodes import reject_reverted_nodes
 
+from talos_stacks.clients.kubernetes import Node
 from talos_stacks.clients.talos import NotReady
 from talos_stacks.health.cluster import wait_to_join
 from talos_stacks.health.etcd import wait_for_quorum_check
@@ -11,7 +14,9 @@ from talos_stacks.health.polling import WaitOptions
 from talos_stacks.health.quorum import MemberOperation
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.spec import NodeRef
+from talos_stacks.topology import KubeadmNode
 from tests.advice.following import follow
+from tests.advice.reading import named_in
 from tests.cli.machines import member
 from tests.lifecycle.talos_upgrade.support import TalosUpgrade
 from tests.simulator.machine.lab import bring_up, etcd, running, until
@@ -103,3 +108,17 @@ async def test_only_the_unready_node_is_rolled_back(lab, tmp_path):
     assert machine.version == another.version and await another.leftovers() == []
     assert [entry["machine"] for entry in lab.events("boot")[boots:]] == ["cp2", "cp2"]
     assert await member(lab, "cp1").get("kept") == b"yes" and lab.events("violation") == []
+
+
+@pytest.mark.follows("rollout/reverted_nodes.py", "power it off and delete its Node")
+async def test_kubeadm_machine_that_was_only_powered_on_is_taken_out_again(lab, monkeypatch, tmp_path):
+    old = KubeadmNode(name="w1", role="worker", address=lab.named("w1").hardware.address)
+    control_planes = nodes(lab, "cp1", "cp2")
+    monkeypatch.setattr(Node, "is_foreign", True)
+    with pytest.raises(pulumi.RunError, match="power it off and delete its Node") as error:
+        await reject_reverted_nodes([old], control_planes, lab.credentials())
+    name = named_in(str(error.value), r"(\S+) \(\S+\) is a kubeadm node again")
+    await lab.named(name).power_off()
+    await follow(lab, f"`kubectl delete node {name} --wait=false`", tmp_path)
+    await reject_reverted_nodes([old], control_planes, lab.credentials())
+    assert len(await member(lab, "cp1").members()) == 3 and await member(lab, "cp1").get("kept") == b"yes"

@@ -57,8 +57,8 @@ class TestFolders:
             '  - machine.sysctls["vm.max_map_count"]: "262144"  was set by patches/worker/70-own.yaml:3',
             "  ~ machine.install.wipe: false -> true  patches/node/lab-worker-01/70-disk.yaml:3",
             "  ! machine.install.wipe has changed: an installed Talos stays on its disk, even after the default"
-            " reset; run `up` with `rollout.reset.systemLabelsToWipe: []`, then retire the node, boot it from"
-            " installation media, and add it again",
+            " reset; retire the node with `rollout.reset.systemLabelsToWipe: []`, which erases its whole system disk;"
+            " then remove that key, boot the machine from installation media, and add it again",
             "1 of 1 nodes differ",
         ]
 

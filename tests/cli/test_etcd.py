@@ -8,8 +8,10 @@ from talos_stacks.clients.talos import Client
 from talos_stacks.clients.talos.models import ClusterMember
 from talos_stacks.lifecycle.snapshots import keys
 from talos_stacks.lifecycle.snapshots.encryption import SnapshotFile
+from tests.advice.reading import arguments_of, named_in
 from tests.cli.machines import IDENTITY, Commands, is_healthy, is_leaderless, member
 from tests.compatibility.pins import assert_pinned_keys
+from tests.components.changes.support import warnings_for
 from tests.simulator.machine.lab import Lab, until
 from tests.simulator.machine.support import state as etcd_state
 
@@ -241,6 +243,7 @@ async def assert_status_reports_lost_quorum(commands):
     assert code == 2 and "; etcd has lost quorum;" in out and f"etcd: {advice}" in out
 
 
+@pytest.mark.follows("changes/create_only.py", "talos-stacks etcd restore")
 async def test_interrupted_restore_resumes_and_recovers_every_key(
     commands: Commands, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -267,7 +270,9 @@ async def test_interrupted_restore_resumes_and_recovers_every_key(
         patch.setattr("talos_stacks.lifecycle.snapshots.restore.wait_for_control_planes", interrupt)
         await commands.run("etcd", "restore", str(good), "--lost", "cp3", "--yes")
     commands.lab.faults.clear("cp2")
-    code, out, err = await commands.run("etcd", "restore", str(good), "--lost", "cp3", "--yes")
+    (advice,) = warnings_for(lambda cluster: cluster.update(bootstrap={"recoverFrom": str(good)}))
+    option = named_in(advice, r"add `(\S+) NAME` for each one that is dead")
+    code, out, err = await commands.run(*arguments_of(advice, "etcd restore"), option, "cp3", "--yes")
     assert code == 0, err
     assert "must never come back with its old data; rebuild it with `talos-stacks replace cp3 --stack" in out
     result = await member(commands.lab, "cp1").range("canary/")

@@ -8,6 +8,7 @@ from talos_stacks.cli.deployed import backend
 from talos_stacks.cli.project.stackfile import read
 from talos_stacks.pulumi_cli.plans import digest_files
 from talos_stacks.simulator.lab.inputs import digest_inputs
+from tests.advice.reading import named_in
 from tests.cli.support import Run
 from tests.pipelines.gitlab import clone
 from tests.projects import share_settings
@@ -98,6 +99,25 @@ def test_key_without_a_value_does_not_silently_remove_an_inherited_one(run, chec
     assert ("firewall: has no value, which removes the setting of shared/base.yaml" in err) == is_named
 
 
+@pytest.mark.follows("stackfile/merging.py", "delete this key")
+def test_setting_is_inherited_again_without_the_empty_key(run, checkout, shared):
+    file = checkout / "Pulumi.lab.yaml"
+    shared.write_text(f"{shared.read_text()}firewall: {{ talosApi: [127.0.0.0/8], kubernetesApi: [127.0.0.0/8] }}\n")
+    before = read("lab", checkout).cluster
+    edit(file, "    name: lab\n", "    name: lab\n    firewall:\n")
+    line = named_in(
+        run("check", "--stack", "lab")[2], r"Pulumi.lab.yaml:(\d+): .*to inherit that setting, delete this key"
+    )
+    lines = file.read_text().splitlines(keepends=True)
+    del lines[int(line) - 1]
+    file.write_text("".join(lines))
+    assert read("lab", checkout).cluster == before and "firewall" in before
+
+
+@pytest.mark.follows("yaml/entries.py", "delete its lines")
 def test_pasted_markdown_fence_is_named(run: Run, shared: Path) -> None:
     shared.write_text(f"```yaml\n{shared.read_text()}```\n")
     assert "shared/base.yaml:1: is not valid YAML: ``` is a Markdown code fence" in run("check", "--stack", "lab")[1]
+    lines = shared.read_text().splitlines(keepends=True)
+    shared.write_text("".join(line for line in lines if not line.startswith("```")))
+    assert run("check", "--stack", "lab")[0] == 0

@@ -248,16 +248,26 @@ def test_kubeconfig_consumer_waits_for_rollout_and_health_check(wait_for_nodes):
     assert any(urn.endswith("Kubeconfig::kubeconfig") for urn in mocks.requests["Widget", "app"].dependencies)
 
 
+@pytest.mark.follows("components/health.py", "or retire them")
 def test_failed_health_check_stops_kubeconfig_consumer(wait_for_nodes):
-    wait_for_nodes.side_effect = CredentialsError("w-05 rejects the certificate")
+    def check(topology, _):
+        if "dead" in [node.name for node in topology.nodes]:
+            raise CredentialsError("dead rejects the certificate")
+
+    def program(**keys):
+        dead = {"name": "dead", "role": "worker", "address": "192.0.2.31", "installDisk": DISK, **keys}
+        cluster = Cluster("main", ClusterArgs(MAPPING | {"nodes": [*MAPPING["nodes"], dead]}))
+        Widget("app", {"kubeconfig": cluster.kubeconfig})
+
+    wait_for_nodes.side_effect = check
     created = []
-
-    def program():
-        Widget("app", {"kubeconfig": Cluster("main", ClusterArgs(TYPED)).kubeconfig})
-
-    with pytest.raises(pulumi.RunError, match="the cluster is unhealthy: w-05 rejects the certificate"):
+    with pytest.raises(pulumi.RunError, match="the cluster is unhealthy: dead rejects the certificate") as error:
         run_program(program, outputs=lambda kind, name: created.append(kind) or {})
     assert "Kubeconfig" in created and "Widget" not in created
+    assert "or retire them, which erases them" in str(error.value)
+    registered = run_program(lambda: program(retire=True)).registered
+    assert ("Widget", "app") in registered
+    assert {name for kind, name in registered if kind == "Membership"} == {"cp", "w-05", "w-06"}
 
 
 def test_previews_and_stack_outputs_skip_health_check(wait_for_nodes):

@@ -12,6 +12,7 @@ import pytest
 
 from talos_stacks.pulumi_cli.scaleway_orphans import delete_orphan
 from talos_stacks.pulumi_state import resource_kind
+from tests.advice.reading import named_in, replaced_urns
 from tests.components.platforms.deployment import Deployment
 from tests.components.platforms.engine import Step
 from tests.components.platforms.sites import Site
@@ -237,8 +238,67 @@ def test_impossible_change_is_rejected_before_any_step(stack: Deployment, change
 
 def test_managed_volume_cannot_be_adopted_under_another_name(stack: Deployment) -> None:
     volume = stack.resource("Volume", f"{WORKER}-data")["id"].rpartition("/")[2]
-    with pytest.raises(pulumi.RunError, match=f"is already in the stack as {WORKER}-data"):
+    with pytest.raises(pulumi.RunError, match=f"is already in the stack as {WORKER}-data.*; keep the entry"):
         stack.preview(cluster(volumes=VOLUMES | {"copy": {"size": 70, "adopt": volume}}))
+    stack.up(cluster(volumes=VOLUMES | {"copy": {"size": 70}}))
+    assert slots(stack) == [*VOLUMES, "copy"]
+
+
+def storage(stack: Deployment) -> dict[str, str]:
+    """Return the name of each Instance and volume by its ID."""
+    return {key: item["name"] for key, item in inventory(stack).items() if item["kind"] in ("server", "volume")}
+
+
+def lost_since(before: dict[str, str], stack: Deployment) -> set[str]:
+    return {before[key] for key in before.keys() - storage(stack).keys()}
+
+
+WORKER_WITH_VOLUMES = {WORKER, f"{WORKER}-data", f"{WORKER}-logs"}
+
+
+@pytest.mark.follows("scaleway/changes.py", "retire the node and add it again")
+@pytest.mark.follows("scaleway/platform.py", "retire the node and add it again")
+@pytest.mark.exhaustive
+def test_volume_is_removed_by_retiring_its_node(stack: Deployment) -> None:
+    before, volumes = storage(stack), {"data": VOLUMES["data"]}
+    advice = f"from {WORKER} while .* retire the node and add it again, which erases it and all its volumes"
+    with pytest.raises(pulumi.RunError, match=advice):
+        stack.preview(cluster(), replace=[stack.resource("Volume", f"{WORKER}-logs")["urn"]])
+    with pytest.raises(pulumi.RunError, match=advice):
+        stack.preview(cluster(volumes=volumes))
+    stack.up(cluster(volumes=volumes, retire=True))
+    stack.up(cluster(volumes=volumes))
+    assert slots(stack) == ["data"] and lost_since(before, stack) == WORKER_WITH_VOLUMES
+
+
+@pytest.mark.follows("scaleway/preflight.py", "add a new node of this type")
+@pytest.mark.exhaustive
+def test_instance_of_another_architecture_succeeds_the_old_one(stack: Deployment) -> None:
+    before = storage(stack)
+    raw = cluster(type="BASIC2-A2C-8G", image="arm") | {"images": {"default": {}, "arm": {"architecture": "arm64"}}}
+    with pytest.raises(pulumi.RunError, match="and retire the old one, which erases it and all its volumes"):
+        stack.preview(raw)
+    raw["nodes"].append(raw["nodes"][1] | {"name": "successor", "address": "10.30.0.122"})
+    raw["nodes"][1]["retire"] = True
+    stack.up(raw)
+    assert stack.resource("Server", "successor")["outputs"]["type"] == "BASIC2-A2C-8G"
+    assert lost_since(before, stack) == WORKER_WITH_VOLUMES
+
+
+@pytest.mark.follows("scaleway/api_endpoint.py", "up --replace")
+def test_public_load_balancer_is_replaced_and_gets_its_frontend(stack: Deployment) -> None:
+    before = storage(stack)
+    raw = cluster({"loadBalancer": "LB-S"}) | {"endpoint": "https://k8s.example.net:6443"}
+    raw["apiServer"] = {"loadBalancers": ["10.30.0.5"]}
+    fake = stack.plugin.provider.resources["scaleway:loadbalancers/loadBalancer:LoadBalancer"]
+    assigned = fake.assigned
+    with pytest.MonkeyPatch.context() as other_version:
+        other_version.setattr(fake, "assigned", lambda *values: assigned(*values) | {"ipAddress": "203.0.113.99"})
+        with pytest.raises(pulumi.RunError, match="was not put behind it") as error:
+            stack.up(raw)
+    steps = stack.up(raw, replace=replaced_urns(str(error.value), stack.state.values()))
+    assert {Step("replace", "LoadBalancer", "api"), Step("create", "Frontend", "api")} <= set(steps)
+    assert not stack.resource("LoadBalancer", "api")["outputs"].get("ipAddress") and storage(stack) == before
 
 
 def test_type_out_of_stock_blocks_a_resize_and_a_replacement(
@@ -285,8 +345,24 @@ def test_stopped_instance_is_started_after_a_refresh(stack: Deployment) -> None:
 
 
 def test_node_name_of_another_stack_is_rejected(stack: Deployment) -> None:
-    with pytest.raises(pulumi.RunError, match=rf"name: {WORKER} is also the name of Instance \S+ in this project"):
+    with pytest.raises(
+        pulumi.RunError, match=rf"name: {WORKER} is also the name of Instance \S+ in this project"
+    ) as error:
         Deployment(stack.site, "other").preview(cluster() | {"name": "other"})
+    assert "delete" not in str(error.value)
+
+
+@pytest.mark.follows("scaleway/preflight.py", "delete that Instance")
+@pytest.mark.exhaustive
+def test_instance_of_an_interrupted_update_is_deleted(stack: Deployment) -> None:
+    before, raw = storage(stack), with_workers(1)
+    drift(stack, lambda things, entry: things.update({f"fr-par-1/{ID}": entry | {"name": "more-0"}}))
+    drift(stack, lambda things, _: things[f"fr-par-1/{ID}"]["state"].update(name="more-0"))
+    with pytest.raises(pulumi.RunError, match="delete that Instance with its disks") as error:
+        stack.preview(raw)
+    orphan = named_in(str(error.value), r"the name of Instance (\S+)")
+    drift(stack, lambda things, _: things.pop(f"fr-par-1/{orphan}"))
+    assert Step("create", "Server", "more-0") in stack.up(raw) and lost_since(before, stack) == set()
 
 
 @pytest.mark.parametrize("is_stopped", [False, True])

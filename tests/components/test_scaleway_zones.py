@@ -19,6 +19,7 @@ from talos_stacks.machinery import generate_secrets
 from talos_stacks.machinery.secrets import write_secrets_yaml
 from talos_stacks.pulumi_state import StateIndex, resource_kind
 from talos_stacks.topology import load
+from tests.advice.reading import named_in, replaced_urns
 from tests.components.platforms.deployment import Deployment
 from tests.components.platforms.engine import Step
 from tests.components.platforms.sites import Site
@@ -87,6 +88,7 @@ def test_everything_zonal_is_created_in_its_nodes_zone(tmp_path: Path) -> None:
         stack.preview(cluster(zone="fr-par-2"))
 
 
+@pytest.mark.follows("scaleway/zones.py", "set `retire: true`")
 def test_existing_instance_stays_with_a_warning_and_moves_as_that_says(stack: Deployment, warnings: list[str]) -> None:
     stack.refresh()
     raw = cluster()
@@ -96,9 +98,15 @@ def test_existing_instance_stays_with_a_warning_and_moves_as_that_says(stack: De
         "nodes[2].zone: fr-par-3 is not applied: cp-3 stays in fr-par-1",
         "nodes[3].zone: fr-par-2 is not applied: worker stays in fr-par-1",
     ]
-    raw["nodes"].append(raw["nodes"][3] | {"name": "worker-2", "address": "10.30.0.122"})
+    zone = named_in(
+        str(warnings), r"add a node in (\S+), copy its data, and set `retire: true` on worker, which erases"
+    )
+    raw["nodes"].append(raw["nodes"][3] | {"name": "worker-2", "address": "10.30.0.122", "zone": zone})
+    assert {step.operation for step in stack.up(raw)} == {"create"}
     raw["nodes"][3]["retire"] = True
-    stack.up(raw)
+    warnings.clear()
+    deleted = {step.name for step in stack.up(raw) if step.kind in ("Server", "Volume")}
+    assert deleted == {"worker", "worker-data"} and "worker stays" not in str(warnings)
     assert zones_of(stack, "Server") == [*["fr-par-1"] * 3, "fr-par-2"]
 
 
@@ -149,14 +157,27 @@ def test_rebuild_does_not_take_over_a_bucket_that_it_cannot_list(
         stack.preview(lose_state(stack))
 
 
+@pytest.mark.follows("scaleway/node.py", "if it does not boot")
 def test_nocloud_image_boots_when_the_instance_is_replaced(stack: Deployment, warnings: list[str]) -> None:
     raw = cluster((), bootImage="nocloud")
     assert "Server" not in {step.kind for step in stack.up(raw)}
-    assert any("if it does not boot, run `talos-stacks replace worker`" in warning for warning in warnings)
-    stack.up(raw, replace=[stack.resource("Server", "worker")["urn"]])
+    advice = named_in("\n".join(warnings), "bootImage: worker has no config yet(.*)")
+    steps = stack.up(raw, replace=replaced_urns(advice, stack.state.values()))
+    assert {step.name for step in steps if step.kind in ("Server", "Volume")} == {"worker"}
     assert stack.site.machines.hardware["platform"] == "nocloud"
     (image,) = (item for item in stack.state.values() if resource_kind(item) == "Image" and "nocloud" in item["urn"])
     assert stack.resource("Server", "worker")["outputs"]["image"] == image["id"]
+
+
+@pytest.mark.exhaustive
+def test_nocloud_image_boots_when_the_stack_is_created_again(stack: Deployment, warnings: list[str]) -> None:
+    raw = cluster((), bootImage="nocloud")
+    stack.preview(raw)
+    assert "or destroy a stack in which no node has booted" in str(warnings)
+    stack.destroy()
+    warnings.clear()
+    stack.up(raw)
+    assert stack.site.machines.hardware["platform"] == "nocloud" and "bootImage" not in str(warnings)
 
 
 def test_nocloud_image_has_the_nocloud_installer(tmp_path: Path) -> None:

@@ -790,7 +790,7 @@
       - {op: replace, path: /machine/token, value: hunter2}
 - rule: mapping
   line: >-
-    patches/worker/70-x.yaml (w1): contains only null; delete the file [mapping]
+    patches/worker/70-x.yaml (w1): contains only null; remove the null; an empty patch is skipped [mapping]
   files:
     worker/70-x.yaml: |
       null

@@ -84,7 +84,10 @@ def test_generated_value_counts_as_an_earlier_value(tmp_path: Path) -> None:
 def test_hint_for_a_generated_list_entry_deletes_the_list(tmp_path: Path) -> None:
     entry = "cluster: {apiServer: {admissionControl: [{name: PodSecurity, configuration: {exemptions: {%s}}}]}}\n"
     (line,), _ = errors_and_warnings(tmp_path, {"controlplane/70-a.yaml": entry % "namespaces: []"})
-    hint = "remove it, or delete cluster.apiServer.admissionControl with {$patch: delete} and set it in a later patch"
+    hint = (
+        "remove it, or delete cluster.apiServer.admissionControl with {$patch: delete}, which drops all its generated"
+        " entries, and set them in full in a later patch"
+    )
     assert f"an empty list does not unset the value from the generated base config; {hint} [" in line
     deleted = "cluster: {apiServer: {admissionControl: {$patch: delete}}}\n"
     files = {"controlplane/70-a.yaml": deleted, "controlplane/71-b.yaml": entry % "namespaces: [], usernames: [a]"}

@@ -6,6 +6,7 @@ from talos_stacks.findings import NOTHING, Finding, join_names
 from talos_stacks.pulumi_state import Resource
 from talos_stacks.topology import Topology
 
+from ...messages import removal_suffix
 from .deployed import DeployedResources, DeployedServer
 from .provider import settings_of
 
@@ -42,10 +43,12 @@ def describe_unapplied(topology: Topology, resources: DeployedResources) -> Iter
                 yield Finding.at(path, volume.availability_zone, message, f"set it to {zone}, or remove this key")
         if not server.id or server.is_replaced:
             continue
-        hint = f"to apply it, run `talos-stacks replace {node.name}`"
+        replace = f"run `talos-stacks replace {node.name}`, which erases its system disk and keeps its volumes"
+        replace += removal_suffix(topology, node.name)
+        hint = f"to apply it, {replace}"
         if server.has_lost_flavor:
             message = f"is not applied: the flavor of {node.name} was deleted, so the provider cannot resize it"
-            yield Finding.at((*location, "flavor"), server.node.flavor, message, hint)
+            yield Finding.at((*location, "flavor"), server.node.flavor, message, f"use one that exists, and {replace}")
         if server.current_zone and server.zone.partition(":")[0] not in ("", server.current_zone):
             message = f"is not applied: {node.name} was moved to {server.current_zone}"
             yield Finding.at((*location, "availabilityZone"), server.zone, message, hint)
@@ -110,10 +113,7 @@ def _check_adopted_volumes(
     for name, volume in node.volumes.items():
         if (owner := owners.get(volume.adopt)) not in (None, f"{node.name}-{name}"):
             message = f"is already the volume {owner} of this stack, and is deleted when that entry is removed"
-            hint = (
-                f"to move it, detach it and remove both resources named {owner} with"
-                " `talos-stacks pulumi state delete` first"
-            )
+            hint = f"keep the entry of {owner}, remove this key to get an empty volume, and copy the data to it"
             yield Finding.at((*topology.place_of(node), "volumes", name, "adopt"), volume.adopt, message, hint)
 
 

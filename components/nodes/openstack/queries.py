@@ -9,6 +9,7 @@ import pulumi
 
 from talos_stacks.topology import Topology
 
+from ...messages import removal_suffix
 from ..inputs import changed_inputs
 from .deployed import DeployedResources
 from .provider import SECRET, open_session
@@ -56,7 +57,7 @@ class Queries:
             if update:
                 reasons += _status_obstacles(server, (update.old_outputs or {}).get("powerState") or "active")
             if "flavorName" in changes:
-                reasons += await _resize_obstacles(session, name, server, changes["flavorName"])
+                reasons += await _resize_obstacles(session, self._topology, name, server, changes["flavorName"])
             return reasons
 
         return await self._ask(f"whether Nova would change the server of {name}", query) or []
@@ -141,7 +142,9 @@ def _status_obstacles(server: Mapping[str, Any], stored: str) -> Iterator[str]:
         )
 
 
-async def _resize_obstacles(session: "Session", name: str, server: Mapping[str, Any], flavor: str) -> list[str]:
+async def _resize_obstacles(
+    session: "Session", topology: Topology, name: str, server: Mapping[str, Any], flavor: str
+) -> list[str]:
     """Apply the checks of ``_check_quota_for_upsize`` and of libvirt's ``migrate_disk_and_power_off`` in Nova."""
     from talos_stacks.clients.openstack import CloudError, quotas
 
@@ -154,7 +157,8 @@ async def _resize_obstacles(session: "Session", name: str, server: Mapping[str, 
         if server["image"] and new["disk"] < old["disk"]:
             return [
                 f"has a disk of {old['disk']} GiB, which Nova cannot shrink to the {new['disk']} GiB of {flavor}; use"
-                f" another flavor, or run `talos-stacks replace {name}`"
+                f" another flavor, or run `talos-stacks replace {name}`, which erases that disk"
+                f"{removal_suffix(topology, name)}"
             ]
         limits = quotas(await session.limits("compute"))
     except CloudError as error:

@@ -1,6 +1,6 @@
 """The private load balancer in front of the Kubernetes API."""
 
-from functools import partial
+import shlex
 
 import pulumi
 from pulumiverse_scaleway import loadbalancers
@@ -29,6 +29,10 @@ def create_load_balancer(
         return
     (address,) = load_balancer_addresses(topology)
     reserved = network.reserve("api", address, opts)
+    # The provider finds no difference in another address, and would leave the load balancer on the old one.
+    replacement = pulumi.ResourceOptions(replace_with=[reserved])
+    if not deployed.has_frontend:  # It serves nothing yet, and its successor needs the address that it holds.
+        replacement.delete_before_replace = True
     balancer = loadbalancers.LoadBalancer(
         "api",
         name=name,
@@ -39,10 +43,11 @@ def create_load_balancer(
         ],
         project_id=locality.project,
         zone=locality.zone,
-        # The provider finds no difference in another address, and would leave the load balancer on the old one.
-        opts=pulumi.ResourceOptions.merge(opts, pulumi.ResourceOptions(replace_with=[reserved])),
+        opts=pulumi.ResourceOptions.merge(opts, replacement),
     )
-    checked = balancer.ip_address.apply(partial(_check_private, balancer, deployed.has_frontend))
+    checked = pulumi.Output.all(balancer.urn, balancer.ip_address).apply(
+        lambda values: _check_private(balancer, deployed.has_frontend, *values)
+    )
     loadbalancers.Frontend(
         "api",
         name=name,
@@ -54,7 +59,9 @@ def create_load_balancer(
     )
 
 
-def _check_private(balancer: pulumi.Resource, has_frontend: bool, public_address: str | None) -> pulumi.Resource:
+def _check_private(
+    balancer: pulumi.Resource, has_frontend: bool, urn: str, public_address: str | None
+) -> pulumi.Resource:
     """Return the load balancer, or raise ``pulumi.RunError`` if a new frontend would be on the Internet.
 
     Scaleway assigns a public address by default, and terraform-provider-scaleway 2.80.0 does not pass on the refusal.
@@ -64,7 +71,8 @@ def _check_private(balancer: pulumi.Resource, has_frontend: bool, public_address
         if not has_frontend:
             raise pulumi.RunError(
                 f"{problem}, so the Kubernetes API was not put behind it; install the version of pulumiverse-scaleway"
-                " that talos-stacks pins, then run `talos-stacks up --replace URN` with the URN of LoadBalancer api"
+                f" that talos-stacks pins, then run `talos-stacks up --replace {shlex.quote(urn)}`, which creates"
+                " another load balancer"
             )
         pulumi.log.warn(f"{problem}, so the Kubernetes API is open to the Internet")
     return balancer

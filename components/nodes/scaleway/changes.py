@@ -9,6 +9,7 @@ from talos_stacks.topology import ScalewayNode, Topology
 from talos_stacks.topology.platforms.scaleway.node import volume_entries
 from talos_stacks.topology.platforms.scaleway.settings import region_of
 
+from ...messages import removal_suffix
 from .attachments import names_by_id
 from .deployed import Deployed
 from .provider import instance_of, locality_of, settings_of
@@ -109,11 +110,14 @@ def _check_volumes(topology: Topology, node: ScalewayNode, deployed: Deployed) -
                 f"cannot remove a volume from {node.name} while Talos has it mounted: {managed[volume_id]} would be"
                 " deleted with its data"
             )
-            hint = "restore the volume under its previous name, or retire the node and add it again"
+            hint = (
+                "restore the volume under its previous name, or retire the node and add it again, which erases it and"
+                f" all its volumes{removal_suffix(topology, node.name)}"
+            )
             yield Finding.at(location, NOTHING, message, hint)
     for name, key_path, volume in volume_entries(node):
         owner = managed.get(locality.zoned(volume.adopt), name) if volume.adopt else name
         if owner != name:
             message = f"is already in the stack as {owner}, and would be deleted with that entry"
-            hint = "keep the previous entry, or first remove it from the state with `talos-stacks pulumi state delete`"
+            hint = f"keep the entry of {owner}, remove this key to get an empty volume, and copy the data to it"
             yield Finding.at((*location, *key_path, "adopt"), volume.adopt, message, hint)

@@ -86,8 +86,8 @@ async def reject_volume_removal(args: pulumi.ResourceHookArgs) -> None:
     old, new = args.old_inputs or {}, args.new_inputs or {}
     if _volume_ids(old) - _volume_ids(new):
         raise pulumi.RunError(
-            f"cannot remove a volume from {args.name} while Talos has it mounted; restore the volume in the stack file,"
-            " or retire the node and add it again"
+            f"cannot remove a volume from {args.name} while Talos has it mounted; keep the volume in the stack file and"
+            " do not replace it, or retire the node and add it again, which erases it and all its volumes"
         )
 
 

@@ -119,7 +119,8 @@ def _check_type(topology: Topology, node: ScalewayNode, deployed: Deployed, offe
         yield Finding.at(path, node.type, message, f"use an {architecture} type, or an image for {offer.architecture}")
     elif _changes_architecture(topology, node, deployed, offers):
         message = f"is an {offer.architecture} type, and an Instance cannot change its architecture"
-        yield Finding.at(path, node.type, message, "add a new node of this type, and retire the old one")
+        hint = "add a new node of this type, and retire the old one, which erases it and all its volumes"
+        yield Finding.at(path, node.type, message, hint)
     elif node.type in offers.shortages:
         finding = Finding.at(path, node.type, f"is out of stock in {zone}", f"wait, or use another one from {others}")
         if node.name in deployed.servers:
@@ -150,7 +151,9 @@ def _check_new_node(
                 f"is also the name of Instance {server.id} in this project, and Scaleway's cloud controller manager"
                 " does not initialize a Node whose name two Instances have"
             )
-            hint = "rename the node, or delete that Instance if an interrupted update left it behind"
+            hint = "rename the node"
+            if _has_own_tags(topology, server):
+                hint += ", or delete that Instance with its disks if an interrupted update left it behind"
             finding = Finding.at((*location, "name"), node.name, message, hint)
             if "scaleway" in topology.manifests.folders:
                 yield finding
@@ -160,5 +163,9 @@ def _check_new_node(
 
 def _is_own_node(topology: Topology, server: Server) -> bool:
     """Return whether an Instance is a node of this cluster, judging by its tags and its private NIC."""
+    return server.has_private_nic and _has_own_tags(topology, server)
+
+
+def _has_own_tags(topology: Topology, server: Server) -> bool:
     is_ours = CLUSTER_TAG not in server.tags or stack_from_tags(server.tags) == pulumi.get_stack()
-    return server.has_private_nic and {"talos", topology.name} <= {*server.tags} and is_ours
+    return {"talos", topology.name} <= {*server.tags} and is_ours

@@ -54,5 +54,8 @@ def check_zones(topology: Topology, deployed: Deployed, state: Sequence[Resource
                 f"is not applied: {node.name} stays in {actual} and fails with that zone, because Scaleway cannot move"
                 f" an Instance or a volume; {label}"
             )
-            hint = f"to move it, add a node in {node.zone} and set `retire: true` on {node.name} ({_MANUAL})"
+            hint = (
+                f"to move it, add a node in {node.zone}, copy its data, and set `retire: true` on {node.name}, which"
+                f" erases it and all its volumes ({_MANUAL})"
+            )
             yield Finding.at((*topology.place_of(node), "zone"), node.zone, message, hint)

@@ -1,6 +1,6 @@
 """Check that patches use v1alpha1 fields or their replacement documents, whichever the version contract requires."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
 from talos_stacks.findings import Finding, format_path
 from talos_stacks.machineconfig.checks.moved_fields import (
@@ -18,11 +18,13 @@ from talos_stacks.machineconfig.documents import Entry
 from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.layers import ANY_ROLE_FOLDERS
 from talos_stacks.machineconfig.link_settings import LINK_KINDS
+from talos_stacks.machineconfig.paths import format_config_path
 from talos_stacks.machinery.checks.conflicts import conflicting_fields
 from talos_stacks.machinery.checks.cross_document import CONTROL_PLANE_KINDS
+from talos_stacks.machinery.documents import Document
 from talos_stacks.machinery.encryption import ENCRYPTION_KIND
 from talos_stacks.machinery.fields import FIELD_MAPPINGS, Path
-from talos_stacks.machinery.moved_fields import MOVED_FIELDS
+from talos_stacks.machinery.moved_fields import MOVED_FIELDS, MovedField
 from talos_stacks.machinery.values import get
 from talos_stacks.releases.talos_features import uses_documents
 
@@ -107,15 +109,25 @@ def check_ineffective_deletes(final: FinalConfig) -> Iterator[Finding]:
     for part in node_patches.v1alpha1_parts:
         for entry in _deleted(part.document.root):
             moves = [move for move in _REPLACED if move.path[: len(entry.path)] == entry.path]
-            titles = [
-                document.title
+            kept = {
+                document.title: keys
                 for document in final.configuration.documents
-                if any(move.kind == document.kind and get(document.values, *move.key) for move in moves)
-            ]
-            if titles:
+                if (keys := _keys_in(document, moves))
+            }
+            if kept:
                 message = f"deleting {format_path(entry.path)} has no effect: contract {contract} keeps it in "
-                message += ", ".join(titles)
-                yield node_patches.finding(part, entry, message, "delete it with a patch for that document kind")
+                message += ", ".join(kept)
+                paths = ", ".join(format_config_path(title, key) for title in kept for key in kept[title])
+                hint = f"delete {paths} with {{$patch: delete}} in a patch for that document kind"
+                if owners := sorted({move.stack_key.partition(":")[0] for move in moves if move.stack_key}):
+                    hint += f"; for a value from the stack file, change {', '.join(owners)} instead"
+                yield node_patches.finding(part, entry, message, hint)
+
+
+def _keys_in(document: Document, moves: Sequence[MovedField]) -> list[tuple[str, ...]]:
+    """Return the keys under which a document has moved fields. The empty key stands for the whole document."""
+    keys = [move.key for move in moves if move.kind == document.kind and get(document.values, *move.key)]
+    return [()] if () in keys else list(dict.fromkeys(keys))
 
 
 def _deleted(entry: Entry) -> Iterator[Entry]:

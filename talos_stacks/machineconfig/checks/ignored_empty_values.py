@@ -62,13 +62,13 @@ def _surviving_value(
         if origin is not None and order.get(origin.file, -1) < order[patch.source]:
             source = final.source_of((*path, *below), title)
             message = f"{format_config_path(title, path)}: {_describe(entry)} does not unset the value from {source}"
-            hint = _hint(source, path, generated=not origin.file)
+            hint = _hint(source, title, path, generated=not origin.file)
             location = Location(patch.file, patch.line(entry.line), path, title, (final.node.name,))
             yield Finding(location, message, hint)
             return
 
 
-def _hint(source: str, path: Path, *, generated: bool) -> str:
+def _hint(source: str, title: str, path: Path, *, generated: bool) -> str:
     """Explain how to remove a value. Talos cannot delete a key inside a list entry."""
     index = next((position for position, part in enumerate(path) if isinstance(part, int)), None)
     if index is None:
@@ -76,8 +76,8 @@ def _hint(source: str, path: Path, *, generated: bool) -> str:
     if not generated:
         return f"change it in {source}"
     return (
-        f"remove it, or delete {format_config_path(MAIN, path[:index])} with"
-        f" {{$patch: delete}} and set it in a later patch"
+        f"remove it, or delete {format_config_path(title, path[:index])} with"
+        " {$patch: delete}, which drops all its generated entries, and set them in full in a later patch"
     )
 
 

@@ -149,7 +149,8 @@ class _NodeCheck:
         sources, name = self._sources, patch_id(built_in)
         folder = built_in.rpartition("/")[0]
         if marker := sources.disabled_in(folder).get(name):
-            return _Cause(project_path(marker), f"this file disables the built-in patch {built_in}", "delete this file")
+            fix = "remove .disabled from its name" if sources.is_renamed_patch(marker) else "delete this file"
+            return _Cause(project_path(marker), f"this file disables the built-in patch {built_in}", fix)
         path, source = next((file for file in sources.files(folder) if patch_id(file[1]) == name), (None, built_in))
         original = built_in_patches().get(built_in)
         if path is None:
@@ -159,7 +160,9 @@ class _NodeCheck:
             )
         if original is None or path == original or sources.text(path) == sources.text(original):
             return None
-        fix = "delete this file to use the built-in patch" if sources.inherits else "run `talos-stacks update`"
+        fix = "run `talos-stacks update`"
+        if sources.inherits:
+            fix = "delete this file, with all your changes in it, to use the built-in patch"
         return _Cause(project_path(source), "this file replaces the built-in patch", f"add the setting to it, or {fix}")
 
 

@@ -55,7 +55,8 @@ def check_mapping(node_patches: NodePatches) -> Iterator[Finding]:
     """Reject a patch that has no document, or a document that is neither a mapping nor a JSON patch."""
     for patch in node_patches.patches:
         if is_empty(patch.text):
-            yield Finding(_location(node_patches, patch, None), "contains only null", "delete the file")
+            hint = "remove the null; an empty patch is skipped"
+            yield Finding(_location(node_patches, patch, None), "contains only null", hint)
     for part in node_patches.parts:
         if not part.document.is_mapping and not _is_json_patch(part):
             yield node_patches.finding(part, None, "is not a mapping", _FRAGMENT_HINT)

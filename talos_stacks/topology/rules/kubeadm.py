@@ -149,4 +149,5 @@ def check_no_retirement(topology: Topology) -> Iterator[Finding]:
     for index, node in enumerate(topology.nodes if topology.kubeadm else ()):
         if node.retire and node.is_controlplane:
             message = f"would remove {node.name} from etcd while the migration is changing etcd membership"
-            yield Finding.at(("nodes", index, "retire"), True, message, "retire it after removing `kubeadm`")
+            hint = "remove this key, finish the migration, and then retire the node"
+            yield Finding.at(("nodes", index, "retire"), True, message, hint)

@@ -24,6 +24,8 @@ def check_control_plane_present(topology: Topology) -> Iterator[Finding]:
     """Require a control plane node."""
     if not topology.controlplanes:
         hint = "give one or three nodes the role controlplane"
+        if any(node.is_controlplane for node in topology.nodes):
+            hint = "the last one has all etcd data, so add another one on a new machine before it retires"
         yield Finding.at(("nodes",), NOTHING, "has no control plane node", hint)
 
 
@@ -96,7 +98,8 @@ def check_retiring_control_planes(topology: Topology) -> Iterator[Finding]:
     for node in retiring[1:]:
         path = ("nodes", topology.nodes.index(node), "retire")
         message = f"would retire {node.name} in the same update as {retiring[0].name}"
-        yield Finding.at(path, True, message, "retire one control plane node, run `up`, then retire the next")
+        hint = "retire one control plane node, run `up` and delete its entry, then retire the next"
+        yield Finding.at(path, True, message, hint)
 
 
 def check_holds(topology: Topology) -> Iterator[Finding]:

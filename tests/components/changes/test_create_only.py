@@ -21,7 +21,9 @@ def test_recover_from_warns_only_if_added_after_the_bootstrap():
 
     assert warnings_for(recover) == [
         "bootstrap.recoverFrom: one.db.age applies only to a new cluster, and this one is already bootstrapped: nothing"
-        " is restored; remove the key; if etcd has permanently lost quorum, use `talos-stacks etcd restore`"
+        " is restored; remove the key; if etcd has permanently lost quorum, run `talos-stacks etcd restore"
+        " one.db.age`, which discards every later change and erases /var on the control planes; add `--lost NAME` for"
+        " each one that is dead"
     ]
     change = change_of(recover)
     change = replace(change, state=replace(change.state, recover_from="one.db.age"))

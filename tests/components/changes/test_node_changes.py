@@ -127,7 +127,7 @@ def test_renamed_worker_keeps_its_machine_with_a_warning():
     assert errors(change) == [] and notes(change) == []
     assert warnings(change) == [
         "nodes[4].name: lab-worker-2x renames lab-worker-02 (127.0.10.22), which keeps running: its pods restart"
-        " without a drain, and the Node lab-worker-02 is deleted; to drain and reset the node, retire lab-worker-02"
+        " without a drain, and the Node lab-worker-02 is deleted; to drain and erase the node, retire lab-worker-02"
         " first and add lab-worker-2x in the next update"
     ]
 
@@ -141,8 +141,8 @@ def test_rename_is_rejected_if_it_would_create_a_second_vm():
     change = change_of(edit_node(4, name="lab-worker-2x"))
     assert errors(replace(change, platform=VirtualPlatform())) == [
         "nodes[4].address: 127.0.10.22 of lab-worker-2x still belongs to lab-worker-02, which is being removed: two VMs"
-        " would have it; restore lab-worker-02, or retire it first and add lab-worker-2x in the next update"
-        " (docs/how-to/nodes.md#retire-a-node)"
+        " would have it; restore lab-worker-02, or retire it first, which erases it, and add lab-worker-2x in the next"
+        " update (docs/how-to/nodes.md#retire-a-node)"
     ]
 
 

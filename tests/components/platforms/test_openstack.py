@@ -23,6 +23,7 @@ from talos_stacks.simulator.cloud.openstack.compute import Compute
 from talos_stacks.simulator.fake_providers.openstack.cloud import LIMITS, Cloud
 from talos_stacks.simulator.fake_providers.store import Store
 from talos_stacks.topology import load
+from tests.advice.reading import named_in, replaced_urns
 from tests.components.platforms.deployment import Deployment
 from tests.components.platforms.engine import Step
 from tests.components.platforms.plugin import StepError
@@ -121,6 +122,39 @@ def test_renamed_network_replaces_no_server(stack: Deployment) -> None:
     assert stack.up(cluster()) == []
     assert replaced(stack.up(cluster(bootVolume={"size": 30}))) == {"Instance", "VolumeAttach"}
     assert ports(stack) == [stack.resource("Port", WORKER)["id"]]
+
+
+def move_server(stack: Deployment) -> None:
+    with in_cloud(stack, "Instance", WORKER) as server:
+        server["state"]["availabilityZone"] = "az2"
+
+
+def delete_flavor(stack: Deployment) -> None:
+    with in_cloud(stack, "Instance", WORKER) as server:
+        server["state"]["flavorName"] = ""
+
+
+def delete_port(stack: Deployment) -> None:
+    delete_by_hand(stack, "Port", WORKER)
+
+
+@pytest.mark.follows("openstack/changes.py", "talos-stacks replace")
+@pytest.mark.exhaustive
+@pytest.mark.parametrize("drift", [move_server, delete_flavor, delete_port])
+def test_advised_replacement_ends_the_drift_and_keeps_the_volume(
+    stack: Deployment, warnings: list[str], drift: Callable[[Deployment], None]
+) -> None:
+    volume = stack.resource("Volume", DATA)["id"]
+    drift(stack)
+    stack.refresh()
+    stack.preview(cluster())
+    advice = named_in("\n".join(warnings), "(.*erases its system disk and keeps its volumes)")
+    steps = stack.up(cluster(), replace=replaced_urns(advice, stack.state.values()))
+    assert replaced(steps) == {"Instance", "VolumeAttach"} and {step.name for step in steps} == {WORKER, DATA}
+    assert stack.resource("VolumeAttach", DATA)["inputs"]["volumeId"] == volume
+    assert ports(stack) == [stack.resource("Port", WORKER)["id"]]
+    warnings.clear()
+    assert stack.preview(cluster()) == [] and "talos-stacks replace" not in str(warnings)
 
 
 def test_stopped_server_is_started_after_a_refresh(stack: Deployment) -> None:
@@ -264,6 +298,9 @@ def test_own_port_and_volume_cannot_be_named_as_existing(stack: Deployment) -> N
         stack.preview(cluster(port=port, volumes={"data": {"size": 100}, "db": {"size": 101, "adopt": volume}}))
     assert "is the port that this stack has created" in str(caught.value)
     assert "is already the volume small-worker-data of this stack" in str(caught.value)
+    assert "keep the entry of small-worker-data, remove this key" in str(caught.value)
+    steps = stack.preview(cluster(volumes={"data": {"size": 100}, "db": {"size": 101}}))
+    assert {step.operation for step in steps} == {"create"}
 
 
 def test_cni_ports_keep_the_rules_for_the_same_traffic(stack: Deployment) -> None:

@@ -8,6 +8,7 @@ import pulumi
 import pytest
 
 from talos_stacks.clients.openstack import Session
+from tests.advice.reading import replaced_urns
 from tests.components.platforms.deployment import Deployment
 from tests.components.platforms.engine import Step
 from tests.components.platforms.sites import Site
@@ -112,12 +113,20 @@ def test_resize_over_quota_is_rejected_before_the_drain(stack: Deployment, api: 
         stack.up(cluster(flavor="m1.large"))
 
 
+@pytest.mark.follows("openstack/queries.py", "Nova cannot shrink")
 def test_disk_of_a_flavor_cannot_shrink(stack: Deployment, api: Api) -> None:
     api.server["image"] = {"id": "an image"}
     smaller = cluster()
     smaller["nodes"][0]["flavor"] = "m1.small"
-    with pytest.raises(pulumi.RunError, match="has a disk of 40 GiB, which Nova cannot shrink to the 20 GiB of m1"):
+    with pytest.raises(
+        pulumi.RunError, match="has a disk of 40 GiB, which Nova cannot shrink to the 20 GiB of m1"
+    ) as error:
         stack.up(smaller)
+    assert "which erases that disk; before small-controlplane can leave, give the cluster an" in str(error.value)
+    assert "and add a second control plane" in str(error.value)
+    steps = stack.up(smaller, replace=replaced_urns(str(error.value), stack.state.values()))
+    assert steps == [Step("replace", "Instance", "small-controlplane")]
+    assert stack.resource("Instance", "small-controlplane")["outputs"]["flavorName"] == "m1.small"
 
 
 def test_unreadable_quota_does_not_block_a_change(stack: Deployment, api: Api) -> None:

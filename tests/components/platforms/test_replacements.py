@@ -12,6 +12,7 @@ from talos_stacks.internal_variables import CONFIRMED_ERASURES
 from talos_stacks.pulumi_state import StateIndex, StateResource, machines_by_node, resource_kind
 from talos_stacks.pulumi_state.erasures import has_storage, storage_key
 from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
+from tests.advice.reading import replaced_urns
 from tests.components.platforms.deployment import Deployment
 from tests.components.platforms.engine import Step
 from tests.components.platforms.sites import KINDS, Site
@@ -145,14 +146,19 @@ def test_replacement_that_only_the_provider_wants_stops_preview_and_update(deplo
         assert stack.site.path.read_text() == before and stack.site.machines.calls == []
 
 
-@pytest.mark.parametrize("request_by", ["--replace", "pattern", "taint"])
+@pytest.mark.follows("components/nodes/replacements.py", "talos-stacks replace")
+@pytest.mark.parametrize("request_by", ["advice", "pattern", "taint"])
 def test_user_can_accept_that_replacement(deployed, tmp_path, monkeypatch, request_by):
     stack = deployed.copy(tmp_path)
     machine = machines_by_node(stack.state.values())["small-worker"]
     demand_replacement(stack, monkeypatch, machine, "name")
     machine["taint"] = request_by == "taint"
-    targets = {"--replace": [machine["urn"]], "pattern": [f"**:{resource_kind(machine)}::*-worker"], "taint": []}
-    stack.up(cluster(stack.site.kind), replace=targets[request_by])
+    targets = [f"**:{resource_kind(machine)}::*-worker"] if request_by == "pattern" else []
+    if request_by == "advice":
+        with pytest.raises(pulumi.RunError, match="would erase their nodes") as error:
+            stack.preview(cluster(stack.site.kind))
+        targets = replaced_urns(str(error.value), stack.state.values())
+    stack.up(cluster(stack.site.kind), replace=targets)
     assert [call[0] for call in stack.site.machines.calls if call[0] != "power"] == ["delete", "create"]
 
 
@@ -198,6 +204,20 @@ def test_request_for_a_new_machine_does_not_cover_its_volume(tmp_path, monkeypat
     ):
         stack.preview(topology, replace=[stack.resource("Instance", "small-worker")["urn"]])
     assert Step("replace", "Volume", "small-worker-data") in stack.preview(topology, replace=[volume["urn"]])
+
+
+@pytest.mark.exhaustive
+def test_advice_accepts_the_replacement_of_a_volume_that_an_instance_lists(tmp_path, monkeypatch):
+    topology = small_cluster("scaleway")
+    topology["nodes"][1]["volumes"] = {"data": {"size": 100}, "kept": {"size": 50}}
+    stack = Deployment(Site("scaleway", tmp_path))
+    stack.up(topology)
+    demand_replacement(stack, monkeypatch, stack.resource("Volume", "small-worker-data"), "name")
+    with pytest.raises(pulumi.RunError, match="accept it with") as error:
+        stack.up(topology)
+    steps = stack.up(topology, replace=replaced_urns(str(error.value), stack.state.values()))
+    assert {step.name for step in steps} == {"small-worker", "small-worker-data"}
+    assert Step("replace", "Volume", "small-worker-data") in steps
 
 
 def test_shared_resource_is_not_deleted_with_the_machines_that_use_it(tmp_path, monkeypatch):

@@ -1,4 +1,4 @@
-# nodes[1].retire: true would remove cp-2 from etcd while the migration is changing etcd membership; retire it after removing `kubeadm`
+# nodes[1].retire: true would remove cp-2 from etcd while the migration is changing etcd membership; remove this key, finish the migration, and then retire the node
 config:
   talos-stacks:cluster:
     name: demo

@@ -1,4 +1,4 @@
-# nodes[1].retire: true would retire cp-02 in the same update as cp-01; retire one control plane node, run `up`, then retire the next
+# nodes[1].retire: true would retire cp-02 in the same update as cp-01; retire one control plane node, run `up` and delete its entry, then retire the next
 config:
   talos-stacks:cluster:
     name: demo

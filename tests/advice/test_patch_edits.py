@@ -1,0 +1,159 @@
+"""Advice that deletes a file or a setting is followed, and the machine configs change in nothing else."""
+
+from pathlib import Path
+
+import pytest
+import yaml
+
+from talos_stacks.machineconfig import PlanError, make_plan
+from talos_stacks.machineconfig.built_in import built_in_patches
+from talos_stacks.machineconfig.final_config import build_final_config
+from talos_stacks.machineconfig.paths import MAIN, format_config_path, leaves
+from tests.advice.reading import named_in
+from tests.machineconfig.stacks import IN_DOCUMENTS, raw, write
+from tests.projects import old_project
+
+DELETE = {"$patch": "delete"}
+ENCRYPTION = "all/45-encryption.yaml.j2"
+ENCRYPTED = {"nodes": [raw()["nodes"][0] | {"diskEncryption": {"nodeID": True}}]}
+ARGOCD = {"manifests": {"folders": ["argocd"]}}
+
+
+@pytest.fixture
+def root(tmp_path: Path) -> Path:
+    """The patches folder of a project that uses the built-in patches."""
+    (tmp_path / "talos-stacks.json").write_text("{}")
+    return tmp_path / "patches"
+
+
+def findings(root, **changes):
+    try:
+        return "\n".join(make_plan(raw(**changes), patches=root).warnings)
+    except PlanError as error:
+        return "\n".join(error.lines)
+
+
+def settings(root, **changes):
+    """Return every value in the config of the control plane node, by its path as messages print it."""
+    plan = make_plan(raw(**changes), patches=root)
+    final = build_final_config(plan.topology, plan.topology.node("cp1"), plan.patches["cp1"])
+    values = {}
+    for document in final.configuration.documents:
+        values |= {format_config_path(document.title, path): value for path, value in leaves(document.values)}
+    return values
+
+
+def patch_with(path, value):
+    """Return a patch that sets a path such as ``machine.env.A``, ``Kind:key`` or ``Kind/name``."""
+    title, _, keys = path.partition(":") if path[0].isupper() else (MAIN, "", path)
+    for key in reversed(keys.split(".") if keys else []):
+        value = {key: value}
+    if title != MAIN:
+        kind, _, name = title.partition("/")
+        value = {"apiVersion": "v1alpha1", "kind": kind, **({"name": name} if name else {}), **value}
+    return yaml.safe_dump(value)
+
+
+def assert_only_deleted(before, after, path):
+    assert after == {key: value for key, value in before.items() if not key.startswith(path)} != before
+
+
+@pytest.mark.follows("checks/contract_format.py", "in a patch for that document kind")
+@pytest.mark.parametrize(
+    ("section", "expected"),
+    [
+        ("cluster.apiServer.admissionControl", "KubeAdmissionControlConfig/PodSecurity"),
+        ("machine.features.hostDNS", "ResolverConfig:hostDNS"),
+        ("machine.nodeLabels", "KubeNodeConfig:labels"),
+    ],
+)
+def test_section_is_deleted_in_its_document_which_keeps_its_other_settings(root, section, expected):
+    write(root, {"controlplane/70-x.yaml": patch_with(section, DELETE)})
+    before = settings(root, versions=IN_DOCUMENTS)
+    path = named_in(findings(root, versions=IN_DOCUMENTS), r"; delete (\S+) with {\$patch: delete}")
+    write(root, {"controlplane/71-y.yaml": patch_with(path, DELETE)})
+    assert path == expected and "has no effect" not in findings(root, versions=IN_DOCUMENTS)
+    assert_only_deleted(before, settings(root, versions=IN_DOCUMENTS), path)
+
+
+def test_section_that_the_stack_file_owns_is_turned_off_there(root):
+    write(root, {"all/70-x.yaml": patch_with("cluster.discovery", DELETE)})
+    key = named_in(findings(root, versions=IN_DOCUMENTS), r"for a value from the stack file, change (\S+) instead")
+    assert "has no effect" not in findings(root, versions=IN_DOCUMENTS, **{key.replace(".", "__"): False})
+
+
+@pytest.mark.follows("machinery/moved_fields.py", "delete the KubePrismConfig")
+def test_kube_prism_is_turned_off_by_deleting_its_document(root):
+    changes = {"versions": IN_DOCUMENTS, "network__cni": "flannel", "network__kubeProxy": True}
+    before = settings(root, **changes)
+    write(root, {"all/70-x.yaml": patch_with("machine.features.kubePrism.enabled", False)})
+    kind = named_in(findings(root, **changes), r"remove it, and delete the (\S+) with \$patch: delete")
+    write(root, {"all/70-x.yaml": patch_with(kind, DELETE)})
+    assert_only_deleted(before, settings(root, **changes), kind)
+
+
+@pytest.mark.follows("checks/ignored_empty_values.py", "delete it with")
+@pytest.mark.parametrize(
+    ("path", "value", "empty"), [("machine.env.A", "b", ""), ("machine.kubelet.clusterDNS", ["10.96.0.53"], [])]
+)
+def test_value_is_deleted_instead_of_emptied(root, path, value, empty):
+    write(root, {"all/70-a.yaml": patch_with("machine.env.B", "c"), "all/71-b.yaml": patch_with(path, value)})
+    before = settings(root)
+    write(root, {"all/72-c.yaml": patch_with(path, empty)})
+    message = findings(root)
+    file = named_in(message, r"patches/(\S+):\d+ .* delete it with {\$patch: delete}")
+    write(root, {file: patch_with(named_in(message, r"\): (\S+): "), DELETE)})
+    assert_only_deleted(before, settings(root), path)
+
+
+@pytest.mark.follows("checks/ignored_empty_values.py", "set them in full")
+def test_generated_list_is_deleted_and_set_again(root):
+    before, plan = settings(root), make_plan(raw(), patches=root)
+    final = build_final_config(plan.topology, plan.topology.node("cp1"), plan.patches["cp1"])
+    entries = next(yaml.safe_load_all(final.text))["cluster"]["apiServer"]["admissionControl"]
+    entries[0]["configuration"]["exemptions"]["namespaces"] = []
+    patch = patch_with("cluster.apiServer.admissionControl", entries)
+    write(root, {"controlplane/71-b.yaml": patch})
+    path = named_in(findings(root), r"delete (\S+) with {\$patch: delete}, which drops all its generated entries")
+    write(root, {"controlplane/70-a.yaml": patch_with(path, DELETE)})
+    after = settings(root)
+    changed = [key for key in before | after if before.get(key) != after.get(key)]
+    assert changed and all(".exemptions.namespaces" in key for key in changed)
+
+
+@pytest.mark.follows("checks/unapplied_keys.py", "delete this file")
+@pytest.mark.parametrize("file", [f"{ENCRYPTION}.disabled", ENCRYPTION])
+def test_built_in_patch_applies_again_without_the_file_that_hides_it(root, file):
+    before = settings(root, **ENCRYPTED)
+    write(root, {file: "# nothing\n"})
+    (root.parent / named_in(findings(root, **ENCRYPTED), r"^(\S+) .* delete this file")).unlink()
+    assert settings(root, **ENCRYPTED) == before
+
+
+@pytest.mark.follows("machineconfig/manifests.py", "delete VALUE, or remove the entry")
+def test_manifests_apply_again_without_the_file_that_disables_them(root):
+    before = make_plan(raw(**ARGOCD), patches=root).patches
+    write(root, {"manifests/argocd/redis.yaml.j2.disabled": ""})
+    (root.parent / named_in(findings(root, **ARGOCD), r"delete (\S+), or remove the entry")).unlink()
+    assert make_plan(raw(**ARGOCD), patches=root).patches == before
+
+
+@pytest.mark.parametrize(("source", "changes"), [(ENCRYPTION, ENCRYPTED), ("manifests/argocd/redis.yaml.j2", ARGOCD)])
+def test_only_copy_of_a_patch_is_renamed_and_not_deleted(tmp_path, source, changes):
+    root = old_project(tmp_path) / "patches"
+    (root / source).unlink(missing_ok=True)
+    write(root, {f"{source}.disabled": built_in_patches()[source].read_text()})
+    message = findings(root, **changes)
+    assert "remove .disabled from" in message and "delete" not in message
+    file = tmp_path / named_in(message, r"(patches/\S+\.disabled)")
+    file.rename(file.with_suffix(""))
+    plan = make_plan(raw(**changes), patches=root)
+    assert source in [patch.source for patch in (*plan.patches["cp1"], *plan.secret_manifests)]
+
+
+def test_template_that_is_null_for_one_node_keeps_its_settings_for_the_others(root):
+    template = "{%% if node.name == 'cp1' %%}\nmachine: {env: {A: b}}\n{%% else %%}\n%s\n{%% endif %%}\n"
+    write(root, {"all/70-x.yaml.j2": template % "null"})
+    assert "(w1): contains only null; remove the null" in findings(root)
+    write(root, {"all/70-x.yaml.j2": template % ""})
+    assert settings(root)["machine.env.A"] == "b"
