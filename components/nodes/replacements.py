@@ -77,10 +77,12 @@ class ReplacementGuard:
         command = f"talos-stacks replace {node}"
         if resource.urn not in self._machine_urns:
             command = f"talos-stacks up --replace {shlex.quote(resource.urn)}"
-            machine = self._machines[node]
-            if resource.is_volume and resource.urn in machine.input_sources:  # It cannot be swapped while mounted.
-                command += f" --replace {shlex.quote(machine.urn)}"
         hint = f"undo that and run `talos-stacks up --refresh`, or accept it with `{command}` ({_MANUAL})"
+        if resource.is_volume and resource.urn in self._machines[node].input_sources:  # It cannot be detached.
+            hint = (
+                "undo that and run `talos-stacks up --refresh`, or retire the node and add it again, which erases it"
+                f" and all its volumes ({_MANUAL})"
+            )
         self.rejections.reject([f"{node}: its {resource.kind} {args.name} {cause}; {hint}"])
 
 

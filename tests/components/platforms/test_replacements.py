@@ -207,17 +207,22 @@ def test_request_for_a_new_machine_does_not_cover_its_volume(tmp_path, monkeypat
 
 
 @pytest.mark.exhaustive
-def test_advice_accepts_the_replacement_of_a_volume_that_an_instance_lists(tmp_path, monkeypatch):
+@pytest.mark.follows("components/nodes/replacements.py", "retire the node and add it again")
+def test_volume_that_an_instance_lists_is_replaced_by_retiring_its_node(tmp_path, monkeypatch):
     topology = small_cluster("scaleway")
     topology["nodes"][1]["volumes"] = {"data": {"size": 100}, "kept": {"size": 50}}
     stack = Deployment(Site("scaleway", tmp_path))
     stack.up(topology)
     demand_replacement(stack, monkeypatch, stack.resource("Volume", "small-worker-data"), "name")
-    with pytest.raises(pulumi.RunError, match="accept it with") as error:
+    state = dict(stack.state)
+    with pytest.raises(pulumi.RunError, match="retire the node and add it again, which erases it and all its volumes"):
         stack.up(topology)
-    steps = stack.up(topology, replace=replaced_urns(str(error.value), stack.state.values()))
-    assert {step.name for step in steps} == {"small-worker", "small-worker-data"}
-    assert Step("replace", "Volume", "small-worker-data") in steps
+    stack.state = state  # Unlike Pulumi, this engine deletes in the order of the state, which a failed update changes.
+    topology["nodes"][1]["retire"] = True
+    deleted = {step.name for step in stack.up(topology) if step.kind in ("Server", "Volume")}
+    assert deleted == {"small-worker", "small-worker-data", "small-worker-kept"}
+    del topology["nodes"][1]["retire"]
+    assert Step("create", "Volume", "small-worker-data") in stack.up(topology)
 
 
 def test_shared_resource_is_not_deleted_with_the_machines_that_use_it(tmp_path, monkeypatch):
