@@ -17,7 +17,7 @@ from tools.bench.stage import BenchLab, bench_lab
 from tools.bench.state_writes import measure_state
 from tools.bench.status import measure_status
 
-PARTS = ("state", "kubernetes", "talos", "outages", "status")
+PARTS = ("state", "kubernetes", "talos", "talos-slow", "outages", "status")
 NEXT_TALOS, PEER_TALOS = "v1.13.10", "v1.13.11"
 NEXT_KUBERNETES = ("v1.36.3", "v1.36.4")
 """The patch releases after the ones that a generated cluster starts with."""
@@ -27,7 +27,7 @@ WORKERS_AT_ONCE, KUBELETS_AT_ONCE = 5, 10
 
 def measure(parts: Sequence[str], options: argparse.Namespace) -> Iterator[tuple[str, Result]]:
     """Yield the result of each part. Talos is upgraded last, because talosctl leaves the stack file behind."""
-    if set(parts) - {"outages", "status"}:
+    if set(parts) & {"state", "kubernetes", "talos"}:
         with bench_lab(options.upgrade) as stage:
             if "state" in parts:
                 yield "state", measure_state(stage)
@@ -37,6 +37,10 @@ def measure(parts: Sequence[str], options: argparse.Namespace) -> Iterator[tuple
                 yield "kubernetes", measure_kubernetes(stage)
             if "talos" in parts:
                 yield "talos", measure_upgrade(stage)
+    if "talos-slow" in parts:
+        with bench_lab(options.slow_upgrade, options.slow_speed) as stage:
+            stage.set_up()
+            yield "talos-slow", measure_upgrade(stage)
     if "outages" in parts:
         yield "outages", measure_outages(NEXT_TALOS, PEER_TALOS)
     if "status" in parts:
@@ -77,6 +81,8 @@ def main(arguments: Sequence[str] | None = None) -> int:
     parser = argparse.ArgumentParser(prog="tools.bench.day_two", description=__doc__)
     parser.add_argument("--only", nargs="+", choices=PARTS, default=PARTS, help="the parts to measure")
     parser.add_argument("--upgrade", type=int, default=50, metavar="NODES")
+    parser.add_argument("--slow-upgrade", type=int, default=13, metavar="NODES", help="the size for talos-slow")
+    parser.add_argument("--slow-speed", type=float, default=2.0, metavar="SPEED", help="LAB_SPEED for talos-slow")
     parser.add_argument("--status", type=int, default=200, metavar="NODES")
     parser.add_argument("--rounds", type=int, default=5, help="status calls per median (default: 5)")
     parser.add_argument("--against", metavar="REVISION", help="also measure `status` of this Git revision")

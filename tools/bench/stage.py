@@ -27,14 +27,17 @@ _QUIET = ("--non-interactive", "--suppress-outputs", "--suppress-progress", "--c
 class BenchLab:
     """A lab with the machines of one topology. Each measurement includes the simulator's processes."""
 
-    def __init__(self, folder: Path, topology: dict[str, Any]) -> None:
-        """Write the project."""
+    def __init__(self, folder: Path, topology: dict[str, Any], speed: float | None = None) -> None:
+        """Write the project. ``speed`` replaces LAB_SPEED."""
         self.folder = folder
         self.topology = topology
         self.project = folder / "project"
         topologies.write(self.project, topology)
         self.run = Run(topologies.STACK, folder / "runs")
         self._engine = str(ensure_tool(PULUMI, lambda _: None))
+        self._variables = {"LAB_HOME": str(self.run.home)}
+        if speed:
+            self._variables["LAB_SPEED"] = str(speed)
 
     @property
     def state_file(self) -> Path:
@@ -98,22 +101,22 @@ class BenchLab:
 
     def _lab(self, *arguments: str) -> None:
         command = [sys.executable, "-m", "talos_stacks.simulator", "--project", str(self.project), *arguments]
-        environment = os.environ | {"LAB_HOME": str(self.run.home)}
+        environment = os.environ | self._variables
         result = subprocess.run(command, cwd=ROOT, env=environment, capture_output=True, text=True, check=False)
         if result.returncode:
             raise processes.CommandError(f"lab {' '.join(arguments)}:\n{result.stdout}{result.stderr}")
 
 
-def bench_lab(nodes: int) -> AbstractContextManager[BenchLab]:
+def bench_lab(nodes: int, speed: float | None = None) -> AbstractContextManager[BenchLab]:
     """Start a lab with ``nodes`` bare-metal machines, and stop it on exit."""
-    return lab_of(topologies.cluster(nodes))
+    return lab_of(topologies.cluster(nodes), speed)
 
 
 @contextmanager
-def lab_of(topology: dict[str, Any]) -> Iterator[BenchLab]:
+def lab_of(topology: dict[str, Any], speed: float | None = None) -> Iterator[BenchLab]:
     """Start a lab for a cluster, and stop it on exit."""
     with tempfile.TemporaryDirectory(prefix="talos-stacks-bench-") as folder:
-        stage = BenchLab(Path(folder), topology)
+        stage = BenchLab(Path(folder), topology, speed)
         stage.start()
         try:
             yield stage

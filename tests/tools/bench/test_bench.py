@@ -142,10 +142,11 @@ def test_day_two_section_notes_high_load_and_is_replaced(tmp_path: Path) -> None
 @pytest.mark.exhaustive
 def test_day_two_benchmark_writes_a_table_for_each_part(tmp_path: Path) -> None:
     output = tmp_path / "performance.md"
-    sizes = ["--upgrade", "5", "--status", "4", "--rounds", "1"]
+    sizes = ["--upgrade", "5", "--slow-upgrade", "4", "--slow-speed", "40", "--status", "4", "--rounds", "1"]
     command = [sys.executable, "-m", "tools.bench.day_two", *sizes, "--output", str(output)]
     result = subprocess.run(command, cwd=CHECKOUT, capture_output=True, text=True, timeout=600, check=False)
     assert result.returncode == 0, result.stdout + result.stderr
     text = output.read_text()
     assert all(f"<!-- end of {part} -->" in text for part in PARTS)
+    assert "Talos upgrade of 4 nodes, simulated at 40 times real speed" in text
     assert "| writes per worker | 6.0 |" in text, "two for each of its three resources"
