@@ -62,6 +62,7 @@ class Preparation(RolloutPart):
     async def start_upgrades(self) -> Sequence[str]:
         """Run the preflight, and return the nodes with an interrupted upgrade."""
         await self._early_configs_repaired()
+        await self._gates.probe.leases()  # Renewals count from now on, so the first node's can come during the pull.
         interrupted = await self._preflight.run()
         if not self._has_started_upgrades:
             self._has_started_upgrades = True

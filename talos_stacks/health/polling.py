@@ -18,6 +18,7 @@ from talos_stacks.health.conditions import (
     first_unmet,
     in_maintenance,
 )
+from talos_stacks.health.shared_connections import share
 
 T = TypeVar("T")
 Report = Callable[[str], None]
@@ -75,7 +76,7 @@ class WaitOptions:
         if self.shared_pool:
             return contextlib.nullcontext(self.shared_pool)
         call_timeout = min(self.call_timeout, self.timeout / (self.attempts + 1))
-        return ClientPool(credentials, ports=self.ports, call_timeout=call_timeout, attempts=self.attempts)
+        return share(ClientPool(credentials, ports=self.ports, call_timeout=call_timeout, attempts=self.attempts))
 
 
 async def wait(checks: Checks, credentials: Credentials, *, wait_options: WaitOptions = WaitOptions()) -> None:

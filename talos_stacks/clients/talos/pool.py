@@ -74,6 +74,11 @@ class ClientPool:
         """Whether the pool has credentials for kubeadm control planes."""
         return self.credentials.kubeadm is not None
 
+    def has_settings_of(self, other: "ClientPool") -> bool:
+        """Return whether both pools would make the same calls with the same credentials."""
+        has_same_limits = self.call_timeout == other.call_timeout and self._attempts == other._attempts
+        return has_same_limits and self.credentials is other.credentials and self.ports == other.ports
+
     async def client(self, machine: Addressable) -> Client:
         """Return a node's client. Raises CredentialsError."""
         address = str(machine.address)

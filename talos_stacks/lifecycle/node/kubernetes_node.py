@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
 from dataclasses import replace
 from typing import TypeVar
@@ -40,6 +41,8 @@ _DRAINS = 3
 """How often to drain a Node that someone uncordons meanwhile, which lets pods return."""
 _READYZ_TIMEOUT = 10.0
 """The most seconds to wait for one API server's /readyz."""
+_READYZ_VALIDITY = 1.0
+"""Seconds for which an API server that has passed /readyz gets a Node's next requests without another check."""
 _TALOS_DRAIN = 300.0
 """Seconds for which Talos drains a Node itself, in the legacy Upgrade call and in a graceful reset."""
 _DETACH_TIMEOUT = 120.0
@@ -56,6 +59,8 @@ class MachineNode:
         self._client_pool = client_pool
         self._wait_options = wait_options
         self._has_pods_left = False
+        self._checked_api: Client | None = None
+        self._checked_at = 0.0
         self._runs_workload = not task.is_control_plane or task.health_checks.has_schedulable_control_planes
 
     async def read(self, wait_options: WaitOptions | None = None) -> Node | None:
@@ -285,8 +290,21 @@ class MachineNode:
 
     async def _with_retries(self, work: Callable[[Client], Awaitable[T]], wait_options: WaitOptions | None = None) -> T:
         task = self._task
+        wait_options = wait_options or self._wait_options
+        checked = self._checked_api
+        if time.monotonic() - self._checked_at > _READYZ_VALIDITY or wait_options.backoff is NO_RETRY:
+            checked = None
+        self._checked_api = None
+
+        async def work_and_remember(client: Client) -> T:
+            if client is not checked:
+                self._checked_at = time.monotonic()
+            result = await work(client)
+            self._checked_api = client
+            return result
+
         return await poll_api(
-            self._client_pool, task.control_planes, task.machine, wait_options or self._wait_options, work
+            self._client_pool, task.control_planes, task.machine, wait_options, work_and_remember, first=checked
         )
 
     async def _api(self) -> Client:
@@ -322,10 +340,13 @@ async def poll_api(
     wait_options: WaitOptions,
     work: Callable[[Client], Awaitable[T | Unmet]],
     describe: Callable[[KubernetesError], str] = str,
+    *,
+    first: Client | None = None,
 ) -> T:
     """Call idempotent ``work`` with a ready API server, and again after an Unmet or a transient error.
 
     A server that has just passed /readyz can still fail a request, for example during an etcd leader election.
+    ``first`` is such a server, which gets the first attempt without another check.
     The timeout never cancels ``work``, because a canceled write could still take effect later.
     Raises NotReady after the timeout, and KubernetesError at once if that is not transient.
     """
@@ -341,12 +362,13 @@ async def poll_api(
             return Unmet(describe(error), "see `talosctl health`, and try again", "Kubernetes to accept a request")
 
     async def probe() -> T | Unmet:
-        nonlocal latest
+        nonlocal latest, first
         latest = None
         try:
-            api = await ready_api(client_pool, control_planes, machine, one_silent_poll)
+            api = first or await ready_api(client_pool, control_planes, machine, one_silent_poll)
         except NotReady as error:
             return await explain_missing_api(error, client_pool, control_planes, wait_options)
+        first = None
         latest = asyncio.create_task(attempt(api))
         return await asyncio.shield(latest)
 

@@ -6,13 +6,14 @@ that takes the node down does so with `NodeOutage`, which adds the quorum check,
 
 import asyncio
 from collections.abc import Sequence
-from contextlib import AsyncExitStack
+from contextlib import AsyncExitStack, nullcontext
 from functools import partial
 from typing import Protocol
 
 from talos_stacks.health.polling import WaitOptions, warn
 from talos_stacks.health.probes import NODE_PROBE
 from talos_stacks.health.propagation import SETTLE
+from talos_stacks.health.shared_connections import shared_connections
 from talos_stacks.lifecycle.node.kubernetes_node import operation_context
 from talos_stacks.lifecycle.node.outage import NodeOutage
 from talos_stacks.lifecycle.node.quorum_lock import quorum_lock
@@ -141,9 +142,12 @@ class NodeRunner:
         if operation.needs_slot:
             await self._pass_cluster_gates(operation)
         if operation.config and self._config_gates:
+            await self._record_lease(operation)
             await self._pass_config_gates(operation, self._config_gates)
         elif operation.needs_slot:
-            await self._effects.record(operation.node)
+            async with shared_connections():
+                await self._record_lease(operation)
+                await self._effects.record(operation.node)
 
     async def _pass_cluster_gates(self, operation: NodeOperation) -> None:
         node = operation.node
@@ -153,8 +157,10 @@ class NodeRunner:
             await leases.wait_for_unverified(self._nodes_that_block(node))
             await self._scheduler.finish_soaks(node)
         await self._scheduler.begin_soak(node)
-        if not operation.is_repair:
-            await leases.record(node)
+
+    async def _record_lease(self, operation: NodeOperation) -> None:
+        if operation.needs_slot and not operation.is_repair:
+            await (await self._probe.leases()).record(operation.node)
 
     async def _pass_config_gates(self, operation: NodeOperation, gates: ConfigGates) -> None:
         node = operation.node
@@ -182,11 +188,13 @@ class NodeRunner:
             await operation.follow_up(operation)
         if self._config_gates:
             await self._config_gates.wait_for_network(node)
-        await self._probe.wait_until_healthy(node)
-        await (await self._probe.leases()).wait(node, has_restarted=operation.has_restarted)
-        if operation.prior.was_ready:
-            await self._probe.wait_until_ready(node)
-        await self._effects.wait(node)
+        # Without a reboot, the change may still be taking effect, and only a new connection would notice that.
+        async with shared_connections() if operation.has_restarted else nullcontext():
+            await self._probe.wait_until_healthy(node)
+            await (await self._probe.leases()).wait(node, has_restarted=operation.has_restarted)
+            if operation.prior.was_ready:
+                await self._probe.wait_until_ready(node)
+            await self._effects.wait(node)
         if operation.prior.was_serving:
             await self._restore_workload(operation)  # before the next drain, and before a soak
         await self._scheduler.soak(node)

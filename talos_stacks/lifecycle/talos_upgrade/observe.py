@@ -7,7 +7,7 @@ import yaml
 from talos_stacks.clients.talos import Client, Code, NotReady, TalosError
 from talos_stacks.clients.talos.pool import Addressable, ClientPool
 from talos_stacks.health.conditions import READY, Unmet, in_maintenance
-from talos_stacks.health.polling import WaitOptions, label, poll_until
+from talos_stacks.health.polling import FAST_BACKOFF, WaitOptions, label, poll_until
 from talos_stacks.health.probes import NODE_PROBE
 from talos_stacks.health.reconfigure import reconfigure_hint
 from talos_stacks.lifecycle.errors import OperationError
@@ -18,6 +18,9 @@ from talos_stacks.lifecycle.talos_upgrade.spec import TalosInstallation
 from talos_stacks.lifecycle.talos_upgrade.steps import UpgradeObservation, is_ready
 from talos_stacks.releases.talos_features import has_lifecycle_service
 from talos_stacks.releases.versions import parse_tag
+
+_READY_BACKOFF = replace(FAST_BACKOFF, longest=0.25)
+"""The next node waits for this one, and a poll only reads one small resource."""
 
 
 class Observer:
@@ -73,7 +76,7 @@ class Observer:
             return await replace(READY, check=check).unmet(self._client_pool, self._machine)
 
         try:
-            await poll_until(self._machine, probe, self._wait_options)
+            await poll_until(self._machine, probe, replace(self._wait_options, backoff=_READY_BACKOFF))
         except NotReady as error:
             previous = marker.previous if marker else ""
             error.hint += f"; {await find_rollback_hint(self._release, previous, self._client_pool)}"

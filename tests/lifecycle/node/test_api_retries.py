@@ -1,6 +1,7 @@
 """All Kubernetes operations share one retry policy."""
 
 import asyncio
+import math
 from unittest.mock import AsyncMock, Mock
 
 import pytest
@@ -41,3 +42,32 @@ async def test_timeout_lets_a_write_finish():
     timed_out = asyncio.Event()
     options = WaitOptions(timeout=0, report=lambda _: timed_out.set())
     assert await kubernetes_node.poll_api(Mock(), [NODE], NODE, options, lambda _: timed_out.wait()) is True
+
+
+@pytest.fixture
+def node(monkeypatch):
+    monkeypatch.setattr(kubernetes_node, "_READYZ_VALIDITY", math.inf)
+    monkeypatch.setattr(kubernetes_node.nodes, "node_at", AsyncMock())
+    return kubernetes_node.MachineNode(Mock(), Mock(), NO_PAUSE)
+
+
+async def test_consecutive_requests_share_one_readiness_check(node):
+    await node.read()
+    await node.read()
+    assert kubernetes_node.ready_api.await_count == 1
+
+
+async def test_failed_request_is_retried_on_a_server_that_is_checked_again(node):
+    kubernetes_node.ready_api.side_effect = ["cp1", "cp2"]
+    kubernetes_node.nodes.node_at.side_effect = ["Node", KubernetesError("cp1", None, "refused"), "Node"]
+    await node.read()
+    assert await node.read() == "Node"
+    assert [call.args[0] for call in kubernetes_node.nodes.node_at.await_args_list] == ["cp1", "cp1", "cp2"]
+
+
+async def test_readiness_is_checked_again_for_a_single_try_and_once_it_has_expired(node, monkeypatch):
+    await node.read()
+    await node.read(ONE_TRY)
+    monkeypatch.setattr(kubernetes_node, "_READYZ_VALIDITY", -1)
+    await node.read()
+    assert kubernetes_node.ready_api.await_count == 3
