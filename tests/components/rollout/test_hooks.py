@@ -173,6 +173,19 @@ async def test_worker_that_fails_during_the_preflight_delays_other_upgrades(prob
     assert probe.awaited_workers == [WORKER2]
 
 
+async def test_lease_renewal_during_the_preflight_counts_for_the_first_upgrade(probe, monkeypatch):
+    async def preflight(_):
+        probe.leases.assert_awaited()
+        return []
+
+    monkeypatch.setattr(probe, "leases", AsyncMock(return_value=probe.lease_gate))
+    monkeypatch.setattr(UpgradePreflight, "interrupted", AsyncMock(return_value=[]))
+    monkeypatch.setattr(UpgradePreflight, "run", preflight)
+    (before_upgrade,) = new_rollout(probe).release_gates.before_update
+    await before_upgrade(SimpleNamespace(name=CP1))
+    probe.lease_gate.record.assert_awaited_once()
+
+
 async def test_failed_quorum_check_stops_the_rollout(probe):
     probe.needed_for_quorum.add(CP1)
     probe.recovered.set()
