@@ -9,9 +9,10 @@ from talos_stacks.health.probes import NODE_PROBE
 from talos_stacks.health.shared_connections import shared_connections
 
 CREDENTIALS = Mock()
+DEFAULTS = WaitOptions()
 
 
-async def connect(wait_options=WaitOptions(), credentials=CREDENTIALS):
+async def connect(wait_options=DEFAULTS, credentials=CREDENTIALS):
     """Return the connection that one wait would use."""
 
     @asynccontextmanager
