@@ -41,7 +41,8 @@ def run_rules(rules: Iterable[Rule[M]], model: M, draft: Draft) -> tuple[list[Fi
     errors: list[Finding] = []
     warnings: list[Finding] = []
     for rule in rules:
-        (warnings if rule.warning else errors).extend(_run_rule(rule, model, draft))
+        if findings := list(_run_rule(rule, model, draft)):
+            (warnings if rule.warning or rule.only_warns_if(model) else errors).extend(findings)
     return errors, warnings
 
 

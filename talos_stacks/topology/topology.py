@@ -234,6 +234,11 @@ class Topology(Model):
         return self._node_paths[index] if self._node_paths else ("nodes", index)
 
     @property
+    def is_imported(self) -> bool:
+        """Whether the stack may describe a Talos cluster that ran before it, which chose its own settings."""
+        return bool(self.secrets.import_from) and not self.kubeadm
+
+    @property
     def controlplanes(self) -> tuple[Node, ...]:
         """The control plane nodes that are not retiring, in file order."""
         return _control_planes(self.nodes)

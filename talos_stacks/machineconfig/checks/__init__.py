@@ -148,7 +148,7 @@ PATCH_CHECKS: tuple[Check[NodePatches], ...] = (
     Check("kernel-arguments", machine.check_kernel_arguments),
     Check("worker-label", machine.check_worker_labels, per_patch=True),
     Check("kubelet-label", machine.check_kubelet_labels, per_patch=True),
-    Check("worker-taint", machine.check_worker_taints, per_patch=True),
+    Check("worker-taint", machine.check_worker_taints),
     Check("worker-etcd", machine.check_worker_etcd, per_patch=True),
     Check("control-plane-only", machine.check_control_plane_settings, per_patch=True),
     Check("manifest", manifests.check_inline_manifests),

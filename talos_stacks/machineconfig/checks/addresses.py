@@ -40,6 +40,13 @@ class _Link:
         return "wireguard" in self.values or self.title.startswith("WireguardConfig")
 
     @property
+    def is_isolated(self) -> bool:
+        """Whether this is a bridge without ports, which connects only the node's own VMs or containers."""
+        if self.title.startswith("BridgeConfig"):
+            return not self.values.get("links")
+        return "bridge" in self.values and not (self.values["bridge"] or {}).get("interfaces")
+
+    @property
     def addresses(self) -> Iterator[tuple[Path, _Interface]]:
         """Every valid address, with its path."""
         entries = [
@@ -64,6 +71,8 @@ def check_service_subnet_overlap(final: FinalConfig) -> Iterator[Finding]:
 def _overlapping_addresses(final: FinalConfig, owner: str) -> Iterator[Finding]:
     for link in _links(final):
         for path, address in link.addresses:
+            if address.ip in final.node.addresses and address.network in final.topology.network.nodes:
+                continue  # the topology's rules judge the node networks
             for subnet_owner, subnet in _cluster_subnets(final):
                 if subnet_owner == owner and address.version == subnet.version and address.network.overlaps(subnet):
                     message = f"{address} overlaps the {subnet_owner} subnet {subnet}"
@@ -148,7 +157,10 @@ def check_duplicate_addresses(finals: Sequence[FinalConfig]) -> Iterator[Finding
     """Reject an address that is assigned to two nodes, as happens when a shared patch sets it."""
     first: dict[object, FinalConfig] = {}
     for final in finals:
+        has_bridge_ports = any(final.all_at(*_DEVICES, "bridgePort"))
         for link in _links(final):
+            if link.is_isolated and not has_bridge_ports:
+                continue
             for path, address in link.addresses:
                 is_node_network = final.topology.network.network_of(address.ip) is not None
                 other = first.setdefault(address.ip, final)

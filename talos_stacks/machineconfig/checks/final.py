@@ -6,6 +6,7 @@ from typing import Any
 
 from talos_stacks.findings import NOTHING, Finding
 from talos_stacks.machineconfig.final_config import FinalConfig
+from talos_stacks.machineconfig.link_settings import link_settings
 from talos_stacks.machineconfig.paths import format_config_path, leaves
 from talos_stacks.ports import KUBERNETES_API_PORT
 from talos_stacks.releases.talos_features import adds_endpoint_san
@@ -96,7 +97,7 @@ def _is_valid_san(name: str) -> bool:
 
 
 def check_kubelet_subnets(final: FinalConfig) -> Iterator[Finding]:
-    """Reject kubelet validSubnets that exclude a node address, or include a VIP that Talos does not manage.
+    """Reject kubelet validSubnets that leave it no address, or include a VIP that Talos does not manage.
 
     The kubelet needs one node address for each IP family of the pod subnets.
     """
@@ -153,13 +154,23 @@ def _subnet_findings(final: FinalConfig, path: tuple[str, ...], component: str, 
             message = f"{field} is not set, so {component} may pick the VIP {vip}, which moves between nodes"
             yield final.finding(message, f'set it to ["{network}", "{exclusion}"], or do not delete it', path=path)
         return
-    if not matches_subnets(address, subnets):
+    if not matches_subnets(address, subnets) and not (path == _KUBELET and _has_other_match(final, address, subnets)):
         message = f"{field} leaves {component} without an address: {', '.join(subnets)} does not match {address}"
         hint = f"include the node's network {network}, and do not exclude {address}"
         yield final.finding(message, hint, path=path, value=_responsible_subnet(address, subnets, "!"))
     if vip is not None and final.node.is_controlplane and matches_subnets(vip, subnets):
         message = f"{field} lets {component} pick the VIP {vip}, which moves between nodes"
         yield final.finding(message, f'add "{exclusion}"', path=path, value=_responsible_subnet(vip, subnets, ""))
+
+
+def _has_other_match(final: FinalConfig, address: _Address, subnets: list[str]) -> bool:
+    """Return whether the kubelet can use another static address. The stack's firewall would not admit its network."""
+    if final.topology.firewall:
+        return False
+    for link in link_settings(final.configuration):
+        if any(own.version == address.version and matches_subnets(own.ip, subnets) for own in link.addresses):
+            return True
+    return False
 
 
 def _responsible_subnet(address: _Address, subnets: Iterable[str], prefix: str) -> str:

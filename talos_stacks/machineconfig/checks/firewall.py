@@ -13,6 +13,7 @@ from talos_stacks.machineconfig.firewall import (
     address_span,
     network_span,
 )
+from talos_stacks.machinery.values import get
 from talos_stacks.ports import KUBERNETES_API_PORT, TALOS_API_PORT
 from talos_stacks.sharing import once_per_object
 from talos_stacks.topology import Topology
@@ -24,6 +25,9 @@ _EPHEMERAL_PORTS = range(32768, 61000)
 _WIDE_RANGE = 256
 """A rule that covers this many ephemeral ports is not for a single service."""
 _VXLAN = 4789
+_KERNEL_VXLAN = 8472
+"""The port that Flannel uses if its config has none."""
+_FLANNEL_KIND = "KubeFlannelCNIConfig"
 _OPERATORS = "operators (including talos-stacks)"
 _HINT = "use the firewall section of the stack file instead, or allow this traffic"
 _Clients = tuple[tuple[str, Span], ...]
@@ -52,7 +56,13 @@ def check_required_ports(final: FinalConfig) -> Iterator[Finding]:
     if firewall is None:
         return
     without_rule: list[str] = []
-    services = _services(final.topology, is_controlplane=final.node.is_controlplane, has_kubespan=_has_kubespan(final))
+    services = _services(
+        final.topology,
+        is_controlplane=final.node.is_controlplane,
+        has_kubespan=_has_kubespan(final),
+        api_port=final.find("cluster", "controlPlane", "localAPIServerPort") or KUBERNETES_API_PORT,
+        flannel_port=_flannel_port(final),
+    )
     for service in services:
         blocked = [name for name in _blocked_clients(firewall, service) if name != final.node.name]
         if blocked and (rules := firewall.rules_for(service.ports, service.protocol)):
@@ -105,11 +115,15 @@ def check_dropped_replies(final: FinalConfig) -> Iterator[Finding]:
 
 
 @once_per_object
-def _services(topology: Topology, *, is_controlplane: bool, has_kubespan: bool) -> tuple[_Service, ...]:
-    return tuple(_list_services(topology, is_controlplane, has_kubespan))
+def _services(
+    topology: Topology, *, is_controlplane: bool, has_kubespan: bool, api_port: int, flannel_port: int | None
+) -> tuple[_Service, ...]:
+    return tuple(_list_services(topology, is_controlplane, has_kubespan, api_port, flannel_port))
 
 
-def _list_services(topology: Topology, is_controlplane: bool, has_kubespan: bool) -> Iterator[_Service]:
+def _list_services(
+    topology: Topology, is_controlplane: bool, has_kubespan: bool, api_port: int, flannel_port: int | None
+) -> Iterator[_Service]:
     """Yield the services that others must reach on a node. KubeSpan traffic bypasses the firewall."""
     settings = topology.firewall
     nodes = () if has_kubespan else tuple((node.name, address_span(node.address)) for node in topology.nodes)
@@ -127,11 +141,11 @@ def _list_services(topology: Topology, is_controlplane: bool, has_kubespan: bool
         )
         yield _Service("trustd", (50001,), "tcp", nodes)
         yield _Service("etcd", (2379, 2380), "tcp", control_planes)
-        yield _Service("the Kubernetes API", (KUBERNETES_API_PORT,), "tcp", nodes + balancers)
+        yield _Service("the Kubernetes API", (api_port,), "tcp", nodes + balancers)
     yield _Service("the kubelet", (10250,), "tcp", control_planes)
-    if topology.network.cni == "flannel":
+    if topology.network.cni == "flannel" and flannel_port:
         all_addresses = [(node.name, address_span(address)) for node in topology.nodes for address in node.addresses]
-        yield _Service("the pod network", (_VXLAN,), "udp", () if has_kubespan else tuple(all_addresses))
+        yield _Service("the pod network", (flannel_port,), "udp", () if has_kubespan else tuple(all_addresses))
 
 
 @once_per_object
@@ -156,6 +170,18 @@ def _firewall(final: FinalConfig) -> RuleSet | None:
         return None
     firewall = RuleSet.of(final.configuration)
     return firewall if firewall.rules or firewall.blocks else None
+
+
+def _flannel_port(final: FinalConfig) -> int | None:
+    """Return the UDP port of Flannel's VXLAN, or None if it has another backend or the node's config does not tell."""
+    for document in final.configuration.of_kind(_FLANNEL_KIND):
+        if str(document.values.get("backendType")).lower() != "vxlan":
+            return None
+        override = get(document.values, "backendExtraConfig", "Port")
+        return override if isinstance(override, int) else document.values.get("backendPort") or _KERNEL_VXLAN
+    if not final.node.is_controlplane and final.topology.is_imported and final.facts.in_documents:
+        return None  # only control plane nodes have the document
+    return _VXLAN
 
 
 def _has_kubespan(final: FinalConfig) -> bool:

@@ -19,9 +19,8 @@ _Mtu = tuple[int, str, Path]
 
 def check_vlan_mtu(final: FinalConfig) -> Iterator[Finding]:
     """Reject a VLAN whose MTU exceeds that of its parent link, because the kernel does not create it."""
-    parents = _link_mtus(final)
-    for name, parent, (mtu, title, path) in _vlans(final):
-        parent_mtu, document, parent_path = parents.get(parent, (DEFAULT_MTU, "", ()))
+    for name, parent, (mtu, title, path), parent_source in _vlans(final):
+        parent_mtu, document, parent_path = parent_source or (DEFAULT_MTU, "", ())
         if mtu > parent_mtu:
             source = f"in {final.source_of(parent_path, document)}" if document else "by default"
             message = f"VLAN {name} has MTU {mtu}, but its parent {parent} has {parent_mtu} {source}"
@@ -63,27 +62,41 @@ def routes_of(final: FinalConfig) -> Iterator[tuple[str, Path, dict[str, Any]]]:
 
 
 def _link_mtus(final: FinalConfig) -> dict[str, _Mtu]:
-    """Return the MTU of every link that sets one."""
+    """Return the MTU of every link that sets one, or that inherits one from the links below it."""
     mtus: dict[str, _Mtu] = {}
+    lower_links: dict[str, list[str]] = {}
     for title, path, device in final.all_at(*_DEVICES):
+        lower_links[_name(device)] = (device.get("bridge") or {}).get("interfaces") or []
         if device.get("mtu"):
             mtus[_name(device)] = device["mtu"], title, (*path, "mtu")
     for document in final.configuration.documents:
+        if document.kind == "VLANConfig":
+            lower_links[document.name] = [document.values.get("parent", "")]
+        elif document.kind == "BridgeConfig":
+            lower_links[document.name] = document.values.get("links") or []
         if document.values.get("mtu") and document.name:
             mtus[document.name] = document.values["mtu"], document.title, ("mtu",)
+    for name, lower in lower_links.items():
+        if name not in mtus and lower and all(link in mtus for link in lower):
+            mtus[name] = min((mtus[link] for link in lower), key=lambda mtu: mtu[0])
     return mtus
 
 
-def _vlans(final: FinalConfig) -> Iterator[tuple[str, str, _Mtu]]:
-    """Yield every VLAN that sets an MTU, with the name of its parent link."""
+def _vlans(final: FinalConfig) -> Iterator[tuple[str, str, _Mtu, _Mtu | None]]:
+    """Yield the name, the parent's name, the MTU and the parent's MTU of every VLAN that sets an MTU."""
+    mtus = _link_mtus(final)
     for title, path, device in final.all_at(*_DEVICES):
+        parent = _name(device)
+        parent_mtu = mtus.get(parent)
+        if device.get("mtu"):  # all entries with a selector have the same name
+            parent_mtu = device["mtu"], title, (*path, "mtu")
         for below, vlan in all_at(device, "vlans", "*"):
             if vlan.get("mtu"):
-                yield str(vlan.get("vlanId")), _name(device), (vlan["mtu"], title, (*path, *below, "mtu"))
+                yield str(vlan.get("vlanId")), parent, (vlan["mtu"], title, (*path, *below, "mtu")), parent_mtu
     for document in final.configuration.of_kind("VLANConfig"):
         if document.values.get("mtu"):
             parent = str(document.values.get("parent", ""))
-            yield document.name, parent, (document.values["mtu"], document.title, ("mtu",))
+            yield document.name, parent, (document.values["mtu"], document.title, ("mtu",)), mtus.get(parent)
 
 
 def _name(device: dict[str, object]) -> str:

@@ -56,7 +56,7 @@ _FREE_FORM_MAPS = (
     ("KubeCredentialProviderConfig", ("configuration",)),
 )
 """Free-form maps that are merged across patches, by kind. Pods and seccomp profiles are appended instead."""
-_REPEATS_ALLOWED = ("args", "command")
+_REPEATS_ALLOWED = ("args", "command", "entrypoint")
 """Lists in which repeated entries are intentional."""
 _STRICT_KUBELET_LISTS = ("registerWithTaints", "reservedMemory")
 """Kubelet lists in which a duplicate is an error. The kubelet ignores duplicates in its other lists."""
@@ -68,10 +68,23 @@ def check_list_duplicates(final: FinalConfig) -> Iterator[Finding]:
         for path, field, items in _lists_with_duplicates(document.struct, document.values, path=(), field=""):
             names = _IDENTITY_KEYS.get(field, ())
             for index, first in _duplicate_indexes(items, names):
+                if _may_repeat(field, items, index):
+                    continue
                 shown = _entry_label(items[index], names, (*path, *names), HIDDEN)
                 source = final.source_of((*path, first), document.title)
                 message = f"{shown or 'an entry'} appears twice in {field}, first in {source}"
                 yield final.finding(message, _HINT, title=document.title, path=(*path, index), value=shown)
+
+
+def _may_repeat(field: str, items: list[Any], index: int) -> bool:
+    """Return whether an entry is a word of a command line, or appends something new to a file."""
+    item = items[index]
+    if field == "files":
+        return item.get("op") == "append" and item not in items[:index]
+    if field == "extraArgs":  # Flannel's, in which the value of a repeated flag may be the next entry
+        is_flag = str(item).startswith("-") and "=" not in item
+        return is_flag and items[index + 1 :] != [] and not str(items[index + 1]).startswith("-")
+    return field in _REPEATS_ALLOWED
 
 
 def check_free_form_duplicates(final: FinalConfig) -> Iterator[Finding]:

@@ -1,9 +1,11 @@
 """Check the hostname, installer, kernel arguments, labels, taints and control plane settings of a node."""
 
+import re
 from collections.abc import Iterator, Set
 
 from talos_stacks.findings import Finding, format_path
 from talos_stacks.machineconfig.checks.node_patches import NodePatches, PatchPart
+from talos_stacks.machineconfig.checks.waivers import has_wide_waiver
 from talos_stacks.machineconfig.deletes import PATCH
 from talos_stacks.machineconfig.documents import Entry
 from talos_stacks.machineconfig.layers import layer_folders
@@ -134,14 +136,26 @@ def check_kubelet_labels(node_patches: NodePatches) -> Iterator[Finding]:
 def check_worker_taints(node_patches: NodePatches) -> Iterator[Finding]:
     """Reject machine.nodeTaints on a worker before Talos 1.14, because a worker may not change its own taints.
 
-    A worker can register with taints, and Talos 1.14 and later does this automatically.
+    A worker can register with taints, and Talos 1.14 and later does this automatically. Talos leaves a taint alone
+    that the Node already has.
     """
     if registers_worker_taints(node_patches.topology.talos_of(node_patches.node)):
         return
     for part, entry in _worker_map_entries(node_patches, "nodeTaints"):
+        is_registered = str(entry.path[-1]) in _registered_taint_keys(node_patches)
+        if is_registered and not has_wide_waiver(node_patches.topology, "worker-taint", node_patches.node.name):
+            continue
         message = f"a worker may not set the taint {part.format_key(entry)} on itself"
         hint = "use machine.kubelet.extraConfig.registerWithTaints, which applies when the node registers"
         yield node_patches.finding(part, entry, message, hint)
+
+
+def _registered_taint_keys(node_patches: NodePatches) -> Iterator[str]:
+    for _, taints in node_patches.fields("machine", "kubelet", "extraConfig", "registerWithTaints"):
+        yield from (key.text for taint in taints.retained_items if (key := taint.get("key")))
+    for _, argument in node_patches.fields("machine", "kubelet", "extraArgs", "register-with-taints"):
+        for entry in argument.items or (argument,):
+            yield from (re.split("[=:]", taint)[0] for taint in entry.text.split(","))
 
 
 def _worker_map_entries(node_patches: NodePatches, key: str) -> Iterator[tuple[PatchPart, Entry]]:

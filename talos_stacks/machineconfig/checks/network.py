@@ -3,7 +3,13 @@
 from collections.abc import Iterator
 
 from talos_stacks.findings import Finding
-from talos_stacks.machineconfig.checks.interfaces import interface_entries, named_interfaces, parse_address, vlan_id_of
+from talos_stacks.machineconfig.checks.interfaces import (
+    interface_entries,
+    named_interfaces,
+    parse_address,
+    parse_interface,
+    vlan_id_of,
+)
 from talos_stacks.machineconfig.checks.node_patches import NodePatches, PatchPart
 from talos_stacks.machineconfig.deletes import PATCH
 from talos_stacks.machineconfig.documents import Entry
@@ -69,10 +75,19 @@ def check_vip(node_patches: NodePatches) -> Iterator[Finding]:
         if not node_patches.node.is_controlplane:
             message = f"assigns {shown} to a worker"
             yield node_patches.finding(part, entry, message, "move it to a patch in controlplane/")
-        elif address not in vips and not is_secondary_only:
+        elif address not in vips and not is_secondary_only and not _is_on_other_network(node_patches, entry):
             expected = f"specifies {' and '.join(map(str, vips))}{f' ({own})' if own else ''}" if vips else "has none"
             message = f"sets {shown}, but the stack file {expected}"
             yield node_patches.finding(part, entry, message, "set network.vip in the stack file instead")
+
+
+def _is_on_other_network(node_patches: NodePatches, vip: Entry) -> bool:
+    """Return whether a VIP is in the subnet of a further static address, where network.vip cannot be."""
+    address = parse_address(vip.text)
+    if address is None or node_patches.topology.network.network_of(address):
+        return False
+    interfaces = (parse_interface(entry.text) for _, entry in _addresses(node_patches))
+    return any(address in interface.network for interface in interfaces if interface)
 
 
 def check_duplicate_vip(node_patches: NodePatches) -> Iterator[Finding]:

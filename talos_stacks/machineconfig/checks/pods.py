@@ -16,7 +16,7 @@ _FAMILY_FLAGS = {4: "node-cidr-mask-size-ipv4", 6: "node-cidr-mask-size-ipv6"}
 _DEFAULT_MASKS = {4: 24, 6: 64}
 """The default prefix length of a node CIDR, by IP version."""
 _MAX_MASK_GAP = 16
-"""The largest difference in prefix length between pod subnet and node CIDR that kube-controller-manager accepts."""
+"""The largest difference in prefix length between pod subnet and node CIDR that works with any contract."""
 _LENGTHS = frozenset(map(str, range(33)))
 _MAX_PODS = ("machine", "kubelet", "extraConfig", "maxPods")
 _PODS = ("cluster", "network", "podSubnets")
@@ -28,16 +28,20 @@ def check_node_cidr_mask(final: FinalConfig) -> Iterator[Finding]:
     if not final.node.is_controlplane or arguments.get(_ALLOCATE, "").lower() in FALSE_WORDS:
         return
     nodes = len(final.topology.nodes)
+    gaps = {4: _MAX_MASK_GAP, 6: _MAX_MASK_GAP}
+    if final.topology.is_imported:  # kube-controller-manager limits only IPv6, and Talos only a KubeNetworkConfig
+        gaps[4] = 32
     for flag in (_MASK_FLAG, *_FAMILY_FLAGS.values()):
         if flag in arguments:
             value, path = arguments[flag], (*_ARGUMENTS, flag)
-            for message, hint in _mask_problems(flag, value, networks, nodes):
+            for message, hint in _mask_problems(flag, value, networks, nodes, gaps):
                 yield final.finding(f"{flag} {value or '(empty)'} {message}", hint, path=path, value=value)
     if _MASK_FLAG in arguments:
         return
     for index, network in enumerate(final.topology.network.pod_subnets):
         if _FAMILY_FLAGS[network.version] not in arguments:
-            for message, hint in _default_mask_problems(network, _default_mask(final, network.version), nodes):
+            mask = _default_mask(final, network.version)
+            for message, hint in _default_mask_problems(network, mask, nodes, gaps[network.version]):
                 yield Finding.at(("network", "podSubnets", index), str(network), message, hint)
 
 
@@ -76,14 +80,16 @@ def _default_mask(final: FinalConfig, version: int) -> int:
     return next((int(mask) for _, _, mask in masks if mask), _DEFAULT_MASKS[version])
 
 
-def _default_mask_problems(network: IPv4Network | IPv6Network, mask: int, nodes: int) -> Iterator[tuple[str, str]]:
+def _default_mask_problems(
+    network: IPv4Network | IPv6Network, mask: int, nodes: int, max_gap: int
+) -> Iterator[tuple[str, str]]:
     """Yield a message and a hint if a pod subnet does not work with the default node CIDR mask."""
     bits = mask - network.prefixlen
     alternative = f", or set {_FAMILY_FLAGS[network.version]} in cluster.controllerManager.extraArgs"
-    if bits > _MAX_MASK_GAP:
+    if bits > max_gap:
         yield (
             "is too large for kube-controller-manager",
-            f"use a prefix length of /{mask - _MAX_MASK_GAP} or longer{alternative}",
+            f"use a prefix length of /{mask - max_gap} or longer{alternative}",
         )
     elif bits < 0 or 2**bits < nodes:
         hint = f"use a prefix length of /{mask - (nodes - 1).bit_length()} or shorter{alternative}"
@@ -91,7 +97,7 @@ def _default_mask_problems(network: IPv4Network | IPv6Network, mask: int, nodes:
 
 
 def _mask_problems(
-    flag: str, value: str, networks: dict[int, IPv4Network | IPv6Network], nodes: int
+    flag: str, value: str, networks: dict[int, IPv4Network | IPv6Network], nodes: int, gaps: dict[int, int]
 ) -> Iterator[tuple[str, str]]:
     """Yield a message and a hint if a node CIDR mask argument is invalid."""
     if flag == _MASK_FLAG and len(networks) > 1:
@@ -103,16 +109,16 @@ def _mask_problems(
         yield f"is for IPv{version}, but there is no IPv{version} pod subnet", "remove it"
         return
     longest, bits = network.max_prefixlen, (nodes - 1).bit_length()
-    smallest, largest = network.prefixlen + bits, min(longest, network.prefixlen + _MAX_MASK_GAP)
+    smallest, largest = network.prefixlen + bits, min(longest, network.prefixlen + gaps[version])
     hint = f"use a value from {smallest} to {largest}" if smallest <= largest else "use a larger pod subnet"
     if not (value.isascii() and value.isdigit()) or int(value) > longest:
         yield f"is not a valid IPv{version} prefix length", hint
     elif int(value) < network.prefixlen:
         yield f"makes node CIDRs larger than the pod subnet {network}", hint
-    elif int(value) - network.prefixlen > _MAX_MASK_GAP:
+    elif int(value) - network.prefixlen > gaps[version]:
         gap = int(value) - network.prefixlen
         yield (
-            f"is {gap} bits longer than the prefix of the pod subnet {network}, and the limit is {_MAX_MASK_GAP}",
+            f"is {gap} bits longer than the prefix of the pod subnet {network}, and the limit is {gaps[version]}",
             hint,
         )
     elif int(value) < smallest:

@@ -3,13 +3,12 @@
 from collections.abc import Iterator
 
 from talos_stacks.findings import Finding
+from talos_stacks.machineconfig.checks.arguments import is_enabled
 from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.paths import MAIN, Path, format_config_path
 from talos_stacks.machinery.values import get
 
-_CONTROL_PLANE_PODS = tuple(
-    ("kube-system", f"kube-{name}") for name in ("apiserver", "controller-manager", "scheduler")
-)
+_CONTROL_PLANE_PODS = ("kube-apiserver", "kube-controller-manager", "kube-scheduler")
 _REQUIRED_KEYS: tuple[Path, ...] = (("metadata", "name"), ("spec", "containers"))
 
 
@@ -30,9 +29,9 @@ def check_static_pod_fields(final: FinalConfig) -> Iterator[Finding]:
 
 def check_static_pod_names(final: FinalConfig) -> Iterator[Finding]:
     """Reject a static pod named like another one or like a control plane pod, because only one of them runs."""
-    first_by_name: dict[tuple[str, str], tuple[str, Path]] = dict.fromkeys(
-        _CONTROL_PLANE_PODS if final.node.is_controlplane else (), ("", ())
-    )
+    first_by_name: dict[tuple[str, str], tuple[str, Path]] = {
+        ("kube-system", pod): ("", ()) for pod in _CONTROL_PLANE_PODS if is_enabled(final, pod)
+    }
     for title, path, metadata in (
         *final.all_at("machine", "pods", "*", "metadata"),
         *final.all_at("pod", "metadata", kinds=("KubeStaticPodConfig",)),

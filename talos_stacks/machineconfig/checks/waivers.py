@@ -26,6 +26,11 @@ _NARROWED = {
 """Checks that earlier releases applied to more configs, with the end of their field's path.
 
 Their waivers also accept that a stack key does not reach that field, and cause only a warning if they are unused."""
+_RELAXED = (
+    *("address-of-pods", "address-twice", "firewall-locks-out", "list-doubles", "node-mask", "static-pod-twice"),
+    *("vip", "vlan-mtu"),
+)
+"""Other checks that earlier releases applied to working configs. An unused waiver causes only a warning."""
 _HARMLESS_CHECKS = (
     CONTRACT_FORMAT,
     "control-plane-only",
@@ -52,11 +57,17 @@ def is_waived(topology: Topology, finding: Finding) -> bool:
     return any(_covers(waiver, finding) for waiver in topology.waivers)
 
 
+def has_wide_waiver(topology: Topology, check: str, node: str) -> bool:
+    """Return whether a waiver covers all findings of a check on a node. It is an error if there are none."""
+    waivers = (waiver for waiver in topology.waivers if waiver.path is None and waiver.value is None)
+    return any(waiver.check == check and waiver.node in (None, node) for waiver in waivers)
+
+
 def _is_harmless(topology: Topology, finding: Finding) -> bool:
     location = finding.location
     field = v1alpha1_field_of(location.document, location.path) or location.path
     if finding.check == "vip":  # the stack key is for a VIP that all control planes share
-        return not topology.network.vips
+        return not topology.network.vips or location.document.startswith("Layer2VIPConfig")  # a link can have several
     if finding.check == "api-certificate":  # clients use the endpoint, whose name Talos adds
         return finding.value in map(str, topology.network.vips) and finding.value != topology.endpoint.host
     if finding.check == MANAGED_FIELD and field == ("machine", "install", "disk"):  # a selector takes precedence
@@ -101,7 +112,7 @@ def waiver_path(finding: Finding) -> str:
 
 
 def _is_narrow(waiver: Waiver) -> bool:
-    return bool(waiver.path) or waiver.check in _NARROWED
+    return bool(waiver.path) or waiver.check in (*_NARROWED, *_RELAXED)
 
 
 def _report_if_unused(index: int, waiver: Waiver, findings: Iterable[Finding]) -> Iterator[Finding]:

@@ -35,7 +35,7 @@ def check_imported_endpoint(topology: Topology) -> Iterator[Finding]:
 
 def _may_keep_endpoint(topology: Topology, node: Node) -> bool:
     """Return whether the cluster may already run with this node as its endpoint, which is hard to change."""
-    return bool(topology.secrets.import_from) and not topology.kubeadm and node.is_controlplane and not node.retire
+    return topology.is_imported and node.is_controlplane and not node.retire
 
 
 def _endpoint_nodes(topology: Topology) -> Iterator[tuple[Node, Finding]]:

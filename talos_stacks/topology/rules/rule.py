@@ -20,3 +20,5 @@ class Rule(Generic[M]):
     """Whether the findings are warnings rather than errors."""
     reads: tuple[Path, ...] = ()
     """The paths that the rule depends on. It is skipped if any of them is invalid. ``*`` matches any entry."""
+    only_warns_if: Callable[[M], bool] = lambda _: False
+    """Recognizes the models for which the rule's errors are warnings."""

@@ -1,0 +1,179 @@
+"""A setup that works on real Talos imports without a waiver, and its harmful neighbor is still reported."""
+
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from talos_stacks.machineconfig import PlanError
+from talos_stacks.topology import TopologyError, load
+from tests.machineconfig.stacks import IN_DOCUMENTS, TALOS_NETWORK, errors_and_warnings, raw
+from tests.migration.talos.clusters import NAME, STATIC, ExampleCluster, configurations
+from tests.migration.talos.imported import import_example
+
+DOCUMENT = "{apiVersion: v1alpha1, kind: %s}"
+LINKS = "machine: {network: {interfaces: [%s]}}"
+TAINT = "machine: {nodeTaints: {gpu: 'a:NoSchedule'}, kubelet: {%s}}"
+FILE = "{path: /etc/hosts, op: %s, permissions: 0o644, content: %s}"
+POD = "{metadata: {name: kube-scheduler, namespace: kube-system}, spec: {containers: [{name: a, image: a}]}}"
+SCHEDULER = "machine: {pods: [" + POD + "], controlPlane: {scheduler: {disabled: %s}}}"
+FLANNEL = "cluster: {network: {cni: {name: flannel, flannel: {extraArgs: [%s]}}}}"
+SUBNET = "machine: {kubelet: {nodeIP: {validSubnets: {$patch: delete}}}}"
+SELECTED = (
+    "{deviceSelector: {driver: a}, mtu: %d, vlans: [{vlanId: 5, mtu: 9000}]}, {deviceSelector: {driver: b}, mtu: 1400}"
+)
+STACKED = "\n---\n".join(
+    DOCUMENT % text
+    for text in (
+        "LinkConfig, name: eth1, mtu: 9000",
+        "VLANConfig, name: outer, parent: eth1, vlanID: 5",
+        "VLANConfig, name: inner, parent: outer, vlanID: 6, mtu: SIZE",
+    )
+)
+FIREWALL = "\n---\n".join(
+    DOCUMENT % text
+    for text in (
+        "NetworkDefaultActionConfig, ingress: block",
+        "NetworkRuleConfig, name: tcp, ingress: [{subnet: 0.0.0.0/0}],"
+        " portSelector: {protocol: tcp, ports: [2379-2380, 10250, 50000-50001, TCP]}",
+        "NetworkRuleConfig, name: udp, ingress: [{subnet: 0.0.0.0/0}], portSelector: {protocol: udp, ports: [UDP]}",
+    )
+)
+BACKEND = FIREWALL.replace("TCP", "6443").replace("UDP", "8472") + "\n---\n" + DOCUMENT % "KubeFlannelCNIConfig, X"
+OWN_PORT = "\n---\ncluster: {controlPlane: {localAPIServerPort: 7443}}"
+SECOND_LINK = "machine: {network: {interfaces: [{interface: eth1, addresses: [10.7.0.5/24]%s}]}%s}"
+SETUPS: dict[str, tuple[str, str, str, str, dict[str, Any]]] = {
+    "taint_that_the_kubelet_registers": (
+        *("worker-taint", "worker"),
+        TAINT % "extraConfig: {registerWithTaints: [{key: gpu, value: a, effect: NoSchedule}]}",
+        TAINT % "extraConfig: {registerWithTaints: [{key: other, effect: NoSchedule}]}",
+        {},
+    ),
+    "taint_in_the_kubelets_argument": (
+        *("worker-taint", "worker"),
+        TAINT % "extraArgs: {register-with-taints: 'b:NoSchedule,gpu=a:NoSchedule'}",
+        TAINT % "extraArgs: {register-with-taints: 'b:NoSchedule'}",
+        {},
+    ),
+    "vip_on_another_network": (
+        *("vip", "controlplane"),
+        SECOND_LINK % (", vip: {ip: 10.7.0.9}", ""),
+        SECOND_LINK % (", vip: {ip: 10.8.0.9}", ""),
+        {},
+    ),
+    "kubelet_on_another_network": (
+        *("kubelet-subnets", "worker"),
+        SUBNET + "\n===\n" + SECOND_LINK % ("", ", kubelet: {nodeIP: {validSubnets: [10.7.0.0/24]}}"),
+        SUBNET + "\n===\n" + SECOND_LINK % ("", ", kubelet: {nodeIP: {validSubnets: [10.8.0.0/24]}}"),
+        {},
+    ),
+    "bridge_without_ports": (
+        *("address-twice", "all"),
+        LINKS % "{interface: br0, addresses: [10.7.0.1/24], bridge: {stp: {enabled: false}}}",
+        LINKS % "{interface: br0, addresses: [10.7.0.1/24], bridge: {interfaces: [eth1]}}",
+        {},
+    ),
+    "selected_links_with_different_mtus": (
+        *("vlan-mtu", "worker"),
+        LINKS % (SELECTED % 9000),
+        LINKS % (SELECTED % 1500),
+        {},
+    ),
+    "vlan_in_a_vlan": ("vlan-mtu", "worker", STACKED.replace("SIZE", "8000"), STACKED.replace("SIZE", "9100"), {}),
+    "two_appends_to_one_file": (
+        *("list-doubles", "worker"),
+        f"machine: {{files: [{FILE % ('append', 'a')}, {FILE % ('append', 'b')}]}}",
+        f"machine: {{files: [{FILE % ('append', 'a')}, {FILE % ('overwrite', 'b')}]}}",
+        {},
+    ),
+    "repeated_flag_of_flannel": (
+        *("list-doubles", "controlplane"),
+        FLANNEL % "--iface, eth0, --iface, eth1",
+        FLANNEL % "--iface=eth0, --iface=eth0",
+        TALOS_NETWORK,
+    ),
+    "own_scheduler": ("static-pod-twice", "controlplane", SCHEDULER % "true", SCHEDULER % "false", {}),
+    "firewall_for_another_api_port": (
+        *("firewall-locks-out", "controlplane"),
+        FIREWALL.replace("TCP", "7443").replace("UDP", "4789") + OWN_PORT,
+        FIREWALL.replace("TCP", "6443").replace("UDP", "4789") + OWN_PORT,
+        {"endpoint": "https://k8s.example.net:443"},
+    ),
+    "firewall_for_another_flannel_port": (
+        *("firewall-locks-out", "controlplane"),
+        BACKEND.replace("X", "backendPort: 8472"),
+        BACKEND.replace("X", "backendPort: 8473"),
+        {"versions": IN_DOCUMENTS, **TALOS_NETWORK},
+    ),
+    "firewall_for_flannel_without_a_tunnel": (
+        *("firewall-locks-out", "controlplane"),
+        BACKEND.replace("X", "backendType: host-gw"),
+        BACKEND.replace("X", "backendType: vxlan"),
+        {"versions": IN_DOCUMENTS, **TALOS_NETWORK},
+    ),
+}
+"""The check, the folder, a patch that works, one that does not, and changes of the stack. === separates two files."""
+
+
+def patch_files(folder: str, text: str) -> dict[str, str]:
+    return {f"{folder}/7{index}-x.yaml": part for index, part in enumerate(text.split("\n===\n"))}
+
+
+@pytest.mark.parametrize("name", SETUPS)
+def test_check_tells_a_working_setup_from_a_broken_one(name: str, tmp_path: Path) -> None:
+    check, folder, working, broken, changes = SETUPS[name]
+    errors = errors_and_warnings(tmp_path, patch_files(folder, working), **changes)[0]
+    assert not [line for line in errors if not line.endswith("[unapplied-kubelet]")]
+    errors = errors_and_warnings(tmp_path, patch_files(folder, broken), **changes)[0]
+    assert [line for line in errors if line.endswith(f"[{check}]")], errors
+
+
+@pytest.mark.parametrize("name", ["taint_that_the_kubelet_registers", "own_scheduler"])
+def test_waiver_that_an_earlier_release_needed_stays_valid(name: str, tmp_path: Path) -> None:
+    check, folder, working, _, _ = SETUPS[name]
+    waivers = [{"check": check, "reason": "it works"}]
+    assert errors_and_warnings(tmp_path, patch_files(folder, working), waivers=waivers)[0] == ()
+
+
+def network(settings: str) -> ExampleCluster:
+    return ExampleCluster(all=(f"cluster: {{network: {{{settings}}}}}",))
+
+
+IMPORTS = {
+    "node_network_around_the_pods": ExampleCluster(own=(STATIC.replace("/24", "/8"), NAME)),
+    "pods_in_a_reserved_range": network("podSubnets: [240.0.0.0/16]"),
+    "dual_stack_pods_only": network("podSubnets: [10.244.0.0/16, 'fd00:1::/56']"),
+    "ipv6_first": network("podSubnets: ['fd00:1::/56', 10.244.0.0/16], serviceSubnets: ['fd00:2::/112', 10.96.0.0/12]"),
+    "small_node_ranges": replace(
+        network("podSubnets: [100.0.0.0/8]"),
+        controlplane=("cluster: {controllerManager: {extraArgs: {node-cidr-mask-size: '25'}}}",),
+    ),
+    "kubelet_on_another_network": ExampleCluster(
+        worker=(SECOND_LINK % ("", ", kubelet: {nodeIP: {validSubnets: [10.7.0.0/24]}}"),)
+    ),
+    "two_vips_on_one_link": ExampleCluster(controlplane=(DOCUMENT % "Layer2VIPConfig, name: 10.1.0.9, link: eth0",)),
+}
+
+
+@pytest.mark.parametrize("name", IMPORTS)
+def test_running_cluster_imports_without_a_waiver(name: str, tmp_path: Path) -> None:
+    configs = configurations(IMPORTS[name])
+    del configs["cp-2"]
+    imported = import_example(configs, tmp_path)
+    assert not imported.waived
+    if name == "node_network_around_the_pods":
+        assert "overlaps 10.244.0.0/16" in str(imported.plan().warnings)
+        with pytest.raises(PlanError, match=r"overlaps 10\.244\.0\.0/16"):
+            imported.plan(lambda cluster: cluster["nodes"][1].update(address="10.244.0.5"))
+
+
+def test_large_service_subnet_needs_an_import_with_kubernetes_1_34() -> None:
+    cluster = raw(network__serviceSubnets=["10.0.0.0/10"])
+    with pytest.raises(TopologyError, match="too large for kube-apiserver"):
+        load(cluster)
+    cluster["secrets"] = {"importFrom": "machineSecrets"}
+    assert load(cluster).network.service_subnets[0].prefixlen == 10
+    cluster["versions"]["kubernetes"] = "v1.33.1"
+    with pytest.raises(TopologyError, match="too large for kube-apiserver"):
+        load(cluster)
