@@ -124,6 +124,10 @@ class FinalConfig:
                 )
         return False
 
+    def is_secret_at(self, title: str, path: Path, value: object) -> bool:
+        """Return whether a value only stands in for a secret, so that nothing can be compared with it."""
+        return self.is_about_placeholder(self.finding("", "", title=title, path=path, value=str(value)))
+
     def _locate(self, title: str, path: Path, value: str) -> tuple[Path, str, int | None]:
         """Return the path of a value at or below ``path``, and the file and line that set it or its nearest parent."""
         documents = self.origins.documents

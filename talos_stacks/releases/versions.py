@@ -9,6 +9,8 @@ from typing import TypeAlias
 Release: TypeAlias = tuple[int, int, int]
 """A Talos release as the port of its library compares it."""
 
+KUBELET_VARIANTS = ("-fat", "-slim")
+"""Suffixes of kubelet image variants, which run the same version."""
 _CONTRACT = re.compile(r"v(0|[1-9][0-9]{0,3})\.(0|[1-9][0-9]{0,3})")
 _VERSION = re.compile(r"v(0|[1-9][0-9]{0,3})\.(0|[1-9][0-9]{0,3})\.(0|[1-9][0-9]{0,5})")
 _TAG = re.compile(rf"v?{_VERSION.pattern.removeprefix('v')}(?:[-+_.][\w.+-]*)?")

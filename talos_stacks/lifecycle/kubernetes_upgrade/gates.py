@@ -14,10 +14,7 @@ from talos_stacks.lifecycle.kubernetes_upgrade.spec import NodeImages
 from talos_stacks.lifecycle.node.kubernetes_node import ready_api
 from talos_stacks.lifecycle.node.lease_gate import LeaseGate
 from talos_stacks.lifecycle.node.spec import NodeRef
-from talos_stacks.releases.versions import read_version
-
-_VARIANTS = ("-fat", "-slim")
-"""Suffixes of kubelet image variants, which run the same version."""
+from talos_stacks.releases.versions import KUBELET_VARIANTS, read_version
 
 
 class Gates:
@@ -80,6 +77,6 @@ class Gates:
 def _version(image: str) -> str:
     """Return the version that a Node reports for a kubelet image; empty if the tag is not a version."""
     version = tag(image)
-    for variant in _VARIANTS:
+    for variant in KUBELET_VARIANTS:
         version = version.removesuffix(variant)
     return version if read_version(version) else ""

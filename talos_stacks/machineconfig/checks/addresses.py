@@ -10,6 +10,7 @@ from talos_stacks.findings import Finding
 from talos_stacks.machineconfig.checks.interfaces import parse_interface
 from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.paths import MAIN, Path, all_at
+from talos_stacks.machineconfig.placeholder import has_placeholder
 
 _DEVICES = ("machine", "network", "interfaces", "*")
 _LINK_KINDS = ("LinkConfig", "BondConfig", "BridgeConfig", "VLANConfig", "VRFConfig", "WireguardConfig")
@@ -147,10 +148,19 @@ def check_route_gateways(final: FinalConfig) -> Iterator[Finding]:
         ]
         for path, _, router in routes:
             if router and router.version == 4 and reachable and not any(router.ip in network for network in reachable):
+                if _has_secret_address(final, link):
+                    continue
                 message = f"gateway {router.ip} is not in any network of its link"
                 hint = "use a gateway that the link can reach, or give the link an address in the gateway's network"
                 gateway_path = (*link.path, *path, "gateway")
                 yield final.finding(message, hint, title=link.title, path=gateway_path, value=str(router.ip))
+
+
+def _has_secret_address(final: FinalConfig, link: _Link) -> bool:
+    """Return whether one of a link's addresses is a placeholder or a sample, whose network is unknown."""
+    if has_placeholder(str(link.values.get("addresses"))):
+        return True
+    return any(final.is_secret_at(link.title, path, address) for path, address in link.addresses)
 
 
 def check_duplicate_addresses(finals: Sequence[FinalConfig]) -> Iterator[Finding]:

@@ -13,6 +13,7 @@ from talos_stacks.machineconfig.firewall import (
     address_span,
     network_span,
 )
+from talos_stacks.machineconfig.paths import MAIN
 from talos_stacks.machinery.values import get
 from talos_stacks.ports import KUBERNETES_API_PORT, TALOS_API_PORT
 from talos_stacks.sharing import once_per_object
@@ -27,6 +28,7 @@ _WIDE_RANGE = 256
 _VXLAN = 4789
 _KERNEL_VXLAN = 8472
 """The port that Flannel uses if its config has none."""
+_API_PORT = ("cluster", "controlPlane", "localAPIServerPort")
 _FLANNEL_KIND = "KubeFlannelCNIConfig"
 _OPERATORS = "operators (including talos-stacks)"
 _HINT = "use the firewall section of the stack file instead, or allow this traffic"
@@ -60,7 +62,7 @@ def check_required_ports(final: FinalConfig) -> Iterator[Finding]:
         final.topology,
         is_controlplane=final.node.is_controlplane,
         has_kubespan=_has_kubespan(final),
-        api_port=final.find("cluster", "controlPlane", "localAPIServerPort") or KUBERNETES_API_PORT,
+        api_port=_api_port(final),
         flannel_port=_flannel_port(final),
     )
     for service in services:
@@ -116,13 +118,13 @@ def check_dropped_replies(final: FinalConfig) -> Iterator[Finding]:
 
 @once_per_object
 def _services(
-    topology: Topology, *, is_controlplane: bool, has_kubespan: bool, api_port: int, flannel_port: int | None
+    topology: Topology, *, is_controlplane: bool, has_kubespan: bool, api_port: int | None, flannel_port: int | None
 ) -> tuple[_Service, ...]:
     return tuple(_list_services(topology, is_controlplane, has_kubespan, api_port, flannel_port))
 
 
 def _list_services(
-    topology: Topology, is_controlplane: bool, has_kubespan: bool, api_port: int, flannel_port: int | None
+    topology: Topology, is_controlplane: bool, has_kubespan: bool, api_port: int | None, flannel_port: int | None
 ) -> Iterator[_Service]:
     """Yield the services that others must reach on a node. KubeSpan traffic bypasses the firewall."""
     settings = topology.firewall
@@ -141,7 +143,8 @@ def _list_services(
         )
         yield _Service("trustd", (50001,), "tcp", nodes)
         yield _Service("etcd", (2379, 2380), "tcp", control_planes)
-        yield _Service("the Kubernetes API", (api_port,), "tcp", nodes + balancers)
+        if api_port:
+            yield _Service("the Kubernetes API", (api_port,), "tcp", nodes + balancers)
     yield _Service("the kubelet", (10250,), "tcp", control_planes)
     if topology.network.cni == "flannel" and flannel_port:
         all_addresses = [(node.name, address_span(address)) for node in topology.nodes for address in node.addresses]
@@ -170,6 +173,14 @@ def _firewall(final: FinalConfig) -> RuleSet | None:
         return None
     firewall = RuleSet.of(final.configuration)
     return firewall if firewall.rules or firewall.blocks else None
+
+
+def _api_port(final: FinalConfig) -> int | None:
+    """Return the port on which the API server listens, or None if it is a secret."""
+    port: int | None = final.find(*_API_PORT)
+    if not port:
+        return KUBERNETES_API_PORT
+    return None if final.is_secret_at(MAIN, _API_PORT, port) else port
 
 
 def _flannel_port(final: FinalConfig) -> int | None:

@@ -21,7 +21,7 @@ def check_vlan_mtu(final: FinalConfig) -> Iterator[Finding]:
     """Reject a VLAN whose MTU exceeds that of its parent link, because the kernel does not create it."""
     for name, parent, (mtu, title, path), parent_source in _vlans(final):
         parent_mtu, document, parent_path = parent_source or (DEFAULT_MTU, "", ())
-        if mtu > parent_mtu:
+        if mtu > parent_mtu and not (document and final.is_secret_at(document, parent_path, parent_mtu)):
             source = f"in {final.source_of(parent_path, document)}" if document else "by default"
             message = f"VLAN {name} has MTU {mtu}, but its parent {parent} has {parent_mtu} {source}"
             hint = f"lower the VLAN's MTU to {parent_mtu} or less, or raise the MTU of {parent} to {mtu}"

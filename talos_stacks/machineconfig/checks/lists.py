@@ -9,6 +9,7 @@ from typing import Any
 
 from talos_stacks.findings import Finding
 from talos_stacks.machineconfig.checks.node_patches import HIDDEN
+from talos_stacks.machineconfig.checks.waivers import has_wide_waiver
 from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.paths import MAIN, Path, all_at, format_config_path
 from talos_stacks.machineconfig.redaction import looks_secret
@@ -68,7 +69,9 @@ def check_list_duplicates(final: FinalConfig) -> Iterator[Finding]:
         for path, field, items in _lists_with_duplicates(document.struct, document.values, path=(), field=""):
             names = _IDENTITY_KEYS.get(field, ())
             for index, first in _duplicate_indexes(items, names):
-                if _may_repeat(field, items, index):
+                if _may_repeat(field, items, index) and not has_wide_waiver(
+                    final.topology, "list-doubles", final.node.name
+                ):
                     continue
                 shown = _entry_label(items[index], names, (*path, *names), HIDDEN)
                 source = final.source_of((*path, first), document.title)

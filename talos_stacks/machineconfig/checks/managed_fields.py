@@ -8,6 +8,7 @@ from talos_stacks.findings import Finding
 from talos_stacks.machineconfig.checks.deduplicate import MANAGED_FIELD
 from talos_stacks.machineconfig.checks.expected_settings import SETTINGS, Exact, Form
 from talos_stacks.machineconfig.checks.node_patches import NodePatches
+from talos_stacks.machineconfig.checks.waivers import has_wide_waiver
 from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.impact import IMAGES
 from talos_stacks.machineconfig.paths import MAIN, Path, format_config_path
@@ -15,8 +16,9 @@ from talos_stacks.machineconfig.redaction import looks_secret
 from talos_stacks.machineconfig.templates.context import NodeFacts
 from talos_stacks.machinery.values import get
 from talos_stacks.ports import KUBERNETES_API_PORT
-from talos_stacks.releases.versions import ImageRef
+from talos_stacks.releases.versions import KUBELET_VARIANTS, ImageRef
 
+_KUBELET_IMAGE = ("machine", "kubelet", "image")
 _FORMER_FIELDS: dict[Path, tuple[str, ...]] = {
     ("cluster", "allowSchedulingOnControlPlanes"): ("cluster", "allowSchedulingOnMasters")
 }
@@ -61,6 +63,9 @@ def _field_findings(final: FinalConfig, key: str, form: Form, exact: Exact) -> I
     if effective == expected or (exact.when and not exact.when(final.configuration)):
         return
     if path in IMAGES and not _tag(value):  # an image pinned only by digest has no version to compare
+        return
+    is_variant = path == _KUBELET_IMAGE and _tag(value).removeprefix(_normalize(path, expected)) in KUBELET_VARIANTS
+    if is_variant and not has_wide_waiver(final.topology, MANAGED_FIELD, final.node.name):
         return
     if _normalize(path, effective) != _normalize(path, expected):
         actual = "a different value" if looks_secret(path, value) else value

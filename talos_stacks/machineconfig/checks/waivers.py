@@ -27,7 +27,7 @@ _NARROWED = {
 
 Their waivers also accept that a stack key does not reach that field, and cause only a warning if they are unused."""
 _RELAXED = (
-    *("address-of-pods", "address-twice", "firewall-locks-out", "list-doubles", "node-mask", "static-pod-twice"),
+    *("address-of-pods", "address-twice", "firewall-locks-out", "node-mask", "static-pod-twice"),
     *("vip", "vlan-mtu"),
 )
 """Other checks that earlier releases applied to working configs. An unused waiver causes only a warning."""
@@ -58,7 +58,10 @@ def is_waived(topology: Topology, finding: Finding) -> bool:
 
 
 def has_wide_waiver(topology: Topology, check: str, node: str) -> bool:
-    """Return whether a waiver covers all findings of a check on a node. It is an error if there are none."""
+    """Return whether a waiver covers all findings of a check on a node.
+
+    Such a waiver is an error if it is unused, so a check keeps reporting to it what earlier releases rejected wrongly.
+    """
     waivers = (waiver for waiver in topology.waivers if waiver.path is None and waiver.value is None)
     return any(waiver.check == check and waiver.node in (None, node) for waiver in waivers)
 

@@ -10,7 +10,7 @@ from talos_stacks.machinery.scalars import KINDS
 from talos_stacks.machinery.yaml.load import PLAIN, ScalarNode
 from talos_stacks.migration.talos.decoding import decodings_of
 
-_MIN_EMBEDDED = 3
+MIN_EMBEDDED = 3
 """A shorter value counts only as a whole text, because it would match everywhere."""
 _MIN_INSIDE_WORD = 8
 """A shorter value counts only as a whole word."""
@@ -30,7 +30,7 @@ class KnownSecrets:
 
     def __init__(self, values: Mapping[str, str]) -> None:
         self._values = {name: value for name, value in values.items() if value.strip() and value not in BOOLEANS}
-        self._booleans = [(name.partition(" ")[0], value) for name, value in values.items() if value in BOOLEANS]
+        self._booleans = [(name, value) for name, value in values.items() if value in BOOLEANS]
         self._patterns = {
             name: re.compile("|".join(map(_pattern, _spellings(value)))) for name, value in self._values.items()
         }
@@ -41,8 +41,16 @@ class KnownSecrets:
 
     def is_at(self, path: Path, value: object) -> bool:
         """Return whether the scalar at a path of a config is or contains a secret."""
+        return bool(self._booleans_under(str(path[-1]), value) or self.names_in(value))
+
+    def booleans_at(self, field: str, value: object) -> list[str]:
+        """Return the names of the secret Booleans that may be a field's value, but not those of another field."""
+        names = self._booleans_under(field.rpartition(".")[2], value)
+        return [name for name in names if _may_be_field(name, field)]
+
+    def _booleans_under(self, key: str, value: object) -> list[str]:
         names = (name for name, own in self._booleans if own == str(value).lower())
-        return any(re.search(rf"[.:]{re.escape(str(path[-1]))}$", name) for name in names) or bool(self.names_in(value))
+        return [name for name in names if re.search(rf"[.:]{re.escape(key)}$", name.partition(" ")[0])]
 
     def names_in(self, value: object) -> list[str]:
         """Return the names of the secrets in a value at any depth, also escaped, indented or encoded."""
@@ -63,12 +71,18 @@ class KnownSecrets:
             for match in pattern.finditer(decoding.text)
         ]
         for match in _SHORTENED.finditer(message):
-            ends = (message[start : match.end()] for start in range(match.start(), match.end() - _MIN_EMBEDDED))
+            ends = (message[start : match.end()] for start in range(match.start(), match.end() - MIN_EMBEDDED))
             starts = (end for end in ends if any(value.startswith(end) for value in self._values.values()))
             spans.append((match.end() - len(next(starts, "")), match.end()))
         hidden = {index for span in spans for index in range(*span)}
         runs = groupby(enumerate(message), key=lambda item: item[0] in hidden)
         return "".join("(secret)" if is_hidden else "".join(char for _, char in run) for is_hidden, run in runs)
+
+
+def _may_be_field(name: str, field: str) -> bool:
+    """Return whether a secret's name has no v1alpha1 path, as that of a variable, or else has this one."""
+    path = re.search(r"[.:]((?:machine|cluster)\.\S+)", name.partition(".yaml")[2] or name)
+    return path is None or path[1] == field
 
 
 def _spellings(value: str) -> set[str]:
@@ -87,7 +101,7 @@ def _as_talos_writes(value: str) -> Iterator[str]:
 
 def _pattern(value: str) -> str:
     escaped = r"\s+".join(map(re.escape, re.split(" +", value)))  # YAML may fold a line at a space
-    if len(value) < _MIN_EMBEDDED:
+    if len(value) < MIN_EMBEDDED:
         return rf"\A{escaped}\Z"
     if _IPV4.fullmatch(value):  # 10.0.0.1 is no part of 10.0.0.10
         return rf"(?<!\d){escaped}(?!\d)"

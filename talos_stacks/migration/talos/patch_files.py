@@ -13,13 +13,14 @@ from talos_stacks.machineconfig.plan import unchecked_plan
 from talos_stacks.machinery import Bundle, generate_configuration
 from talos_stacks.migration.talos.bindings import Bindings
 from talos_stacks.migration.talos.derive_patches import DISKS, difference
+from talos_stacks.migration.talos.fewer_files import Section, joins_for
 from talos_stacks.migration.talos.levels import with_ignored_settings
 from talos_stacks.migration.talos.machine import Machine
 from talos_stacks.migration.talos.node_templates import NodeData
 from talos_stacks.migration.talos.scopes import Scope
 from talos_stacks.migration.talos.settings import PatchSetting
 from talos_stacks.migration.talos.sharing import STEPS, Needs, Sharing
-from talos_stacks.migration.talos.topics import Placed, split_by_topic
+from talos_stacks.migration.talos.topics import split_by_topic
 from talos_stacks.migration.talos.units import Key, Share, units_of
 from talos_stacks.migration.talos.writing import PatchWriter, SecretCollector
 from talos_stacks.topology import Topology
@@ -40,12 +41,13 @@ class PatchFiles:
     """Selects the other patches whose effect the configs include."""
     texts: dict[str, str] = field(default_factory=dict, init=False)
     """The written files, by their path in the project."""
-    _placed: dict[str, Sequence[Placed]] = field(default_factory=dict, init=False)
+    _sections: dict[str, Section] = field(default_factory=dict, init=False)
+    """The content of each file before any were joined."""
 
     @property
     def settings(self) -> list[PatchSetting]:
         """What the written files contain."""
-        return [placed.setting for file in self._placed.values() for placed in file]
+        return [placed.setting for section in self._sections.values() for placed in section.settings]
 
     def write(
         self,
@@ -86,6 +88,34 @@ class PatchFiles:
                 keys = [key for key in keys if key not in undone]
                 self._remove(files)
 
+    def join(self, topology: Topology) -> None:
+        """Join written files until the source has as many, unless the new merge order changes a node's config."""
+        joins = joins_for(self._sections, self.machines)
+        if not joins:
+            return
+        separate = dict(self.texts)
+        configs = [ours for _, ours, _ in self.render(topology)]
+        joined = dict(separate)
+        for join in joins:
+            for file in join.replaced:
+                del joined[file]
+            first, *others = (self._text(section, topology) for section in join.sections)
+            joined[join.file] = first + "".join(text.replace("\n", "\n---\n", 1) for text in others)
+        self._replace_files(joined)
+        if [ours for _, ours, _ in self.render(topology)] != configs:
+            self._replace_files(separate)
+
+    def _text(self, section: Section, topology: Topology) -> str:
+        return PatchWriter(section.scope.condition(topology.name), self.secrets).text(section.settings)
+
+    def _replace_files(self, texts: dict[str, str]) -> None:
+        for file in self.texts:
+            (self.project / file).unlink()
+        for file, text in texts.items():
+            (self.project / file).parent.mkdir(exist_ok=True)
+            (self.project / file).write_text(text, encoding="utf-8")
+        self.texts = texts
+
     def render(self, topology: Topology) -> Iterator[_Rendered]:
         """Yield each node with its generated config and the wanted one. Raises PlanError if rendering fails."""
         plan, errors = unchecked_plan(topology, self.project / "patches")
@@ -102,7 +132,7 @@ class PatchFiles:
     def _redefines(self, scope: Scope, share: Share) -> bool:
         """Return whether a folder already has a named document of a unit, which `check` allows only once."""
         titles = {setting.title for setting in share.unit.added if "/" in setting.title}
-        files = (own for file, own in self._placed.items() if file.startswith(f"patches/{scope.folder}/"))
+        files = (own.settings for file, own in self._sections.items() if file.startswith(f"patches/{scope.folder}/"))
         return any(placed.setting.title in titles for own in files for placed in own)
 
     def _write(self, scope: Scope, shares: Sequence[Share], topology: Topology, taken: Collection[str]) -> list[str]:
@@ -114,7 +144,7 @@ class PatchFiles:
             while (file := f"{stem}.yaml.j2") in taken or file in self.texts:
                 stem += f"-{scope.names[0] if scope.names else 'more'}"
             self.texts[file] = writer.text(settings)
-            self._placed[file] = settings
+            self._sections[file] = Section(scope, settings)
             (self.project / file).write_text(self.texts[file], encoding="utf-8")
             files.append(file)
         return files
@@ -122,7 +152,7 @@ class PatchFiles:
     def _remove(self, files: Sequence[str]) -> None:
         for file in files:
             (self.project / file).unlink()
-            del self.texts[file], self._placed[file]
+            del self.texts[file], self._sections[file]
 
     def _needs(self, rendered: Sequence[_Rendered], unknown_disks: Collection[str], *, for_all: bool = False) -> Needs:
         changes = {

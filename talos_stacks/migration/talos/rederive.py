@@ -56,14 +56,18 @@ _LEVELS = {"all": "all", "controlplane": "role", "worker": "role", "platform": "
 
 def is_derivable(cluster: str, template: str, renderings: Collection[Patch]) -> bool:
     """Return whether a patch has only the logic that an import writes, so that deriving it again loses nothing."""
-    condition, _, body = template.partition("\n")
-    end = "{% endif %}\n"
     if not template:  # an interrupted raise has created the file
         return True
-    if not (is_scope_condition(cluster, condition) and body.endswith(end)):
+    *sections, rest = template.split("{% endif %}\n")
+    if rest or not all(_is_plain_section(cluster, section) for section in sections):
         return False
-    plain = _OWN_EXPRESSION.sub("", f"\n{body.removesuffix(end)}")
-    return as_template(plain) == plain and all(map(_has_only_text_secrets, renderings))
+    return all(map(_has_only_text_secrets, renderings))
+
+
+def _is_plain_section(cluster: str, section: str) -> bool:
+    condition, _, body = section.partition("\n")
+    plain = _OWN_EXPRESSION.sub("", f"\n{body}")
+    return is_scope_condition(cluster, condition) and as_template(plain) == plain
 
 
 def _has_only_text_secrets(patch: Patch) -> bool:

@@ -17,6 +17,7 @@ from talos_stacks.machineconfig.redaction import kind_of
 from talos_stacks.machineconfig.sources import Sources
 from talos_stacks.machinery import Bundle
 from talos_stacks.machinery.values import get
+from talos_stacks.migration.talos.derived_values import derived_secrets, shown_addresses
 from talos_stacks.migration.talos.image_names import name_images
 from talos_stacks.migration.talos.install_disk import UNKNOWN_DISK
 from talos_stacks.migration.talos.known_secrets import KnownSecrets
@@ -91,10 +92,12 @@ class _Import:
         warnings = settle(cluster, self._known)
         if cluster["endpoint"] == f"https://{cluster['network'].get('vip')}:{KUBERNETES_API_PORT}":
             del cluster["endpoint"]  # so that it follows the VIP
-        exposed = exposed_secrets(cluster, self._known)
+        exposed = derived_secrets(cluster, self._machines, self._known) | exposed_secrets(cluster, self._known)
+        warnings += shown_addresses(self._machines, self._known)
         self._prefer_built_in_links()
         unknown_disks = [node["name"] for node in cluster["nodes"] if node.get("installDisk") == UNKNOWN_DISK]
         self._patches.write(load(with_placeholders(cluster)), unknown_disks=unknown_disks, store_data=self._store_data)
+        self._patches.join(load(with_placeholders(cluster)))
         self._mark_intended_differences()
         files = self._patches.texts
         plan, waived = self._waive_findings(files)

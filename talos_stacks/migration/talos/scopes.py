@@ -35,7 +35,8 @@ class Scope:
         named = f"node.name in {json.dumps(self.names)}"
         if self.whole_type:
             negation = "not " if self.whole_type == "worker" else ""
-            terms.append(f"({negation}node.is_controlplane or {named})")
+            of_type = f"{negation}node.is_controlplane"
+            terms.append(f"({of_type} or {named})" if self.names else of_type)
         elif self.names:
             terms.append(named)
         return f"{{% if {' and '.join(terms)} %}}"

@@ -21,7 +21,7 @@ from talos_stacks.topology import Topology
 _FIRST, _LAST = 71, 79
 _FIRST_FOR_GROUP = 75
 """A patch for some nodes of a folder follows those for all of them."""
-_WITHOUT, _GENERAL = "without", "general"
+WITHOUT, GENERAL = "without", "general"
 _TOPICS = {
     "hostname": r"machine\.network\.hostname|HostnameConfig",
     "dns": r"machine\.network\.(nameservers|\w*[sS]earchDomain|extraHost)|.*\.hostDNS|Resolver|StaticHost",
@@ -76,8 +76,8 @@ def split_by_topic(
         numbers = {}
     files: dict[str, list[Placed]] = {}
     for placed in (entry for entries in parts for entry in entries):
-        topic = _WITHOUT if _needs_own_file(placed, topology) else placed.topic
-        number = first - 1 if topic == _WITHOUT else numbers.get(topic, first)
+        topic = WITHOUT if _needs_own_file(placed, topology) else placed.topic
+        number = first - 1 if topic == WITHOUT else numbers.get(topic, first)
         files.setdefault(f"{number}-{topology.name}-{topic}", []).append(placed)
     return files
 
@@ -122,7 +122,7 @@ class _Topics:
         if placed.topic or not self._is_whole_folder:
             return placed.topic or _topic(placed.setting)
         if not self._has_patches:
-            return _WITHOUT if _is_deletion(placed) else _topic(placed.setting)
+            return WITHOUT if _is_deletion(placed) else _topic(placed.setting)
         return self._related_file(placed) or self._broadest_file() or self._new_file()
 
     def _related_file(self, placed: Placed) -> str:
@@ -135,8 +135,8 @@ class _Topics:
         return max(files, key=lambda name: len(self._subjects[name]), default="")
 
     def _new_file(self) -> str:
-        topics = {_WITHOUT if _is_deletion(placed) else _topic(placed.setting) for placed in self._homeless}
-        return topics.pop() if len(topics) == 1 else _GENERAL
+        topics = {WITHOUT if _is_deletion(placed) else _topic(placed.setting) for placed in self._homeless}
+        return topics.pop() if len(topics) == 1 else GENERAL
 
 
 def _is_deletion(placed: Placed) -> bool:

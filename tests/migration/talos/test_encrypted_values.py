@@ -9,7 +9,9 @@ from typing import Any
 import pytest
 
 from talos_stacks.cli.main import main
-from tests.migration.talos.clusters import bundle
+from talos_stacks.machinery import parse_configuration
+from talos_stacks.migration.talos import Machine, import_cluster
+from tests.migration.talos.clusters import NAME, STATIC, ExampleCluster, bundle, configurations
 from tests.migration.talos.projects import PROJECTS, Project, write_project
 
 Capture = pytest.CaptureFixture[str]
@@ -91,3 +93,60 @@ def test_vals_references_become_secrets(tmp_path: Path, capsys: Capture, monkeyp
     vals.chmod(0o755)
     code, output = run_import(project, capsys, "--output=json")
     assert code == 0 and "hush" not in output and "MOTTO" in output, output
+
+
+def test_short_value_inside_a_string_and_a_lookalike_of_a_version_become_secrets(
+    talhelper: Any, capsys: Capture
+) -> None:
+    patch = "machine: {nodeLabels: {rack: 'row-${row}', pin: '${pin}', tool: '${tool}'}}"
+    files = {"talenv.sops.yaml": "row: q7\npin: 1.47.11", "talenv.yaml": "tool: 1.16.2"}
+    project = talhelper({"cluster": {"patches": [patch]}, "files": files, "encrypted": ENCRYPTED})
+    code, output = run_import(project, capsys, "--output=json")
+    assert code == 0 and "row-q7" not in output and "1.47.11" not in output and "1.16.2" in output, output
+
+
+def test_value_that_resembles_patch_syntax_becomes_a_secret(talhelper: Any, capsys: Capture) -> None:
+    files = {"labels.yaml": "machine: {nodeLabels: {permissions: '7351'}}"}
+    project = talhelper({"cluster": {"patches": ["@labels.yaml"]}, "files": files, "encrypted": {"labels.yaml": "."}})
+    code, output = run_import(project, capsys, "--output=json")
+    assert code == 0 and "permissions: {{ secret(" in output, output
+
+
+def test_encrypted_switch_needs_consent(talhelper: Any, capsys: Capture) -> None:
+    files = {"own.yaml": "cluster: {proxy: {disabled: true}, coreDNS: {disabled: true}}"}
+    project = talhelper({"cluster": {"patches": ["@own.yaml"]}, "files": files, "encrypted": {"own.yaml": "."}})
+    code, output = run_import(project, capsys)
+    assert code == 1 and "own.yaml:cluster.proxy.disabled, in network.kubeProxy" in output and "coreDNS" not in output
+    code, output = run_import(project, capsys, "--output=json", "--plaintext=*.proxy.disabled")
+    assert code == 0 and "kubeProxy: false" in output
+
+
+def test_values_that_the_stack_file_would_show_in_another_form_are_reported(tmp_path: Path) -> None:
+    secrets = {
+        "cluster": "Hush.example.net",
+        "host": "CP-1.example.net",
+        "installer": "registry.example.net/hush:v1.13.9",
+        "pods": "10.42.7.0/16",
+        "f:cluster.network.cni.name": "custom",
+        "f:cluster.discovery.enabled": "false",
+        "f:machine.features.hostDNS.enabled": "false",
+        "link": "10.1.0.11/24",
+    }
+    patch = """
+    cluster:
+      clusterName: Hush.example.net
+      discovery: {enabled: false}
+      network: {podSubnets: [10.42.7.0/16], cni: {name: custom, urls: ["https://example.net/a"]}}
+    """
+    example = ExampleCluster((STATIC, NAME.replace("{name}", secrets["host"])), [patch], image=secrets["installer"])
+    machine = Machine("cp.yaml", parse_configuration(configurations(example)["cp-1"]))
+    result = import_cluster([machine], "prod", tmp_path / "patches", secrets)
+    assert result.exposed == {
+        "cluster": "name",
+        "host": "nodes[0].name",
+        "installer": "images.default",
+        "pods": "network.podSubnets",
+        "f:cluster.network.cni.name": "network.cni",
+        "f:cluster.discovery.enabled": "network.discovery",
+    }
+    assert [one for one in result.warnings if str(one).startswith("nodes[0].address: is in plaintext")]

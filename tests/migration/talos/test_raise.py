@@ -121,3 +121,22 @@ def test_interrupted_raise_resumes(is_switched: bool, tmp_path: Path, monkeypatc
     raise_fully(imported)
     files = read_files(tmp_path)
     assert [files.get(edit.new.name) for edit in edits] == [edit.new.content for edit in edits]
+
+
+@pytest.mark.parametrize("secrets", [{}, {"mtu": "1437"}], ids=["derived_again", "converted_alone"])
+def test_files_are_joined_to_as_many_as_the_source_has_and_can_be_raised(
+    secrets: dict[str, str], tmp_path: Path
+) -> None:
+    texts = {"pods": PODS, "motto": "machine: {env: {A: b}}", "etcd": "cluster: {etcd: {extraArgs: {log-level: warn}}}"}
+    texts["unused"] = "machine: {nodeLabels: {a: b}}"
+    link = "{{apiVersion: v1alpha1, kind: LinkConfig, name: eth0, mtu: 1437, addresses: [{{address: {address}/24}}]}}"
+    vip = "{apiVersion: v1alpha1, kind: Layer2VIPConfig, name: 10.1.0.10, link: eth0}"
+    example = replace(CLUSTER, own=(link, NAME), all=(PODS, texts["motto"]), controlplane=(texts["etcd"], vip))
+    sources = tuple(SourcePatch(name, text) for name, text in texts.items())
+    imported = import_example(example, tmp_path, secrets, patches=sources)
+    files = sorted(file.removesuffix(".yaml.j2") for file in imported.result.files if file.startswith("patches/"))
+    in_all = [f"patches/all/71-prod-{topic}" for topic in ("motto", "network", "pods")]
+    assert files == [*in_all, "patches/controlplane/71-prod-etcd"] and not imported.waived
+    raised = raise_fully(imported)
+    assert [bool(config.vips) for config in raised.values()] == [True, True, False]
+    assert all("mtu: 1437" in config.text for config in raised.values())

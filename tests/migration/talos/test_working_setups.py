@@ -93,6 +93,18 @@ SETUPS: dict[str, tuple[str, str, str, str, dict[str, Any]]] = {
         FLANNEL % "--iface=eth0, --iface=eth0",
         TALOS_NETWORK,
     ),
+    "variant_of_the_kubelet": (
+        *("topology-owned", "worker"),
+        "machine: {kubelet: {image: 'ghcr.io/siderolabs/kubelet:v1.36.2-fat'}}",
+        "machine: {kubelet: {image: 'ghcr.io/siderolabs/kubelet:v1.36.1-fat'}}",
+        {},
+    ),
+    "repeated_argument_of_a_container": (
+        *("list-doubles", "worker"),
+        DOCUMENT % "ContainerConfig, name: a, image: example.net/app, args: [-v, a, -v, b]",
+        DOCUMENT % "ContainerConfig, name: a, image: example.net/app, environment: [A=b, A=b]",
+        {"versions": IN_DOCUMENTS},
+    ),
     "own_scheduler": ("static-pod-twice", "controlplane", SCHEDULER % "true", SCHEDULER % "false", {}),
     "firewall_for_another_api_port": (
         *("firewall-locks-out", "controlplane"),
@@ -166,6 +178,19 @@ def test_running_cluster_imports_without_a_waiver(name: str, tmp_path: Path) -> 
         assert "overlaps 10.244.0.0/16" in str(imported.plan().warnings)
         with pytest.raises(PlanError, match=r"overlaps 10\.244\.0\.0/16"):
             imported.plan(lambda cluster: cluster["nodes"][1].update(address="10.244.0.5"))
+
+
+def test_secret_is_not_compared_with_the_settings_beside_it(tmp_path: Path) -> None:
+    link = "LinkConfig, name: eth1, mtu: 9123, addresses: [{address: 172.20.0.5/24}],"
+    link += " routes: [{destination: 172.21.0.0/16, gateway: 172.20.0.1}]"
+    vlan = "VLANConfig, name: storage, parent: eth1, vlanID: 5, mtu: 9000"
+    firewall = FIREWALL.replace("TCP", "7000-8000").replace("UDP", "4789") + OWN_PORT
+    endpoint = "cluster: {controlPlane: {endpoint: 'https://k8s.example.net:443'}}"
+    configs = configurations(
+        ExampleCluster(all=(endpoint,), controlplane=(firewall,), worker=(DOCUMENT % link, DOCUMENT % vlan))
+    )
+    del configs["cp-2"]
+    assert not import_example(configs, tmp_path, {"mtu": "9123", "address": "172.20.0.5/24", "port": "7443"}).waived
 
 
 def test_large_service_subnet_needs_an_import_with_kubernetes_1_34() -> None:

@@ -78,9 +78,9 @@ def import_machines(
 
     None of the ``secrets`` is written or printed in plaintext. ``unused`` names the files that are not imported.
     """
-    secrets = secrets or SourceSecrets()
     if version := getattr(options, "talos_version", None):
         machines = [replace(machine, running_talos=version, running_tag="") for machine in machines]
+    secrets = (secrets or SourceSecrets()).without_versions(machines)
     with secrets.masked_errors():
         imported = import_cluster(machines, options.name, resolve_project(options) / "patches", secrets.values)
         differences = [diff for diff in _differences(options.name, imported, machines) if diff.differs]

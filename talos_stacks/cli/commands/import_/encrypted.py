@@ -40,6 +40,8 @@ _SYNTAX = {
     "$patch": re.compile(r"delete"),
 }
 """The well-known values in patches and machine files, by key. SOPS encrypts them along with everything else."""
+_ENTRY_KEYS = frozenset(("op", "path", "permissions", "value"))
+"""The keys of a machine file and of a JSON patch's operation. One of them alone may be a label or a variable."""
 _TYPE = {
     "apiVersion": re.compile(r"([a-z0-9.-]+/)?v\d+((alpha|beta)\d+)?"),
     "kind": re.compile(r"[A-Z][A-Za-z0-9]*"),
@@ -124,4 +126,6 @@ def _is_syntax(key_path: KeyPath, documents: list[Any]) -> bool:
         return bool(parent.get("kind") == "ExtensionServiceConfig")
     if key in _TYPE:
         return all(pattern.fullmatch(str(parent.get(name, ""))) for name, pattern in _TYPE.items())
-    return key in _SYNTAX and bool(_SYNTAX[key].fullmatch(str(parent[key])))
+    if key not in _SYNTAX or (key != "$patch" and len(_ENTRY_KEYS.intersection(parent)) < 2):
+        return False
+    return bool(_SYNTAX[key].fullmatch(str(parent[key])))

@@ -8,19 +8,22 @@ from typing import Any
 
 from talos_stacks.cli.errors import CliError
 from talos_stacks.findings import FindingsError, plural
-from talos_stacks.migration.talos import KnownSecrets
-from talos_stacks.migration.talos.known_secrets import BOOLEANS
+from talos_stacks.migration.talos import KnownSecrets, Machine
+from talos_stacks.migration.talos.known_secrets import BOOLEANS, MIN_EMBEDDED
+from talos_stacks.releases.versions import ImageRef, release_of
 from talos_stacks.trees import map_strings
 
 Secret = tuple[str, str]
 """A name and a value. A name has several values if the tool may change the value on its way into a config."""
 
-_PUBLIC = re.compile(r"v?1\.\d{1,2}\.\d{1,2}(-(alpha|beta|rc)\.\d+)?")
-"""A Talos or Kubernetes version."""
+_VERSION = r"v?1\.\d{1,2}\.\d{1,2}(-(alpha|beta|rc)\.\d+)?"
+_NEIGHBORS = r"[\w./= -]*"
+"""The text around a variable that belongs to the same scalar."""
 _SETTING = re.compile(
-    r"true|false|\d{1,4}|\d{1,3}(\.\d{1,3}){3}(/\d+)?|([0-9a-f]{0,4}:){2,7}[0-9a-f]{0,4}(/\d+)?", re.IGNORECASE
+    r"true|false|\d{1,4}|\d{1,3}(\.\d{1,3}){3}(/\d+)?|([0-9a-f]{0,4}:){2,7}[0-9a-f]{0,4}(/\d+)?|" + _VERSION,
+    re.IGNORECASE,
 )
-"""A Boolean, a small number, or an IP or MAC address."""
+"""A Boolean, a small number, an IP or MAC address, or a version."""
 
 
 def is_setting(value: str) -> bool:
@@ -37,6 +40,18 @@ def booleans_by_key(secrets: Iterable[Secret], templates: Sequence[str]) -> Iter
             yield from ((f"{name}.{key}", value) for key in use.findall(text))
 
 
+def short_values_in_context(secrets: Iterable[Secret], templates: Sequence[str]) -> Iterator[Secret]:
+    """Yield each secret that is too short to search for with the text that templates put around it, as in eth0.20."""
+    for name, value in secrets:
+        variable = re.escape(re.split(r"[.:]", name)[-1])
+        reference = rf"""\$\{{{variable}(?:[:=-][^}}]*)?\}}|\${variable}\b|\{{\{{[^}}]*[."]{variable}\b[^}}]*\}}\}}"""
+        for text in templates if 0 < len(value) < MIN_EMBEDDED else ():
+            for before, after in re.findall(rf"({_NEIGHBORS})(?:{reference})(?=({_NEIGHBORS}))", text):
+                context = (before + value + after).strip("./= -")
+                if len(context) >= MIN_EMBEDDED:
+                    yield name, context
+
+
 class SourceSecrets:
     """The secrets of a project, without those whose names match a pattern in ``plaintext``."""
 
@@ -44,10 +59,19 @@ class SourceSecrets:
         self.values: dict[str, str] = {}
         self._names: dict[str, str] = {}
         for name, value in dict.fromkeys(secrets):
-            if not _PUBLIC.fullmatch(value) and not any(fnmatchcase(name, pattern) for pattern in plaintext):
+            if not any(fnmatchcase(name, pattern) for pattern in plaintext):
                 key = f"{name} {len(self.values)}" if name in self.values else name
                 self.values[key], self._names[key] = value, name
         self.mask = KnownSecrets(self.values).mask
+
+    def without_versions(self, machines: Iterable[Machine]) -> "SourceSecrets":
+        """Return a copy without the Talos and Kubernetes versions of the nodes, which every stack file must state."""
+        versions: set[str] = set()
+        for machine in machines:
+            kubelet = str(machine.configuration.find("machine", "kubelet", "image"))
+            for tag in (machine.tag, ImageRef.parse(machine.installer).tag, ImageRef.parse(kubelet).tag):
+                versions.update((release_of(tag), release_of(tag).removeprefix("v")))
+        return SourceSecrets((self._names[key], value) for key, value in self.values.items() if value not in versions)
 
     def mask_json(self, value: Any) -> Any:
         """Return a copy of JSON data without secrets in its strings."""

@@ -19,7 +19,13 @@ from talos_stacks.cli.commands.import_.rendered import (
     run_renderer,
     schematics_near,
 )
-from talos_stacks.cli.commands.import_.source_secrets import Secret, SourceSecrets, booleans_by_key, is_setting
+from talos_stacks.cli.commands.import_.source_secrets import (
+    Secret,
+    SourceSecrets,
+    booleans_by_key,
+    is_setting,
+    short_values_in_context,
+)
 from talos_stacks.cli.commands.import_.talos_files import unused_files
 from talos_stacks.cli.commands.import_.variables import names_in, parse_variables, substitute
 from talos_stacks.cli.errors import CliError
@@ -130,6 +136,7 @@ def _read_project(
         for value in _pasted_into_yaml(variables[name])
     ]
     secrets += [*booleans_by_key(secrets, texts)]
+    secrets += short_values_in_context(((name, variables[name]) for name in sorted(used & encrypted)), texts)
     for name, value in (secret for source in sources.values() for secret in source.secrets):
         secrets += [(name, value), (name, substitute(value, variables))]
     return config, sources, secrets

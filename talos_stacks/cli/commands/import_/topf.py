@@ -20,7 +20,13 @@ from talos_stacks.cli.commands.import_.rendered import (
     run_renderer,
     schematics_near,
 )
-from talos_stacks.cli.commands.import_.source_secrets import Secret, SourceSecrets, booleans_by_key, is_setting
+from talos_stacks.cli.commands.import_.source_secrets import (
+    Secret,
+    SourceSecrets,
+    booleans_by_key,
+    is_setting,
+    short_values_in_context,
+)
 from talos_stacks.cli.commands.import_.talos_files import unused_files
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import Parsers, add_command
@@ -75,7 +81,8 @@ def run(options: argparse.Namespace) -> int:
         path.relative_to(root): read_source(path, folder, with_vals=path.suffix != ".tpl")
         for path in _patch_files(root)
     }
-    values += [*booleans_by_key(values, [source.text for source in sources.values()])]
+    templates = [source.text for source in sources.values()]
+    values += [*booleans_by_key(values, templates), *short_values_in_context(values, templates)]
     secrets = SourceSecrets([*values, *_patch_secrets(sources.values())], options.plaintext)
     with secrets.masked_errors():
         texts = run_renderer(_TOPF, [*_ALL_NODES, "render", "--output"], folder, bundles=[bundle])
