@@ -7,6 +7,7 @@ from talos_stacks.findings import NOTHING, Finding, Path, format_path
 from talos_stacks.machineconfig.paths import leaves
 from talos_stacks.migration.talos.known_secrets import KnownSecrets
 from talos_stacks.migration.talos.machine import Machine, node_name
+from talos_stacks.releases.versions import ImageRef
 from talos_stacks.topology.network import DEFAULT_SUBNETS
 
 _SWITCHES: Mapping[tuple[str, ...], tuple[str, ...]] = {
@@ -78,5 +79,5 @@ def _in_node(
                 yield known.name_of(str(value)), ("nodes", index, "installDisk")
     image = node.get("image", "default")
     if cluster.get("images", {}).get(image) or "imageFactory" in cluster:
-        for installer in (machine.installer, machine.installer.rpartition(":")[0]):
+        for installer in (machine.installer, ImageRef.parse(machine.installer).repository):
             yield known.name_of(installer), ("images", image)
