@@ -76,7 +76,7 @@ PULUMI = Tool(
     version_arguments=("version",),
     folder=Path(__file__).parent / "pulumi",
     linker_flags="-X github.com/pulumi/pulumi/sdk/v3/go/common/version.Version=v{version}",
-    build_time="six minutes",
+    build_time="nine minutes",
     release=Release(  # from .goreleaser.yml and .github/workflows/sign.yml
         "pulumi/pulumi",
         "pulumi-v{version}-{platform}.tar.gz",

@@ -5,7 +5,7 @@ import sys
 import time
 from collections.abc import Callable, Mapping
 
-_BYTES_PER_SECOND = 140_000
+_BYTES_PER_SECOND = 95_000
 """How much source one core compiles, measured with Pulumi's packages on a 2 GHz Xeon."""
 _LINK_SHARE = 0.03
 """An allowance for the linker's time on one core, as a share of the compiler's."""
