@@ -1,4 +1,4 @@
-# A tag such as v0.6.0 becomes a release: wheel, bill of materials, checksums with a signature, notes from the changelog.
+# A tag such as v0.7.0 becomes a release: wheel, bill of materials, checksums with a signature, notes from the changelog.
 name: release
 on:
   push:

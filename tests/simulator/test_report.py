@@ -37,7 +37,7 @@ def summary(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Any:
 def test_summary_lists_installed_clients(summary: Any) -> None:
     text = summary("talosctl", "kubectl")
     assert "a shell with pulumi, talos-stacks, talosctl and kubectl\n" in text
-    assert "Not on PATH" not in text
+    assert "To use the credentials" not in text
 
 
 def suggested_commands(text: str) -> list[list[str]]:
@@ -75,14 +75,14 @@ def test_failure_says_how_to_put_the_command_on_path(tmp_path: Path, monkeypatch
 def test_summary_suggests_an_alternative_to_a_missing_client(summary: Any) -> None:
     text = summary("kubectl")
     assert "a shell with pulumi, talos-stacks and kubectl\n" in text
-    assert "Not on PATH: talosctl, for use with the credentials above." in text
+    assert "To use the credentials above, install talosctl." in text
     assert " lab run --stack lab -- talos-stacks status --stack lab\n" in text
 
 
 def test_summary_without_clients_lists_only_the_lab_commands(summary: Any) -> None:
     text = summary()
     assert "a shell with pulumi and talos-stacks\n" in text
-    assert "Not on PATH: talosctl and kubectl, for use" in text
+    assert "To use the credentials above, install talosctl and kubectl." in text
 
 
 @pytest.mark.usefixtures("summary")

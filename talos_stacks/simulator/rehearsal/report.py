@@ -141,7 +141,7 @@ def _format_next_steps(run: Run, seconds: float, *, has_machines: bool) -> list[
         f"  {lab} down {stack}",
     ]
     if has_machines and (missing := [name for name in CLIENTS if name not in available_commands()]):
-        lines += ["", f"Not on PATH: {join_names(missing)}, for use with the credentials above."]
+        lines += ["", f"To use the credentials above, install {join_names(missing)}."]
     return lines
 
 
