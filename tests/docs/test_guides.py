@@ -30,6 +30,10 @@ MARKER = re.compile(r"\(extends:|tested with stack|<!--")
 COMMENT = re.compile(r"^ *<!--.*-->$", re.MULTILINE)
 
 
+def test_no_page_has_an_unresolved_merge_conflict():
+    assert [page for page in PAGES if re.search(r"(?m)^(<{7}|>{7}) ", (ROOT / page).read_text())] == []
+
+
 @pytest.mark.parametrize("page", GUIDES)
 def test_guide_uses_only_talos_stacks(page: str):
     code = [*code_spans(ROOT / page), *(block.text for block in blocks(page, "console", "yaml", "text"))]
