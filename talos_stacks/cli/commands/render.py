@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Any
 
 from talos_stacks.cli.configs.render_output import FINAL, MANIFEST, ORIGINS, SECRETS, Rendering, write
-from talos_stacks.cli.configs.rendered_configs import PreparedStack, prepare, prepare_with
+from talos_stacks.cli.configs.rendered_configs import PreparedStack, prepare
 from talos_stacks.cli.configs.secrets_file import SECRETS_FILE, format_secrets
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import (
@@ -28,11 +28,10 @@ from talos_stacks.findings import plural
 from talos_stacks.machineconfig.model import Patch
 from talos_stacks.machineconfig.paths import format_config_path
 from talos_stacks.machineconfig.placeholder import placeholder_bundle, with_all_markers
-from talos_stacks.machineconfig.plan import Plan, plan_from_sources
+from talos_stacks.machineconfig.plan import Plan
 from talos_stacks.machineconfig.provenance.origins import Origins, SectionOrigins
 from talos_stacks.machineconfig.provenance.trace import ValueEvents
 from talos_stacks.machineconfig.redaction import DocumentPath, placeholder_paths
-from talos_stacks.machineconfig.sources import Sources
 from talos_stacks.project.git_ignore import keep_out_of_git
 from talos_stacks.sharing import once_per_object
 
@@ -120,8 +119,7 @@ def _render_stack(stack: StackFile, options: argparse.Namespace) -> tuple[Prepar
             unchecked = PreparedStack(stack, plan, placeholder_bundle())
             started.append(cleanup.enter_context(computing(partial(_render_files, unchecked, options))))
 
-        planning = partial(plan_from_sources, stack.cluster, Sources(stack.patches), before_checks=start_rendering)
-        prepared = prepare_with(planning, stack, None)
+        prepared = prepare(stack, before_checks=start_rendering)
         (wait_for_files,) = started
         return prepared, wait_for_files()
 

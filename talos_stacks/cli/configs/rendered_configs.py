@@ -10,7 +10,7 @@ from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.deployed.zones import in_machine_zones
 from talos_stacks.findings import FindingsError, plural
-from talos_stacks.machineconfig import Patch, Plan, PlanError, make_plan
+from talos_stacks.machineconfig import Patch, Plan, PlanError
 from talos_stacks.machineconfig.generation import argument_sources, generate_args
 from talos_stacks.machineconfig.kubernetes_secrets import Secrets, secret_objects
 from talos_stacks.machineconfig.placeholder import (
@@ -20,9 +20,11 @@ from talos_stacks.machineconfig.placeholder import (
     resolve_patch_secrets,
     with_all_markers,
 )
+from talos_stacks.machineconfig.plan import plan_from_sources
 from talos_stacks.machineconfig.provenance.origins import Origins, trace_origins
 from talos_stacks.machineconfig.provenance.trace import Origin
 from talos_stacks.machineconfig.samples import SampledPaths, sampled_paths, with_placeholders, with_samples
+from talos_stacks.machineconfig.sources import Sources
 from talos_stacks.machinery import Bundle, ConfigError, GenerateArgs, generate_configuration
 from talos_stacks.topology import Node
 
@@ -155,9 +157,15 @@ class PreparedStack:
         return generate_args(self.plan.topology, node, with_samples(self.patches(node)), self.bundle)
 
 
-def prepare(stack: StackFile, state: "DeployedState | None" = None) -> PreparedStack:
-    """Render and validate a stack. Without `state`, secrets are placeholders. Raises CliError with all errors."""
-    return prepare_with(lambda: make_plan(stack.cluster, patches=stack.patches), stack, state)
+def prepare(
+    stack: StackFile, state: "DeployedState | None" = None, *, before_checks: Callable[[Plan], object] | None = None
+) -> PreparedStack:
+    """Render and validate a stack. Without `state`, secrets are placeholders. Raises CliError with all errors.
+
+    ``before_checks`` is that of ``plan_from_sources``.
+    """
+    planning = partial(plan_from_sources, stack.cluster, Sources(stack.patches), before_checks=before_checks)
+    return prepare_with(planning, stack, state)
 
 
 def prepare_with(planning: Callable[[], Plan], stack: StackFile, state: "DeployedState | None") -> PreparedStack:

@@ -69,8 +69,8 @@ def run_update(
             env={
                 **environment,
                 RELAYS_MESSAGES: "yes",
-                "PULUMI_DEBUG_COMMANDS": "true",
-            },  # the last enables --event-log
+                "PULUMI_DEBUG_COMMANDS": "true",  # enables --event-log
+            },
             stdout=subprocess.PIPE,
             stderr=subprocess.PIPE,
         )
