@@ -24,7 +24,7 @@ from talos_stacks.machinery.pem import blocks_problem
 from talos_stacks.machinery.yaml.entries import parse_entries
 from talos_stacks.releases.talos_features import reads_newer_toml
 
-_CRI_PART = "/etc/cri/conf.d/20-customization.part"
+CRI_PART = "/etc/cri/conf.d/20-customization.part"
 _NO_CRI = "containerd and the kubelet will not start"
 _MANIFESTS = "/etc/kubernetes/manifests"
 _FORMATS = {
@@ -115,9 +115,9 @@ def _decoded(text: str) -> str:
 
 def _containerd_parts(final: FinalConfig) -> Iterator[_File]:
     parts = [
-        (_CRI_PART, title, (*path, "content"), file.get("content", ""))
+        (CRI_PART, title, (*path, "content"), file.get("content", ""))
         for title, path, file in final.all_at("machine", "files", "*")
-        if file.get("path") == _CRI_PART
+        if file.get("path") == CRI_PART
     ]
     parts += (("this content", *match) for match in final.all_at("content", kinds=("CRICustomizationConfig",)))
     for name, title, path, text in parts:
@@ -131,7 +131,7 @@ def _machine_files(final: FinalConfig) -> Iterator[_File]:
     for title, path, file in files:
         name, text, path = posixpath.normpath(file.get("path", "")), file.get("content", ""), (*path, "content")
         component, argument = readers.get(name, ("", ""))
-        if name == _CRI_PART or (file.get("op") == "append" and name.endswith((".json", ".conflist", ".yaml", ".yml"))):
+        if name == CRI_PART or (file.get("op") == "append" and name.endswith((".json", ".conflist", ".yaml", ".yml"))):
             continue
         if posixpath.dirname(name) == _MANIFESTS and not posixpath.basename(name).startswith("."):
             yield _File(name, "YAML", text, title, path, "the kubelet will not run this pod")

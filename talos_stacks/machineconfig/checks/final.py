@@ -164,12 +164,15 @@ def _subnet_findings(final: FinalConfig, path: tuple[str, ...], component: str, 
 
 
 def _has_other_match(final: FinalConfig, address: _Address, subnets: list[str]) -> bool:
-    """Return whether the kubelet can use another static address. The stack's firewall would not admit its network."""
-    if final.topology.firewall:
+    """Return whether an imported kubelet uses another static address. The stack's firewall would not admit that."""
+    if final.topology.firewall or not final.topology.is_imported:
         return False
     for link in link_settings(final.configuration):
-        if any(own.version == address.version and matches_subnets(own.ip, subnets) for own in link.addresses):
-            return True
+        if link.name == "lo" or (link.created_name and not (link.members or link.vlan)):
+            continue  # other nodes may not reach it
+        for own in link.addresses:
+            if own.version == address.version and not own.is_link_local and matches_subnets(own.ip, subnets):
+                return True
     return False
 
 

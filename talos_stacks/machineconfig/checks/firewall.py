@@ -184,14 +184,12 @@ def _api_port(final: FinalConfig) -> int | None:
 
 
 def _flannel_port(final: FinalConfig) -> int | None:
-    """Return the UDP port of Flannel's VXLAN, or None if it has another backend or the node's config does not tell."""
+    """Return the UDP port of Flannel's VXLAN, or None if it has another backend. Workers assume the default."""
     for document in final.configuration.of_kind(_FLANNEL_KIND):
         if str(document.values.get("backendType")).lower() != "vxlan":
             return None
         override = get(document.values, "backendExtraConfig", "Port")
         return override if isinstance(override, int) else document.values.get("backendPort") or _KERNEL_VXLAN
-    if not final.node.is_controlplane and final.topology.is_imported and final.facts.in_documents:
-        return None  # only control plane nodes have the document
     return _VXLAN
 
 

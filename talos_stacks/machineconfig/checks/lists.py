@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from talos_stacks.findings import Finding
+from talos_stacks.machineconfig.checks.file_syntax import CRI_PART
 from talos_stacks.machineconfig.checks.node_patches import HIDDEN
 from talos_stacks.machineconfig.checks.waivers import has_wide_waiver
 from talos_stacks.machineconfig.final_config import FinalConfig
@@ -83,6 +84,8 @@ def _may_repeat(field: str, items: list[Any], index: int) -> bool:
     """Return whether an entry is a word of a command line, or appends something new to a file."""
     item = items[index]
     if field == "files":
+        if item.get("path") == CRI_PART:  # Talos turns it into one resource, so a second entry fails the boot.
+            return False
         return item.get("op") == "append" and item not in items[:index]
     if field == "extraArgs":  # Flannel's, in which the value of a repeated flag may be the next entry
         is_flag = str(item).startswith("-") and "=" not in item

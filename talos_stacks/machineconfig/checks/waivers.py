@@ -70,6 +70,8 @@ def _is_harmless(topology: Topology, finding: Finding) -> bool:
     location = finding.location
     field = v1alpha1_field_of(location.document, location.path) or location.path
     if finding.check == "vip":  # the stack key is for a VIP that all control planes share
+        if any(finding.value in map(str, node.every_address) for node in topology.nodes):
+            return False
         return not topology.network.vips or location.document.startswith("Layer2VIPConfig")  # a link can have several
     if finding.check == "api-certificate":  # clients use the endpoint, whose name Talos adds
         return finding.value in map(str, topology.network.vips) and finding.value != topology.endpoint.host

@@ -4,6 +4,7 @@ Each predicate holds if all findings of one rule are of that sort. Such a cluste
 """
 
 from ipaddress import IPv4Network
+from itertools import combinations
 
 from talos_stacks.topology.addresses import overlap, unroutable_range
 from talos_stacks.topology.topology import Topology
@@ -20,8 +21,11 @@ def is_only_class_e(topology: Topology) -> bool:
     """Return whether the only unroutable ranges are pod or service subnets in 240.0.0.0/4."""
     network = topology.network
     zones = [subnet for zone in topology.zones.values() for subnet in zone.networks]
-    inside = [subnet for subnet in (*network.pod_subnets, *network.service_subnets) if not overlap(subnet, _CLASS_E)]
-    return topology.is_imported and not any(map(unroutable_range, (*network.nodes, *zones, *inside)))
+    inside = (*network.pod_subnets, *network.service_subnets)
+    if any(overlap(one, other) for one, other in combinations(inside, 2)):
+        return False  # the rule for overlaps leaves unroutable ranges to this one
+    others = [subnet for subnet in inside if subnet.network_address not in _CLASS_E]
+    return topology.is_imported and not any(map(unroutable_range, (*network.nodes, *zones, *others)))
 
 
 def is_only_unused_overlap(topology: Topology) -> bool:
@@ -32,7 +36,7 @@ def is_only_unused_overlap(topology: Topology) -> bool:
     network = topology.network
     inside = (*network.pod_subnets, *network.service_subnets)
     for group in (network.nodes, inside):
-        if any(overlap(one, other) for index, one in enumerate(group) for other in group[:index]):
+        if any(overlap(one, other) for one, other in combinations(group, 2)):
             return False
     used = [*network.vips, *network.gateways]
     for node in topology.nodes:
@@ -46,7 +50,14 @@ def is_only_unused_overlap(topology: Topology) -> bool:
 
 
 def has_one_subnet_per_family(topology: Topology) -> bool:
-    """Return whether neither pods nor services have two subnets of one IP family, which is all Kubernetes requires."""
+    """Return whether neither pods nor services have two subnets of one IP family, and kube-apiserver can start.
+
+    That needs an address in the family of the first service subnet.
+    """
+    family = topology.network.service_subnets[0].version
+    for node in topology.controlplanes:
+        if all(address.version != family for address in node.addresses):
+            return False
     lists = (topology.network.pod_subnets, topology.network.service_subnets)
     return topology.is_imported and all(len({subnet.version for subnet in own}) == len(own) for own in lists)
 

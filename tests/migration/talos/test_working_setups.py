@@ -16,6 +16,7 @@ DOCUMENT = "{apiVersion: v1alpha1, kind: %s}"
 LINKS = "machine: {network: {interfaces: [%s]}}"
 TAINT = "machine: {nodeTaints: {gpu: 'a:NoSchedule'}, kubelet: {%s}}"
 FILE = "{path: /etc/hosts, op: %s, permissions: 0o644, content: %s}"
+TWO_APPENDS = f"machine: {{files: [{FILE % ('append', 'a=1')}, {FILE % ('append', 'b=1')}]}}"
 POD = "{metadata: {name: kube-scheduler, namespace: kube-system}, spec: {containers: [{name: a, image: a}]}}"
 SCHEDULER = "machine: {pods: [" + POD + "], controlPlane: {scheduler: {disabled: %s}}}"
 FLANNEL = "cluster: {network: {cni: {name: flannel, flannel: {extraArgs: [%s]}}}}"
@@ -62,10 +63,16 @@ SETUPS: dict[str, tuple[str, str, str, str, dict[str, Any]]] = {
         SECOND_LINK % (", vip: {ip: 10.8.0.9}", ""),
         {},
     ),
-    "kubelet_on_another_network": (
-        *("kubelet-subnets", "worker"),
-        SUBNET + "\n===\n" + SECOND_LINK % ("", ", kubelet: {nodeIP: {validSubnets: [10.7.0.0/24]}}"),
-        SUBNET + "\n===\n" + SECOND_LINK % ("", ", kubelet: {nodeIP: {validSubnets: [10.8.0.0/24]}}"),
+    "vip_beside_an_address": (
+        *("vip", "controlplane"),
+        SECOND_LINK % (", vip: {ip: 10.7.0.9}", ""),
+        SECOND_LINK % (", vip: {ip: 10.7.0.5}", ""),
+        {},
+    ),
+    "append_to_a_file_that_talos_keeps": (
+        *("list-doubles", "worker"),
+        TWO_APPENDS,
+        TWO_APPENDS.replace("/etc/hosts", "/etc/cri/conf.d/20-customization.part"),
         {},
     ),
     "bridge_without_ports": (
@@ -83,7 +90,7 @@ SETUPS: dict[str, tuple[str, str, str, str, dict[str, Any]]] = {
     "vlan_in_a_vlan": ("vlan-mtu", "worker", STACKED.replace("SIZE", "8000"), STACKED.replace("SIZE", "9100"), {}),
     "two_appends_to_one_file": (
         *("list-doubles", "worker"),
-        f"machine: {{files: [{FILE % ('append', 'a')}, {FILE % ('append', 'b')}]}}",
+        TWO_APPENDS,
         f"machine: {{files: [{FILE % ('append', 'a')}, {FILE % ('overwrite', 'b')}]}}",
         {},
     ),
@@ -156,7 +163,6 @@ IMPORTS = {
     "node_network_around_the_pods": ExampleCluster(own=(STATIC.replace("/24", "/8"), NAME)),
     "pods_in_a_reserved_range": network("podSubnets: [240.0.0.0/16]"),
     "dual_stack_pods_only": network("podSubnets: [10.244.0.0/16, 'fd00:1::/56']"),
-    "ipv6_first": network("podSubnets: ['fd00:1::/56', 10.244.0.0/16], serviceSubnets: ['fd00:2::/112', 10.96.0.0/12]"),
     "small_node_ranges": replace(
         network("podSubnets: [100.0.0.0/8]"),
         controlplane=("cluster: {controllerManager: {extraArgs: {node-cidr-mask-size: '25'}}}",),
@@ -178,6 +184,47 @@ def test_running_cluster_imports_without_a_waiver(name: str, tmp_path: Path) -> 
         assert "overlaps 10.244.0.0/16" in str(imported.plan().warnings)
         with pytest.raises(PlanError, match=r"overlaps 10\.244\.0\.0/16"):
             imported.plan(lambda cluster: cluster["nodes"][1].update(address="10.244.0.5"))
+    if name == "two_vips_on_one_link":
+        with pytest.raises(PlanError, match=r"sets the VIP 10\.1\.0\.9"):
+            imported.plan(lambda cluster: cluster["nodes"][-1].update(address="10.1.0.9"))
+
+
+@pytest.mark.parametrize(
+    "subnets",
+    [
+        {"serviceSubnets": ["fd00:2::/112"]},
+        {"podSubnets": ["fd00:1::/56", "10.244.0.0/16"], "serviceSubnets": ["fd00:2::/112", "10.96.0.0/12"]},
+        {"podSubnets": ["240.0.0.0/16"], "serviceSubnets": ["240.0.0.0/16"]},
+        {"podSubnets": ["224.0.0.0/3"]},
+    ],
+)
+def test_subnets_that_no_cluster_runs_with_are_rejected_in_an_import(subnets: dict[str, list[str]]) -> None:
+    cluster = raw(**{f"network__{key}": value for key, value in subnets.items()})
+    with pytest.raises(TopologyError, match="Subnets"):
+        load(cluster | {"secrets": {"importFrom": "machineSecrets"}})
+
+
+@pytest.mark.parametrize(
+    ("link", "is_imported", "is_rejected"),
+    [
+        ("interface: eth1", True, False),
+        ("interface: eth1", False, True),
+        ("interface: lo", True, True),
+        ("interface: br0, bridge: {stp: {enabled: false}}", True, True),
+    ],
+)
+def test_only_an_imported_kubelet_may_use_another_link(link, is_imported, is_rejected, tmp_path: Path) -> None:
+    patch = SECOND_LINK.replace("interface: eth1", link) % ("", ", kubelet: {nodeIP: {validSubnets: [10.7.0.0/24]}}")
+    changes = {"secrets": {"importFrom": "machineSecrets"}} if is_imported else {}
+    errors = errors_and_warnings(tmp_path, patch_files("worker", f"{SUBNET}\n===\n{patch}"), **changes)[0]
+    assert any(line.endswith("[kubelet-subnets]") for line in errors) == is_rejected, errors
+
+
+def test_imported_worker_must_admit_flannel(tmp_path: Path) -> None:
+    patch = FIREWALL.replace("TCP", "6443").replace("UDP", "53")
+    changes = {"versions": IN_DOCUMENTS, "secrets": {"importFrom": "machineSecrets"}, **TALOS_NETWORK}
+    errors = errors_and_warnings(tmp_path, patch_files("worker", patch), **changes)[0]
+    assert [line for line in errors if "4789" in line and line.endswith("[firewall-locks-out]")], errors
 
 
 def test_secret_is_not_compared_with_the_settings_beside_it(tmp_path: Path) -> None:
