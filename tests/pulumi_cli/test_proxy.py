@@ -26,4 +26,4 @@ def test_program_reaches_pulumi_without_the_proxy(tmp_path, monkeypatch):
         monkeypatch.setenv(name, variables[name])
     with grpc.insecure_channel(address) as channel:
         grpc.channel_ready_future(channel).result(timeout=60)
-    server.stop(0)
+    server.stop(grace=5).wait()

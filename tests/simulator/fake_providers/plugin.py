@@ -84,7 +84,7 @@ async def serve(provider: Provider) -> AsyncIterator[Plugin]:
     await server.start()
     async with grpc.aio.insecure_channel(f"127.0.0.1:{port}") as channel:
         yield Plugin(provider_pb2_grpc.ResourceProviderStub(channel), warnings, errors)
-    await server.stop(None)
+    await server.stop(grace=5)  # Without a grace period, gRPC logs an error for a connection that is still closing.
 
 
 def urn(token: str, name: str = "a") -> str:
