@@ -226,8 +226,9 @@ def _handle_orphan(stack: PulumiStack, entry: Resource) -> str:
             if outcome := module.delete_orphan(stack, entry):
                 return str(outcome)
     return (
-        "it may exist without being in the state, with no data on it yet; if the next update reports that it already"
-        f" exists, delete only this {resource.kind} on the platform and run the update again"
+        "it may exist without being in the state; if the next update reports that it already exists, check that the"
+        " interrupted update created it, because one that was there before may have data. Only if it did,"
+        f" delete this {resource.kind} on the platform and run the update again"
     )
 
 

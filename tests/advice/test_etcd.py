@@ -64,6 +64,7 @@ def erased(lab):
 @pytest.mark.follows("lifecycle/snapshots/restore.py", "pass --lost NAME")
 @pytest.mark.follows("docs/how-to/etcd.md", "Z.db.age --stack prod --lost")
 @pytest.mark.follows("docs/how-to/troubleshooting.md", "`talos-stacks etcd restore SNAPSHOT`")
+@pytest.mark.follows("docs/how-to/etcd.md", "is not in `--lost`")
 async def test_lost_quorum_is_restored_on_the_survivor(three):
     lab = three.lab
     snapshot, _ = await take_snapshot(three)

@@ -1,5 +1,6 @@
 """`talos-stacks export` writes what the cluster runs."""
 
+import shutil
 from dataclasses import replace
 
 import pytest
@@ -38,6 +39,16 @@ def test_unfinished_rotation_is_rejected(run, checkout, deployed, monkeypatch, k
 def test_deployed_stack_has_no_warning(run, checkout):
     code, _, err = run("export", "--stack", "lab", "--out", "files")
     assert code == 0 and "not deployed" not in err + (checkout / "files/README.md").read_text()
+
+
+@pytest.mark.usefixtures("deployed")
+@pytest.mark.follows("cli/commands/export.py", "or delete them")
+def test_deleted_export_has_nothing_that_the_state_lacks(run, checkout):
+    assert "or delete them" in run("export", "--stack", "lab", "--out", "files")[2]
+    kept = {path: path.read_text() for path in (checkout / "files").rglob("*.yaml")}
+    shutil.rmtree(checkout / "files")
+    assert run("export", "--stack", "lab", "--out", "files")[0] == 0
+    assert checkout / "files/secrets.yaml" in kept and {path: path.read_text() for path in kept} == kept
 
 
 def test_pending_changes_are_named_but_not_exported(run, checkout, deployed):

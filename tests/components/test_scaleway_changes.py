@@ -259,6 +259,7 @@ WORKER_WITH_VOLUMES = {WORKER, f"{WORKER}-data", f"{WORKER}-logs"}
 @pytest.mark.follows("scaleway/changes.py", "retire the node and add it again")
 @pytest.mark.follows("scaleway/platform.py", "retire the node and add it again")
 @pytest.mark.exhaustive
+@pytest.mark.follows("docs/how-to/scaleway.md", "Retire the node and add it again")
 def test_volume_is_removed_by_retiring_its_node(stack: Deployment) -> None:
     before, volumes = storage(stack), {"data": VOLUMES["data"]}
     advice = f"from {WORKER} while .* retire the node and add it again, which erases it and all its volumes"

@@ -28,6 +28,7 @@ from talos_stacks.pulumi_state.begun_update import (
     finished_output,
     needs_refresh,
 )
+from tests.advice.reading import named_in
 from tests.components.changes.support import deployed_resources, lab_plan, read_state
 
 PLAN = lab_plan()
@@ -166,6 +167,18 @@ def test_node_between_two_addresses_is_an_obstacle_only_after_the_wait(catch_up)
     assert catch_up({}, Targets([MOVED], [NEW])).ahead == Ahead(unchecked={WORKER})
     obstacles = catch_up({}, Targets([MOVED], [NEW]), report=print).ahead.obstacles
     assert f"began to move it from {OLD} to {NEW}, and it responds at neither" in obstacles[WORKER]
+
+
+@pytest.mark.follows("rollout/dead_nodes.py", "or set `retire: true`")
+@pytest.mark.follows("docs/how-to/troubleshooting.md", "now responds at neither address")
+@pytest.mark.parametrize("verb", ["leave it out with", "or set"])
+def test_advice_lets_the_update_go_on_without_a_node_between_two_addresses(catch_up, verb):
+    advice = catch_up({}, Targets([MOVED], [NEW]), report=print).ahead.obstacles[WORKER]
+    assert "give up the node's local data" in advice
+    edit = {"address": named_in(advice, r"`address: (\S+)`"), named_in(advice, rf"{verb} `(\w+): true`"): True}
+    topology = lab_plan(lambda cluster: cluster["nodes"][3].update(edit)).topology
+    state = catch_up({}, Targets([MOVED], [NEW]), topology, report=print)
+    assert not state.ahead.obstacles and state.nodes == STATE.nodes
 
 
 def test_half_moved_node_cannot_retire_and_keeps_its_targets(catch_up):

@@ -56,6 +56,7 @@ def test_replaced_apply_repeats_the_call_and_keeps_the_machine(cluster: Rehearsa
 
 
 @pytest.mark.follows("machineconfig/immutable_fields.py", "an installed Talos stays on its disk")
+@pytest.mark.follows("docs/how-to/troubleshooting.md", "To change disks, retire a node")
 def test_talos_is_installed_again_after_a_retirement_that_wipes_its_disk(cluster: Rehearsal) -> None:
     since = len(cluster.journal())
     cluster.patch(f"node/{WORKER}/70-wipe.yaml", "machine: {install: {wipe: true}}\n")

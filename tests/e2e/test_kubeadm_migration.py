@@ -174,6 +174,7 @@ def roll_back(migration: Rehearsal, node: str, old_machine: str) -> None:
 @pytest.mark.parametrize("migration", [with_reused_addresses], indirect=True)
 @pytest.mark.follows("docs/how-to/migrate-from-kubeadm.md", "`talos-stacks reset NODE`, and set `upTo`")
 @pytest.mark.follows("docs/how-to/migrate-from-kubeadm.md", "talos-stacks reset cp-1")
+@pytest.mark.follows("cli/commands/destroy.py", "To return to kubeadm instead")
 def test_rollback_works_while_a_kubeadm_control_plane_remains(migration: Rehearsal) -> None:
     """All steps are undone in reverse order. Then the same stack completes the migration."""
     before = etcd_inventory(migration, "10.5.0.13")

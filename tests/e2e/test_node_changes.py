@@ -143,6 +143,7 @@ def test_retirement_keeps_safe_order_across_a_kill(cluster: Rehearsal) -> None:
 
 @pytest.mark.follows("docs/how-to/nodes.md", "Set `retire: true`")
 @pytest.mark.follows("docs/how-to/nodes.md", "Delete the entry")
+@pytest.mark.follows("docs/how-to/nodes.md", "To add, resize or retire a node")
 def test_dead_control_plane_is_removed_before_changes_that_it_blocks(cluster: Rehearsal) -> None:
     """No control plane may reboot, and none can join, while an etcd member is down."""
     since, dead = len(cluster.journal()), "lab-controlplane-05"

@@ -17,7 +17,8 @@ _CLOUD_FINALIZER = "service.kubernetes.io/load-balancer-cleanup"
 """A cloud controller manager adds this to a Service before it creates the load balancer."""
 _ADVICE = (
     "they may still be billed, and a load balancer can block the deletion of the network. To remove them, first delete"
-    " their Services and PersistentVolumeClaims. That deletes the volumes' data, so copy what you need before:"
+    " their Services and PersistentVolumeClaims. That deletes the volumes' data, so copy what you need before."
+    " Delete unclaimed volumes, and those with the reclaim policy Retain, on the platform:"
     " docs/how-to/nodes.md#destroy-a-cluster"
 )
 

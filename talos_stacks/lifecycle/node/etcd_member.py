@@ -48,7 +48,7 @@ class EtcdMembership:
             if decision.allowed and not decision.non_voters:
                 return None
             if decision.is_final:
-                hint = f"{decision.hint}; to remove the whole cluster, run `talos-stacks destroy`"
+                hint = f"{decision.hint}; to remove the whole cluster with its data, run `talos-stacks destroy`"
                 raise NotReady(label(self._machine), _LEAVE_CONDITION, decision.message, hint)
             hint = decision.hint or "make that control plane a voter first; only one may leave at a time"
             return Unmet(decision.message, hint, _LEAVE_CONDITION)

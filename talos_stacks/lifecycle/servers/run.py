@@ -225,7 +225,8 @@ class ServerControl:
                 await client.wipe_disk(disk)
             except TalosError as error:
                 raise OperationError(
-                    f"{disk} has an earlier installation, which Talos did not wipe: {error.message}; wipe it yourself"
+                    f"{disk} ({identity}) has an earlier installation, which Talos did not wipe: {error.message};"
+                    " wipe that disk yourself, which erases its /var, power the server off, and run this command again"
                 ) from None
         await self._power_off()  # Talos keeps the volumes that it found at boot
         await self._start_blank()
@@ -236,7 +237,10 @@ class ServerControl:
             async with self._client(self._node, Answer.MAINTENANCE) as client:
                 if not await read_system_disk(client):
                     return
-        raise OperationError("Talos is still installed after the wipe; wipe the server's system disk yourself")
+        raise OperationError(
+            "Talos is still installed after the wipe, possibly on another disk; wipe the disk with the partition META"
+            " yourself, which erases its /var, power the server off, and run this command again"
+        )
 
     async def _prepare_boot(self) -> None:
         """Reject a boot that cannot work. Have the ISO built first, because a BMC would give up on the download."""

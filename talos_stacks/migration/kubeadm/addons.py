@@ -38,7 +38,7 @@ def convert_addons(existing: SourceCluster, out: ConversionBuilder) -> None:
     network = out.stack.setdefault("network", {})
     network["cni"] = Commented("none", ("The existing CNI stays. Talos does not install another.",))
     note = "kubeadm's kube-proxy, if any, stays unchanged. To let Talos manage it, delete its DaemonSet first."
-    network["kubeProxy"] = Commented(False, (note,))
+    network["kubeProxy"] = Commented(False, (note, "Services are then not updated until `up` has run with `true`."))
     convert_cni(existing, out)
     convert_kube_proxy(existing, out)
     _convert_dns(existing, out)

@@ -177,6 +177,7 @@ def running(stack: Deployment) -> dict[str, bool]:
 
 @pytest.mark.follows("proxmox/stale.py", "qm destroy")
 @pytest.mark.follows("proxmox/stale.py", "to delete it with its disks")
+@pytest.mark.follows("docs/how-to/proxmox.md", "the command that deletes the stale VM")
 def test_advice_keeps_a_stale_vm_off_and_then_deletes_it(stack: Deployment, log: list[str]) -> None:
     outage = rebuild(stack, log)
     assert f"`{outage.fences['121']}`" in outage.cautions[0]

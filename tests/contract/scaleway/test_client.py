@@ -11,6 +11,7 @@ from talos_stacks.clients.scaleway.gateway import Gateway, PatRule, PortForward,
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.foundation_guard.check import require_unused_network
 from talos_stacks.pulumi_cli.scaleway_orphans import delete_orphan
+from tests.advice.reading import named_in
 from tests.contract.scaleway.recordings import (
     ADDRESSES,
     GATEWAY_IPS,
@@ -82,6 +83,20 @@ async def test_port_is_opened_listed_and_closed(play: Play) -> None:
     assert await gateway.open([port]) == ""
     assert await gateway.ports() == {port: PatRule(created.body["id"], created.body["created_at"])}
     assert await gateway.close([port]) == 1 and replay.left == []
+
+
+@pytest.mark.follows("clients/scaleway/gateway.py", "delete its PAT rule")
+async def test_advice_frees_a_port_that_forwards_to_another_target(play: Play) -> None:
+    ip, (created,) = find(PAT_RULE, "GET", "vpc-gw.*/ips/ID")[-1], find(PAT_RULE, "POST", "pat-rules")
+    taken = replace(created, body=created.body | {"private_ip": "172.26.168.9"}).as_list("pat_rules")
+    lists = [*[ip.as_list("ips")] * 4, taken, taken, taken, replace(taken, body={"pat_rules": []})]
+    replay = play([*lists, *find(PAT_RULE, "DELETE", "pat-rules/ID"), created])
+    gateway, port = Gateway(Client("key"), ZONE, ip.body["address"]), PortForward(2023, "172.26.168.2", 22)
+    with pytest.raises(ScalewayError, match="cuts off any other stack") as error:
+        await gateway.open([port])
+    public = int(named_in(str(error.value), r"gateway port (\d+)"))
+    assert await gateway.close([other for other in await gateway.ports() if other.public == public]) == 1
+    assert await gateway.open([port]) == "" and replay.left == []
 
 
 async def test_default_route_is_read_from_gateway_networks(play: Play) -> None:

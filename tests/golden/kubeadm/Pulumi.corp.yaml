@@ -19,7 +19,8 @@ config:
       dnsDomain: corp.test
       # The existing CNI stays. Talos does not install another.
       cni: none
-      # kubeadm's kube-proxy, if any, stays unchanged. To let Talos manage it, delete its DaemonSet first.
+      # kubeadm's kube-proxy, if any, stays unchanged. To let Talos manage it, delete its DaemonSet first. Services
+      # are then not updated until `up` has run with `true`.
       kubeProxy: false
     apiServer:
       certSANs: [127.0.0.1, localhost, api.example.net]

@@ -13,6 +13,7 @@ from talos_stacks.lifecycle.kubeadm_removal.openstack_ports import ServerNetwork
 from talos_stacks.lifecycle.kubeadm_removal.openstack_server import Server
 from talos_stacks.lifecycle.kubeadm_removal.power import Power
 from talos_stacks.lifecycle.node.spec import NodeRef
+from tests.advice.reading import named_in
 from tests.clients.talos.polls import ONE_POLL
 from tests.lifecycle.kubeadm_removal.fake_openstack import POOL, SUBNET, cloud, server_resources
 from tests.lifecycle.kubeadm_removal.support import ADDRESS, OldMachine
@@ -197,6 +198,21 @@ async def test_operator_must_free_the_port_without_a_server_id(folder: Path) -> 
         with pytest.raises(NotReady, match=rf"`openstack server remove port {ID} {PORT}`"):
             await network_of(config, "", ONE_POLL).free_address()
         assert not [request for request in requests if request.method == "DELETE"]
+
+
+@pytest.mark.follows("kubeadm_removal/openstack_ports.py", "openstack port delete")
+async def test_advice_deletes_only_the_detached_port_with_the_address(folder: Path) -> None:
+    old, things = OldMachine(), server_resources(ID, PORT, ADDRESS)
+    things[ID]["uses"] = []
+    things["other"] = {"kind": "port", "address": ADDRESS, "uses": ["else"]}
+    async with cloud(folder, {ID: old}, old.stop, things, subnet=SUBNET) as (config, requests):
+        with pytest.raises(NotReady) as error:
+            await network_of(config, "", ONE_POLL).free_address()
+        port = named_in(error.value.hint, r"`openstack port delete (\S+)`")
+        await Session(Cloud.of(config)).call("network", "DELETE", f"/v2.0/ports/{port}")
+        await network_of(config, "", ONE_POLL).free_address()
+    assert [request.path for request in requests if request.method == "DELETE"] == [f"/network/v2.0/ports/{PORT}"]
+    assert things["other"]["kind"] == "port" and old.stage == "running"
 
 
 async def test_machine_is_removed_from_the_load_balancer_pool(folder: Path) -> None:

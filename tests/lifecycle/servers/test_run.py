@@ -23,10 +23,12 @@ from talos_stacks.lifecycle.servers.spec import POWER_CYCLE
 from talos_stacks.lifecycle.servers.steps import BootStep
 from talos_stacks.machineconfig.schematic import Schematic
 from talos_stacks.machinery.pki import SERVER_AUTH
+from talos_stacks.simulator.machine import releases
 from talos_stacks.simulator.machine.devices import Disk
 from talos_stacks.simulator.machine.pki import new_ca, server_context
 from talos_stacks.topology import load
 from tests.advice.following import own_command
+from tests.advice.reading import named_in
 from tests.cli.machines import add_data_disk
 from tests.lifecycle.servers.support import SECRETS, cluster_with
 from tests.serving import serve_in_thread
@@ -216,6 +218,80 @@ async def test_only_the_checked_installation_is_wiped_after_its_name_changed(lab
     assert [entry["serials"] for entry in lab.events("erased")] == [["OLD"]] * is_same_disk
 
 
+async def wipe_by_hand(machine, disk):
+    """Wipe a disk from another system, and boot the ISO."""
+    await machine.power_off()
+    machine.wipe([disk])
+    await machine.power_on()
+    await until(lambda: machine.session and machine.session.stage == "maintenance", "maintenance mode")
+
+
+@pytest.mark.follows("lifecycle/servers/run.py", "Only if the disk is a leftover")
+async def test_advice_frees_a_server_with_the_leftover_disk_of_another_node(lab, bmc, monkeypatch):
+    await boot_with_old_config(lab, "small-controlplane", monkeypatch)
+    machine, control = lab.named("worker"), worker_control(lab, topology_in(lab, bmc(RUNNING), "demo"))
+    add_data_disk(machine)
+    data = machine.partitions.add("/dev/sdb", "u-data", 1 << 30)
+    with pytest.raises(OperationError, match="wipe it yourself, which erases its /var"):
+        await control.boot(BootStep.BOOT)
+    await wipe_by_hand(machine, machine.partitions.system_disk)
+    await control.boot(BootStep.BOOT)
+    assert list(machine.partitions) == [data] and not lab.events("reset")
+
+
+async def boot_beside_an_installation(lab, monkeypatch, *others):
+    """Run the ISO on the worker's server, which has Talos on the disk OLD. Return it and its data partition."""
+    disks = Disk("/dev/sda", serial="OLD"), Disk("/dev/sdb", serial="DATA"), *others
+    machine = await lab.in_maintenance("worker", 21, uuid=RUNNING, disks=disks)
+    machine.partitions.make_system_disk("/dev/sda")
+    for step in ("_prepare_boot", "_power_off", "_start_iso"):
+        monkeypatch.setattr(ServerControl, step, AsyncMock())
+    monkeypatch.setattr(Redfish, "inserted_images", lambda _: [""])
+    return machine, machine.partitions.add("/dev/sdb", "u-data", 1 << 30)
+
+
+@pytest.mark.follows("lifecycle/servers/run.py", "which Talos did not wipe")
+async def test_advice_names_the_serial_of_a_disk_that_talos_does_not_wipe(lab, bmc, monkeypatch):
+    machine, data = await boot_beside_an_installation(lab, monkeypatch)
+    monkeypatch.setattr(releases, "MAINTENANCE_WIPE", 99)
+    control = worker_control(lab, topology_in(lab, bmc(RUNNING)))
+    with pytest.raises(OperationError, match="wipe that disk yourself, which erases its /var") as error:
+        await control.prepare_installation(AsyncMock())
+    serial = named_in(str(error.value), r"\(serial (\w+)")
+    (disk,) = [disk for disk in machine.hardware.disks if disk.serial == serial]
+    await wipe_by_hand(machine, disk.name)
+    await control.prepare_installation(AsyncMock())
+    assert list(machine.partitions) == [data]
+
+
+@pytest.mark.follows("lifecycle/servers/run.py", "still installed after the wipe")
+async def test_advice_finds_a_second_installation_by_its_partition(lab, bmc, monkeypatch):
+    machine, data = await boot_beside_an_installation(lab, monkeypatch, Disk("/dev/sdc", serial="OLDER"))
+    finds_another = AsyncMock(side_effect=lambda: machine.partitions.make_system_disk("/dev/sdc"))
+    monkeypatch.setattr(ServerControl, "_start_iso", finds_another)
+    control = worker_control(lab, topology_in(lab, bmc(RUNNING)))
+    with pytest.raises(OperationError, match=r"possibly on another disk.*erases its /var") as error:
+        await control.prepare_installation(AsyncMock())
+    partition = machine.partitions.find(named_in(str(error.value), r"with the partition (\w+)"))
+    await wipe_by_hand(machine, partition.disk)
+    await control.prepare_installation(AsyncMock())
+    assert list(machine.partitions) == [data]
+
+
+@pytest.mark.follows("doctor/bmcs.py", "--power-cycle")
+async def test_advice_of_doctor_lets_up_boot_a_server_that_runs_something_else(lab, bmc, monkeypatch):
+    monkeypatch.setattr(ServerControl, "_prepare_boot", AsyncMock())
+    topology = topology_in(lab, bmc(RUNNING))
+    (diagnosis,) = await diagnose_bmcs(topology, SECRETS, ["small-worker"])
+    assert "over the data on its install disk" in diagnosis.hint
+    with pytest.raises(OperationError, match="it was left alone"):
+        await worker_control(lab, topology).plan(may_boot=True)
+    _, option, node = own_command(diagnosis.hint, "up")
+    assert option == "--power-cycle"
+    monkeypatch.setenv(POWER_CYCLE, node)
+    assert await worker_control(lab, topology).plan(may_boot=True) is BootStep.POWER_CYCLE
+
+
 async def test_bmc_of_a_configured_node_is_not_contacted(lab, emulator, bmc):
     assert await worker_control(lab, topology_in(lab, bmc(OFF))).plan(may_boot=False) is None
     assert emulator.requests == []
@@ -223,7 +299,7 @@ async def test_bmc_of_a_configured_node_is_not_contacted(lab, emulator, bmc):
 
 async def test_doctor_blocks_on_a_configured_node_that_is_off(lab, bmc):
     (diagnosis,) = await diagnose_bmcs(topology_in(lab, bmc(OFF)), SECRETS, [])
-    assert diagnosis.state == "bad" and "replace small-worker" in diagnosis.hint
+    assert diagnosis.state == "bad" and "replace small-worker`, which erases its system disk" in diagnosis.hint
 
 
 async def test_mirror_is_checked_before_a_boot_and_discovery_keeps_the_halt(lab, emulator, bmc, monkeypatch):

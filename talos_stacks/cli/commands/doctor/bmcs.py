@@ -70,10 +70,14 @@ async def _diagnose(topology: Topology, node: Node, bmc: Bmc, secrets: Mapping[s
         return result("good", f"{server}; powered on, with a virtual CD drive")
     if not is_new:
         state = "powered off" if server.is_off else f"powered on, but unreachable on port {TALOS_API_PORT}"
-        return result("bad", f"{server} is {state}", f"repair it, or run `talos-stacks replace {node.name}`")
+        hint = f"start or repair it, or run `talos-stacks replace {node.name}`, which erases its system disk with /var"
+        return result("bad", f"{server} is {state}", hint)
     if server.is_off:
         return result("good", f"{server}; powered off, with a virtual CD drive; `up` boots it")
     if BootIso.of(topology, node).is_among(images):
         return result("notice", f"{server} has the node's ISO, but does not respond yet", "check its console")
-    hint = f"if that is the right server, power it off, or run `talos-stacks up --power-cycle {node.name}`"
+    hint = (
+        f"if that is the right server, power it off, or run `talos-stacks up --power-cycle {node.name}`;"
+        " either way, `up` installs Talos over the data on its install disk"
+    )
     return result("bad", f"{server} is powered on, but is not in maintenance mode at {node.address}", hint)
