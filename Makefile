@@ -133,7 +133,7 @@ talhelper: setup
 	@$(BIN)/python -m tests.migration.talos.programs
 
 .PHONY: bench
-bench: setup tools ## benchmark preview, creation, upgrade and status with up to 500 nodes; takes half an hour
+bench: setup tools ## benchmark preview, creation, upgrade and status with up to 500 nodes; takes 45 minutes
 	@$(BIN)/python -m tools.bench.day_two $(if $(AGAINST),--against "$(AGAINST)")
 	@$(BIN)/python -m tools.bench.many_clusters
 	@$(BIN)/python -m tools.bench.snapshot --output docs/reference/performance.md
