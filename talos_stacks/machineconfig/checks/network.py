@@ -86,7 +86,8 @@ def _is_on_other_network(node_patches: NodePatches, vip: Entry) -> bool:
     address = parse_address(vip.text)
     if address is None or node_patches.topology.network.network_of(address):
         return False
-    interfaces = list(filter(None, (parse_interface(entry.text) for _, entry in _addresses(node_patches))))
+    parsed = (parse_interface(entry.text) for _, entry in _addresses(node_patches))
+    interfaces = [interface for interface in parsed if interface]
     is_taken = any(address in node.every_address for node in node_patches.topology.nodes)
     if is_taken or any(address == interface.ip for interface in interfaces):
         return False
