@@ -159,6 +159,7 @@ LONGEST = (
     "tests/e2e/test_killed_first_update.py",
     "tests/e2e/test_real_machine_suite.py",
     "tests/lifecycle/test_chaos.py",
+    "tests/simulator/simulation/test_lab.py",
 )
 """The other files that take the longest. They start next."""
 

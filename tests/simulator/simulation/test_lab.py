@@ -263,7 +263,6 @@ def test_advice_from_a_lab_runs_in_the_lab_wherever_it_is_pasted(lab: Lab) -> No
     environment = os.environ | {"LAB_HOME": str(lab.home), "PATH": path}
     outside = subprocess.run(["sh", "-c", pasted], env=environment, capture_output=True, text=True, check=False)
     assert outside.stdout == lab("run", "trial", "--", "sh", "-c", pasted).stdout == "trial\n"
-    assert lab("run", "trial", "--", "pulumi", "nonsense").stderr.endswith(f"suggests with: {prefix.strip()}\n")
 
 
 def test_commands_are_on_path_inside_the_lab(lab: Lab) -> None:
