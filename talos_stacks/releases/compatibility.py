@@ -89,6 +89,12 @@ DEFAULT_TALOS = Version(1, 14, 9)
 """The release that `new` writes into a stack file. A stack's versions have no default."""
 DEFAULT_KUBERNETES = Version(1, 36, 8)
 """The release that `new` writes. Its minor version is that of the cloud controller manager in patches/manifests."""
+DEFAULT_VERSIONS = {
+    "talos": str(DEFAULT_TALOS),
+    "kubernetes": str(DEFAULT_KUBERNETES),
+    "contract": str(DEFAULT_TALOS.contract),
+}
+"""The ``versions`` of a new cluster, as its stack file has them."""
 MIGRATION_TALOS = Version(1, 13, 9)
 """The default target of a kubeadm migration. Its etcd can join that of every version in ``KUBEADM_ETCD``."""
 OLDEST_GENERATOR = _v1(13)

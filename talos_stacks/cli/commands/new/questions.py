@@ -8,13 +8,11 @@ from ipaddress import IPv4Address, IPv4Network, ip_network
 from typing import Any, TypeAlias
 
 from talos_stacks.cli.errors import CliError
-from talos_stacks.releases.compatibility import DEFAULT_KUBERNETES, DEFAULT_TALOS
+from talos_stacks.releases.compatibility import DEFAULT_VERSIONS
 from talos_stacks.topology.platforms import PLATFORMS
 from talos_stacks.topology.port_forwards import SPAN
 
 Answers: TypeAlias = Mapping[str, str]
-VERSIONS = {"talos": str(DEFAULT_TALOS), "kubernetes": str(DEFAULT_KUBERNETES), "contract": str(DEFAULT_TALOS.contract)}
-"""The versions of a new cluster."""
 FOUND, FOUND_SUBNETS, FOUND_GATEWAYS = "discovered", "discovered subnets", "discovered gateways"
 """The answers that discovery gives, each with values that spaces separate."""
 DISCOVERED_KEYS = ("network.interface", "nodes.installDisk")
@@ -329,7 +327,7 @@ def build_cluster(answers: Answers) -> dict[str, Any]:
     for question in questions(answers):
         texts[question.key] = answers.get(question.key) or _default(question, {**answers, **texts})
     values = {question.key: _parse(question, texts[question.key]) for question in questions(answers)}
-    cluster: dict[str, Any] = {"name": texts["name"], "versions": dict(VERSIONS), "secrets": {"generate": True}}
+    cluster: dict[str, Any] = {"name": texts["name"], "versions": dict(DEFAULT_VERSIONS), "secrets": {"generate": True}}
     for key, value in values.items():
         section, _, rest = key.partition(".")
         if rest and section != "nodes":

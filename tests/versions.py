@@ -1,0 +1,17 @@
+"""The versions that tests use. They follow those that `talos-stacks new` writes, so no test repeats the default."""
+
+from dataclasses import replace
+
+from talos_stacks.releases.compatibility import DEFAULT_KUBERNETES, DEFAULT_TALOS, DEFAULT_VERSIONS
+
+DEFAULT = DEFAULT_VERSIONS
+"""The ``versions`` of a new cluster. Copy it before you change it: ``{**DEFAULT, "talos": NEXT_TALOS_PATCH}``."""
+TALOS, KUBERNETES, CONTRACT = DEFAULT["talos"], DEFAULT["kubernetes"], DEFAULT["contract"]
+NEXT_TALOS_PATCH = str(replace(DEFAULT_TALOS, patch=DEFAULT_TALOS.patch + 1))
+"""A Talos release to upgrade a new cluster to."""
+NEXT_KUBERNETES_PATCH = str(replace(DEFAULT_KUBERNETES, patch=DEFAULT_KUBERNETES.patch + 1))
+PREVIOUS_KUBERNETES = str(replace(DEFAULT_KUBERNETES, minor=DEFAULT_KUBERNETES.minor - 1, patch=5))
+"""A Kubernetes release from which one update reaches the default."""
+
+CONTRACT_1_13 = {"talos": "v1.13.9", "kubernetes": "v1.36.2", "contract": "v1.13"}
+"""For tests of the v1alpha1 fields, or of Talos 1.13. It is the release of the recordings in tests/contract."""
