@@ -24,7 +24,7 @@ from talos_stacks.topology.schema import stack_schema
 from tests.checkout import ROOT
 from tests.compatibility.pins import json_keys, pinned
 from tests.components.mocked import requests
-from tests.examples import LAB_VERSIONS
+from tests.versions import CONTRACT_1_13
 
 _SECRETS = {
     "homelab": {"proxmoxApiToken": "root@pam!talos=none"},
@@ -83,7 +83,7 @@ def urns():
         stack, config = file.name.split(".")[1], yaml.safe_load(file.read_text())["config"]
         cluster, foundation = config.get("talos-stacks:cluster"), config.get("talos-stacks:foundation")
         if cluster:  # The URN of a boot image has its Talos version.
-            cluster["versions"] |= {key: LAB_VERSIONS[key] for key in ("talos", "contract")}
+            cluster["versions"] |= {key: CONTRACT_1_13[key] for key in ("talos", "contract")}
         secrets = _SECRETS.get(stack)
         if stack == "takeover":
             cluster["apiServer"]["encryption"] = "none"

@@ -11,9 +11,9 @@ from talos_stacks.machineconfig import Plan, PlanError, make_plan
 from talos_stacks.machineconfig.final_config import FinalConfig, build_final_config
 from talos_stacks.topology import Topology, load
 from tests.checkout import ROOT
-from tests.examples import LAB_VERSIONS
 from tests.machineconfig.queries import values_at
 from tests.machineconfig.stacks import BARE_METAL, PATCHES, raw, stack, write
+from tests.versions import CONTRACT_1_13
 
 NODES = BARE_METAL["nodes"]
 PORTS = ["0000:18:00.0", "0000:18:00.1"]
@@ -23,7 +23,7 @@ PORTS = ["0000:18:00.0", "0000:18:00.1"]
 def prod() -> Topology:
     """The example stack with contract v1.13, whose fields these tests read. Its golden files have the documents."""
     cluster = yaml.safe_load((ROOT / "Pulumi.prod.yaml").read_text())["config"]["talos-stacks:cluster"]
-    return load({**cluster, "versions": LAB_VERSIONS})
+    return load({**cluster, "versions": CONTRACT_1_13})
 
 
 def rule(topology: Topology, node: str, name: str) -> Any:

@@ -21,7 +21,7 @@ from talos_stacks.simulator.run import Run
 from talos_stacks.simulator.stackfile import read
 from tests.checkout import ROOT
 from tests.e2e.support import runner
-from tests.examples import LAB_VERSIONS
+from tests.versions import DEFAULT
 
 CHECKOUT = ROOT
 PROGRAM = ("__main__.py", "patches", "provider")
@@ -49,7 +49,7 @@ class Rehearsal:
     def __init__(self, folder: Path, stack: str = "lab", examples: Path = CHECKOUT) -> None:
         """Copy the project into ``folder``, with the patches and one of the stacks in ``examples``.
 
-        The checkout's stack ``lab`` gets LAB_VERSIONS. Every other stack keeps its own.
+        The checkout's stack ``lab`` gets DEFAULT. Every other stack keeps its own.
         """
         self.stack = stack
         self.project = folder / "project"
@@ -64,7 +64,7 @@ class Rehearsal:
         self.config: Json = yaml.safe_load((examples / f"Pulumi.{stack}.yaml").read_text())["config"]
         self.topology: Json = self.config.pop("talos-stacks:cluster", {})
         if stack == "lab" and examples == CHECKOUT:
-            self.topology["versions"] = dict(LAB_VERSIONS)
+            self.topology["versions"] = dict(DEFAULT)
         self.foundation: str | None = self.topology.get("platform", {}).get("foundation")
         if self.foundation:
             shutil.copy(examples / f"Pulumi.{self.foundation}.yaml", self.project)
