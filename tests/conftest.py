@@ -79,7 +79,6 @@ def pytest_configure(config: pytest.Config) -> None:
     allow_loopback_only()
     os.environ["TALOS_STACKS_DOWNLOADS"] = "off"  # for child processes too; tests of downloads name a local server
     config.addinivalue_line("markers", "exhaustive: too slow for CI; only `make test-exhaustive` runs it")
-    config.addinivalue_line("markers", "follows(file, phrase): follows that destructive hint or guide step literally")
     # Trade memory for time: collect garbage less often, here and in every Go program that a test starts.
     gc.set_threshold(50_000)
     os.environ.setdefault("GOGC", "300")

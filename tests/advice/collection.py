@@ -15,9 +15,6 @@ _PACKAGES = ("components", "talos_stacks")
 _WITHOUT_ADVICE = re.compile(r"talos_stacks/(clients/talos/gen|simulator/(machine|fake_providers|cloud|kubeadm))/")
 """Generated code, and fakes, whose messages are those of the programs that they imitate."""
 _GUIDES = ("docs/how-to/*.md", "docs/tutorial/*.md", "docs/reference/upgrade-notes.md")
-_HEADING = re.compile("#+ [^`]*$")
-_REQUESTS = ("require_success", "_delete")
-"""The functions whose last argument says what a request to a cloud was for."""
 _PROGRAM = rf"(?:\w+=\S* )*(?:talos-stacks|{'|'.join(CLIENTS)})"
 _QUOTED_COMMAND = re.compile(rf"`({_PROGRAM} [^`\n]+)`")
 _BARE_COMMAND = re.compile(rf"(?:^ *|: )({_PROGRAM} (?!is |has |does |was |cannot )[a-z-][^`\n]*)$", re.MULTILINE)
@@ -35,8 +32,6 @@ class Text:
     file: str
     line: int
     text: str
-    is_label: bool = False
-    """Whether it names what talos-stacks does, or heads a section, instead of telling the user what to do."""
 
     def __str__(self) -> str:
         return f"{self.file}:{self.line}: {self.text}"
@@ -67,9 +62,9 @@ def source_strings() -> list[Text]:
     for package in _PACKAGES:
         for path in sorted((ROOT / package).rglob("*.py")):
             file = path.relative_to(ROOT).as_posix()
-            for line, text, is_label in _strings(ast.parse(path.read_text(encoding="utf-8"))):
+            for line, text in _strings(ast.parse(path.read_text(encoding="utf-8"))):
                 if re.search("[ =]|talos-stacks-", text):
-                    found.append(Text(file, line, text, is_label))
+                    found.append(Text(file, line, text))
     return found
 
 
@@ -85,35 +80,21 @@ def guide_steps() -> list[Text]:
     for pattern in _GUIDES:
         for path in sorted(ROOT.glob(pattern)):
             for number, line in enumerate(path.read_text(encoding="utf-8").splitlines(), 1):
-                found.append(Text(path.relative_to(ROOT).as_posix(), number, line, bool(_HEADING.match(line))))
+                found.append(Text(path.relative_to(ROOT).as_posix(), number, line))
     return [text for text in found if text.is_advice]
 
 
-def _strings(tree: ast.AST) -> Iterator[tuple[int, str, bool]]:
+def _strings(tree: ast.AST) -> Iterator[tuple[int, str]]:
     pending = [tree]
-    labels: set[ast.AST] = set()
     while pending:
         node = pending.pop()
-        labels.update(_labels_in(node))
         if isinstance(node, ast.Constant) and isinstance(node.value, str):
-            yield node.lineno, node.value, node in labels
+            yield node.lineno, node.value
         elif isinstance(node, ast.JoinedStr):
-            yield node.lineno, "".join(_literal(part) for part in node.values), node in labels
+            yield node.lineno, "".join(_literal(part) for part in node.values)
             pending += [part for part in node.values if isinstance(part, ast.FormattedValue)]
         elif not (isinstance(node, ast.Expr) and isinstance(node.value, ast.Constant)):
             pending += ast.iter_child_nodes(node)
-
-
-def _labels_in(node: ast.AST) -> list[ast.expr]:
-    """Return the names of an enumeration's steps, a line of help, or the purpose of a request."""
-    match node:
-        case ast.ClassDef(bases=[ast.Name("Enum" | "StrEnum")]):
-            return [member.value for member in node.body if isinstance(member, ast.Assign)]
-        case ast.keyword(arg="help" | "summary") | ast.Assign(targets=[ast.Name("summary")]):
-            return [node.value]
-        case ast.Call(func=ast.Name(name) | ast.Attribute(attr=name)) if name in _REQUESTS:
-            return node.args[-1:]
-    return []
 
 
 def _literal(part: ast.expr) -> str:

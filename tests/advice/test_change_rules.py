@@ -115,7 +115,6 @@ def deployed(control_planes=1, kind="bare-metal"):
     return stack
 
 
-@pytest.mark.follows("changes/node_changes.py", "set `retire: true` there")
 def test_missing_node_is_retired():
     stack = deployed()
     stack.delete_entry("w1")
@@ -125,8 +124,6 @@ def test_missing_node_is_retired():
     assert stack.erased == ["w1"] and stack.rejection() == ""
 
 
-@pytest.mark.follows("changes/node_changes.py", "retire control planes one at a time")
-@pytest.mark.follows("topology/rules/nodes.py", "retire one control plane node")
 def test_missing_control_planes_are_retired_one_at_a_time():
     stack = deployed(3)
     stack.delete_entry("cp2")
@@ -142,7 +139,6 @@ def test_missing_control_planes_are_retired_one_at_a_time():
     assert stack.erased == ["cp2", "cp3"]
 
 
-@pytest.mark.follows("changes/node_changes.py", "add a control plane on another machine")
 def test_only_control_plane_is_retired_after_another_has_joined():
     stack = deployed()
     stack.node("cp1")["retire"] = True
@@ -157,9 +153,6 @@ def test_only_control_plane_is_retired_after_another_has_joined():
     assert stack.erased == ["cp1"]
 
 
-@pytest.mark.follows("changes/node_changes.py", "which erases it, then add")
-@pytest.mark.follows("changes/node_changes.py", "or retire it first")
-@pytest.mark.follows("changes/node_changes.py", "to drain and erase the node")
 @pytest.mark.parametrize(
     ("old", "platform", "pattern"),
     [
@@ -183,8 +176,6 @@ def test_node_gets_another_name_by_retiring(old, platform, pattern):
     assert stack.erased == [old]
 
 
-@pytest.mark.follows("changes/node_changes.py", "restore the role")
-@pytest.mark.follows("machineconfig/immutable_fields.py", "keeps the machine type")
 @pytest.mark.parametrize(("old", "role"), [("w1", "controlplane"), ("cp2", "worker")])
 @pytest.mark.exhaustive
 def test_node_gets_another_role_by_retiring(old, role):
@@ -201,7 +192,6 @@ def test_node_gets_another_role_by_retiring(old, role):
     assert stack.erased == [old] and stack.state.role_of(old) == role
 
 
-@pytest.mark.follows("changes/address_changes.py", "add a node at the new address")
 @pytest.mark.parametrize(("old", "role"), [("w1", "worker"), ("cp1", "controlplane")])
 @pytest.mark.exhaustive
 def test_node_that_cannot_move_gets_a_successor(old, role):
@@ -219,7 +209,6 @@ def test_node_that_cannot_move_gets_a_successor(old, role):
     assert stack.erased == [old]
 
 
-@pytest.mark.follows("changes/address_changes.py", "in an earlier update, move")
 def test_address_is_free_once_its_owner_has_retired():
     stack = deployed()
     stack.node("w1")["address"] = "10.30.0.122"
@@ -232,7 +221,6 @@ def test_address_is_free_once_its_owner_has_retired():
     assert stack.erased == ["w2"] and stack.state.addresses["w1"] == "10.30.0.122"
 
 
-@pytest.mark.follows("changes/address_changes.py", "let the node join again")
 def test_node_that_was_reset_retires_at_its_old_address():
     stack = deployed()
     stack.state = replace(stack.state, reset_nodes={"w1"})
@@ -242,7 +230,6 @@ def test_node_that_was_reset_retires_at_its_old_address():
     assert stack.erased == ["w1"]
 
 
-@pytest.mark.follows("changes/disk_encryption.py", "retire that node and add it again")
 @pytest.mark.parametrize(("name", "is_held"), [("w1", False), ("w1", True), ("cp1", False)])
 def test_disks_are_encrypted_by_retiring_one_node(name, is_held):
     stack = deployed()
@@ -260,7 +247,6 @@ def test_disks_are_encrypted_by_retiring_one_node(name, is_held):
     assert stack.erased == [name] and "luks2" in stack.state.nodes[name].text
 
 
-@pytest.mark.follows("changes/ephemeral.py", "talos-stacks replace")
 @pytest.mark.parametrize("name", ["w1", "cp1"])
 def test_var_moves_with_a_replacement_that_leaves_a_control_plane(name):
     stack = deployed(kind="proxmox")
@@ -274,7 +260,6 @@ def test_var_moves_with_a_replacement_that_leaves_a_control_plane(name):
     assert replaced == [name] and {node.name for node in change.topology.controlplanes} - {name}
 
 
-@pytest.mark.follows("changes/held_nodes.py", "leave the node's entry out")
 def test_held_node_is_left_out_only_if_the_state_has_nothing_of_it():
     stack = deployed()
     stack.add("w3", "worker", "10.30.0.123")
@@ -290,7 +275,6 @@ def test_held_node_is_left_out_only_if_the_state_has_nothing_of_it():
     assert stack.erased == []
 
 
-@pytest.mark.follows("changes/held_nodes.py", "also set `retire: true`")
 def test_held_node_without_a_vm_is_retired_unless_it_is_the_only_control_plane():
     stack = deployed()
     stack.platform = VirtualPlatform()
@@ -305,7 +289,6 @@ def test_held_node_without_a_vm_is_retired_unless_it_is_the_only_control_plane()
     assert stack.erased == ["w1"]
 
 
-@pytest.mark.follows("changes/held_nodes.py", "give up all data on its disks")
 def test_node_of_an_offline_host_is_retired_unless_it_is_the_only_control_plane():
     def rejection_while_offline(name):
         stack.offline_hosts = {name: "pve2"}
@@ -322,7 +305,6 @@ def test_node_of_an_offline_host_is_retired_unless_it_is_the_only_control_plane(
     assert stack.erased == ["w1"]
 
 
-@pytest.mark.follows("topology/rules/kubeadm.py", "finish the migration")
 def test_control_plane_retires_after_the_migration():
     stack = deployed(3)
     migrated = copy.deepcopy(stack.file)

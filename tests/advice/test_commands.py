@@ -26,6 +26,10 @@ WITHOUT_CLUSTER = re.compile(
 WITHOUT_STACK = re.compile(r"talos-stacks (import|login|pulumi( help| login| new| stack (init|rm)| VALUE|$))")
 """The commands that select no stack, or name it in another way."""
 CHANGES_NODE = re.compile(r"talosctl .*\b(reboot|remove-member|reset|rollback|shutdown|wipe)\b")
+DELETES_CONTAINER = re.compile(
+    r"delete (?:their Services and |the |this |that )?(?:crds?|namespaces?|pvc?|persistentvolume\w*)\b", re.IGNORECASE
+)
+NAMES_DATA = re.compile(r"deletes (?:every|the volumes' data)")
 parser = cache(main.parser)
 
 
@@ -111,6 +115,11 @@ def test_commands_that_change_something_name_their_target():
             if "--yes" in own_words(command) and not re.search("--stack|--all|lab run", command):
                 wrong.append(str(text))
     assert wrong == []
+
+
+def test_deletion_of_a_crd_namespace_or_volume_names_the_data():
+    deleting = [advice for advice in (*messages(), *guide_steps()) if DELETES_CONTAINER.search(advice.text)]
+    assert deleting and [str(advice) for advice in deleting if not NAMES_DATA.search(advice.text)] == []
 
 
 @pytest.mark.parametrize(

@@ -20,9 +20,6 @@ async def faults(machine, configuration):
         return list(disk_faults(configuration, await read_hardware(client), is_new=True))
 
 
-@pytest.mark.follows("lifecycle/inspection/disks.py", "or wipe it, which erases its /var too")
-@pytest.mark.follows("lifecycle/inspection/disks.py", "or wipe this one")
-@pytest.mark.follows("lifecycle/inspection/disks.py", "or wipe a data disk")
 @pytest.mark.parametrize(
     ("volumes", "hint"),
     [([], "or wipe it"), ([volume("a", SECOND, "10GiB")], "wipe this one"), ([WHOLE_DISK], "wipe a data disk")],

@@ -60,11 +60,6 @@ def erased(lab):
     return sorted(entry["machine"] for entry in lab.events("reset"))
 
 
-@pytest.mark.follows("health/members.py", "etcd restore SNAPSHOT")
-@pytest.mark.follows("lifecycle/snapshots/restore.py", "pass --lost NAME")
-@pytest.mark.follows("docs/how-to/etcd.md", "Z.db.age --stack prod --lost")
-@pytest.mark.follows("docs/how-to/troubleshooting.md", "`talos-stacks etcd restore SNAPSHOT`")
-@pytest.mark.follows("docs/how-to/etcd.md", "is not in `--lost`")
 async def test_lost_quorum_is_restored_on_the_survivor(three):
     lab = three.lab
     snapshot, _ = await take_snapshot(three)
@@ -83,8 +78,6 @@ async def test_lost_quorum_is_restored_on_the_survivor(three):
     await member(lab, "cp1").put("writable", b"again")
 
 
-@pytest.mark.follows("health/members.py", "etcd rejoin")
-@pytest.mark.follows("docs/how-to/troubleshooting.md", "etcd rejoin NODE")
 async def test_member_that_was_removed_from_etcd_rejoins(three):
     lab = three.lab
 
@@ -103,8 +96,6 @@ async def test_member_that_was_removed_from_etcd_rejoins(three):
     await succeed(three, "reboot", "cp1", "--yes")
 
 
-@pytest.mark.follows("lifecycle/snapshots/restore.py", "remove it from --lost")
-@pytest.mark.follows("lifecycle/snapshots/restored_nodes.py", "kubectl delete node")
 async def test_running_node_is_not_declared_lost_and_a_restored_node_is_deleted(three, tmp_path):
     lab = three.lab
     gone = {"apiVersion": "v1", "kind": "Node", "metadata": {"name": "w0"}, "status": {}}
@@ -119,7 +110,6 @@ async def test_running_node_is_not_declared_lost_and_a_restored_node_is_deleted(
     assert [name for name in ("cp1", "cp2", "cp3", "w0", "w1") if not await nodes.one(name)] == ["w0"]
 
 
-@pytest.mark.follows("cli/commands/etcd/rejoin.py", "only copy of the data")
 async def test_only_member_is_restored_instead_of_rejoined(single):
     snapshot, _ = await take_snapshot(single)
     await raise_alarm(single.lab, "CORRUPT", "cp1")
@@ -129,8 +119,6 @@ async def test_only_member_is_restored_instead_of_rejoined(single):
     assert await restored.get("kept") == b"yes" and not await restored.alarms()
 
 
-@pytest.mark.follows("lifecycle/snapshots/settings.py", "--identity FILE")
-@pytest.mark.follows("cli/commands/recover/running_cluster.py", "no control plane has etcd")
 async def test_cluster_without_state_and_etcd_is_restored_with_another_key(single, monkeypatch):
     lab, machine, identity = single.lab, single.lab.named("cp1"), single.folder / "identity"
     identity.write_text(IDENTITY)

@@ -62,9 +62,6 @@ async def assert_only_cp3_left(lab):
 
 
 @pytest.mark.parametrize("gate", [may_reboot_without_cp3, may_join])
-@pytest.mark.follows("health/cluster.py", "remove-member")
-@pytest.mark.follows("health/members.py", "remove-member")
-@pytest.mark.follows("docs/how-to/lost-state.md", "etcd remove-member")
 async def test_dead_member_is_removed(lab, gate, tmp_path):
     await lab.named("cp3").power_off()
     with pytest.raises(NotReady, match="if it is permanently lost") as error:
@@ -74,7 +71,6 @@ async def test_dead_member_is_removed(lab, gate, tmp_path):
     await assert_only_cp3_left(lab)
 
 
-@pytest.mark.follows("health/members.py", "reset`")
 async def test_running_member_that_the_stack_lacks_is_reset(lab, tmp_path):
     with pytest.raises(NotReady, match="erases all its disks") as error:
         await may_reboot_without_cp3(lab, 10)
@@ -83,8 +79,6 @@ async def test_running_member_that_the_stack_lacks_is_reset(lab, tmp_path):
     await assert_only_cp3_left(lab)
 
 
-@pytest.mark.follows("lifecycle/talos_upgrade/rollback_hint.py", "rollback`")
-@pytest.mark.follows("docs/how-to/upgrade.md", "ADDRESS rollback")
 async def test_only_the_unready_node_is_rolled_back(lab, tmp_path):
     machine = lab.named("cp2")
     await lab.apply(machine, lab.configuration("cp2", "controlplane", STATIC_POD, vip=True))
@@ -110,7 +104,6 @@ async def test_only_the_unready_node_is_rolled_back(lab, tmp_path):
     assert await member(lab, "cp1").get("kept") == b"yes" and lab.events("violation") == []
 
 
-@pytest.mark.follows("rollout/reverted_nodes.py", "power it off and delete its Node")
 async def test_kubeadm_machine_that_was_only_powered_on_is_taken_out_again(lab, monkeypatch, tmp_path):
     old = KubeadmNode(name="w1", role="worker", address=lab.named("w1").hardware.address)
     control_planes = nodes(lab, "cp1", "cp2")

@@ -58,7 +58,6 @@ def assert_only_deleted(before, after, path):
     assert after == {key: value for key, value in before.items() if not key.startswith(path)} != before
 
 
-@pytest.mark.follows("checks/contract_format.py", "in a patch for that document kind")
 @pytest.mark.parametrize(
     ("section", "expected"),
     [
@@ -82,7 +81,6 @@ def test_section_that_the_stack_file_owns_is_turned_off_there(root):
     assert "has no effect" not in findings(root, versions=IN_DOCUMENTS, **{key.replace(".", "__"): False})
 
 
-@pytest.mark.follows("machinery/moved_fields.py", "delete the KubePrismConfig")
 def test_kube_prism_is_turned_off_by_deleting_its_document(root):
     changes = {"versions": IN_DOCUMENTS, "network__cni": "flannel", "network__kubeProxy": True}
     before = settings(root, **changes)
@@ -92,7 +90,6 @@ def test_kube_prism_is_turned_off_by_deleting_its_document(root):
     assert_only_deleted(before, settings(root, **changes), kind)
 
 
-@pytest.mark.follows("checks/ignored_empty_values.py", "delete it with")
 @pytest.mark.parametrize(
     ("path", "value", "empty"), [("machine.env.A", "b", ""), ("machine.kubelet.clusterDNS", ["10.96.0.53"], [])]
 )
@@ -106,7 +103,6 @@ def test_value_is_deleted_instead_of_emptied(root, path, value, empty):
     assert_only_deleted(before, settings(root), path)
 
 
-@pytest.mark.follows("checks/ignored_empty_values.py", "set them in full")
 def test_generated_list_is_deleted_and_set_again(root):
     before, plan = settings(root), make_plan(raw(), patches=root)
     final = build_final_config(plan.topology, plan.topology.node("cp1"), plan.patches["cp1"])
@@ -121,7 +117,6 @@ def test_generated_list_is_deleted_and_set_again(root):
     assert changed and all(".exemptions.namespaces" in key for key in changed)
 
 
-@pytest.mark.follows("checks/unapplied_keys.py", "delete this file")
 @pytest.mark.parametrize("file", [f"{ENCRYPTION}.disabled", ENCRYPTION])
 def test_built_in_patch_applies_again_without_the_file_that_hides_it(root, file):
     before = settings(root, **ENCRYPTED)
@@ -130,7 +125,6 @@ def test_built_in_patch_applies_again_without_the_file_that_hides_it(root, file)
     assert settings(root, **ENCRYPTED) == before
 
 
-@pytest.mark.follows("machineconfig/manifests.py", "delete VALUE, or remove the entry")
 def test_manifests_apply_again_without_the_file_that_disables_them(root):
     before = make_plan(raw(**ARGOCD), patches=root).patches
     write(root, {"manifests/argocd/redis.yaml.j2.disabled": ""})

@@ -32,8 +32,6 @@ def run_campaign(seed: int, steps: int, *arguments: str) -> int:
     return int(re.findall(r"==> (\d+) steps: ", result.stdout)[0])
 
 
-@pytest.mark.follows("clients/kubernetes/rollouts.py", "or set `retire: true`")
-@pytest.mark.follows("docs/how-to/nodes.md", "A dead Node stops the rolling update")
 def test_short_campaign_converges_after_every_round(record_property: RecordProperty) -> None:
     record_property("steps", run_campaign(SEEDS[0], 10, "--storage", "longhorn"))
 

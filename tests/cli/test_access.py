@@ -107,7 +107,6 @@ def test_output_file_is_readable_only_by_its_owner(folder: Path, capsys: pytest.
     assert list(folder.glob(".*")) == []
 
 
-@pytest.mark.follows("cli/commands/access.py", "overwrite it with --force")
 def test_existing_file_is_kept_and_nothing_is_issued(folder: Path, capsys: pytest.CaptureFixture[str]) -> None:
     out = folder / "reader.yaml"
     out.write_text("mine")

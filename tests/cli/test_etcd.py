@@ -62,8 +62,6 @@ async def test_snapshot_warns_if_the_stack_cannot_decrypt_it(commands: Commands)
     assert "etcd restore --identity FILE" in err
 
 
-@pytest.mark.follows("cli/commands/etcd/snapshot.py", "--force")
-@pytest.mark.follows("docs/reference/upgrade-notes.md", "`etcd snapshot --out`")
 async def test_out_file_is_replaced_atomically_and_only_with_force(commands: Commands) -> None:
     target = commands.folder / "mine.db.age"
     target.write_bytes(b"old")
@@ -243,7 +241,6 @@ async def assert_status_reports_lost_quorum(commands):
     assert code == 2 and "; etcd has lost quorum;" in out and f"etcd: {advice}" in out
 
 
-@pytest.mark.follows("changes/create_only.py", "talos-stacks etcd restore")
 async def test_interrupted_restore_resumes_and_recovers_every_key(
     commands: Commands, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -86,7 +86,6 @@ async def test_restore_asks_again_if_the_current_data_cannot_be_saved(commands, 
     assert "could not be saved" in confirm.call_args.args[1] and not commands.lab.events("reset")
 
 
-@pytest.mark.follows("health/etcd_maintenance.py", "rejoin")
 async def test_rejoin_repairs_the_corrupt_member_and_no_other(commands):
     lab, old = commands.lab, commands.lab.named("cp2").member
     await member(lab, "cp1").put("kept", b"yes")
@@ -114,9 +113,6 @@ async def test_member_without_data_rejoins_while_kubernetes_is_down(commands, mo
     assert [entry.is_learner for entry in await member(lab, "cp3").members()] == [False] * 3
 
 
-@pytest.mark.follows("lifecycle/snapshots/restore.py", "--discard-current")
-@pytest.mark.follows("docs/how-to/etcd.md", "--discard-current --stack")
-@pytest.mark.follows("docs/how-to/troubleshooting.md", "--discard-current")
 async def test_restore_goes_back_in_time_and_saves_the_current_data(commands):
     """The snapshot has an alarm, lacks a worker's Node and has a removed one, and `backup.to` cannot be written."""
     lab, snapshot = commands.lab, str(commands.folder / "old.db.age")
@@ -151,7 +147,6 @@ async def test_restore_goes_back_in_time_and_saves_the_current_data(commands):
 
 
 @pytest.mark.exhaustive
-@pytest.mark.follows("health/etcd_maintenance.py", "restore")
 async def test_corrupt_cluster_is_restored_from_a_copied_database(commands):
     lab, copy = commands.lab, str(commands.folder / "copy.db.age")
     await member(lab, "cp1").put("copied", b"yes")

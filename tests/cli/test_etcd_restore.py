@@ -207,7 +207,6 @@ async def test_snapshot_of_a_copy_with_the_same_secrets_needs_the_option(command
 
 
 @pytest.mark.exhaustive
-@pytest.mark.follows("docs/how-to/etcd.md", "add `--from-other-cluster`")
 async def test_snapshot_of_a_copy_is_restored_on_purpose(commands, tmp_path):
     lab = commands.lab
     other = await snapshot_of_another_cluster(tmp_path / "other", lab.secrets)

@@ -42,7 +42,6 @@ def test_deployed_stack_has_no_warning(run, checkout):
 
 
 @pytest.mark.usefixtures("deployed")
-@pytest.mark.follows("cli/commands/export.py", "or delete them")
 def test_deleted_export_has_nothing_that_the_state_lacks(run, checkout):
     assert "or delete them" in run("export", "--stack", "lab", "--out", "files")[2]
     kept = {path: path.read_text() for path in (checkout / "files").rglob("*.yaml")}

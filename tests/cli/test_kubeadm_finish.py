@@ -98,8 +98,6 @@ def test_remaining_steps_are_listed_in_order_without_changes(cluster: Cluster, r
     assert "`kubectl delete clusterrolebinding kubeadm:cluster-admins` revokes only admin.conf" in lines[3]
 
 
-@pytest.mark.follows("cli/commands/kubeadm/finish.py", "kubectl delete clusterrolebinding")
-@pytest.mark.follows("docs/how-to/migrate-from-kubeadm.md", "kubectl delete clusterrolebinding")
 def test_advice_revokes_admin_conf_and_stays_silent_afterward(cluster: Cluster, run: Run) -> None:
     (command,) = commands_in(run("kubeadm", "finish", "--stack", "lab")[1])
     _, _, kind, name = command.split()
@@ -193,7 +191,6 @@ def test_secrets_are_rewritten_once_when_all_control_planes_have_the_key(cluster
     assert cluster.store.calls == []
 
 
-@pytest.mark.follows("cli/commands/kubeadm/finish.py", "delete it; they are in the state")
 def test_import_sources_are_listed_for_removal(cluster: Cluster, run: Run) -> None:
     checkout = cluster.fake_nodes.checkout
     file = checkout / "Pulumi.lab.yaml"
@@ -210,7 +207,6 @@ def test_import_sources_are_listed_for_removal(cluster: Cluster, run: Run) -> No
     assert "has the machine secrets in plaintext" not in run("kubeadm", "finish", "--stack", "lab")[1]
 
 
-@pytest.mark.follows("cli/commands/kubeadm/finish.py", "delete it, or move it to a secret store")
 def test_trusted_key_copies_are_reported_by_path_only(cluster: Cluster, run: Run, tmp_path: Path) -> None:
     bundle, other = cluster.state.bundle, generate_secrets("v1.6")
 

@@ -98,8 +98,6 @@ async def test_wiping_one_of_two_control_planes_needs_accept_quorum_loss(command
 
 
 @pytest.mark.exhaustive
-@pytest.mark.follows("lifecycle/inspection/disks.py", "systemLabelsToWipe: []")
-@pytest.mark.follows("docs/how-to/nodes.md", "after `talos-stacks reset NODE`")
 async def test_advice_frees_a_node_for_another_install_disk(commands: Commands) -> None:
     machine, moved = commands.lab.named("w1"), config(install={"disk": "/dev/sdb"})
     address, system_disk = machine.hardware.address, machine.partitions.system_disk

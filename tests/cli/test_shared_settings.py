@@ -99,7 +99,6 @@ def test_key_without_a_value_does_not_silently_remove_an_inherited_one(run, chec
     assert ("firewall: has no value, which removes the setting of shared/base.yaml" in err) == is_named
 
 
-@pytest.mark.follows("stackfile/merging.py", "delete this key")
 def test_setting_is_inherited_again_without_the_empty_key(run, checkout, shared):
     file = checkout / "Pulumi.lab.yaml"
     shared.write_text(f"{shared.read_text()}firewall: {{ talosApi: [127.0.0.0/8], kubernetesApi: [127.0.0.0/8] }}\n")
@@ -114,7 +113,6 @@ def test_setting_is_inherited_again_without_the_empty_key(run, checkout, shared)
     assert read("lab", checkout).cluster == before and "firewall" in before
 
 
-@pytest.mark.follows("yaml/entries.py", "delete its lines")
 def test_pasted_markdown_fence_is_named(run: Run, shared: Path) -> None:
     shared.write_text(f"```yaml\n{shared.read_text()}```\n")
     assert "shared/base.yaml:1: is not valid YAML: ``` is a Markdown code fence" in run("check", "--stack", "lab")[1]

@@ -62,7 +62,6 @@ def store(stack, resources):
     assert result.returncode == 0, result.stderr
 
 
-@pytest.mark.follows("cli/commands/destroy.py", "To forget the stack")
 def test_stack_with_adopted_vms_is_forgotten_and_keeps_its_file(stack, run):
     store(stack, WITH_PROTECTED_VM)
     before = stack.path.read_text()
@@ -73,7 +72,6 @@ def test_stack_with_adopted_vms_is_forgotten_and_keeps_its_file(stack, run):
     assert stack.path.read_text() == before
 
 
-@pytest.mark.follows("cli/commands/recover/rebuild.py", "an update after the loss")
 def test_state_of_a_second_cluster_is_removed_and_the_rebuild_continues(stack, monkeypatch):
     store(stack, WITH_PROTECTED_VM)
     target, running = pulumi_stack(stack), generate_secrets("v1.6")
@@ -91,7 +89,6 @@ def test_state_of_a_second_cluster_is_removed_and_the_rebuild_continues(stack, m
     assert secrets == {"registryPassword": "kept"}
 
 
-@pytest.mark.follows("cli/commands/kubeadm/importing.py", "config rm")
 def test_secrets_of_another_kubeadm_cluster_are_removed_and_imported_again(stack, run):
     files = pki()
     write(pki(), stack.folder / "wrong")
@@ -107,10 +104,6 @@ def test_secrets_of_another_kubeadm_cluster_are_removed_and_imported_again(stack
     assert secrets == {"registryPassword": "kept"}
 
 
-@pytest.mark.follows("pulumi_cli/lock_holders.py", "Only if it has stopped")
-@pytest.mark.follows("docs/how-to/troubleshooting.md", "and then add `--force`")
-@pytest.mark.follows("docs/how-to/ci.md", "recover --stack prod --force")
-@pytest.mark.follows("docs/reference/upgrade-notes.md", "`FORCE=yes`")
 def test_lock_of_another_host_is_forced_and_the_state_is_kept(stack, run, tmp_path):
     store(stack, [CLUSTER, NODE])
     lock = tmp_path / "state/.pulumi/locks/organization/talos-stacks/lab/one.json"

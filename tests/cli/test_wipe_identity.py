@@ -85,7 +85,6 @@ async def test_name_stays_bound_after_an_update(commands):
 
 
 @pytest.mark.exhaustive
-@pytest.mark.follows("lifecycle/node/wipe_plan.py", "forget that wipe")
 async def test_advice_forgets_an_unfinished_wipe_and_erases_nothing(commands, tmp_path):
     await time_out_during_a_swap(commands)
     lab = commands.lab

@@ -248,7 +248,6 @@ def test_kubeconfig_consumer_waits_for_rollout_and_health_check(wait_for_nodes):
     assert any(urn.endswith("Kubeconfig::kubeconfig") for urn in mocks.requests["Widget", "app"].dependencies)
 
 
-@pytest.mark.follows("components/health.py", "or retire them")
 def test_failed_health_check_stops_kubeconfig_consumer(wait_for_nodes):
     def check(topology, _):
         if "dead" in [node.name for node in topology.nodes]:

@@ -256,10 +256,7 @@ def lost_since(before: dict[str, str], stack: Deployment) -> set[str]:
 WORKER_WITH_VOLUMES = {WORKER, f"{WORKER}-data", f"{WORKER}-logs"}
 
 
-@pytest.mark.follows("scaleway/changes.py", "retire the node and add it again")
-@pytest.mark.follows("scaleway/platform.py", "retire the node and add it again")
 @pytest.mark.exhaustive
-@pytest.mark.follows("docs/how-to/scaleway.md", "Retire the node and add it again")
 def test_volume_is_removed_by_retiring_its_node(stack: Deployment) -> None:
     before, volumes = storage(stack), {"data": VOLUMES["data"]}
     advice = f"from {WORKER} while .* retire the node and add it again, which erases it and all its volumes"
@@ -272,7 +269,6 @@ def test_volume_is_removed_by_retiring_its_node(stack: Deployment) -> None:
     assert slots(stack) == ["data"] and lost_since(before, stack) == WORKER_WITH_VOLUMES
 
 
-@pytest.mark.follows("scaleway/preflight.py", "add a new node of this type")
 @pytest.mark.exhaustive
 def test_instance_of_another_architecture_succeeds_the_old_one(stack: Deployment) -> None:
     before = storage(stack)
@@ -286,7 +282,6 @@ def test_instance_of_another_architecture_succeeds_the_old_one(stack: Deployment
     assert lost_since(before, stack) == WORKER_WITH_VOLUMES
 
 
-@pytest.mark.follows("scaleway/api_endpoint.py", "up --replace")
 def test_public_load_balancer_is_replaced_and_gets_its_frontend(stack: Deployment) -> None:
     before = storage(stack)
     raw = cluster({"loadBalancer": "LB-S"}) | {"endpoint": "https://k8s.example.net:6443"}
@@ -353,7 +348,6 @@ def test_node_name_of_another_stack_is_rejected(stack: Deployment) -> None:
     assert "delete" not in str(error.value)
 
 
-@pytest.mark.follows("scaleway/preflight.py", "delete that Instance")
 @pytest.mark.exhaustive
 def test_instance_of_an_interrupted_update_is_deleted(stack: Deployment) -> None:
     before, raw = storage(stack), with_workers(1)

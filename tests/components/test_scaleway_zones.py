@@ -88,7 +88,6 @@ def test_everything_zonal_is_created_in_its_nodes_zone(tmp_path: Path) -> None:
         stack.preview(cluster(zone="fr-par-2"))
 
 
-@pytest.mark.follows("scaleway/zones.py", "set `retire: true`")
 def test_existing_instance_stays_with_a_warning_and_moves_as_that_says(stack: Deployment, warnings: list[str]) -> None:
     stack.refresh()
     raw = cluster()
@@ -157,7 +156,6 @@ def test_rebuild_does_not_take_over_a_bucket_that_it_cannot_list(
         stack.preview(lose_state(stack))
 
 
-@pytest.mark.follows("scaleway/node.py", "if it does not boot")
 def test_nocloud_image_boots_when_the_instance_is_replaced(stack: Deployment, warnings: list[str]) -> None:
     raw = cluster((), bootImage="nocloud")
     assert "Server" not in {step.kind for step in stack.up(raw)}

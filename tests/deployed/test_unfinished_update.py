@@ -169,8 +169,6 @@ def test_node_between_two_addresses_is_an_obstacle_only_after_the_wait(catch_up)
     assert f"began to move it from {OLD} to {NEW}, and it responds at neither" in obstacles[WORKER]
 
 
-@pytest.mark.follows("rollout/dead_nodes.py", "or set `retire: true`")
-@pytest.mark.follows("docs/how-to/troubleshooting.md", "now responds at neither address")
 @pytest.mark.parametrize("verb", ["leave it out with", "or set"])
 def test_advice_lets_the_update_go_on_without_a_node_between_two_addresses(catch_up, verb):
     advice = catch_up({}, Targets([MOVED], [NEW]), report=print).ahead.obstacles[WORKER]

@@ -31,7 +31,6 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Rehearsal]:
         assert rehearsal.journal("violation") == []
 
 
-@pytest.mark.follows("components/lost_state.py", "config rm")
 def test_leftover_key_of_a_rebuild_is_removed(cluster: Rehearsal) -> None:
     cluster.pulumi("config", "set", "--secret", "recoveredSecrets", "--", write_secrets_yaml(generate_secrets("v1.13")))
     output = cluster.pulumi("preview", "--non-interactive", fails=True)
@@ -40,7 +39,6 @@ def test_leftover_key_of_a_rebuild_is_removed(cluster: Rehearsal) -> None:
     assert cluster.steps() == {}
 
 
-@pytest.mark.follows("relay/endpoints.py", "repeats the call and keeps the machine")
 def test_replaced_apply_repeats_the_call_and_keeps_the_machine(cluster: Rehearsal, monkeypatch) -> None:
     """Only another version of the provider would cause the error, so the test calls the hook."""
     urn = next(item["urn"] for item in cluster.state() if item["urn"].endswith(f":ConfigurationApply::{WORKER}"))
@@ -55,8 +53,6 @@ def test_replaced_apply_repeats_the_call_and_keeps_the_machine(cluster: Rehearsa
     assert cluster.machines_with("reset", since) == cluster.machines_with("reboot", since) == []
 
 
-@pytest.mark.follows("machineconfig/immutable_fields.py", "an installed Talos stays on its disk")
-@pytest.mark.follows("docs/how-to/troubleshooting.md", "To change disks, retire a node")
 def test_talos_is_installed_again_after_a_retirement_that_wipes_its_disk(cluster: Rehearsal) -> None:
     since = len(cluster.journal())
     cluster.patch(f"node/{WORKER}/70-wipe.yaml", "machine: {install: {wipe: true}}\n")

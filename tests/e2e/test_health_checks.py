@@ -64,7 +64,6 @@ def test_reboots_lose_the_last_replica_only_without_the_check(lab: Rehearsal) ->
         assert "the cluster runs Rook-Ceph, but rollouts do not wait" in text
 
 
-@pytest.mark.follows("lifecycle/node/kubernetes_node.py", "delete a volume that you no longer need")
 def test_dead_node_with_a_last_replica_does_not_retire_beside_another_change(rehearsal, monkeypatch):
     monkeypatch.setenv("LAB_STORAGE", "longhorn")
     dead = "lab-controlplane-03"

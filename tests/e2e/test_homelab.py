@@ -241,7 +241,6 @@ def test_renamed_cluster_keeps_its_vms_after_a_state_rename(homelab: Rehearsal) 
     assert {steps[f"VmLegacy {name}"] for name in inputs(homelab, "VmLegacy")} == {"update"}
 
 
-@pytest.mark.follows("lifecycle/node/etcd_member.py", "to remove the whole cluster")
 def test_pulumi_destroy_is_blocked_and_destroy_command_succeeds(homelab: Rehearsal) -> None:
     before, power_offs = [resource["urn"] for resource in homelab.state()], len(homelab.journal("power-off"))
     output = homelab.pulumi("destroy", "--yes", "--skip-preview", "--non-interactive", fails=True)

@@ -60,7 +60,6 @@ def test_proxmox_vms_are_imported_unchanged(rehearsal: Rehearsal) -> None:
         assert rehearsal.journal("violation") == []
 
 
-@pytest.mark.follows("components/nodes/erasures.py", "state delete")
 def test_vm_of_a_rejected_import_is_not_deleted_with_its_entry(rehearsal: Rehearsal) -> None:
     rehearsal.topology = small_cluster("proxmox") | {"allowSchedulingOnControlPlanes": True}
     rehearsal.save()

@@ -59,8 +59,6 @@ def with_secret(migration: Rehearsal, _: Json) -> None:
 
 @pytest.mark.parametrize("migration", [with_secret], indirect=True)
 @pytest.mark.exhaustive
-@pytest.mark.follows("cli/commands/kubeadm/finish.py", "pulumi config rm")
-@pytest.mark.follows("docs/how-to/migrate-from-kubeadm.md", "pulumi config rm")
 def test_migration_survives_a_kill_and_a_blocked_drain(migration: Rehearsal) -> None:
     kubeconfig, before = admin_kubeconfig(migration), etcd_inventory(migration, "10.5.0.11")
     with (
@@ -172,9 +170,6 @@ def roll_back(migration: Rehearsal, node: str, old_machine: str) -> None:
 @pytest.mark.exhaustive
 @pytest.mark.timeout(3600)
 @pytest.mark.parametrize("migration", [with_reused_addresses], indirect=True)
-@pytest.mark.follows("docs/how-to/migrate-from-kubeadm.md", "`talos-stacks reset NODE`, and set `upTo`")
-@pytest.mark.follows("docs/how-to/migrate-from-kubeadm.md", "talos-stacks reset cp-1")
-@pytest.mark.follows("cli/commands/destroy.py", "To return to kubeadm instead")
 def test_rollback_works_while_a_kubeadm_control_plane_remains(migration: Rehearsal) -> None:
     """All steps are undone in reverse order. Then the same stack completes the migration."""
     before = etcd_inventory(migration, "10.5.0.13")

@@ -61,8 +61,6 @@ def expect_timeout(migration: Rehearsal, node: str, pattern: str) -> str:
 
 
 @pytest.mark.parametrize("migration", [without_localhost_sans], indirect=True)
-@pytest.mark.follows("health/cluster.py", "etcdctl member remove")
-@pytest.mark.follows("docs/how-to/migrate-from-kubeadm.md", "etcdctl member remove")
 def test_each_fault_stops_the_migration_until_it_is_fixed(migration: Rehearsal) -> None:
     """The faults: a dead control plane, certificates without localhost, an expired token, and a stuck learner."""
     before = etcd_inventory(migration, "10.5.0.13")

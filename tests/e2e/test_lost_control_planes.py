@@ -9,8 +9,6 @@ from tests.e2e.support.rehearsal import Rehearsal
 pytestmark = [pytest.mark.stack, pytest.mark.exhaustive]
 
 
-@pytest.mark.follows("cli/commands/etcd/restore.py", "rebuild it with")
-@pytest.mark.follows("docs/how-to/etcd.md", "each lost control plane node with")
 def test_advice_after_a_restore_rebuilds_the_lost_nodes(tmp_path):
     rehearsal, snapshot = Rehearsal(tmp_path, "homelab"), str(tmp_path / "snapshot.db.age")
     nodes = rehearsal.topology["nodes"]

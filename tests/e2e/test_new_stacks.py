@@ -127,7 +127,6 @@ def test_openstack_update_that_failed_without_forwards_resumes_with_them(tmp_pat
         assert lab.machines()[WORKER]["joined"] and not lab.call(is_reachable, GATEWAY, WORKER_PORT, STRANGER)
 
 
-@pytest.mark.follows("components/nodes/openstack/guest_agent.py", "replace")
 def test_guest_agent_comes_only_with_a_new_openstack_server(tmp_path: Path) -> None:
     with new_stack(tmp_path, "openstack") as (lab, _):
         with_agent = lab.topology.pop("images")["default"]

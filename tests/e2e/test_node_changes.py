@@ -141,9 +141,6 @@ def test_retirement_keeps_safe_order_across_a_kill(cluster: Rehearsal) -> None:
     assert_converged(cluster)
 
 
-@pytest.mark.follows("docs/how-to/nodes.md", "Set `retire: true`")
-@pytest.mark.follows("docs/how-to/nodes.md", "Delete the entry")
-@pytest.mark.follows("docs/how-to/nodes.md", "To add, resize or retire a node")
 def test_dead_control_plane_is_removed_before_changes_that_it_blocks(cluster: Rehearsal) -> None:
     """No control plane may reboot, and none can join, while an etcd member is down."""
     since, dead = len(cluster.journal()), "lab-controlplane-05"
@@ -171,7 +168,6 @@ def four_control_planes(cluster: Rehearsal) -> None:
         cluster.up()
 
 
-@pytest.mark.follows("docs/how-to/nodes.md", "talos-stacks replace worker-01")
 def test_replace_command_resets_and_rejoins_control_plane(cluster: Rehearsal) -> None:
     name, since = "lab-controlplane-02", len(cluster.journal())
     cluster.cli("replace", name, "--yes")

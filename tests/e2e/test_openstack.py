@@ -78,7 +78,6 @@ def test_control_plane_leaves_etcd_before_its_server_is_replaced(openstack: Rehe
 
 
 @pytest.mark.exhaustive
-@pytest.mark.follows("rollout/dead_nodes.py", "talos-stacks replace")
 def test_replace_command_replaces_dead_control_plane(openstack: Rehearsal) -> None:
     name, since = "openstack-controlplane-03", len(openstack.journal())
     openstack.power(name, "off")

@@ -64,7 +64,6 @@ def test_nodes_of_a_dead_host_are_held_and_rebuilt_and_their_stale_vms_are_stopp
         assert rehearsal.journal("violation") == []
 
 
-@pytest.mark.follows("docs/how-to/proxmox.md", "`talos-stacks destroy` give up")
 def test_node_of_a_dead_host_retires_and_its_cluster_is_destroyed(rehearsal: Rehearsal) -> None:
     rehearsal.topology = small_cluster("proxmox") | {"rollout": {"timeout": 120}}
     rehearsal.node("small-worker")["host"] = "pve2"

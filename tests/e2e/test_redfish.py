@@ -55,11 +55,6 @@ def assert_joined(stack: Rehearsal) -> None:
 
 
 @pytest.mark.exhaustive
-@pytest.mark.follows("lifecycle/servers/run.py", ", or run `talos-stacks up --power-cycle")
-@pytest.mark.follows("docs/how-to/redfish.md", "--power-cycle worker-01")
-@pytest.mark.follows("docs/how-to/redfish.md", "boots a dead node's server again")
-@pytest.mark.follows("docs/how-to/troubleshooting.md", "A node is dead, and gets a new machine")
-@pytest.mark.follows("doctor/bmcs.py", "talos-stacks replace")
 def test_servers_are_booted_replaced_and_powered_off(stack: Rehearsal) -> None:
     stack.start()
     output = preview = stack.pulumi("preview", "--non-interactive")

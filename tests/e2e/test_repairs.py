@@ -75,8 +75,6 @@ def test_rebuild_discards_new_secrets_and_stops_at_a_pending_change(rehearsal: R
 
 
 @pytest.mark.parametrize("kind", ["bare-metal", "proxmox"])
-@pytest.mark.follows("cli/commands/recover/running_cluster.py", "leave them out")
-@pytest.mark.follows("docs/how-to/lost-state.md", "Comment out the entry")
 def test_node_that_is_left_out_after_a_rejected_rebuild_is_not_erased(rehearsal: Rehearsal, kind: str) -> None:
     use_small_cluster(rehearsal, kind, allowSchedulingOnControlPlanes=True)
     with rehearsal.deployed():
@@ -167,8 +165,6 @@ def test_quota_is_raised_during_the_alarm(rehearsal: Rehearsal, count: int) -> N
         rehearsal.cli("etcd", "status")
 
 
-@pytest.mark.follows("docs/how-to/etcd.md", "TALOS_STACKS_RECONFIGURE=cp-01")
-@pytest.mark.follows("docs/how-to/troubleshooting.md", "RECONFIGURE=NODE talos-stacks etcd restore")
 def test_only_control_plane_is_restored_to_an_empty_disk(rehearsal: Rehearsal, tmp_path) -> None:
     identity, snapshot = tmp_path / "identity", str(tmp_path / "snapshot.db.age")
     identity.write_text(keys.new_identity())

@@ -128,9 +128,6 @@ def test_recover_unlocks_the_stack_after_a_kill(stored: Rehearsal) -> None:
         "missing-resources",
     ],
 )
-@pytest.mark.follows("pulumi_cli/recover.py", "--restore")
-@pytest.mark.follows("docs/how-to/state.md", "--restore yes")
-@pytest.mark.follows("docs/how-to/troubleshooting.md", "--restore yes")
 def test_unreadable_state_is_restored_from_a_backup_on_request(damage: str, stored: Rehearsal) -> None:
     urns = {resource["urn"] for resource in stored.state()}
     if damage == "truncated":

@@ -80,7 +80,6 @@ def test_only_node_allows_ordinary_pods(single: Rehearsal) -> None:
     assert "node.kubernetes.io/exclude-from-external-load-balancers" not in machine.get("nodeLabels", {})
 
 
-@pytest.mark.follows("docs/how-to/secrets.md", "and delete the file")
 def test_import_source_is_not_needed_after_the_first_update(single: Rehearsal) -> None:
     (single.project / "secrets.yaml").unlink()
     assert single.steps() == {}

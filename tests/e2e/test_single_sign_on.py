@@ -172,7 +172,6 @@ def test_login_works_after_the_talos_ca_is_rotated(cluster: Rehearsal, people: d
     assert "kubelet" in output_of(rita.talosctl("service"))
 
 
-@pytest.mark.follows("docs/how-to/single-sign-on.md", "To remove a whole group")
 def test_removed_group_can_no_longer_log_in(cluster: Rehearsal, people: dict[str, Person]) -> None:
     rita = people["rita"]
     del cluster.topology["talosAccess"]["developers"]

@@ -215,7 +215,6 @@ def test_recovery_from_killed_image_import_closes_ports_and_deletes_snapshot(sta
 
 
 @pytest.mark.usefixtures("extra_node")
-@pytest.mark.follows("components/nodes/scaleway/images.py", "state taint")
 def test_failed_image_import_succeeds_after_following_the_hint(staging: Rehearsal) -> None:
     up = (*staging.engine, "up", "--yes", "--skip-preview", "--non-interactive")
     output = staging.command("env", f"{LIMITS}=import=0", *up, fails=True)

@@ -64,9 +64,6 @@ def test_rollback_is_reported_and_only_that_node_is_reinstalled(cluster: Rehears
     assert_converged(cluster)
 
 
-@pytest.mark.follows("health/reconfigure.py", "up --refresh")
-@pytest.mark.follows("docs/how-to/nodes.md", "RECONFIGURE=worker-01")
-@pytest.mark.follows("docs/how-to/troubleshooting.md", "RECONFIGURE=NODE talos-stacks up")
 def test_refresh_detects_manual_upgrade_and_reset_and_up_reverts_them(cluster: Rehearsal) -> None:
     name, (version, manual_version) = "lab-worker-01", current_and_next_version(cluster)
     image = next(entry["image"] for entry in reversed(cluster.journal("installed")) if entry["machine"] == name)

@@ -201,7 +201,6 @@ async def test_copied_stack_neither_uses_nor_closes_the_forwards_of_the_original
     assert await gateway(cluster(), subnet).close(BOTH) == 0 and project.open_ports == {50111, 50121}
 
 
-@pytest.mark.follows("clients/openstack_forwards.py", "delete that entry")
 async def test_advice_frees_only_the_forward_that_is_taken(project: Project) -> None:
     await gateway(cluster()).open(BOTH)
     copy = gateway(cluster(), "copy")

@@ -275,7 +275,6 @@ def test_new_machine_does_not_inherit_a_disk_with_data_from_its_twins(run, boote
     assert [(it.bus_path, it.serial) for it in disks] == [("/pci/sda", None), ("/pci/sda", None), (None, "B23")]
 
 
-@pytest.mark.follows("cli/project/inventory.py", "delete it and run")
 def test_advice_recreates_an_invalid_inventory_and_keeps_the_stack_file(run, booted, tmp_path):
     path = write_project(tmp_path, STACK)
     booted += [machine(10, disk("sda", serial="CP")), machine(21)]

@@ -138,10 +138,8 @@ def delete_port(stack: Deployment) -> None:
     delete_by_hand(stack, "Port", WORKER)
 
 
-@pytest.mark.follows("openstack/changes.py", "talos-stacks replace")
 @pytest.mark.exhaustive
 @pytest.mark.parametrize("drift", [move_server, delete_flavor, delete_port])
-@pytest.mark.follows("docs/how-to/openstack.md", "`talos-stacks replace NODE` applies the stack file")
 def test_advised_replacement_ends_the_drift_and_keeps_the_volume(
     stack: Deployment, warnings: list[str], drift: Callable[[Deployment], None]
 ) -> None:

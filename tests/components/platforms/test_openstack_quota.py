@@ -113,7 +113,6 @@ def test_resize_over_quota_is_rejected_before_the_drain(stack: Deployment, api: 
         stack.up(cluster(flavor="m1.large"))
 
 
-@pytest.mark.follows("openstack/queries.py", "Nova cannot shrink")
 def test_disk_of_a_flavor_cannot_shrink(stack: Deployment, api: Api) -> None:
     api.server["image"] = {"id": "an image"}
     smaller = cluster()

@@ -46,8 +46,6 @@ def assert_migrated_with_its_disks(stack):
     assert [call for call in stack.site.machines.calls if call[0] in ("create", "delete")] == []
 
 
-@pytest.mark.follows("proxmox/migration_rules.py", "qm delsnapshot")
-@pytest.mark.follows("proxmox/migration_rules.py", "you cannot roll back")
 def test_snapshots_that_block_a_migration_are_deleted(stack):
     with worker_vm(stack) as vm:
         vm["snapshots"] = ["before", "weekly"]
@@ -65,7 +63,6 @@ def test_disks_move_to_a_common_datastore_before_the_migration(stack, describe_s
     assert_migrated_with_its_disks(stack)
 
 
-@pytest.mark.follows("proxmox/migration_rules.py", "talos-stacks replace")
 def test_vm_is_replaced_on_a_host_without_its_datastore(stack, describe_site):
     describe_site(datastores=STORES)
     error = error_of(stack, cluster(host="pve2"))
@@ -76,7 +73,6 @@ def test_vm_is_replaced_on_a_host_without_its_datastore(stack, describe_site):
     assert vms(stack)["121"]["node"] == "pve2" and stack.preview(topology) == []
 
 
-@pytest.mark.follows("proxmox/preflight.py", "if an interrupted update left that VM")
 def test_vm_that_an_interrupted_update_has_left_is_deleted(stack):
     del stack.state[stack.resource("VmLegacy", WORKER)["urn"]]
     follow(stack, error_of(stack, cluster()))
@@ -84,7 +80,6 @@ def test_vm_that_an_interrupted_update_has_left_is_deleted(stack):
     assert vms(stack)["121"]["running"] and stack.preview(cluster()) == []
 
 
-@pytest.mark.follows("components/nodes/disks.py", "retire the node")
 def test_node_gets_a_smaller_disk_by_retiring(stack):
     assert "retire the node, which erases its disks, and add it again" in error_of(stack, cluster(diskSize=20))
     stack.up(cluster(diskSize=20, retire=True))

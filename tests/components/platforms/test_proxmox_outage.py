@@ -175,9 +175,6 @@ def running(stack: Deployment) -> dict[str, bool]:
     return {number: vm["running"] for number, vm in vms(stack).items()}
 
 
-@pytest.mark.follows("proxmox/stale.py", "qm destroy")
-@pytest.mark.follows("proxmox/stale.py", "to delete it with its disks")
-@pytest.mark.follows("docs/how-to/proxmox.md", "the command that deletes the stale VM")
 def test_advice_keeps_a_stale_vm_off_and_then_deletes_it(stack: Deployment, log: list[str]) -> None:
     outage = rebuild(stack, log)
     assert f"`{outage.fences['121']}`" in outage.cautions[0]
@@ -191,7 +188,6 @@ def test_advice_keeps_a_stale_vm_off_and_then_deletes_it(stack: Deployment, log:
     assert stack.preview(cluster(**REBUILT)) == log == []
 
 
-@pytest.mark.follows("proxmox/outage.py", "qm destroy")
 def test_advice_deletes_what_a_destroy_has_given_up(stack: Deployment, log: list[str], monkeypatch) -> None:
     monkeypatch.setenv(CHECK_DELETION, "yes")
     with contextlib.suppress(pulumi.RunError):  # The check ends the program.

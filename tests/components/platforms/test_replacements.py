@@ -146,7 +146,6 @@ def test_replacement_that_only_the_provider_wants_stops_preview_and_update(deplo
         assert stack.site.path.read_text() == before and stack.site.machines.calls == []
 
 
-@pytest.mark.follows("components/nodes/replacements.py", "talos-stacks replace")
 @pytest.mark.parametrize("request_by", ["advice", "pattern", "taint"])
 def test_user_can_accept_that_replacement(deployed, tmp_path, monkeypatch, request_by):
     stack = deployed.copy(tmp_path)
@@ -191,7 +190,6 @@ def test_machine_and_volumes_are_deleted_only_if_the_plan_listed_them(deployed, 
     assert "small-worker" not in machines_by_node(stack.state.values())
 
 
-@pytest.mark.follows("components/nodes/replacements.py", "up --replace")
 def test_request_for_a_new_machine_does_not_cover_its_volume(tmp_path, monkeypatch):
     topology = small_cluster("openstack")
     topology["nodes"][1]["volumes"] = {"data": {"size": 100}}
@@ -207,7 +205,6 @@ def test_request_for_a_new_machine_does_not_cover_its_volume(tmp_path, monkeypat
 
 
 @pytest.mark.exhaustive
-@pytest.mark.follows("components/nodes/replacements.py", "retire the node and add it again")
 def test_volume_that_an_instance_lists_is_replaced_by_retiring_its_node(tmp_path, monkeypatch):
     topology = small_cluster("scaleway")
     topology["nodes"][1]["volumes"] = {"data": {"size": 100}, "kept": {"size": 50}}

@@ -252,7 +252,6 @@ async def test_next_update_repairs_a_member_that_is_stuck_at_its_old_url(site, m
 
 
 @pytest.mark.exhaustive
-@pytest.mark.follows("lifecycle/address_move/peer_url.py", "remove-member")
 async def test_advice_repairs_a_stuck_member_without_a_route_to_etcd(site, monkeypatch):
     site.cluster["network"]["vip"] = site.address(5)
     await site.deploy(cp1=11, cp2=12, cp3=13)

@@ -168,7 +168,6 @@ async def test_update_right_after_a_kill_does_not_cut_off_the_next_worker(lab):
 
 
 @pytest.mark.exhaustive
-@pytest.mark.follows("lifecycle/node/lease_gate.py", "kubectl annotate")
 async def test_advice_for_a_node_whose_change_is_not_the_cause_lets_the_update_continue(lab, tmp_path):
     await Update(lab).apply("w1", dead_route(lab, "8/29"))
     await until_cut_off(lab, "w1")

@@ -85,7 +85,6 @@ async def test_port_is_opened_listed_and_closed(play: Play) -> None:
     assert await gateway.close([port]) == 1 and replay.left == []
 
 
-@pytest.mark.follows("clients/scaleway/gateway.py", "delete its PAT rule")
 async def test_advice_frees_a_port_that_forwards_to_another_target(play: Play) -> None:
     ip, (created,) = find(PAT_RULE, "GET", "vpc-gw.*/ips/ID")[-1], find(PAT_RULE, "POST", "pat-rules")
     taken = replace(created, body=created.body | {"private_ip": "172.26.168.9"}).as_list("pat_rules")

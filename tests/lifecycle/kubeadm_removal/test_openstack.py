@@ -200,7 +200,6 @@ async def test_operator_must_free_the_port_without_a_server_id(folder: Path) -> 
         assert not [request for request in requests if request.method == "DELETE"]
 
 
-@pytest.mark.follows("kubeadm_removal/openstack_ports.py", "openstack port delete")
 async def test_advice_deletes_only_the_detached_port_with_the_address(folder: Path) -> None:
     old, things = OldMachine(), server_resources(ID, PORT, ADDRESS)
     things[ID]["uses"] = []

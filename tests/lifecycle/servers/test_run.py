@@ -157,8 +157,6 @@ async def boot_with_old_config(lab, hostname, monkeypatch):
         monkeypatch.setattr(ServerControl, step, AsyncMock())
 
 
-@pytest.mark.follows("lifecycle/servers/run.py", "was a node of this cluster and is not needed")
-@pytest.mark.follows("docs/reference/upgrade-notes.md", "Add `--power-cycle`")
 async def test_advice_wipes_only_the_system_disk_of_an_earlier_node(lab, bmc, monkeypatch):
     await boot_with_old_config(lab, "earlier", monkeypatch)
     topology, partitions = topology_in(lab, bmc(RUNNING), "demo"), lab.named("worker").partitions
@@ -226,7 +224,6 @@ async def wipe_by_hand(machine, disk):
     await until(lambda: machine.session and machine.session.stage == "maintenance", "maintenance mode")
 
 
-@pytest.mark.follows("lifecycle/servers/run.py", "Only if the disk is a leftover")
 async def test_advice_frees_a_server_with_the_leftover_disk_of_another_node(lab, bmc, monkeypatch):
     await boot_with_old_config(lab, "small-controlplane", monkeypatch)
     machine, control = lab.named("worker"), worker_control(lab, topology_in(lab, bmc(RUNNING), "demo"))
@@ -250,7 +247,6 @@ async def boot_beside_an_installation(lab, monkeypatch, *others):
     return machine, machine.partitions.add("/dev/sdb", "u-data", 1 << 30)
 
 
-@pytest.mark.follows("lifecycle/servers/run.py", "which Talos did not wipe")
 async def test_advice_names_the_serial_of_a_disk_that_talos_does_not_wipe(lab, bmc, monkeypatch):
     machine, data = await boot_beside_an_installation(lab, monkeypatch)
     monkeypatch.setattr(releases, "MAINTENANCE_WIPE", 99)
@@ -264,7 +260,6 @@ async def test_advice_names_the_serial_of_a_disk_that_talos_does_not_wipe(lab, b
     assert list(machine.partitions) == [data]
 
 
-@pytest.mark.follows("lifecycle/servers/run.py", "still installed after the wipe")
 async def test_advice_finds_a_second_installation_by_its_partition(lab, bmc, monkeypatch):
     machine, data = await boot_beside_an_installation(lab, monkeypatch, Disk("/dev/sdc", serial="OLDER"))
     finds_another = AsyncMock(side_effect=lambda: machine.partitions.make_system_disk("/dev/sdc"))
@@ -278,7 +273,6 @@ async def test_advice_finds_a_second_installation_by_its_partition(lab, bmc, mon
     assert list(machine.partitions) == [data]
 
 
-@pytest.mark.follows("doctor/bmcs.py", "--power-cycle")
 async def test_advice_of_doctor_lets_up_boot_a_server_that_runs_something_else(lab, bmc, monkeypatch):
     monkeypatch.setattr(ServerControl, "_prepare_boot", AsyncMock())
     topology = topology_in(lab, bmc(RUNNING))

@@ -120,7 +120,6 @@ async def test_deletion_keeps_the_objects_of_others(cluster: Cluster) -> None:
     assert cluster.messages[-1] == "Namespace talos-access was kept: it contains Role admin"
 
 
-@pytest.mark.follows("lifecycle/talos_access/run.py", "then delete this one")
 async def test_existing_namespace_of_that_name_is_not_adopted(cluster: Cluster) -> None:
     cluster.put(NAMESPACE, "Namespace")
     with pytest.raises(OperationError, match="namespace talos-access already exists"):

@@ -395,7 +395,6 @@ def definition(*versions: str) -> dict[str, Any]:
     }
 
 
-@pytest.mark.follows("lifecycle/manifests/fixes.py", "storage migration")
 async def test_advice_migrates_a_crd_and_keeps_its_objects(cluster: Lab, client: Client, tmp_path: Path) -> None:
     paths = [f"/apis/example.net/VERSION/namespaces/{name}/releases" for name in ("default", "kube-system")]
     release = {"apiVersion": "example.net/v1beta2", "kind": "Release", "metadata": {"name": "web"}, "spec": {"a": 1}}
@@ -417,7 +416,6 @@ async def test_advice_migrates_a_crd_and_keeps_its_objects(cluster: Lab, client:
         assert (await client.get(f"{path.replace('VERSION', 'v1')}/web"))["spec"] == {"a": 1}
 
 
-@pytest.mark.follows("lifecycle/manifests/fixes.py", "--cascade=orphan")
 async def test_advice_recreates_a_stateful_set_and_keeps_its_claim(
     cluster: Lab, client: Client, tmp_path: Path
 ) -> None:
@@ -442,7 +440,6 @@ async def test_advice_recreates_a_stateful_set_and_keeps_its_claim(
     await client.delete("/apis/apps/v1/namespaces/default/statefulsets/database")
 
 
-@pytest.mark.follows("lifecycle/manifests/fixes.py", "`up` again;")
 async def test_advice_recreates_an_object_without_data(cluster: Lab, client: Client, tmp_path: Path) -> None:
     frozen = config_map(a="1") | {"metadata": {"name": "frozen"}, "immutable": True}
     await apply(client, frozen)
