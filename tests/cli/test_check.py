@@ -9,6 +9,7 @@ from talos_stacks.machineconfig.checks import CHECKS
 from tests.cli.support import ROOT, Run
 from tests.migration.kubeadm.clusters import configuration
 from tests.migration.kubeadm.fake_pki import pki, write
+from tests.topology.stacks import stack_text
 
 TAINT = 'machine:\n  nodeTaints:\n    gpu: "true:NoSchedule"\n'
 
@@ -265,7 +266,7 @@ def test_kubeadm_pki_is_validated_if_present(checkout: Path, run: Run) -> None:
     ],
 )
 def test_kubeadm_configuration_is_validated(checkout: Path, run: Run, text: str, message: str) -> None:
-    stack = (ROOT / "tests/topology/valid/kubeadm.yaml").read_text()
+    stack = stack_text(ROOT / "tests/topology/valid/kubeadm.yaml")
     (checkout / "Pulumi.lab.yaml").write_text(stack.replace("kubeadm:\n", "kubeadm:\n      configuration: old.yaml\n"))
     (checkout / "old.yaml").write_text(text)
     code, out, err = run("check")
@@ -273,7 +274,7 @@ def test_kubeadm_configuration_is_validated(checkout: Path, run: Run, text: str,
 
 
 def test_preflight_evidence_and_waivers_are_validated_offline(checkout: Path, run: Run) -> None:
-    stack = (ROOT / "tests/topology/valid/kubeadm.yaml").read_text()
+    stack = stack_text(ROOT / "tests/topology/valid/kubeadm.yaml")
     preflight = "      evidence: evidence\n      waivers: [{check: clocks, reason: they are right}]\n"
     (checkout / "Pulumi.lab.yaml").write_text(stack.replace("    kubeadm:\n", f"    kubeadm:\n{preflight}"))
     code, out, _ = run("check")

@@ -16,6 +16,7 @@ from talos_stacks.machineconfig.render import render_node as rendered_node
 from talos_stacks.machineconfig.sources import Sources
 from talos_stacks.project.lock import ProjectLock
 from talos_stacks.topology import Node, Topology, load
+from tests.versions import DEFAULT
 
 PATCHES = Path(__file__).parents[2] / "patches"
 
@@ -23,7 +24,7 @@ _MACHINE = {"cores": 4, "memory": 8192, "diskSize": 40, "networkDevices": [{}]}
 """A virtual machine with eth0 and eth1."""
 _HOMELAB: dict[str, Any] = {
     "name": "homelab",
-    "versions": {"talos": "v1.13.9", "kubernetes": "v1.36.2", "contract": "v1.13"},
+    "versions": DEFAULT,
     "network": {
         "nodes": "192.168.1.0/24",
         "gateway": "192.168.1.1",
@@ -66,7 +67,7 @@ def stack(**changes: Any) -> Topology:
 
 
 OLD = {"talos": "v1.11.6", "kubernetes": "v1.33.1", "contract": "v1.11"}
-IN_DOCUMENTS = {"talos": "v1.14.2", "kubernetes": "v1.36.2", "contract": "v1.14"}
+IN_DOCUMENTS = DEFAULT
 TALOS_NETWORK: dict[str, Any] = {"network__cni": "flannel", "network__kubeProxy": True}
 """Makes Talos run Flannel and kube-proxy."""
 BARE_METAL: dict[str, Any] = {

@@ -1,11 +1,14 @@
 """Load the stack file fixtures in valid/, warned/ and invalid/, optionally with small edits."""
 
 import copy
+import json
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
 import yaml
+
+from tests.versions import DEFAULT
 
 HERE = Path(__file__).parent
 ROOT = HERE.parents[1]
@@ -23,9 +26,14 @@ def clusters() -> list[Path]:
     return [file for file in sorted(ROOT.glob("Pulumi.*.yaml")) if CLUSTER_KEY in read(file)["config"]]
 
 
+def stack_text(file: Path) -> str:
+    """Return the text of a stack file. In a fixture, ``versions: default`` stands for those of a new cluster."""
+    return file.read_text().replace("versions: default", f"versions: {json.dumps(DEFAULT)}")
+
+
 def read(file: Path) -> Any:
     """Parse a whole stack file."""
-    return yaml.safe_load(file.read_text())
+    return yaml.safe_load(stack_text(file))
 
 
 def cluster(file: Path) -> Any:

@@ -11,9 +11,9 @@ from talos_stacks.topology import load
 from talos_stacks.topology.platforms.scaleway.foundation import load_foundation
 from talos_stacks.validation import validate_stack
 from tests.topology.shifts import shifted_keys
-from tests.topology.stacks import HERE, ROOT, stack_files
+from tests.topology.stacks import HERE, ROOT, stack_files, stack_text
 
-BASE = (HERE / "valid" / "bare-metal.yaml").read_text()
+BASE = stack_text(HERE / "valid" / "bare-metal.yaml")
 FIRST = BASE.count("\n") + 1
 FIREWALL = "firewall: {talosApi: [10.0.0.0/24]}"
 VALID_AFTER_SHIFT = {("Pulumi.takeover.yaml", "waivers")}
@@ -40,7 +40,7 @@ def errors_of(text: str, folder: Path, *, patches: bool = False) -> list[Finding
 
 @pytest.mark.parametrize("file", [*sorted(ROOT.glob("Pulumi.*.yaml")), *stack_files("valid")], ids=lambda f: f.name)
 def test_every_shift_that_changes_the_meaning_is_reported_at_its_line(file: Path, tmp_path: Path) -> None:
-    original, missed = file.read_text(), []
+    original, missed = stack_text(file), []
     for line, text in shifted_keys(original):
         errors, key = errors_of(text, tmp_path), text.splitlines()[line - 1].split(":")[0].strip()
         if errors:

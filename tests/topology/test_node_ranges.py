@@ -9,7 +9,7 @@ from talos_stacks.machineconfig import make_plan
 from talos_stacks.simulator.stackfile import read
 from talos_stacks.topology import load
 from talos_stacks.topology.node_ranges import expand_nodes
-from tests.topology.stacks import ROOT, cluster
+from tests.topology.stacks import ROOT, cluster, stack_text
 
 FILE = ROOT / "tests/topology/valid/roles-and-ranges.yaml"
 
@@ -73,7 +73,7 @@ def test_expanded_paths_map_back_to_the_file(place: tuple[Any, ...], in_file: tu
 
 
 def test_simulator_reads_expanded_nodes(tmp_path: Any) -> None:
-    (tmp_path / "Pulumi.demo.yaml").write_text(FILE.read_text())
+    (tmp_path / "Pulumi.demo.yaml").write_text(stack_text(FILE))
     stack = read("demo", tmp_path)
     assert len(stack.nodes) == 45 and stack.control_planes == ["10.0.0.101", "10.0.0.102", "10.0.0.103"]
 

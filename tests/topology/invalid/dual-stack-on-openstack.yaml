@@ -4,7 +4,7 @@
 config:
   talos-stacks:cluster:
     name: demo
-    versions: {talos: v1.13.9, kubernetes: v1.36.2, contract: v1.13}
+    versions: default
     network:
       nodes: [10.20.0.0/24, 'fd00:20::/64', 'fd00:21::/125']
       gateway: 10.20.0.1

@@ -3,7 +3,7 @@
 config:
   talos-stacks:cluster:
     name: demo
-    versions: {talos: v1.14.1, kubernetes: v1.36.2, contract: v1.14}
+    versions: default
     network:
       nodes: 192.168.1.0/24
       gateway: [192.168.1.1, 'fd00:1::1']

@@ -2,7 +2,7 @@
 config:
   talos-stacks:cluster:
     name: demo
-    versions: {talos: v1.13.9, kubernetes: v1.36.2, contract: v1.13}
+    versions: default
     network: {nodes: 'fd00:1::/64', vip: 'fd00:1::120', nameservers: ['fd00:1::1']}
     platform: {kind: proxmox, endpoint: 'https://pve.example.internal:8006', host: pve, datastore: local-lvm}
     nodes:

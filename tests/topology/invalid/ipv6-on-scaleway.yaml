@@ -5,7 +5,7 @@
 config:
   talos-stacks:cluster:
     name: demo
-    versions: {talos: v1.13.9, kubernetes: v1.36.2, contract: v1.13}
+    versions: default
     network: {nodes: "fd00:20::/64", gateway: "fd00:20::2"}
     platform:
       kind: scaleway

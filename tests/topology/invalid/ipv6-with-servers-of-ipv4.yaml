@@ -5,7 +5,7 @@
 config:
   talos-stacks:cluster:
     name: demo
-    versions: {talos: v1.13.9, kubernetes: v1.36.2, contract: v1.13}
+    versions: default
     endpoint: https://192.168.1.5:6443
     network:
       nodes: 'fd00:1::/64'

@@ -2,7 +2,7 @@
 config:
   talos-stacks:cluster:
     name: demo
-    versions: {talos: v1.13.9, kubernetes: v1.36.2, contract: v1.13}
+    versions: default
     network: {nodes: [10.20.0.0/24, 'fd00:20::/64'], gateway: 10.20.0.1, vip: 10.20.0.5}
     platform:
       kind: openstack

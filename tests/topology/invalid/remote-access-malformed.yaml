@@ -3,7 +3,7 @@
 config:
   talos-stacks:cluster:
     name: demo
-    versions: {talos: v1.13.9, kubernetes: v1.36.2, contract: v1.13}
+    versions: default
     network: {nodes: 192.168.1.0/24, gateway: 192.168.1.1, interface: eno1, vip: 192.168.1.120}
     remoteAccess: {talosEndpoints: ["https://vpn.example.net", "vpn.example.net:70000", "fd00::1", "[fd00::1]:50001", "localhost:50001", "127.0.0.1:50002"]}
     platform: {kind: bare-metal}

@@ -2,7 +2,7 @@
 config:
   talos-stacks:cluster:
     name: demo
-    versions: {talos: v1.13.9, kubernetes: v1.36.2, contract: v1.13}
+    versions: default
     network: {nodes: 172.16.20.0/24, gateway: 172.16.20.2}
     platform:
       kind: scaleway

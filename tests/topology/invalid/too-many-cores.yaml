@@ -2,7 +2,7 @@
 config:
   talos-stacks:cluster:
     name: demo
-    versions: {talos: v1.13.9, kubernetes: v1.36.2, contract: v1.13}
+    versions: default
     secrets: {generate: true}
     network: {nodes: 192.168.1.0/24, gateway: 192.168.1.1, vip: 192.168.1.120}
     images:

@@ -3,7 +3,7 @@
 config:
   talos-stacks:cluster:
     name: demo
-    versions: {talos: v1.13.9, kubernetes: v1.36.2, contract: v1.13}
+    versions: default
     secrets: {generate: true}
     network: {nodes: 10.0.0.0/8, vip: 10.1.0.5, interface: eth0, podSubnets: [172.20.0.0/16], serviceSubnets: [172.21.0.0/16]}
     endpoint: https://k8s.example.net:6443

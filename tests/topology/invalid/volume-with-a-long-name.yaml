@@ -2,7 +2,7 @@
 config:
   talos-stacks:cluster:
     name: demo
-    versions: {talos: v1.13.9, kubernetes: v1.36.2, contract: v1.13}
+    versions: default
     secrets: {generate: true}
     network: {nodes: [10.1.0.0/24, 10.2.0.0/24, 10.3.0.0/24]}
     endpoint: https://k8s.example.net:6443

@@ -1,7 +1,7 @@
 config:
   talos-stacks:cluster:
     name: demo
-    versions: {talos: v1.13.9, kubernetes: v1.36.2, contract: v1.13}
+    versions: default
     network: {nodes: 10.20.0.0/24, gateway: 10.20.0.1, vip: 10.20.0.5}
     platform: {kind: openstack, authUrl: 'https://cloud.example.net:5000/v3', region: RegionOne, applicationCredential: 0d5c1f6be2a44d7c8f0f3c9a7b6e5d41,
       externalNetwork: 5f0e7c52-3b1d-4d43-9c55-2f1d8c1e7a90}

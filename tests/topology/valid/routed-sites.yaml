@@ -1,7 +1,7 @@
 config:
   talos-stacks:cluster:
     name: demo
-    versions: {talos: v1.13.9, kubernetes: v1.36.2, contract: v1.13}
+    versions: default
     network:
       nodes: [10.1.0.0/24, 10.2.0.0/24, 10.3.0.0/24]
       nameservers: [192.0.2.53]

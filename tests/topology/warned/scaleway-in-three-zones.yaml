@@ -2,7 +2,7 @@
 config:
   talos-stacks:cluster:
     name: zones
-    versions: {talos: v1.13.9, kubernetes: v1.36.2, contract: v1.13}
+    versions: default
     secrets: {generate: true}
     endpoint: https://172.16.20.5:6443
     apiServer: {loadBalancers: [172.16.20.5]}
