@@ -3,9 +3,11 @@
 import copy
 from typing import Any
 
+from tests.versions import DEFAULT
+
 _CLUSTER: dict[str, Any] = {
     "name": "small",
-    "versions": {"talos": "v1.13.9", "kubernetes": "v1.35.0", "contract": "v1.13"},
+    "versions": DEFAULT,
     "secrets": {"generate": True},
     "network": {"nodes": "10.30.0.0/24", "gateway": "10.30.0.2"},
     "images": {"default": {"extensions": ["siderolabs/gvisor", "siderolabs/kata-containers"]}},
