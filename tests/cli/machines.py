@@ -20,6 +20,7 @@ from talos_stacks.simulator.machine.etcd_client import EtcdClient
 from talos_stacks.simulator.machine.machine import Machine
 from tests.cli.states import deployed_state
 from tests.simulator.machine.lab import Lab, until
+from tests.simulator.machine.patches import joined
 
 IDENTITY = keys.new_identity()
 
@@ -57,7 +58,11 @@ class Commands:
         network = self.lab.network
         self.cluster = {
             "name": "demo",
-            "versions": {"talos": "v1.13.0", "kubernetes": "v1.35.0", "contract": "v1.12"},
+            "versions": {
+                "talos": self.lab.talos,
+                "kubernetes": f"v{self.lab.kubernetes}",
+                "contract": self.lab.contract,
+            },
             "network": {"nodes": f"{network}.0/24", "vip": f"{network}.5", "interface": "eth0"},
             "platform": {"kind": "bare-metal"},
             "rollout": {"timeout": 60},
@@ -85,9 +90,12 @@ class Commands:
 
     def _applied(self, node: dict[str, str]) -> AppliedConfig:
         name = node["name"]
-        text = f"machine:\n    type: {node['role']}\n    network:\n        hostname: {name}\n"
-        text += f"cluster:\n    clusterName: {self.cluster['name']}\n"
-        return AppliedConfig(f"::::::{name}", node["address"], f"version: v1alpha1\n{text}")
+        text = joined(
+            f"version: v1alpha1\nmachine:\n    type: {node['role']}",
+            f"apiVersion: v1alpha1\nkind: HostnameConfig\nhostname: {name}",
+            f"apiVersion: v1alpha1\nkind: KubeClusterConfig\nclusterName: {self.cluster['name']}\n",
+        )
+        return AppliedConfig(f"::::::{name}", node["address"], text)
 
     async def write_talosconfig(self, role: str = "os:reader") -> Path:
         """Write a talosconfig with a role, and return its path."""

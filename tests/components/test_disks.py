@@ -15,7 +15,7 @@ from tests.components.imported import SECRETS
 from tests.components.mocked import requests
 from tests.e2e.support.small import small_cluster
 from tests.lifecycle.inspection.support import GIB, config
-from tests.simulator.machine.devices import document
+from tests.simulator.machine.patches import document
 
 SIZES: dict[str, dict[str, Callable[[int], dict[str, Any]]]] = {
     "bare-metal": {},

@@ -21,12 +21,13 @@ from talos_stacks.machineconfig.generation import generate_args
 from talos_stacks.machineconfig.schematic import installed_schematic
 from talos_stacks.machinery import generate_configuration
 from tests.checkout import ROOT
-from tests.simulator.machine.devices import document
 from tests.simulator.machine.lab import Mode, has_booted, until
+from tests.simulator.machine.patches import document
 from tests.simulator.machine.support import SYSCTL
+from tests.versions import DEFAULT, NEXT_TALOS_PATCH, TALOS
 
 OCTETS = {"cp1": 11, "cp2": 12, "cp3": 13, "w1": 21, "w2": 22}
-VERSIONS = ("v1.13.9", "v1.13.8")
+VERSIONS = (TALOS, NEXT_TALOS_PATCH)
 DISKS = [{"serial": "SYS"}, {"name": "/dev/sdb", "serial": "DATA", "size": 4 << 30}]
 NEEDS_REBOOT = document("EnvironmentConfig", variables={"SITE": "north"})
 CHANGES = ("configuration", "node-cordoned", "reboot", "power-off", "upgrade", "installed")
@@ -93,7 +94,7 @@ class Cluster:
             nodes.append({"name": name, "role": role, "address": address, "installDisk": {"serial": "SYS"}})
         cluster = {
             "name": "demo",
-            "versions": {"talos": version, "kubernetes": "v1.35.0", "contract": "v1.13"},
+            "versions": {**DEFAULT, "talos": version},
             "secrets": {"generate": True},
             "network": {
                 "nodes": f"{network}.0/24",

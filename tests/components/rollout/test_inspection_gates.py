@@ -17,8 +17,9 @@ from talos_stacks.health.polling import WaitOptions
 from talos_stacks.lifecycle.rollout.health import HealthProbe
 from talos_stacks.machinery import GenerateArgs, generate_configuration
 from tests.components.rollout.support import lab_topology
-from tests.simulator.machine.devices import configure, document, install, volume, volume_status
+from tests.simulator.machine.devices import configure, install, volume, volume_status
 from tests.simulator.machine.lab import until
+from tests.simulator.machine.patches import document
 
 OCTETS = {"a": 11, "b": 12, "c": 13}
 HARDWARE = {"disks": [{"serial": "SYS"}, {"name": "/dev/sdb", "serial": "DATA", "size": 4 << 30}], "assumes": ()}

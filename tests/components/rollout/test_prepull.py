@@ -12,8 +12,8 @@ from talos_stacks.components.rollout.prepull import InstallerPullError, pull_ins
 from talos_stacks.clients.talos import Client, Code, TalosError
 from talos_stacks.health.polling import WaitOptions
 from tests.lifecycle.talos_upgrade.pulls import HINT, shorten_pulls
-from tests.simulator.machine.lab import Lab, running
-from tests.simulator.machine.support import NEXT, SCHEMATIC, start_machine_with_version
+from tests.simulator.machine.lab import SCHEMATIC, Lab, running
+from tests.simulator.machine.support import NEXT, start_machine_with_version
 
 
 @pytest_asyncio.fixture

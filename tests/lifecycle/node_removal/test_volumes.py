@@ -13,8 +13,8 @@ from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.node_removal.run import remove_node
 from talos_stacks.lifecycle.node_removal.spec import Membership
 from talos_stacks.machinery import GenerateArgs, generate_configuration
-from tests.simulator.machine.devices import document
 from tests.simulator.machine.lab import Lab, running, until
+from tests.simulator.machine.patches import document
 
 PARTITION = "apiVersion: v1alpha1\nkind: VolumeConfig\nname: {}\nprovisioning: {{minSize: 1GB, maxSize: 2GB}}\n"
 

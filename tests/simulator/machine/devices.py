@@ -7,12 +7,9 @@ from talos_stacks.clients.talos.gen.cosi_pb2 import ListRequest
 from talos_stacks.clients.talos.gen.resources_pb2 import VolumeStatusSpec
 from talos_stacks.simulator.machine import Machine
 from tests.simulator.machine.lab import Lab, insecure, until
+from tests.simulator.machine.patches import document
 
 ENCRYPTION = {"provider": "luks2", "keys": [{"slot": 2, "nodeID": {}}]}
-
-
-def document(kind: str, **fields: object) -> str:
-    return json.dumps({"apiVersion": "v1alpha1", "kind": kind, **fields})
 
 
 def volume(name: str, match: str, min_size: str = "1GiB", max_size: str = "", **fields: object) -> str:

@@ -4,10 +4,11 @@ import asyncio
 import contextlib
 import inspect
 import itertools
+import json
 import os
 import ssl
 import time
-from collections.abc import AsyncIterator, Callable, Coroutine, Iterator, Sequence
+from collections.abc import AsyncIterator, Callable, Coroutine, Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import cache
 from pathlib import Path
@@ -26,7 +27,11 @@ from talos_stacks.clients.talos.gen.machine_pb2 import (
     BootstrapRequest,
 )
 from talos_stacks.machinery import GenerateArgs, KeyPair, client_certificate, generate_configuration, generate_secrets
+from talos_stacks.machinery.contract import contract_of
 from talos_stacks.pulumi_cli.tools import ensure_tool
+from talos_stacks.releases.compatibility import SUPPORT
+from talos_stacks.releases.talos_features import uses_documents
+from talos_stacks.releases.versions import Contract
 from talos_stacks.simulator.clock import Clock
 from talos_stacks.simulator.faults import Faults
 from talos_stacks.simulator.journal import Journal
@@ -34,9 +39,13 @@ from talos_stacks.simulator.machine import Hardware, Machine, Simulation
 from talos_stacks.simulator.machine.api.dispatch import METHODS
 from talos_stacks.simulator.machine.pki import CertKeyPair, client_context
 from talos_stacks.simulator.tools import ETCD, ETCDUTL
+from tests.simulator.machine.patches import document
+from tests.versions import CONTRACT, DEFAULT
 
 SPEED = 200.0  # simulated seconds per real second
 Mode = ApplyConfigurationRequest
+SCHEMATIC = "376567988ad370138ad8b2698212367b8edcb69b5fd68c80be1f2ec7d603b4ba"
+"""The schematic without extensions."""
 _networks = itertools.count(1)
 _WORKER = int(os.environ.get("PYTEST_XDIST_WORKER", "gw0").removeprefix("gw")) + os.getpid() % 50
 
@@ -44,6 +53,18 @@ _WORKER = int(os.environ.get("PYTEST_XDIST_WORKER", "gw0").removeprefix("gw")) +
 def etcd() -> Path:
     """Return the etcd binary: from LAB_ETCD, from PATH, or built once."""
     return Path(os.environ["LAB_ETCD"]) if "LAB_ETCD" in os.environ else ensure_tool(ETCD)
+
+
+def installer(version: str) -> str:
+    """Return the Image Factory's installer of a Talos release."""
+    return f"factory.talos.dev/metal-installer/{SCHEMATIC}:{version}"
+
+
+def _installation(image: str, contract: Contract) -> str:
+    if not uses_documents(contract):
+        return json.dumps({"machine": {"install": {"image": image}}})
+    provisioning = {"diskSelector": {"match": 'disk.dev_path == "/dev/sda"'}}
+    return document("UnattendedInstallConfig", installer={"image": image}, provisioning=provisioning)
 
 
 async def until(condition: Callable[[], Any], description: str, within: float = 90.0) -> Any:
@@ -95,7 +116,7 @@ class PausableClock(Clock):
 @cache
 def _service_account() -> KeyPair:
     """Generate one key for all labs. It is the only secret that differs between contracts, and is slow to generate."""
-    return generate_secrets("v1.13").k8s_service_account
+    return generate_secrets(CONTRACT).k8s_service_account
 
 
 class Lab:
@@ -111,10 +132,11 @@ class Lab:
             self.simulation.etcdutl = ensure_tool(ETCDUTL)
         self.secrets = replace(generate_secrets("v1.6"), k8s_service_account=_service_account())
         self.vip = f"{self.network}.5"
-        self.kubernetes = "1.35.0"  # every simulated Talos release supports this version
+        self.use(DEFAULT)
 
     async def machine(self, name: str, octet: int, **hardware: Any) -> Machine:
         """Create a machine and power it on."""
+        hardware.setdefault("talos_version", self.talos)
         raw = {"uuid": f"uuid-{name}", "name": name, "address": f"{self.network}.{octet}", **hardware}
         machine = Machine(Hardware.read(raw), self.simulation)
         await machine.power_on()
@@ -126,23 +148,44 @@ class Lab:
         await until(lambda: machine.session and machine.session.stage == "maintenance", f"{name} in maintenance")
         return machine
 
+    def use(self, versions: Mapping[str, str]) -> None:
+        """Give the next machines and configurations these ``versions`` of a stack file."""
+        self.talos, self.contract = versions["talos"], versions["contract"]
+        self.kubernetes = versions["kubernetes"].removeprefix("v")
+
     def configuration(self, name: str, role: str = "controlplane", *patches: str, vip: bool = False) -> str:
-        """Generate a machine configuration for this lab's cluster."""
-        defaults = [f"apiVersion: v1alpha1\nkind: HostnameConfig\nhostname: {name}\nauto: 'off'\n"]
+        """Generate a machine configuration for this lab's cluster, which installs the release that the machine booted.
+
+        If that release is too old for the lab's contract or Kubernetes version, it gets the newest that it supports.
+        """
+        machine = self.simulation.find(name)
+        talos = machine.hardware.talos_version if machine else self.talos
+        contract = min(contract_of(self.contract), contract_of(talos))
+        kubernetes = self.kubernetes
+        support = SUPPORT.get(contract_of(talos))
+        if support and contract_of(f"v{kubernetes}") > support.kubernetes_to:
+            kubernetes = f"{support.kubernetes_to}.0".removeprefix("v")
+        defaults = [document("HostnameConfig", hostname=name, auto="off"), _installation(installer(talos), contract)]
         if vip and role == "controlplane":
-            vip_config = f"      dhcp: true\n      vip:\n        ip: {self.vip}\n"
-            defaults.append(f"machine:\n  network:\n    interfaces:\n    - interface: eth0\n{vip_config}")
+            defaults += self._vip_patches(contract)
         host = self.vip if vip else f"{self.network}.11"
         args = GenerateArgs(
             "demo",
             f"https://{host}:6443",
             role,
             self.secrets,
-            talos_version="v1.12",
-            kubernetes_version=self.kubernetes,
+            talos_version=str(contract),
+            kubernetes_version=kubernetes,
             patches=[*defaults, *patches],
+            runs=self.talos,
         )
         return generate_configuration(args)
+
+    def _vip_patches(self, contract: Contract) -> list[str]:
+        if uses_documents(contract):
+            return [document("DHCPv4Config", name="eth0"), document("Layer2VIPConfig", name=self.vip, link="eth0")]
+        interface = {"interface": "eth0", "dhcp": True, "vip": {"ip": self.vip}}
+        return [json.dumps({"machine": {"network": {"interfaces": [interface]}}})]
 
     def credentials(self) -> Credentials:
         """Return os:admin credentials."""

@@ -13,9 +13,11 @@ from talos_stacks.machinery.pki import CLIENT_AUTH
 from talos_stacks.simulator.machine import Machine
 from talos_stacks.simulator.machine.http import Response, send_request
 from talos_stacks.simulator.machine.pki import CertificateAuthority, client_context
-from tests.simulator.machine.lab import Lab, until
+from tests.simulator.machine.lab import Lab, installer, until
+from tests.simulator.machine.patches import document, route
+from tests.versions import NEXT_TALOS_PATCH
 
-SYSCTL = "machine:\n  sysctls:\n    net.core.somaxconn: '65535'\n"
+SYSCTL = document("SysctlConfig", params={"net.core.somaxconn": "65535"})
 FILE = "machine:\n  files:\n  - path: /var/lib/x\n    content: hello\n    permissions: 0o644\n    op: create\n"
 
 
@@ -34,10 +36,7 @@ async def kubernetes(lab: Lab, host: str, path: str, organization: str | None = 
 
 def dead_route(lab: Lab, destination: str) -> str:
     """Return a patch that routes a part of the lab's subnet, such as ``0/28``, via a gateway that does not exist."""
-    route = {"network": f"{lab.network}.{destination}", "gateway": f"{lab.network}.99"}
-    return yaml.safe_dump(
-        {"machine": {"network": {"interfaces": [{"interface": "eth0", "dhcp": True, "routes": [route]}]}}}
-    )
+    return route(f"{lab.network}.{destination}", f"{lab.network}.99")
 
 
 async def members(lab: Lab, via: str = "cp1", **request: bool) -> dict[str, Any]:
@@ -120,8 +119,7 @@ def labels(*names: str) -> ResetRequest:
     return request
 
 
-SCHEMATIC = "376567988ad370138ad8b2698212367b8edcb69b5fd68c80be1f2ec7d603b4ba"
-NEXT = f"factory.talos.dev/metal-installer/{SCHEMATIC}:v1.14.1"
+NEXT = installer(NEXT_TALOS_PATCH)
 
 
 async def wait_for_version(lab: Lab, machine: Machine, version: str) -> None:

@@ -6,8 +6,9 @@ from grpclib import GRPCError
 from talos_stacks.clients.talos.gen.machine_pb2 import ResetRequest
 from talos_stacks.machinery import GenerateArgs, generate_configuration
 from talos_stacks.simulator.image_factory.registry import Registry
-from tests.simulator.machine.devices import configure, document, get, install, restart
+from tests.simulator.machine.devices import configure, get, install, restart
 from tests.simulator.machine.lab import Lab, until
+from tests.simulator.machine.patches import document
 from tests.simulator.machine.support import labels
 
 (SCHEMATIC,) = Registry().schematics

@@ -10,8 +10,8 @@ import pytest_asyncio
 
 from talos_stacks.machinery import client_certificate, talosconfig
 from tests.programs import find_program
-from tests.simulator.machine.lab import Lab, until
-from tests.simulator.machine.support import NEXT, SCHEMATIC, SYSCTL, all_healthy
+from tests.simulator.machine.lab import SCHEMATIC, Lab, until
+from tests.simulator.machine.support import NEXT, SYSCTL, all_healthy
 
 TALOSCTL = find_program("talosctl")
 pytestmark = [

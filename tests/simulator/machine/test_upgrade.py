@@ -16,8 +16,8 @@ from talos_stacks.simulator.image_factory.schematic import canonicalize
 from talos_stacks.simulator.machine import Machine
 from talos_stacks.simulator.machine.releases import can_upgrade
 from talos_stacks.simulator.machine.system_disk import SystemDisk, image_schematic, image_version
-from tests.simulator.machine.lab import Lab, until
-from tests.simulator.machine.support import NEXT, SCHEMATIC, pull, request_of, start_machine, wait_for_version
+from tests.simulator.machine.lab import SCHEMATIC, Lab, until
+from tests.simulator.machine.support import NEXT, pull, request_of, start_machine, wait_for_version
 
 
 async def install(lab: Lab, machine: Machine, image: str) -> tuple[int, str]:

@@ -8,24 +8,25 @@ from pathlib import Path
 
 from talos_stacks.simulator.run import Run
 from tests.checkout import ROOT
+from tests.versions import CONTRACT, KUBERNETES, TALOS
 
 PROJECT = """\
 name: talos-stacks
 runtime: {name: python, options: {virtualenv: .venv}}
 main: __main__.py
 """
-STACK = """\
+STACK = f"""\
 encryptionsalt: v1:AAAAAAAAAAA=:v1:not-the-labs:own
 config:
-  talos-stacks:registryPassword: {secure: "v1:of:somebody-else"}
+  talos-stacks:registryPassword: {{secure: "v1:of:somebody-else"}}
   talos-stacks:cluster:
     name: trial
-    versions: {talos: v1.13.9, kubernetes: v1.36.2, contract: v1.13}
-    network: {nodes: 192.168.7.0/24, vip: 192.168.7.5, interface: eth0}
-    platform: {kind: bare-metal}
+    versions: {{talos: {TALOS}, kubernetes: {KUBERNETES}, contract: {CONTRACT}}}
+    network: {{nodes: 192.168.7.0/24, vip: 192.168.7.5, interface: eth0}}
+    platform: {{kind: bare-metal}}
     nodes:
-      - {name: cp-1, role: controlplane, address: 192.168.7.11, installDisk: {busPath: /pci0/virtio2}}
-      - {name: w-1, role: worker, address: 192.168.7.21, installDisk: {busPath: /pci0/virtio2}}
+      - {{name: cp-1, role: controlplane, address: 192.168.7.11, installDisk: {{busPath: /pci0/virtio2}}}}
+      - {{name: w-1, role: worker, address: 192.168.7.21, installDisk: {{busPath: /pci0/virtio2}}}}
 """
 
 
