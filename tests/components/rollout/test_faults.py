@@ -17,16 +17,18 @@ from talos_stacks.lifecycle.node.lease_gate import LeaseGate
 from talos_stacks.lifecycle.node.rejoin import rejoin
 from talos_stacks.lifecycle.node.spec import Outage
 from talos_stacks.lifecycle.node.task_inputs import outage_fields
+from talos_stacks.lifecycle.rollout.outcome import OutcomeCheck
 from tests.components.rollout.paths import PATHS, TAKE_A_NODE_DOWN, WRITE_A_CONFIG, Cluster, Update
 from tests.simulator.machine.devices import volume, volume_status
 from tests.simulator.machine.lab import cancel_when, etcd, running, until
+from tests.simulator.machine.patches import document
+from tests.versions import KUBERNETES, NEXT_KUBERNETES_PATCH
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 
 VOLUME, TOO_LARGE = (volume("local", 'disk.serial == "DATA"', size, size) for size in ("1GiB", "100GiB"))
 ERRORS = (NotReady, OperationError, pulumi.RunError)
 SHORT_TIMEOUT = 5
-IN_CI = ("hardware check-move", "worker down-move")
 
 
 async def add_too_large_volume(cluster):
@@ -55,16 +57,16 @@ async def cut_off_changed_worker(cluster):
     """An update was killed between the change of w2 and its Lease check."""
     topology, _ = cluster.render()
     await LeaseGate(topology.controlplanes, cluster.lab.credentials(), WaitOptions()).record(topology.node("w2"))
-    routes = "".join(
-        f"{{network: {node.address}/32, gateway: {cluster.lab.network}.99}}, " for node in topology.controlplanes
-    )
-    patch = f"machine: {{network: {{interfaces: [{{interface: eth0, routes: [{routes}]}}]}}}}"
+    gateway = f"{cluster.lab.network}.99"
+    routes = [{"destination": f"{node.address}/32", "gateway": gateway} for node in topology.controlplanes]
+    patch = document("LinkConfig", name="eth0", routes=routes)
     await cluster.apply("w2", cluster.render(patch)[1]["w2"])
     cluster.timeout = SHORT_TIMEOUT
 
 
 async def upgrade_kubelet_by_hand(cluster):
-    await cluster.apply("w1", cluster.state.nodes["w1"].text.replace("kubelet:v1.35.0", "kubelet:v1.35.1"))
+    config = cluster.state.nodes["w1"].text
+    await cluster.apply("w1", config.replace(f"kubelet:{KUBERNETES}", f"kubelet:{NEXT_KUBERNETES_PATCH}"))
 
 
 async def add_failing_health_check(cluster):
@@ -90,11 +92,27 @@ FAULTS = {
     "image drift": Fault(upgrade_kubelet_by_hand, WRITE_A_CONFIG, "runs a different image of kubelet"),
     "health check": Fault(add_failing_health_check, TAKE_A_NODE_DOWN, "Missing"),
 }
+FAULT_IN_EVERY_RUN = {
+    "config": "hardware check",
+    "config that reboots": "known failure",
+    "upgrade": "control plane down",
+    "shared drain": "image drift",
+    "VM change": "health check",
+    "move": "worker down",
+    "reboot": "unverified node",
+}
+"""The fault that each path meets in every CI run. The other combinations run in rotation."""
 
 
-def case(*values):
-    name = "-".join(values)
-    return pytest.param(*values, id=name, marks=() if name in IN_CI else pytest.mark.exhaustive)
+def case(*values, in_every_run):
+    return pytest.param(*values, id="-".join(values), marks=() if in_every_run else pytest.mark.exhaustive)
+
+
+COMBINATIONS = [
+    case(fault, path, in_every_run=FAULT_IN_EVERY_RUN.get(path) == fault)
+    for fault in FAULTS
+    for path in FAULTS[fault].paths
+]
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
@@ -118,7 +136,13 @@ async def cluster(deployed, monkeypatch):
     return deployed
 
 
-@pytest.mark.parametrize(("fault", "path"), [case(name, path) for name in FAULTS for path in FAULTS[name].paths])
+async def test_every_ci_run_has_each_path_and_each_fault():
+    selected = [combination.values for combination in COMBINATIONS if not combination.marks]
+    assert {path for _, path in selected} == set(PATHS)
+    assert {fault for fault, _ in selected} == set(FAULTS)
+
+
+@pytest.mark.parametrize(("fault", "path"), COMBINATIONS)
 async def test_fault_stops_the_path_before_it_changes_the_node(cluster, fault, path):
     cluster.path = path
     await FAULTS[fault].inject(cluster)
@@ -131,8 +155,7 @@ async def test_fault_stops_the_path_before_it_changes_the_node(cluster, fault, p
         assert cluster.changes_of("w1") == []
 
 
-@pytest.mark.exhaustive
-@pytest.mark.parametrize("path", PATHS)
+@pytest.mark.parametrize("path", [case(path, in_every_run=path == "config that reboots") for path in PATHS])
 async def test_volume_that_fails_with_the_change_fails_the_path_and_leaves_no_cordon(cluster, path):
     if path in WRITE_A_CONFIG:
         cluster.patches.append(VOLUME)
@@ -149,7 +172,6 @@ async def has_volume(cluster):
     return (await volume_status(cluster.lab.named("w1"), "u-local")).location
 
 
-@pytest.mark.exhaustive
 async def test_started_move_finishes_while_another_worker_is_down(cluster):
     await cancel_when(
         PATHS["move"](cluster, "w1"), lambda: cluster.changes_of("w1").count("configuration") == 2, "both applies"
@@ -160,18 +182,41 @@ async def test_started_move_finishes_while_another_worker_is_down(cluster):
     assert cluster.events("node-cordoned", "node-uncordoned")[-1] == ("w1", "node-uncordoned")
 
 
-@pytest.mark.exhaustive
 async def test_dead_worker_stops_no_control_plane(cluster):
     await cluster.lab.named("w2").power_off()
     await PATHS["config"](cluster, "cp1")
     assert cluster.changes_of("cp1") == ["configuration"]
 
 
+async def test_upgrade_and_config_share_one_drain_and_one_reboot(cluster):
+    version = cluster.other_version("w1")
+    await PATHS["shared drain"](cluster, "w1")
+    worker, changes = cluster.lab.named("w1"), cluster.changes_of("w1")
+    assert worker.version == version and worker.session.text != cluster.state.nodes["w1"].text
+    assert (changes.count("node-cordoned"), changes.count("reboot")) == (1, 1)
+
+
+async def test_last_check_names_a_dead_node_and_fails_only_for_one_that_an_update_took_down(cluster):
+    topology, _ = cluster.render()
+    check = OutcomeCheck(topology, cluster.lab.credentials(), WaitOptions(timeout=SHORT_TIMEOUT))
+    assert await check.run((), AsyncMock()) == []
+
+    await cluster.lab.named("w2").power_off()
+    (problem,) = await check.run((), AsyncMock())
+    assert problem.startswith("w2 (") and "is unreachable" in problem
+
+    await cluster.reset()
+    cluster.lab.faults.set("w1", "never-back")
+    await cancel_when(PATHS["reboot"](cluster, "w1"), lambda: "reboot" in cluster.changes_of("w1"), "the reboot")
+    with pytest.raises(OperationError, match="w1 has not returned from a step that an earlier run began"):
+        await check.run((), AsyncMock())
+    cluster.lab.faults.clear("w1")
+    await cluster.lab.named("w1").power_off()  # The next test powers it on.
+
+
 async def try_route(cluster, name):
-    route = f"{{network: 192.0.2.0/24, gateway: {cluster.lab.network}.1}}"
-    await Update(
-        cluster, name, f"machine: {{network: {{interfaces: [{{interface: eth0, routes: [{route}]}}]}}}}"
-    ).apply_config()
+    routes = [{"destination": "192.0.2.0/24", "gateway": f"{cluster.lab.network}.1"}]
+    await Update(cluster, name, document("LinkConfig", name="eth0", routes=routes)).apply_config()
 
 
 async def rejoin_etcd(cluster, name):
@@ -188,7 +233,7 @@ VIP_PATHS = {path: (PATHS[path], "etcd-down") for path in TAKE_A_NODE_DOWN} | {
 """Each path, and the event from which on the node may be unable to resign through its etcd member."""
 
 
-@pytest.mark.parametrize("path", [case(path) for path in VIP_PATHS])
+@pytest.mark.parametrize("path", [case(path, in_every_run=path in ("reboot", "move")) for path in VIP_PATHS])
 async def test_holder_gives_the_vip_up_while_its_etcd_member_works(cluster, path):
     run, cut = VIP_PATHS[path]
     holder = cluster.vip_holder()
