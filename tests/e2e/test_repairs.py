@@ -2,13 +2,13 @@
 
 import json
 import re
-import shutil
 
 import pytest
 
 from talos_stacks.lifecycle.snapshots import keys
 from talos_stacks.pulumi_state import StateIndex, tokens
 from tests.e2e.support import etcd_api
+from tests.e2e.support.lost_state import LostState
 from tests.e2e.support.rehearsal import Rehearsal, kind_and_name
 from tests.e2e.support.small import small_cluster
 from tests.e2e.support.talos_api import reset_node
@@ -17,33 +17,12 @@ from tests.waiting import eventually
 
 pytestmark = [pytest.mark.stack, pytest.mark.exhaustive]
 
-DISRUPTIVE_EVENTS = {"boot", "deleted", "etcd-bootstrap", "installed", "power-off", "registered", "reset"}
 CONTROL_PLANE, ADDRESS = "small-controlplane", "10.30.0.111"
 
 
 def use_small_cluster(rehearsal: Rehearsal, kind: str, **settings: object) -> None:
     rehearsal.topology = small_cluster(kind) | {"rollout": {"timeout": 60}} | settings
     rehearsal.save()
-
-
-class LostState:
-    """Deletes the state and its backups, and keeps a talosconfig."""
-
-    def __init__(self, rehearsal: Rehearsal) -> None:
-        self._rehearsal, self._talosconfig = rehearsal, rehearsal.project / "talosconfig"
-        self._talosconfig.write_text(rehearsal.talosconfig())
-        self._configs, self._since = rehearsal.configurations(), len(rehearsal.journal())
-        for folder in ("stacks", "backups", "history"):
-            shutil.rmtree(rehearsal.run.folder / "state/.pulumi" / folder, ignore_errors=True)
-
-    def recover(self, *, fails: bool = False) -> str:
-        return self._rehearsal.cli("recover", "--talosconfig", str(self._talosconfig), "--yes", fails=fails)
-
-    def assert_nothing_changed(self) -> None:
-        assert self._rehearsal.steps() == {}
-        has_same_configs = self._rehearsal.configurations() == self._configs  # a diff would show their secrets
-        assert has_same_configs
-        assert DISRUPTIVE_EVENTS.isdisjoint(entry["event"] for entry in self._rehearsal.journal()[self._since :])
 
 
 def test_lost_state_is_rebuilt_with_its_vms_and_rotated_secrets(rehearsal: Rehearsal) -> None:

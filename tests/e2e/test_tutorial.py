@@ -17,7 +17,7 @@ from tests.docs.pages import blocks
 from tests.e2e.support.installation import install_wheel
 from tests.e2e.support.rehearsal import LONGEST_RUN
 
-pytestmark = [pytest.mark.stack, pytest.mark.exhaustive]
+pytestmark = pytest.mark.stack
 
 PAGE = "docs/tutorial/first-cluster.md"
 CTRL_C = re.compile(r"(?P<command>.*) # press Ctrl-C when it waits for (?P<node>\S+)")

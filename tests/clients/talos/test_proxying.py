@@ -22,6 +22,7 @@ from talos_stacks.simulator.networking.loadbalancer import LoadBalancer
 from talos_stacks.topology import load
 from tests.e2e.support.small import small_cluster
 from tests.lifecycle.node_removal.support import PLANES, Removal
+from tests.lifecycle.talos_upgrade.support import TalosUpgrade
 from tests.simulator.machine.lab import until
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module"), pytest.mark.usefixtures("no_violation")]
@@ -203,6 +204,16 @@ async def test_missing_route_is_told_from_a_machine_that_is_off(host, name, cut,
     host.cut(*cut, drops=drops)
     missing = await without_direct_route([topology.node(name)], topology, lambda: [host.lab.credentials()])
     assert bool(missing) is is_missing
+
+
+async def test_worker_and_endpoint_are_upgraded_through_the_endpoints(host):
+    host.use(await host.forward("cp1"), await host.forward("cp2"), kubernetes=await host.forward("cp3", 6443))
+    host.cut(*PLANES, "w1")
+    for name in ("w1", "cp1"):
+        upgrade = TalosUpgrade(host.lab, name, timeout=90.0)
+        await upgrade.run()
+        assert upgrade.machine.version == upgrade.version and upgrade.count("reboot") == 1
+        assert address_map.is_proxied(host.node(name).address)
 
 
 async def test_node_without_a_route_is_removed(host):

@@ -225,8 +225,7 @@ async def test_node_with_dhcp_is_followed_once_it_has_the_address(site):
     assert [*(await site.peer_urls()).values()] == [f"https://{site.address(31)}:2380"]
 
 
-@pytest.mark.exhaustive
-@pytest.mark.parametrize("try_timeout", [60, 0])
+@pytest.mark.parametrize("try_timeout", [60, pytest.param(0, marks=pytest.mark.exhaustive)])
 async def test_member_that_misses_thousands_of_writes_in_its_move_catches_up(site, monkeypatch, try_timeout):
     site.cluster["network"]["nodes"] = f"{site.lab.network}.0/25"
     site.cluster["rollout"]["tryTimeout"] = try_timeout
