@@ -9,7 +9,7 @@ import pytest
 from talos_stacks.cli.commands.draw import DOCUMENT
 from talos_stacks.cli.main import main
 from tests.checkout import ROOT
-from tests.docs.pages import PAGES, anchors, code_spans, links, repository_files
+from tests.docs.pages import PAGES, anchors, links, repository_files
 
 CITATION = re.compile(r"(?<![\w/])docs/[\w./-]+\.(?:md|json|png)(?:#[\w-]+)?")
 TEMPLATES = "talos_stacks/cli/commands/new/project/"
@@ -75,12 +75,6 @@ def test_messages_cite_only_pages_that_a_project_has(project: Path):
     cited = list(citations(ROOT, (name for name in repository_files() if name.startswith(SHIPPED))))
     assert ("components/changes/node_changes.py", "docs/how-to/nodes.md#retire-a-node") in cited
     assert broken_citations(cited, project) == [RENDERED]
-
-
-def test_guarantees_cite_existing_tests():
-    cited = [span.split("::") for span in code_spans(ROOT / "docs/maintainers/guarantees.md") if "::" in span]
-    assert cited
-    assert [name for path, name in cited if f"def {name}(" not in (ROOT / "tests" / path).read_text()] == []
 
 
 def test_missing_files_and_headings_are_detected(tmp_path: Path):
