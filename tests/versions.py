@@ -15,3 +15,8 @@ PREVIOUS_KUBERNETES = str(replace(DEFAULT_KUBERNETES, minor=DEFAULT_KUBERNETES.m
 
 CONTRACT_1_13 = {"talos": "v1.13.9", "kubernetes": "v1.36.2", "contract": "v1.13"}
 """For tests of the v1alpha1 fields, or of Talos 1.13. It is the release of the recordings in tests/contract."""
+CONTRACT_1_12 = {"talos": "v1.12.4", "kubernetes": "v1.35.0", "contract": "v1.12"}
+"""For tests of minor upgrades, or of the older upgrade API, whose one call both installs and reboots."""
+
+OLDER_INSTALLED_KUBERNETES, INSTALLED_KUBERNETES = "v1.33.4", "v1.34.3"
+"""The releases that .ci/install provides, for tests with ``LAB_KUBERNETES=real``. Go would have to build any other."""

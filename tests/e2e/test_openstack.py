@@ -60,24 +60,6 @@ def test_new_talos_version_and_patch_change_no_server(openstack: Rehearsal) -> N
 
 
 @pytest.mark.exhaustive
-def test_control_plane_leaves_etcd_before_its_server_is_replaced(openstack: Rehearsal) -> None:
-    name = "openstack-controlplane-02"
-    openstack.node(name)["availabilityZone"] = "az2"
-    openstack.save()
-    since = len(openstack.journal())
-    openstack.up()
-    entries = [entry for entry in openstack.journal()[since:] if name in (entry["machine"], entry.get("member"))]
-    relevant = {"etcd-left", "reset", "deleted", "etcd-voting"}
-    assert [entry["event"] for entry in entries if entry["event"] in relevant] == [
-        "reset",
-        "etcd-left",
-        "deleted",
-        "etcd-voting",
-    ]
-    assert openstack.journal("violation") == []
-
-
-@pytest.mark.exhaustive
 def test_replace_command_replaces_dead_control_plane(openstack: Rehearsal) -> None:
     name, since = "openstack-controlplane-03", len(openstack.journal())
     openstack.power(name, "off")

@@ -8,25 +8,28 @@ import pytest
 from talos_stacks.machineconfig import Plan, make_plan
 from talos_stacks.machineconfig.charts import with_header
 from talos_stacks.machineconfig.final_config import FinalConfig, build_final_config
-from talos_stacks.machineconfig.paths import format_config_path, leaves
+from talos_stacks.machineconfig.paths import leaves
 from talos_stacks.topology import load
 from talos_stacks.topology.platforms import PLATFORMS
 from tests.components.mocked import Request, requests
 from tests.e2e.support.killing import kill_and_recover
 from tests.e2e.support.kubernetes_api import scheduling_summary
-from tests.e2e.support.rehearsal import CHECKOUT, Rehearsal
+from tests.e2e.support.rehearsal import CHECKOUT, Rehearsal, kind_and_name
 from tests.e2e.support.small import small_cluster
+from tests.e2e.support.upgrades import set_talos_version
+from tests.versions import INSTALLED_KUBERNETES, NEXT_TALOS_PATCH
 
 CONTROL_PLANE, WORKER = NODES = ("small-controlplane", "small-worker")
-PLATFORM_FIELDS = {
-    "machine.install": "the system disk, and the platform's installer",
-    "machine.network.interfaces": "the name of the NIC, and how it gets its address",
-    "machine.certSANs": "an external address that leads to the node",
-    "cluster.apiServer.certSANs": "an external address that leads to the API server",
-    "cluster.externalCloudProvider": "whether a cloud controller manager initializes the Nodes",
-    "cluster.inlineManifests": "the cloud controller manager",
+PLATFORM_SETTINGS = {
+    ("UnattendedInstallConfig",): "the system disk, and the platform's installer",
+    ("LinkConfig",): "the name of the NIC, and its static address",
+    ("DHCPv4Config",): "whether the NIC gets its address from the platform",
+    ("v1alpha1", "machine", "certSANs"): "an external address that leads to the node",
+    ("KubeAPIServerConfig", "certExtraSANs"): "an external address that leads to the API server",
+    ("v1alpha1", "cluster", "externalCloudProvider"): "whether a cloud controller manager initializes the Nodes",
+    ("v1alpha1", "cluster", "inlineManifests"): "the cloud controller manager",
 }
-"""The only machine config fields that may depend on the platform."""
+"""The only settings that may depend on the platform: the kind of their document, and their leading keys."""
 MACHINE_GATES = {"health gate before machine change", "health gate after machine change", "a machine failed"}
 """The hooks around a change that reboots a VM."""
 WITHOUT_VMS = {"bare-metal"}
@@ -54,35 +57,38 @@ def plan_for(kind: str) -> Plan:
 
 
 @cache
-def configuration(kind: str, name: str) -> dict[str, Any]:
-    """Return every value of a node's final machine config, by path."""
+def configuration(kind: str, name: str) -> dict[tuple, Any]:
+    """Return every value of a node's final machine config, by its document's title and its keys."""
     plan = plan_for(kind)
     final = build_final_config(plan.topology, plan.topology.node(name), plan.patches[name])
     assert isinstance(final, FinalConfig)
     documents = final.configuration.documents
-    return {
-        format_config_path(document.title, path): value
-        for document in documents
-        for path, value in leaves(document.values)
-    }
+    return {(document.title, *path): value for document in documents for path, value in leaves(document.values)}
 
 
-def paths_that_differ(kind: str) -> set[str]:
-    """Return the paths at which a platform's machine configs differ from those on bare metal."""
+def paths_that_differ(kind: str) -> set[tuple]:
+    """Return the document kinds and keys at which a platform's machine configs differ from those on bare metal."""
     pairs = [(configuration(kind, name), configuration("bare-metal", name)) for name in NODES]
-    return {path for one, other in pairs for path in one.keys() | other.keys() if one.get(path) != other.get(path)}
+    paths = {path for one, other in pairs for path in one.keys() | other.keys() if one.get(path) != other.get(path)}
+    return {(title.partition("/")[0], *keys) for title, *keys in paths}
+
+
+def is_part_of(path: tuple, setting: tuple) -> bool:
+    return path[: len(setting)] == setting
 
 
 @pytest.mark.parametrize("kind", PLATFORMS)
 def test_machine_configs_differ_only_in_platform_fields(kind: str) -> None:
-    assert not [path for path in paths_that_differ(kind) if not path.startswith(tuple(PLATFORM_FIELDS))]
-    installers = (configuration(platform, WORKER)["machine.install.image"] for platform in (kind, "bare-metal"))
+    paths = paths_that_differ(kind)
+    assert not [path for path in paths if not any(is_part_of(path, setting) for setting in PLATFORM_SETTINGS)]
+    image = ("UnattendedInstallConfig", "installer", "image")
+    installers = (configuration(platform, WORKER)[image] for platform in (kind, "bare-metal"))
     assert len({image.rpartition("/")[2] for image in installers}) == 1, "the same Talos with the same extensions"
 
 
 def test_every_platform_field_differs_on_some_platform() -> None:
     paths = set().union(*map(paths_that_differ, PLATFORMS))
-    assert not [prefix for prefix in PLATFORM_FIELDS if not any(path.startswith(prefix) for path in paths)]
+    assert not [setting for setting in PLATFORM_SETTINGS if not any(is_part_of(path, setting) for path in paths)]
 
 
 @cache
@@ -107,8 +113,26 @@ def test_resources_have_the_same_hooks_on_every_platform(kind: str) -> None:
     assert machines == ({} if kind in WITHOUT_VMS else dict.fromkeys(NODES, False))
 
 
+@pytest.mark.parametrize("kind", sorted({*PLATFORMS} - WITHOUT_VMS))
+def test_control_plane_leaves_etcd_before_its_vm_is_replaced(kind: str) -> None:
+    """These options make Pulumi delete the Membership first, then the VM, and configure the new VM.
+
+    test_homelab.py shows that order with Pulumi.
+    """
+    parts = {part: request for (part, name), request in registrations(kind).items() if name == CONTROL_PLANE}
+    (vm,) = (request for request in parts.values() if hook_names(request) >= MACHINE_GATES)
+    membership = parts["Membership"]
+    suffix = f"{vm.type}::{CONTROL_PLANE}"
+    assert vm.deleteBeforeReplace and membership.deleteBeforeReplace
+    for urns in (membership.replace_with, membership.dependencies):
+        assert any(urn.endswith(suffix) for urn in urns)
+    for part in ("Release", "ConfigurationApply"):
+        assert f"Membership {CONTROL_PLANE}" in map(kind_and_name, parts[part].replace_with)
+
+
 def deploy_with_cni_chart(rehearsal: Rehearsal, kind: str) -> None:
     rehearsal.topology = small_cluster(kind)
+    rehearsal.topology["versions"]["kubernetes"] = INSTALLED_KUBERNETES
     rehearsal.topology["network"]["cni"] = "none"
     if kind == "scaleway":  # The first update must reach the nodes through port forwards that it creates itself.
         rehearsal.topology["platform"]["talosApi"] = {"open": True}
@@ -124,12 +148,9 @@ def schematics(rehearsal: Rehearsal) -> dict[str, str]:
     return {name: machine["schematic"] for name, machine in rehearsal.machines().items()}
 
 
-def upgrade_with_kill(rehearsal: Rehearsal, version: str) -> list[tuple[str, str]]:
-    """Upgrade Talos, with a kill after the first installation. Return the installations and reboots in order."""
-    since = len(rehearsal.journal())
-    rehearsal.topology["versions"]["talos"] = version
-    rehearsal.save()
-    kill_and_recover(rehearsal, "installed")
+def upgrade_talos(rehearsal: Rehearsal) -> list[tuple[str, str]]:
+    """Upgrade Talos, and return the installations and reboots in order."""
+    since = set_talos_version(rehearsal, NEXT_TALOS_PATCH)
     rehearsal.up()
     entries = rehearsal.journal()[since:]
     return [(entry["machine"], entry["event"]) for entry in entries if entry["event"] in ("installed", "reboot")]
@@ -161,7 +182,7 @@ def test_killed_first_update_resumes_and_patch_rolls_out_in_order(rehearsal: Reh
 @pytest.mark.stack
 @pytest.mark.exhaustive
 @pytest.mark.parametrize("kind", PLATFORMS)
-def test_cluster_runs_pods_survives_killed_upgrade_and_is_destroyed(
+def test_cluster_runs_pods_is_upgraded_and_is_destroyed(
     rehearsal: Rehearsal, kind: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("LAB_KUBERNETES", "real")
@@ -174,7 +195,7 @@ def test_cluster_runs_pods_survives_killed_upgrade_and_is_destroyed(
     assert prefixes == [PROVIDER_IDS.get(kind, "")] * 2
 
     before = schematics(rehearsal)
-    events = upgrade_with_kill(rehearsal, "v1.13.10")
+    events = upgrade_talos(rehearsal)
     assert events == [(name, event) for name in NODES for event in ("installed", "reboot")]
     assert schematics(rehearsal) == before, "the nodes must keep gVisor and Kata"
     assert rehearsal.steps() == {} and rehearsal.call(scheduling_summary, kubeconfig) == summary
@@ -187,7 +208,7 @@ def test_first_update_fails_until_the_cloud_controller_has_a_valid_key(rehearsal
     monkeypatch.setenv("LAB_KUBERNETES", "real")
     rehearsal.topology = small_cluster("scaleway")
     rehearsal.topology["platform"]["talosApi"] = {"open": True}
-    rehearsal.topology["versions"]["kubernetes"] = "v1.34.3"
+    rehearsal.topology["versions"]["kubernetes"] = INSTALLED_KUBERNETES
     rehearsal.topology["rollout"] = {"timeout": 90}
     rehearsal.save()
     rehearsal.start()

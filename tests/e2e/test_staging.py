@@ -117,22 +117,6 @@ def test_preview_reports_reboot_and_replacement_and_rejects_volume_loss(
     assert "cannot remove a volume from staging-system-01 while Talos has it mounted" in output
 
 
-@pytest.mark.exhaustive
-def test_control_plane_leaves_etcd_before_its_instance_is_replaced(staging: Rehearsal) -> None:
-    name = "staging-controlplane-02"
-    since = len(staging.journal())
-    staging.up("--replace", server_urn(staging, name))
-    entries = [entry for entry in staging.journal()[since:] if name in (entry["machine"], entry.get("member"))]
-    relevant = {"etcd-left", "reset", "deleted", "etcd-voting"}
-    assert [entry["event"] for entry in entries if entry["event"] in relevant] == [
-        "reset",
-        "etcd-left",
-        "deleted",
-        "etcd-voting",
-    ]
-    assert staging.journal("violation") == []
-
-
 def test_foundation_cannot_be_destroyed_while_a_cluster_uses_it(staging: Rehearsal) -> None:
     foundation = str(staging.foundation)
     before = {resource["urn"] for resource in staging.state("--stack", foundation)}

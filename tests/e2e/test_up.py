@@ -6,33 +6,24 @@ import subprocess
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
-from pathlib import Path
 
 import pytest
 
-from tests.e2e.support.killing import orphaned_processes
+from tests.e2e.support.killing import kill_and_recover, orphaned_processes
 from tests.e2e.support.rehearsal import LONGEST_RUN, Rehearsal
-from tests.e2e.support.upgrades import installations, set_talos_version
+from tests.e2e.support.upgrades import CONTROL_PLANES, assert_converged, installations, reboot_order, set_talos_version
+from tests.versions import NEXT_TALOS_PATCH
 from tests.waiting import eventually
 
 pytestmark = [pytest.mark.stack, pytest.mark.exhaustive]
 
-CONTROL_PLANE, WORKER = "controlplane-01", "worker-01"
+WORKER = "lab-worker-01"
 
 
 @pytest.fixture
-def cluster(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Rehearsal]:
+def cluster(rehearsal: Rehearsal, monkeypatch: pytest.MonkeyPatch) -> Rehearsal:
     monkeypatch.setenv("CI", "")  # in CI, no lock is known to be stale
-    rehearsal = Rehearsal(tmp_path)
-    disk = {"busPath": "/pci0000:00/0000:00:05.0/virtio2"}
-    rehearsal.topology["nodes"] = [
-        {"name": CONTROL_PLANE, "role": "controlplane", "address": "127.0.10.11", "installDisk": disk},
-        {"name": WORKER, "role": "worker", "address": "127.0.10.21", "installDisk": disk},
-    ]
-    rehearsal.write()
-    rehearsal.start()
-    yield rehearsal
-    rehearsal.down()
+    return rehearsal
 
 
 @contextmanager
@@ -51,15 +42,28 @@ def waiting_for_worker(
                 os.killpg(up.pid, signal.SIGKILL)
 
 
-def test_upgrade_is_finished_after_a_failure_an_interruption_and_a_kill(cluster: Rehearsal) -> None:
-    assert f"{CONTROL_PLANE}, {WORKER}: configured" in cluster.cli("up", "--yes")
+def start(cluster: Rehearsal, *names: str) -> None:
+    """Start a lab with only these nodes."""
+    cluster.topology["nodes"] = [cluster.node(name) for name in names]
+    cluster.write()
+    cluster.start()
 
-    since = set_talos_version(cluster, "v1.13.10")
+
+def test_upgrade_is_finished_after_a_failure_an_interruption_and_a_kill(cluster: Rehearsal) -> None:
+    """Pulumi is killed at each step of a control plane's upgrade, and the command while the worker reboots."""
+    nodes = [*CONTROL_PLANES, WORKER]
+    start(cluster, *nodes)
+    assert f"{WORKER}: configured" in cluster.cli("up", "--yes")
+
+    since = set_talos_version(cluster, NEXT_TALOS_PATCH)
     cluster.fault(WORKER, "image-missing")
     failed = cluster.cli("up", "--yes", fails=True)
     assert "Drained and rebooted: " in failed and "hook" not in failed
     assert f"{WORKER} (127.0.10.21): cannot pull" in failed and "-- talos-stacks up --stack lab" in failed
     cluster.clear(WORKER, "image-missing")
+
+    for event in ("installed", "reboot", "boot"):
+        kill_and_recover(cluster, event)
 
     cluster.fault(WORKER, "never-back")
     with waiting_for_worker(cluster, "up") as up:
@@ -67,9 +71,7 @@ def test_upgrade_is_finished_after_a_failure_an_interruption_and_a_kill(cluster:
         os.killpg(up.pid, signal.SIGINT)
         interrupted = up.stdout.read()
         assert up.wait(LONGEST_RUN) == 130
-    assert (
-        f"{CONTROL_PLANE}: runs Talos v1.13.10" in interrupted and f"not finished  {WORKER}: upgrading" in interrupted
-    )
+    assert f": runs Talos {NEXT_TALOS_PATCH}" in interrupted and f"not finished  {WORKER}: upgrading" in interrupted
     assert "To resume, run: talos-stacks lab run --stack lab" in interrupted and "error" not in interrupted
 
     with waiting_for_worker(cluster, "up") as up:
@@ -79,8 +81,9 @@ def test_upgrade_is_finished_after_a_failure_an_interruption_and_a_kill(cluster:
     cluster.power(WORKER, "cycle")
     resumed = cluster.cli("up", "--yes")
     assert "==> recovered lab" in resumed and "The update of lab succeeded" in resumed
-    assert installations(cluster, since) == {(CONTROL_PLANE, "v1.13.10"): 1, (WORKER, "v1.13.10"): 1}
-    assert cluster.steps() == {} and cluster.journal("violation") == []
+    assert installations(cluster, since) == {(name, NEXT_TALOS_PATCH): 1 for name in nodes}
+    assert sorted(set(reboot_order(cluster, since))) == nodes
+    assert_converged(cluster)
 
     logs = [*(cluster.project / ".engine/logs/lab").glob("*.log")]
     assert len(logs) == 5 and {log.stat().st_mode & 0o777 for log in logs} == {0o600}
@@ -88,6 +91,7 @@ def test_upgrade_is_finished_after_a_failure_an_interruption_and_a_kill(cluster:
 
 
 def test_killed_replacement_does_not_erase_the_rejoined_node_and_rotation_runs_like_up(cluster: Rehearsal) -> None:
+    start(cluster, CONTROL_PLANES[0], WORKER)
     cluster.cli("up", "--yes")
     with waiting_for_worker(cluster, "replace", WORKER, until="configured") as replace:
         os.killpg(replace.pid, signal.SIGKILL)

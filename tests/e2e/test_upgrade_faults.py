@@ -1,4 +1,4 @@
-"""Talos upgrades with kills, failing installers, rollbacks and manual changes."""
+"""Talos upgrades with failing installers, rollbacks and manual changes."""
 
 import re
 import shlex
@@ -7,36 +7,29 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.e2e.support.rehearsal import Rehearsal
+from tests.e2e.support.rehearsal import Rehearsal, next_patch
 from tests.e2e.support.talosctl import reset, upgrade
 from tests.e2e.support.upgrades import (
     assert_converged,
-    assert_upgrade_survives_kill,
     cluster_on,
     installations,
     once_per_node,
     set_talos_version,
 )
+from tests.versions import DEFAULT
 
 pytestmark = [pytest.mark.stack, pytest.mark.exhaustive]
 
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Rehearsal]:
-    with cluster_on("v1.14.1", tmp_path_factory.mktemp("cluster")) as rehearsal:
+    with cluster_on(DEFAULT, tmp_path_factory.mktemp("cluster")) as rehearsal:
         yield rehearsal
 
 
 def current_and_next_version(cluster: Rehearsal) -> tuple[str, str]:
     current = cluster.topology["versions"]["talos"]
-    minor, _, patch = current.rpartition(".")
-    return current, f"{minor}.{int(patch) + 1}"
-
-
-@pytest.mark.parametrize(("event", "count"), [("reboot", 4), ("boot", 2), ("reboot", 1)])
-def test_killed_upgrade_resumes_and_installs_each_node_once(cluster: Rehearsal, event: str, count: int) -> None:
-    _, version = current_and_next_version(cluster)
-    assert_upgrade_survives_kill(cluster, version, event, count)
+    return current, next_patch(current)
 
 
 def test_failed_installer_stops_the_upgrade_and_a_retry_succeeds(cluster: Rehearsal) -> None:

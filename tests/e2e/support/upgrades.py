@@ -1,11 +1,10 @@
 """Setup and assertions for the Talos upgrade tests, which use the example stack ``lab``."""
 
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
 
-from tests.e2e.support.killing import kill_and_recover
 from tests.e2e.support.kubernetes_api import node_leftovers
 from tests.e2e.support.rehearsal import Rehearsal
 
@@ -20,10 +19,10 @@ def add_load_balancer(rehearsal: Rehearsal) -> None:
 
 
 @contextmanager
-def cluster_on(talos: str, folder: Path) -> Iterator[Rehearsal]:
-    """Deploy the stack with the v1.12 contract, behind a load balancer instead of its VIP."""
+def cluster_on(versions: Mapping[str, str], folder: Path) -> Iterator[Rehearsal]:
+    """Deploy the stack with these versions, behind a load balancer instead of its VIP."""
     rehearsal = Rehearsal(folder)
-    rehearsal.topology["versions"] = {"talos": talos, "kubernetes": "v1.35.0", "contract": "v1.12"}
+    rehearsal.topology["versions"] = dict(versions)
     del rehearsal.topology["network"]["vip"]
     add_load_balancer(rehearsal)
     rehearsal.save()
@@ -65,16 +64,7 @@ def reboot_order(cluster: Rehearsal, since: int) -> list[str]:
 
 def assert_converged(cluster: Rehearsal) -> None:
     """Assert that no Node is cordoned or annotated, that a preview is empty, and that no invariant was violated."""
-    assert cluster.call(node_leftovers, cluster.kubeconfig()) == {name: [] for name in NODES}
+    names = [node["name"] for node in cluster.topology["nodes"]]
+    assert cluster.call(node_leftovers, cluster.kubeconfig()) == {name: [] for name in names}
     assert cluster.steps() == {}
     assert cluster.journal("violation") == []
-
-
-def assert_upgrade_survives_kill(cluster: Rehearsal, version: str, event: str, count: int) -> None:
-    """Upgrade, kill Pulumi after ``count`` events of one kind, resume, and assert that each node is installed once."""
-    since = set_talos_version(cluster, version)
-    kill_and_recover(cluster, event, count)
-    cluster.up()
-    assert installations(cluster, since) == once_per_node(version)
-    assert sorted(set(reboot_order(cluster, since))) == NODES
-    assert_converged(cluster)
