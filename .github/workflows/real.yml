@@ -29,10 +29,6 @@ jobs:
       REAL_UNUSED_ADDRESS: 10.5.0.99
       REAL_INTERFACE: enp0s2 # the first PCI device after the display
       REAL_INSTALL_DISK: "{serial: system}"
-      REAL_TALOS: v1.13.8
-      REAL_TALOS_UPGRADE: v1.13.9
-      REAL_KUBERNETES: v1.35.0
-      REAL_KUBERNETES_UPGRADE: v1.36.2
       REAL_PLUGIN: real
       REAL_ERASE: "yes"
       MACHINES: /mnt/machines
@@ -41,6 +37,8 @@ jobs:
         with:
           persist-credentials: false
       - run: make setup
+      - name: Take the versions of a new cluster
+        run: .venv/bin/python -m tests.real.versions >>"$GITHUB_ENV"
       - name: Install the official Pulumi and the Talos provider plugin
         run: |
           pulumi=$(.venv/bin/python -m talos_stacks.simulator.tools pulumi)
@@ -56,7 +54,7 @@ jobs:
           test -c /dev/kvm
           sudo apt-get update
           sudo apt-get install --yes qemu-system-x86 ovmf
-          gh release download "$REAL_TALOS_UPGRADE" --repo siderolabs/talos --pattern talosctl-linux-amd64 --pattern sha256sum.txt
+          gh release download "$REAL_TALOS" --repo siderolabs/talos --pattern talosctl-linux-amd64 --pattern sha256sum.txt
           sha256sum --check --ignore-missing sha256sum.txt
           sudo install talosctl-linux-amd64 /usr/local/bin/talosctl
         env:

@@ -4,6 +4,8 @@ import uuid
 from dataclasses import dataclass
 from typing import Any
 
+from tests.versions import DEFAULT
+
 NETWORK = "10.9.0"
 FREE_ADDRESS = f"{NETWORK}.99"
 Json = dict[str, Any]
@@ -34,7 +36,7 @@ class Cluster:
         """Return the cluster in the stack file. All stacks share their backup settings and key."""
         return {
             "name": self.name,
-            "versions": {"talos": "v1.13.9", "kubernetes": "v1.35.5", "contract": "v1.13"},
+            "versions": dict(DEFAULT),
             "secrets": {"generate": True},
             "network": {"nodes": f"{NETWORK}.0/24", "gateway": f"{NETWORK}.1", "interface": "eth0", "vip": self.vip},
             "platform": {"kind": "bare-metal"},

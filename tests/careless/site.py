@@ -25,6 +25,7 @@ from tests.careless.clusters import COPY, SMALL, TRIO, Cluster, Json
 from tests.checkout import ROOT
 from tests.e2e.support import talos_api
 from tests.e2e.support.rehearsal import Rehearsal
+from tests.versions import TALOS
 from tests.waiting import eventually
 
 _OTHER_CHECKOUT = os.environ.get("CARELESS_CHECKOUT")
@@ -175,7 +176,7 @@ class Site:
 
     def add_machine(self, entry: Json) -> None:
         """Create the machine for a node of a stack file, and wait until it is in maintenance mode."""
-        control.create_machine(hardware_for_node(entry, {}, "v1.13.9", ""), at=self.lab.run.socket)
+        control.create_machine(hardware_for_node(entry, {}, TALOS, ""), at=self.lab.run.socket)
         eventually(lambda: self.lab.machines()[entry["name"]]["stage"] == "maintenance", what="maintenance mode")
 
     def _wait_until_healthy(self, cluster: Cluster) -> None:

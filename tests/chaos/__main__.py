@@ -1,4 +1,4 @@
-"""Run a chaos campaign: ``python -m tests.chaos --steps 1000 [--seed 7] [--engine | --vms]``."""
+"""Run a chaos campaign: ``python -m tests.chaos --steps 1000 [--seed 7] [--old] [--engine | --vms]``."""
 
 import argparse
 import secrets
@@ -12,6 +12,7 @@ from tests.chaos.campaign import Campaign, campaign
 from tests.chaos.cluster import Cluster
 from tests.chaos.forked import ForkedCluster
 from tests.chaos.vms import VmCampaign, VmCluster
+from tests.versions import CONTRACT_1_12, DEFAULT
 
 
 def main() -> None:
@@ -23,7 +24,9 @@ def main() -> None:
     parser.add_argument("--engine", action="store_true", help="run `pulumi up`, which takes ten times as long")
     parser.add_argument("--vms", action="store_true", help="change the hosts of Proxmox VE VMs, with `pulumi up`")
     parser.add_argument("--storage", choices=STORAGE_SYSTEMS, help="simulate this system, its budgets and incidents")
+    parser.add_argument("--old", action="store_true", help="start on Talos 1.12, so that there are minor upgrades")
     options = parser.parse_args()
+    versions = CONTRACT_1_12 if options.old else DEFAULT
     cluster = Cluster if options.engine else ForkedCluster
     kind = Campaign
     if options.vms:
@@ -32,7 +35,9 @@ def main() -> None:
     sys.stdout.write(f"==> seed {options.seed}, {options.steps} steps\n")
     with (
         tempfile.TemporaryDirectory() as folder,
-        campaign(cluster(Path(folder)), options.seed, partial(print, flush=True), options.storage, kind) as chaos,
+        campaign(
+            cluster(Path(folder), versions), options.seed, partial(print, flush=True), options.storage, kind
+        ) as chaos,
     ):
         steps = chaos.run(options.steps, options.minutes)
     sys.stdout.write(f"==> {steps} steps: every round converged, and no invariant was violated\n")

@@ -1,33 +1,36 @@
 """The cluster of a campaign: the example stack ``lab``, operated with Pulumi and ``talos-stacks``."""
 
 import json
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from pathlib import Path
 
 from talos_stacks.lifecycle.snapshots import keys
+from talos_stacks.releases.talos_features import uses_documents
+from talos_stacks.releases.versions import read_contract
 from tests.chaos.workload import assert_cluster_works
 from tests.e2e.support.killing import background_up, kill_engine_when, lock_holder, recover, up_log
 from tests.e2e.support.kubernetes_api import node_leftovers
 from tests.e2e.support.rehearsal import LONGEST_RUN, Rehearsal
+from tests.versions import DEFAULT
 
 KILL_POINTS = {"configuration", "installed", "reboot", "boot", "etcd-voting", "etcd-left", "reset", "upgraded"}
 
 
 class Cluster(Rehearsal):
-    """Starts on the oldest supported Talos, so that there are versions to upgrade to."""
+    """Starts with the versions of a new cluster, unless it gets others."""
 
     short_timeout, long_timeout = 20, 120
     """``rollout.timeout`` with a fault, and without one."""
     can_upgrade_kubernetes = True
     up_options: tuple[str, ...] = ()
 
-    def __init__(self, folder: Path) -> None:
+    def __init__(self, folder: Path, versions: Mapping[str, str] = DEFAULT) -> None:
         super().__init__(folder)
         identity = keys.new_identity()
         self.identity = self.project / "identity.txt"
         self.identity.touch(mode=0o600)
         self.identity.write_text(identity)
-        self.topology["versions"] = {"talos": "v1.12.4", "kubernetes": "v1.35.0", "contract": "v1.12"}
+        self.topology["versions"] = dict(versions)
         self.topology["backup"] = {"recipients": [keys.recipient_of(identity)], "to": "backups"}
         default = self.topology["images"]["default"]["extensions"]
         self.topology["images"]["other"] = {"extensions": [*default, "siderolabs/qemu-guest-agent"]}
@@ -39,6 +42,11 @@ class Cluster(Rehearsal):
     def has_workloads(self) -> bool:
         """Whether the workers run the pods of a health check preset."""
         return "healthChecks" in self.topology["rollout"]
+
+    @property
+    def has_documents(self) -> bool:
+        """Whether the contract has documents in place of most v1alpha1 fields."""
+        return uses_documents(read_contract(self.topology["versions"]["contract"]))
 
     @property
     def log_tail(self) -> str:

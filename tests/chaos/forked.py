@@ -21,6 +21,7 @@ from talos_stacks.simulator.rehearsal.promise import Promise
 from talos_stacks.simulator.stackfile import read
 from tests.chaos import run
 from tests.chaos.cluster import Cluster
+from tests.versions import DEFAULT
 
 FORKS = get_context("forkserver")
 FORKS.set_forkserver_preload(["pytest", "tests.chaos.forked", "tests.chaos.preload"])
@@ -32,10 +33,10 @@ class ForkedCluster(Cluster):
     short_timeout, long_timeout = 6, 60
     can_upgrade_kubernetes = False
 
-    def __init__(self, folder: Path) -> None:
+    def __init__(self, folder: Path, versions: Mapping[str, str] = DEFAULT) -> None:
         """Import generated machine secrets, which the updates need without a Pulumi state."""
-        super().__init__(folder)
-        self._bundle = generate_secrets("v1.12")
+        super().__init__(folder, versions)
+        self._bundle = generate_secrets(versions["contract"])
         secrets = self.project / "secrets.yaml"
         secrets.touch(mode=0o600)
         secrets.write_text(write_secrets_yaml(self._bundle))

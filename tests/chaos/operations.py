@@ -8,8 +8,11 @@ from dataclasses import dataclass
 from pathlib import Path
 from random import Random
 
+from talos_stacks.releases.compatibility import NEWEST_TALOS, SUPPORT
+from talos_stacks.releases.versions import read_version
 from talos_stacks.simulator import control
 from tests.chaos.cluster import Cluster
+from tests.e2e.support.patches import document
 from tests.e2e.support.rehearsal import Json
 from tests.waiting import eventually
 
@@ -26,15 +29,15 @@ def names_with_role(cluster: Cluster, role: str) -> list[str]:
 
 
 def upgrade_talos(cluster: Cluster, random: Random) -> str:
-    return _bump_version(cluster, "talos", random, last=14)
+    return _bump_version(cluster, "talos", random, last=NEWEST_TALOS.minor)
 
 
 def upgrade_kubernetes(cluster: Cluster, random: Random) -> str:
     """Upgrade to a Kubernetes version that the running Talos supports, ignoring a Talos upgrade in this round."""
     if not cluster.can_upgrade_kubernetes:
         return ""
-    running = min(machine["talos"] for machine in cluster.machines().values())
-    return _bump_version(cluster, "kubernetes", random, last=int(running.split(".")[1]) + 23)
+    running = min(read_version(machine["talos"]) for machine in cluster.machines().values())
+    return _bump_version(cluster, "kubernetes", random, last=SUPPORT[running.contract].kubernetes_to.minor)
 
 
 def _bump_version(cluster: Cluster, key: str, random: Random, last: int) -> str:
@@ -55,14 +58,24 @@ def switch_image(cluster: Cluster, random: Random) -> str:
 def change_sysctl(cluster: Cluster, random: Random) -> str:
     """Change a setting that takes effect without a reboot."""
     folder, number = _patch_folder(cluster, random), random.randrange(100_000, 999_999)
-    cluster.patch(f"{folder}/90-chaos.yaml", f"machine:\n  sysctls:\n    vm.max_map_count: '{number}'\n")
+    cluster.patch(f"{folder}/90-chaos.yaml", _sysctl_patch(cluster, "vm.max_map_count", number))
     return f"vm.max_map_count {number} for {folder}"
+
+
+def _sysctl_patch(cluster: Cluster, name: str, value: int) -> str:
+    if cluster.has_documents:
+        return document("SysctlConfig", params={name: str(value)})
+    return f"machine:\n  sysctls:\n    {name}: '{value}'\n"
 
 
 def change_environment(cluster: Cluster, random: Random) -> str:
     """Change a setting that needs a reboot."""
     folder, number = _patch_folder(cluster, random), random.randrange(1000)
-    cluster.patch(f"{folder}/91-chaos.yaml", f"machine:\n  env:\n    CHAOS: '{number}'\n")
+    if cluster.has_documents:
+        patch = document("EnvironmentConfig", variables={"CHAOS": str(number)})
+    else:
+        patch = f"machine:\n  env:\n    CHAOS: '{number}'\n"
+    cluster.patch(f"{folder}/91-chaos.yaml", patch)
     return f"CHAOS={number} for {folder}"
 
 
@@ -170,7 +183,7 @@ def hold(cluster: Cluster, random: Random) -> str:
     node, is_off = random.choice(cluster.topology["nodes"]), random.random() < 0.5
     name, since = node["name"], len(cluster.journal())
     node["hold"] = True
-    cluster.patch("all/93-chaos.yaml", f"machine:\n  sysctls:\n    fs.aio-max-nr: '{random.randrange(10**5, 10**6)}'\n")
+    cluster.patch("all/93-chaos.yaml", _sysctl_patch(cluster, "fs.aio-max-nr", random.randrange(10**5, 10**6)))
     cluster.save()
     if is_off:
         cluster.power(name, "off")

@@ -38,10 +38,13 @@ def test_short_campaign_converges_after_every_round(record_property: RecordPrope
 
 @pytest.mark.exhaustive
 @pytest.mark.timeout(2400)
-def test_campaign_of_every_seed_converges_after_every_round(record_property: RecordProperty) -> None:
+@pytest.mark.parametrize("options", [(), ("--old",)], ids=["default", "v1.12"])
+def test_campaign_of_every_seed_converges_after_every_round(
+    options: tuple[str, ...], record_property: RecordProperty
+) -> None:
     """The clusters run in parallel, because a round mostly waits for etcd."""
     with ThreadPoolExecutor(len(SEEDS)) as executor:
-        record_property("steps", sum(executor.map(lambda seed: run_campaign(seed, 70), SEEDS)))
+        record_property("steps", sum(executor.map(lambda seed: run_campaign(seed, 70, *options), SEEDS)))
 
 
 @pytest.mark.exhaustive

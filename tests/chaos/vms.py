@@ -10,6 +10,7 @@ from tests.chaos.campaign import Campaign
 from tests.chaos.cluster import Cluster
 from tests.chaos.operations import change_sysctl, names_with_role
 from tests.e2e.support.small import small_cluster
+from tests.versions import DEFAULT
 
 HOSTS = ("pve1", "pve2", "pve3")
 
@@ -19,8 +20,8 @@ class VmCluster(Cluster):
 
     up_options = ("--refresh",)
 
-    def __init__(self, folder: Path) -> None:
-        super().__init__(folder)
+    def __init__(self, folder: Path, versions: Mapping[str, str] = DEFAULT) -> None:
+        super().__init__(folder, versions)
         small = small_cluster("proxmox")
         control_plane, worker = small["nodes"]
         nodes = [

@@ -1,11 +1,11 @@
 """Whole stacks whose nodes get other addresses."""
 
-import json
 from pathlib import Path
 
 import pytest
 
 from tests.e2e.support.killing import kill_and_recover
+from tests.e2e.support.patches import token_issuer
 from tests.e2e.support.rehearsal import Rehearsal
 from tests.e2e.support.small import small_cluster
 
@@ -26,8 +26,7 @@ def single_node(folder: Path, platform: str) -> Rehearsal:
 def move_to_another_subnet(stack: Rehearsal) -> None:
     stack.topology["network"] |= {"nodes": "10.31.0.0/24", "gateway": "10.31.0.2"}
     stack.node(NODE)["address"] = "10.31.0.150"
-    arguments = dict.fromkeys(("service-account-issuer", "api-audiences"), "https://10.30.0.111:6443")
-    stack.patch("controlplane/90-issuer.yaml", json.dumps({"cluster": {"apiServer": {"extraArgs": arguments}}}))
+    stack.patch("controlplane/90-issuer.yaml", token_issuer("https://10.30.0.111:6443"))
     stack.save()
 
 

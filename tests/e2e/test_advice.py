@@ -15,10 +15,17 @@ from talos_stacks.machinery import generate_secrets
 from talos_stacks.machinery.secrets import write_secrets_yaml
 from tests.advice.reading import arguments_of, named_in
 from tests.e2e.support.rehearsal import Rehearsal
+from tests.versions import CONTRACT
 
 pytestmark = [pytest.mark.stack, pytest.mark.exhaustive]
 
 WORKER = "lab-worker-01"
+WIPE_PATCH = """apiVersion: v1alpha1
+kind: UnattendedInstallConfig
+provisioning:
+  wipe: true
+  diskSelector: { match: {{ facts.install_expression | flow }} }
+"""
 
 
 @pytest.fixture(scope="module")
@@ -32,7 +39,8 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Rehearsal]:
 
 
 def test_leftover_key_of_a_rebuild_is_removed(cluster: Rehearsal) -> None:
-    cluster.pulumi("config", "set", "--secret", "recoveredSecrets", "--", write_secrets_yaml(generate_secrets("v1.13")))
+    secrets = write_secrets_yaml(generate_secrets(CONTRACT))
+    cluster.pulumi("config", "set", "--secret", "recoveredSecrets", "--", secrets)
     output = cluster.pulumi("preview", "--non-interactive", fails=True)
     assert "the state is rebuilt, but the config still asks for that" in output
     cluster.pulumi(*arguments_of(output, "pulumi config rm")[1:])
@@ -55,7 +63,7 @@ def test_replaced_apply_repeats_the_call_and_keeps_the_machine(cluster: Rehearsa
 
 def test_talos_is_installed_again_after_a_retirement_that_wipes_its_disk(cluster: Rehearsal) -> None:
     since = len(cluster.journal())
-    cluster.patch(f"node/{WORKER}/70-wipe.yaml", "machine: {install: {wipe: true}}\n")
+    cluster.patch(f"node/{WORKER}/70-wipe.yaml.j2", WIPE_PATCH)
     advice = " ".join(cluster.cli_result("diff").stdout.split())
     labels = named_in(advice, r"retire the node with `rollout.reset.systemLabelsToWipe: (\S+)`, which erases")
     cluster.topology["rollout"] = {"reset": {"systemLabelsToWipe": yaml.safe_load(labels)}}

@@ -12,6 +12,7 @@ import yaml
 
 from tests.e2e.support.rehearsal import Rehearsal
 from tests.e2e.support.talos_api import apply_configs, check_permissions
+from tests.versions import NEXT_TALOS_PATCH, TALOS
 from tests.waiting import eventually
 
 pytestmark = pytest.mark.stack
@@ -116,18 +117,19 @@ def test_render_with_secrets_writes_them_only_to_private_files(lab: Rehearsal, t
 
 def test_preview_reports_each_change_with_cause_and_impact(lab: Rehearsal) -> None:
     lab.patch("controlplane/70-own.yaml", SYSCTL_PATCH)
-    lab.topology["versions"]["talos"] = "v1.13.10"
+    lab.topology["versions"]["talos"] = NEXT_TALOS_PATCH
     lab.save()
     try:
         result = run_cli(lab, "preview", "--output", "json")
     finally:
         (lab.project / "patches/controlplane/70-own.yaml").unlink()
-        lab.topology["versions"]["talos"] = "v1.13.9"
+        lab.topology["versions"]["talos"] = TALOS
         lab.save()
     assert result.returncode == 2, result.stderr
     report, control_planes = json.loads(result.stdout), [f"lab-controlplane-0{number}" for number in (1, 2, 3)]
     (upgrade,) = report["talos"]
-    assert (upgrade["from"][:7], upgrade["to"][:8], len(upgrade["machines"])) == ("v1.13.9", "v1.13.10", 5)
+    assert (upgrade["from"].split()[0], upgrade["to"].split()[0]) == (TALOS, NEXT_TALOS_PATCH)
+    assert len(upgrade["machines"]) == 5
     assert {
         "path": 'machine.sysctls["vm.max_map_count"]',
         "change": '+ machine.sysctls["vm.max_map_count"]: "262144"',
@@ -160,12 +162,12 @@ def test_exported_configs_match_nodes_and_work_without_the_stack(lab: Rehearsal,
     dry_runs = lab.call(apply_configs, talosconfig, configs, True)
     assert ["Config diff:\n\nNo changes." in details for details in dry_runs] == [True] * len(configs)
     worker = lab.node("lab-worker-02")["address"]
-    edited = configs[worker].replace("disableManifestsDirectory: true", "disableManifestsDirectory: false")
+    edited = configs[worker].replace("SeccompProfileEnabled: true", "SeccompProfileEnabled: false")
     lab.call(apply_configs, talosconfig, {worker: edited})
     changed = run_cli(lab, "diff")
     assert "reverted by this update" in lab.cli("up", "--refresh", "--yes")
     assert changed.stdout.startswith("lab-worker-02: 1 difference\n")
-    assert "  ~ machine.kubelet.disableManifestsDirectory: false -> true  " in changed.stdout
+    assert "  ~ KubeletConfig:defaultRuntimeSeccompProfileEnabled: false -> true  " in changed.stdout
     assert run_cli(lab, "diff").stdout == "no difference (5 nodes)\n"
     control_plane = lab.topology["nodes"][0]["address"]
     assert f"talosctl --nodes {control_plane} etcd snapshot etcd.db" in (out / "README.md").read_text()

@@ -6,7 +6,9 @@ import pytest
 import yaml
 
 from tests.e2e.support.kubernetes_api import node_leftovers
+from tests.e2e.support.patches import inline_manifest
 from tests.e2e.support.rehearsal import Rehearsal
+from tests.versions import INSTALLED_KUBERNETES
 
 pytestmark = [pytest.mark.stack, pytest.mark.exhaustive]
 
@@ -21,8 +23,7 @@ def set_daemon_set(lab: Rehearsal, version: int) -> None:
         "metadata": {"name": "agent", "namespace": "kube-system"},
         "spec": {"selector": {"matchLabels": dict(labels)}, "template": template},
     }
-    manifest = {"name": "agent", "contents": yaml.safe_dump(daemon_set)}
-    lab.patch("controlplane/80-agent.yaml", yaml.safe_dump({"cluster": {"inlineManifests": [manifest]}}))
+    lab.patch("controlplane/80-agent.yaml", inline_manifest("agent", yaml.safe_dump(daemon_set)))
     lab.save()
 
 
@@ -30,7 +31,7 @@ def test_dead_retiring_worker_does_not_block_a_daemon_set(tmp_path: Path, monkey
     monkeypatch.setenv("LAB_KUBERNETES", "real")
     lab = Rehearsal(tmp_path)
     del lab.topology["nodes"][1:3]
-    lab.topology["versions"]["kubernetes"] = "v1.34.3"
+    lab.topology["versions"]["kubernetes"] = INSTALLED_KUBERNETES
     set_daemon_set(lab, 1)
     with lab.deployed():
         lab.power("lab-worker-02", "off")

@@ -3,6 +3,7 @@
 import pytest
 
 from tests.e2e.support.rehearsal import Rehearsal
+from tests.versions import CONTRACT_1_12, TALOS
 
 pytestmark = pytest.mark.stack
 
@@ -49,7 +50,7 @@ def test_first_update_stops_at_each_broken_machine_and_resumes(rehearsal: Rehear
     assert rehearsal.journal("configuration") == []
     rehearsal.clear(UNREACHABLE, "refuse")
     status = rehearsal.cli_result("status")
-    assert status.returncode == 2 and "Talos v1.13.9" in status.stdout and "quorum" not in status.stdout
+    assert status.returncode == 2 and f"Talos {TALOS}" in status.stdout and "quorum" not in status.stdout
 
     # A silent control plane might have etcd data, and then a bootstrap would create a second cluster.
     worker["installDisk"] = install_disk
@@ -75,7 +76,7 @@ def test_first_update_stops_at_each_broken_machine_and_resumes(rehearsal: Rehear
 @pytest.mark.exhaustive
 def test_staged_mode_on_talos_1_12_applies_first_config_and_stages_next(rehearsal: Rehearsal) -> None:
     rehearsal.topology["nodes"] = rehearsal.topology["nodes"][:1]
-    rehearsal.topology["versions"] = {"talos": "v1.12.4", "kubernetes": "v1.35.0", "contract": "v1.12"}
+    rehearsal.topology["versions"] = dict(CONTRACT_1_12)
     rehearsal.topology["rollout"] = {"applyMode": "staged"}
     rehearsal.save()
     rehearsal.start()

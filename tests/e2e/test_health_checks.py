@@ -10,6 +10,7 @@ from talos_stacks.simulator.machine.storage import LAST_REPLICA
 from talos_stacks.simulator.rehearsal import narrative
 from talos_stacks.simulator.rehearsal.replay import History
 from tests.e2e.support.rehearsal import Rehearsal
+from tests.versions import NEXT_TALOS_PATCH
 
 pytestmark = [pytest.mark.stack, pytest.mark.exhaustive]
 
@@ -85,7 +86,7 @@ def test_dead_node_with_a_last_replica_does_not_retire_beside_another_change(reh
 
 
 def test_provider_runs_the_current_checks_for_upgrades_replacements_and_removals(lab: Rehearsal) -> None:
-    lab.topology["versions"]["talos"] = "v1.13.10"
+    lab.topology["versions"]["talos"] = NEXT_TALOS_PATCH
     assert update(lab)[1] == "1 of 2"
     assert_rebuilt(lab)
     lab.cli("reboot", "--all", "--yes")

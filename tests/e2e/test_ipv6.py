@@ -8,6 +8,7 @@ import pytest
 
 from tests.e2e.support.kubernetes_api import node_addresses
 from tests.e2e.support.rehearsal import Rehearsal
+from tests.versions import INSTALLED_KUBERNETES, NEXT_TALOS_PATCH
 from tests.waiting import eventually
 
 pytestmark = [pytest.mark.stack, pytest.mark.exhaustive]
@@ -67,10 +68,10 @@ def test_credentials_and_nodes_have_ipv6_addresses(cluster: Rehearsal) -> None:
 
 
 def test_talos_upgrade_reaches_every_node(cluster: Rehearsal) -> None:
-    cluster.topology["versions"]["talos"] = "v1.13.10"
+    cluster.topology["versions"]["talos"] = NEXT_TALOS_PATCH
     cluster.save()
     cluster.up()
-    assert [entry["version"] for entry in cluster.journal("installed")].count("v1.13.10") == len(
+    assert [entry["version"] for entry in cluster.journal("installed")].count(NEXT_TALOS_PATCH) == len(
         cluster.topology["nodes"]
     )
     assert cluster.steps() == {} and cluster.journal("violation") == []
@@ -79,7 +80,10 @@ def test_talos_upgrade_reaches_every_node(cluster: Rehearsal) -> None:
 def test_real_api_server_accepts_ipv6_as_primary_family(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("LAB_KUBERNETES", "real")
     addresses = {"lab-controlplane-01": ["fd00:6::11", "10.6.0.11"], "lab-worker-01": ["fd00:6::21", "10.6.0.21"]}
-    with with_addresses(tmp_path, DUAL_STACK, addresses).deployed() as cluster:
+    cluster = with_addresses(tmp_path, DUAL_STACK, addresses)
+    cluster.topology["versions"]["kubernetes"] = INSTALLED_KUBERNETES
+    cluster.save()
+    with cluster.deployed():
         expected, kubeconfig = {name: sorted(pair) for name, pair in addresses.items()}, cluster.kubeconfig()
         eventually(lambda: cluster.call(node_addresses, kubeconfig) == expected, within=60, what="dual-stack Nodes")
         assert cluster.steps() == {} and cluster.journal("violation") == []

@@ -15,11 +15,11 @@ from tests.e2e.support.kubeadm import assert_nothing_lost, etcd_inventory, opera
 from tests.e2e.support.rehearsal import LONGEST_RUN, Json, Rehearsal
 from tests.migration.kubeadm.clusters import arguments
 from tests.migration.kubeadm.kubespray import cluster_configuration
+from tests.versions import TALOS
 from tests.waiting import eventually
 
 pytestmark = [pytest.mark.stack, pytest.mark.exhaustive]
 ENDPOINT = "10.5.0.5:6443"
-TALOS = "v1.14.9"
 
 
 def from_kubespray(migration: Rehearsal, configuration: Json) -> None:

@@ -13,7 +13,9 @@ from talos_stacks.simulator.lab import lifecycle
 from talos_stacks.simulator.stackfile import read
 from tests.cli.many_stacks.support import write_stacks
 from tests.compatibility.pins import assert_pinned_keys
+from tests.e2e.support.patches import node_label
 from tests.e2e.support.rehearsal import CHECKOUT, Rehearsal
+from tests.versions import NEXT_TALOS_PATCH, TALOS
 
 pytestmark = [pytest.mark.stack, pytest.mark.exhaustive]
 
@@ -61,9 +63,9 @@ def later_states(lab):
 
 
 def test_fault_in_the_first_cluster_spares_the_others_and_the_same_command_resumes(lab):
-    share(lab, "versions", talos="v1.13.10")
+    share(lab, "versions", talos=NEXT_TALOS_PATCH)
     preview = cli(lab, "preview --all", code=2)
-    assert preview.count("v1.13.9 (") == 1 and "rebooted: lab (1 node), west (1 node), east (1 node)" in preview
+    assert preview.count(f"{TALOS} (") == 1 and "rebooted: lab (1 node), west (1 node), east (1 node)" in preview
     assert "note: west" not in preview
 
     lab.fault("lab-1", "image-missing")
@@ -80,8 +82,8 @@ def test_fault_in_the_first_cluster_spares_the_others_and_the_same_command_resum
     lab.power("east-1", "off")
     status = cli(lab, "status --all --output json", code=1)
     assert [(row["stack"], row["state"], row["talos"], row["healthyNodes"]) for row in status["stacks"]] == [
-        ("lab", "ok", "v1.13.10", 1),
-        ("west", "ok", "v1.13.10", 1),
+        ("lab", "ok", NEXT_TALOS_PATCH, 1),
+        ("west", "ok", NEXT_TALOS_PATCH, 1),
         ("east", "unreachable", None, None),
     ]
     assert_pinned_keys("status --all", status)
@@ -92,7 +94,7 @@ def test_pipeline_applies_saved_plans_in_order_and_takes_snapshots(lab):
     (lab.project / ".venv").symlink_to(sys.prefix)
     script = str(lab.project / "pipelines/run")
     share(lab, "backup", recipients=[RECIPIENT], to="backups")
-    share(lab, "versions", talos="v1.13.10")
+    share(lab, "versions", talos=NEXT_TALOS_PATCH)
     assert "): lab (1 node), west (1 node), east (1 node)\n" in lab.command(script, "plan", "--all")
     since = len(lab.journal())
     lab.command(script, "apply", "--all")
@@ -104,7 +106,7 @@ def test_pipeline_applies_saved_plans_in_order_and_takes_snapshots(lab):
 def test_unhealthy_cluster_without_changes_holds_back_only_the_ordered_rollout(lab):
     share(lab, "rollout", timeout=20)
     lab.up()
-    lab.patch("node/west-1/70-label.yaml", "machine:\n  nodeLabels:\n    example.net/urgent: fix\n")
+    lab.patch("node/west-1/70-label.yaml", node_label("example.net/urgent", "fix"))
     lab.fault("lab-1", "clock-skew", seconds=60)
     since = len(lab.journal())
     output = cli(lab, "up --all --yes", code=1)

@@ -5,6 +5,7 @@ from ipaddress import ip_address
 import pytest
 
 from tests.e2e.support.rehearsal import Rehearsal
+from tests.versions import NEXT_TALOS_PATCH
 
 pytestmark = [pytest.mark.stack, pytest.mark.exhaustive]
 
@@ -23,7 +24,7 @@ def test_failure_stops_queued_workers_and_configs_follow_their_upgrades(
     rehearsal.start()
     rehearsal.up()
     since = len(rehearsal.journal())
-    rehearsal.topology["versions"]["talos"] = "v1.13.10"
+    rehearsal.topology["versions"]["talos"] = NEXT_TALOS_PATCH
     rehearsal.save()
     for name in workers:
         rehearsal.fault(name, "installer-fails")

@@ -1,4 +1,4 @@
-"""A cluster with the multi-document configuration of Talos 1.14.
+"""A cluster whose links, addresses and images need many documents in its configs.
 
 Its nodes, VIPs and pods are dual-stack. One worker is an ARM board, and the other has a separate storage network.
 """
@@ -11,6 +11,7 @@ import pytest
 from talos_stacks.machinery import parse_configuration
 from tests.e2e.support.kubernetes_api import node_addresses, node_architectures
 from tests.e2e.support.rehearsal import Rehearsal
+from tests.versions import NEXT_KUBERNETES_PATCH, TALOS
 
 pytestmark = [pytest.mark.stack, pytest.mark.exhaustive]
 
@@ -38,7 +39,6 @@ STORAGE = {
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Rehearsal]:
     rehearsal = Rehearsal(tmp_path_factory.mktemp("cluster"))
-    rehearsal.topology["versions"] = {"talos": "v1.14.1", "kubernetes": "v1.36.2", "contract": "v1.14"}
     rehearsal.topology["platform"]["link"] = BOND
     rehearsal.topology["network"] = NETWORK
     for number, node in enumerate(rehearsal.topology["nodes"], 11):
@@ -54,7 +54,7 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Rehearsal]:
 
 def test_cluster_comes_up_and_converges(cluster: Rehearsal) -> None:
     assert cluster.steps() == {} and cluster.journal("violation") == []
-    assert {entry["version"] for entry in cluster.journal("installed")} == {"v1.14.1"}
+    assert {entry["version"] for entry in cluster.journal("installed")} == {TALOS}
 
 
 def test_arm_board_has_its_own_installer_and_architecture_label(cluster: Rehearsal) -> None:
@@ -75,13 +75,13 @@ def test_nodes_and_vips_answer_on_both_ip_families(cluster: Rehearsal) -> None:
 
 def test_kubernetes_upgrade_and_ca_rotation_reach_every_node(cluster: Rehearsal) -> None:
     before = {name: parse_configuration(text) for name, text in cluster.configurations().items()}
-    cluster.topology["versions"]["kubernetes"] = "v1.36.3"
+    cluster.topology["versions"]["kubernetes"] = NEXT_KUBERNETES_PATCH
     cluster.topology["secrets"] = {"generate": True, "rotations": {"kubernetes": 1, "talos": 1}}
     cluster.save()
     cluster.up()
     after = {name: parse_configuration(text) for name, text in cluster.configurations().items()}
     assert {config.find("machine", "kubelet", "image") for config in after.values()} == {
-        "ghcr.io/siderolabs/kubelet:v1.36.3"
+        f"ghcr.io/siderolabs/kubelet:{NEXT_KUBERNETES_PATCH}"
     }
     for part in ("machine", "cluster"):
         (new,) = {config.find(part, "ca", "crt") for config in after.values()}

@@ -5,7 +5,9 @@ import json
 import pytest
 
 from talos_stacks.simulator.rehearsal.replay import History
+from tests.e2e.support.patches import document, inline_manifest
 from tests.e2e.support.rehearsal import Rehearsal, next_patch
+from tests.versions import NEXT_KUBERNETES_PATCH, NEXT_TALOS_PATCH
 
 pytestmark = [pytest.mark.stack, pytest.mark.exhaustive]
 
@@ -30,14 +32,15 @@ def test_upgrades_and_config_take_one_reboot_and_a_held_node_catches_up(rehearsa
     rehearsal.up()
     before = rehearsal.configurations()[DEAD]
     rehearsal.power(DEAD, "off")
-    rehearsal.topology["versions"]["talos"] = "v1.13.10"
+    rehearsal.topology["versions"]["talos"] = NEXT_TALOS_PATCH
     rehearsal.patch("all/70-test.yaml", ENVIRONMENT)
     history = update(rehearsal)
     assert (history.drains, history.reboots) == (4, 4)
     assert sum(entry["event"] == "vip-released" for entry in history.events) == 1
     assert rehearsal.configurations()[DEAD] == before
     notes = json.loads(rehearsal.cli_result("status", "--output", "json").stdout)["notes"]
-    assert f"{DEAD} is held; when the hold ends, `up` will install v1.13.10 and update its machine config" in notes
+    pending = f"install {NEXT_TALOS_PATCH} and update its machine config"
+    assert f"{DEAD} is held; when the hold ends, `up` will {pending}" in notes
 
     rehearsal.power(DEAD, "on")
     assert rehearsal.cli("preview", "--refresh").startswith(f"Held: {DEAD}, which misses a Talos upgrade and a config")
@@ -54,7 +57,7 @@ def test_partial_update_runs_what_it_has_shown_and_leaves_the_rest(rehearsal: Re
     rehearsal.start()
     assert [entry["node"] for entry in rehearsal.plan()] == names
     rehearsal.up()
-    rehearsal.topology["versions"]["talos"] = "v1.13.10"
+    rehearsal.topology["versions"]["talos"] = NEXT_TALOS_PATCH
     rehearsal.save()
     rehearsal.patch("all/70-test.yaml", ENVIRONMENT)
     since = len(rehearsal.journal())
@@ -92,10 +95,10 @@ def test_config_that_breaks_a_node_in_its_upgrade_can_be_reverted(rehearsal: Reh
     rehearsal.save()
     rehearsal.start()
     rehearsal.up()
-    rehearsal.topology["versions"]["talos"] = "v1.13.10"
+    rehearsal.topology["versions"]["talos"] = NEXT_TALOS_PATCH
     rehearsal.topology["waivers"] = [{"check": "unknown-argument", "reason": "the kubelet must fail to start"}]
     rehearsal.save()
-    rehearsal.patch("worker/70-test.yaml", "machine: {env: {A: b}, kubelet: {extraArgs: {no-such-flag: x}}}")
+    rehearsal.patch("worker/70-test.yaml", ENVIRONMENT + document("KubeletConfig", extraArgs={"no-such-flag": "x"}))
     since = len(rehearsal.journal())
     output = rehearsal.up(fails=True)
     assert rehearsal.machines_with("reboot", since) == ["lab-controlplane-01", DEAD], output
@@ -125,7 +128,7 @@ def test_dead_first_control_plane_can_be_held_and_still_counts_for_quorum(rehear
         first = lab.topology["nodes"][0]
         lab.power(first["name"], "off")
         first["hold"] = True
-        lab.topology["versions"]["kubernetes"] = "v1.36.3"
+        lab.topology["versions"]["kubernetes"] = NEXT_KUBERNETES_PATCH
         lab.patch("all/70-test.yaml", "machine: {sysctls: {vm.swappiness: '10'}}")
         assert len(update(lab).changed) == 4
         lab.topology["rollout"] = {"timeout": 15}
@@ -139,8 +142,7 @@ def test_dead_first_control_plane_can_be_held_and_still_counts_for_quorum(rehear
 def test_manifests_are_synced_once_when_the_hold_of_a_control_plane_ends(rehearsal: Rehearsal) -> None:
     del rehearsal.topology["nodes"][3:]
     manifest = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "old", "namespace": "default"}}
-    inline = {"name": "old", "contents": json.dumps(manifest)}
-    rehearsal.patch("controlplane/70-test.yaml", json.dumps({"cluster": {"inlineManifests": [inline]}}))
+    rehearsal.patch("controlplane/70-test.yaml", inline_manifest("old", json.dumps(manifest)))
     rehearsal.save()
     with rehearsal.deployed() as lab:
         held = lab.topology["nodes"][2]

@@ -1,7 +1,6 @@
 """The GitLab and GitHub pipelines, from a merge request to the nodes. The tests run in order on one cluster."""
 
 import json
-import re
 import shlex
 import shutil
 import subprocess
@@ -21,6 +20,7 @@ from tests.e2e.support.rehearsal import CHECKOUT, Rehearsal
 from tests.e2e.support.talos_api import apply_configs
 from tests.pipelines import gitlab
 from tests.pipelines.npm import gitlab_ci_local, or_skip
+from tests.versions import KUBERNETES, PREVIOUS_KUBERNETES
 
 pytestmark = [pytest.mark.stack, pytest.mark.exhaustive]
 
@@ -131,20 +131,18 @@ def test_drift_job_opens_an_issue(lab: Rehearsal, secrets: dict[bytes, str], tmp
     or_skip(gitlab_ci_local)
     result, texts = run_job(lab, tmp_path, *SCHEDULED, "drift: [--all]", host="gitlab")
     assert (result.returncode, texts) == (0, {}), result.stdout + result.stderr
-    text = lab.configurations()["lab-worker-01"].replace(
-        "disableManifestsDirectory: true", "disableManifestsDirectory: false"
-    )
+    text = lab.configurations()["lab-worker-01"].replace("SeccompProfileEnabled: true", "SeccompProfileEnabled: false")
     secrets |= dict.fromkeys(encodings(manual_secret := token_hex(16)), "a secret that was applied manually")
     text = text.replace(lab.pulumi("config", "get", "own").strip(), manual_secret)
-    text = re.sub(r"(/kubelet:v1\.\d+)\.\d+", r"\1.0", text)
+    text = text.replace(f"/kubelet:{KUBERNETES}", f"/kubelet:{PREVIOUS_KUBERNETES}")
     lab.call(apply_configs, lab.talosconfig(), {lab.node("lab-worker-01")["address"]: text})
     result, texts = run_job(lab, tmp_path, "drift", "lab")
     assert result.returncode == 0, result.stdout + result.stderr
     ((issue,),) = texts.values()
     assert issue["title"] == "Drift of lab" and "### lab: changes to 1 node\n" in issue["body"]
     kubelet = "ghcr.io/siderolabs/kubelet"
-    assert f"`{kubelet}:v1.36.0 -> {kubelet}:v1.36.2: lab-worker-01`" in issue["body"]
-    assert "`~ machine.kubelet.disableManifestsDirectory: false -> true`" in issue["body"]
+    assert f"`{kubelet}:{PREVIOUS_KUBERNETES} -> {kubelet}:{KUBERNETES}: lab-worker-01`" in issue["body"]
+    assert "`~ KubeletConfig:defaultRuntimeSeccompProfileEnabled: false -> true`" in issue["body"]
     assert 'machine.sysctls["vm.own"] (secret): changed' in issue["body"]
 
 

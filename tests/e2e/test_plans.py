@@ -17,16 +17,18 @@ from talos_stacks.machinery.identity import certificate_expiry
 from talos_stacks.machinery.pki import client_certificate
 from talos_stacks.machinery.secrets import write_secrets_yaml
 from tests.e2e.support.certificates import export_state, replace_client_certificates, talos_client_pair
+from tests.e2e.support.patches import node_label
 from tests.e2e.support.rehearsal import CHECKOUT, Rehearsal
 from tests.e2e.support.talosctl import reset
 from tests.impostor import pose_as_node
 from tests.pulumi_cli.environments import without_the_checkout
+from tests.versions import CONTRACT, NEXT_KUBERNETES_PATCH
 from tests.waiting import eventually
 
 pytestmark = [pytest.mark.stack, pytest.mark.exhaustive]
 
 WORKER = "lab-worker-01"
-BUNDLE = generate_secrets("v1.13")
+BUNDLE = generate_secrets(CONTRACT)
 
 
 @pytest.fixture(scope="module")
@@ -62,7 +64,7 @@ def pipeline(lab, command):
 
 
 def label_worker(lab, value):
-    lab.patch("worker/90-label.yaml", f"machine:\n  nodeLabels:\n    example.net/planned: {value}\n")
+    lab.patch("worker/90-label.yaml", node_label("example.net/planned", value))
 
 
 def expire_certificates(lab):
@@ -77,7 +79,8 @@ def is_renewed(lab):
 
 def test_imported_stack_gets_an_update_plan_that_leaves_the_secrets_alone(lab):
     label_worker(lab, "first")
-    lab.topology["versions"]["kubernetes"] = "v1.36.3"  # an upgrade adds dependencies, which the plan must have too
+    # An upgrade adds dependencies, which the plan must have too.
+    lab.topology["versions"]["kubernetes"] = NEXT_KUBERNETES_PATCH
     lab.write()
     pipeline(lab, "plan")
     plans = json.loads((lab.run.project / "plan-lab.json").read_text())["resourcePlans"]
@@ -85,7 +88,7 @@ def test_imported_stack_gets_an_update_plan_that_leaves_the_secrets_alone(lab):
     pipeline(lab, "apply")
     configuration = lab.configurations()[WORKER]
     assert "example.net/planned: first" in configuration and BUNDLE.trustd_token in configuration
-    assert "kubelet:v1.36.3" in configuration
+    assert f"kubelet:{NEXT_KUBERNETES_PATCH}" in configuration
 
 
 def test_apply_renews_expired_certificates_and_changes_only_the_planned_node(lab):

@@ -22,7 +22,6 @@ CONTROL_PLANE, WORKER, GPU = "small-controlplane", "small-worker", "small-gpu"
 def three_host_topology() -> Json:
     """Return the small cluster with one VM on each host, two schematics, Secure Boot and TPMs."""
     topology: Json = small_cluster("proxmox")
-    topology["versions"]["talos"] = "v1.14.1"
     topology["images"] = {
         "default": {"secureBoot": True},
         "gpu": {"secureBoot": True, "extensions": ["siderolabs/nvidia-open-gpu-kernel-modules-production"]},

@@ -10,7 +10,9 @@ import pytest
 
 from tests.e2e.support import automation
 from tests.e2e.support.killing import checkpoint, read_progress, up_log
+from tests.e2e.support.patches import node_label
 from tests.e2e.support.rehearsal import UP, Rehearsal
+from tests.versions import NEXT_KUBERNETES_PATCH
 from tests.waiting import eventually
 
 pytestmark = [pytest.mark.stack, pytest.mark.exhaustive]
@@ -40,7 +42,7 @@ def lab(machines):
 def change_configs(lab, folder):
     """Write a new patch that needs no reboot, and return the length of the journal."""
     since = len(lab.journal())
-    lab.patch(f"{folder}/90-change.yaml", f"machine:\n  nodeLabels:\n    {folder}: v{since}\n")
+    lab.patch(f"{folder}/90-change.yaml", node_label(folder, f"v{since}"))
     return since
 
 
@@ -92,10 +94,10 @@ def test_sigterm_ends_an_apply_of_plain_pulumi(lab):
 
 
 def test_local_program_upgrades_kubernetes(lab):
-    lab.topology["versions"]["kubernetes"] = "v1.36.3"
+    lab.topology["versions"]["kubernetes"] = NEXT_KUBERNETES_PATCH
     lab.write()
     assert lab.call(automation.run_local, str(lab.run.project)).keys() == {"same", "update"}
-    assert all("kubelet:v1.36.3" in config for config in lab.configurations().values())
+    assert all(f"kubelet:{NEXT_KUBERNETES_PATCH}" in config for config in lab.configurations().values())
 
 
 def test_exclude_skips_one_node_after_a_kubernetes_upgrade(lab):

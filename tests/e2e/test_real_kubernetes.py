@@ -20,11 +20,13 @@ from talos_stacks.machineconfig.charts import with_header
 from talos_stacks.topology import load
 from tests.e2e.support.killing import Progress, kill_and_recover, kill_when, recover
 from tests.e2e.support.kubernetes_api import config_maps, overwrite_config_map, pin_pods, secrets_in, unpin_pods
+from tests.e2e.support.patches import inline_manifest
 from tests.e2e.support.pod_monitor import monitor_pods
 from tests.e2e.support.probing import monitor_readyz
 from tests.e2e.support.rehearsal import CHECKOUT, ENVIRONMENT, Json, Rehearsal
 from tests.e2e.support.talos_api import installed_extensions
 from tests.e2e.support.upgrades import NODES, add_load_balancer
+from tests.versions import CONTRACT_1_12, INSTALLED_KUBERNETES, OLDER_INSTALLED_KUBERNETES
 
 pytestmark = pytest.mark.stack
 
@@ -54,8 +56,7 @@ def embed_secrets(rehearsal: Rehearsal) -> None:
     """Add two Secrets to the manifest folder, and one that Talos creates, as it did with all in earlier releases."""
     rehearsal.patch("manifests/own/namespace.yaml", "{apiVersion: v1, kind: Namespace, metadata: {name: keys}}")
     rehearsal.patch(SECRETS, secret("changed", a="1", b="1") + "---\n" + secret("removed", a="1"))
-    inline = [{"name": "moved", "contents": secret("moved", a="hunter2-moved")}]
-    rehearsal.patch(MANIFESTS_PATCH, yaml.safe_dump({"cluster": {"inlineManifests": inline}}))
+    rehearsal.patch(MANIFESTS_PATCH, inline_manifest("moved", secret("moved", a="hunter2-moved")))
 
 
 def embed_manifests(rehearsal: Rehearsal) -> None:
@@ -72,11 +73,10 @@ def embed_manifests(rehearsal: Rehearsal) -> None:
 def inline_manifests(**data_by_name: Json) -> str:
     """Return a patch with one inline manifest for each name, which holds a ConfigMap of that name."""
     empty = {"annotations": None, "labels": None, "namespace": None}  # Charts often leave these keys empty.
-    manifests = [
-        {"name": name, "contents": yaml.safe_dump({**CONFIG_MAP, "metadata": {"name": name, **empty}, "data": data})}
+    return "".join(
+        inline_manifest(name, yaml.safe_dump({**CONFIG_MAP, "metadata": {"name": name, **empty}, "data": data}))
         for name, data in data_by_name.items()
-    ]
-    return yaml.safe_dump({"cluster": {"inlineManifests": manifests}})
+    )
 
 
 @pytest.fixture(autouse=True, scope="module")
@@ -90,7 +90,7 @@ def real_kubernetes(fast_clock: None) -> Iterator[None]:
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory, real_kubernetes: None) -> Iterator[Rehearsal]:
     rehearsal = Rehearsal(tmp_path_factory.mktemp("cluster"))
-    rehearsal.topology["versions"]["kubernetes"] = "v1.33.4"
+    rehearsal.topology["versions"]["kubernetes"] = OLDER_INSTALLED_KUBERNETES
     rehearsal.topology["backup"] = {"recipients": [keys.recipient_of(keys.new_identity())], "to": "backups"}
     add_load_balancer(rehearsal)
     embed_manifests(rehearsal)
@@ -175,7 +175,7 @@ def test_talos_upgrade_stops_at_disruption_budget_and_resumes(cluster: Rehearsal
 @pytest.mark.exhaustive
 def test_killed_kubernetes_upgrade_resumes_and_applies_manifests(cluster: Rehearsal, kubeconfig: str) -> None:
     since = len(cluster.journal())
-    cluster.topology["versions"]["kubernetes"] = "v1.34.3"
+    cluster.topology["versions"]["kubernetes"] = INSTALLED_KUBERNETES
     embed_manifests(cluster)  # A chart is rendered for one minor version.
     cluster.patch(MANIFESTS_PATCH, inline_manifests(first={"a": "1"}))
     cluster.save()
@@ -274,7 +274,7 @@ def test_lab_keeps_the_secrets_of_its_own_snapshot(rehearsal, tmp_path, monkeypa
     identity, snapshot = tmp_path / "identity", str(tmp_path / "own.db.age")
     identity.write_text(keys.new_identity())
     del rehearsal.topology["nodes"][1:3]
-    rehearsal.topology["versions"]["kubernetes"] = "v1.33.4"
+    rehearsal.topology["versions"]["kubernetes"] = OLDER_INSTALLED_KUBERNETES
     rehearsal.topology["backup"] = {"recipients": [keys.recipient_of(identity.read_text())], "to": "backups"}
     rehearsal.save()
     with rehearsal.deployed():
@@ -312,11 +312,11 @@ def upgrade_with_kills(cluster: Rehearsal) -> int:
 @pytest.mark.timeout(3600)
 def test_upgrades_killed_after_every_step_install_each_node_once(rehearsal: Rehearsal) -> None:
     """Talos goes from 1.12 to 1.13 to 1.14 with its original contract, and then Kubernetes is upgraded."""
-    rehearsal.topology["versions"] = {"talos": "v1.12.4", "kubernetes": "v1.34.4", "contract": "v1.12"}
+    rehearsal.topology["versions"] = CONTRACT_1_12 | {"kubernetes": OLDER_INSTALLED_KUBERNETES}
     add_load_balancer(rehearsal)
     rehearsal.save()
     with rehearsal.deployed(), assert_available(rehearsal, rehearsal.kubeconfig(), restarts=3 * 3):
-        for key, version in (("talos", "v1.13.10"), ("talos", "v1.14.0"), ("kubernetes", "v1.35.4")):
+        for key, version in (("talos", "v1.13.10"), ("talos", "v1.14.0"), ("kubernetes", INSTALLED_KUBERNETES)):
             since = len(rehearsal.journal())
             rehearsal.topology["versions"][key] = version
             rehearsal.save()

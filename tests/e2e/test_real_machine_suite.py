@@ -18,6 +18,14 @@ from tests.e2e.support.rehearsal import CHECKOUT, Rehearsal
 from tests.programs import find_program
 from tests.real.settings import NODES
 from tests.real.steps import STEPS
+from tests.versions import (
+    CONTRACT,
+    INSTALLED_KUBERNETES,
+    KUBERNETES,
+    NEXT_TALOS_PATCH,
+    OLDER_INSTALLED_KUBERNETES,
+    PREVIOUS_KUBERNETES,
+)
 
 pytestmark = [pytest.mark.stack, pytest.mark.exhaustive]
 
@@ -36,19 +44,19 @@ def machines(folder, kubernetes):
 
 @pytest.fixture(scope="module")
 def lab(tmp_path_factory):
-    yield from machines(tmp_path_factory.mktemp("machines"), "v1.35.0")
+    yield from machines(tmp_path_factory.mktemp("machines"), PREVIOUS_KUBERNETES)
 
 
 @pytest.fixture
 def new_lab(tmp_path_factory):
-    yield from machines(tmp_path_factory.mktemp("machines"), "v1.35.0")
+    yield from machines(tmp_path_factory.mktemp("machines"), PREVIOUS_KUBERNETES)
 
 
 @pytest.fixture
 def lab_with_pods(tmp_path, monkeypatch):
     monkeypatch.setenv("LAB_KUBERNETES", "real")
     monkeypatch.setenv("LAB_SPEED", "60")
-    yield from machines(tmp_path, "v1.34.3")
+    yield from machines(tmp_path, OLDER_INSTALLED_KUBERNETES)
 
 
 def run_suite(lab, stdin=subprocess.DEVNULL, timeout=90, **variables):
@@ -70,9 +78,9 @@ def run_suite(lab, stdin=subprocess.DEVNULL, timeout=90, **variables):
         "REAL_INTERFACE": topology["network"]["interface"],
         "REAL_INSTALL_DISK": json.dumps(topology["nodes"][0]["installDisk"]),
         "REAL_TALOS": topology["versions"]["talos"],
-        "REAL_TALOS_UPGRADE": "v1.13.10",
+        "REAL_TALOS_UPGRADE": NEXT_TALOS_PATCH,
         "REAL_KUBERNETES": topology["versions"]["kubernetes"],
-        "REAL_KUBERNETES_UPGRADE": "v1.36.2",
+        "REAL_KUBERNETES_UPGRADE": KUBERNETES,
         "REAL_CLUSTER": str(folder / "cluster.yaml"),
         "REAL_UNUSED_ADDRESS": "127.0.10.99",
         "REAL_WORKLOAD": "none",
@@ -155,13 +163,13 @@ def test_complete_run_passes_and_records_no_secrets(new_lab, tmp_path):
     result = run_suite(new_lab, REAL_ERASE="yes", REAL_RECORD=str(tmp_path))
     assert passed_steps(result) == list(STEPS)
     assert_safe(new_lab)
-    texts = {file.stem: file.read_text() for file in (tmp_path / "v1.13").iterdir()}
+    texts = {file.stem: file.read_text() for file in (tmp_path / CONTRACT).iterdir()}
     assert {"maintenance", "controlplane-healthy", "worker-healthy", "controlplane-quorum-lost"} <= texts.keys()
     assert not [state for state, text in texts.items() if "LS0tLS1CRUdJTi" in text]  # A PEM block in base64.
 
 
 def test_reboot_and_upgrade_pass_a_budget_that_the_cordon_releases(lab_with_pods):
-    variables = {"REAL_ERASE": "yes", "REAL_WORKLOAD": "pods", "REAL_KUBERNETES_UPGRADE": "v1.35.0"}
+    variables = {"REAL_ERASE": "yes", "REAL_WORKLOAD": "pods", "REAL_KUBERNETES_UPGRADE": INSTALLED_KUBERNETES}
     run = partial(run_suite, lab_with_pods, timeout=300, **variables)
     assert "first-up" in passed_steps(run(REAL_UNTIL="first-up"))
     for step in ("config-reboot", "upgrade-talos"):

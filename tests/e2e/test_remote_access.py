@@ -5,8 +5,10 @@ import json
 import pytest
 import yaml
 
+from tests.e2e.support.patches import node_label
 from tests.e2e.support.rehearsal import Rehearsal
 from tests.e2e.support.small import small_cluster
+from tests.versions import NEXT_TALOS_PATCH
 
 pytestmark = pytest.mark.stack
 ACCESS = {"talosEndpoints": ["100.64.0.11", "vpn.example.net:50012"], "kubernetesUrl": "https://vpn.example.net:16443"}
@@ -24,13 +26,13 @@ def test_worker_without_a_route_is_upgraded_and_configured_without_the_key(tmp_p
     rehearsal.save()
     with rehearsal.deployed():
         del rehearsal.topology["remoteAccess"]
-        rehearsal.topology["versions"]["talos"] = "v1.13.10"
-        rehearsal.patch("worker/90-label.yaml", "machine: {nodeLabels: {site: remote}}\n")
+        rehearsal.topology["versions"]["talos"] = NEXT_TALOS_PATCH
+        rehearsal.patch("worker/90-label.yaml", node_label("site", "remote"))
         rehearsal.write()
         monkeypatch.setenv("LAB_REMOTE", "yes")
         rehearsal.up()
         status = json.loads(rehearsal.cli_result("status", "--output", "json").stdout)
-    assert [(row["version"], row["configState"]) for row in status["nodes"]] == [("v1.13.10", "applied")] * 2
+    assert [(row["version"], row["configState"]) for row in status["nodes"]] == [(NEXT_TALOS_PATCH, "applied")] * 2
 
 
 @pytest.fixture(scope="module")
@@ -73,11 +75,11 @@ def test_what_needs_a_direct_route_changes_nothing(remote):
 
 @pytest.mark.exhaustive
 def test_upgrade_reboots_every_node_including_the_endpoints(remote):
-    remote.topology["versions"]["talos"] = "v1.13.10"
+    remote.topology["versions"]["talos"] = NEXT_TALOS_PATCH
     remote.write()
     remote.up()
     status = json.loads(remote.cli_result("status", "--output", "json").stdout)
-    assert [row["version"] for row in status["nodes"]] == ["v1.13.10"] * 4
+    assert [row["version"] for row in status["nodes"]] == [NEXT_TALOS_PATCH] * 4
 
 
 @pytest.mark.exhaustive

@@ -9,6 +9,7 @@ from talos_stacks.lifecycle.snapshots import keys
 from talos_stacks.pulumi_state import StateIndex, tokens
 from tests.e2e.support import etcd_api
 from tests.e2e.support.lost_state import LostState
+from tests.e2e.support.patches import token_issuer
 from tests.e2e.support.rehearsal import Rehearsal, kind_and_name
 from tests.e2e.support.small import small_cluster
 from tests.e2e.support.talos_api import reset_node
@@ -163,8 +164,7 @@ def test_new_name_and_endpoint_need_no_manual_state_edit(rehearsal: Rehearsal) -
     nodes, old = small_cluster("proxmox")["nodes"][:1], f"https://{ADDRESS}:6443"
     use_small_cluster(rehearsal, "proxmox", nodes=nodes)
     with rehearsal.deployed():
-        arguments = {"service-account-issuer": old, "api-audiences": old}
-        rehearsal.patch("controlplane/90-issuer.yaml", json.dumps({"cluster": {"apiServer": {"extraArgs": arguments}}}))
+        rehearsal.patch("controlplane/90-issuer.yaml", token_issuer(old))
         rehearsal.topology["network"]["vip"] = "10.30.0.5"
         rehearsal.topology["name"] = "renamed"
         rehearsal.save()

@@ -11,6 +11,7 @@ from talos_stacks.simulator.rehearsal.replay import History
 from tests.e2e.support.killing import Progress, kill_and_recover, kill_when, recover
 from tests.e2e.support.rehearsal import Rehearsal
 from tests.e2e.support.talos_api import read_machines
+from tests.versions import NEXT_KUBERNETES_PATCH, NEXT_TALOS_PATCH
 
 pytestmark = pytest.mark.stack
 
@@ -52,7 +53,7 @@ def assert_matches_files(lab: Rehearsal) -> None:
 
 def test_reverted_patch_leaves_the_node_that_booted_it_in_the_reboot_of_its_downgrade(lab: Rehearsal) -> None:
     files = snapshot(lab)
-    lab.topology["versions"] |= {"talos": "v1.13.10", "kubernetes": "v1.36.3"}
+    lab.topology["versions"] |= {"talos": NEXT_TALOS_PATCH, "kubernetes": NEXT_KUBERNETES_PATCH}
     lab.patch(PATCH, REBOOTS)
     lab.write()
     lab.fault(WORKER, "installer-fails")
@@ -86,11 +87,11 @@ def test_node_moves_back_after_a_move_that_was_killed_in_its_reboot(lab: Rehears
 @pytest.mark.parametrize(
     ("versions", "patch", "event"),
     [
-        ({"talos": "v1.13.10"}, "", "installed"),
-        ({"talos": "v1.13.10"}, REBOOTS, "reboot"),
+        ({"talos": NEXT_TALOS_PATCH}, "", "installed"),
+        ({"talos": NEXT_TALOS_PATCH}, REBOOTS, "reboot"),
         ({}, REBOOTS, "configuration"),
         ({}, REBOOTS, "reboot"),
-        ({"kubernetes": "v1.36.3"}, "", "configuration"),
+        ({"kubernetes": NEXT_KUBERNETES_PATCH}, "", "configuration"),
     ],
 )
 def test_plain_pulumi_undoes_a_killed_update(lab: Rehearsal, versions: dict, patch: str, event: str) -> None:

@@ -11,6 +11,7 @@ from collections.abc import Iterator
 import pytest
 
 from tests.e2e.support.killing import background_up, orphaned_processes, read_progress, up_log
+from tests.e2e.support.patches import node_label
 from tests.e2e.support.rehearsal import LONGEST_RUN, Json, Rehearsal
 from tests.waiting import eventually
 
@@ -91,7 +92,7 @@ def test_unhealthy_worker_goes_first_even_with_parallel_1(cluster: Rehearsal) ->
     """A healthy worker that waited for it in a hook would occupy Pulumi's only slot."""
     unhealthy, before = "lab-worker-02", len(cluster.journal("configuration"))
     cluster.fault(unhealthy, "clock-skew", seconds=30)
-    cluster.patch("worker/91-label.yaml", "machine:\n  nodeLabels:\n    repaired: 'yes'\n")
+    cluster.patch("worker/91-label.yaml", node_label("repaired", "yes"))
     with background_up(cluster, "--parallel", "1") as up:
         try:
             eventually(lambda: len(cluster.journal("configuration")) > before, what="a first change")

@@ -11,6 +11,7 @@ from ipaddress import ip_address
 import pytest
 
 from tests.e2e.support.rehearsal import UP, Rehearsal
+from tests.versions import NEXT_KUBERNETES_PATCH, NEXT_TALOS_PATCH
 
 pytestmark = pytest.mark.stack
 
@@ -63,7 +64,7 @@ def previewed_batches(lab: Rehearsal, change: str) -> list[list[str]]:
 @pytest.mark.exhaustive
 def test_upgrade_and_reboot_follow_the_previewed_batches(rehearsal: Rehearsal) -> None:
     deploy(rehearsal)
-    rehearsal.topology["images"]["new"] = {"talos": "v1.13.10"}
+    rehearsal.topology["images"]["new"] = {"talos": NEXT_TALOS_PATCH}
     for name in WORKERS:
         rehearsal.node(name)["image"] = "new"
     rehearsal.save()
@@ -80,7 +81,7 @@ def test_upgrade_and_reboot_follow_the_previewed_batches(rehearsal: Rehearsal) -
 @pytest.mark.exhaustive
 def test_kubelets_and_configs_go_zone_by_zone(rehearsal: Rehearsal) -> None:
     deploy(rehearsal)
-    rehearsal.topology["versions"]["kubernetes"] = "v1.36.3"
+    rehearsal.topology["versions"]["kubernetes"] = NEXT_KUBERNETES_PATCH
     rehearsal.topology["rollout"]["applyMode"] = "reboot"
     rehearsal.patch("role/worker/70-test.yaml", "machine: {sysctls: {vm.swappiness: '10'}}")
     rehearsal.save()

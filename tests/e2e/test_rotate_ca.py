@@ -3,9 +3,9 @@
 from collections.abc import Iterator
 
 import pytest
-import yaml
 
 from talos_stacks.lifecycle.rotation.spec import KINDS
+from talos_stacks.machinery import parse_configuration
 from tests.e2e.support.killing import kill_and_recover, read_progress
 from tests.e2e.support.kubernetes_api import node_leftovers
 from tests.e2e.support.leaks import ProcessWatcher, leaks, leftover_files, secrets_of
@@ -35,10 +35,10 @@ def secrets_in_state(cluster: Rehearsal) -> tuple[Json, set[tuple[str, ...]]]:
     """Return the generated secrets, and the CAs and token of the machine configs. None may accept a second CA."""
     state = cluster.state(show_secrets=True)
     (generated,) = (resource["outputs"] for resource in state if resource["type"].endswith(":RotatedSecrets"))
-    configs: list[Json] = [next(iter(yaml.safe_load_all(text))) for text in cluster.configurations().values()]
-    assert not any("acceptedCAs" in config[section] for config in configs for section in ("machine", "cluster"))
-    sections = [(config["machine"], config["cluster"]) for config in configs]
-    return generated, {(machine["ca"]["crt"], k8s["ca"]["crt"], k8s["token"]) for machine, k8s in sections}
+    configs = [parse_configuration(text) for text in cluster.configurations().values()]
+    assert not any(config.find(section, "acceptedCAs") for config in configs for section in ("machine", "cluster"))
+    fields = (("machine", "ca", "crt"), ("cluster", "ca", "crt"), ("cluster", "token"))
+    return generated, {tuple(config.find(*field) for field in fields) for config in configs}
 
 
 @pytest.mark.parametrize(

@@ -10,20 +10,25 @@ from secrets import token_hex
 
 import pytest
 
+from talos_stacks.machinery import parse_configuration
 from talos_stacks.machinery.secrets import encode_pem
 from talos_stacks.simulator.lab.plugins import uses_real_plugins
-from tests.e2e.support.leaks import UNKNOWN_KEY, ProcessWatcher, leaks, leftover_files, secrets_of
+from tests.e2e.support.leaks import UNKNOWN_KEY, ProcessWatcher, encodings, leaks, leftover_files, secrets_of
+from tests.e2e.support.patches import node_label
 from tests.e2e.support.rehearsal import CHECKOUT, UP, Rehearsal
 from tests.migration.kubeadm.fake_pki import packed, pki
+from tests.versions import CONTRACT_1_13
 from tests.waiting import eventually
 
 pytestmark = pytest.mark.stack
 
-REGISTRY = """machine:
-  registries:
-    config:
-      registry.example:
-        auth: {{ username: lab, password: {{{{ secret("registryPassword") | tojson }}}} }}
+REGISTRY = """apiVersion: v1alpha1
+kind: RegistryAuthConfig
+name: registry.example
+username: lab
+password: {{{{ secret("registryPassword") | tojson }}}}
+---
+machine:
   env:
     CHANGE: "{change}"
 """
@@ -103,10 +108,13 @@ def test_successful_updates_expose_no_secret(watched: WatchedStack) -> None:
 
 
 def test_nodes_have_imported_secrets_and_workers_no_ca_key(watched: WatchedStack) -> None:
-    keys = [encode_pem(watched.pki[name]) for name in ("ca.key", "etcd/ca.key", "front-proxy-ca.key", "sa.key")]
+    keys = [watched.pki[name] for name in ("ca.key", "etcd/ca.key", "front-proxy-ca.key", "sa.key")]
     for node, text in watched.rehearsal.configurations().items():
-        assert encode_pem(watched.pki["ca.crt"]) in text and f"token: {watched.token}" in text
-        assert [key in text for key in keys] == ["controlplane" in node] * len(keys)
+        config = parse_configuration(text)
+        assert config.find("cluster", "ca", "crt") == encode_pem(watched.pki["ca.crt"])
+        assert config.find("cluster", "token") == watched.token
+        found = [any(form.decode() in text for form in encodings(key)) for key in keys]
+        assert found == ["controlplane" in node] * len(keys)
 
 
 def test_leak_search_finds_secrets_in_show_secrets_output(watched: WatchedStack) -> None:
@@ -121,7 +129,7 @@ def test_leak_search_finds_secrets_in_show_secrets_output(watched: WatchedStack)
     }
     names = set(secrets.values()) - {UNKNOWN_KEY, "the passphrase of the state"} - unused
     assert {leak.removesuffix(" in here") for leak in leaks(secrets, [("here", exported)])} >= names
-    assert {name.rpartition(": ")[2] for name in names} >= {"key", "secret", "token", "secretboxEncryptionSecret"}
+    assert {name.rpartition(": ")[2] for name in names} >= {"key", "privateKey", "secret", "token", "clusterSecret"}
 
 
 def test_process_watcher_sees_arguments_and_environment() -> None:
@@ -133,19 +141,20 @@ def test_process_watcher_sees_arguments_and_environment() -> None:
             process.communicate(b"\n")
 
 
-def test_talos_rejects_a_config_that_holds_a_secret(watched: WatchedStack) -> None:
-    watched.rehearsal.topology["rollout"] = {"applyMode": "no_reboot", "timeout": 8}
+def test_node_cannot_store_a_config_that_holds_a_secret(watched: WatchedStack) -> None:
+    watched.rehearsal.topology["rollout"] = {"timeout": 8}
     watched.rehearsal.save()
-    watched.change(2)
+    watched.rehearsal.fault("lab-worker-01", "full-disk")
+    watched.rehearsal.patch("node/lab-worker-01/61-label.yaml", node_label("stored", "never"))
     output = watched.pulumi(*UP, "--diff", *VERBOSE, fails=True)
-    assert "can't be applied in immediate mode" in output
-    watched.change(1)
+    (watched.rehearsal.project / "patches/node/lab-worker-01/61-label.yaml").unlink()
+    watched.rehearsal.clear("lab-worker-01", "full-disk")
+    assert "no space left on device" in output
 
 
 def test_secret_of_the_wrong_type_is_reported_by_name(watched: WatchedStack) -> None:
-    watched.rehearsal.patch(
-        "all/61-faulty.yaml.j2", 'machine:\n  time:\n    bootTimeout: {{ secret("registryPassword") }}\n'
-    )
+    patch = 'apiVersion: v1alpha1\nkind: TimeSyncConfig\nbootTimeout: {{ secret("registryPassword") }}\n'
+    watched.rehearsal.patch("all/61-faulty.yaml.j2", patch)
     output = watched.pulumi(*UP, "--diff", *VERBOSE, fails=True)
     (watched.rehearsal.project / "patches/all/61-faulty.yaml.j2").unlink()
     message = r"patches/all/61-faulty.yaml.j2:3 \(lab-.*-0\d\): fails with the real value of one of its secrets"
@@ -196,3 +205,18 @@ def test_no_temporary_file_remains(watched: WatchedStack) -> None:
     shutil.rmtree(watched.temporary, ignore_errors=True)
     watched.temporary.mkdir()
     assert leftovers == []
+
+
+def test_rejection_by_talos_1_13_exposes_no_secret(tmp_path: Path) -> None:
+    """Talos quotes the difference when it rejects a change that needs a reboot. From 1.14 on, it rejects none."""
+    with ProcessWatcher() as processes:
+        watched = WatchedStack(tmp_path, processes)
+        topology = watched.rehearsal.topology
+        topology |= {"versions": dict(CONTRACT_1_13), "nodes": topology["nodes"][:1]}
+        watched.rehearsal.save()
+        with watched.rehearsal.deployed():
+            topology["rollout"] = {"applyMode": "no_reboot", "timeout": 8}
+            watched.rehearsal.save()
+            watched.change(1)
+            assert "can't be applied in immediate mode" in watched.pulumi(*UP, "--diff", *VERBOSE, fails=True)
+            assert watched.leaks() == []

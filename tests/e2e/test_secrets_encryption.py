@@ -6,6 +6,7 @@ from tests.e2e.support.encryption_monitor import monitor_secret_access
 from tests.e2e.support.etcd_api import inventory, talos_identity
 from tests.e2e.support.kubeadm import kubeadm_finish
 from tests.e2e.support.rehearsal import Rehearsal
+from tests.versions import INSTALLED_KUBERNETES
 
 pytestmark = [pytest.mark.stack, pytest.mark.exhaustive]
 
@@ -21,7 +22,7 @@ def test_secrets_stay_readable_while_encryption_is_turned_on(
     monkeypatch.setenv("LAB_KUBERNETES", "real")
     monkeypatch.setenv("LAB_SPEED", "60")
     topology = rehearsal.topology
-    topology["versions"]["talos"] = "v1.14.1"
+    topology["versions"]["kubernetes"] = INSTALLED_KUBERNETES
     topology["apiServer"] = {"encryption": "none"}
     topology["nodes"] = [node for node in topology["nodes"] if node["role"] == "controlplane"]
     rehearsal.save()

@@ -11,13 +11,14 @@ import yaml
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 
 from talos_stacks.clients.talos.kubernetes import Identity
-from talos_stacks.machinery import Bundle, generate_secrets
+from talos_stacks.machinery import Bundle, generate_secrets, parse_configuration
 from talos_stacks.machinery.identity import certificate_expiry
 from talos_stacks.machinery.pem import read_key
 from talos_stacks.machinery.pki import client_certificate
 from tests.e2e.support.certificates import contains_pair, export_state, replace_client_certificates, talos_client_pair
 from tests.e2e.support.rehearsal import Rehearsal
 from tests.machinery.samples import secrets_yaml
+from tests.versions import CONTRACT
 
 pytestmark = pytest.mark.stack
 
@@ -28,7 +29,7 @@ READ_ONLY = {"Kubeconfig", "Version", "List", "Get", "ServiceList", "EtcdStatus"
 
 @pytest.fixture(scope="module")
 def bundle() -> Bundle:
-    return generate_secrets("v1.13")
+    return generate_secrets(CONTRACT)
 
 
 @pytest.fixture(scope="module")
@@ -55,8 +56,7 @@ def test_node_has_the_imported_secrets(single: Rehearsal, bundle: Bundle) -> Non
     text = single.configurations()[NODE]
     assert bundle.cluster_id in text and bundle.trustd_token in text
     assert base64.b64encode(bundle.os.key.encode()).decode() in text
-    assert base64.b64encode(bundle.k8s.key.encode()).decode() in text, "the PKCS#8 key must be converted"
-    assert base64.b64encode(bundle.k8s.crt.encode()).decode() in text
+    assert parse_configuration(text).key_pair("cluster", "ca") == bundle.k8s, "the PKCS#8 key must be converted"
 
 
 def test_preview_rejects_invalid_secrets(single: Rehearsal, bundle: Bundle) -> None:
@@ -74,10 +74,9 @@ def test_preview_rejects_invalid_secrets(single: Rehearsal, bundle: Bundle) -> N
 
 
 def test_only_node_allows_ordinary_pods(single: Rehearsal) -> None:
-    config = next(yaml.safe_load_all(single.configurations()[NODE]))
-    machine, cluster = config["machine"], config["cluster"]
-    assert cluster["allowSchedulingOnControlPlanes"] is True
-    assert "node.kubernetes.io/exclude-from-external-load-balancers" not in machine.get("nodeLabels", {})
+    (node,) = parse_configuration(single.configurations()[NODE]).of_kind("KubeNodeConfig")
+    assert not node.values.get("taints")
+    assert "node.kubernetes.io/exclude-from-external-load-balancers" not in node.values["labels"]
 
 
 def test_import_source_is_not_needed_after_the_first_update(single: Rehearsal) -> None:
@@ -92,7 +91,7 @@ def test_import_source_is_not_needed_after_the_first_update(single: Rehearsal) -
 def test_secrets_in_the_state_win_over_any_file(single: Rehearsal, path: str) -> None:
     file = single.project / path
     file.parent.mkdir(exist_ok=True)
-    file.write_text(yaml.safe_dump(secrets_yaml(generate_secrets("v1.13"))))
+    file.write_text(yaml.safe_dump(secrets_yaml(generate_secrets(CONTRACT))))
     single.topology["secrets"] = {"importFrom": path}
     single.save()
     assert single.steps() == {}

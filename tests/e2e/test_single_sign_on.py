@@ -21,6 +21,7 @@ from tests.e2e.support import oidc
 from tests.e2e.support.rehearsal import Rehearsal
 from tests.e2e.support.talosctl import TALOSCTL, talosctl
 from tests.programs import find_program
+from tests.versions import INSTALLED_KUBERNETES
 from tests.waiting import eventually
 
 KUBECTL = find_program("kubectl")
@@ -41,14 +42,14 @@ OIDC = {
     "extraScopes": ["groups"],
 }
 OWN_AUDIT_POLICY = """\
-cluster:
-  apiServer:
-    auditPolicy:
-      apiVersion: audit.k8s.io/v1
-      kind: Policy
-      rules:
-        - level: RequestResponse
-          namespaces: [talos-access]
+apiVersion: v1alpha1
+kind: KubeAuditPolicyConfig
+configuration:
+  apiVersion: audit.k8s.io/v1
+  kind: Policy
+  rules:
+    - level: RequestResponse
+      namespaces: [talos-access]
 """
 """Without the rule that ``talosAccess`` adds, this policy would log the content of the Secrets."""
 
@@ -85,7 +86,7 @@ def provider(tmp_path_factory: pytest.TempPathFactory) -> oidc.Provider:
 def cluster(tmp_path_factory: pytest.TempPathFactory, provider: oidc.Provider, fast_clock: None) -> Iterator[Rehearsal]:
     lab = Rehearsal(tmp_path_factory.mktemp("cluster"))
     lab.topology["nodes"] = [lab.node(NODE)]
-    lab.topology["versions"]["kubernetes"] = "v1.34.3"
+    lab.topology["versions"]["kubernetes"] = INSTALLED_KUBERNETES
     lab.topology["apiServer"] = {"oidc": OIDC}
     lab.topology["talosAccess"] = {"developers": "os:reader", "on-call": "os:operator"}
     lab.patch("controlplane/70-audit.yaml", OWN_AUDIT_POLICY)

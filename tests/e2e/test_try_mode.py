@@ -8,6 +8,7 @@ import pytest
 
 from tests.e2e.support.killing import kill_and_recover
 from tests.e2e.support.rehearsal import Rehearsal
+from tests.versions import CONTRACT_1_13, DEFAULT
 
 pytestmark = [pytest.mark.stack, pytest.mark.exhaustive]
 
@@ -15,13 +16,12 @@ CONTROL_PLANE, WORKER = "lab-controlplane-01", "lab-worker-01"
 REVERTED = "Talos has reverted the change, and the node runs its previous config"
 
 
-@pytest.fixture(scope="module", params=["v1.13", "v1.14"])
+@pytest.fixture(scope="module", params=[DEFAULT, CONTRACT_1_13], ids=["default", "v1.13"])
 def pair(tmp_path_factory: pytest.TempPathFactory, request: pytest.FixtureRequest) -> Iterator[Rehearsal]:
     rehearsal = Rehearsal(tmp_path_factory.mktemp("try"))
     topology = rehearsal.topology
     topology["nodes"] = [rehearsal.node(CONTROL_PLANE), rehearsal.node(WORKER)]
-    if request.param == "v1.14":
-        topology["versions"] |= {"talos": "v1.14.1", "contract": "v1.14"}
+    topology["versions"] = dict(request.param)
     del topology["network"]["interface"]
     topology["network"]["gateway"] = "127.0.10.1"
     topology["platform"]["link"] = {"name": "eth0", "vlan": {"id": 20}}

@@ -13,6 +13,7 @@ from talos_stacks.releases.compatibility import kubernetes_upgrade_path_error, u
 from talos_stacks.releases.versions import read_version
 from talos_stacks.topology import TopologyError, load
 from tests.checkout import ROOT
+from tests.versions import KUBERNETES, PREVIOUS_KUBERNETES, TALOS
 
 CONTROL_PLANES = ("real-controlplane-01", "real-controlplane-02", "real-controlplane-03")
 WORKER = "real-worker-01"
@@ -26,9 +27,9 @@ REQUIRED = {
     "REAL_WORKER": "the address of a fourth machine",
     "REAL_SUBNET": "the subnet of the machines, in CIDR notation",
     "REAL_INSTALL_DISK": "a path in /dev/disk/by-path, a selector such as '{serial: S1}', or a YAML list of four",
-    "REAL_TALOS": "the Talos version that the machines run, such as v1.13.9",
-    "REAL_KUBERNETES": "the Kubernetes version to start with, such as v1.35.0",
-    "REAL_KUBERNETES_UPGRADE": "the Kubernetes version to upgrade to, such as v1.36.2",
+    "REAL_TALOS": f"the Talos version that the machines run, such as {TALOS}",
+    "REAL_KUBERNETES": f"the Kubernetes version to start with, such as {PREVIOUS_KUBERNETES}",
+    "REAL_KUBERNETES_UPGRADE": f"the Kubernetes version to upgrade to, such as {KUBERNETES}",
 }
 OPTIONAL = (
     *("REAL_VIP", "REAL_ENDPOINT", "REAL_GATEWAY", "REAL_INTERFACE", "REAL_TALOS_UPGRADE", "REAL_PATCHES"),

@@ -11,7 +11,9 @@ from tests.real.expectations import StepError
 from tests.real.project import Project
 from tests.real.settings import CONTROL_PLANES, OPTIONAL, REQUIRED, SettingsError, read_settings
 from tests.real.steps import STEPS
+from tests.real.versions import version_variables
 from tests.real.workload import IMAGE, NODE_PORT, Requests
+from tests.versions import DEFAULT, KUBERNETES, PREVIOUS_KUBERNETES, TALOS
 
 VALID = {
     "REAL_CONTROL_PLANES": "203.0.113.11,203.0.113.12,203.0.113.13",
@@ -21,9 +23,9 @@ VALID = {
     "REAL_INTERFACE": "eth0",
     "REAL_VIP": "203.0.113.10",
     "REAL_INSTALL_DISK": "/dev/disk/by-path/pci-0000:00:05.0",
-    "REAL_TALOS": "v1.13.9",
-    "REAL_KUBERNETES": "v1.35.0",
-    "REAL_KUBERNETES_UPGRADE": "v1.36.2",
+    "REAL_TALOS": TALOS,
+    "REAL_KUBERNETES": PREVIOUS_KUBERNETES,
+    "REAL_KUBERNETES_UPGRADE": KUBERNETES,
     "REAL_PLUGIN": "fake",
 }
 
@@ -54,7 +56,7 @@ def test_every_missing_variable_is_reported_once():
         ("REAL_INSTALL_DISK", "[{serial: a}, {serial: b}]", "a YAML list of four"),
         ("REAL_INSTALL_DISK", "{serial", "cannot use"),
         ("REAL_TALOS", "1.13", "1.13"),
-        ("REAL_KUBERNETES_UPGRADE", "v1.35.0", "equals REAL_KUBERNETES"),
+        ("REAL_KUBERNETES_UPGRADE", PREVIOUS_KUBERNETES, "equals REAL_KUBERNETES"),
         ("REAL_KUBERNETES_UPGRADE", "v1.34.0", "cannot upgrade"),
         ("REAL_TALOS_UPGRADE", "latest", "latest"),
         ("REAL_PATCHES", "no-such-folder", "is not a folder"),
@@ -75,7 +77,7 @@ def test_error_names_its_variable(variable, value, message):
 
 def test_errors_of_all_kinds_are_reported_together():
     wrong = {"REAL_WORKER": "", "REAL_FROM": "restore", "REAL_UNTIL": "patch", "REAL_INSTALL_DISK": "/dev/sda"}
-    variables = {line.partition(":")[0] for line in errors(VALID | wrong | {"REAL_TALOS_UPGRADE": "v1.13.9"})}
+    variables = {line.partition(":")[0] for line in errors(VALID | wrong | {"REAL_TALOS_UPGRADE": TALOS})}
     assert variables == {"REAL_WORKER", "REAL_UNTIL", "REAL_INSTALL_DISK", "REAL_TALOS_UPGRADE"}
 
 
@@ -162,9 +164,16 @@ async def test_request_fails_only_if_its_retry_through_another_node_fails():
 
 def test_scheduled_workflow_has_valid_settings_with_every_real_part():
     workflow = yaml.safe_load((CHECKOUT / ".github/workflows/real.yml").read_text())
-    scheduled = read_settings(workflow["jobs"]["qemu"]["env"], tuple(STEPS))
+    job = workflow["jobs"]["qemu"]
+    assert any('-m tests.real.versions >>"$GITHUB_ENV"' in step.get("run", "") for step in job["steps"])
+    assert job["env"].keys().isdisjoint(version_variables())
+    scheduled = read_settings(job["env"] | version_variables(), tuple(STEPS))
     assert scheduled.confirmed and not scheduled.fake_plugin and scheduled.steps == tuple(STEPS)
-    assert scheduled.talos_upgrade and scheduled.unused_address and scheduled.workload == "service"
+    assert scheduled.unused_address and scheduled.workload == "service"
+    first = scheduled.cluster["versions"]
+    last = first | {"talos": scheduled.talos_upgrade or first["talos"], "kubernetes": scheduled.kubernetes_upgrade}
+    assert last == DEFAULT
+    assert scheduled.talos_upgrade or TALOS.endswith(".0")
 
 
 def test_manual_lists_every_variable_and_step():

@@ -13,6 +13,7 @@ from tests.e2e.support.killing import background_up, up_log
 from tests.e2e.support.kubernetes_api import pin_pods, unpin_pods
 from tests.e2e.support.leaks import leaks, leftover_files, secrets_of
 from tests.e2e.support.rehearsal import LONGEST_RUN, Json, Rehearsal
+from tests.versions import CONTRACT_1_13, INSTALLED_KUBERNETES
 
 MAX_API_GAP = 30.0
 """Seconds that the Kubernetes API may be unavailable, even while its address moves from keepalived to Talos."""
@@ -35,7 +36,7 @@ def cluster_configuration() -> Json:
 def migration_topology() -> Json:
     """Return a bare-metal topology that replaces three kubeadm control planes and two workers.
 
-    It has the name of the example stack `takeover`, so that the patches of that stack apply.
+    It has the name and the contract of the example stack `takeover`, so that the patches of that stack apply.
     """
     old_nodes = [
         *({"name": f"master-{n}", "role": "controlplane", "address": f"10.5.0.1{n}"} for n in (1, 2, 3)),
@@ -43,7 +44,7 @@ def migration_topology() -> Json:
     ]
     return {
         "name": "takeover",
-        "versions": {"talos": "v1.13.9", "kubernetes": "v1.34.3", "contract": "v1.13"},
+        "versions": CONTRACT_1_13 | {"kubernetes": INSTALLED_KUBERNETES},
         "secrets": {"importFrom": "machineSecrets"},
         "endpoint": "https://10.5.0.5:6443",
         "network": {"nodes": "10.5.0.0/24", "interface": "eth0", "cni": "none", "kubeProxy": False},

@@ -25,7 +25,9 @@ MIN_LENGTH = 12
 """Shorter strings would match by chance."""
 SIGNATURE = "4dabf18193072939515e22adb298388d"
 """The key that marks a secret in an exported state."""
-CONFIDENTIAL = frozenset({"key", "secret", "token", "password", "client-key-data", "clientKey", "bootstrapToken"})
+CONFIDENTIAL = frozenset(
+    {"key", "privateKey", "secret", "token", "password", "client-key-data", "clientKey", "bootstrapToken"}
+)
 """Keys with confidential values in a machine config, a kubeconfig or a talosconfig."""
 PUBLIC = ("cert", "crt", "caCertificate", "clientCertificate")
 """Keys of certificates, which are marked as secret only because they are stored with their private keys."""

@@ -18,20 +18,39 @@ from talos_stacks.machinery import (
 )
 from talos_stacks.machinery.importing import import_secrets_yaml
 from talos_stacks.machinery.secrets import write_secrets_yaml
+from tests.versions import CONTRACT, KUBERNETES, TALOS
 
-_COMMON_PATCH = """
-machine:
-  install:
-    image: factory.talos.dev/installer/376567988ad370138ad8b2698212367b8edcb69b5fd68c80be1f2ec7d603b4ba:v1.13.9
-    diskSelector: {busPath: "/pci0000:00/0000:00:05.0/virtio2"}
-  sysctls: {vm.nr_hugepages: "64"}
-  kubelet: {extraArgs: {rotate-server-certificates: "true"}}
-  registries: {config: {ghcr.io: {auth: {username: cluster, password: a-secret-of-ghcr}}}}
+_COMMON_PATCH = f"""
+apiVersion: v1alpha1
+kind: UnattendedInstallConfig
+installer:
+  image: factory.talos.dev/installer/376567988ad370138ad8b2698212367b8edcb69b5fd68c80be1f2ec7d603b4ba:{TALOS}
+provisioning:
+  diskSelector:
+    match: disk.bus_path == "/pci0000:00/0000:00:05.0/virtio2"
+---
+apiVersion: v1alpha1
+kind: SysctlConfig
+params:
+  vm.nr_hugepages: "64"
+---
+apiVersion: v1alpha1
+kind: KubeletConfig
+extraArgs:
+  rotate-server-certificates: "true"
+---
+apiVersion: v1alpha1
+kind: RegistryAuthConfig
+name: ghcr.io
+username: cluster
+password: a-secret-of-ghcr
 """
 _NODE_PATCH = """
-machine:
-  network:
-    interfaces: [{{interface: eth0, addresses: [{address}/24], routes: [{{network: 0.0.0.0/0, gateway: 10.30.0.2}}]}}]
+apiVersion: v1alpha1
+kind: LinkConfig
+name: eth0
+addresses: [{{address: {address}/24}}]
+routes: [{{gateway: 10.30.0.2}}]
 ---
 apiVersion: v1alpha1
 kind: HostnameConfig
@@ -50,12 +69,12 @@ def _connect(config: str, address: str = "") -> Client:
 
 async def create_cluster_manually(addresses: dict[str, str]) -> str:
     """Configure the machines, bootstrap the first as the only control plane, and return the talosconfig."""
-    bundle, endpoint = generate_secrets("v1.13"), next(iter(addresses.values()))
-    configs = {}
+    bundle, endpoint = generate_secrets(CONTRACT), next(iter(addresses.values()))
+    kubernetes, configs = KUBERNETES.removeprefix("v"), {}
     for name, address in addresses.items():
         role = "controlplane" if address == endpoint else "worker"
         patches = (_COMMON_PATCH, _NODE_PATCH.format(name=name, address=address))
-        arguments = GenerateArgs("manual", f"https://{endpoint}:6443", role, bundle, "v1.13", "1.35.0", patches)
+        arguments = GenerateArgs("manual", f"https://{endpoint}:6443", role, bundle, CONTRACT, kubernetes, patches)
         configs[address] = generate_configuration(arguments)
     return await create_cluster_from(write_secrets_yaml(bundle), configs)
 
