@@ -9,7 +9,6 @@ from collections.abc import Iterator
 import pytest
 import yaml
 
-from tests.e2e.support.patches import document, inline_manifest
 from tests.e2e.support.rehearsal import Rehearsal
 from tests.e2e.support.small import small_cluster
 
@@ -21,12 +20,15 @@ WORKER = "small-worker"
 
 def write_patches(lab: Rehearsal, text: str) -> None:
     file = {"path": "/var/site.txt", "op": "create", "permissions": 0o644, "content": f"# {text}\nsite\n"}
-    machine = yaml.safe_dump({"machine": {"files": [file]}}, allow_unicode=True)
-    annotation = document("KubeNodeConfig", annotations={"example.net/site": text})
-    environment = document("EnvironmentConfig", variables={"SITE": text})
+    worker = [
+        {"machine": {"files": [file]}},
+        {"apiVersion": "v1alpha1", "kind": "KubeNodeConfig", "annotations": {"example.net/site": text}},
+        {"apiVersion": "v1alpha1", "kind": "EnvironmentConfig", "variables": {"SITE": text}},
+    ]
     config_map = f"# {text}\napiVersion: v1\nkind: ConfigMap\nmetadata:\n  name: site\ndata:\n  site: {text}\n"
-    lab.patch("worker/80-site.yaml", f"# {text}\n{machine}{annotation}{environment}")
-    lab.patch("controlplane/80-site.yaml", inline_manifest("site", config_map))
+    manifest = {"apiVersion": "v1alpha1", "kind": "KubeInlineManifestConfig", "name": "site", "manifest": config_map}
+    lab.patch("worker/80-site.yaml", f"# {text}\n" + yaml.safe_dump_all(worker, allow_unicode=True))
+    lab.patch("controlplane/80-site.yaml", yaml.safe_dump(manifest, allow_unicode=True))
     lab.save()
 
 

@@ -5,8 +5,9 @@ import json
 import pytest
 
 from talos_stacks.simulator.rehearsal.replay import History
-from tests.e2e.support.patches import document, inline_manifest
+from tests.e2e.support.patches import inline_manifest
 from tests.e2e.support.rehearsal import Rehearsal, next_patch
+from tests.simulator.machine.patches import document, joined
 from tests.versions import NEXT_KUBERNETES_PATCH, NEXT_TALOS_PATCH
 
 pytestmark = [pytest.mark.stack, pytest.mark.exhaustive]
@@ -98,7 +99,9 @@ def test_config_that_breaks_a_node_in_its_upgrade_can_be_reverted(rehearsal: Reh
     rehearsal.topology["versions"]["talos"] = NEXT_TALOS_PATCH
     rehearsal.topology["waivers"] = [{"check": "unknown-argument", "reason": "the kubelet must fail to start"}]
     rehearsal.save()
-    rehearsal.patch("worker/70-test.yaml", ENVIRONMENT + document("KubeletConfig", extraArgs={"no-such-flag": "x"}))
+    rehearsal.patch(
+        "worker/70-test.yaml", joined(ENVIRONMENT, document("KubeletConfig", extraArgs={"no-such-flag": "x"}))
+    )
     since = len(rehearsal.journal())
     output = rehearsal.up(fails=True)
     assert rehearsal.machines_with("reboot", since) == ["lab-controlplane-01", DEAD], output

@@ -26,6 +26,7 @@ from tests.e2e.support.probing import monitor_readyz
 from tests.e2e.support.rehearsal import CHECKOUT, ENVIRONMENT, Json, Rehearsal
 from tests.e2e.support.talos_api import installed_extensions
 from tests.e2e.support.upgrades import NODES, add_load_balancer
+from tests.simulator.machine.patches import joined
 from tests.versions import CONTRACT_1_12, INSTALLED_KUBERNETES, OLDER_INSTALLED_KUBERNETES
 
 pytestmark = pytest.mark.stack
@@ -73,10 +74,11 @@ def embed_manifests(rehearsal: Rehearsal) -> None:
 def inline_manifests(**data_by_name: Json) -> str:
     """Return a patch with one inline manifest for each name, which holds a ConfigMap of that name."""
     empty = {"annotations": None, "labels": None, "namespace": None}  # Charts often leave these keys empty.
-    return "".join(
+    manifests = [
         inline_manifest(name, yaml.safe_dump({**CONFIG_MAP, "metadata": {"name": name, **empty}, "data": data}))
         for name, data in data_by_name.items()
-    )
+    ]
+    return joined(*manifests)
 
 
 @pytest.fixture(autouse=True, scope="module")

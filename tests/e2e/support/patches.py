@@ -1,14 +1,6 @@
 """Patches that several tests apply, as the documents of a new cluster's contract."""
 
-from typing import Any
-
-import yaml
-
-
-def document(kind: str, **values: Any) -> str:
-    """Return a patch with one document. Patches can be concatenated."""
-    content = {"apiVersion": "v1alpha1", "kind": kind, **values}
-    return yaml.safe_dump(content, sort_keys=False, allow_unicode=True, explicit_start=True)
+from tests.simulator.machine.patches import document
 
 
 def node_label(name: str, value: str) -> str:
