@@ -99,9 +99,8 @@ def test_config_that_breaks_a_node_in_its_upgrade_can_be_reverted(rehearsal: Reh
     rehearsal.topology["versions"]["talos"] = NEXT_TALOS_PATCH
     rehearsal.topology["waivers"] = [{"check": "unknown-argument", "reason": "the kubelet must fail to start"}]
     rehearsal.save()
-    rehearsal.patch(
-        "worker/70-test.yaml", joined(ENVIRONMENT, document("KubeletConfig", extraArgs={"no-such-flag": "x"}))
-    )
+    broken_kubelet = document("KubeletConfig", extraArgs={"no-such-flag": "x"})
+    rehearsal.patch("worker/70-test.yaml", joined(ENVIRONMENT, broken_kubelet))
     since = len(rehearsal.journal())
     output = rehearsal.up(fails=True)
     assert rehearsal.machines_with("reboot", since) == ["lab-controlplane-01", DEAD], output
