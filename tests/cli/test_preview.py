@@ -176,8 +176,10 @@ def test_changed_talos_access_is_listed_by_group(op: str, groups: dict[str, list
 def test_json_has_the_pinned_keys() -> None:
     versions = (VersionChange("v1", "v2"),)
     changes = (ValueChange("machine.env.A", "+ machine.env.A: a", Impact.NOTHING, ""),)
-    resources = (Step("create", "proxmoxve", "Vm", "w1", (), {}, {}),)
+    migrated = {"nodeName": "b", "migrate": True}
+    resources = (Step("update", "proxmoxve", "VmLegacy", "cp1", (), {"nodeName": "a"}, migrated),)
     summary = Preview("lab", talos=versions, kubernetes=versions, changed=changes, edited=changes, resources=resources)
+    summary = replace(summary, moving={"cp1": ("10.0.0.1", "10.0.0.2")})
     order = RolloutOrder((Group({"cp1": "controlplane"}),))
     plan = RolloutPlan({"cp1": (UPGRADE,)}, order, {"w1": (StepKind.CONFIG,)})
     assert_pinned_keys("preview", json_format.to_json(replace(summary, rollout=plan)))
