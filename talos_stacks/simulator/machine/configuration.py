@@ -6,6 +6,7 @@ from typing import Any
 
 from talos_stacks.machinery import ConfigError, Configuration, parse_configuration, validate
 from talos_stacks.machinery.documents import V1ALPHA1_KIND
+from talos_stacks.simulator.machine.documents import section
 from talos_stacks.simulator.machine.settings import Settings
 
 # The fields of the v1alpha1 document that Talos applies without a reboot.
@@ -75,12 +76,14 @@ def diff(before: str | None, after: str) -> str:
 def _settings(configuration: Configuration) -> Settings:
     others = (document for document in configuration.documents if document.kind != V1ALPHA1_KIND)
     main = (configuration.fields,) if configuration.complete else ()
-    return Settings((*main, *({**document.values, "kind": document.kind} for document in others)))
+    return Settings(
+        (*main, *({**document.values, "kind": document.kind} for document in others)), configuration.v1alpha1
+    )
 
 
 def _reboot_only_fields(settings: Settings) -> dict[str, Any]:
-    document = next((dict(document) for document in settings.documents if "kind" not in document), {})
-    machine = {key: value for key, value in settings.machine.items() if key not in _IMMEDIATE_MACHINE}
+    document = settings.written_v1alpha1
+    machine = {key: value for key, value in section(document.get("machine")).items() if key not in _IMMEDIATE_MACHINE}
     features = machine.get("features")
     if isinstance(features, Mapping):
         machine["features"] = {key: value for key, value in features.items() if key not in _IMMEDIATE_FEATURES}

@@ -2,7 +2,7 @@
 
 import hashlib
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import cached_property
 from urllib.parse import urlsplit
 
@@ -13,12 +13,17 @@ from talos_stacks.simulator.machine import links
 from talos_stacks.simulator.machine.documents import Document, decode_ca, find_secrets, section
 from talos_stacks.simulator.machine.pki import CertificateAuthority
 
+_SERVICE_ACCOUNT = "KubeServiceAccountConfig"
+
 
 @dataclass(frozen=True, repr=False)
 class Settings:
     """A parsed machine configuration, as the services use it. ``repr`` shows none of its contents."""
 
     documents: tuple[Document, ...]
+    """The typed documents, and a v1alpha1 document that also has their settings as its fields."""
+    written_v1alpha1: Document = field(default_factory=dict)
+    """The v1alpha1 document as the configuration has it."""
 
     @cached_property
     def machine(self) -> Document:
@@ -166,6 +171,34 @@ class Settings:
         return str(section(section(self.cluster.get("network")).get("cni")).get("name", "flannel"))
 
     @property
+    def dns_domain(self) -> str:
+        """The cluster's DNS domain."""
+        return str(section(self.cluster.get("network")).get("dnsDomain") or "cluster.local")
+
+    @property
+    def node_cidr_masks(self) -> dict[str, int]:
+        """The configured prefix length of a node's pod CIDR, by IP family: ``ipv4`` or ``ipv6``."""
+        network = self.document("KubeNetworkConfig")
+        sizes = {"ipv4": network.get("nodeCIDRMaskSizeIPv4"), "ipv6": network.get("nodeCIDRMaskSizeIPv6")}
+        return {family: size for family, size in sizes.items() if size}
+
+    @property
+    def token_issuers(self) -> tuple[str, ...]:
+        """The issuer of service account tokens, followed by the other issuers whose tokens are accepted."""
+        issuer = section(self.document(_SERVICE_ACCOUNT).get("issuer")).get("issuerURL") or self.endpoint_url
+        return (issuer, *self._accepted_tokens("issuers"))
+
+    @property
+    def token_audiences(self) -> tuple[str, ...]:
+        """The audiences that the API server accepts in a service account token."""
+        return self._accepted_tokens("audiences") or self.token_issuers[:1]
+
+    @property
+    def accepted_token_keys(self) -> tuple[str, ...]:
+        """The public keys, in PEM, that verify service account tokens besides the issuer's key."""
+        return self._accepted_tokens("publicKeys")
+
+    @property
     def pod_subnets(self) -> tuple[str, ...]:
         """The pod CIDRs."""
         return self._subnets("podSubnets") or ("10.244.0.0/16",)
@@ -199,13 +232,26 @@ class Settings:
         """The static addresses, without their prefix lengths."""
         return links.addresses(self.documents)
 
+    def allows_anonymous(self, path: str) -> bool:
+        """Return whether the API server takes a request for a path without credentials."""
+        anonymous = section(section(self.document("KubeAuthenticationConfig").get("configuration")).get("anonymous"))
+        paths = [condition.get("path") for condition in anonymous.get("conditions") or ()]
+        return bool(anonymous.get("enabled")) and (not paths or path in paths)
+
     def kind(self, kind: str) -> Iterator[Document]:
         """Yield the documents of one kind."""
         return (document for document in self.documents if document.get("kind") == kind)
 
+    def document(self, kind: str) -> Document:
+        """Return the document of a kind that has no name, or an empty mapping."""
+        return next(self.kind(kind), {})
+
     def secrets(self) -> tuple[str, ...]:
         """Return every value that must never appear in a log."""
         return tuple(find_secrets(self.documents))
+
+    def _accepted_tokens(self, key: str) -> tuple[str, ...]:
+        return tuple(section(self.document(_SERVICE_ACCOUNT).get("accepted")).get(key) or ())
 
     def _subnets(self, key: str) -> tuple[str, ...]:
         return tuple(map(str, section(self.cluster.get("network")).get(key) or ()))

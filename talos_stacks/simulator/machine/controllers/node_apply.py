@@ -18,11 +18,13 @@ CONTROL_PLANE = "node-role.kubernetes.io/control-plane"
 
 def node_spec(settings: Settings) -> dict[str, dict[str, Any]]:
     """Return the desired labels, annotations and taints, each by key."""
-    labels, annotations, taints = (
-        {str(key): str(value) for key, value in section(settings.machine.get(field)).items()}
-        for field in ("nodeLabels", "nodeAnnotations", "nodeTaints")
-    )
-    if settings.is_control_plane:
+    document = settings.document("KubeNodeConfig")
+    if document:
+        parts = [document.get(key) for key in ("labels", "annotations", "taints")]
+    else:
+        parts = [settings.machine.get(field) for field in ("nodeLabels", "nodeAnnotations", "nodeTaints")]
+    labels, annotations, taints = ({str(key): str(value) for key, value in section(part).items()} for part in parts)
+    if settings.is_control_plane and not document:  # a document has to list the role's label and taint itself
         labels.setdefault(CONTROL_PLANE, "")
         if not settings.cluster.get("allowSchedulingOnControlPlanes"):
             taints.setdefault(CONTROL_PLANE, "NoSchedule")

@@ -1,4 +1,4 @@
-"""The user's own static pods (``machine.pods``). They have no processes, and always start.
+"""The user's own static pods (KubeStaticPodConfig or ``machine.pods``). They have no processes, and always start.
 
 Source: Talos v1.13.9 controllers/k8s/static_pod_config.go.
 """
@@ -35,7 +35,8 @@ class UserPods:
     def reconcile(self) -> None:
         """Render the pods from the current configuration, and schedule a poll if they changed."""
         settings = self._session.settings
-        rendered = {name_of(pod).replace("/", "-"): pod for pod in settings.machine.get("pods") or ()}
+        fields = section(settings.written_v1alpha1.get("machine")).get("pods") or ()
+        rendered = {name_of(pod).replace("/", "-"): pod for pod in fields}
         for document in settings.kind("KubeStaticPodConfig"):
             rendered[document["name"]] = document["pod"]
         if rendered != self.rendered:

@@ -2,11 +2,11 @@
 
 import ipaddress
 from collections.abc import Mapping
-from typing import Any
 
 from talos_stacks.ports import KUBERNETES_API_PORT
 from talos_stacks.simulator.machine.context import BootContext
 from talos_stacks.simulator.machine.documents import section
+from talos_stacks.simulator.machine.flags import extra_flags
 from talos_stacks.simulator.machine.kubernetes import audit
 from talos_stacks.simulator.machine.kubernetes.files import ComponentFiles
 from talos_stacks.simulator.machine.services.etcd_process import client_url
@@ -14,18 +14,19 @@ from talos_stacks.simulator.machine.services.kubelet import node_ips
 
 NODE_MONITOR_ARGUMENTS = {"node-monitor-grace-period": "25s", "node-monitor-period": "1s"}
 """Mark a Node as unreachable sooner than the default 50 s, but late enough to tolerate a busy host."""
+Arguments = list[tuple[str, str]]
+"""Flags with their values. A flag with several values is repeated."""
 _FILE_ARGUMENTS = ("audit-policy-file", "audit-log-path", "admission-control-config-file", "authentication-config")
 """Arguments that name files that a simulated machine does not have."""
 
 
-def api_server(session: BootContext, files: ComponentFiles) -> dict[str, str]:
+def api_server(session: BootContext, files: ComponentFiles) -> Arguments:
     """Return the arguments of kube-apiserver."""
     settings, etcd = session.settings, session.machine.directory / "etcd-pki"
-    defaults = {
+    defaults: dict[str, str | tuple[str, ...]] = {
         "advertise-address": next(iter(node_ips(session)), ""),
         "allow-privileged": "true",
-        "anonymous-auth": "false",
-        "api-audiences": settings.endpoint_url,
+        "api-audiences": settings.token_audiences,
         "authorization-mode": "Node,RBAC",
         "bind-address": session.address,
         "client-ca-file": files("accepted-cas.crt"),
@@ -47,8 +48,8 @@ def api_server(session: BootContext, files: ComponentFiles) -> dict[str, str]:
         "requestheader-group-headers": "X-Remote-Group",
         "requestheader-username-headers": "X-Remote-User",
         "secure-port": str(KUBERNETES_API_PORT),
-        "service-account-issuer": settings.endpoint_url,
-        "service-account-key-file": files("service-account.key"),
+        "service-account-issuer": settings.token_issuers,
+        "service-account-key-file": files("accepted-service-account.keys"),
         "service-account-signing-key-file": files("service-account.key"),
         "service-cluster-ip-range": ",".join(session.settings.service_subnets),
         "tls-cert-file": files("server.crt"),
@@ -57,18 +58,23 @@ def api_server(session: BootContext, files: ComponentFiles) -> dict[str, str]:
     }
     if files.has("encryption.json"):
         defaults["encryption-provider-config"] = files("encryption.json")
+    if authentication := settings.document("KubeAuthenticationConfig"):
+        defaults["authentication-config"] = files.write_authentication(section(authentication.get("configuration")))
+    else:
+        defaults["anonymous-auth"] = "false"
     if policy := audit.custom_policy(settings):
         defaults["audit-policy-file"] = files.write_audit_policy(policy)
         defaults["audit-log-path"] = str(audit.log_file(session.machine.directory))
     if ipaddress.ip_address(session.address).is_loopback:
         defaults["endpoint-reconciler-type"] = "none"  # the kubernetes Service cannot have a loopback endpoint
-    return defaults | _extra_args(session, "apiServer")
+    return _with_extra_args(defaults, session, "apiServer")
 
 
-def controller_manager(session: BootContext, files: ComponentFiles) -> dict[str, str]:
+def controller_manager(session: BootContext, files: ComponentFiles) -> Arguments:
     """Return the arguments of kube-controller-manager."""
     kubeconfig = files("kube-controller-manager.kubeconfig")
-    return {
+    masks = session.settings.node_cidr_masks
+    defaults = {
         "allocate-node-cidrs": "true",
         "authentication-kubeconfig": kubeconfig,
         "authorization-kubeconfig": kubeconfig,
@@ -80,28 +86,42 @@ def controller_manager(session: BootContext, files: ComponentFiles) -> dict[str,
         "controllers": "*,tokencleaner",
         "kubeconfig": kubeconfig,
         "leader-elect": "true",
+        **{f"node-cidr-mask-size-{family}": str(masks[family]) for family in masks.keys() & _pod_families(session)},
         **NODE_MONITOR_ARGUMENTS,
         "profiling": "false",
         "root-ca-file": files("accepted-cas.crt"),
         "service-account-private-key-file": files("service-account.key"),
         "service-cluster-ip-range": ",".join(session.settings.service_subnets),
         "use-service-account-credentials": "true",
-    } | _extra_args(session, "controllerManager")
+    }
+    return _with_extra_args(defaults, session, "controllerManager")
 
 
-def scheduler(session: BootContext, files: ComponentFiles) -> dict[str, str]:
+def scheduler(session: BootContext, files: ComponentFiles) -> Arguments:
     """Return the arguments of kube-scheduler."""
     kubeconfig = files("kube-scheduler.kubeconfig")
-    return {
+    defaults = {
         "authentication-kubeconfig": kubeconfig,
         "authorization-kubeconfig": kubeconfig,
         "bind-address": session.address,
         "kubeconfig": kubeconfig,
         "leader-elect": "true",
         "profiling": "false",
-    } | _extra_args(session, "scheduler")
+    }
+    return _with_extra_args(defaults, session, "scheduler")
 
 
-def _extra_args(session: BootContext, component: str) -> dict[str, str]:
-    arguments: Mapping[str, Any] = section(section(session.settings.cluster.get(component)).get("extraArgs"))
-    return {key: str(value) for key, value in arguments.items() if key not in (*_FILE_ARGUMENTS, "bind-address")}
+def _pod_families(session: BootContext) -> set[str]:
+    """Return the IP families of the pod CIDRs. The controller manager rejects a mask size for any other."""
+    return {f"ipv{ipaddress.ip_network(subnet, strict=False).version}" for subnet in session.settings.pod_subnets}
+
+
+def _with_extra_args(defaults: Mapping[str, str | tuple[str, ...]], session: BootContext, component: str) -> Arguments:
+    configured = extra_flags(session.settings.component(component))
+    extra = [(flag, value) for flag, value in configured if flag not in (*_FILE_ARGUMENTS, "bind-address")]
+    overridden = {flag for flag, _ in extra}
+    arguments: Arguments = []
+    for flag, values in defaults.items():
+        if flag not in overridden:
+            arguments += [(flag, value) for value in ([values] if isinstance(values, str) else values)]
+    return [*arguments, *extra]

@@ -24,7 +24,7 @@ from talos_stacks.simulator.machine.services.endpoints import admin_tls
 from talos_stacks.simulator.settings import is_enabled
 from talos_stacks.simulator.tools.kubernetes import find_programs
 
-_COMPONENTS: Mapping[str, Callable[[BootContext, ComponentFiles], dict[str, str]]] = {
+_COMPONENTS: Mapping[str, Callable[[BootContext, ComponentFiles], arguments.Arguments]] = {
     API_SERVER: arguments.api_server,
     "kube-controller-manager": arguments.controller_manager,
     "kube-scheduler": arguments.scheduler,
@@ -89,7 +89,7 @@ class ControlPlane(ControlPlaneProcesses):
         if version != self._secrets_version:
             self._write_files()
             self._secrets_version = version
-        return _COMPONENTS[name](self._session, self._files).items()
+        return _COMPONENTS[name](self._session, self._files)
 
     def desired_spec(self, name: str) -> Pod | None:
         """Return the static pod that the kubelet has for a component."""

@@ -44,7 +44,10 @@ class ComponentFiles:
         self._write_pair("kubelet-client", kubelet)
         self._write("front-ca.crt", front.crt)
         self._write_pair("front-client", front.issue("front-proxy-client", [CLIENT_AUTH]))
-        self._write("service-account.key", base64.b64decode(str(section(cluster.get("serviceAccount")).get("key", ""))))
+        issuing_key = base64.b64decode(str(section(cluster.get("serviceAccount")).get("key", "")))
+        self._write("service-account.key", issuing_key)
+        accepted_keys = [key.encode() for key in settings.accepted_token_keys]
+        self._write("accepted-service-account.keys", b"\n".join([issuing_key, *accepted_keys]))
         for name in ("kube-controller-manager", "kube-scheduler"):
             pair = ca.issue(f"system:{name}", [CLIENT_AUTH])
             self._write(
@@ -61,6 +64,12 @@ class ComponentFiles:
         """Write the API server's audit policy, and return its path."""
         self._write("audit-policy.json", json.dumps(policy).encode())
         return self("audit-policy.json")
+
+    def write_authentication(self, configuration: Document) -> str:
+        """Write the API server's AuthenticationConfiguration, and return its path."""
+        head = {"apiVersion": "apiserver.config.k8s.io/v1beta1", "kind": "AuthenticationConfiguration"}
+        self._write("authentication.json", json.dumps({**configuration, **head}).encode())
+        return self("authentication.json")
 
     def has(self, name: str) -> bool:
         """Return whether a file exists."""

@@ -52,12 +52,11 @@ def _proxy(image: str) -> Iterator[Object]:
 
 
 def _dns(session: BootContext) -> Iterator[Object]:
-    network = section(session.settings.cluster.get("network"))
     yield _object("v1", "ServiceAccount", "coredns")
     rule = {"apiGroups": [""], "resources": ["endpoints", "services", "pods", "namespaces"], "verbs": ["list", "watch"]}
     yield _object(f"{_RBAC}/v1", "ClusterRole", "system:coredns", rules=[rule])
     yield _binding("system:coredns", "system:coredns", "coredns")
-    corefile = f".:53 {{\n    kubernetes {network.get('dnsDomain', 'cluster.local')} in-addr.arpa ip6.arpa\n}}\n"
+    corefile = f".:53 {{\n    kubernetes {session.settings.dns_domain} in-addr.arpa ip6.arpa\n}}\n"
     yield _object("v1", "ConfigMap", "coredns", data={"Corefile": corefile})
     pod = {
         "containers": [

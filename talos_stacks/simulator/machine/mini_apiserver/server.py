@@ -164,9 +164,10 @@ class KubeApi:
         try:
             if request.method == "PUT" and path.startswith(_NODE):
                 return await self._register(request, path.removeprefix(_NODE))
-            if not request.name:
+            is_health_check = path in ("/readyz", "/livez", "/healthz")
+            if not request.name and not (is_health_check and self._session.settings.allows_anonymous(path)):
                 return failure(401, "Unauthorized")
-            if path in ("/readyz", "/livez", "/healthz"):
+            if is_health_check:
                 return await self._health(path)
             if path == "/metrics":
                 return Response(200, b"", "text/plain; charset=utf-8")

@@ -14,12 +14,14 @@ from google.protobuf.struct_pb2 import Struct
 
 from talos_stacks.clients.talos.gen import resources_pb2 as specs
 from talos_stacks.clients.talos.gen.kubernetes_pb2 import ExtraManifestsConfigSpec
+from talos_stacks.ports import KUBERNETES_API_PORT
 from talos_stacks.simulator.machine import releases
 from talos_stacks.simulator.machine.documents import section
 from talos_stacks.simulator.machine.flags import extra_flags
 from talos_stacks.simulator.machine.kubernetes.manifests import has_manifests, manifests
 from talos_stacks.simulator.machine.resources import wire
 from talos_stacks.simulator.machine.resources.base import Item, ResourceContext, ResourceType
+from talos_stacks.simulator.machine.services.kubelet import registered_taints
 from talos_stacks.simulator.machine.settings import Settings
 
 API_SERVER, SCHEDULER = "kube-apiserver", "kube-scheduler"
@@ -77,15 +79,34 @@ def _component(app: str) -> _Items:
             return
         settings, image = session.settings, image_of(session, app)
         config = {key: value for key, value in settings.component(SECTIONS[app]).items() if key not in _NOT_IN_THE_POD}
-        shared = (settings.service_subnets, settings.external_cloud_provider) if app != SCHEDULER else ()
         fields = [(1, image)] if app == API_SERVER else [(1, is_enabled(settings, app)), (2, image)]
-        fields.append(_digest(config, shared, settings.endpoint_url if app == API_SERVER else ""))
+        fields.append(_digest(config, _other_pod_settings(settings, app)))
         yield Item(app, wire.message(*fields), json.dumps({"image": image}))
         if releases.minor(session.entry.version) >= releases.FINAL_CONFIGS:
-            accounts = [*settings.kind("KubeServiceAccountConfig")] if app == API_SERVER else []
-            yield Item(f"final-{app}", wire.message(*fields, _digest(accounts)), json.dumps({"image": image}))
+            tokens = (settings.token_issuers, settings.token_audiences) if app == API_SERVER else ()
+            yield Item(f"final-{app}", wire.message(*fields, _digest(tokens)), json.dumps({"image": image}))
 
     return items
+
+
+def _other_pod_settings(settings: Settings, app: str) -> list[object]:
+    """Return the settings of a static pod from outside its section (Talos v1.14.0-rc.1, k8s/control_plane.go)."""
+    if app == SCHEDULER:
+        return []
+    shared = [settings.service_subnets, settings.external_cloud_provider]
+    if app != API_SERVER:
+        return [*shared, settings.pod_subnets, settings.node_cidr_masks]
+    probes = settings.document("KubeAPIServerConfig").get("startupProbes")
+    return [*shared, settings.endpoint_url, _api_port(settings), settings.registers_node, probes]
+
+
+def _api_port(settings: Settings) -> int:
+    return int(settings.component("controlPlane").get("localAPIServerPort") or KUBERNETES_API_PORT)
+
+
+def _local_port(settings: Settings) -> int:
+    """Return the port at which a node reaches the Kubernetes API on 127.0.0.1."""
+    return settings.kube_prism_port if settings.kube_prism else _api_port(settings)
 
 
 def _config_file(name: str, key: str, document: str) -> _Items:
@@ -102,7 +123,10 @@ def _root_secrets(session: ResourceContext) -> Iterator[Item]:
     if _is_control_plane(session):
         settings = session.settings
         keys = [settings.cluster.get(key) for key in ("ca", "acceptedCAs", "aggregatorCA", "serviceAccount", "token")]
-        yield Item("k8s", wire.message(_digest(keys, settings.encryption, settings.api_sans, settings.endpoint)), "{}")
+        keys += [settings.encryption, settings.document("KubeAggregatorCAConfig").get("acceptedCAs")]
+        names = [settings.cluster_name, settings.api_sans, settings.dns_domain, settings.service_subnets]
+        tokens = [settings.token_issuers, settings.token_audiences, settings.accepted_token_keys]
+        yield Item("k8s", wire.message(_digest(keys, names, tokens, settings.endpoint, _local_port(settings))), "{}")
 
 
 def _issued_secrets(session: ResourceContext) -> Iterator[Item]:
@@ -110,10 +134,25 @@ def _issued_secrets(session: ResourceContext) -> Iterator[Item]:
         yield Item("k8s-certs", wire.message(_digest(session.static_pods.issued_for)), "{}")
 
 
+def _kubelet_settings(session: ResourceContext) -> list[object]:
+    """Return the settings whose change restarts the kubelet (Talos v1.14.0-rc.1, k8s/kubelet_config.go)."""
+    settings = session.settings
+    return [
+        settings.component("kubelet"),
+        settings.document("KubeletConfig"),
+        settings.document("KubeCredentialProviderConfig"),
+        settings.service_subnets,
+        settings.dns_domain,
+        settings.external_cloud_provider,
+        section(settings.machine.get("features")).get("diskQuotaSupport"),
+        registered_taints(session),
+    ]
+
+
 def _kubelet_config(session: ResourceContext) -> Iterator[Item]:
     if session.configured:
         image = session.settings.image("kubelet")
-        digest = _digest(session.settings.component("kubelet"))
+        digest = _digest(_kubelet_settings(session))
         yield Item("kubelet", wire.message((1, image), digest), json.dumps({"image": image}))
 
 
@@ -124,7 +163,7 @@ def _kubelet_spec(session: ResourceContext) -> Iterator[Item]:
         arguments = [
             f"--{name}={value}" for name, value in (("hostname-override", session.hostname), *extra_flags(config))
         ]
-        digest = _digest(config, session.hostname, settings.service_subnets, settings.external_cloud_provider)
+        digest = _digest(_kubelet_settings(session), session.hostname)
         proto = wire.message((1, image), *((2, argument) for argument in arguments), digest)
         yield Item("kubelet", proto, json.dumps({"image": image, "args": arguments}))
 
@@ -132,8 +171,9 @@ def _kubelet_spec(session: ResourceContext) -> Iterator[Item]:
 def _kubelet_secrets(session: ResourceContext) -> Iterator[Item]:
     if session.configured:
         settings = session.settings
-        endpoint = "localhost" if settings.kube_prism or settings.is_control_plane else settings.endpoint
-        content = _digest(settings.accepted_kubernetes_cas, settings.cluster.get("token"), endpoint)
+        endpoint = _local_port(settings) if settings.kube_prism or settings.is_control_plane else settings.endpoint
+        server_name = settings.document("KubePrismConfig").get("tlsServerName")
+        content = _digest(settings.accepted_kubernetes_cas, settings.cluster.get("token"), endpoint, server_name)
         yield Item("kubelet", wire.message(content), "{}")
 
 

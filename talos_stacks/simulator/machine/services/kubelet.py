@@ -124,7 +124,7 @@ def node(session: BootContext) -> dict[str, Any]:
         "apiVersion": "v1",
         "kind": "Node",
         "metadata": {"name": session.hostname, "labels": labels},
-        "spec": {"taints": _taints(session)},
+        "spec": {"taints": registered_taints(session)},
         "status": {
             "addresses": [{"type": kind, "address": value} for kind, value in addresses],
             "nodeInfo": {
@@ -198,8 +198,8 @@ def _has_api_server(session: BootContext) -> bool:
     return any(peer and peer.kubeapi and peer.kubeapi.running for peer in peers)
 
 
-def _taints(session: BootContext) -> list[dict[str, str]]:
-    """Source: Talos's controllers/k8s/kubelet_spec.go."""
+def registered_taints(session: BootContext) -> list[dict[str, str]]:
+    """Return the taints with which the kubelet registers its Node (Talos's controllers/k8s/kubelet_spec.go)."""
     settings = session.settings
     configured = section(section(settings.machine.get("kubelet")).get("extraConfig")).get("registerWithTaints") or []
     taints = node_spec(settings)["taints"]
