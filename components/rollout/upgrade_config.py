@@ -14,7 +14,7 @@ from .amendment import Amendment
 
 _KINDS = ("ExtensionServiceConfig", "KernelModuleConfig")
 _ARGUMENTS, _USES_IMAGE = "extraKernelArgs", "grubUseUKICmdline"
-_KEYWORDS = (*_KINDS, "modules:", _ARGUMENTS, NO_KEXEC[-1])
+_FIELDS = (("machine", "kernel", "modules"), ("machine", "install", _ARGUMENTS), NO_KEXEC)
 
 
 async def prepare_upgrade(
@@ -30,7 +30,7 @@ async def prepare_upgrade(
     ``applied`` is the config in the state, and ``arguments`` are the new image's kernel arguments. Raises NotReady and
     TalosError.
     """
-    if not arguments and not any(keyword in text for keyword in _KEYWORDS for text in (desired, applied)):
+    if not (arguments or _has_upgrade_settings(desired) or _has_upgrade_settings(applied)):
         return
     new, old = parse_configuration(desired), parse_configuration(applied)
     await Amendment(
@@ -38,6 +38,11 @@ async def prepare_upgrade(
         lambda current: with_installer_settings(with_extensions(current, new, old), new, arguments),
         lambda current: with_installer_settings(current, new, arguments),
     ).apply(node, credentials, wait_options)
+
+
+def _has_upgrade_settings(text: str) -> bool:
+    config = parse_configuration(text, lenient=True)
+    return any(map(config.of_kind, _KINDS)) or any(config.find(*field) for field in _FIELDS)
 
 
 def with_installer_settings(current: Configuration, desired: Configuration, arguments: Sequence[str]) -> Configuration:

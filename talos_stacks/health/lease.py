@@ -7,16 +7,16 @@ duration only when it creates the Lease.
 Source: pkg/kubelet/kubelet.go and component-helpers/apimachinery/lease/controller.go of Kubernetes.
 """
 
-import re
 from dataclasses import dataclass
 
 from talos_stacks.clients.kubernetes import nodes
 from talos_stacks.clients.talos import Client
 from talos_stacks.health import clocks
+from talos_stacks.machinery import parse_configuration
 
 DEFAULT_DURATION = 40
 """The default of nodeLeaseDurationSeconds."""
-_DURATION = re.compile(r"\bnodeLeaseDurationSeconds\"?: *(\d+)")
+_DURATION = ("machine", "kubelet", "extraConfig", "nodeLeaseDurationSeconds")
 
 
 @dataclass(frozen=True)
@@ -34,4 +34,7 @@ class Heartbeat:
 
 def renewal_timeout(config: str) -> float:
     """Return the seconds within which a working kubelet with this machine config renews its Lease: two intervals."""
-    return max([DEFAULT_DURATION, *map(int, _DURATION.findall(config))]) / 2
+    duration = None
+    if _DURATION[-1] in config:  # few configs have the key, and parsing is slow
+        duration = parse_configuration(config, lenient=True).find(*_DURATION)
+    return max(DEFAULT_DURATION, duration if isinstance(duration, int) else 0) / 2

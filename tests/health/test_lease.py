@@ -10,8 +10,9 @@ from talos_stacks.health.lease import renewal_timeout
     [
         ("machine: {}", 20),
         ("machine:\n  kubelet:\n    extraConfig:\n      nodeLeaseDurationSeconds: 400\n", 200),
-        ("kind: KubeletConfig\nconfig: {nodeLeaseDurationSeconds: 120}", 60),
-        ("kind: KubeletConfig\nconfig: {nodeLeaseDurationSeconds: 4}", 20),
+        ("apiVersion: v1alpha1\nkind: KubeletConfig\nconfig: {nodeLeaseDurationSeconds: 120}", 60),
+        ("apiVersion: v1alpha1\nkind: KubeletConfig\nconfig: {nodeLeaseDurationSeconds: 4}", 20),
+        ("cluster: {inlineManifests: [{name: a, contents: 'nodeLeaseDurationSeconds: 4000'}]}", 20),
     ],
 )
 def test_timeout_grows_with_the_configured_duration(config, seconds):

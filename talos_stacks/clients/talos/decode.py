@@ -255,6 +255,12 @@ def passes_kernel_arguments(configuration: str) -> bool:
     return bool(install.get("extraKernelArgs")) and not install.get("grubUseUKICmdline")
 
 
+def installs_unattended(configuration: str) -> bool:
+    """Return whether a machine config has an UnattendedInstallConfig, which replaces Talos's install sequence."""
+    documents = yaml.load_all(configuration, getattr(yaml, "CBaseLoader", yaml.BaseLoader))
+    return any(_text(document, "kind") == "UnattendedInstallConfig" for document in documents)
+
+
 def kubeconfig(archive: bytes) -> str | None:
     """Return the kubeconfig in a tar.gz, or None if that is not its first member.
 

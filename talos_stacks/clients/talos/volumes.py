@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 
 from talos_stacks.clients.talos.client import Client
+from talos_stacks.clients.talos.decode import installs_unattended
 from talos_stacks.clients.talos.hardware import read_volumes
 
 VAR_VOLUMES = ("ETCD", "CRI", "KUBELET", "LOG")
@@ -24,4 +25,4 @@ async def awaits_installation(client: Client) -> bool:
     # In a container, STATE is a ready directory, which has no location.
     if state is not None and (state.location or state.phase == state.READY):
         return False
-    return "kind: UnattendedInstallConfig" in await client.machine_configuration()
+    return installs_unattended(await client.machine_configuration())

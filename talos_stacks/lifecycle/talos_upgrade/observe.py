@@ -2,9 +2,8 @@
 
 from dataclasses import replace
 
-import yaml
-
 from talos_stacks.clients.talos import Client, Code, NotReady, TalosError
+from talos_stacks.clients.talos.decode import installs_unattended
 from talos_stacks.clients.talos.pool import Addressable, ClientPool
 from talos_stacks.health.conditions import READY, Unmet, in_maintenance
 from talos_stacks.health.polling import FAST_BACKOFF, WaitOptions, label, poll_until
@@ -130,5 +129,4 @@ def _can_stage(configuration: str) -> bool:
     With an UnattendedInstallConfig Talos accepts the call, reboots, and skips the installation (Talos v1.14.0-rc.1,
     Install in v1alpha1_sequencer.go).
     """
-    documents = filter(None, yaml.safe_load_all(configuration))
-    return all(document.get("kind") != "UnattendedInstallConfig" for document in documents)
+    return not installs_unattended(configuration)

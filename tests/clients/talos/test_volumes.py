@@ -26,8 +26,20 @@ IN_CONTAINER = yaml.safe_load(Path(__file__).with_name("state-volume-in-containe
     ],
 )
 async def test_node_awaits_installation_only_without_a_state_volume(state, expected):
+    assert await awaits_installation(client_of(state, "kind: UnattendedInstallConfig")) is expected
+
+
+@pytest.mark.parametrize(
+    ("config", "expected"),
+    [('{"kind": "UnattendedInstallConfig"}', True), ("# kind: UnattendedInstallConfig\nmachine: {}", False)],
+)
+async def test_only_the_document_makes_a_node_await_its_installation(config, expected):
+    assert await awaits_installation(client_of({"phase": "missing"}, config)) is expected
+
+
+def client_of(state, config):
     status = VolumeStatus(phase=state["phase"].upper(), location=state.get("location"))
     client = create_autospec(Client, instance=True)
     client.resources.return_value = {"STATE": SimpleNamespace(spec=status.SerializeToString())}
-    client.machine_configuration.return_value = "apiVersion: v1alpha1\nkind: UnattendedInstallConfig\n"
-    assert await awaits_installation(client) is expected
+    client.machine_configuration.return_value = config
+    return client
