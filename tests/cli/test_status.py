@@ -24,6 +24,9 @@ from tests.cli.support import ROOT
 from tests.compatibility.pins import assert_pinned_keys
 from tests.lifecycle.kubernetes_upgrade.support import MACHINES, api
 from tests.simulator.machine.lab import Lab, bring_up, etcd, running, until
+from tests.simulator.machine.patches import document
+from tests.simulator.machine.support import SYSCTL
+from tests.versions import KUBERNETES, NEXT_KUBERNETES_PATCH, NEXT_TALOS_PATCH, TALOS
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module")]
 FINAL = PreparedStack.final
@@ -46,6 +49,7 @@ def ready(lab: Lab, name: str) -> bool:
 @pytest.fixture
 def commands(up: Lab, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Commands:
     runner = Commands(up, tmp_path / "checkout")
+    runner.cluster["images"] = {"default": {"extensions": ["siderolabs/iscsi-tools"]}}
     runner.patch_state(monkeypatch)
     applied = {name: configuration(up, name) for name in ("cp1", "cp2", "cp3", "w1")}
     stack_state = with_configs(state.read(None), applied)
@@ -80,17 +84,17 @@ async def test_healthy_cluster_has_every_column_filled(commands: Commands) -> No
     assert sorted(rows) == ["cp1", "cp2", "cp3", "w1"]
     for row in rows.values():
         assert None not in row.values(), row
-        assert (row["version"], row["stage"], row["ready"], row["time"]) == ("v1.13.0", "running", True, True)
+        assert (row["version"], row["stage"], row["ready"], row["time"]) == (TALOS, "running", True, True)
         assert (row["kubernetesReady"], row["cordoned"], row["configuration"]) == (True, False, "in step")
         assert row["configState"] == "applied"
-        assert row["kubelet"] == "v1.35.0" and row["certificateUntil"] > "2026"
+        assert row["kubelet"] == KUBERNETES and row["certificateUntil"] > "2026"
     assert sorted(rows[name]["etcd"] for name in ("cp1", "cp2", "cp3")) == ["leader", "voter", "voter"]
     assert rows["w1"]["etcd"] == "none"
     cluster = result["cluster"]
     assert (cluster["members"], cluster["voters"], cluster["endpointAnswers"]) == (3, 3, True)
     assert set(cluster["certificates"]) == {"talosCA", "kubernetesCA", "aggregatorCA", "etcdCA", "talosClient"}
     assert result["findings"] == [] and cluster["talosSupport"] == "ended"
-    # These nodes were installed without the Image Factory, so their schematic differs from the stack file's.
+    # These nodes were installed without the extension, so their schematic differs from the stack file's.
     assert [line.split(":")[0] for line in result["todo"]] == ["cp1", "cp2", "cp3", "w1"]
     code, out, _ = await commands.run("status")
     assert code == 2 and out.splitlines()[0].split() == [
@@ -109,34 +113,32 @@ async def test_node_with_an_overdue_lease_is_not_ready(commands: Commands, monke
 
 
 async def test_html_page_shows_the_node_status(commands: Commands) -> None:
-    commands.cluster["versions"]["talos"] = "v1.13.10"
+    commands.cluster["versions"]["talos"] = NEXT_TALOS_PATCH
     code, page, _ = await commands.run("status", "--output", "html")
     assert code == 2 and page.startswith("<!doctype html>") and page.endswith("</html>\n")
     text = " ".join(re.sub(r"<style>.*?</style>|<[^>]+>", " ", page, flags=re.S).split())
-    assert "healthy" in text and "`up` would still: w1: install v1.13.10" in text
-    assert re.search(r"w1 v1\.13\.0 running none v1\.35\.0 applied", text)
+    assert "healthy" in text and f"`up` would still: w1: install {NEXT_TALOS_PATCH}" in text
+    assert re.search(f"w1 {TALOS} running none {KUBERNETES} applied", text)
 
 
 async def test_pending_talos_upgrade_is_listed_per_node(commands: Commands) -> None:
-    commands.cluster["versions"]["talos"] = "v1.13.10"
+    commands.cluster["versions"]["talos"] = NEXT_TALOS_PATCH
     result = await commands.json("status", code=2)
-    assert result["todo"] == [f"{name}: install v1.13.10" for name in ("cp1", "cp2", "cp3", "w1")]
-    assert (result["cluster"]["talos"], result["cluster"]["kubernetes"]) == ("v1.13.0", "v1.35.0"), (
-        "the running versions"
-    )
+    assert result["todo"] == [f"{name}: install {NEXT_TALOS_PATCH}" for name in ("cp1", "cp2", "cp3", "w1")]
+    assert (result["cluster"]["talos"], result["cluster"]["kubernetes"]) == (TALOS, KUBERNETES), "the running versions"
 
 
 async def test_pending_kubernetes_change_and_interrupted_upgrade_are_listed(
     commands: Commands, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    commands.cluster["versions"]["kubernetes"] = "v1.35.4"
-    newer = {name: configuration(commands.lab, name).replace(":v1.35.0", ":v1.35.4") for name in MACHINES}
+    commands.cluster["versions"]["kubernetes"] = NEXT_KUBERNETES_PATCH
+    newer = {name: configuration(commands.lab, name).replace(KUBERNETES, NEXT_KUBERNETES_PATCH) for name in MACHINES}
     monkeypatch.setattr(PreparedStack, "final", lambda _, node: newer[node.name])
     nodes = (await api(commands.lab)).nodes
     await nodes.patch("w1", {"metadata": {"annotations": {ANNOTATION: Marker(Phase.INSTALLED, "1", "image").text}}})
     result = await commands.json("status", code=2)
     await nodes.patch("w1", {"metadata": {"annotations": {ANNOTATION: None}}})
-    assert all("change Kubernetes to v1.35.4" in line for line in result["todo"])
+    assert all(f"change Kubernetes to {NEXT_KUBERNETES_PATCH}" in line for line in result["todo"])
     assert [line.endswith("complete its upgrade") for line in result["todo"]] == [False, False, False, True]
 
 
@@ -159,9 +161,8 @@ async def test_retiring_and_unlisted_nodes_are_reported(
 async def test_staged_config_is_distinguished_from_manual_edit(commands: Commands, monkeypatch) -> None:
     holders = []
     monkeypatch.setattr("talos_stacks.pulumi_cli.lock_holders.current_holders", lambda _: holders)
-    patch = "machine:\n  sysctls:\n    vm.own: '1'\n"
     lab = commands.lab
-    changed = lab.configuration("w1", "worker", patch, vip=True)
+    changed = lab.configuration("w1", "worker", SYSCTL, vip=True)
     await lab.apply(lab.named("w1"), changed, mode=ApplyConfigurationRequest.STAGED)
     try:
         result = await commands.json("status", code=2)
@@ -216,7 +217,7 @@ async def test_reader_role_sees_everything_but_machine_configs(
         "machine: {nothing: 1}",
         "machine: {{ nothing }}",
         "machine: [{{ secret('password') }}",
-        "cluster: {clusterName: another}",  # valid for Talos; only a check rejects it
+        document("KubeClusterConfig", clusterName="another"),  # valid for Talos; only a check rejects it
     ],
 )
 async def test_status_works_despite_errors_in_the_files(

@@ -20,6 +20,7 @@ from tests.simulator.machine.devices import (
     volume_status,
 )
 from tests.simulator.machine.support import labels
+from tests.versions import CONTRACT_1_13
 
 MAINTENANCE, INSTALLED, INSTALLER_FAILS = METAL_STATES
 REPOSITORY = f"factory.talos.dev/metal-installer/{SCHEMATIC}"
@@ -40,6 +41,7 @@ async def test_simulator_answers_as_recorded(lab):
         credentials = {ADMIN: lab.credentials()}
         simulated[name] = await record(name, machine.hardware.address, credentials, inputs, machine="", plan=plan)
 
+    lab.use(CONTRACT_1_13)
     simulated, machine = {}, await recorded_machine(lab)
     await record_state(MAINTENANCE)
     await configure(lab, machine, INSTALL)

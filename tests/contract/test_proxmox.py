@@ -13,6 +13,7 @@ from talos_stacks.machineconfig.disk_settings import slot_expression
 from talos_stacks.simulator.fake_providers.proxmoxve.machines import hardware
 from tests.contract.recordings import load
 from tests.simulator.machine.devices import configure, volume, volume_status
+from tests.versions import CONTRACT_1_13
 
 IMAGE = {"platform": "nocloud", "version": "v1.14.0", "schematic": ""}
 BOOT_ORDER = re.compile(r"(virtio\d+/)?host\d+/target\d+:0:0/\d+")
@@ -58,6 +59,7 @@ async def read_report(client: Client) -> dict[str, Any]:
 
 @pytest.mark.parametrize("controller", ["virtio-scsi-single", "virtio-scsi-pci"])
 async def test_vm_reports_as_recorded(lab, controller):
+    lab.use(CONTRACT_1_13)
     recorded = load(f"v1.14/proxmox/{controller}")
     description = hardware("uuid", recorded["vm"], IMAGE)
     del description["name"], description["address"]

@@ -31,13 +31,13 @@ class Walk:
         self._lab = lab
         self._folder = folder
         self._version = _recorded_version(folder)
-        self._installer = f"factory.talos.dev/metal-installer/{_SCHEMATIC}:{self._version}"
+        lab.use({"talos": self._version, "kubernetes": "v1.35.0", "contract": "v1.12"})  # all recorded releases take it
         self._credentials = {role: _credentials(lab, role) for role in (ADMIN, OPERATOR, READER, ETCD_BACKUP)}
 
     async def run(self) -> None:
         """Record every state that the folder has."""
         first, second, third, worker = [
-            await self._lab.in_maintenance(name, octet, talos_version=self._version, schematic=_SCHEMATIC)
+            await self._lab.in_maintenance(name, octet, schematic=_SCHEMATIC)
             for name, octet in {"cp-1": 11, "cp-2": 12, "cp-3": 13, "w-1": 21}.items()
         ]
         await self._first_control_plane(first)
@@ -136,7 +136,7 @@ class Walk:
 
     def _configuration(self, machine: Machine) -> str:
         role = "controlplane" if machine.name.startswith("cp") else "worker"
-        return self._lab.configuration(machine.name, role, f"machine:\n  install:\n    image: {self._installer}\n")
+        return self._lab.configuration(machine.name, role)
 
     async def _configure(self, machine: Machine) -> None:
         await self._lab.apply(machine, self._configuration(machine))

@@ -1,6 +1,5 @@
 """A manifest counts only once Talos has loaded its current content, and errors are quoted without secrets."""
 
-import json
 from pathlib import Path
 
 import pytest
@@ -15,9 +14,11 @@ from talos_stacks.lifecycle.manifests.desired import read_desired_manifests
 from talos_stacks.lifecycle.manifests.spec import Manifests
 from talos_stacks.lifecycle.node.spec import NodeRef
 from tests.simulator.machine.lab import running, until
+from tests.simulator.machine.patches import document
 
 WAIT_OPTIONS = WaitOptions(timeout=30)
 URL = "cluster: {extraManifests: ['https://m.example/a.yaml?t=hunter2']}"
+"""A manifest that is named by its URL, which only the v1alpha1 field can declare."""
 APPLIER = "k8s.ManifestApplyController"
 INVALID = 'error creating /v1/Secret/a: Secret "a" is invalid: type: Invalid value: "hunter2": field is immutable'
 
@@ -28,7 +29,7 @@ def external(version):
 
 def inline(value, kind="ConfigMap"):
     text = f"{{kind: {kind}, metadata: {{name: a, labels: null}}, data: {{a: {value}, 53: 2026-01-01}}}}"
-    return json.dumps({"cluster": {"inlineManifests": [{"name": "own", "contents": text}]}})
+    return document("KubeInlineManifestConfig", name="own", manifest=text)
 
 
 class Node:
@@ -36,9 +37,7 @@ class Node:
         self.lab, self.simulated, self.machine = lab, simulated, NodeRef("cp1", simulated.hardware.address)
 
     async def apply(self, *patches):
-        documents = [patch for patch in patches if patch.startswith("{apiVersion")]
-        text = self.lab.configuration("cp1", "controlplane", *(patch for patch in patches if patch not in documents))
-        await self.lab.apply(self.simulated, "\n---\n".join([text, *documents]))
+        await self.lab.apply(self.simulated, self.lab.configuration("cp1", "controlplane", *patches))
 
     async def read(self):
         async with WAIT_OPTIONS.client_pool(self.lab.credentials()) as client_pool:
@@ -57,7 +56,7 @@ class Node:
 async def node(tmp_path):
     """A control plane that lists manifests. It is never bootstrapped, so it needs no Kubernetes programs."""
     async for lab in running(tmp_path):
-        node = Node(lab, await lab.in_maintenance("cp1", 11, talos_version="v1.14.0", platform="nocloud"))
+        node = Node(lab, await lab.in_maintenance("cp1", 11, platform="nocloud"))
         await node.apply()
         await until(lambda machine=node.simulated: machine.session and machine.session.etcd, "the node to boot")
         lab.simulation.kubernetes = Path("unused")

@@ -16,8 +16,12 @@ from talos_stacks.simulator.machine import durations
 from talos_stacks.simulator.machine.mini_apiserver import server as kubeapi
 from tests.clients.talos.polls import WAIT_OPTIONS, Node
 from tests.simulator.machine.lab import until
+from tests.simulator.machine.patches import document
+from tests.simulator.machine.support import SYSCTL
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module"), pytest.mark.usefixtures("no_violation")]
+API_SERVER_FLAG = document("KubeAPIServerConfig", extraArgs={"event-ttl": "2h"})
+BAD_API_SERVER_FLAG = document("KubeAPIServerConfig", extraArgs={"event-ttl": "2days"})
 
 
 @pytest.fixture
@@ -33,12 +37,12 @@ async def revert(node):
 @pytest.mark.parametrize(
     ("patch", "restarts"),
     [
-        ("cluster: {apiServer: {extraArgs: {event-ttl: 2h}}}", {"kube-apiserver"}),
-        ("cluster: {apiServer: {auditPolicy: {omitStages: [RequestReceived]}}}", {"kube-apiserver"}),
-        ("cluster: {controllerManager: {extraArgs: {v: '2'}}}", {"kube-controller-manager"}),
-        ("cluster: {scheduler: {extraArgs: {v: '2'}}}", {"kube-apiserver", "kube-scheduler"}),
+        (API_SERVER_FLAG, {"kube-apiserver"}),
+        (document("KubeAuditPolicyConfig", configuration={"omitStages": ["RequestReceived"]}), {"kube-apiserver"}),
+        (document("KubeControllerManagerConfig", extraArgs={"v": "2"}), {"kube-controller-manager"}),
+        (document("KubeSchedulerConfig", extraArgs={"v": "2"}), {"kube-scheduler"}),
         (
-            "cluster: {apiServer: {certSANs: [api.example.com]}}",
+            document("KubeAPIServerConfig", certExtraSANs=["api.example.com"]),
             {"kube-apiserver", "kube-controller-manager", "kube-scheduler"},
         ),
     ],
@@ -58,7 +62,7 @@ async def test_gate_waits_for_new_pods_while_the_old_api_server_is_ready(node, p
 async def test_gate_passes_at_once_for_a_change_that_restarts_nothing(node):
     await node.passes_gate()
     with node.lab.clock.paused():
-        await node.apply("machine: {sysctls: {vm.swappiness: '10'}}")
+        await node.apply(SYSCTL)
         assert await node.unmet() is None
     await revert(node)
 
@@ -66,10 +70,14 @@ async def test_gate_passes_at_once_for_a_change_that_restarts_nothing(node):
 @pytest.mark.parametrize(
     ("component", "patch", "error"),
     [
-        ("kube-apiserver", "cluster: {apiServer: {extraArgs: {event-ttl: 2days}}}", 'unknown unit "days"'),
-        ("kube-controller-manager", "cluster: {controllerManager: {extraArgs: {nope: x}}}", "unknown flag: --nope"),
-        ("kube-scheduler", "cluster: {scheduler: {extraArgs: {kube-api-qps: x}}}", 'invalid argument "x"'),
-        ("kubelet", "machine: {kubelet: {extraArgs: {max-pods: many}}}", 'invalid argument "many"'),
+        ("kube-apiserver", BAD_API_SERVER_FLAG, 'unknown unit "days"'),
+        (
+            "kube-controller-manager",
+            document("KubeControllerManagerConfig", extraArgs={"nope": "x"}),
+            "unknown flag: --nope",
+        ),
+        ("kube-scheduler", document("KubeSchedulerConfig", extraArgs={"kube-api-qps": "x"}), 'invalid argument "x"'),
+        ("kubelet", document("KubeletConfig", extraArgs={"max-pods": "many"}), 'invalid argument "many"'),
     ],
 )
 async def test_bad_flag_fails_the_gate_until_reverted(node, component, patch, error):
@@ -86,7 +94,7 @@ async def test_bad_flag_fails_the_gate_until_reverted(node, component, patch, er
 
 
 async def test_gate_leaves_out_a_disabled_component(node):
-    await node.apply("machine: {controlPlane: {scheduler: {disabled: true}}}")
+    await node.apply(document("KubeSchedulerConfig", enabled=False))
     await node.passes_gate()
     assert node.containers().keys() == {"kube-apiserver", "kube-controller-manager"}
     await revert(node)
@@ -94,7 +102,7 @@ async def test_gate_leaves_out_a_disabled_component(node):
 
 @pytest.mark.parametrize("mirror_pods", ["missing", "stale"])
 async def test_gate_works_with_skip_node_registration(node, monkeypatch, mirror_pods):
-    hidden = "machine: {kubelet: {skipNodeRegistration: true}}"
+    hidden = document("KubeNodeConfig", skipNodeRegistration=True)
     await node.passes_gate()
     if mirror_pods == "stale":
         frozen = {app: kubeapi.static_pods(node.simulated.session, app) for app in node.containers()}
@@ -104,7 +112,7 @@ async def test_gate_works_with_skip_node_registration(node, monkeypatch, mirror_
     before = node.simulated.session.kubeapi.containers["kube-apiserver"]
     before.started -= 1  # start times are in whole seconds
     with node.lab.clock.paused():
-        await node.apply(hidden, "cluster: {apiServer: {extraArgs: {event-ttl: 2h}}}")
+        await node.apply(hidden, API_SERVER_FLAG)
         assert "has not restarted" in (await node.unmet()).seen
     await node.passes_gate()
     assert node.containers()["kube-apiserver"] != before.id
@@ -123,7 +131,9 @@ async def test_gate_rejects_a_ready_mirror_pod_of_another_container(node, monkey
 
 
 @pytest.mark.parametrize(
-    "patch", ["machine: {kubelet: {extraArgs: {v: '2'}}}", f"cluster: {{token: {new_token()}}}"], ids=["flag", "token"]
+    "patch",
+    [document("KubeletConfig", extraArgs={"v": "2"}), f"cluster: {{token: {new_token()}}}"],
+    ids=["flag", "token"],
 )
 async def test_gate_waits_for_a_kubelet_that_is_about_to_restart(cluster, monkeypatch, patch):
     worker = Node(cluster, "w1")
@@ -142,7 +152,9 @@ async def test_gate_waits_for_a_kubelet_that_is_about_to_restart(cluster, monkey
 async def test_gate_waits_for_restarted_user_static_pod(cluster):
     def pods(image):
         spec = {"containers": [{"name": "proxy", "image": image}]}
-        return json.dumps({"machine": {"pods": [{"kind": "Pod", "metadata": {"name": "edge"}, "spec": spec}]}})
+        return document(
+            "KubeStaticPodConfig", name="edge", pod={"kind": "Pod", "metadata": {"name": "edge"}, "spec": spec}
+        )
 
     worker = Node(cluster, "w1")
     await worker.passes_gate()
@@ -158,7 +170,7 @@ async def test_gate_waits_for_restarted_user_static_pod(cluster):
     assert "has not restarted" in (await worker.unmet()).seen, "a pod that the kubelet rejects never passes"
     pod.running = False
     assert "is not running" in (await worker.unmet()).seen
-    await worker.apply(pods("proxy:2"), "machine: {sysctls: {vm.swappiness: '10'}}")
+    await worker.apply(pods("proxy:2"), SYSCTL)
     assert await worker.unmet() is None, "a pod that the last apply did not change must not block"
     await revert(worker)
 
@@ -175,7 +187,7 @@ async def test_vip_stays_with_a_failed_api_server_unless_it_is_handed_off(cluste
         return next((name for name in ("cp1", "cp2", "cp3") if cluster.named(name).session.vips[0].held), None)
 
     node = Node(cluster, await until(holder, "a holder of the VIP"))
-    await node.apply("cluster: {apiServer: {extraArgs: {event-ttl: 2days}}}")
+    await node.apply(BAD_API_SERVER_FLAG)
     with pytest.raises(NotReady):
         await node.passes_gate()
     assert holder() == node.machine.name

@@ -19,8 +19,9 @@ from talos_stacks.lifecycle.node.staged_config import stage_and_reboot, uncordon
 from tests.lifecycle.node.support import changed, has_config
 from tests.lifecycle.node_removal.support import Removal
 from tests.lifecycle.talos_upgrade.kills import killed
-from tests.lifecycle.talos_upgrade.support import PLANES, TalosUpgrade
+from tests.lifecycle.talos_upgrade.support import PLANES, TalosUpgrade, configure
 from tests.simulator.machine.lab import Lab, has_booted, until
+from tests.simulator.machine.patches import install_field
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module"), pytest.mark.exhaustive]
 
@@ -113,6 +114,8 @@ async def one_round(lab: Lab, random: Random) -> str:
     name, kind = random.choice(MACHINES), random.choice([Upgrade, Upgrade, Staged, Replacement, Configuration])
     fault, arguments = random.choice(FAULTS) if random.random() < 0.6 else ("", {})
     faulty, after = random.choice([name, name, *MACHINES]), random.randint(1, 9) if random.random() < 0.5 else 0
+    if kind is Staged:
+        await configure(lab, name, *install_field())
     operation: Any = kind(lab, name, timeout=SHORT if fault else LONG)
     if fault:
         lab.faults.set(faulty, fault, **arguments)

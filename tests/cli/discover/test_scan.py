@@ -18,8 +18,9 @@ from tests.cli.states import deployed_state
 from tests.compatibility.pins import assert_pinned_keys
 from tests.contract import recordings
 from tests.contract.metal_machine import MAINTENANCE, answers, recorded_machine
-from tests.simulator.machine.devices import configure, install
+from tests.simulator.machine.devices import configure
 from tests.simulator.machine.lab import until
+from tests.simulator.machine.patches import document, install_on
 
 
 async def test_recorded_machine_is_read_written_and_rehearsed(lab, run, tmp_path, monkeypatch):
@@ -51,8 +52,8 @@ async def test_recorded_machine_is_read_written_and_rehearsed(lab, run, tmp_path
     path.write_text(path.read_text().replace("NVME1", "NVME9"))
     assert stackfile.read("office", path.parent).hardware() == [description]
     topology = load(cluster_in(path))
-    port = "machine: {network: {interfaces: [{interface: eno9, dhcp: true}]}}"
-    config = lab.configuration("a", "controlplane", "machine: {install: {diskSelector: {serial: NVME9}}}", port)
+    port = document("LinkConfig", name="eno9")
+    config = lab.configuration("a", "controlplane", install_on('disk.serial == "NVME9"'), port)
     async with Client(found["address"], None) as client:
         fit = await check_fit(client, topology, topology.nodes[0], config)
     assert [fault.subject for fault in fit.errors] == ["installDisk", "link eno9"]
@@ -78,7 +79,7 @@ async def test_table_shows_what_each_version_serves_without_a_project(lab, run, 
 
 async def test_only_nodes_of_the_stack_get_its_credentials(lab, run, tmp_path, monkeypatch):
     for name, octet in (("cp", 10), ("foreign", 11)):
-        await configure(lab, await lab.in_maintenance(name, octet), install(disk="/dev/sda"))
+        await configure(lab, await lab.in_maintenance(name, octet))
     write_project(tmp_path, HEAD + CONTROL_PLANE, lab.network)
     monkeypatch.setattr(state, "read", lambda _: deployed_state(lab.secrets, lab.credentials(), {}))
     arguments = ("discover", f"{lab.network}.8/29", f"{lab.network}.12", "--output", "json")

@@ -1,6 +1,5 @@
 """The health gates on Talos 1.14, which isolates workloads and renders the scheduler apart from the API server."""
 
-import json
 from unittest.mock import AsyncMock
 
 import pytest
@@ -14,21 +13,22 @@ from talos_stacks.lifecycle.kubernetes_upgrade.spec import NodeImages
 from talos_stacks.lifecycle.node.spec import NodeRef
 from tests.clients.talos.polls import WAIT_OPTIONS, Node
 from tests.simulator.machine.lab import etcd, running
+from tests.simulator.machine.patches import document
+from tests.simulator.machine.support import SYSCTL
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
-ISOLATION = "---\n{apiVersion: v1alpha1, kind: SecurityProfileConfig, workloadIsolation: true}\n"
 
 
-class IsolatedNode(Node):
+class NodeWithoutVip(Node):
     async def apply(self, *patches):
-        await self.lab.apply(self.simulated, self.lab.configuration("cp1", self.role, *patches) + ISOLATION)
+        await self.lab.apply(self.simulated, self.lab.configuration("cp1", self.role, *patches))
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
 async def node(tmp_path_factory):
     async for lab in running(tmp_path_factory.mktemp("node"), etcd()):
         await lab.in_maintenance("cp1", 11, talos_version="v1.14.0", platform="nocloud")
-        node = IsolatedNode(lab, "cp1")
+        node = NodeWithoutVip(lab, "cp1")
         await node.apply()
         await lab.bootstrap(node.simulated)
         await node.passes_gate()
@@ -37,13 +37,13 @@ async def node(tmp_path_factory):
 
 async def test_user_static_pod_passes_without_a_process_on_the_host(node):
     pod = {"kind": "Pod", "metadata": {"name": "edge"}, "spec": {"containers": [{"name": "proxy", "image": "proxy"}]}}
-    await node.apply(json.dumps({"machine": {"pods": [pod]}}))
+    await node.apply(document("KubeStaticPodConfig", name="edge", pod=pod))
     await node.passes_gate()
 
 
 async def test_scheduler_change_passes_without_a_new_api_server(node):
     before = node.containers()
-    await node.apply("cluster: {scheduler: {extraArgs: {v: '2'}}}")
+    await node.apply(document("KubeSchedulerConfig", extraArgs={"v": "2"}))
     await node.passes_gate()
     assert [name for name, container in node.containers().items() if container != before[name]] == [SCHEDULER.name]
 
@@ -59,7 +59,7 @@ async def test_kubernetes_upgrade_moves_the_vip_if_the_api_server_can_restart(no
 
 async def test_controller_that_fails_before_any_resource_changes_fails_the_gate(node):
     log, controller = node.simulated.session.controller_log, "k8s.ControlPlaneAuthenticationController"
-    await node.apply("machine: {sysctls: {vm.swappiness: '10'}}")
+    await node.apply(SYSCTL)
     log.fail(controller, ["error unmarshaling authentication configuration"])
     with pytest.raises(NotReady, match="error unmarshaling authentication configuration"):
         await node.passes_gate()

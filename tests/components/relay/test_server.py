@@ -18,6 +18,7 @@ from tests.impostor import impostor_at
 from tests.programs import find_program
 from tests.simulator.machine.lab import until
 from tests.simulator.machine.support import start_machine
+from tests.versions import CONTRACT_1_13
 
 TALOSCTL = find_program("talosctl")
 
@@ -87,6 +88,7 @@ async def test_new_machine_rejects_an_invalid_config_and_installs_in_any_mode(la
 
 
 async def test_rejection_does_not_quote_the_config(lab, relay):
+    lab.use(CONTRACT_1_13)  # A later release applies every change without a reboot.
     await start_machine(lab, "a", 11)
     changed = lab.configuration("a", "controlplane", "machine:\n  env:\n    PASSWORD: hunter2\n")
     with pytest.raises(TalosError, match=r"immediate mode.*set rollout\.applyMode to auto or staged") as caught:

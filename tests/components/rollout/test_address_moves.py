@@ -17,6 +17,7 @@ from tests.checkout import ROOT
 from tests.cli.machines import member
 from tests.simulator.machine.etcd_load import keep_writing, outrun_absent_member
 from tests.simulator.machine.lab import Mode, cancel_when, etcd, running, until
+from tests.versions import DEFAULT
 
 
 class Site:
@@ -27,7 +28,7 @@ class Site:
         self.held = set()
         self.cluster = {
             "name": "demo",
-            "versions": {"talos": "v1.13.9", "kubernetes": "v1.35.0", "contract": "v1.13"},
+            "versions": dict(DEFAULT),
             "secrets": {"generate": True},
             "network": {"nodes": f"{lab.network}.0/24", "gateway": self.address(1), "interface": "eth0"},
             "platform": {"kind": "bare-metal"},

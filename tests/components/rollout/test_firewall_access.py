@@ -20,7 +20,7 @@ from tests.simulator.machine.lab import Mode, etcd, running, until
 CP1 = CONTROL_PLANES[0]
 OLD, NEW, OTHER_NEW = "192.0.2.1", "127.0.10.12", "127.0.10.13"
 BLOCK = "{apiVersion: v1alpha1, kind: NetworkDefaultActionConfig, ingress: block}"
-NEEDS_REBOOT = "machine: {env: {WHO: me}}"
+NEEDS_REBOOT = "{apiVersion: v1alpha1, kind: EnvironmentConfig, variables: {WHO: me}}"
 
 
 @pytest.fixture

@@ -1,6 +1,5 @@
 """The hardware check, the wait for an installation and the check of effects, against simulated machines."""
 
-import json
 from unittest.mock import AsyncMock, Mock
 
 import pulumi
@@ -15,17 +14,19 @@ from talos_stacks.deployed.state import AppliedConfig, DeployedState
 from talos_stacks.health import installation
 from talos_stacks.health.polling import WaitOptions
 from talos_stacks.lifecycle.rollout.health import HealthProbe
-from talos_stacks.machinery import GenerateArgs, generate_configuration
 from tests.components.rollout.support import lab_topology
 from tests.simulator.machine.devices import configure, install, volume, volume_status
 from tests.simulator.machine.lab import until
-from tests.simulator.machine.patches import document
+from tests.simulator.machine.patches import document, install_on, joined
+from tests.versions import CONTRACT, CONTRACT_1_13, DEFAULT
 
 OCTETS = {"a": 11, "b": 12, "c": 13}
 HARDWARE = {"disks": [{"serial": "SYS"}, {"name": "/dev/sdb", "serial": "DATA", "size": 4 << 30}], "assumes": ()}
-NO_LABELS = "machine:\n  nodeLabels:\n    $patch: delete\n"  # there is no Kubernetes
+NO_LABELS = document("KubeNodeConfig", labels={"$patch": "delete"}, taints={"$patch": "delete"})  # no Kubernetes runs
 VOLUME, TOO_LARGE = (volume("local", 'disk.serial == "DATA"', size) for size in ("1GiB", "100GiB"))
-MISSING_LINK = json.dumps({"machine": {"network": {"interfaces": [{"interface": "eth7", "dhcp": True}]}}})
+MISSING_LINK = joined(
+    document("LinkConfig", name="eth7"), *(document("DHCPv4Config", name=name) for name in ("eth0", "eth7"))
+)
 
 
 class Update:
@@ -41,7 +42,8 @@ class Update:
         self.a, self.b, self.c = topology.nodes
 
         def text(name, patches):
-            return lab.configuration(name, "controlplane", NO_LABELS, *patches.get(name, ()))
+            no_labels = [NO_LABELS] if lab.contract == CONTRACT else []
+            return lab.configuration(name, "controlplane", *no_labels, *patches.get(name, ()))
 
         self.configs = {name: text(name, desired) for name in OCTETS}
         state = DeployedState(
@@ -72,10 +74,19 @@ async def run(lab, names):
         await configure(lab, machine, NO_LABELS)
 
 
-@pytest.mark.parametrize("version", ["v1.12.11", "v1.13.9"])
-async def test_faults_of_all_new_machines_are_reported_once_with_their_hardware(lab, version):
-    await boot(lab, talos_version=version)
-    update = Update(lab, {"a": [VOLUME], "b": [install(diskSelector={"serial": "X"})], "c": [TOO_LARGE, MISSING_LINK]})
+@pytest.mark.parametrize(
+    ("versions", "missing_disk"),
+    [
+        ({**CONTRACT_1_13, "talos": "v1.12.11"}, install(diskSelector={"serial": "X"})),
+        (CONTRACT_1_13, install(diskSelector={"serial": "X"})),
+        (DEFAULT, install_on('disk.serial == "X"')),
+    ],
+    ids=["v1.12", "v1.13", "default"],
+)
+async def test_faults_of_all_new_machines_are_reported_once_with_their_hardware(lab, versions, missing_disk):
+    lab.use(versions)
+    await boot(lab)
+    update = Update(lab, {"a": [VOLUME], "b": [missing_disk], "c": [TOO_LARGE, MISSING_LINK]})
     with pytest.raises(pulumi.RunError) as raised:
         await update.hardware.check_all(update.a, is_new=True)
     message = str(raised.value)
@@ -88,8 +99,8 @@ async def test_faults_of_all_new_machines_are_reported_once_with_their_hardware(
 
 
 async def test_dry_run_finds_a_boot_medium_that_is_too_old(lab):
-    await boot(lab, "a", talos_version="v1.10.9")
     update = Update(lab, {})
+    await boot(lab, "a", talos_version="v1.10.9")
     with pytest.raises(pulumi.RunError, match="machine config: Talos rejects it: failed to parse config"):
         await update.hardware.check(update.a, is_new=True)
 
@@ -150,6 +161,7 @@ async def test_failed_volume_stops_its_change_on_every_node_but_no_other_change(
 
 
 async def test_return_to_maintenance_mode_ends_the_wait(lab):
+    lab.use(CONTRACT_1_13)
     (machine,) = await boot(lab, "a")
     update = Update(lab, {"a": [install(disk="/dev/nope")]}, timeout=3600)
     await lab.apply(machine, update.configs["a"])
@@ -159,11 +171,8 @@ async def test_return_to_maintenance_mode_ends_the_wait(lab):
 
 
 async def test_unattended_installation_without_a_disk_ends_the_wait_and_has_no_etcd(lab):
-    machine, *_ = await boot(lab, talos_version="v1.14.1")
-    patch = document("UnattendedInstallConfig", provisioning={"diskSelector": {"match": 'disk.serial == "X"'}})
-    versions = {"talos_version": "v1.14", "kubernetes_version": lab.kubernetes}
-    args = GenerateArgs("demo", f"https://{lab.vip}:6443", "controlplane", lab.secrets, patches=[patch], **versions)
-    await lab.apply(machine, generate_configuration(args))
+    machine, *_ = await boot(lab)
+    await lab.apply(machine, lab.configuration("a", "controlplane", install_on('disk.serial == "X"')))
     await until(lambda: lab.is_reachable(machine), "the API")
     update = Update(lab, {}, timeout=3600)
     with pytest.raises(NotReady, match="the installation failed: no disk matched the selector"):

@@ -25,14 +25,13 @@ from talos_stacks.lifecycle.rotation.apply import ConfigUpdater
 from tests.advice.following import follow
 from tests.components.rollout.support import lab_topology
 from tests.simulator.machine.lab import etcd, running, until
+from tests.simulator.machine.patches import NO_CNI, document
 from tests.simulator.machine.support import SYSCTL, dead_route
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module")]
 
 OCTETS = {"cp1": 11, "w1": 21, "w2": 22}
 DISK = "/dev/disk/by-id/one"
-NO_CNI = "cluster: {network: {cni: {name: none}}}"
-"""No Node is ever Ready, which the gate must not need."""
 
 
 def role_of(name):
@@ -40,7 +39,8 @@ def role_of(name):
 
 
 def config_of(lab, name, *patches):
-    return lab.configuration(name, role_of(name), NO_CNI, *patches)
+    """Without a CNI, no Node is ever Ready, which the gate must not need."""
+    return lab.configuration(name, role_of(name), *([NO_CNI] if name == "cp1" else []), *patches)
 
 
 class Update:
@@ -199,7 +199,7 @@ async def test_rotation_stops_at_a_kubelet_that_no_longer_renews_its_lease(lab, 
 
     def silence(_):
         monkeypatch.setattr(lab.named("w1").session.kubelet, "_renew_lease", lambda: None)
-        return config_of(lab, "w1", "machine: {kubelet: {extraArgs: {v: '2'}}}")
+        return config_of(lab, "w1", document("KubeletConfig", extraArgs={"v": "2"}))
 
     async with AsyncExitStack() as stack:
         await machines.connect(stack)
@@ -219,7 +219,7 @@ async def test_wrong_clock_does_not_fail_a_working_node(lab, monkeypatch, hours)
 
 async def test_only_api_server_can_break_and_be_repaired(lab):
     with pytest.raises(NotReady, match="kube-apiserver"):
-        await Update(lab).change("cp1", "cluster: {apiServer: {extraArgs: {no-such-flag: 'true'}}}")
+        await Update(lab).change("cp1", document("KubeAPIServerConfig", extraArgs={"no-such-flag": "true"}))
     repair = Update(lab)
     await repair.change("cp1")
     await repair.change("w1")
@@ -231,7 +231,7 @@ async def test_only_api_server_can_break_and_be_repaired(lab):
 @pytest.mark.parametrize(
     ("name", "patch"),
     [
-        ("w1", "machine: {kubelet: {skipNodeRegistration: true}}"),
+        ("w1", document("KubeNodeConfig", skipNodeRegistration=True)),
         ("w2", "{apiVersion: v1alpha1, kind: HostnameConfig, hostname: renamed}"),
     ],
 )

@@ -13,9 +13,11 @@ from talos_stacks.health.polling import Backoff, WaitOptions
 from talos_stacks.lifecycle.rollout.health import HealthProbe
 from tests.components.rollout.support import CONTROL_PLANES, lab_topology
 from tests.simulator.machine.lab import cancel_when, etcd, running, until
+from tests.simulator.machine.patches import document, route
+from tests.simulator.machine.support import SYSCTL
 
 NAME = CONTROL_PLANES[0]
-ROUTE = "machine: {network: {interfaces: [{interface: eth0, dhcp: true, routes: [{network: 10.9.0.0/16}]}]}}"
+ROUTE = route("10.9.0.0/16")
 VLAN_FIELD = "machine: {network: {interfaces: [{interface: eth0, vlans: [{vlanId: 7, dhcp: true}]}]}}"
 VLAN_DOCUMENTS = (
     "{apiVersion: v1alpha1, kind: VLANConfig, name: eth0.7, parent: eth0, vlanID: 7}",
@@ -92,7 +94,7 @@ async def test_open_connection_outlives_the_firewall_and_proves_nothing(site):
 
 @pytest.mark.exhaustive
 async def test_change_that_moves_the_address_is_reverted(site):
-    moved = f"machine: {{network: {{interfaces: [{{interface: eth0, addresses: [{site.lab.network}.99/24]}}]}}}}"
+    moved = document("LinkConfig", name="eth0", addresses=[{"address": f"{site.lab.network}.99/24"}])
     with pytest.raises(pulumi.RunError, match=REVERTED):
         await site.update(moved)
     assert site.runs(site.before)
@@ -169,8 +171,8 @@ async def test_reboot_during_the_trial_ends_it(site):
 
 
 async def test_only_live_network_changes_are_tried(site):
-    needs_reboot = "machine: {env: {WHO: me}}"
-    await site.update("machine: {sysctls: {vm.max_map_count: '1'}, network: {nameservers: [192.0.2.1]}}")
+    needs_reboot = document("EnvironmentConfig", variables={"WHO": "me"})
+    await site.update(SYSCTL, document("ResolverConfig", nameservers=[{"address": "192.0.2.1"}]))
     await site.update(ROUTE, needs_reboot)
     await site.update(ROUTE, applyMode="staged")
     await site.update(ROUTE, seconds=0)
@@ -180,6 +182,6 @@ async def test_only_live_network_changes_are_tried(site):
 
 
 async def test_trial_that_restarts_static_pods_lasts_for_the_rollout_timeout(site):
-    patches = ROUTE, "cluster: {apiServer: {extraArgs: {v: '2'}}}"
+    patches = ROUTE, document("KubeAPIServerConfig", extraArgs={"v": "2"})
     await site.update(*patches, timeout=300)
     assert "Talos reverts it after 300 s" in site.messages[0] and site.runs(site.config(*patches))

@@ -12,22 +12,24 @@ from talos_stacks.components.rollout.prepull import InstallerPullError, pull_ins
 from talos_stacks.clients.talos import Client, Code, TalosError
 from talos_stacks.health.polling import WaitOptions
 from tests.lifecycle.talos_upgrade.pulls import HINT, shorten_pulls
-from tests.simulator.machine.lab import SCHEMATIC, Lab, running
+from tests.simulator.machine.lab import Lab, running
+from tests.simulator.machine.patches import SCHEMATIC
 from tests.simulator.machine.support import NEXT, start_machine_with_version
+from tests.versions import NEXT_TALOS_PATCH, TALOS
 
 
 @pytest_asyncio.fixture
 async def lab(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Lab]:
-    """A lab with the node `a`, which runs Talos 1.13 and is upgraded to 1.14."""
+    """A lab with the node `a`, which is upgraded to the next patch release."""
     monkeypatch.setattr(prepull, "NodeFacts", lambda *_: SimpleNamespace(installer=NEXT))
     async for lab in running(tmp_path):
-        await start_machine_with_version(lab, "v1.13.9")
+        await start_machine_with_version(lab, TALOS)
         yield lab
 
 
 async def pull(lab: Lab) -> dict[str, bool]:
     node = SimpleNamespace(name="a", hold=False, address=lab.named("a").hardware.address)
-    topology = SimpleNamespace(nodes=[node], installs=lambda _: True, talos_of=lambda _: "v1.14.1")
+    topology = SimpleNamespace(nodes=[node], installs=lambda _: True, talos_of=lambda _: NEXT_TALOS_PATCH)
     topology.image_of = lambda _: SimpleNamespace(tag=None)
     return dict(await pull_installers(topology, {"a": SCHEMATIC}, lab.credentials(), WaitOptions(timeout=60)))
 

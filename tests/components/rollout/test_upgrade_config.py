@@ -11,7 +11,9 @@ from talos_stacks.health.polling import WaitOptions
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.machinery import GenerateArgs, generate_configuration, generate_secrets, parse_configuration
 from tests.simulator.machine.lab import Mode, running
+from tests.simulator.machine.patches import document
 from tests.simulator.machine.support import installed
+from tests.versions import CONTRACT, CONTRACT_1_13
 
 SECRETS = generate_secrets("v1.6")
 ZFS = "machine: {kernel: {modules: [{name: zfs}]}}"
@@ -22,18 +24,20 @@ def service(name: str, value: str) -> str:
 
 
 def config(*patches: str) -> str:
-    return generate_configuration(GenerateArgs("demo", "https://192.0.2.1:6443", "worker", SECRETS, patches=patches))
+    args = GenerateArgs("demo", "https://192.0.2.1:6443", "worker", SECRETS, CONTRACT, patches=patches)
+    return generate_configuration(args)
 
 
 def extend(current: str, desired: str, applied: str) -> str:
     return with_extensions(*map(parse_configuration, (current, desired, applied))).text
 
 
-def test_only_new_extension_services_and_modules_are_added() -> None:
+@pytest.mark.parametrize("module", [document("KernelModuleConfig", name="zfs"), ZFS], ids=["document", "field"])
+def test_only_new_extension_services_and_modules_are_added(module: str) -> None:
     before = config(service("lldpd", "old"))
-    desired = config(service("lldpd", "new"), service("tailscale", "key"), ZFS, "machine: {env: {WHO: me}}")
+    desired = config(service("lldpd", "new"), service("tailscale", "key"), module, "machine: {env: {WHO: me}}")
     extended = extend(before, desired, before)
-    assert extended == config(service("lldpd", "old"), service("tailscale", "key"), ZFS)
+    assert extended == config(service("lldpd", "old"), service("tailscale", "key"), module)
     assert extend(extended, desired, before) == extended
 
 
@@ -78,6 +82,7 @@ def test_installer_gets_its_new_settings(
 
 async def test_installer_settings_become_active_and_a_staged_config_stays_staged(tmp_path: Path) -> None:
     async with asynccontextmanager(running)(tmp_path) as lab:
+        lab.use(CONTRACT_1_13)
         machine, environment = await installed(lab, grub("old")), "machine: {env: {WHO: me}}"
         staged, desired = (lab.configuration("a", "controlplane", grub(name), environment) for name in ("old", "fresh"))
         await lab.apply(machine, staged, Mode.STAGED)

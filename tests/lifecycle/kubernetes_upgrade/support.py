@@ -10,12 +10,13 @@ from talos_stacks.clients.talos.kubernetes_images import COMPONENTS, KUBELET, im
 from talos_stacks.lifecycle.kubernetes_upgrade.run import upgrade_kubernetes
 from talos_stacks.lifecycle.kubernetes_upgrade.spec import KubernetesTarget, NodeImages
 from talos_stacks.lifecycle.node.spec import NodeRef
+from talos_stacks.releases.compatibility import DEFAULT_KUBERNETES
 from talos_stacks.simulator.machine.mini_apiserver.server import KubeApi
 from tests.simulator.machine.lab import Lab
 
 PLANES = ("cp1", "cp2", "cp3")
 MACHINES = (*PLANES, "w1")
-_patches = itertools.count(1)
+_patches = itertools.count(DEFAULT_KUBERNETES.patch + 1)
 
 
 class KubernetesUpgrade:
@@ -23,7 +24,7 @@ class KubernetesUpgrade:
 
     def __init__(self, lab: Lab, version: str = "", timeout: float = 30.0) -> None:
         self.lab = lab
-        self.version = version or f"v1.35.{next(_patches)}"
+        self.version = version or f"{DEFAULT_KUBERNETES.contract}.{next(_patches)}"
         self.messages: list[str] = []
         self.kubernetes = KubernetesTarget(
             self.version, tuple(map(self._member, MACHINES)), timeout, cluster_exists=True

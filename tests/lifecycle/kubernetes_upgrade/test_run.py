@@ -21,12 +21,16 @@ from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.provider import refresh
 from talos_stacks.lifecycle.rollout.order import Group, RolloutOrder
 from talos_stacks.lifecycle.rotation.apply import ConfigUpdater
+from talos_stacks.releases.compatibility import DEFAULT_KUBERNETES
 from tests.lifecycle.kubernetes_upgrade.support import MACHINES, PLANES, KubernetesUpgrade, api
 from tests.lifecycle.stuck import stuck_on
 from tests.simulator.machine.lab import Lab, cancel_when, until
+from tests.simulator.machine.patches import document
+from tests.simulator.machine.support import SYSCTL
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module"), pytest.mark.usefixtures("no_violation")]
 
+MINOR = DEFAULT_KUBERNETES.minor
 ORDER = [
     *((component.name, node) for component in CONTROL_PLANE for node in PLANES),
     *(("kubelet", name) for name in MACHINES),
@@ -61,8 +65,7 @@ async def test_each_component_changes_once_control_planes_first(cluster: Lab) ->
     await upgrade.run()
     assert (await (await api(cluster)).nodes.one("w1") or {})["spec"]["unschedulable"]
     assert upgrade.changes == ORDER
-    # Each API server restarts for its own image and for the scheduler's.
-    assert restarts_with_vip(cluster) == [False] * 2 * len(PLANES)
+    assert restarts_with_vip(cluster) == [False] * len(PLANES)
     assert upgrade.running() == {upgrade.version}
     assert {node["status"]["nodeInfo"]["kubeletVersion"] for node in await (await api(cluster)).nodes.list_all()} == {
         upgrade.version
@@ -136,12 +139,13 @@ async def test_killed_upgrade_resumes_without_repeating_changes(cluster: Lab, af
 
 
 async def test_skipping_a_minor_version_is_rejected(cluster: Lab) -> None:
+    too_new = f"v1.{MINOR + 2}.0"
     expected = (
-        r"cp1 \(.*\): cannot change kube-apiserver to v1\.37\.0: cannot skip a minor version: .* runs v1\.35\.\d+"
+        rf"cp1 \(.*\): cannot change kube-apiserver to {too_new}: cannot skip a minor version: .* runs v1\.{MINOR}\."
     )
     with pytest.raises(OperationError, match=expected):
-        await KubernetesUpgrade(cluster, "v1.37.0").run()
-    assert "v1.37.0" not in KubernetesUpgrade(cluster).running()
+        await KubernetesUpgrade(cluster, too_new).run()
+    assert too_new not in KubernetesUpgrade(cluster).running()
 
 
 async def test_missing_image_fails_before_any_change(cluster: Lab) -> None:
@@ -155,7 +159,9 @@ async def test_missing_image_fails_before_any_change(cluster: Lab) -> None:
 
 async def test_removed_apis_in_use_fail_before_any_change(cluster: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
     metric = 'apiserver_requested_deprecated_apis{{group="a.k8s.io",removed_release="{}",resource="{}",version="v1"}} 1'
-    metrics, text = f"{metric.format('1.36', 'going')}\n{metric.format('1.38', 'staying')}\n", kubernetes.Client.text
+    target = f"1.{MINOR + 1}"
+    metrics = f"{metric.format(target, 'going')}\n{metric.format(f'1.{MINOR + 3}', 'staying')}\n"
+    text = kubernetes.Client.text
 
     async def with_metrics(client: kubernetes.Client, path: str) -> str:
         return metrics if path == "/metrics" else await text(client, path)
@@ -165,12 +171,12 @@ async def test_removed_apis_in_use_fail_before_any_change(cluster: Lab, monkeypa
         "talos_stacks.lifecycle.kubernetes_upgrade.preflight.stored_removed_resources",
         AsyncMock(return_value=["kept of b.k8s.io/v1"]),
     )
-    upgrade = KubernetesUpgrade(cluster, "v1.36.2")
+    upgrade = KubernetesUpgrade(cluster, f"v{target}.0")
     with pytest.raises(OperationError) as caught:
         await upgrade.run()
     assert [line.partition("; ")[0] for line in str(caught.value).splitlines()] == [
-        "going of a.k8s.io/v1: clients still request this API, which Kubernetes 1.36 removes",
-        "kept of b.k8s.io/v1: objects exist that Kubernetes v1.36.2 cannot read",
+        f"going of a.k8s.io/v1: clients still request this API, which Kubernetes {target} removes",
+        f"kept of b.k8s.io/v1: objects exist that Kubernetes v{target}.0 cannot read",
         "nothing was changed",
     ]
     assert upgrade.changes == []
@@ -190,7 +196,7 @@ async def test_all_unreachable_nodes_are_named_before_any_change(cluster: Lab) -
 
 
 async def test_staged_config_is_not_overwritten(cluster: Lab) -> None:
-    staged = cluster.configuration("w1", "worker", "machine: {sysctls: {vm.swappiness: '1'}}\n", vip=True)
+    staged = cluster.configuration("w1", "worker", SYSCTL, vip=True)
     before = str(cluster.named("w1").session.text)  # type: ignore[union-attr]
     await cluster.apply(cluster.named("w1"), staged, talos.ApplyMode.STAGED.value)
     with pytest.raises(
@@ -221,11 +227,11 @@ async def test_write_waits_for_the_trial_of_an_interrupted_update(cluster: Lab, 
 
 async def test_removed_feature_gate_is_named_with_its_path(cluster: Lab) -> None:
     before = str(cluster.named("w1").session.text)  # type: ignore[union-attr]
-    gate = "machine: {kubelet: {extraArgs: {feature-gates: SizeMemoryBackedVolumes=true}}}\n"
+    gate = document("KubeletConfig", extraArgs={"feature-gates": "SizeMemoryBackedVolumes=true"})
     await cluster.apply(cluster.named("w1"), cluster.configuration("w1", "worker", gate, vip=True))
     with pytest.raises(
         OperationError,
-        match=r"w1 \(.*\): machine.kubelet.extraArgs.feature-gates: Kubernetes v1.35 removed the feature gate"
+        match=r"w1 \(.*\): KubeletConfig.extraArgs.feature-gates: Kubernetes v1.35 removed the feature gate"
         r" SizeMemoryBackedVolumes, so kubelet would not start",
     ):
         await KubernetesUpgrade(cluster).run()

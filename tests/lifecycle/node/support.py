@@ -1,12 +1,14 @@
 """Change a machine config and observe it on the node."""
 
 from tests.lifecycle.talos_upgrade.support import TalosUpgrade
+from tests.simulator.machine.patches import document
 
 
 def changed(upgrade: TalosUpgrade, value: str) -> str:
     """Return the node's machine config with a changed environment variable."""
     role = "worker" if upgrade.machine.name == "w1" else "controlplane"
-    return upgrade.lab.configuration(upgrade.machine.name, role, f"machine: {{env: {{WHO: {value}}}}}\n", vip=True)
+    patch = document("EnvironmentConfig", variables={"WHO": value})
+    return upgrade.lab.configuration(upgrade.machine.name, role, patch, vip=True)
 
 
 def has_config(upgrade: TalosUpgrade, value: str) -> bool:

@@ -16,13 +16,15 @@ from talos_stacks.health.polling import WaitOptions
 from talos_stacks.lifecycle.node.staged_config import stage_and_reboot, uncordon_node
 from talos_stacks.lifecycle.rollout import health
 from talos_stacks.machineconfig.impact import Impact, effects_of_texts, with_apply_mode
+from talos_stacks.releases.compatibility import DEFAULT_TALOS
 from talos_stacks.simulator.machine.services import status
 from talos_stacks.topology import load
 from tests.examples import lab_cluster
 from tests.lifecycle.node.support import changed, has_config
 from tests.lifecycle.stuck import stuck_on
-from tests.lifecycle.talos_upgrade.support import PLANES, SCHEMATIC, TalosUpgrade
+from tests.lifecycle.talos_upgrade.support import PLANES, TalosUpgrade, configure
 from tests.simulator.machine.lab import Lab, has_booted, until
+from tests.simulator.machine.patches import SCHEMATIC
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 
@@ -108,9 +110,10 @@ async def test_predicted_reboots_are_those_in_the_journal(
 ) -> None:
     upgrade = TalosUpgrade(cluster, "w1")
     assert upgrade.machine.session
+    await configure(cluster, "w1")
     old = str(upgrade.machine.session.text)
     new = f"{old}\n---\napiVersion: v1alpha1\n{document}\n"
-    (predicted,) = with_apply_mode(effects_of_texts(old, new, 13), mode, 13)
+    (predicted,) = with_apply_mode(effects_of_texts(old, new, DEFAULT_TALOS.minor), mode, DEFAULT_TALOS.minor)
     after_hook = await run_before_hook(upgrade, new, mode=mode)
     await after_hook()
     assert (predicted.impact is Impact.REBOOT) == upgrade.count("reboot") == reboots

@@ -19,8 +19,9 @@ from talos_stacks.simulator.machine.services import kubelet
 from tests.components.rollout.support import lab_topology
 from tests.lifecycle.kubernetes_upgrade.support import api
 from tests.lifecycle.node.support import changed
-from tests.lifecycle.talos_upgrade.support import PLANES, SCHEMATIC, TalosUpgrade
+from tests.lifecycle.talos_upgrade.support import PLANES, TalosUpgrade
 from tests.simulator.machine.lab import Lab, until
+from tests.simulator.machine.patches import SCHEMATIC, document
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 
@@ -248,6 +249,6 @@ async def test_label_changes_reach_the_node_and_keep_foreign_taints(cluster: Lab
         node = await nodes.one("w1")
         return node if node and "rack" in node["metadata"]["labels"] else None
 
-    config = cluster.configuration("w1", "worker", "machine: {nodeLabels: {rack: a}}", vip=True)
+    config = cluster.configuration("w1", "worker", document("KubeNodeConfig", labels={"rack": "a"}), vip=True)
     await cluster.apply(cluster.named("w1"), config)
     assert (await until(labeled, "the label"))["spec"]["taints"] == taints

@@ -12,9 +12,9 @@ from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.node_removal.run import remove_node
 from talos_stacks.lifecycle.node_removal.spec import Membership
-from talos_stacks.machinery import GenerateArgs, generate_configuration
 from tests.simulator.machine.lab import Lab, running, until
-from tests.simulator.machine.patches import document
+from tests.simulator.machine.patches import install_on
+from tests.versions import TALOS
 
 PARTITION = "apiVersion: v1alpha1\nkind: VolumeConfig\nname: {}\nprovisioning: {{minSize: 1GB, maxSize: 2GB}}\n"
 
@@ -28,8 +28,8 @@ async def lab(tmp_path: Path) -> AsyncIterator[Lab]:
 @pytest.mark.parametrize(
     ("version", "partitions", "labels", "wiped"),
     [
-        ("v1.14.1", ["ETCD", "LOG"], ("STATE", "EPHEMERAL"), ["EPHEMERAL", "ETCD", "LOG", "STATE"]),
-        ("v1.14.1", ["ETCD"], ("STATE",), ["STATE"]),
+        (TALOS, ["ETCD", "LOG"], ("STATE", "EPHEMERAL"), ["EPHEMERAL", "ETCD", "LOG", "STATE"]),
+        (TALOS, ["ETCD"], ("STATE",), ["STATE"]),
         ("v1.13.9", [], ("STATE", "EPHEMERAL"), ["EPHEMERAL", "STATE"]),
     ],
 )
@@ -56,18 +56,8 @@ async def test_volumes_under_var_are_wiped_with_ephemeral(
 
 async def test_node_that_is_not_installed_is_rebooted(lab: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv(DESTROY, "1")
-    machine = await lab.in_maintenance("cp1", 11, disks=[{"serial": "S1"}], talos_version="v1.14.1")
-    patch = document("UnattendedInstallConfig", provisioning={"diskSelector": {"match": "disk.serial == 'S9'"}})
-    args = GenerateArgs(
-        "demo",
-        f"https://{lab.vip}:6443",
-        "controlplane",
-        lab.secrets,
-        "v1.14",
-        kubernetes_version=lab.kubernetes,
-        patches=[patch],
-    )
-    await lab.apply(machine, generate_configuration(args))
+    machine = await lab.in_maintenance("cp1", 11, disks=[{"serial": "S1"}])
+    await lab.apply(machine, lab.configuration("cp1", "controlplane", install_on("disk.serial == 'S9'")))
     await until(lambda: lab.is_reachable(machine), "the Talos API")
     node = NodeRef("cp1", machine.hardware.address)
     membership = Membership(node, True, (node,), 60.0, 0.0, False, labels=("STATE", "EPHEMERAL"), reboot=True)

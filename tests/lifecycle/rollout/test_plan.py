@@ -9,6 +9,7 @@ from talos_stacks.lifecycle.rollout.steps import StepKind
 from talos_stacks.machineconfig.config_images import kubernetes_images
 from talos_stacks.machineconfig.final_config import build_final_config
 from talos_stacks.machineconfig.plan import unchecked_plan
+from tests import versions
 from tests.components.rollout.support import CONTROL_PLANES, lab_topology, zoned_topology
 from tests.e2e.support.rehearsal import CHECKOUT
 
@@ -29,23 +30,28 @@ def replacing(old, new):
 
 
 def talos(version):
-    return lambda node: replace(replacing(":v1.13.9", f":{version}")(node), talos=(version, "id"))
+    return lambda node: replace(replacing(f":{node.talos[0]}", f":{version}")(node), talos=(version, "id"))
 
 
-UPGRADE, MINOR_UPGRADE, KUBERNETES = talos("v1.13.10"), talos("v1.14.2"), replacing(":v1.36.2", ":v1.36.3")
+UPGRADE = talos(versions.NEXT_TALOS_PATCH)
+KUBERNETES = replacing(f":{versions.KUBERNETES}", f":{versions.NEXT_KUBERNETES_PATCH}")
 LIVE = document("kind: StaticHostConfig\nname: 192.0.2.1\nhostnames: [a]")
 REBOOT = document("kind: EnvironmentConfig\nvariables: {SITE: north}")
 NEWER_DOCUMENT = document("kind: SecurityProfileConfig\nworkloadIsolation: true")
 LINK = document("kind: DummyLinkConfig\nname: dummy1")
-FLAG = replacing("    scheduler:\n", "    scheduler:\n        env: {A: b}\n")
+FLAG = replacing("kind: KubeSchedulerConfig\n", "kind: KubeSchedulerConfig\nenv: {A: b}\n")
 ETCD = replacing("    etcd:\n", "    etcd:\n        image: registry.k8s.io/etcd:v3.6.9\n")
 
 
 @pytest.fixture(scope="module")
 def deployed():
-    plan, _ = unchecked_plan(lab_topology(), CHECKOUT / "patches")
+    return deployed_with(versions.DEFAULT)
+
+
+def deployed_with(stack_versions):
+    plan, _ = unchecked_plan(lab_topology(versions=dict(stack_versions)), CHECKOUT / "patches")
     config = build_final_config(plan.topology, plan.topology.node(NAME), plan.patches[NAME]).text
-    return NodeState("127.0.10.11", ("v1.13.9", "id"), kubernetes_images(config), config)
+    return NodeState("127.0.10.11", (stack_versions["talos"], "id"), kubernetes_images(config), config)
 
 
 def describe(steps):
@@ -71,9 +77,6 @@ def describe(steps):
             "auto",
             "upgrade drains reboots, kubernetes, config drains reboots",
         ),
-        ([MINOR_UPGRADE, REBOOT], None, "auto", "upgrade drains reboots, config"),
-        ([MINOR_UPGRADE, NEWER_DOCUMENT], None, "auto", "upgrade drains reboots, config reboots"),
-        ([MINOR_UPGRADE, ETCD], None, "auto", "upgrade drains reboots, config reboots"),
         ([UPGRADE, REBOOT], True, "auto", "machine drains reboots, upgrade reboots, config"),
         ([REBOOT], True, "auto", "machine drains reboots, config reboots"),
         ([UPGRADE], False, "auto", "machine, upgrade drains reboots"),
@@ -89,12 +92,23 @@ def test_steps_that_take_a_node_down_share_one_drain(deployed, edits, powers_off
 
 
 @pytest.mark.parametrize(
+    ("edit", "config_step"), [(REBOOT, "config"), (NEWER_DOCUMENT, "config reboots"), (ETCD, "config reboots")]
+)
+def test_upgrade_from_1_13_boots_the_new_config_early_only_if_the_old_release_can_take_it(edit, config_step):
+    deployed = deployed_with(versions.CONTRACT_1_13)
+    topology = lab_topology(versions=dict(versions.CONTRACT_1_13))
+    plan = plan_rollout({NAME: deployed}, Desired({NAME: edit(talos("v1.14.2")(deployed))}, topology))
+    assert describe(plan.steps[NAME]) == f"upgrade drains reboots, {config_step}"
+
+
+@pytest.mark.parametrize(
     "setting",
     [
         document("kind: ExtensionServiceConfig\nname: tailscale\nenvironment: [A=b]"),
-        replacing("    kubelet:\n", "    kernel:\n        modules:\n            - name: zfs\n    kubelet:\n"),
+        document("kind: KernelModuleConfig\nname: zfs"),
+        replacing("    features:\n", "    kernel:\n        modules:\n            - name: zfs\n    features:\n"),
     ],
-    ids=["service config", "kernel module"],
+    ids=["service config", "kernel module", "kernel module as a field"],
 )
 def test_old_image_never_boots_without_what_its_extensions_wait_for(deployed, setting):
     def steps(old, new):

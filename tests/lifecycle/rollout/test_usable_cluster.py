@@ -1,6 +1,5 @@
 """A new cluster passes its last gate only if it can run pods, as far as the stack installs what that takes."""
 
-import json
 import uuid
 
 import pytest
@@ -19,10 +18,10 @@ from talos_stacks.simulator.tools.kubernetes import ensure_programs
 from tests.checkout import ROOT
 from tests.components.rollout.support import lab_topology
 from tests.simulator.machine.lab import etcd, running, until
+from tests.simulator.machine.patches import NO_CNI, document
 
 SCALEWAY = ROOT / "patches/manifests/scaleway"
 CONTROLLER = yaml.safe_load((SCALEWAY / "controller.yaml").read_text())
-NO_CNI = "cluster: {network: {cni: {name: none}}}"
 CLOUD = "cluster: {externalCloudProvider: {enabled: true}}"
 OCTETS = {"cp1": 11, "w1": 21}
 
@@ -101,7 +100,7 @@ class Cluster:
         for name, octet in OCTETS.items():
             await self.lab.in_maintenance(name, octet, **hardware)
         await self.configure("cp1", *patches)
-        await self.configure("w1", *patches, *worker)
+        await self.configure("w1", *worker)
         await self.lab.bootstrap(self.lab.named("cp1"))
         await until(lambda: self.lab.events("kubelet-joined", "cp1"), "the control plane's Node")
 
@@ -110,8 +109,11 @@ class Cluster:
         await self.lab.apply(self.lab.named(name), self.lab.configuration(name, role, *patches))
 
     async def install(self, *objects):
-        manifests = [{"name": f"m{index}", "contents": yaml.dump(item)} for index, item in enumerate(objects)]
-        await self.configure("cp1", NO_CNI, CLOUD, json.dumps({"cluster": {"inlineManifests": manifests}}))
+        manifests = [
+            document("KubeInlineManifestConfig", name=f"m{index}", manifest=yaml.dump(item))
+            for index, item in enumerate(objects)
+        ]
+        await self.configure("cp1", NO_CNI, CLOUD, *manifests)
         session = self.lab.named("cp1").session
         await until(lambda: len(session.extra_manifests.loaded) == len(objects), "the manifests to be loaded")
 
@@ -158,7 +160,7 @@ async def test_every_node_must_register_and_the_endpoint_must_answer(cluster, mo
         await cluster.gate()
         assert cluster.has_warned("not waiting for the Nodes")
 
-    await cluster.configure("w1", "machine: {kubelet: {skipNodeRegistration: true}}")
+    await cluster.configure("w1", document("KubeNodeConfig", skipNodeRegistration=True))
     await cluster.gate()
     assert not cluster.has_warned("not verified")
 
@@ -178,7 +180,7 @@ async def test_without_a_cni_a_worker_must_register_only_if_talos_serves_the_end
 async def test_real_kubernetes_waits_for_what_the_manifests_install(cluster):
     lab = cluster.lab
     lab.kubernetes, lab.simulation.kubernetes = "1.34.3", ensure_programs(Contract(1, 34), print)
-    await cluster.start(NO_CNI, CLOUD, platform="scaleway", zone="fr-par-1")
+    await cluster.start(NO_CNI, CLOUD, worker=[CLOUD], platform="scaleway", zone="fr-par-1")
     await cluster.gate()
     assert cluster.has_warned("until you install a cloud controller manager")
 

@@ -8,13 +8,21 @@ from talos_stacks.lifecycle.node.annotations import UNVERIFIED
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.talos_upgrade.run import upgrade_node
 from talos_stacks.lifecycle.talos_upgrade.spec import TalosInstallation
+from talos_stacks.machinery.contract import contract_of
+from talos_stacks.releases.compatibility import DEFAULT_TALOS
 from talos_stacks.simulator.machine import Machine as Simulated
 from tests.lifecycle.kubernetes_upgrade.support import api
 from tests.simulator.machine.lab import Lab, cancel_when
+from tests.simulator.machine.patches import SCHEMATIC, installer
 
-SCHEMATIC = "376567988ad370138ad8b2698212367b8edcb69b5fd68c80be1f2ec7d603b4ba"
 PLANES = ("cp1", "cp2", "cp3")
-_patches = itertools.count(10)
+_patches = itertools.count(DEFAULT_TALOS.patch + 1)
+
+
+async def configure(lab: Lab, name: str, *patches: str) -> None:
+    """Apply a node's configuration with patches."""
+    role = "controlplane" if name in PLANES else "worker"
+    await lab.apply(lab.named(name), lab.configuration(name, role, *patches, vip=True))
 
 
 class TalosUpgrade:
@@ -24,10 +32,10 @@ class TalosUpgrade:
         self.lab = lab
         control_planes = control_planes or PLANES
         self.machine: Simulated = lab.named(name)
-        self.version = f"v1.13.{next(_patches)}"
+        self.version = f"{contract_of(lab.talos)}.{next(_patches)}"
         self.messages: list[str] = []
         self.since = len(lab.journal.entries)
-        image = f"factory.talos.dev/metal-installer/{SCHEMATIC}:{self.version}"
+        image = installer(self.version)
         fields: dict[str, Any] = {
             "timeout": 40.0,
             "drain_timeout": 5.0,

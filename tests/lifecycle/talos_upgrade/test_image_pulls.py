@@ -16,11 +16,9 @@ from tests.lifecycle.kubernetes_upgrade.support import KubernetesUpgrade
 from tests.lifecycle.talos_upgrade.failures import assert_succeeds, blocked_drain
 from tests.lifecycle.talos_upgrade.pulls import HINT, shorten_pulls
 from tests.lifecycle.talos_upgrade.support import TalosUpgrade
-from tests.simulator.machine.lab import Lab, until
+from tests.simulator.machine.lab import Lab
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module"), pytest.mark.usefixtures("no_violation")]
-
-UNATTENDED = "apiVersion: v1alpha1\nkind: UnattendedInstallConfig\nprovisioning: {diskSelector: {match: system_disk}}\n"
 
 
 def collect_images(machine: Machine) -> None:
@@ -56,8 +54,10 @@ async def test_kubelet_is_kept_if_its_deleted_image_cannot_be_pulled(
 
 @pytest.mark.parametrize("staged", [False, True])
 async def test_unreachable_registry_is_named_before_the_drain(
-    cluster: Lab, monkeypatch: pytest.MonkeyPatch, staged: bool
+    cluster: Lab, monkeypatch: pytest.MonkeyPatch, keep_install_field, staged: bool
 ) -> None:
+    if staged:
+        await keep_install_field("w1")
     upgrade = TalosUpgrade(cluster, "w1", staged=staged)
     cluster.faults.set("w1", "registry-unreachable")
     with monkeypatch.context() as patch:
@@ -72,8 +72,9 @@ async def test_unreachable_registry_is_named_before_the_drain(
 
 
 async def test_legacy_call_hanging_in_its_pull_names_the_registry(
-    cluster: Lab, monkeypatch: pytest.MonkeyPatch
+    cluster: Lab, monkeypatch: pytest.MonkeyPatch, keep_install_field
 ) -> None:
+    await keep_install_field("w1")
     upgrade = TalosUpgrade(cluster, "w1", staged=True)
 
     async def lose_registry(*_: object, **__: object) -> None:
@@ -137,13 +138,7 @@ async def test_drain_by_talos_extends_the_reboot_timeout(
 
 
 async def test_unattended_install_config_disables_staging(cluster: Lab) -> None:
-    machine = await cluster.in_maintenance("w2", 22, platform="nocloud", talos_version="v1.14.1")
-    configuration = cluster.configuration("w2", "worker", "machine: {install: {$patch: delete}}\n", vip=True)
-    await cluster.apply(machine, f"{configuration}---\n{UNATTENDED}")
-    await until(lambda: machine.session and machine.session.kubelet.joined, "the Node to register")
-    upgrade = TalosUpgrade(cluster, "w2", staged=True)
-    image = upgrade.release.image.replace(upgrade.version, "v1.14.2")
-    upgrade.version, upgrade.release = "v1.14.2", replace(upgrade.release, version="v1.14.2", image=image)
+    upgrade = TalosUpgrade(cluster, "w1", staged=True)
     await assert_succeeds(upgrade)
     assert upgrade.count("reboot") == 1
     assert any("rollout.staged does not apply" in line for line in upgrade.messages)

@@ -15,8 +15,10 @@ pytestmark = pytest.mark.asyncio(loop_scope="module")
     ids=["worker", "later steps on a control plane", "staged"],
 )
 async def test_upgrade_killed_after_any_call_resumes_with_one_installation(
-    cluster: Lab, name: str, staged: bool, first: int, least: int
+    cluster: Lab, keep_install_field, name: str, staged: bool, first: int, least: int
 ) -> None:
+    if staged:
+        await keep_install_field(name)
     after = first
     while True:
         upgrade = TalosUpgrade(cluster, name, staged=staged)

@@ -16,11 +16,13 @@ from talos_stacks.lifecycle.provider.resources.base import Call
 from talos_stacks.lifecycle.provider.resources.release import ReleaseResource
 from talos_stacks.lifecycle.talos_upgrade.run import upgrade_node
 from talos_stacks.lifecycle.talos_upgrade.spec import TalosInstallation, changed
+from talos_stacks.releases.compatibility import DEFAULT_TALOS
 from tests.lifecycle.kubernetes_upgrade.support import api
 from tests.lifecycle.stuck import stuck_on
 from tests.lifecycle.talos_upgrade.samples import inputs
-from tests.lifecycle.talos_upgrade.support import SCHEMATIC, TalosUpgrade
+from tests.lifecycle.talos_upgrade.support import TalosUpgrade
 from tests.simulator.machine.lab import Lab, until
+from tests.simulator.machine.patches import SCHEMATIC
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module"), pytest.mark.usefixtures("no_violation")]
 
@@ -122,24 +124,23 @@ async def test_refresh_detects_upgrade_interrupted_after_the_reboot(cluster: Lab
     assert live["cordoned"] and changed({**target, **live}, target) == [], "an operator's cordon causes no diff"
 
 
-async def test_staged_upgrade_is_installed_during_boot(cluster: Lab) -> None:
+async def test_staged_upgrade_is_installed_during_boot(cluster: Lab, keep_install_field) -> None:
+    await keep_install_field("w1")
     upgrade = TalosUpgrade(cluster, "w1", staged=True)
     await upgrade.run()
     assert upgrade.machine.version == upgrade.version
-    assert upgrade.count("installed") == 1
+    assert (upgrade.count("installed"), upgrade.count("reboot")) == (1, 2)
     assert await upgrade.leftovers() == []
 
 
-async def test_extra_kernel_arguments_select_the_legacy_call(cluster: Lab) -> None:
-    arguments = "machine: {install: {extraKernelArgs: [quiet], grubUseUKICmdline: false}}\n"
-    await cluster.apply(cluster.named("w1"), cluster.configuration("w1", "worker", arguments, vip=True))
+async def test_extra_kernel_arguments_select_the_legacy_call(cluster: Lab, keep_install_field) -> None:
+    await keep_install_field("w1", extraKernelArgs=["quiet"], grubUseUKICmdline=False)
     upgrade = TalosUpgrade(cluster, "w1", power_cycle=True)
     await upgrade.run()
     assert "quiet" in upgrade.machine.entry.cmdline
     assert cluster.events("reboot", "w1")[-1]["mode"] == "powercycle"
     assert upgrade.machine.version == upgrade.version
     assert any("install and reboot in one call" in line for line in upgrade.messages)
-    await cluster.apply(cluster.named("w1"), cluster.configuration("w1", "worker", vip=True))
 
 
 async def test_failed_installer_leaves_the_node_unchanged(cluster: Lab) -> None:
@@ -212,7 +213,11 @@ async def test_unobserved_rollback_is_reported_and_retried(cluster: Lab) -> None
 
 
 @pytest.mark.parametrize("staged", [False, True])
-async def test_control_plane_is_not_installed_while_another_is_down(cluster: Lab, staged: bool) -> None:
+async def test_control_plane_is_not_installed_while_another_is_down(
+    cluster: Lab, keep_install_field, staged: bool
+) -> None:
+    if staged:
+        await keep_install_field("cp1")
     upgrade = TalosUpgrade(cluster, "cp1", timeout=6.0, staged=staged)
     other = cluster.named("cp3")
     await other.power_off()
@@ -245,10 +250,12 @@ async def test_installed_node_stays_uncordoned_until_quorum_allows_reboot(cluste
 
 async def test_upgrade_path_is_checked_against_the_running_version(cluster: Lab) -> None:
     upgrade = TalosUpgrade(cluster, "w1")
-    release = TalosInstallation(**{**vars(upgrade.release), "version": "v1.15.0"})
+    running = upgrade.machine.version
+    too_new = str(replace(DEFAULT_TALOS, minor=DEFAULT_TALOS.minor + 2, patch=0))
+    release = TalosInstallation(**{**vars(upgrade.release), "version": too_new})
     with pytest.raises(
         OperationError,
-        match=r"w1 \(.*\): cannot install v1\.15\.0: cannot skip a minor version: the node runs v1\.13\.\d+",
+        match=rf"w1 \(.*\): cannot install {too_new}: cannot skip a minor version: the node runs {running}",
     ):
         await upgrade_node(release, upgrade.lab.credentials(), upgrade.messages.append, adopt=False)
     assert await upgrade.leftovers() == []
@@ -267,12 +274,13 @@ async def test_preinstalled_node_joins_first_and_is_upgraded_later(
     cluster: Lab,
 ) -> None:
     """As on a machine from an earlier cluster, where the first config does not run the installer."""
-    await cluster.in_maintenance("used", 32, platform="nocloud", talos_version="v1.13.1", schematic=SCHEMATIC)
+    earlier = str(replace(DEFAULT_TALOS, patch=0))
+    await cluster.in_maintenance("used", 32, platform="nocloud", talos_version=earlier, schematic=SCHEMATIC)
     upgrade = TalosUpgrade(cluster, "used")
     live = await upgrade_node(upgrade.release, upgrade.lab.credentials(), upgrade.messages.append, adopt=True)
-    assert live == {"version": "v1.13.1", "schematic": SCHEMATIC}
+    assert live == {"version": earlier, "schematic": SCHEMATIC}
     assert changed(live, {"version": upgrade.version, "schematic": SCHEMATIC}) == ["version"]
-    assert any("joins with v1.13.1, which is already on its disk" in line for line in upgrade.messages)
+    assert any(f"joins with {earlier}, which is already on its disk" in line for line in upgrade.messages)
     await cluster.apply(upgrade.machine, cluster.configuration("used", "worker", vip=True))
     await until(lambda: upgrade.count("kubelet-joined"), "the Node to register")
     await upgrade.run()

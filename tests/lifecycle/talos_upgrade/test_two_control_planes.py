@@ -7,8 +7,9 @@ from pathlib import Path
 import pytest
 
 from talos_stacks.lifecycle.errors import OperationError
-from tests.lifecycle.talos_upgrade.support import TalosUpgrade
+from tests.lifecycle.talos_upgrade.support import TalosUpgrade, configure
 from tests.simulator.machine.lab import Lab, etcd, running, until
+from tests.simulator.machine.patches import install_field
 
 PLANES = {"cp1": 11, "cp2": 12}
 
@@ -17,7 +18,8 @@ PLANES = {"cp1": 11, "cp2": 12}
 async def two(tmp_path: Path) -> AsyncIterator[Lab]:
     async for lab in running(tmp_path, etcd()):
         for name, octet in PLANES.items():
-            await lab.apply(await lab.in_maintenance(name, octet), lab.configuration(name, "controlplane", vip=True))
+            await lab.in_maintenance(name, octet)
+            await configure(lab, name, *install_field())
         await lab.bootstrap(lab.named("cp1"))
         yield lab
 

@@ -39,13 +39,11 @@ from talos_stacks.simulator.machine import Hardware, Machine, Simulation
 from talos_stacks.simulator.machine.api.dispatch import METHODS
 from talos_stacks.simulator.machine.pki import CertKeyPair, client_context
 from talos_stacks.simulator.tools import ETCD, ETCDUTL
-from tests.simulator.machine.patches import document
+from tests.simulator.machine.patches import document, install_on, installer
 from tests.versions import CONTRACT, DEFAULT
 
 SPEED = 200.0  # simulated seconds per real second
 Mode = ApplyConfigurationRequest
-SCHEMATIC = "376567988ad370138ad8b2698212367b8edcb69b5fd68c80be1f2ec7d603b4ba"
-"""The schematic without extensions."""
 _networks = itertools.count(1)
 _WORKER = int(os.environ.get("PYTEST_XDIST_WORKER", "gw0").removeprefix("gw")) + os.getpid() % 50
 
@@ -55,16 +53,10 @@ def etcd() -> Path:
     return Path(os.environ["LAB_ETCD"]) if "LAB_ETCD" in os.environ else ensure_tool(ETCD)
 
 
-def installer(version: str) -> str:
-    """Return the Image Factory's installer of a Talos release."""
-    return f"factory.talos.dev/metal-installer/{SCHEMATIC}:{version}"
-
-
 def _installation(image: str, contract: Contract) -> str:
     if not uses_documents(contract):
         return json.dumps({"machine": {"install": {"image": image}}})
-    provisioning = {"diskSelector": {"match": 'disk.dev_path == "/dev/sda"'}}
-    return document("UnattendedInstallConfig", installer={"image": image}, provisioning=provisioning)
+    return install_on('disk.dev_path == "/dev/sda"', image)
 
 
 async def until(condition: Callable[[], Any], description: str, within: float = 90.0) -> Any:

@@ -2,10 +2,20 @@
 
 import json
 
+from tests.versions import TALOS
+
+SCHEMATIC = "376567988ad370138ad8b2698212367b8edcb69b5fd68c80be1f2ec7d603b4ba"
+"""The schematic without extensions."""
+
 
 def document(kind: str, **fields: object) -> str:
     """Return a patch with one typed document."""
     return json.dumps({"apiVersion": "v1alpha1", "kind": kind, **fields})
+
+
+def deletion(kind: str, **name: str) -> str:
+    """Return a patch that deletes a document."""
+    return document(kind, **name, **{"$patch": "delete"})
 
 
 def joined(*documents: str) -> str:
@@ -19,5 +29,22 @@ def route(destination: str, gateway: str = "") -> str:
     return joined(document("LinkConfig", name="eth0", routes=[entry]), document("DHCPv4Config", name="eth0"))
 
 
-NO_CNI = document("KubeFlannelCNIConfig", **{"$patch": "delete"})
+NO_CNI = deletion("KubeFlannelCNIConfig")
 """For control plane nodes. A worker's configuration names no CNI plugin."""
+
+
+def installer(version: str) -> str:
+    """Return the Image Factory's installer of a Talos release."""
+    return f"factory.talos.dev/metal-installer/{SCHEMATIC}:{version}"
+
+
+def install_on(match: str, image: str = "") -> str:
+    """Return a patch that installs Talos on the disk that a CEL expression selects."""
+    fields = {"installer": {"image": image}} if image else {}
+    return document("UnattendedInstallConfig", provisioning={"diskSelector": {"match": match}}, **fields)
+
+
+def install_field(**settings: object) -> tuple[str, str]:
+    """Return the patches that replace the UnattendedInstallConfig with ``machine.install``, as a raise may keep it."""
+    install = {"disk": "/dev/sda", "image": installer(TALOS), **settings}
+    return deletion("UnattendedInstallConfig"), json.dumps({"machine": {"install": install}})

@@ -15,7 +15,9 @@ from talos_stacks.clients.talos.gen.machine_pb2 import ApplyConfigurationRequest
 from talos_stacks.simulator.machine import Machine
 from talos_stacks.simulator.machine.configuration import needs_reboot, validate_config
 from tests.simulator.machine.lab import Lab, Mode, until
+from tests.simulator.machine.patches import document
 from tests.simulator.machine.support import FILE, SYSCTL, start_machine, start_machine_with_version
+from tests.versions import CONTRACT_1_13, KUBERNETES, NEXT_KUBERNETES_PATCH
 
 VOLUME = """\
 apiVersion: v1alpha1
@@ -31,7 +33,9 @@ provisioning:
 @pytest.mark.parametrize(
     ("patch", "paths"),
     [
-        (SYSCTL, ()),
+        ("machine:\n  sysctls:\n    vm.swappiness: '1'\n", ()),
+        ("machine:\n  env:\n    SITE: north\n", (".machine.env",)),
+        (document("EnvironmentConfig", variables={"SITE": "north"}), ()),
         ("cluster:\n  allowSchedulingOnControlPlanes: true\n", ()),
         ("machine:\n  nodeLabels:\n    a: b\n", ()),
         ("machine:\n  kubelet:\n    extraArgs:\n      v: '2'\n", ()),
@@ -42,10 +46,11 @@ provisioning:
         ("machine:\n  features:\n    diskQuotaSupport: false\n", (".machine.features.diskQuotaSupport",)),
     ],
 )
-def test_only_fields_that_talos_cannot_apply_live_need_a_reboot(
+def test_only_fields_that_talos_1_13_cannot_apply_live_need_a_reboot(
     tmp_path: Path, patch: str, paths: tuple[str, ...]
 ) -> None:
     lab = Lab(tmp_path)
+    lab.use(CONTRACT_1_13)
     before, _ = validate_config(lab.configuration("a"))
     after = validate_config(lab.configuration("a", "controlplane", patch))[0]
     assert needs_reboot(before, after) == paths
@@ -54,6 +59,7 @@ def test_only_fields_that_talos_cannot_apply_live_need_a_reboot(
 
 def test_changing_machine_type_needs_a_reboot(tmp_path: Path) -> None:
     lab = Lab(tmp_path)
+    lab.use(CONTRACT_1_13)
     before, after = (validate_config(lab.configuration("a", role))[0] for role in ("controlplane", "worker"))
     assert ".machine.type" in needs_reboot(before, after)
 
@@ -73,6 +79,7 @@ async def test_auto_mode_applies_live_change_without_reboot(lab: Lab) -> None:
 
 
 async def test_auto_mode_reboots_and_rejects_configs_meanwhile(lab: Lab) -> None:
+    lab.use(CONTRACT_1_13)
     machine = await start_machine(lab, "a", 11)
     with lab.clock.paused():
         response = await lab.apply(machine, lab.configuration("a", "controlplane", FILE))
@@ -87,6 +94,7 @@ async def test_auto_mode_reboots_and_rejects_configs_meanwhile(lab: Lab) -> None
 
 @pytest.mark.parametrize("mode", [Mode.NO_REBOOT, Mode.TRY])
 async def test_no_reboot_and_try_modes_reject_change_needing_reboot(lab: Lab, mode: int) -> None:
+    lab.use(CONTRACT_1_13)
     machine = await start_machine(lab, "a", 11)
     with pytest.raises(GRPCError, match="can't be applied in immediate mode") as error:
         await lab.apply(machine, lab.configuration("a", "controlplane", FILE), mode)
@@ -142,7 +150,7 @@ async def test_full_disk_fails_apply_and_installation(lab: Lab) -> None:
     lab.faults.set("a", "full-disk")
     with pytest.raises(GRPCError, match="no space left on device"):
         await lab.apply(machine, lab.configuration("a", "controlplane", SYSCTL))
-    other = await lab.in_maintenance("b", 12)
+    other = await lab.in_maintenance("b", 12, talos_version=CONTRACT_1_13["talos"])  # a later one keeps retrying
     lab.faults.set("b", "full-disk")
     await lab.apply(other, lab.configuration("b"))
     await until(lambda: lab.events("install-failed"), "the installation fails")
@@ -170,7 +178,7 @@ async def test_new_cert_san_takes_effect_without_reboot(lab: Lab) -> None:
 
 
 async def test_apply_never_reboots_since_1_14(lab: Lab) -> None:
-    machine = await start_machine_with_version(lab, "v1.14.1")
+    machine = await start_machine(lab, "a", 11)
     session, changed = machine.session, lab.configuration("a", "controlplane", FILE)
     for mode in (Mode.AUTO, Mode.NO_REBOOT):
         assert (await lab.apply(machine, changed, mode, dry_run=True)).mode == Mode.NO_REBOOT
@@ -250,8 +258,8 @@ async def test_new_kubelet_image_restarts_the_kubelet(lab: Lab) -> None:
     machine = await start_machine(lab, "a", 11)
     await until(lambda: machine.session and machine.session.kubelet.running, "the kubelet to start")
     assert (await resource_spec(lab, machine, "Services.v1alpha1.talos.dev", "kubelet"))["healthy"]
-    image = "ghcr.io/siderolabs/kubelet:v1.34.3"
-    patch = f"machine:\n  kubelet:\n    image: {image}\n"
+    image = f"ghcr.io/siderolabs/kubelet:{NEXT_KUBERNETES_PATCH}"
+    patch = document("KubeletConfig", image=image)
     with lab.clock.paused():
         await lab.apply(machine, lab.configuration("a", "controlplane", patch))
         await until(lambda: machine.session and not machine.session.kubelet.running, "the kubelet to stop")
@@ -265,8 +273,8 @@ async def test_new_api_server_image_increments_resource_version(lab: Lab) -> Non
     machine = await start_machine(lab, "a", 11)
     request = GetRequest(namespace="controlplane", type="APIServerConfigs.kubernetes.talos.dev", id="kube-apiserver")
     versions = []
-    for patch in ("1.35.0", "1.35.0", "1.34.3"):
-        text = f"cluster:\n  apiServer:\n    image: registry.k8s.io/kube-apiserver:v{patch}\n"
+    for version in (KUBERNETES, KUBERNETES, NEXT_KUBERNETES_PATCH):
+        text = document("KubeAPIServerConfig", image=f"registry.k8s.io/kube-apiserver:{version}")
         await lab.apply(machine, lab.configuration("a", "controlplane", text))
         versions.append(int((await lab.call(machine, "State/Get", request)).resource.metadata.version))
     assert versions == [1, 1, 2]

@@ -9,8 +9,9 @@ from talos_stacks.simulator.machine.devices import Port
 from talos_stacks.simulator.machine.fitting import fit_port, new_disk
 from talos_stacks.simulator.machine.kernel_network import KernelNetwork
 from talos_stacks.simulator.machine.settings import Settings
-from tests.simulator.machine.devices import configure, install, volume, volume_status
+from tests.simulator.machine.devices import configure, volume, volume_status
 from tests.simulator.machine.lab import Lab
+from tests.simulator.machine.patches import install_on
 from tests.simulator.machine.support import both_formats
 
 
@@ -54,7 +55,7 @@ def test_ports_are_added_once_unless_they_are_described(lab: Lab, documents, por
 async def test_volumes_get_disks_of_any_plausible_size(lab: Lab) -> None:
     machine = await lab.in_maintenance("a", 11)
     patches = (volume("large", "disk.serial == 'A'", "20TiB"), volume("vast", "disk.serial == 'B'", "1PiB"))
-    await configure(lab, machine, install(diskSelector={"serial": "S", "size": ">= 1TB"}), *patches)
+    await configure(lab, machine, install_on("disk.serial == 'S' && disk.size >= 1u * TB"), *patches)
     assert (await volume_status(machine, "u-large")).location == "/dev/sdb1"
     assert "1 have not enough space" in (await volume_status(machine, "u-vast")).error_message
 

@@ -15,7 +15,7 @@ from talos_stacks.simulator.machine.http import send_request
 from talos_stacks.simulator.machine.pki import CertificateAuthority, client_context
 from talos_stacks.simulator.networking.loadbalancer import LoadBalancer
 from tests.simulator.machine.lab import Lab, until
-from tests.simulator.machine.support import CONTROL_PLANES, FILE, healthy_again, kubernetes, members
+from tests.simulator.machine.support import CONTROL_PLANES, healthy_again, kubernetes, members
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module")]
 
@@ -60,7 +60,7 @@ async def test_api_server_serves_on_every_control_plane_and_vip(cluster: Lab) ->
 
 
 async def test_api_server_rejects_unauthorized_clients(cluster: Lab) -> None:
-    assert (await kubernetes(cluster, cluster.vip, "/readyz", None)).status == 401
+    assert (await kubernetes(cluster, cluster.vip, "/version", None)).status == 401
     assert (await kubernetes(cluster, cluster.vip, "/api/v1/nodes", "nobodies")).status == 403
     assert (await kubernetes(cluster, cluster.vip, "/api/v1/limitranges")).status == 404
 
@@ -151,8 +151,7 @@ async def test_load_balanced_requests_succeed_during_rolling_reboot(cluster: Lab
 async def test_vip_fails_over_when_its_holder_reboots(cluster: Lab) -> None:
     first = vip_holder(cluster)
     machine, boots = cluster.named(first), len(cluster.events("boot", first))
-    response = await cluster.apply(machine, cluster.configuration(first, "controlplane", FILE, vip=True))
-    assert "with a reboot" in response.mode_details
+    await cluster.call(machine, "Reboot")
     await until(lambda: vip_holder(cluster) not in ("", first), "another holder")
 
     async def api_responds() -> bool:

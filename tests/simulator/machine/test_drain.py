@@ -6,7 +6,9 @@ from talos_stacks.clients.talos.gen.machine_pb2 import UpgradeRequest
 from talos_stacks.simulator.machine import Machine
 from talos_stacks.simulator.machine.mini_apiserver.server import KubeApi
 from tests.simulator.machine.lab import Lab, until
+from tests.simulator.machine.patches import installer
 from tests.simulator.machine.support import NEXT
+from tests.versions import NEXT_TALOS_PATCH, TALOS
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module")]
 
@@ -19,15 +21,15 @@ async def unschedulable(cluster: Lab, name: str) -> bool:
     return bool(node and node["spec"].get("unschedulable"))
 
 
-async def upgrade(cluster: Lab, machine: Machine, image: str, version: str) -> None:
+async def upgrade(cluster: Lab, machine: Machine, version: str) -> None:
     """Upgrade with the legacy RPC and wait for the Node to rejoin."""
-    await cluster.call(machine, "MachineService/Upgrade", UpgradeRequest(image=image))
+    await cluster.call(machine, "MachineService/Upgrade", UpgradeRequest(image=installer(version)))
     await until(lambda: machine.version == version and machine.session and machine.session.kubelet.joined, "upgraded")
 
 
 async def test_talos_uncordons_its_own_cordon_after_boot(cluster: Lab) -> None:
     machine = cluster.named("w1")
-    await upgrade(cluster, machine, NEXT, "v1.14.1")
+    await upgrade(cluster, machine, NEXT_TALOS_PATCH)
     assert cluster.events("cordoned", "w1")
     await until(lambda: cluster.events("uncordoned", "w1"), "the uncordon")
     assert not await unschedulable(cluster, "w1")
@@ -38,7 +40,7 @@ async def test_foreign_cordon_survives_the_boot(cluster: Lab) -> None:
     session = cluster.named("cp1").session
     assert session and isinstance(session.kubeapi, KubeApi)
     await session.kubeapi.nodes.patch("w1", {"spec": {"unschedulable": True}})
-    await upgrade(cluster, cluster.named("w1"), NEXT.replace("14.1", "14.2"), "v1.14.2")
+    await upgrade(cluster, cluster.named("w1"), TALOS)
     await until(lambda: len(cluster.events("proven", "w1")) == 2, "the node to be ready")
     assert await unschedulable(cluster, "w1")
     assert len(cluster.events("uncordoned", "w1")) == 1
@@ -54,4 +56,4 @@ async def test_upgrade_without_kubernetes_api_keeps_old_version(cluster: Lab) ->
     assert response.messages[0].ack
     await until(lambda: len(cluster.events("boot", "w1")) > boots, "the reboot")
     assert cluster.events("fatal", "w1")[-1]["why"] == "the node was not cordoned within a minute"
-    assert machine.version == "v1.14.2"
+    assert machine.version == TALOS

@@ -16,7 +16,8 @@ from talos_stacks.clients.talos.gen.machine_pb2 import (
 from talos_stacks.simulator.machine.etcd_client import EtcdClient, EtcdError
 from talos_stacks.simulator.machine.services.etcd_process import EtcdProcess
 from tests.simulator.machine.lab import Lab, until
-from tests.simulator.machine.support import CONTROL_PLANES, all_healthy, healthy_again, labels, members, state
+from tests.simulator.machine.support import CONTROL_PLANES, NEXT, all_healthy, healthy_again, labels, members, state
+from tests.versions import NEXT_TALOS_PATCH
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module")]
 
@@ -109,10 +110,9 @@ async def test_with_one_member_down_only_that_member_is_removable(cluster: Lab) 
 
 async def assert_upgrade_rejected(cluster: Lab, reason: str) -> None:
     """Assert that the legacy upgrade is rejected twice for the same reason, which shows that it releases its lock."""
-    image = "ghcr.io/siderolabs/installer:v1.13.9"
     for _ in range(2):
         with pytest.raises(GRPCError, match=f"error validating etcd for upgrade: {reason}"):
-            await cluster.call(cluster.named("cp1"), "MachineService/Upgrade", UpgradeRequest(image=image))
+            await cluster.call(cluster.named("cp1"), "MachineService/Upgrade", UpgradeRequest(image=NEXT))
     assert cluster.events("installed", "cp1")[-1]["beside"] == ""
 
 
@@ -122,14 +122,14 @@ async def test_upgrade_lock_blocks_upgrade_unless_preserve_is_set(cluster: Lab) 
     assert other and other.etcd
     lease = str((await other.etcd.local().call("/v3/lease/grant", {"TTL": "600"}))["ID"])
     await other.etcd.local().claim("talos:v1:upgrade", "another machine", lease)
-    request = UpgradeRequest(image="ghcr.io/siderolabs/installer:v1.13.9")
+    request = UpgradeRequest(image=NEXT)
     with pytest.raises(GRPCError, match="failed to acquire upgrade mutex"):
         await cluster.call(machine, "MachineService/Upgrade", request)
     request.preserve = True  # since 1.12, this skips the etcd checks
     boots = len(cluster.events("boot", "cp2"))
     await cluster.call(machine, "MachineService/Upgrade", request)
     await healthy_again(cluster, machine, boots)
-    assert machine.version == "v1.13.9"
+    assert machine.version == NEXT_TALOS_PATCH
     await other.etcd.local().call("/v3/lease/revoke", {"ID": lease})
 
 

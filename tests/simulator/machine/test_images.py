@@ -12,10 +12,11 @@ from talos_stacks.simulator.machine.api import images
 from talos_stacks.simulator.machine.image_gc import GRACE_SWEEPS, ImageCollector
 from tests.simulator.machine.lab import Lab, until
 from tests.simulator.machine.support import NEXT, pull, request_of, start_machine_with_version
+from tests.versions import TALOS
 
 
 async def test_missing_kubernetes_image_is_not_found(lab: Lab) -> None:
-    machine = await start_machine_with_version(lab, "v1.13.9")
+    machine = await start_machine_with_version(lab, TALOS)
     request = ImagePullRequest(namespace=NS_CRI, reference="registry.k8s.io/kube-apiserver:v1.34.99")
     with pytest.raises(GRPCError, match=r"error pulling image: .*v1\.34\.99: not found") as error:
         await lab.call(machine, "ImagePull", request)
@@ -48,7 +49,7 @@ async def test_unreachable_registry_is_retried_only_before_1_14(
 
 async def test_pulling_again_does_not_extend_gc_grace_period(lab: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(image_gc, "INTERVAL", 1e9)  # only this test sweeps
-    machine = await start_machine_with_version(lab, "v1.13.9")
+    machine = await start_machine_with_version(lab, TALOS)
     assert machine.session
     kubelet, pod_image = machine.session.settings.machine["kubelet"]["image"], "registry.k8s.io/pause:3.10"
     await pull(lab, machine, kubelet)
@@ -66,7 +67,7 @@ async def test_pulling_again_does_not_extend_gc_grace_period(lab: Lab, monkeypat
 
 async def test_running_machine_deletes_unused_images(lab: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(image_gc, "INTERVAL", 1.0)
-    machine = await start_machine_with_version(lab, "v1.13.9")
+    machine = await start_machine_with_version(lab, TALOS)
     await pull(lab, machine, NEXT)
     await until(lambda: lab.events("image-deleted"), "the deletion")
     assert (NS_SYSTEM, NEXT) not in machine.images

@@ -5,7 +5,9 @@ import pytest
 from talos_stacks.clients.talos.gen.machine_pb2 import ReadRequest, RebootRequest, ResetPartitionSpec, ResetRequest
 from talos_stacks.simulator.image_factory.schematic import canonicalize, schematic_id
 from tests.simulator.machine.lab import Lab, until
+from tests.simulator.machine.patches import document
 from tests.simulator.machine.support import installed, wait_for_version
+from tests.versions import CONTRACT_1_13
 
 
 @pytest.mark.parametrize(
@@ -17,9 +19,10 @@ from tests.simulator.machine.support import installed, wait_for_version
     ],
 )
 async def test_grub_ignores_image_arguments_unless_told(lab: Lab, uefi: bool, install: str, expected: set[str]) -> None:
+    lab.use(CONTRACT_1_13)
     schematic = canonicalize("customization: {extraKernelArgs: [from=image, console=ttyS1, -pti]}")
     lab.simulation.registry.schematics[schematic_id(schematic)] = schematic
-    image = f"factory.talos.dev/metal-installer/{schematic_id(schematic)}:v1.13.9"
+    image = f"factory.talos.dev/metal-installer/{schematic_id(schematic)}:{lab.talos}"
     machine = await installed(lab, f"machine: {{install: {{image: '{image}', {install}}}}}", uefi=uefi)
     line = (await lab.call(machine, "Read", ReadRequest(path="/proc/cmdline"))).bytes.decode()
     assert {argument for argument in line.split() if argument.startswith(("from=", "console=", "pti="))} == expected
@@ -27,7 +30,7 @@ async def test_grub_ignores_image_arguments_unless_told(lab: Lab, uefi: bool, in
 
 @pytest.mark.parametrize(("disabled", "mode"), [(0, "kexec"), (1, "powercycle")])
 async def test_only_the_sysctl_keeps_installation_and_reset_from_kexec(lab: Lab, disabled: int, mode: str) -> None:
-    machine = await installed(lab, f"machine: {{sysctls: {{kernel.kexec_load_disabled: '{disabled}'}}}}")
+    machine = await installed(lab, document("SysctlConfig", params={"kernel.kexec_load_disabled": str(disabled)}))
     state = ResetPartitionSpec(label="STATE", wipe=True)
     await lab.call(machine, "Reset", ResetRequest(reboot=True, system_partitions_to_wipe=[state]))
     await until(lambda: len(lab.events("reboot")) == 2, "the reboot")

@@ -43,6 +43,7 @@ from tests.cli.machines import member
 from tests.clients.kubernetes.static_pods import StaticPod, static_pods
 from tests.lifecycle.talos_upgrade.support import TalosUpgrade
 from tests.simulator.machine.lab import Lab, etcd, running, until
+from tests.simulator.machine.patches import deletion, document
 from tests.simulator.machine.support import dead_route
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
@@ -55,7 +56,7 @@ BUDGETS = "/apis/policy/v1/namespaces/default/poddisruptionbudgets"
 CONTROLLER = ROOT / "patches/manifests/scaleway"
 MANIFESTS = ("controller.yaml", "rights.yaml")
 SECRETS = "/registry/secrets/"
-WITHOUT_KEY = "cluster: {secretboxEncryptionSecret: {$patch: delete}}"
+WITHOUT_KEY = deletion("KubeEtcdEncryptionConfig")
 
 
 def joined(lab: Lab) -> bool:
@@ -163,11 +164,9 @@ async def test_new_image_restarts_component_and_updates_mirror_pod(cluster: Lab,
         return next(pids, 0)
 
     process = await until(find_pid, "the process")
-    key = {"kube-apiserver": "apiServer", "kube-scheduler": "scheduler"}[app]
+    kind = {"kube-apiserver": "KubeAPIServerConfig", "kube-scheduler": "KubeSchedulerConfig"}[app]
     image = f"registry.k8s.io/{app}:v1.34.1"
-    await cluster.apply(
-        machine, cluster.configuration("cp1", "controlplane", f"cluster: {{{key}: {{image: '{image}'}}}}")
-    )
+    await cluster.apply(machine, cluster.configuration("cp1", "controlplane", document(kind, image=image)))
 
     async def is_replaced() -> bool:
         pod = await mirror_pod()

@@ -5,11 +5,12 @@ import pytest
 from talos_stacks.simulator.machine.services import kubelet
 from talos_stacks.simulator.machine.services.status import unmet_conditions
 from tests.simulator.machine.lab import Lab, until
+from tests.simulator.machine.patches import deletion, document
 from tests.simulator.machine.support import dead_route, kubernetes
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module")]
 LEASES = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases"
-NO_KUBE_PRISM = "machine: {features: {kubePrism: {enabled: false}}}"
+NO_KUBE_PRISM = deletion("KubePrismConfig")
 
 
 async def get(lab: Lab, path: str):
@@ -86,7 +87,8 @@ async def test_worker_needs_a_route_back_from_one_control_plane(cluster: Lab) ->
 
 @pytest.mark.parametrize(("name", "unmet"), [("cp2", {"staticPods": "kube-system/helper-cp2 not ready"}), ("w1", {})])
 async def test_unready_static_pod_counts_only_on_a_control_plane(cluster: Lab, name: str, unmet: dict) -> None:
-    await configure(cluster, name, "machine: {pods: [{metadata: {name: helper, namespace: kube-system}}]}")
+    pod = {"metadata": {"name": "helper", "namespace": "kube-system"}}
+    await configure(cluster, name, document("KubeStaticPodConfig", name="helper", pod=pod))
     session = cluster.named(name).session
     await until(lambda: session.user_pods.started, "the pod")
     cluster.faults.set(name, "static-pod-unready")

@@ -13,6 +13,7 @@ from talos_stacks.clients.talos import Code, Credentials, TalosError
 from talos_stacks.machinery.pki import CLIENT_AUTH
 from talos_stacks.simulator.machine.pki import client_context
 from tests.simulator.machine.lab import until
+from tests.simulator.machine.patches import document
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 NAMESPACE = "/api/v1/namespaces/people"
@@ -30,8 +31,7 @@ def connect(lab, group="system:masters"):
 
 
 async def allow(lab, name, *roles):
-    access = {"enabled": True, "allowedRoles": list(roles), "allowedKubernetesNamespaces": ["people"]}
-    patch = yaml.safe_dump({"machine": {"features": {"kubernetesTalosAPIAccess": access}}})
+    patch = document("KubeTalosAPIAccessConfig", allowedRoles=roles, allowedKubernetesNamespaces=["people"])
     await lab.apply(lab.named(name), lab.configuration(name, "controlplane", patch, vip=True))
 
 

@@ -10,8 +10,10 @@ import pytest_asyncio
 
 from talos_stacks.machinery import client_certificate, talosconfig
 from tests.programs import find_program
-from tests.simulator.machine.lab import SCHEMATIC, Lab, until
+from tests.simulator.machine.lab import Lab, until
+from tests.simulator.machine.patches import SCHEMATIC, installer
 from tests.simulator.machine.support import NEXT, SYSCTL, all_healthy
+from tests.versions import NEXT_TALOS_PATCH, TALOS
 
 TALOSCTL = find_program("talosctl")
 pytestmark = [
@@ -85,7 +87,7 @@ async def test_get_dry_run_and_patch_machine_config(cluster: Lab, talosctl: Talo
     assert "type: controlplane" in await talosctl("get", "mc", "v1alpha1", "-o", "yaml")
     file = tmp_path / "cp1.yaml"
     file.write_text(cluster.configuration("cp1", "controlplane", SYSCTL, vip=True))
-    assert "+        net.core.somaxconn" in await talosctl("apply-config", "--dry-run", "-f", str(file))
+    assert "+    net.core.somaxconn" in await talosctl("apply-config", "--dry-run", "-f", str(file))
     assert "without a reboot" in await talosctl("patch", "mc", "-p", SYSCTL)
 
 
@@ -94,7 +96,7 @@ async def test_apply_config_in_maintenance_mode(cluster: Lab, talosctl: Talosctl
     address = machine.hardware.address
     file = tmp_path / "w2.yaml"
     file.write_text(cluster.configuration("w2", "worker", vip=True))
-    assert "v1.13.9" in await talosctl("version", "--insecure", "-n", address)
+    assert TALOS in await talosctl("version", "--insecure", "-n", address)
     assert " sda " in await talosctl("get", "disks", "--insecure", "-n", address)
     await talosctl("apply-config", "--insecure", "-n", address, "-f", str(file))
     await until(lambda: machine.session and machine.session.kubelet.joined, "w2 joins")
@@ -106,15 +108,13 @@ async def test_reboot_upgrade_and_rollback_complete(cluster: Lab, talosctl: Talo
     assert "post check passed" in await talosctl("reboot", "-n", worker, "--wait", "--timeout", "60s")
     output = await talosctl("upgrade", "-n", worker, "--image", NEXT, "--timeout", "60s")
     if await follows_installer(talosctl):
-        assert "installation of v1.14.1 complete" in output and "node uncordoned" in output
+        assert f"installation of {NEXT_TALOS_PATCH} complete" in output and "node uncordoned" in output
     else:
         assert "post check passed" in output
-    assert machine.version == "v1.14.1" and machine.describe()["schematic"] == SCHEMATIC
-    assert "Talos-v1.14.1.efi" in await talosctl("get", "bootedentry", "-n", worker, "-o", "yaml")
+    assert machine.version == NEXT_TALOS_PATCH and machine.describe()["schematic"] == SCHEMATIC
+    assert f"Talos-{NEXT_TALOS_PATCH}.efi" in await talosctl("get", "bootedentry", "-n", worker, "-o", "yaml")
     await talosctl("rollback", "-n", worker)
-    await until(
-        lambda: machine.version == "v1.13.0" and machine.session and machine.session.kubelet.joined, "the rollback"
-    )
+    await until(lambda: machine.version == TALOS and machine.session and machine.session.kubelet.joined, "the rollback")
     cluster.faults.clear("w1")
 
 
@@ -125,7 +125,7 @@ async def test_failed_upgrade_reports_the_reason(cluster: Lab, talosctl: Talosct
     )
     detailed = await follows_installer(talosctl)
     assert ("NotFound" if detailed else "error validating installer image") in missing_output
-    too_old = NEXT.replace("v1.14.1", "v1.10.9")
+    too_old = installer("v1.10.9")
     if detailed:
         assert "is too far from v1.10.9" in await talosctl("upgrade", "-n", address, "--image", too_old, fails=True)
     else:  # the legacy RPC returns before the installer runs, and the machine reboots into its old version
@@ -134,7 +134,7 @@ async def test_failed_upgrade_reports_the_reason(cluster: Lab, talosctl: Talosct
         await until(lambda: len(cluster.events("kubelet-joined", "cp2")) > joined, "cp2 is back", within=90)
         await until(lambda: all_healthy(cluster), "every member is connected")
         assert "the installer ended with exit code" in cluster.events("fatal", "cp2")[-1]["why"]
-    assert cluster.events("boot", "cp2")[-1]["version"] == "v1.13.0"
+    assert cluster.events("boot", "cp2")[-1]["version"] == TALOS
 
 
 async def test_etcd_maintenance_commands_succeed(cluster: Lab, talosctl: Talosctl) -> None:

@@ -16,8 +16,10 @@ from talos_stacks.simulator.image_factory.schematic import canonicalize
 from talos_stacks.simulator.machine import Machine
 from talos_stacks.simulator.machine.releases import can_upgrade
 from talos_stacks.simulator.machine.system_disk import SystemDisk, image_schematic, image_version
-from tests.simulator.machine.lab import SCHEMATIC, Lab, until
-from tests.simulator.machine.support import NEXT, pull, request_of, start_machine, wait_for_version
+from tests.simulator.machine.lab import Lab, until
+from tests.simulator.machine.patches import SCHEMATIC, installer
+from tests.simulator.machine.support import NEXT, installed, pull, request_of, start_machine, wait_for_version
+from tests.versions import CONTRACT_1_13, DEFAULT, NEXT_TALOS_PATCH, TALOS
 
 
 async def install(lab: Lab, machine: Machine, image: str) -> tuple[int, str]:
@@ -40,7 +42,7 @@ async def resource(lab: Lab, machine: Machine, kind: str, name: str) -> Any:
 
 
 def test_version_and_schematic_are_parsed_from_installer_image() -> None:
-    assert image_version(NEXT, "") == "v1.14.1"
+    assert image_version(NEXT, "") == NEXT_TALOS_PATCH
     assert image_schematic(NEXT) == SCHEMATIC
     assert image_version("host:5000/installer@sha256:abc", "v1.13.9") == "v1.13.9"
     assert image_schematic("ghcr.io/siderolabs/installer:v1.13.0") == ""
@@ -101,6 +103,7 @@ def test_second_installation_before_boot_deletes_running_entry() -> None:
 
 @pytest.mark.parametrize(("stage", "boots"), [(False, 1), (True, 2)])
 async def test_legacy_upgrade_reboots_into_the_new_version(lab: Lab, stage: bool, boots: int) -> None:
+    lab.use({**DEFAULT, "contract": "v1.13"})  # Talos skips a staged upgrade if there is an UnattendedInstallConfig
     machine = await start_machine(lab, "a", 11, "worker")
     await start_machine(lab, "b", 12)
     await until(lambda: lab.is_reachable(machine), "the worker's API")
@@ -110,7 +113,7 @@ async def test_legacy_upgrade_reboots_into_the_new_version(lab: Lab, stage: bool
         proxy, "MachineService/Upgrade", UpgradeRequest(image=NEXT, stage=stage), metadata=metadata
     )
     assert response.messages[0].ack == "Upgrade request received" and response.messages[0].actor_id
-    await wait_for_version(lab, machine, "v1.14.1")
+    await wait_for_version(lab, machine, NEXT_TALOS_PATCH)
     assert len(lab.events("boot", "a")) == before + boots
     assert machine.describe()["schematic"] == SCHEMATIC
     assert machine.disk.configuration
@@ -127,14 +130,14 @@ async def test_lifecycle_upgrade_needs_pulled_image_and_does_not_reboot(lab: Lab
     before = await boot_id(lab, machine)
     assert await install(lab, machine, NEXT) == (
         0,
-        "running Talos installer v1.14.1\ninstallation of v1.14.1 complete",
+        f"running Talos installer {NEXT_TALOS_PATCH}\ninstallation of {NEXT_TALOS_PATCH} complete",
     )
-    assert machine.version == "v1.13.0" and await boot_id(lab, machine) == before
+    assert machine.version == TALOS and await boot_id(lab, machine) == before
     await lab.call(machine, "Reboot")
-    await wait_for_version(lab, machine, "v1.14.1")
+    await wait_for_version(lab, machine, NEXT_TALOS_PATCH)
     assert await boot_id(lab, machine) != before
     await lab.call(machine, "Rollback")
-    await wait_for_version(lab, machine, "v1.13.0")
+    await wait_for_version(lab, machine, TALOS)
 
 
 async def test_pulled_image_needs_no_registry(lab: Lab) -> None:
@@ -147,7 +150,7 @@ async def test_pulled_image_needs_no_registry(lab: Lab) -> None:
 async def test_digest_name_from_pull_can_be_installed(lab: Lab) -> None:
     machine = await start_machine(lab, "a", 11)
     pinned = await pull(lab, machine, NEXT)
-    assert pinned.startswith(f"{NEXT.removesuffix(':v1.14.1')}@sha256:")
+    assert pinned.startswith(f"{NEXT.rpartition(':')[0]}@sha256:")
     assert (await lab.stream(machine, "LifecycleService/Upgrade", request_of(pinned)))[-1].progress.exit_code == 0
 
 
@@ -186,7 +189,7 @@ async def test_only_legacy_upgrade_exists_before_1_13(lab: Lab) -> None:
 @pytest.mark.parametrize(("host", "target", "code"), [("v1.13.0", "v1.10.0", 1), ("v1.16.0", "v1.14.0", 4)])
 async def test_incompatible_installer_fails_without_changes(lab: Lab, host: str, target: str, code: int) -> None:
     machine = await start_machine(lab, "a", 11, platform="nocloud", talos_version=host)
-    image = NEXT.replace("v1.14.1", target)
+    image = installer(target)
     exit_code, output = await install(lab, machine, image)
     assert exit_code == code and f"host version {host} is too far from {target}" in output
     assert machine.disk.fallback is None
@@ -202,7 +205,7 @@ async def test_installer_failure_is_an_exit_code_not_an_rpc_error(lab: Lab) -> N
         lab.faults.set("a", fault, **arguments)
         assert (await install(lab, machine, NEXT))[0] == code
         lab.faults.clear("a")
-    assert machine.disk.fallback is None and lab.events("installed")[-1]["version"] == "v1.13.0"
+    assert machine.disk.fallback is None and lab.events("installed")[-1]["version"] == TALOS
 
 
 async def test_installation_is_exclusive_and_survives_caller_disconnect(lab: Lab) -> None:
@@ -216,18 +219,21 @@ async def test_installation_is_exclusive_and_survives_caller_disconnect(lab: Lab
         with pytest.raises(GRPCError, match="already in progress") as error:
             await lab.stream(machine, "LifecycleService/Upgrade", request_of(NEXT))
         assert error.value.status is Status.FAILED_PRECONDITION
-    await until(lambda: machine.disk.default and machine.disk.default.version == "v1.14.1", "the installation to end")
+    await until(
+        lambda: machine.disk.default and machine.disk.default.version == NEXT_TALOS_PATCH, "the installation to end"
+    )
 
 
 async def test_resources_show_booted_schematic_entry_and_boot_id(lab: Lab) -> None:
     text = canonicalize("customization: { systemExtensions: { officialExtensions: [siderolabs/qemu-guest-agent] } }")
     lab.simulation.registry.schematics[SCHEMATIC] = text
-    machine = await start_machine(lab, "a", 11)
+    lab.use(CONTRACT_1_13)  # It has no BootID, and an installer without a schematic.
+    machine = await installed(lab, f"machine: {{install: {{image: 'ghcr.io/siderolabs/installer:{lab.talos}'}}}}")
     request = ListRequest(namespace="runtime", type="ExtensionStatuses.runtime.talos.dev")
     assert await lab.stream(machine, "State/List", request) == []
     with pytest.raises(GRPCError, match="not supported"):
         await resource(lab, machine, "BootIDs.runtime.talos.dev", "boot-id")
-    await install(lab, machine, NEXT)
+    await install(lab, machine, installer("v1.14.1"))
     await lab.call(machine, "Reboot")
     await wait_for_version(lab, machine, "v1.14.1")
     specs = [response.resource.spec.yaml_spec for response in await lab.stream(machine, "State/List", request)]
@@ -246,8 +252,8 @@ async def test_version_that_fails_to_boot_rolls_back(lab: Lab) -> None:
     boots = len(lab.events("boot"))
     await lab.call(machine, "Reboot")
     await until(lambda: lab.events("turned-back"), "the rollback")
-    await wait_for_version(lab, machine, "v1.13.0")
-    assert [boot["version"] for boot in lab.events("boot")[boots:]] == ["v1.14.1", "v1.13.0"]
+    await wait_for_version(lab, machine, TALOS)
+    assert [boot["version"] for boot in lab.events("boot")[boots:]] == [NEXT_TALOS_PATCH, TALOS]
     assert machine.disk.unproven is False
 
 
@@ -260,7 +266,7 @@ async def test_power_loss_during_reboot_boots_the_new_version(lab: Lab) -> None:
     lab.faults.clear("a")
     await machine.power_off()
     await machine.power_on()
-    await wait_for_version(lab, machine, "v1.14.1")
+    await wait_for_version(lab, machine, NEXT_TALOS_PATCH)
 
 
 async def test_running_upgrade_locks_out_reboot_and_reset(lab: Lab) -> None:
@@ -278,7 +284,7 @@ async def test_running_upgrade_locks_out_reboot_and_reset(lab: Lab) -> None:
     status = await resource(lab, machine, "MachineStatuses.runtime.talos.dev", "machine")
     assert MachineStatusSpec.FromString(status.spec.proto_spec).status.ready  # this stage has no conditions
     lab.faults.clear("a", "hangs")
-    await wait_for_version(lab, machine, "v1.14.1")
+    await wait_for_version(lab, machine, NEXT_TALOS_PATCH)
 
 
 async def test_worker_is_not_ready_before_its_node_registers(lab: Lab) -> None:
