@@ -12,12 +12,14 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 import pytest_asyncio
 
+from talos_stacks.cli.commands.status import talos_support
 from talos_stacks.cli.configs.rendered_configs import PreparedStack
 from talos_stacks.cli.deployed import state
 from talos_stacks.cli.errors import CliError
 from talos_stacks.clients.talos.gen.machine_pb2 import ApplyConfigurationRequest
 from talos_stacks.lifecycle.node.annotations import ANNOTATION, Marker, Phase
 from talos_stacks.pulumi_cli.lock_holders import LockHolder
+from talos_stacks.releases.community_support import CommunitySupport
 from tests.cli.machines import Commands
 from tests.cli.states import with_configs
 from tests.cli.support import ROOT
@@ -26,7 +28,7 @@ from tests.lifecycle.kubernetes_upgrade.support import MACHINES, api
 from tests.simulator.machine.lab import Lab, bring_up, etcd, running, until
 from tests.simulator.machine.patches import document
 from tests.simulator.machine.support import SYSCTL
-from tests.versions import KUBERNETES, NEXT_KUBERNETES_PATCH, NEXT_TALOS_PATCH, TALOS
+from tests.versions import CONTRACT, KUBERNETES, NEXT_KUBERNETES_PATCH, NEXT_TALOS_PATCH, TALOS
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module")]
 FINAL = PreparedStack.final
@@ -77,7 +79,8 @@ async def test_watch_refreshes_until_interrupted(commands: Commands, monkeypatch
     assert shown.call_count == calls.count(("w1", "Version")) == 3
 
 
-async def test_healthy_cluster_has_every_column_filled(commands: Commands) -> None:
+async def test_healthy_cluster_has_every_column_filled(commands: Commands, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(talos_support, "community_support", lambda *_: CommunitySupport.ENDED)
     result = await commands.json("status", code=2)
     rows = {row["name"]: row for row in result["nodes"]}
     assert_pinned_keys("status", result)
@@ -101,7 +104,7 @@ async def test_healthy_cluster_has_every_column_filled(commands: Commands) -> No
         *("NAME", "ROLE", "VERSION", "SCHEMATIC", "STAGE", "READY", "ETCD", "TIME", "KUBELET", "CORDONED"),
         *("CONFIGURATION", "CERTIFICATE", "UNTIL"),
     ]
-    assert "\nTalos v1.13 is out of community support; upgrade to v1.14 " in out
+    assert f"\nTalos {CONTRACT} is out of community support; upgrade to " in out
 
 
 async def test_node_with_an_overdue_lease_is_not_ready(commands: Commands, monkeypatch: pytest.MonkeyPatch) -> None:

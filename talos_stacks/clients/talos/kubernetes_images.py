@@ -89,7 +89,7 @@ def tag(image: str) -> str:
 
 
 def _arguments(document: Mapping[str, Any], component: Component) -> Iterator[Argument]:
-    prefix = f"{document.get('kind') or '.'.join(component.path)}."
+    prefix = f"{component.document}:" if document.get("kind") else ".".join(component.path) + "."
     section: Any = document
     if document.get("kind") not in (None, component.document):
         return

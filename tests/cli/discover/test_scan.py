@@ -20,10 +20,11 @@ from tests.contract import recordings
 from tests.contract.metal_machine import MAINTENANCE, answers, recorded_machine
 from tests.simulator.machine.devices import configure
 from tests.simulator.machine.lab import until
-from tests.simulator.machine.patches import document, install_on
+from tests.versions import CONTRACT_1_13
 
 
 async def test_recorded_machine_is_read_written_and_rehearsed(lab, run, tmp_path, monkeypatch):
+    lab.use(CONTRACT_1_13)  # the release of the recording
     original = await recorded_machine(lab)
     path = write_project(tmp_path / "project", HEAD, lab.network)
     monkeypatch.setattr("sys.stdin", Keyboard("3"))
@@ -52,8 +53,8 @@ async def test_recorded_machine_is_read_written_and_rehearsed(lab, run, tmp_path
     path.write_text(path.read_text().replace("NVME1", "NVME9"))
     assert stackfile.read("office", path.parent).hardware() == [description]
     topology = load(cluster_in(path))
-    port = document("LinkConfig", name="eno9")
-    config = lab.configuration("a", "controlplane", install_on('disk.serial == "NVME9"'), port)
+    port = "machine: {network: {interfaces: [{interface: eno9, dhcp: true}]}}"
+    config = lab.configuration("a", "controlplane", "machine: {install: {diskSelector: {serial: NVME9}}}", port)
     async with Client(found["address"], None) as client:
         fit = await check_fit(client, topology, topology.nodes[0], config)
     assert [fault.subject for fault in fit.errors] == ["installDisk", "link eno9"]

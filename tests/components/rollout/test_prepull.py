@@ -11,7 +11,7 @@ from talos_stacks.components.rollout.prepull import InstallerPullError, pull_ins
 
 from talos_stacks.clients.talos import Client, Code, TalosError
 from talos_stacks.health.polling import WaitOptions
-from tests.lifecycle.talos_upgrade.pulls import HINT, shorten_pulls
+from tests.lifecycle.talos_upgrade.pulls import retry_pulls_silently, with_and_without_retries
 from tests.simulator.machine.lab import Lab, running
 from tests.simulator.machine.patches import SCHEMATIC
 from tests.simulator.machine.support import NEXT, start_machine_with_version
@@ -34,10 +34,14 @@ async def pull(lab: Lab) -> dict[str, bool]:
     return dict(await pull_installers(topology, {"a": SCHEMATIC}, lab.credentials(), WaitOptions(timeout=60)))
 
 
-async def test_node_that_cannot_reach_the_registry_stops_the_upgrade(lab: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
+@with_and_without_retries
+async def test_node_that_cannot_reach_the_registry_stops_the_upgrade(
+    lab: Lab, monkeypatch: pytest.MonkeyPatch, retries: bool, error: str
+) -> None:
     lab.faults.set("a", "registry-unreachable")
-    shorten_pulls(monkeypatch)
-    with pytest.raises(InstallerPullError, match=rf"a \(.*\): cannot pull {NEXT}: the pull timed out.*{HINT}"):
+    if retries:
+        retry_pulls_silently(monkeypatch)
+    with pytest.raises(InstallerPullError, match=rf"a \(.*\): cannot pull {NEXT}: .*{error}"):
         await pull(lab)
 
 

@@ -34,5 +34,5 @@ def test_gates_of_a_kubelet_document_are_checked() -> None:
     assert (argument.component, argument.name, argument.path) == (
         "kubelet",
         "MemoryManager",
-        "KubeletConfig.config.featureGates.MemoryManager",
+        "KubeletConfig:config.featureGates.MemoryManager",
     )

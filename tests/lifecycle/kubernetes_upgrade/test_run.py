@@ -231,7 +231,7 @@ async def test_removed_feature_gate_is_named_with_its_path(cluster: Lab) -> None
     await cluster.apply(cluster.named("w1"), cluster.configuration("w1", "worker", gate, vip=True))
     with pytest.raises(
         OperationError,
-        match=r"w1 \(.*\): KubeletConfig.extraArgs.feature-gates: Kubernetes v1.35 removed the feature gate"
+        match=r"w1 \(.*\): KubeletConfig:extraArgs.feature-gates: Kubernetes v1.35 removed the feature gate"
         r" SizeMemoryBackedVolumes, so kubelet would not start",
     ):
         await KubernetesUpgrade(cluster).run()

@@ -1,17 +1,25 @@
-"""Shorten the retries of image pulls."""
+"""Fail image pulls as each Talos release does."""
 
+import math
 from functools import partialmethod
 from typing import Any
 
 import pytest
 
 from talos_stacks.clients.talos import Client
+from talos_stacks.simulator.machine import releases
 
 HINT = r"check that the node can reach factory\.talos\.dev .*`talosctl -n [\d.]+ dmesg`"
+with_and_without_retries = pytest.mark.parametrize(
+    ("retries", "error"),
+    [(False, "dial tcp: i/o timeout"), (True, f"the pull timed out.*{HINT}")],
+    ids=["one attempt", "silent retries"],
+)
 
 
-def shorten_pulls(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Let pulls time out long before the simulator's retries end, and leave all other timeouts generous."""
+def retry_pulls_silently(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Let machines retry a pull as Talos 1.13 does, and let only the pulls time out long before the retries end."""
+    monkeypatch.setattr(releases, "SINGLE_PULL", math.inf)
     for name in ("pull", "pull_component"):
 
         def shortened(client: Client, call: Any, *arguments: Any, timeout: float) -> Any:

@@ -14,7 +14,7 @@ from talos_stacks.simulator.machine import Machine
 from talos_stacks.simulator.machine.image_gc import GRACE_SWEEPS, ImageCollector
 from tests.lifecycle.kubernetes_upgrade.support import KubernetesUpgrade
 from tests.lifecycle.talos_upgrade.failures import assert_succeeds, blocked_drain
-from tests.lifecycle.talos_upgrade.pulls import HINT, shorten_pulls
+from tests.lifecycle.talos_upgrade.pulls import HINT, retry_pulls_silently, with_and_without_retries
 from tests.lifecycle.talos_upgrade.support import TalosUpgrade
 from tests.simulator.machine.lab import Lab
 
@@ -32,7 +32,7 @@ def collect_images(machine: Machine) -> None:
 async def test_kubernetes_upgrade_names_the_unreachable_registry(cluster: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
     upgrade = KubernetesUpgrade(cluster)
     cluster.faults.set("w1", "registry-unreachable")
-    shorten_pulls(monkeypatch)
+    retry_pulls_silently(monkeypatch)
     with pytest.raises(OperationError, match=r"w1 \(.*\): cannot pull .*: the pull timed out.* can reach ghcr\.io "):
         await upgrade.run()
     cluster.faults.clear("w1")
@@ -52,20 +52,20 @@ async def test_kubelet_is_kept_if_its_deleted_image_cannot_be_pulled(
     cluster.faults.clear("w1")
 
 
+@with_and_without_retries
 @pytest.mark.parametrize("staged", [False, True])
 async def test_unreachable_registry_is_named_before_the_drain(
-    cluster: Lab, monkeypatch: pytest.MonkeyPatch, keep_install_field, staged: bool
+    cluster: Lab, monkeypatch: pytest.MonkeyPatch, keep_install_field, staged: bool, retries: bool, error: str
 ) -> None:
     if staged:
         await keep_install_field("w1")
     upgrade = TalosUpgrade(cluster, "w1", staged=staged)
     cluster.faults.set("w1", "registry-unreachable")
     with monkeypatch.context() as patch:
-        shorten_pulls(patch)
+        if retries:
+            retry_pulls_silently(patch)
         patch.setattr("talos_stacks.lifecycle.node.kubernetes_node.drain", blocked_drain)
-        with pytest.raises(
-            OperationError, match=rf"w1 \(.*\): cannot pull {upgrade.release.image}: the pull timed out.*{HINT}"
-        ):
+        with pytest.raises(OperationError, match=rf"w1 \(.*\): cannot pull {upgrade.release.image}: .*{error}"):
             await upgrade.run()
     cluster.faults.clear("w1")
     assert await upgrade.leftovers() == []
