@@ -29,24 +29,38 @@ lock: setup ## update the lock files after a change to pyproject.toml
 
 # One more worker than cores, because a whole stack often waits for its machines. More would only compete for CPU.
 WORKERS ?= 3
+PYTEST = $(BIN)/python -m pytest -n $(WORKERS) --no-loadscope-reorder --no-header --progress -o console_output_style=classic
 # The JUnit report, with all durations and skips, is out/TARGET.xml. Set REPORT to keep the reports of several partial runs.
-PYTEST = $(BIN)/python -m pytest -n $(WORKERS) --no-loadscope-reorder --no-header --progress -o console_output_style=classic \
-	--junit-xml out/$(or $(REPORT),$@).xml
+JUNIT = --junit-xml out/$(or $(REPORT),$@).xml
+RUN_SHARDS = $(BIN)/python -m tests.shards run --pytest "$(PYTEST)" --report out/$(or $(REPORT),test-shard)
+TEST_TOOLS := tools library tested-kubernetes linters talhelper wheels
 
-# tests/suites.py divides the tests. TESTS selects from both suites. A test builds the tools that it needs, except wheels.
+# tests/suites.py divides the tests. TESTS selects from all suites. A test builds the tools that it needs, except wheels.
 .PHONY: test
-test: setup $(if $(TESTS),wheels) ## run the fast tests, or any others: make test TESTS=tests/e2e
+test: setup $(if $(TESTS),wheels) ## run the quick tests and one whole stack, or any others: make test TESTS=tests/e2e
 	@$(BIN)/python -m talos_stacks.simulator.tools pulumi etcd etcdutl >/dev/null
-	@$(PYTEST) $(or $(TESTS),--suite fast)
+	@$(PYTEST) $(JUNIT) $(or $(TESTS),--suite fast)
 	@echo "==> all tests passed; next: make lab"
 
 .PHONY: test-integration
-test-integration: setup tools library tested-kubernetes linters talhelper wheels ## run the other CI tests: all platforms, a real Kubernetes, Talos's library
-	@$(PYTEST) --suite integration $(TESTS)
+test-integration: setup $(TEST_TOOLS) ## run the other tests of every CI run: guarantees, rules, released states, Talos's library
+	@$(PYTEST) $(JUNIT) $(or $(TESTS),--suite integration)
+
+.PHONY: test-shard
+test-shard: setup $(TEST_TOOLS) ## run the shard of slow tests that has waited longest, or a given one: make test-shard [SHARD=3]
+	@$(RUN_SHARDS) $(if $(SHARD),--shard $(SHARD)) $(if $(SHARD_DEADLINE),--deadline $(SHARD_DEADLINE))
 
 .PHONY: test-exhaustive
-test-exhaustive: setup tools kubernetes talhelper wheels ## run the tests that are too slow for CI, or a part: make test-exhaustive TESTS=tests/chaos REPORT=chaos
-	@$(PYTEST) -m exhaustive $(TESTS)
+test-exhaustive: setup $(if $(TESTS),tools talhelper wheels,$(TEST_TOOLS)) kubernetes ## run all shards, or some tests with the marker `exhaustive`: make test-exhaustive TESTS=tests/chaos REPORT=chaos
+	@$(if $(TESTS),$(PYTEST) $(JUNIT) -m exhaustive $(TESTS),$(RUN_SHARDS) --all)
+
+.PHONY: shards
+shards: setup ## list the shards with their last pass, or the files of one: make shards [SHARD=3]
+	@$(BIN)/python -m tests.shards list $(if $(SHARD),--shard $(SHARD))
+
+.PHONY: durations
+durations: setup ## update tests/durations.txt from the JUnit reports in out/
+	@$(BIN)/python -m tests.durations $(wildcard out/*.xml)
 
 .PHONY: test-real
 test-real: setup ## test the whole lifecycle on four real machines, and ERASE them after asking: see docs/maintainers/test-on-real-machines.md
@@ -57,12 +71,12 @@ chaos: setup tools ## apply random changes, faults and kills to a simulated clus
 	@$(BIN)/python -m tests.chaos --steps $(or $(N),100) $(if $(SEED),--seed $(SEED))$(if $(ENGINE), --engine)$(if $(VMS), --vms)$(if $(STORAGE), --storage $(STORAGE))
 
 .PHONY: check
-check: setup ## check formatting, lint, types and import contracts
+check: setup ## check formatting, lint, types, import contracts, portability and start-up
 	$(BIN)/ruff format --check .
 	$(BIN)/ruff check .
 	$(BIN)/mypy .
 	$(BIN)/lint-imports --no-cache --no-logo
-	$(BIN)/python -m pytest -q tests/test_architecture.py
+	$(BIN)/python -m pytest -q --suite check --junit-xml out/check.xml
 
 .PHONY: format
 format: setup ## format the code

@@ -105,5 +105,6 @@ nav:
   - For maintainers:
       - maintainers/verification.md
       - maintainers/guarantees.md
+      - maintainers/test-suites.md
       - maintainers/test-on-real-machines.md
       - maintainers/build.md

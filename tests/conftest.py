@@ -3,7 +3,9 @@
 import gc
 import os
 import sys
+from collections import Counter
 from collections.abc import AsyncIterator, Iterator
+from functools import cache
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -14,15 +16,17 @@ from hypothesis.internal.conjecture import providers
 from xdist.remote import Producer
 from xdist.scheduler import LoadFileScheduling
 
+from tests.checkout import ROOT
+from tests.durations import Part
 from tests.network import allow_loopback_only
 from tests.refused_modules import REASON
-from tests.suites import KUBEADM, LONGEST, REAL_KUBERNETES, suite_of, suites_in
+from tests.suites import files_of, may_have_marker, start_order, starts_kubernetes, suite_of_item
 from tests.without_lab import without_lab
 
 if TYPE_CHECKING:
     from tests.simulator.machine.lab import Lab
 
-pytest_plugins = ("tests.guarantee_skips", "tests.progress_line", "tests.unretrieved")
+pytest_plugins = ("tests.guarantee_skips", "tests.other_tools", "tests.progress_line", "tests.unretrieved")
 
 # Hypothesis uses the same examples every time. `make fuzz` tries new ones.
 settings.register_profile("tests", derandomize=True, database=None, deadline=None)
@@ -38,22 +42,16 @@ _COUNTERS = {
 """The summary line for each property that tests record with ``record_property``."""
 
 
-def _is_exhaustive(config: pytest.Config) -> bool:
-    return "exhaustive" in config.option.markexpr
-
-
 class _KubernetesAwareScheduling(LoadFileScheduling):
     """Give each worker whole files, whose tests share a lab, and limit the labs with real API servers.
 
-    Starting a real control plane takes seconds of CPU time, and two such labs can starve each other on two cores. CI
-    runs one at a time. The exhaustive tests run two, or one worker would need more than an hour.
+    Starting a real control plane takes seconds of CPU time, and two such labs can starve each other on two cores, so
+    they share one worker.
     """
 
     def _split_scope(self, nodeid: str) -> str:
         file = super()._split_scope(nodeid)
-        if file in KUBEADM and _is_exhaustive(self.config):
-            return "kubeadm"
-        return "kubernetes" if file in (*REAL_KUBERNETES, *KUBEADM) else file
+        return "kubernetes" if starts_kubernetes(file) else file
 
 
 def pytest_xdist_make_scheduler(config: pytest.Config, log: Producer) -> LoadFileScheduling:
@@ -71,14 +69,15 @@ def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
-    parser.addoption("--suite", choices=("fast", "integration"), help="run one of the suites in tests/suites.py")
+    parser.addoption("--suite", choices=("check", "fast", "integration"), help="run a suite of tests/suites.py")
+    parser.addoption("--keep-order", action="store_true", help="start the files in the given order, not the slow first")
     parser.addoption("--without-lab", action="store_true", help="run only the tests that need no lab, as on macOS")
 
 
 def pytest_configure(config: pytest.Config) -> None:
     allow_loopback_only()
     os.environ["TALOS_STACKS_DOWNLOADS"] = "off"  # for child processes too; tests of downloads name a local server
-    config.addinivalue_line("markers", "exhaustive: too slow for CI; only `make test-exhaustive` runs it")
+    config.addinivalue_line("markers", "exhaustive: runs only in its shard, apart from the file's other tests")
     # Trade memory for time: collect garbage less often, here and in every Go program that a test starts.
     gc.set_threshold(50_000)
     os.environ.setdefault("GOGC", "300")
@@ -87,10 +86,16 @@ def pytest_configure(config: pytest.Config) -> None:
     sys.dont_write_bytecode = False
 
 
+@cache
+def _paths_of(suite: str) -> set[Path]:
+    files = {ROOT / file for file in files_of(suite)}
+    return files | {folder for file in files for folder in file.parents}
+
+
 def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
-    """Do not import the files of the other suite, which would cost every worker several seconds."""
-    if config.option.suite and collection_path.match("test_*.py"):
-        return config.option.suite not in suites_in(collection_path.relative_to(config.rootpath).as_posix()) or None
+    """Do not import the files of other suites, which would cost every worker several seconds."""
+    if config.option.suite and collection_path not in _paths_of(config.option.suite):
+        return True
     return None
 
 
@@ -99,20 +104,43 @@ def pytest_collection_finish() -> None:
     gc.freeze()
 
 
+@pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    """Select the suite, and start with the slow files, so that no worker is left alone with one at the end."""
+    """Select the suite, and start with the slow files."""
+    _require_markers_in_text(items)
+    if not any("::" in argument for argument in config.args):
+        _record_test_counts(items)
     if config.option.suite:
-        items[:] = [item for item in items if suite_of(item.nodeid) == config.option.suite]
-    if not _is_exhaustive(config):
-        items[:] = [item for item in items if not item.get_closest_marker("exhaustive")]
+        items[:] = [item for item in items if suite_of_item(item) == config.option.suite]
+    if "exhaustive" not in config.option.markexpr:
+        items[:] = [item for item in items if not _part_of(item).is_exhaustive]
     if config.option.without_lab:
         items[:] = without_lab(items)
-    items.sort(key=_priority)
+    if not config.option.keep_order:
+        order = cache(start_order)
+        items.sort(key=lambda item: order(_part_of(item)))
 
 
-def _priority(item: pytest.Item) -> tuple[bool, bool, bool]:
-    file = item.nodeid.partition("::")[0]
-    return file not in (*REAL_KUBERNETES, *KUBEADM), file not in LONGEST, item.get_closest_marker("stack") is None
+def _part_of(item: pytest.Item) -> Part:
+    return Part(item.nodeid.partition("::")[0], item.get_closest_marker("exhaustive") is not None)
+
+
+def _require_markers_in_text(items: list[pytest.Item]) -> None:
+    """The suites look for markers in the files' text, so a test with an imported marker would run nowhere."""
+    for marker in ("exhaustive", "needs"):
+        for file in {_part_of(item).file for item in items if item.get_closest_marker(marker)}:
+            if not may_have_marker(file, marker):
+                raise pytest.UsageError(f"{file}: write pytest.mark.{marker} in this file, instead of importing it")
+
+
+def _record_test_counts(items: list[pytest.Item]) -> None:
+    """Let tests/durations.py tell from a JUnit report whether all tests of a file ran."""
+    counts = Counter(map(_part_of, items))
+    for item in items:
+        part = _part_of(item)
+        item.user_properties.append(("tests", counts[part]))
+        if part.is_exhaustive:
+            item.user_properties.append(("exhaustive", True))
 
 
 @pytest.fixture(scope="session")

@@ -16,6 +16,8 @@ from talos_stacks.machineconfig.placeholder import placeholder
 from tests.cli.charts import Charts
 from tests.cli.support import ROOT, Run
 
+pytestmark = pytest.mark.needs("helm")
+
 RENDERED = "patches/manifests/lab"
 CONFIG_MAP = """apiVersion: v1
 kind: ConfigMap

@@ -95,6 +95,7 @@ def test_vlan_on_a_long_port_name_is_shortened() -> None:
 
 
 @pytest.mark.parametrize(("library", "versions"), [("1.13.9", raw()["versions"]), ("1.14.1", IN_DOCUMENTS)])
+@pytest.mark.needs("talos-library")
 def test_talos_library_accepts_additional_links(library: str, versions: Any, tmp_path: Path) -> None:
     changes = with_links(versions=versions)
     before = errors_and_warnings(tmp_path / "without", {}, **{**changes, "nodes": raw(**BARE_METAL)["nodes"]})

@@ -67,6 +67,7 @@ def test_recipe_has_no_errors_or_warnings(recipe: Recipe, tmp_path: Path) -> Non
 
 
 @pytest.mark.parametrize("contract", _LIBRARIES)
+@pytest.mark.needs("talos-library")
 def test_talos_library_accepts_every_recipe(contract: str, tmp_path: Path) -> None:
     configs = [
         (recipe.file, text)

@@ -21,6 +21,8 @@ from tests.cli.raise_contract.support import (
 )
 from tests.oracle.library import query_library
 
+pytestmark = pytest.mark.needs("talos-library")
+
 _OLD_GETTERS = r"""Machine\.(Env|Install|Network\.Devices|Sysctls|Udev)|Cluster\.SecretboxEncryptionSecret
     |K8sAPIServerConfig\.ExtraArgs\.oidc-"""
 """The getters that know only the fields. Their values must reappear in the getters of the documents."""

@@ -14,6 +14,8 @@ import yaml
 from tests.oracle import corpus, structure
 from tests.oracle.compare import Difference, GenerateCase, ParseCase, differences
 
+pytestmark = pytest.mark.needs("talos-library")
+
 LISTED: list[dict[str, Any]] = yaml.safe_load((Path(__file__).parent / "differences.yaml").read_text(encoding="utf-8"))
 SEED = 66
 COUNT = 2000

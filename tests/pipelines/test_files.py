@@ -6,6 +6,7 @@ import sys
 from pathlib import Path
 from typing import Any
 
+import pytest
 import yaml
 
 from talos_stacks.pulumi_cli.tools import ensure_tool
@@ -15,6 +16,7 @@ from tests.pipelines import ACTIONLINT
 WORKFLOWS = sorted([*(ROOT / "pipelines/github").glob("*.yml"), *(ROOT / ".github/workflows").glob("*.yml")])
 
 
+@pytest.mark.needs("actionlint")
 def test_actionlint_accepts_the_workflows() -> None:
     result = subprocess.run([ensure_tool(ACTIONLINT), "-no-color", *WORKFLOWS], capture_output=True, text=True)
     assert (result.returncode, result.stdout) == (0, "")

@@ -12,6 +12,8 @@ from tests.checkout import ROOT
 from tests.pipelines.gitlab import REQUEST, clone, command, commit
 from tests.pipelines.npm import gitlab_ci_local, or_skip
 
+pytestmark = pytest.mark.needs("gitlab-ci-local")
+
 
 @pytest.fixture(scope="module")
 def project(tmp_path_factory: pytest.TempPathFactory) -> Path:

@@ -23,6 +23,7 @@ FILES = [
     ("extra", "code", "output"),
     [({}, 0, "Config validated successfully"), ({"misspelled": True}, 1, "Invalid configuration option: misspelled")],
 )
+@pytest.mark.needs("renovate")
 def test_renovates_validator_accepts_only_the_valid_config(
     extra: dict[str, Any], code: int, output: str, tmp_path: Path
 ) -> None:

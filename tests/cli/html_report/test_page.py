@@ -189,6 +189,7 @@ def run_browser(browser: str, folder: Path, *arguments: str) -> str:
     return subprocess.run(command, capture_output=True, text=True, timeout=600, check=True).stdout
 
 
+@pytest.mark.needs("chromium")
 def test_browser_shows_no_label_cut_or_covered(browser: str, tmp_path: Path) -> None:
     widths = (320, 390, 720, 960, 1280)  # the least width of each layout, a phone and a desktop
     frames = "".join(
@@ -210,6 +211,7 @@ def test_browser_shows_no_label_cut_or_covered(browser: str, tmp_path: Path) -> 
         assert len(measured[f"talos {width}"]["ticks"]) >= 2 and "available" in measured[f"talos {width}"]["labels"]
 
 
+@pytest.mark.needs("chromium")
 def test_browser_renders_picture_and_pdf(browser: str, tmp_path: Path) -> None:
     (tmp_path / "page.html").write_text(upgrade_page(tmp_path))
     picture = ROOT / PICTURE if PICTURE else tmp_path / "page.png"

@@ -177,6 +177,7 @@ async def test_without_a_cni_a_worker_must_register_only_if_talos_serves_the_end
     assert cluster.has_warned("is not verified")
 
 
+@pytest.mark.needs("kubernetes")
 async def test_real_kubernetes_waits_for_what_the_manifests_install(cluster):
     lab = cluster.lab
     lab.kubernetes, lab.simulation.kubernetes = "1.34.3", ensure_programs(Contract(1, 34), print)

@@ -13,6 +13,8 @@ from tests.migration.kubeadm.fake_pki import TOKEN
 from tests.migration.kubeadm.real import OTHERS, SHARED, certificates, kubeadm
 from tests.oracle.library import COMPARED_RELEASES, query_library
 
+pytestmark = pytest.mark.needs("talos-library")
+
 RELEASES = [SHARED, *(pytest.param(path, marks=pytest.mark.exhaustive) for path in OTHERS)]
 
 

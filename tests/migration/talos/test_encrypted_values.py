@@ -14,6 +14,8 @@ from talos_stacks.migration.talos import Machine, import_cluster
 from tests.migration.talos.clusters import NAME, STATIC, ExampleCluster, bundle, configurations
 from tests.migration.talos.projects import PROJECTS, Project, write_project
 
+pytestmark = pytest.mark.needs("talhelper")
+
 Capture = pytest.CaptureFixture[str]
 ENCRYPTED = {"talenv.sops.yaml": "."}
 

@@ -112,6 +112,7 @@ def test_talosctl_import_finds_the_patches_next_to_the_configs(
     ],
     ids=["topf", "talhelper"],
 )
+@pytest.mark.needs("talhelper")
 def test_patch_of_a_role_stays_with_that_role(
     tool: str,
     project: dict[str, object],

@@ -9,6 +9,8 @@ import yaml
 from talos_stacks.cli.main import main
 from tests.migration.talos.projects import PROJECTS, addresses_in, write_project
 
+pytestmark = pytest.mark.needs("talhelper")
+
 Capture = pytest.CaptureFixture[str]
 
 

@@ -50,6 +50,7 @@ def raise_fully(imported: Imported) -> dict[str, Configuration]:
 @pytest.mark.parametrize(
     "seed", [pytest.param(n, marks=[] if n in CI_SEEDS else pytest.mark.exhaustive) for n in range(60)]
 )
+@pytest.mark.needs("talos-library")
 def test_random_cluster_needs_no_waiver_and_keeps_its_meaning(seed: int, tmp_path: Path) -> None:
     texts = random_configs(seed)
     imported = import_example(texts, tmp_path)

@@ -101,6 +101,7 @@ def test_secret_names_of_documents_do_not_depend_on_their_order(
     assert "172.29" not in str(import_to(tmp_path / "new", capsys, "import", "talosctl", str(tmp_path / "source")))
 
 
+@pytest.mark.needs("talhelper")
 def test_boolean_in_an_encrypted_variable_is_a_secret_where_it_is_used(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: Capture
 ) -> None:

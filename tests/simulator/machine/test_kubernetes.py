@@ -46,7 +46,7 @@ from tests.simulator.machine.lab import Lab, etcd, running, until
 from tests.simulator.machine.patches import deletion, document
 from tests.simulator.machine.support import dead_route
 
-pytestmark = pytest.mark.asyncio(loop_scope="module")
+pytestmark = [pytest.mark.needs("kubernetes"), pytest.mark.asyncio(loop_scope="module")]
 MACHINES = {"cp1": 11, "w1": 21, "w2": 22}
 APPS = "/apis/apps/v1/namespaces/default/deployments"
 PODS = "/api/v1/namespaces/default/pods"

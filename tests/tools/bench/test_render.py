@@ -45,6 +45,7 @@ def test_missing_peer_fails_with_a_message(arguments: list[str], message: str, c
     assert message in capsys.readouterr().err
 
 
+@pytest.mark.needs("talhelper")
 def test_talhelper_renders_the_same_settings(tmp_path: Path) -> None:
     result = render.measure_render(tmp_path, 4, str(talhelper()), rounds=1)
     assert result.theirs is not None

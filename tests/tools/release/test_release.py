@@ -37,6 +37,7 @@ def copy(tmp_path: Path) -> Path:
     return folder
 
 
+@pytest.mark.needs("wheels")
 def test_release_has_wheel_sbom_and_signed_checksums(copy: Path, tmp_path: Path) -> None:
     changelog = (copy / "CHANGELOG.md").read_text()
     (copy / "CHANGELOG.md").write_text(changelog + "\n## 0.0.9\n")
@@ -102,6 +103,7 @@ def build_wheel(folder: Path) -> Path:
     ],
     ids=lambda command: command[0],
 )
+@pytest.mark.needs("wheels")
 def test_wheel_installs_with_pipx_and_uv(installer: list[str], tmp_path: Path) -> None:
     wheel, programs = build_wheel(tmp_path), tmp_path / ".local/bin"
     path = f"{programs}:{Path(sys.executable).parent}:/usr/bin:/bin"

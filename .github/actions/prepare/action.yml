@@ -1,0 +1,25 @@
+name: prepare
+description: Prepare a Linux runner for the tests, and restore the built programs.
+runs:
+  using: composite
+  steps:
+    - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
+      with:
+        go-version: "1.26"
+        cache: false # the next step keeps the built programs
+    - uses: actions/cache@27d5ce7f107fe9357f9df03efb73ab90386fccae # v5.0.5
+      with:
+        path: |
+          ~/.cache/talos-stacks/tools
+          ~/.cache/talos-stacks/mypy
+          ~/.cache/pip
+        key: test-${{ runner.os }}-${{ hashFiles('.ci/install', 'requirements*.txt', '**/go.sum', 'tests/oracle/talos/*.go', 'tests/**/package-lock.json') }}
+        restore-keys: test-${{ runner.os }}-
+    - name: Install micromamba, so that Kubernetes is not compiled
+      shell: bash
+      run: |
+        "$CONDA/bin/conda" create --quiet --yes --prefix "$RUNNER_TEMP/micromamba" --override-channels --channel conda-forge micromamba=2.9.0
+        sudo ln -s "$RUNNER_TEMP/micromamba/bin/micromamba" /usr/local/bin/micromamba
+    - name: Allow the lab's network namespaces without root
+      shell: bash
+      run: sudo sysctl --write kernel.apparmor_restrict_unprivileged_userns=0

@@ -1,0 +1,56 @@
+# Runs every shard of the slow tests, each in its own job. A run of the test workflow takes only one of them.
+name: nightly
+on:
+  schedule:
+    - cron: "41 1 * * *"
+  workflow_dispatch:
+permissions: {}
+concurrency:
+  group: nightly
+  cancel-in-progress: false
+
+jobs:
+  list:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    permissions:
+      contents: read
+    outputs:
+      shards: ${{ steps.list.outputs.shards }}
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with:
+          persist-credentials: false
+      - run: make shards
+      - id: list
+        run: |
+          shards=$(.venv/bin/python -m tests.shards numbers)
+          echo "shards=$shards" >>"$GITHUB_OUTPUT"
+
+  shard:
+    needs: list
+    runs-on: ubuntu-24.04
+    timeout-minutes: 150
+    permissions:
+      contents: read
+    strategy:
+      fail-fast: false
+      max-parallel: 6
+      matrix:
+        shard: ${{ fromJSON(needs.list.outputs.shards) }}
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with:
+          persist-credentials: false
+      - uses: ./.github/actions/prepare # zizmor: ignore[self-repository] actionlint rejects the newer syntax
+      - run: .ci/install
+      - run: make test-shard
+        env:
+          SHARD: ${{ matrix.shard }}
+          TALOS_STACKS_DOWNLOADS: "off" # as in .ci/run, so that the cache has the programs
+          WITHOUT_SHARED: "yes" # the schemas and recordings of other projects are not in this repository
+      - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
+        if: ${{ !cancelled() }}
+        with:
+          name: test-results-${{ matrix.shard }}
+          path: out/test*.xml
