@@ -95,7 +95,7 @@ def describe_next_step(change: StackChange) -> Iterator[str]:
         )
     elif change.topology.api_server.encryption == "custom":
         return
-    elif any(len(keys.new) > len(keys.old) for keys in control_planes):
+    elif any(keys.old[0] == IDENTITY and len(keys.new) > len(keys.old) for keys in control_planes):
         yield "API servers can read encrypted Secrets after this update: then set `apiServer.encryption` to `writes`"
 
 
@@ -108,6 +108,9 @@ def _check_enabling(topology: Topology, control_planes: Sequence[_Providers]) ->
         " the key one at a time: until all have it, the others cannot read newly written Secrets or verify service"
         " account tokens"
     )
+    if lacking[0].new[0] == IDENTITY:
+        names = node_list(keys.node for keys in lacking)
+        message = f"would write Secrets in plaintext, which {names} cannot read until their own update"
     if topology.kubeadm:
         hint = f"set `apiServer: {{ encryption: {topology.versions.plain} }}` until the kubeadm section is removed"
         if topology.api_server.encryption == "custom":
@@ -186,7 +189,8 @@ def _intermediate_step(topology: Topology, keys: _Providers) -> str:
         return _patch_step(keys)
     if keys.old[0] not in _STACK_PROVIDERS:
         return f"restore the previous value, and the patch that has {keys.old[0]} ({_CUSTOM_MANUAL})"
-    setting = "reads" if keys.lacks_new_write_key or keys.new[0] == IDENTITY else "writes"
+    writer = keys.old[0] if keys.lacks_new_write_key else keys.new[0]
+    setting = "reads" if writer == IDENTITY else "writes"
     return f"set it to `{setting}` and run `up` first ({_MANUAL})"
 
 
