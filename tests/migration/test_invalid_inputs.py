@@ -10,7 +10,7 @@ import yaml
 
 from talos_stacks.cli.main import main
 from tests.migration.kubeadm.clusters import configuration
-from tests.migration.talos.clusters import EXAMPLES, configurations
+from tests.migration.talos.clusters import EXAMPLES, OlderCluster, configurations
 
 Capture = pytest.CaptureFixture[str]
 CONFIG = configurations(EXAMPLES["addresses_and_a_vip"])["cp-1"]
@@ -29,11 +29,27 @@ def error_of(capsys: Capture, *arguments: object) -> str:
         ({"network": {"podSubnets": ["pods"]}}, "cluster.network.podSubnets: pods is not a subnet"),
     ],
 )
-def test_invalid_machine_config(cluster: dict[str, Any], expected: str, tmp_path: Path, capsys: Capture) -> None:
-    first, *others = yaml.safe_load_all(CONFIG)
+def test_invalid_v1alpha1_field(cluster: dict[str, Any], expected: str, tmp_path: Path, capsys: Capture) -> None:
+    first, *others = yaml.safe_load_all(configurations(OlderCluster())["cp-1"])
     first["cluster"] |= cluster
     (tmp_path / "cp-1.yaml").write_text(yaml.safe_dump_all([first, *others]))
     assert f"cp-1.yaml: {expected}; " in error_of(capsys, "import", "talosctl", tmp_path)
+
+
+@pytest.mark.parametrize(
+    ("kind", "values", "expected"),
+    [
+        ("KubeClusterConfig", {"clusterName": ""}, "KubeClusterConfig:clusterName is missing or empty"),
+        ("KubeClusterConfig", {"endpoint": None}, "KubeClusterConfig:endpoint is missing or invalid"),
+        ("KubeletConfig", {"image": "example.net/kubelet:latest"}, "KubeletConfig:image "),
+    ],
+)
+def test_invalid_key_of_a_document(
+    kind: str, values: dict[str, Any], expected: str, tmp_path: Path, capsys: Capture
+) -> None:
+    documents = [one | values if one.get("kind") == kind else one for one in yaml.safe_load_all(CONFIG)]
+    (tmp_path / "cp-1.yaml").write_text(yaml.safe_dump_all(documents))
+    assert f"cp-1.yaml: {expected}" in error_of(capsys, "import", "talosctl", tmp_path)
 
 
 @pytest.mark.parametrize(

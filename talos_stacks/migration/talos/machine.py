@@ -9,6 +9,7 @@ from typing import Any
 
 from talos_stacks.findings import Finding, Location, join_names, show
 from talos_stacks.machineconfig.link_settings import LinkSettings, link_settings
+from talos_stacks.machineconfig.paths import format_config_path, locate_field
 from talos_stacks.machineconfig.schematic import FactoryInstaller, Schematic
 from talos_stacks.machinery import ConfigError, Configuration
 from talos_stacks.machinery.generate import check_cluster_endpoint
@@ -190,20 +191,26 @@ class Machine:
                 f"pass --control-plane {label}=ADDRESS or --worker {label}=ADDRESS",
             )
 
+    def path_of(self, *field: str) -> str:
+        """Return where this machine's config has a v1alpha1 field, for a message."""
+        documents = {document.title: document.values for document in self.configuration.documents}
+        return str(format_config_path(*locate_field(field, documents)))
+
     def _cluster_errors(self) -> Iterator[Finding]:
         """Yield an error for each invalid value that the stack file takes from a control plane's config."""
         location = Location(file=self.source)
         if not self.cluster:
-            yield Finding(location, "cluster.clusterName is missing or empty", "set it to the cluster's name")
+            message = f"{self.path_of('cluster', 'clusterName')} is missing or empty"
+            yield Finding(location, message, "set it to the cluster's name")
         try:
             check_cluster_endpoint(self.configuration.endpoint)
         except ConfigError:
-            message = "cluster.controlPlane.endpoint is missing or invalid"
+            message = f"{self.path_of('cluster', 'controlPlane', 'endpoint')} is missing or invalid"
             yield Finding(location, message, "set it to the cluster's endpoint, such as https://10.0.0.10:6443")
         for key in ("podSubnets", "serviceSubnets"):
             for subnet in self.configuration.find("cluster", "network", key) or ():
                 if not _parse_subnet(subnet):
-                    message = f"cluster.network.{key}: {show(subnet)} is not a subnet"
+                    message = f"{self.path_of('cluster', 'network', key)}: {show(subnet)} is not a subnet"
                     yield Finding(location, message, "use the form 10.244.0.0/16")
 
     @cached_property

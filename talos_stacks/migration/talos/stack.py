@@ -94,14 +94,15 @@ def _conflicts(machines: Sequence[Machine]) -> Iterator[Finding]:
 
 def _version_errors(machines: Sequence[Machine]) -> Iterator[Finding]:
     """Yield each problem once, for the first node that has it."""
-    for attribute, image in (("talos", "machine.install.image"), ("kubernetes", "machine.kubelet.image")):
+    for attribute, section in (("talos", "install"), ("kubernetes", "kubelet")):
+        field = ("machine", section, "image")
         if machine := next((machine for machine in machines if getattr(machine, attribute) is None), None):
             hint = "add the version as its tag" + (
                 ", pass --talos-version, or use `import cluster`" if attribute == "talos" else ""
             )
-            tag = ImageRef.parse(str(machine.configuration.find(*image.split(".")) or "")).tag
+            tag = ImageRef.parse(str(machine.configuration.find(*field) or "")).tag
             detail = f" in its tag {show(tag)}" if tag else ""
-            yield Finding(Location(file=machine.source), f"{image} has no version{detail}", hint)
+            yield Finding(Location(file=machine.source), f"{machine.path_of(*field)} has no version{detail}", hint)
     for machine in machines:
         release = release_of(ImageRef.parse(str(machine.configuration.find("machine", "kubelet", "image"))).tag)
         if machine.kubernetes and release != str(machine.kubernetes):
