@@ -7,11 +7,16 @@ import pytest
 
 from talos_stacks.machineconfig.checks import CHECKS
 from tests.cli.support import ROOT, Run
+from tests.documents import document
+from tests.examples import lab_stack_file
 from tests.migration.kubeadm.clusters import configuration
 from tests.migration.kubeadm.fake_pki import pki, write
 from tests.topology.stacks import stack_text
+from tests.versions import CONTRACT_1_13, KUBERNETES, TALOS
 
-TAINT = 'machine:\n  nodeTaints:\n    gpu: "true:NoSchedule"\n'
+LABEL = document("KubeNodeConfig", labels={"node-role.kubernetes.io/gpu": "true"})
+PROBLEM = "a worker may not set the label node-role.kubernetes.io/gpu on itself, so none of its labels would apply"
+HINT = "set it through the Kubernetes API after the node joins, or use another prefix"
 
 
 def test_all_example_stacks_have_no_findings(checkout: Path, run: Run) -> None:
@@ -27,31 +32,30 @@ def test_all_example_stacks_have_no_findings(checkout: Path, run: Run) -> None:
 
 
 def test_finding_shows_file_line_nodes_and_hint(checkout: Path, run: Run) -> None:
-    (checkout / "patches/worker/70-taint.yaml").write_text(TAINT)
+    (checkout / "patches/worker/70-role.yaml").write_text(LABEL)
     code, out, _ = run("check", "--stack", "lab")
     assert code == 2
     assert out.splitlines() == [
         "lab: 1 finding",
-        "  patches/worker/70-taint.yaml:3 (lab-worker-01, lab-worker-02): a worker may not set the taint gpu on itself;"
-        " use machine.kubelet.extraConfig.registerWithTaints, which applies when the node registers [worker-taint]",
+        f"  patches/worker/70-role.yaml:4 (lab-worker-01, lab-worker-02): {PROBLEM}; {HINT} [worker-label]",
     ]
 
 
 def test_json_finding_has_all_keys(checkout: Path, run: Run) -> None:
-    (checkout / "patches/worker/70-taint.yaml").write_text(TAINT)
+    (checkout / "patches/worker/70-role.yaml").write_text(LABEL)
     code, out, _ = run("check", "--output", "json")
     (finding,) = json.loads(out)["findings"]
     assert code == 2
     assert finding == {
         "stack": "lab",
-        "check": "worker-taint",
+        "check": "worker-label",
         "nodes": ["lab-worker-01", "lab-worker-02"],
-        "file": "patches/worker/70-taint.yaml",
-        "line": 3,
+        "file": "patches/worker/70-role.yaml",
+        "line": 4,
         "path": None,
-        "value": "true:NoSchedule",
-        "message": "a worker may not set the taint gpu on itself",
-        "hint": "use machine.kubelet.extraConfig.registerWithTaints, which applies when the node registers",
+        "value": "true",
+        "message": PROBLEM,
+        "hint": HINT,
         "rule": finding["check"],
         "cure": finding["hint"],
         "remedy": finding["hint"],
@@ -60,10 +64,10 @@ def test_json_finding_has_all_keys(checkout: Path, run: Run) -> None:
 
 def test_stack_file_error_shows_its_path(checkout: Path, run: Run) -> None:
     file = checkout / "Pulumi.lab.yaml"
-    file.write_text(file.read_text().replace("kubernetes: v1.36.2", "kubernetes: v1.99.0"))
+    file.write_text(file.read_text().replace(f"kubernetes: {KUBERNETES}", "kubernetes: v1.99.0"))
     code, out, _ = run("check")
     assert code == 2
-    assert "  Pulumi.lab.yaml:9: versions.kubernetes: v1.99.0 is not supported by Talos v1.13.9" in out
+    assert f"  Pulumi.lab.yaml:9: versions.kubernetes: v1.99.0 is not supported by Talos {TALOS}" in out
     code, out, _ = run("check", "--output", "json")
     (finding,) = json.loads(out)["findings"]
     assert (finding["file"], finding["line"]) == ("Pulumi.lab.yaml", 9)
@@ -97,9 +101,9 @@ def test_misread_value_is_reported_once(checkout: Path, run: Run) -> None:
 
 
 def test_waived_finding_is_not_reported(checkout: Path, run: Run) -> None:
-    (checkout / "patches/worker/70-taint.yaml").write_text(TAINT)
+    (checkout / "patches/worker/70-role.yaml").write_text(LABEL)
     with (checkout / "Pulumi.lab.yaml").open("a") as file:
-        file.write("    waivers: [{ check: worker-taint, reason: the cloud controller takes it away }]\n")
+        file.write("    waivers: [{ check: worker-label, reason: the cloud controller sets it first }]\n")
     assert run("check")[:2] == (0, "lab: no findings\n")
 
 
@@ -159,7 +163,7 @@ def edit(checkout: Path, old: str, new: str) -> None:
 
 
 def test_json_lists_all_nodes_and_includes_warnings(checkout: Path, run: Run) -> None:
-    (checkout / "patches/all/70-label.yaml").write_text('machine: {nodeLabels: {"bad key!": ""}}\n')
+    (checkout / "patches/all/70-label.yaml").write_text(document("KubeNodeConfig", labels={"bad key!": ""}))
     edit(checkout, "generate: true", "importFrom: secrets.yaml")
     code, out, err = run("check", "--output", "json")
     (finding,) = json.loads(out)["findings"]
@@ -304,7 +308,7 @@ def test_import_from_stack_secret_needs_no_file(checkout: Path, run: Run) -> Non
 
 
 def test_unreadable_stack_file_does_not_hide_other_findings(checkout: Path, run: Run) -> None:
-    (checkout / "patches/worker/70-taint.yaml").write_text(TAINT)
+    (checkout / "patches/worker/70-role.yaml").write_text(LABEL)
     text = (checkout / "Pulumi.lab.yaml").read_text()
     for name, broken in {"a": "a: [\n", "b": text + text, "c": "config: {}\n", "d": "config: [a]\n"}.items():
         (checkout / f"Pulumi.{name}.yaml").write_text(broken)
@@ -334,8 +338,8 @@ def test_unknown_top_level_key_is_reported(checkout: Path, run: Run) -> None:
 
 
 def test_all_stack_file_errors_are_reported_and_then_all_patch_errors(checkout: Path, run: Run) -> None:
-    valid, invalid = "kubernetes: v1.36.2", "kubernetes: v1.99.0\n      color: blue"
-    (checkout / "patches/worker/70-taint.yaml").write_text(TAINT)
+    valid, invalid = f"kubernetes: {KUBERNETES}", "kubernetes: v1.99.0\n      color: blue"
+    (checkout / "patches/worker/70-role.yaml").write_text(LABEL)
     (checkout / "patches/node/lab-worker-01").mkdir(parents=True)
     (checkout / "patches/node/lab-worker-01/70-x.yaml.j2").write_text("{{ nothing }}\n")
     edit(checkout, valid, invalid)
@@ -343,11 +347,12 @@ def test_all_stack_file_errors_are_reported_and_then_all_patch_errors(checkout: 
     edit(checkout, invalid, valid)
     in_patches = json.loads(run("check", "--output", "json")[1])["findings"]
     assert {finding["path"] for finding in in_stack_file} == {"versions.kubernetes", "versions.color"}
-    assert {Path(finding["file"]).name for finding in in_patches} == {"70-taint.yaml", "70-x.yaml.j2"}
+    assert {Path(finding["file"]).name for finding in in_patches} == {"70-role.yaml", "70-x.yaml.j2"}
     assert all(finding["line"] and finding["hint"] for finding in (*in_stack_file, *in_patches))
 
 
 def test_talos_warning_is_not_a_finding(checkout: Path, run: Run) -> None:
+    (checkout / "Pulumi.lab.yaml").write_text(lab_stack_file(CONTRACT_1_13))  # The warning is about a v1alpha1 field.
     text = "machine: {network: {interfaces: [{interface: eth1, cidr: 10.9.0.1/24}]}}\n"
     (checkout / "patches/node/lab-worker-01").mkdir(parents=True)
     (checkout / "patches/node/lab-worker-01/70-nic.yaml").write_text(text)

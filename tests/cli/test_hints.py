@@ -7,6 +7,7 @@ import pytest
 
 from talos_stacks.cli.errors import CliError
 from talos_stacks.internal_variables import LAB_PREFIX
+from tests.documents import document
 
 
 @pytest.mark.parametrize(
@@ -32,7 +33,9 @@ def test_hint_names_the_stack_unless_it_is_the_default(
 
 def test_commands_in_a_machine_config_are_printed_as_they_are(run, checkout, monkeypatch):
     monkeypatch.setenv(LAB_PREFIX, "talos-stacks lab run --stack lab --")
-    (checkout / "patches/all/90-note.yaml").write_text("machine: {nodeAnnotations: {note: see `kubectl get pods`}}\n")
+    (checkout / "patches/all/90-note.yaml").write_text(
+        document("KubeNodeConfig", annotations={"note": "see `kubectl get pods`"})
+    )
     for output in ("text", "json"):
-        _, out, _ = run("explain", "lab-worker-01", "machine.nodeAnnotations.note", "--output", output)
+        _, out, _ = run("explain", "lab-worker-01", "KubeNodeConfig:annotations.note", "--output", output)
         assert "see `kubectl get pods`" in out

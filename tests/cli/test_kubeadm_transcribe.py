@@ -16,6 +16,7 @@ from tests.compatibility.pins import assert_pinned_keys
 from tests.migration.kubeadm import golden
 from tests.migration.kubeadm.clusters import arguments, configuration
 from tests.migration.kubeadm.encrypted import ENCRYPTED_CLUSTER, encryption_file, parse_entries
+from tests.versions import TALOS
 
 ENCRYPTION = """kind: EncryptionConfiguration
 resources: [{ resources: [secrets], providers: [{ secretbox: { keys: [{ name: key2, secret: c2VjcmV0 }] } }] }]
@@ -257,7 +258,7 @@ def test_own_encryption_config_survives_a_contract_raise_and_is_never_in_plainte
     entries = parse_entries("[secrets: aesgcm main, aescbc key1, identity] [configmaps, *.apps: secretbox main]")
     file = encryption_file(entries)
     texts = {"kubeadm.yaml": ENCRYPTED_CLUSTER, "encryption.yaml": json.dumps(file)}
-    code, report, _ = transcribe(run, checkout, texts, "--out", ".", "--talos", "v1.14.9")
+    code, report, _ = transcribe(run, checkout, texts, "--out", ".", "--talos", TALOS)
     assert code == 0 and "secretbox main from the stack secret kubeadmSecretboxMain" in report
     stack, patch = checkout / "Pulumi.corp.yaml", checkout / "patches/controlplane/72-corp-encryption.yaml.j2"
     stack.write_text(fill_blanks(stack.read_text()))

@@ -9,6 +9,7 @@ import pytest
 
 from talos_stacks.cli.main import COMMAND_GROUPS, COMMANDS, parser
 from tests.cli.support import ROOT, Run
+from tests.versions import CONTRACT
 
 
 @pytest.mark.parametrize("name", COMMANDS)
@@ -158,7 +159,7 @@ def test_piped_output_has_no_color(checkout: Path, monkeypatch: pytest.MonkeyPat
     monkeypatch.delenv("NO_COLOR")
     command = [sys.executable, "-m", "talos_stacks.cli", "explain", "lab-worker-01", "version"]
     result = subprocess.run(command, cwd=checkout, capture_output=True, text=True, check=True)
-    assert result.stdout == "version = v1alpha1\n  set by Talos defaults for worker, contract v1.13\n"
+    assert result.stdout == f"version = v1alpha1\n  set by Talos defaults for worker, contract {CONTRACT}\n"
 
 
 def test_broken_pipe_prints_no_traceback(checkout: Path) -> None:

@@ -15,6 +15,7 @@ from talos_stacks.machineconfig.kubernetes_secrets import secret_objects
 from talos_stacks.machineconfig.placeholder import placeholder
 from tests.cli.charts import Charts
 from tests.cli.support import ROOT, Run
+from tests.versions import kubernetes_release
 
 pytestmark = pytest.mark.needs("helm")
 
@@ -65,7 +66,7 @@ def test_rendered_chart_is_used_until_its_settings_change(run: Run, checkout: Pa
     missing = "manifests.charts.hello: is not rendered: patches/manifests/lab/hello.yaml does not exist"
     assert missing in run("check", "--stack", "lab")[1]
     assert run("manifests", "update", "--stack", "lab")[:2] == (0, f"rendered {RENDERED}/hello.yaml\n")
-    data = {"greeting": "hi", "kubernetes": "v1.36.0"}
+    data = {"greeting": "hi", "kubernetes": kubernetes_release(0, 0)}
     metadata = {"name": "hello", "namespace": "kube-system"}
     assert rendered_objects(checkout, "hello") == [
         {"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": data}

@@ -27,7 +27,9 @@ from tests.cli.fake_nodes import FakeNodes
 from tests.cli.states import with_configs
 from tests.compatibility.pins import assert_pinned_keys
 from tests.components.rollout.support import WORKERS, lab_topology, zoned_topology
+from tests.examples import lab_stack_file
 from tests.topology.stacks import valid
+from tests.versions import CONTRACT_1_13, KUBERNETES, NEXT_KUBERNETES_PATCH, NEXT_TALOS_PATCH, TALOS
 
 RECORDED = Path(__file__).with_name("drift.json")
 """A shortened `pulumi preview --refresh --json` from the lab, after manual changes: lab-worker-02 got another kubelet
@@ -35,7 +37,7 @@ and another Talos version, and lab-worker-01 was reset."""
 DIAGNOSTICS = json.loads(Path(__file__).with_name("preview_diagnostics.json").read_text())
 """By platform, the diagnostics of a first preview in the lab, as Pulumi prints them in text and with `--json`. The
 program also logged a note, and printed a line to each stream."""
-EDITED = ("disableManifestsDirectory: true", "disableManifestsDirectory: false")
+EDITED = ("defaultRuntimeSeccompProfileEnabled: true", "defaultRuntimeSeccompProfileEnabled: false")
 UPGRADE = NodeStep(StepKind.UPGRADE, drains=True, reboots=True)
 NO_STEPS = PulumiPreview((), (), ())
 
@@ -140,7 +142,7 @@ def test_manual_edit_is_reported_although_pulumi_sees_no_change(nodes: FakeNodes
     summary = summarize(nodes)
     assert summary.has_changes and not summary.changed
     (edited,) = summary.edited
-    assert edited.text == "~ machine.kubelet.disableManifestsDirectory: false -> true"
+    assert edited.text == "~ KubeletConfig:defaultRuntimeSeccompProfileEnabled: false -> true"
     assert edited.machines == ("lab-worker-02",)
 
 
@@ -217,10 +219,11 @@ def test_long_comment_is_truncated_below_githubs_limit(fields: dict[str, Any]) -
     assert text.count("```") % 2 == 0
 
 
+@pytest.mark.parametrize("path", ["KubeletConfig:image", "machine.kubelet.image"])
 @pytest.mark.parametrize(("registry", "is_shown"), [("ghcr.io", False), ("mirror.example.net", True)])
-def test_image_of_a_kubernetes_upgrade_is_repeated_only_if_more_than_its_tag_changes(registry, is_shown):
-    row = f"~ machine.kubelet.image: ghcr.io/siderolabs/kubelet:v1.36.2 -> {registry}/siderolabs/kubelet:v1.36.3"
-    change = ValueChange("machine.kubelet.image", row, Impact.SERVICE, "", ("w1",))
+def test_image_of_a_kubernetes_upgrade_is_repeated_only_if_more_than_its_tag_changes(path, registry, is_shown):
+    row = f"~ {path}: ghcr.io/siderolabs/kubelet:v1.36.2 -> {registry}/siderolabs/kubelet:v1.36.3"
+    change = ValueChange(path, row, Impact.SERVICE, "", ("w1",))
     summary = Preview("lab", kubernetes=(VersionChange("v1.36.2", "v1.36.3"),), changed=(change,))
     assert ("Machine configs" in "".join(title for title, _ in sections(summary))) is is_shown
 
@@ -293,7 +296,7 @@ def test_first_update_of_a_migration_erases_the_kubeadm_nodes_that_it_replaces(c
 
 
 def upgrade_of(name: str) -> Step:
-    old, new = ({"version": version, "schematic": ""} for version in ("v1.13.8", "v1.13.9"))
+    old, new = ({"version": version, "schematic": ""} for version in (NEXT_TALOS_PATCH, TALOS))
     return Step("update", "talos-lifecycle", "Release", name, (), old, new)
 
 
@@ -308,7 +311,7 @@ def upgrade_of(name: str) -> Step:
 def test_partial_update_shows_only_its_targets_each_with_its_own_drain(nodes, targets, headline, configured):
     (nodes.checkout / "patches/all/70-own.yaml").write_text(ENVIRONMENT)
     stack = read("lab", nodes.checkout)
-    state = replace(nodes.state(stack), releases=dict.fromkeys(nodes.texts, InstalledTalos("v1.13.8", "")))
+    state = replace(nodes.state(stack), releases=dict.fromkeys(nodes.texts, InstalledTalos(NEXT_TALOS_PATCH, "")))
     steps = (upgrade_of(WORKERS[0]), Step("update", "talos", "ConfigurationApply", WORKERS[0], (), {}, {}))
     digest = PulumiPreview(tuple(step for step in steps if step.kind in targets), (), (), is_partial=True)
     summary = build_preview(stack, digest, state)
@@ -324,9 +327,11 @@ def test_preview_knows_whether_it_is_partial(options, is_partial, checkout, tmp_
 
 def test_refreshed_values_take_the_place_of_the_state(nodes, tmp_path, monkeypatch):
     use_fake_pulumi(RECORDED, tmp_path, monkeypatch)
+    (nodes.checkout / "Pulumi.lab.yaml").write_text(lab_stack_file(CONTRACT_1_13))  # the versions of the recording
+    nodes.apply()
     stack = read("lab", nodes.checkout)
     stale = {"lab-controlplane-01": InstalledTalos("v1.13.8", "")}
-    state = replace(nodes.state(stack), releases=stale, memberships=set(nodes.texts))
+    state = replace(with_configs(nodes.state(stack), nodes.texts), releases=stale, memberships=set(nodes.texts))
     plan = build_preview(stack, run_preview(stack, "--refresh"), state).rollout
     assert {name: [step.kind for step in steps] for name, steps in plan.steps.items()} == {
         "lab-worker-01": [StepKind.REMOVAL, StepKind.JOIN],
@@ -360,16 +365,16 @@ def test_up_shows_the_manual_edits_that_it_overwrites(nodes):
 
 def test_version_change_fits_in_eight_lines_and_states_everything_once(nodes):
     file = nodes.checkout / "Pulumi.lab.yaml"
-    file.write_text(file.read_text().replace("v1.13.9", "v1.13.10"))
-    old, new = ({"version": version, "schematic": "a" * 64} for version in ("v1.13.9", "v1.13.10"))
+    file.write_text(file.read_text().replace(TALOS, NEXT_TALOS_PATCH))
+    old, new = ({"version": version, "schematic": "a" * 64} for version in (TALOS, NEXT_TALOS_PATCH))
     steps = [Step("update", "talos-lifecycle", "Release", name, (), old, new) for name in nodes.texts]
     steps.append(Step("update", "talos-lifecycle", "Manifests", "manifests", (), {}, {}))
     stack = read("lab", nodes.checkout)
-    digest = PulumiPreview(tuple(steps), (), (), ("plan: Talos v1.13.9 to v1.13.10",))
+    digest = PulumiPreview(tuple(steps), (), (), (f"plan: Talos {TALOS} to {NEXT_TALOS_PATCH}",))
     assert list(lines(build_preview(stack, digest, nodes.state(stack)))) == [
         "Drained and rebooted: all 5 nodes",
         "1. Talos: control planes one at a time, then workers, 1 at a time",
-        "   v1.13.9 -> v1.13.10",
+        f"   {TALOS} -> {NEXT_TALOS_PATCH}",
     ]
 
 
@@ -401,9 +406,9 @@ def test_new_vlan_id_is_one_row_for_all_nodes(fake_nodes: FakeNodes) -> None:
 
 def test_kubernetes_upgrade_covers_nodes_that_joined_since_the_last(nodes):
     file = nodes.checkout / "Pulumi.lab.yaml"
-    file.write_text(file.read_text().replace("v1.36.2", "v1.36.3"))
-    old = {"version": "v1.36.2", "nodes": [{"node": WORKERS[0], "images": {"kubelet": "kubelet:v1.36.2"}}]}
-    step = Step("update", "talos-lifecycle", "Kubernetes", "kubernetes", (), old, {"version": "v1.36.3"})
+    file.write_text(file.read_text().replace(KUBERNETES, NEXT_KUBERNETES_PATCH))
+    old = {"version": KUBERNETES, "nodes": [{"node": WORKERS[0], "images": {"kubelet": f"kubelet:{KUBERNETES}"}}]}
+    step = Step("update", "talos-lifecycle", "Kubernetes", "kubernetes", (), old, {"version": NEXT_KUBERNETES_PATCH})
     stack = read("lab", nodes.checkout)
     summary = build_preview(stack, PulumiPreview((step,), (), ()), nodes.state(stack))
     assert summary.rollout.nodes_with(StepKind.KUBERNETES) == tuple(nodes.texts)

@@ -12,6 +12,9 @@ USE_SECRET = '{{ secret("pw") }}'
 @pytest.mark.parametrize(
     "patch",
     [
+        f'apiVersion: v1alpha1\nkind: HostnameConfig\nhostname: "{USE_SECRET}"\n',
+        f'apiVersion: v1alpha1\nkind: KubeNodeConfig\nlabels: {{"{USE_SECRET}!": a}}\n',
+        f'apiVersion: v1alpha1\nkind: KubeClusterConfig\nclusterName: "{USE_SECRET}"\n',
         f'machine: {{network: {{hostname: "{USE_SECRET}"}}}}\n',
         f'machine: {{nodeLabels: {{"{USE_SECRET}!": a}}}}\n',
         f'machine: {{time: {{bootTimeout: "{USE_SECRET}"}}}}\n',

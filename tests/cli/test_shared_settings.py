@@ -9,9 +9,11 @@ from talos_stacks.cli.project.stackfile import read
 from talos_stacks.pulumi_cli.plans import digest_files
 from talos_stacks.simulator.lab.inputs import digest_inputs
 from tests.advice.reading import named_in
+from tests.cli.raise_contract.support import UNAVOIDABLE
 from tests.cli.support import Run
 from tests.pipelines.gitlab import clone
 from tests.projects import share_settings
+from tests.versions import CONTRACT, KUBERNETES, NEXT_KUBERNETES_PATCH, PREVIOUS_CONTRACT, TALOS
 
 
 @pytest.fixture
@@ -26,7 +28,7 @@ def edit(file: Path, old: str, new: str) -> None:
 @pytest.mark.parametrize("command", ["check", "render", "draw"])
 @pytest.mark.parametrize("value", ["latest", "1.10"])
 def test_error_names_the_shared_file(run: Run, shared: Path, command: str, value: str) -> None:
-    edit(shared, "v1.13.9", value)
+    edit(shared, TALOS, value)
     code, out, err = run(command)
     assert code and f"shared/base.yaml:2: versions.talos: {value}" in out + err
 
@@ -37,18 +39,18 @@ def test_explain_names_the_shared_file(run: Run, shared: Path) -> None:
 
 def test_diff_reads_the_shared_file_of_the_revision(run: Run, checkout: Path, shared: Path) -> None:
     clone(checkout)
-    edit(shared, "v1.36.2", "v1.36.3")
+    edit(shared, KUBERNETES, NEXT_KUBERNETES_PATCH)
     _, out, _ = run("diff", "--from-rev", "HEAD")
-    assert "kubelet:v1.36.2" in out and "kubelet:v1.36.3" in out
+    assert f"kubelet:{KUBERNETES}" in out and f"kubelet:{NEXT_KUBERNETES_PATCH}" in out
 
 
 def test_raise_changes_only_its_own_stack(run: Run, checkout: Path, shared: Path) -> None:
-    edit(shared, "contract: v1.13", "contract: v1.12")
+    edit(shared, f"contract: {CONTRACT}", f"contract: {PREVIOUS_CONTRACT}")
     before = shared.read_bytes()
-    code, out, err = run("raise-contract", "--yes")
+    code, out, err = run("raise-contract", "--yes", *UNAVOIDABLE)
     assert code == 0, out + err
     stack = read("lab", checkout)
-    assert stack.cluster["versions"]["contract"] == "v1.13" and shared.read_bytes() == before
+    assert stack.cluster["versions"]["contract"] == CONTRACT and shared.read_bytes() == before
     assert ("versions", "talos") in stack.inherited
 
 
@@ -61,7 +63,7 @@ def test_rotation_keeps_the_other_inherited_recipients(checkout: Path, shared: P
 
 def test_saved_plan_and_rehearsal_notice_a_shared_change(checkout: Path, shared: Path) -> None:
     plan, base = digest_files(checkout, "lab"), digest_inputs(checkout, "lab", with_program=False)
-    edit(shared, "v1.36.2", "v1.36.3")
+    edit(shared, KUBERNETES, NEXT_KUBERNETES_PATCH)
     assert plan != digest_files(checkout, "lab") and base != digest_inputs(checkout, "lab", with_program=False)
 
 

@@ -26,8 +26,18 @@ from talos_stacks.lifecycle.inspection.probes import SECURE_BOOT_OFF
 from talos_stacks.topology import load
 from tests.cli.states import with_configs
 from tests.topology.stacks import valid
+from tests.versions import (
+    KUBERNETES,
+    NEXT_KUBERNETES_PATCH,
+    PREVIOUS_KUBERNETES,
+    PREVIOUS_TALOS,
+    TALOS,
+    kubernetes_release,
+)
 
-KUBELET_CONFIG = "version: v1alpha1\nmachine:\n    kubelet:\n        image: kubelet:v1.36.2\n"
+
+def kubelet_config(version: str) -> str:
+    return f"version: v1alpha1\n---\napiVersion: v1alpha1\nkind: KubeletConfig\nimage: kubelet:{version}\n"
 
 
 def etcd_findings(report: NodeReport) -> list[str]:
@@ -42,7 +52,7 @@ def test_unreachable_node_is_not_reported_again_for_etcd() -> None:
 
 
 def test_unknown_etcd_state_of_a_reachable_node_is_reported() -> None:
-    assert etcd_findings(NodeReport(version="v1.13.9")) == [
+    assert etcd_findings(NodeReport(version=TALOS)) == [
         "etcd: the state of cp-01 is unknown: etcd has no leader; check its console"
     ]
 
@@ -77,7 +87,7 @@ def test_node_that_no_cloud_controller_has_initialized_is_reported():
     topology = load(valid())
     nodes = {node.name: Node.of({"metadata": {"name": node.name}}) for node in topology.nodes}
     nodes["cp-01"] = replace(nodes["cp-01"], taints=frozenset({(UNINITIALIZED, "true", "NoSchedule")}))
-    reports = {name: NodeReport(version="v1.13.9") for name in nodes}
+    reports = {name: NodeReport(version=TALOS) for name in nodes}
     observed = ClusterObservation(reports, EtcdReport(EtcdCluster.of([]), {}, None), nodes)
     (finding,) = (line for line in _cluster_findings(topology, observed) if "initialized" in line)
     assert finding.startswith("cp-01: no cloud controller manager has initialized its Node")
@@ -122,18 +132,18 @@ def test_remaining_kubeadm_nodes_are_listed_with_their_replacements() -> None:
 def test_only_values_that_were_read_cause_pending_changes() -> None:
     topology = load(valid())
     node, version = topology.nodes[0], str(topology.versions.talos)
-    final = KUBELET_CONFIG
+    final = kubelet_config(KUBERNETES)
     state = with_configs(DeployedState(), {node.name: final})
 
     def pending(**read: Any) -> list[str]:
         return list(DesiredState(topology, state, {node.name: final}).pending_changes(node, NodeReport(**read)))
 
     assert pending() == pending(version=version) == pending(version=version, active="version: v1alpha1\n") == []
-    assert pending(version="v1.12.0") == [f"install {version}"]
+    assert pending(version=PREVIOUS_TALOS) == [f"install {version}"]
     assert pending(version=version, schematic="")[0].startswith("install schematic")
-    assert pending(active=final.replace("36", "35"))[0].startswith("change Kubernetes")
-    assert pending(active=final.replace("36.2", "36.3"))[0].endswith("with --refresh")
-    assert pending(active=final.replace("36", "37")) == []
+    assert pending(active=kubelet_config(PREVIOUS_KUBERNETES))[0].startswith("change Kubernetes")
+    assert pending(active=kubelet_config(NEXT_KUBERNETES_PATCH))[0].endswith("with --refresh")
+    assert pending(active=kubelet_config(kubernetes_release(-1, 2))) == []
     state = with_configs(state, {node.name: ""})
     assert pending() == []
 
@@ -149,11 +159,11 @@ def test_rotation_is_pending_before_an_update_begins_it() -> None:
 
 
 def test_kubernetes_upgrade_by_another_tool_names_the_version_to_set() -> None:
-    topology, final = load(valid()), KUBELET_CONFIG.replace("36", "35")
-    reports = {node.name: NodeReport(active=final.replace("35", "36")) for node in topology.nodes}
+    topology, final = load(valid()), kubelet_config(PREVIOUS_KUBERNETES)
+    reports = {node.name: NodeReport(active=kubelet_config(KUBERNETES)) for node in topology.nodes}
     observed = ClusterObservation(reports, EtcdReport(EtcdCluster.of([]), {}, None), {})
     (finding,) = _version_findings(DesiredState(topology, None, {topology.nodes[0].name: final}), observed)
-    assert finding.endswith("set versions.kubernetes to v1.36.2")
+    assert finding.endswith(f"set versions.kubernetes to {KUBERNETES}")
 
 
 def test_date_in_the_past_is_reported_as_expired() -> None:

@@ -1,12 +1,14 @@
 """What `talos-stacks status` says about the community support of the Talos that the nodes run."""
 
-from datetime import date
+from datetime import date, timedelta
 
 from talos_stacks.cli.commands.status.talos_support import TalosSupport
 from talos_stacks.health.node_status import NodeReport
+from talos_stacks.releases.compatibility import DEFAULT_TALOS, RELEASE_DATES
+from tests.versions import TALOS
 
-TODAY = date(2026, 12, 1)
-CURRENT = NodeReport(version="v1.14.9")
+TODAY = RELEASE_DATES[DEFAULT_TALOS.contract] + timedelta(days=60)
+CURRENT = NodeReport(version=TALOS)
 
 
 def test_current_version_has_no_note() -> None:

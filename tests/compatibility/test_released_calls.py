@@ -29,7 +29,7 @@ from talos_stacks.simulator.machine.mini_apiserver.tokens import Tokens
 from talos_stacks.simulator.run import Run
 from tests.components.mocked import run_program
 from tests.machineconfig.stacks import PATCHES, raw
-from tests.migration.talos.clusters import DISK, NAME, STATIC, ExampleCluster
+from tests.migration.talos.clusters import DISK, NAME, STATIC, OlderCluster
 from tests.simulator.recorded import JOURNAL, TALOS, report_page
 
 with warnings.catch_warnings(action="ignore", category=DeprecationWarning):
@@ -47,7 +47,7 @@ def arguments(*patches):
     return GenerateArgs("a", "https://10.1.0.10:6443", "controlplane", placeholder_bundle(), patches=patches)
 
 
-def config_text(number, image=ExampleCluster.image):
+def config_text(number, image=OlderCluster.image):
     own = STATIC.format(address=f"10.1.0.1{number}", more=""), NAME.format(name=f"cp-{number}")
     return generate_configuration(arguments(*own, DISK, f"machine: {{install: {{image: '{image}'}}}}"))
 

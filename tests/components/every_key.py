@@ -10,8 +10,15 @@ from typing import Any
 import yaml
 
 from talos_stacks.topology.schema import stack_schema
+from tests.versions import DEFAULT, NEXT_KUBERNETES_PATCH, NEXT_TALOS_PATCH, PREVIOUS_CONTRACT
 
 _CASES_FILE = yaml.safe_load(Path(__file__).with_name("key_changes.yaml").read_text())
+_CASES_FILE["stack"]["versions"] = DEFAULT
+_CASES_FILE["edits"] |= {
+    "versions.talos": NEXT_TALOS_PATCH,
+    "versions.kubernetes": NEXT_KUBERNETES_PATCH,
+    "versions.contract": PREVIOUS_CONTRACT,
+}
 _SCHEMA = stack_schema()
 
 

@@ -1,5 +1,6 @@
 # For each platform, a cluster that sets every stack file key, and the changed values that the test cannot derive itself.
 # By default it negates a boolean, increments a number, and removes any other value.
+# every_key.py adds the versions and their changes.
 links: &links
   bond5:
     bond: {mode: 802.3ad, members: ["0000:20:00.0", "0000:20:00.1", "0000:20:00.2"], xmitHashPolicy: layer3+4, lacpRate: fast, miimon: 100}
@@ -14,7 +15,6 @@ links: &links
 
 stack:
   name: demo
-  versions: {talos: v1.13.9, kubernetes: v1.36.2, contract: v1.13}
   architecture: amd64
   secrets: {importFrom: secrets.yaml}
   endpoint: https://k8s.example.net:6443
@@ -207,9 +207,6 @@ platforms:
 
 edits:
   name: other
-  versions.talos: v1.13.10
-  versions.kubernetes: v1.36.3
-  versions.contract: v1.12
   architecture: arm64
   secrets.importFrom: other.yaml
   endpoint: https://other.example.net:6443

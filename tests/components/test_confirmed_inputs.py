@@ -16,6 +16,7 @@ from tests.examples import lab_stack_file
 from tests.projects import share_settings
 
 Confirm = Callable[[Callable[[], None]], None]
+LABEL = "apiVersion: v1alpha1\nkind: KubeNodeConfig\nlabels: { %s }"
 
 
 @pytest.fixture
@@ -24,7 +25,7 @@ def project(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     share_settings(tmp_path / "Pulumi.lab.yaml", "name", "nodes")
     (tmp_path / "patches/all").mkdir(parents=True)
     (tmp_path / "patches/manifests").mkdir()
-    (tmp_path / "patches/all/80-label.yaml.j2").write_text('machine: {nodeLabels: {a: {{ include("manifests/a") }} }}')
+    (tmp_path / "patches/all/80-label.yaml.j2").write_text(LABEL % 'a: {{ include("manifests/a") }}')
     (tmp_path / "patches/manifests/a").write_text("one")
     monkeypatch.chdir(tmp_path)
     return tmp_path
@@ -53,7 +54,7 @@ def load(project: Path, secret: str = "one", **changes: Any) -> None:
     ("file", "text", "subject"),
     [
         ("shared/base.yaml", "data: { site: other }", "a setting of the cluster"),
-        ("patches/all/81-new.yaml", "machine: { nodeLabels: { b: two } }", "a patch or a manifest"),
+        ("patches/all/81-new.yaml", LABEL % "b: two", "a patch or a manifest"),
         ("patches/manifests/a", "two", "a patch or a manifest"),
         ("__main__.py", "import os", "the program"),
     ],

@@ -41,11 +41,12 @@ from tests.components.scaleway import outputs as scaleway_outputs
 from tests.e2e.support.small import small_cluster
 from tests.topology.samples import staging
 from tests.topology.stacks import cluster as read_cluster
+from tests.versions import CONTRACT, DEFAULT, KUBERNETES, TALOS
 
 DISK = "/dev/disk/by-id/nvme-system"
 TYPED = TopologyArgs(
     name="demo",
-    versions=VersionsArgs(talos="v1.13.9", kubernetes="v1.36.2", contract="v1.13"),
+    versions=VersionsArgs(talos=TALOS, kubernetes=KUBERNETES, contract=CONTRACT),
     network=ClusterNetworkArgs(nodes="192.0.2.0/24", dns_domain="demo.local"),
     platform=BareMetalSettingsArgs(),
     nodes=[
@@ -55,7 +56,7 @@ TYPED = TopologyArgs(
 )
 MAPPING = {
     "name": "demo",
-    "versions": {"talos": "v1.13.9", "kubernetes": "v1.36.2", "contract": "v1.13"},
+    "versions": dict(DEFAULT),
     "network": {"nodes": "192.0.2.0/24", "dnsDomain": "demo.local"},
     "platform": {"kind": "bare-metal"},
     "nodes": [

@@ -22,6 +22,7 @@ from talos_stacks.topology.platforms import PLATFORMS
 from talos_stacks.topology.platforms.base import PlatformKind
 from tests.components.mocked import registered
 from tests.topology.samples import CloudNode, CloudSettings
+from tests.versions import DEFAULT
 
 
 class CloudPlatform(pulumi.ComponentResource):
@@ -46,7 +47,7 @@ class CloudMachine(NodeComponent):
 
 STACK = {
     "name": "clouds",
-    "versions": {"talos": "v1.13.9", "kubernetes": "v1.36.2", "contract": "v1.13"},
+    "versions": dict(DEFAULT),
     "network": {"nodes": "192.0.2.0/24"},
     "endpoint": "https://k8s.example.net:6443",
     "platform": {"kind": "cloud", "region": "north"},

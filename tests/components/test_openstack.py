@@ -14,6 +14,7 @@ from talos_stacks.machinery.secrets import write_secrets_yaml
 from talos_stacks.topology import load
 from tests.components.mocked import registered, requests
 from tests.topology.stacks import valid
+from tests.versions import TALOS
 
 SECRETS = {"openstackSecret": "not-to-be-shown"}
 Resources = Mapping[tuple[str, str], Mapping[str, Any]]
@@ -82,7 +83,7 @@ def of_kind(resources: Resources, kind: str) -> dict[str, Mapping[str, Any]]:
 
 def test_server_boots_schematic_image_into_maintenance_mode() -> None:
     (image,) = of_kind(small(), "Image").values()
-    assert image["imageSourceUrl"].endswith("/v1.13.9/openstack-amd64.qcow2") and image["diskFormat"] == "qcow2"
+    assert image["imageSourceUrl"].endswith(f"/{TALOS}/openstack-amd64.qcow2") and image["diskFormat"] == "qcow2"
     for server in of_kind(small(), "Instance").values():
         assert server["imageId"] == f"{image['name']}-id" and server["userData"] == "#cloud-config"
     (boot,) = of_kind(full(), "Instance")["worker-01"]["blockDevices"]

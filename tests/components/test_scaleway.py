@@ -15,9 +15,10 @@ from talos_stacks.topology import load
 from tests.components.mocked import registered, requests
 from tests.components.scaleway import SECRETS, Resources, of_kind
 from tests.topology.stacks import valid
+from tests.versions import TALOS
 
 PROJECT = "2b6f0c1e-94d7-4f0a-8a35-5c1d7e9b2f40"
-IMAGE = "talos-v1.13.9-37656798-scaleway-amd64.qcow2"
+IMAGE = f"talos-{TALOS}-37656798-scaleway-amd64.qcow2"
 PROVIDER_VARIABLES = [
     "SCW_ACCESS_KEY",
     "SCW_SECRET_KEY",
@@ -56,7 +57,7 @@ def full() -> Resources:
 
 def test_image_is_imported_through_bucket_and_snapshot() -> None:
     (file,) = of_kind(small(), "ImageFile").values()
-    assert file["url"].endswith("/v1.13.9/scaleway-amd64.qcow2") and file["endpoint"] == "https://s3.fr-par.scw.cloud"
+    assert file["url"].endswith(f"/{TALOS}/scaleway-amd64.qcow2") and file["endpoint"] == "https://s3.fr-par.scw.cloud"
     assert (file["bucket"], file["largest"]) == ("demo-images-2b6f0c1e", 20 * 10**9)
     (snapshot,) = of_kind(small(), "Snapshot").values()
     assert snapshot["import"] == {"bucket": file["bucket"], "key": file["key"]}

@@ -25,6 +25,7 @@ from tests.components.platforms.engine import Step
 from tests.components.platforms.sites import Site
 from tests.e2e.support.small import small_cluster
 from tests.simulator.scaleway_api import LabApi, answer_with
+from tests.versions import TALOS
 
 ZONES = ("fr-par-1", "fr-par-2", "fr-par-3")
 NETWORK = {"privateNetwork": "6f2c1d7e-5b0a-4c3e-9a41-7d8e2f3b4a01", "gateway": {"address": "203.0.113.10"}}
@@ -130,7 +131,7 @@ def lose_state(stack: Deployment) -> Any:
     return raw
 
 
-@pytest.mark.parametrize(("files", "operation"), [(["talos-v1.13.9-image.qcow2"], "import"), (None, "create")])
+@pytest.mark.parametrize(("files", "operation"), [([f"talos-{TALOS}-image.qcow2"], "import"), (None, "create")])
 def test_rebuild_imports_the_bucket_and_finds_the_instances_in_their_zone(
     stack: Deployment, monkeypatch: pytest.MonkeyPatch, files: list[str] | None, operation: str
 ) -> None:

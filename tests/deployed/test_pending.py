@@ -8,7 +8,9 @@ from talos_stacks.deployed.pending import PendingChanges
 from talos_stacks.deployed.planning import UpdateFacts, plan_changes
 from talos_stacks.deployed.state import InstalledTalos
 from talos_stacks.lifecycle.rollout.steps import StepKind
+from talos_stacks.releases.compatibility import NEXT_TALOS
 from tests.components.changes.support import change_of, edit_node, versions
+from tests.versions import CONTRACT, KUBERNETES, NEXT_KUBERNETES_PATCH, NEXT_TALOS_PATCH, PREVIOUS_CONTRACT, TALOS
 
 CONTROL_PLANE, WORKER = "lab-controlplane-01", "lab-worker-01"
 
@@ -35,21 +37,21 @@ def test_unchanged_stack_has_nothing_pending(unchanged):
 
 def test_what_a_machine_reports_takes_the_place_of_the_state(unchanged):
     node = unchanged.topology.node(WORKER)
-    assert unchanged.talos_upgrade(node, InstalledTalos("v1.13.8", "")).old.version == "v1.13.8"
-    (change,) = unchanged.kubernetes_changes(node, {"kubelet": "kubelet:v1.36.1"})
+    assert unchanged.talos_upgrade(node, InstalledTalos(NEXT_TALOS_PATCH, "")).old.version == NEXT_TALOS_PATCH
+    (change,) = unchanged.kubernetes_changes(node, {"kubelet": f"kubelet:{NEXT_KUBERNETES_PATCH}"})
     assert change.component == "kubelet" and change.changes_tag
 
 
 def test_prerelease_that_a_node_runs_already_is_no_upgrade():
     def use_prerelease(cluster):
-        cluster["images"]["default"]["tag"] = "v1.13.9-rc.1"
+        cluster["images"]["default"]["tag"] = f"{TALOS}-rc.1"
 
-    pending = change_of(use_prerelease, talos="v1.13.9-rc.1").pending
+    pending = change_of(use_prerelease, talos=f"{TALOS}-rc.1").pending
     assert pending.talos_upgrade(pending.topology.node(WORKER)) is None
 
 
 def test_other_registry_is_an_upgrade_that_keeps_the_version(unchanged):
-    pending = with_images(unchanged, WORKER, {"kubelet": "mirror.example.net/kubelet:v1.36.2"})
+    pending = with_images(unchanged, WORKER, {"kubelet": f"mirror.example.net/kubelet:{KUBERNETES}"})
     node = pending.topology.node(WORKER)
     (change,) = pending.kubernetes_changes(node)
     assert not change.changes_tag and not pending.outdated_kubernetes(node)
@@ -66,22 +68,22 @@ def test_added_component_is_no_upgrade_but_updates_the_resource(unchanged):
 
 
 def test_pinned_image_is_not_outdated():
-    pending = change_of(versions(kubernetes="v1.36.3")).pending
+    pending = change_of(versions(kubernetes=NEXT_KUBERNETES_PATCH)).pending
     node = pending.topology.node(WORKER)
-    assert pending.outdated_kubernetes(node) == ["v1.36.2"]
+    assert pending.outdated_kubernetes(node) == [KUBERNETES]
     pinned = replace(pending, config_of=lambda node: pending.state.configurations[node.name])
     assert pinned.outdated_kubernetes(node) == []
 
 
 def test_unknown_config_is_taken_to_have_the_version_of_the_stack_file(unchanged):
-    node, upgraded = unchanged.topology.node(WORKER), change_of(versions(kubernetes="v1.36.3")).topology
+    node, upgraded = unchanged.topology.node(WORKER), change_of(versions(kubernetes=NEXT_KUBERNETES_PATCH)).topology
     assert not PendingChanges(unchanged.topology, unchanged.state).updates_kubernetes_resource(node)
     assert PendingChanges(upgraded, unchanged.state).updates_kubernetes_resource(node)
 
 
 @pytest.mark.parametrize(
     ("deployed", "changes", "raises"),
-    [("", False, False), ("v1.13", False, False), ("v1.12", True, True), ("v1.14", True, False)],
+    [("", False, False), (CONTRACT, False, False), (PREVIOUS_CONTRACT, True, True), (str(NEXT_TALOS), True, False)],
 )
 def test_only_a_higher_contract_is_a_raise(unchanged, deployed, changes, raises):
     pending = replace(unchanged, state=replace(unchanged.state, contract=deployed))

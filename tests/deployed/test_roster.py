@@ -7,6 +7,7 @@ from talos_stacks.deployed.comparison import compare
 from talos_stacks.deployed.roster import desired_roster, update_roster
 from talos_stacks.machine_identity import MachineIdentity
 from tests.components.changes.support import ROOT, change_of, deployed_resources, edit_node, lab_plan, read_state
+from tests.documents import document
 
 WORKER = "lab-worker-02"
 
@@ -48,7 +49,7 @@ def test_entry_of_a_retiring_node_adds_nothing_to_the_state():
 def test_cluster_name_of_a_waived_patch_counts(tmp_path):
     patches = tmp_path / "patches"
     shutil.copytree(ROOT / "patches", patches)
-    (patches / "all/70-name.yaml").write_text("cluster: {clusterName: Old_Name}\n")
+    (patches / "all/70-name.yaml").write_text(document("KubeClusterConfig", clusterName="Old_Name"))
     waivers = [{"check": "topology-owned", "reason": "imported"}]
     plan = lab_plan(lambda cluster: cluster.update(waivers=waivers), patches)
     assert desired_roster(plan).identities[WORKER] == (MachineIdentity("Old_Name", WORKER, "worker"),)

@@ -30,13 +30,14 @@ from talos_stacks.pulumi_state.begun_update import (
 )
 from tests.advice.reading import named_in
 from tests.components.changes.support import deployed_resources, lab_plan, read_state
+from tests.versions import CONTRACT, KUBERNETES, NEXT_KUBERNETES_PATCH, NEXT_TALOS_PATCH, TALOS
 
 PLAN = lab_plan()
 STATE = read_state(deployed_resources(PLAN))
 WORKER, OTHER, OLD, NEW = "lab-worker-01", "lab-worker-02", "127.0.10.21", "127.0.10.121"
 APPLIED = STATE.nodes[WORKER].text
 MOVED = APPLIED.replace(f"{OLD}/", f"{NEW}/")
-AUTHORITY = generate_secrets("v1.13").os
+AUTHORITY = generate_secrets(CONTRACT).os
 ADMIN = client_certificate(AUTHORITY)
 CREDENTIALS = Credentials(AUTHORITY.crt.encode(), ADMIN.crt.encode(), ADMIN.key.encode())
 
@@ -95,7 +96,7 @@ def test_earlier_targets_stay_only_while_a_node_may_have_them():
 def catch_up(monkeypatch):
     """Catch up with a worker that has these configs, by address."""
 
-    def run(answers, targets=CONFIG_ONLY, topology=PLAN.topology, version="v1.13.9", report=None):
+    def run(answers, targets=CONFIG_ONLY, topology=PLAN.topology, version=TALOS, report=None):
         async def query(_, machine):
             if machine.address not in answers:
                 return TalosError(machine.name, Code.UNAVAILABLE, "no connection")
@@ -133,8 +134,8 @@ def test_only_what_the_update_meant_to_change_is_its_own_work(catch_up, active, 
 
 
 def test_installed_version_replaces_the_stored_one(catch_up):
-    state = catch_up({OLD: (APPLIED, APPLIED)}, version="v1.13.10")
-    assert (state.releases[WORKER].version, state.ahead.releases) == ("v1.13.10", {WORKER})
+    state = catch_up({OLD: (APPLIED, APPLIED)}, version=NEXT_TALOS_PATCH)
+    assert (state.releases[WORKER].version, state.ahead.releases) == (NEXT_TALOS_PATCH, {WORKER})
 
 
 @pytest.mark.parametrize(
@@ -189,7 +190,7 @@ def test_half_moved_node_cannot_retire_and_keeps_its_targets(catch_up):
 
 
 def test_manual_edit_does_not_make_the_rest_of_a_target_count_as_applied(catch_up):
-    upgraded = TARGET.replace(":v1.36.2", ":v1.37.0")
+    upgraded = TARGET.replace(f":{KUBERNETES}", f":{NEXT_KUBERNETES_PATCH}")
     running = with_setting(TARGET, BY_HAND)
     state = catch_up({OLD: (running, running)}, Targets([upgraded]))
     assert upgraded != TARGET == state.nodes[WORKER].text and not state.ahead.has_kubernetes

@@ -14,6 +14,7 @@ from tests.e2e.support.rehearsal import LONGEST_RUN, Rehearsal, example_topology
 from tests.migration.talos.clusters import ExampleCluster, configurations
 from tests.migration.talos.imported import import_example
 from tests.pipelines.gitlab import commit, git
+from tests.versions import TALOS
 
 pytestmark = pytest.mark.stack
 
@@ -115,7 +116,7 @@ def test_example_stack_rehearses_talos_and_kubernetes_upgrades(example: Rehearsa
 @pytest.mark.parametrize("example", ["prod"], indirect=True)
 def test_imported_stack_with_unknown_schematic_rehearses_upgrades(example: Rehearsal) -> None:
     schematic = "ab" * 32
-    texts = configurations(ExampleCluster(image=f"factory.talos.dev/installer/{schematic}:v1.13.9"))
+    texts = configurations(ExampleCluster(image=f"factory.talos.dev/installer/{schematic}:{TALOS}"))
     del texts["cp-2"]  # two control planes cannot be upgraded without losing quorum
     shutil.rmtree(example.project / "patches")
     example.topology = import_example(texts, example.project).cluster

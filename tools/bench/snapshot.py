@@ -25,6 +25,7 @@ from talos_stacks.lifecycle.snapshots.create import take_snapshot
 from talos_stacks.lifecycle.snapshots.errors import SnapshotError
 from talos_stacks.lifecycle.snapshots.storage import SnapshotStorage
 from talos_stacks.machinery import client_certificate, generate_secrets, talosconfig
+from talos_stacks.releases.compatibility import DEFAULT_VERSIONS
 from talos_stacks.simulator.machine.pki import CertificateAuthority
 from tools import ROOT
 from tools.bench.processes import CommandError
@@ -64,7 +65,7 @@ class Downloads:
         }
         cluster = {
             "name": "bench",
-            "versions": {"talos": "v1.13.9", "kubernetes": "v1.35.0", "contract": "v1.13"},
+            "versions": dict(DEFAULT_VERSIONS),
             "network": {"nodes": str(ipaddress.ip_network((target.address, prefix), strict=False))},
             "platform": {"kind": "bare-metal"},
             "backup": {"recipients": [self._recipient], "to": "."},
@@ -125,7 +126,7 @@ def table(seconds: dict[str, float], size: int, source: str) -> str:
 
 @contextlib.contextmanager
 def _local_target(folder: Path, size: int) -> Iterator[Target]:
-    ca, file = generate_secrets("v1.13").os, folder / "talosconfig"
+    ca, file = generate_secrets(DEFAULT_VERSIONS["contract"]).os, folder / "talosconfig"
     file.write_text(talosconfig("bench", ca.crt, client_certificate(ca, "os:etcd:backup")))
     with serving(_LOCAL_ADDRESS, CertificateAuthority(ca.crt.encode(), ca.key.encode()), size):
         yield Target(_LOCAL_ADDRESS, file)

@@ -25,6 +25,7 @@ from talos_stacks.clients.talos.gen import machine_pb2
 from talos_stacks.clients.talos.gen.common_pb2 import Data
 from talos_stacks.machinery.pki import SERVER_AUTH
 from talos_stacks.ports import TALOS_API_PORT
+from talos_stacks.releases.compatibility import DEFAULT_TALOS
 from talos_stacks.simulator.machine.pki import CertificateAuthority, server_context
 
 _MESSAGE = 1024  # bytes of the snapshot
@@ -97,7 +98,7 @@ class _ControlPlane:
     def __mapping__(self) -> dict[str, Handler]:
         member = machine_pb2.EtcdStatus(member_status=machine_pb2.EtcdMemberStatus(member_id=1, leader=1))
         members = machine_pb2.EtcdMembers(members=[machine_pb2.EtcdMember(id=1)])
-        version = machine_pb2.Version(version=machine_pb2.VersionInfo(tag="v1.13.9"))
+        version = machine_pb2.Version(version=machine_pb2.VersionInfo(tag=str(DEFAULT_TALOS)))
         return {
             f"{_SERVICE}/Version": _constant(Empty, machine_pb2.VersionResponse(messages=[version])),
             f"{_SERVICE}/EtcdStatus": _constant(Empty, machine_pb2.EtcdStatusResponse(messages=[member])),

@@ -11,16 +11,17 @@ from talos_stacks.clients.talos.gen.resources_pb2 import DiscoveredVolumeSpec
 from talos_stacks.clients.talos.hardware import Disk, Hardware, Link
 from talos_stacks.clients.talos.system import System
 from talos_stacks.topology import stackfile
+from tests.versions import CONTRACT, KUBERNETES, TALOS
 
-HEAD = """\
+HEAD = f"""\
 # The office cluster.
 config:
   talos-stacks:cluster:
     name: office # do not rename
-    versions: { talos: v1.13.9, kubernetes: v1.36.2, contract: v1.13 }
-    secrets: { generate: true }
-    network: { nodes: NET.0/24, gateway: NET.1 }
-    platform: { kind: bare-metal }
+    versions: {{ talos: {TALOS}, kubernetes: {KUBERNETES}, contract: {CONTRACT} }}
+    secrets: {{ generate: true }}
+    network: {{ nodes: NET.0/24, gateway: NET.1 }}
+    platform: {{ kind: bare-metal }}
 """
 CONTROL_PLANE = """\
     nodes:
@@ -57,9 +58,7 @@ def machine(
     )
     assigned = {(link, f"{NET}.{last}/24") for link, last in (addresses or {"eno2": octet}).items()}
     values = {"architecture": "amd64", "model": "PowerEdge R640", **system}
-    return Machine(
-        f"{NET}.{octet}", is_configured, System("v1.13.9", **values), hardware, assigned, {("", f"{NET}.254")}
-    )
+    return Machine(f"{NET}.{octet}", is_configured, System(TALOS, **values), hardware, assigned, {("", f"{NET}.254")})
 
 
 def write_project(folder: Path, text: str, network: str = NET) -> Path:

@@ -1,6 +1,6 @@
 """Compare an edited lab stack file with the state of a deployed lab stack."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Any
 
@@ -17,9 +17,12 @@ from talos_stacks.machineconfig.final_config import build_final_config
 from talos_stacks.migration.secrets_source import SecretsSource
 from talos_stacks.pulumi_state import SIGNATURE_KEY, StateIndex
 from tests.examples import lab_cluster
+from tests.versions import DEFAULT
 
 ROOT = Path(__file__).parents[3]
 PARENT = "urn:pulumi:lab::talos-stacks::talos-stacks:index:Cluster$talos-stacks:index:BringUp"
+AS_PLANNED = "as planned"
+"""Stands for the version that the deployed plan has."""
 
 
 class ExamplePlatform(BareMetal):
@@ -43,8 +46,9 @@ def unchanged(cluster: Any) -> None:
     """The edit that changes nothing."""
 
 
-def lab_plan(edit: Edit = unchanged, patches: Path = ROOT / "patches") -> Plan:
-    cluster = lab_cluster()
+def lab_plan(edit: Edit = unchanged, patches: Path = ROOT / "patches", start: Mapping[str, str] = DEFAULT) -> Plan:
+    """Return the plan of the edited lab. ``start`` has its versions before the edit."""
+    cluster = lab_cluster(start)
     edit(cluster)
     return make_plan(cluster, patches=patches)
 
@@ -53,8 +57,8 @@ def deployed_resources(
     plan: Plan,
     *,
     bootstrapped: bool = True,
-    contract: str | None = "v1.13",
-    talos: str | None = "v1.13.9",
+    contract: str | None = AS_PLANNED,
+    talos: str | None = AS_PLANNED,
     memberships: bool = True,
 ) -> list[dict[str, Any]]:
     """Return the state after deploying a plan. ``talos`` is the version in each Release; None leaves them out."""
@@ -63,6 +67,8 @@ def deployed_resources(
         return {"urn": f"{PARENT}${kind}::{name}", "type": kind, **properties}
 
     topology = plan.topology
+    if contract == AS_PLANNED:
+        contract = str(topology.versions.contract)
     resources: list[dict[str, Any]] = [{"urn": f"{PARENT}::bring-up", "type": "talos-stacks:index:BringUp"}]
     facts = {"importFrom": topology.secrets.import_from or "", "architecture": topology.architecture}
     resources[0] |= {"outputs": {"contract": contract, **facts}} if contract else {}
@@ -76,7 +82,8 @@ def deployed_resources(
         inputs = {"node": str(node.address), "machineConfigurationInput": secret}
         resources.append(resource("talos:machine/configurationApply:ConfigurationApply", node.name, inputs=inputs))
         if talos:
-            outputs = {"version": talos, "schematic": plan.schematics[node.name].id}
+            version = str(topology.talos_of(node)) if talos == AS_PLANNED else talos
+            outputs = {"version": version, "schematic": plan.schematics[node.name].id}
             resources.append(resource("talos-lifecycle:index:Release", node.name, outputs=outputs))
     if bootstrapped:
         client = {"kubernetesClientConfiguration": {"host": topology.endpoint.url}}
@@ -99,11 +106,12 @@ def change_of(
     deployed: Plan | None = None,
     patches: Path = ROOT / "patches",
     imported: SecretsSource | None = None,
+    start: Mapping[str, str] = DEFAULT,
     **state_options: Any,
 ) -> StackChange:
     """Return the change from the ``deployed`` plan, by default the lab's, to the edited stack file."""
-    state = read_state(deployed_resources(deployed or lab_plan(), **state_options))
-    return StackChange(state, lab_plan(edit, patches), PLATFORM, imported)
+    state = read_state(deployed_resources(deployed or lab_plan(start=start), **state_options))
+    return StackChange(state, lab_plan(edit, patches, start), PLATFORM, imported)
 
 
 def errors(change: StackChange) -> list[str]:

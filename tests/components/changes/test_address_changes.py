@@ -23,6 +23,7 @@ from tests.components.changes.support import (
     versions,
     warnings_for,
 )
+from tests.versions import CONTRACT, NEXT_KUBERNETES_PATCH, NEXT_TALOS_PATCH
 
 WORKER, CONTROL_PLANE = edit_node(3, address="127.0.10.29"), edit_node(1, address="127.0.10.19")
 
@@ -40,8 +41,8 @@ def test_control_planes_move_first_and_after_a_snapshot():
 @pytest.mark.parametrize(
     ("edit", "problem"),
     [
-        (versions(talos="v1.13.10"), "with the node's Talos upgrade"),
-        (versions(kubernetes="v1.36.3"), "with a Kubernetes upgrade"),
+        (versions(talos=NEXT_TALOS_PATCH), "with the node's Talos upgrade"),
+        (versions(kubernetes=NEXT_KUBERNETES_PATCH), "with a Kubernetes upgrade"),
         (settings(secrets={"generate": True, "rotations": {"token": 1}}), "with a rotation"),
         (settings(rollout={"applyMode": "staged"}), "rollout.applyMode staged forbids"),
         (network(vip="127.0.10.6"), "this change of the endpoint"),
@@ -112,9 +113,9 @@ def test_membership_is_replaced_for_a_new_address_unless_the_node_has_moved():
     assert MembershipResource().diff(old, new).replaces == ["address"]
 
 
-@pytest.mark.parametrize("contract", ["v1.13", "v1.14"])
+@pytest.mark.parametrize("contract", ["v1.13", CONTRACT])
 def test_trial_and_redirection_change_nothing_else(contract):
-    release = versions(talos="v1.14.2", contract=contract)
+    release = versions(contract=contract)
     change = change_of(combined(release, WORKER, network(vip="127.0.10.6")), deployed=lab_plan(release))
     running, desired = change.state.nodes["lab-worker-01"].configuration, change.render(change.pending.moves[0].node)
     tried = with_network_of(running, desired.configuration)

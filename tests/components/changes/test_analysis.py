@@ -15,6 +15,7 @@ from tests.components.changes.support import (
     warnings_for,
     without,
 )
+from tests.versions import PREVIOUS_CONTRACT, PREVIOUS_KUBERNETES
 
 
 def test_unchanged_stack_file_has_no_errors_or_warnings():
@@ -23,7 +24,7 @@ def test_unchanged_stack_file_has_no_errors_or_warnings():
 
 def test_cluster_without_bootstrap_can_change_anything_but_its_configured_nodes():
     change = change_of(
-        combined(versions(kubernetes="v1.33.4"), edit_node(4, address="127.0.10.29")), bootstrapped=False
+        combined(versions(kubernetes=PREVIOUS_KUBERNETES), edit_node(4, address="127.0.10.29")), bootstrapped=False
     )
     assert (errors(change), warnings(change)) == ([], [])
     (error,) = errors_for(without("lab-worker-01"), bootstrapped=False)
@@ -46,7 +47,7 @@ def test_all_errors_are_reported_at_once():
     edit = combined(
         edit_node(1, address="127.0.10.19"),
         edit_node(4, address="127.0.10.29"),
-        versions(contract="v1.12", kubernetes="v1.34.1"),
+        versions(contract=PREVIOUS_CONTRACT, kubernetes=PREVIOUS_KUBERNETES),
         without("lab-controlplane-03"),
     )
     assert [error.partition(":")[0] for error in errors_for(edit)] == [

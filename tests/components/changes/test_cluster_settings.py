@@ -13,6 +13,7 @@ from tests.components.changes.support import (
     waive,
     warnings,
 )
+from tests.versions import CONTRACT, PREVIOUS_CONTRACT
 
 
 @pytest.mark.parametrize(
@@ -27,8 +28,9 @@ from tests.components.changes.support import (
             "network.serviceSubnets: 10.112.0.0/12 is not what this cluster was created with",
         ),
         (
-            versions(contract="v1.12"),
-            "versions.contract: v1.12 is not the contract that this cluster was created with (v1.13)",
+            versions(contract=PREVIOUS_CONTRACT),
+            f"versions.contract: {PREVIOUS_CONTRACT} is not the contract that this cluster was created with"
+            f" ({CONTRACT})",
         ),
     ],
 )
@@ -38,7 +40,7 @@ def test_immutable_setting_is_rejected_with_path_and_value(edit, message):
 
 
 def test_any_contract_is_accepted_if_the_state_has_none():
-    assert errors_for(versions(contract="v1.12"), contract=None) == []
+    assert errors_for(versions(contract=PREVIOUS_CONTRACT), contract=None) == []
 
 
 def test_new_endpoint_warns_about_exported_kubeconfigs():

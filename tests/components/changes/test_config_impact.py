@@ -14,9 +14,17 @@ from talos_stacks.machineconfig.provenance import lookup
 from talos_stacks.machineconfig.provenance.lookup import SourceLookup
 from talos_stacks.machinery import ConfigError, generate_configuration
 from tests.components.changes.support import lab_plan
+from tests.documents import document
 
 NODES = ("lab-controlplane-01", "lab-controlplane-02", "lab-worker-01", "lab-worker-02")
-WIPE = "machine:\n  install:\n    wipe: true\n"
+WIPE = """\
+apiVersion: v1alpha1
+kind: UnattendedInstallConfig
+provisioning:
+  wipe: true
+  diskSelector: { match: {{ facts.install_expression | flow }} }
+"""
+WIPE_PATH = "UnattendedInstallConfig:provisioning.wipe"
 
 
 def render(plan: Plan) -> dict[str, str]:
@@ -46,28 +54,27 @@ def report(monkeypatch):
 
 def test_warning_names_the_patch_file_and_line(report, patches):
     old = render(lab_plan(patches=patches))
-    (patches / "worker/70-own.yaml").write_text(WIPE)
+    (patches / "worker/70-own.yaml.j2").write_text(WIPE)
     assert report(old, lab_plan(patches=patches)) == [
-        "patches/worker/70-own.yaml:3 (lab-worker-01): machine.install.wipe",
-        "patches/worker/70-own.yaml:3 (lab-worker-02): machine.install.wipe",
+        f"patches/worker/70-own.yaml.j2:4 (lab-worker-01): {WIPE_PATH}",
+        f"patches/worker/70-own.yaml.j2:4 (lab-worker-02): {WIPE_PATH}",
     ]
 
 
 def test_warning_covers_stack_file_keys_and_removed_fields(report, patches):
     patch = patches / "controlplane/70-own.yaml"
-    taints = "[{key: gpu, effect: NoSchedule}]"
-    patch.write_text(f"machine:\n  kubelet:\n    extraConfig:\n      registerWithTaints: {taints}\n")
+    patch.write_text(document("KubeletConfig", config={"registerWithTaints": [{"key": "gpu", "effect": "NoSchedule"}]}))
     old = render(lab_plan(patches=patches))
     patch.unlink()
     assert report(old, lab_plan(lambda cluster: cluster.update(name="other"), patches)) == [
-        "Pulumi.lab.yaml, name (lab-controlplane-01 and similar nodes): cluster.clusterName",
-        "no file sets it (lab-controlplane-01): machine.kubelet.extraConfig.registerWithTaints",
-        "no file sets it (lab-controlplane-02): machine.kubelet.extraConfig.registerWithTaints",
+        "Pulumi.lab.yaml, name (lab-controlplane-01 and similar nodes): KubeClusterConfig:clusterName",
+        "no file sets it (lab-controlplane-01): KubeletConfig:config.registerWithTaints",
+        "no file sets it (lab-controlplane-02): KubeletConfig:config.registerWithTaints",
     ]
 
 
 def test_no_file_is_named_if_tracing_needs_a_real_secret(report, patches, monkeypatch):
     old = render(lab_plan(patches=patches))
-    (patches / "worker/70-own.yaml").write_text(WIPE)
+    (patches / "worker/70-own.yaml.j2").write_text(WIPE)
     monkeypatch.setattr(lookup, "trace_origins", Mock(side_effect=ConfigError("not a number")))
-    assert report(old, lab_plan(patches=patches))[0] == "machine configuration (lab-worker-01): machine.install.wipe"
+    assert report(old, lab_plan(patches=patches))[0] == f"machine configuration (lab-worker-01): {WIPE_PATH}"

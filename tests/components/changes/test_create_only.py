@@ -9,6 +9,7 @@ from talos_stacks.machinery.secrets import write_secrets_yaml
 from talos_stacks.migration.secrets_source import SecretsSource, secrets_source
 from tests.components.changes.support import Edit, change_of, lab_plan, notes, warnings, warnings_for
 from tests.migration.kubeadm.fake_pki import TOKEN, pki, write
+from tests.versions import CONTRACT
 
 
 def import_from(file: str) -> Edit:
@@ -50,7 +51,7 @@ def test_secrets_file_has_the_same_cas_as_its_configs(tmp_path):
     secrets = generate_secrets("v1.6")
     (tmp_path / "own.yaml").write_text(write_secrets_yaml(secrets))
     source = secrets_source(lab_plan(import_from("own.yaml")).topology, tmp_path, {})
-    args = GenerateArgs("demo", "https://192.0.2.1:6443", "worker", secrets, talos_version="v1.13")
+    args = GenerateArgs("demo", "https://192.0.2.1:6443", "worker", secrets, talos_version=CONTRACT)
     applied = AppliedConfig("", "", generate_configuration(args))
     assert source and source.ca_certificates == applied.ca_certificates != frozenset()
 

@@ -1,10 +1,17 @@
-"""Changing the etcd version of a running cluster, with Talos or with its image."""
+"""Changing the etcd version of a running cluster, with Talos or with its image.
+
+Talos 1.14 raised etcd from v3.6 to v3.7, so the tests of that step name both releases.
+"""
+
+from dataclasses import replace
 
 import pytest
 
 from talos_stacks.deployed.state import InstalledTalos
+from talos_stacks.releases.compatibility import DEFAULT_TALOS, ETCD
 from tests.components.changes.support import (
     change_of,
+    combined,
     errors,
     errors_for,
     lab_plan,
@@ -13,8 +20,9 @@ from tests.components.changes.support import (
     waive,
     warnings_for,
 )
+from tests.versions import CONTRACT_1_13
 
-TALOS_1_14 = versions(talos="v1.14.1")
+TALOS_1_13, TALOS_1_14 = versions(**CONTRACT_1_13), versions(**CONTRACT_1_13 | {"talos": "v1.14.1"})
 
 
 def write_etcd(patches, settings):
@@ -26,13 +34,13 @@ def pin(patches, tag):
 
 
 def test_talos_downgrade_that_takes_etcd_back_is_rejected():
-    (error,) = errors_for(unchanged, deployed=lab_plan(TALOS_1_14), talos="v1.14.1")
+    (error,) = errors_for(TALOS_1_13, deployed=lab_plan(TALOS_1_14))
     assert error.startswith("versions.talos: v1.13.9 takes etcd from v3.7 back to v3.6, which cannot start on newer")
-    assert errors_for(waive("etcd-upgrade"), deployed=lab_plan(TALOS_1_14), talos="v1.14.1") == []
+    assert errors_for(combined(TALOS_1_13, waive("etcd-upgrade")), deployed=lab_plan(TALOS_1_14)) == []
 
 
 def test_partial_upgrade_can_be_rolled_back():
-    change = change_of()
+    change = change_of(start=CONTRACT_1_13)
     for name in ("lab-controlplane-01", "lab-controlplane-02"):
         change.state.releases[name] = InstalledTalos("v1.14.1", change.plan.schematics[name].id)
     assert errors(change) == []
@@ -40,24 +48,26 @@ def test_partial_upgrade_can_be_rolled_back():
 
 def test_pinned_image_allows_the_talos_downgrade(patches):
     pin(patches, "v3.6.12")
-    assert errors_for(unchanged, deployed=lab_plan(TALOS_1_14, patches), patches=patches, talos="v1.14.1") == []
+    assert errors_for(TALOS_1_13, deployed=lab_plan(TALOS_1_14, patches), patches=patches) == []
 
 
 def test_image_of_an_earlier_minor_version_is_rejected(patches):
-    pin(patches, "v3.5.26")
+    running = ETCD[DEFAULT_TALOS.contract]
+    earlier = replace(running, minor=running.minor - 1)
+    pin(patches, f"{earlier}.12")
     (error,) = errors_for(unchanged, patches=patches)
-    assert error.startswith("patches/controlplane/90-etcd.yaml:1 (") and "from v3.6 back to v3.5" in error
+    assert error.startswith("patches/controlplane/90-etcd.yaml:1 (") and f"from {running} back to {earlier}" in error
 
 
 def test_image_cannot_be_pinned_during_the_talos_upgrade(patches):
     pin(patches, "v3.6.12")
-    (error,) = errors_for(TALOS_1_14, patches=patches)
+    (error,) = errors_for(TALOS_1_14, patches=patches, start=CONTRACT_1_13)
     assert "Talos is upgraded first, so set the image in a separate update" in error
 
 
 def test_etcd_cannot_skip_a_minor_version(patches):
     pin(patches, "v3.5.26")
-    skipped, image = errors_for(TALOS_1_14, deployed=lab_plan(unchanged, patches))
+    skipped, image = errors_for(TALOS_1_14, deployed=lab_plan(TALOS_1_13, patches))
     assert "takes etcd from v3.5 to v3.7, but etcd cannot skip a minor version" in skipped
     assert "etcd v3.5 lacks the flag feature-gates" in image
 
@@ -71,7 +81,7 @@ def test_etcd_cannot_skip_a_minor_version(patches):
 )
 def test_flag_must_be_removed_before_the_talos_upgrade(patches, flag, problem):
     write_etcd(patches, f"extraArgs: {{{flag}}}")
-    (error,) = errors_for(TALOS_1_14, deployed=lab_plan(unchanged, patches))
+    (error,) = errors_for(TALOS_1_14, deployed=lab_plan(TALOS_1_13, patches))
     assert error.startswith("versions.talos: v1.14.1 does not start etcd with the applied flag ") and problem in error
 
 
@@ -81,11 +91,11 @@ def test_new_control_plane_with_an_older_etcd_is_rejected():
         older = cluster["nodes"][0] | {"name": "cp-4", "address": "127.0.10.40"}
         cluster["nodes"] = [*(node | {"image": "newer"} for node in cluster["nodes"]), older]
 
-    (error,) = errors_for(add_older, deployed=lab_plan(TALOS_1_14), talos="v1.14.1")
+    (error,) = errors_for(add_older, deployed=lab_plan(TALOS_1_14), start=CONTRACT_1_13)
     assert "gives cp-4 etcd v3.6, which is older than the running etcd v3.7 and cannot join it" in error
 
 
 def test_upgrade_from_an_early_patch_release_warns():
-    assert warnings_for(TALOS_1_14) == []
-    (warning,) = warnings_for(TALOS_1_14, talos="v1.13.0")
+    assert warnings_for(TALOS_1_14, start=CONTRACT_1_13) == []
+    (warning,) = warnings_for(TALOS_1_14, start=CONTRACT_1_13, talos="v1.13.0")
     assert warning.endswith("before v3.6.11, which etcd advises against; upgrade to the latest Talos v1.13 first")

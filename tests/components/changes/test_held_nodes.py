@@ -5,7 +5,8 @@ from talos_stacks.components.changes.analysis import ERRORS, analyze
 from talos_stacks.components.changes.held_nodes import check_replacements
 
 from talos_stacks.machineconfig import PlanError
-from tests.components.changes.support import change_of, lab_plan
+from tests.components.changes.support import change_of, lab_plan, versions
+from tests.versions import KUBERNETES, NEXT_KUBERNETES_PATCH, PREVIOUS_KUBERNETES, kubernetes_release
 
 CONTROL_PLANE, WORKER = 0, 3
 
@@ -18,28 +19,24 @@ def holding(index, **settings):
     return edit
 
 
-def kubernetes(version):
-    return {"versions": {"talos": "v1.13.9", "kubernetes": version, "contract": "v1.13"}}
-
-
 @pytest.mark.parametrize(
     ("index", "running", "settings", "error"),
     [
-        (WORKER, "v1.35.0", {}, ""),
-        (CONTROL_PLANE, "v1.36.1", {}, ""),
-        (CONTROL_PLANE, "v1.35.0", {}, "out of the upgrade to Kubernetes v1.36.2"),
-        (WORKER, "v1.34.0", {}, "is more than one minor version above"),
-        (WORKER, "v1.36.2", {"secrets": {"generate": True, "rotations": {"talos": 1}}}, "out of the rotation of"),
+        (WORKER, PREVIOUS_KUBERNETES, {}, ""),
+        (CONTROL_PLANE, NEXT_KUBERNETES_PATCH, {}, ""),
+        (CONTROL_PLANE, PREVIOUS_KUBERNETES, {}, f"out of the upgrade to Kubernetes {KUBERNETES}"),
+        (WORKER, kubernetes_release(2, 0), {}, "is more than one minor version above"),
+        (WORKER, KUBERNETES, {"secrets": {"generate": True, "rotations": {"talos": 1}}}, "out of the rotation of"),
         (
             WORKER,
-            "v1.36.2",
+            KUBERNETES,
             {"endpoint": "https://api.example.net:6443"},
             "out of the change of the Kubernetes endpoint",
         ),
     ],
 )
 def test_only_changes_that_need_the_held_node_are_rejected(index, running, settings, error):
-    deployed = lab_plan(lambda cluster: cluster.update(kubernetes(running)))
+    deployed = lab_plan(versions(kubernetes=running))
     errors = "\n".join(map(str, analyze(change_of(holding(index, **settings), deployed=deployed), ERRORS)))
     assert error in errors and bool(errors) == bool(error)
 

@@ -8,8 +8,10 @@ from talos_stacks.components.changes.irreversible_steps import irreversible_step
 
 from talos_stacks.deployed.state import DeployedState
 from talos_stacks.machineconfig import make_plan
+from talos_stacks.releases.compatibility import DEFAULT_TALOS, ETCD
 from tests.components.changes.support import PLATFORM, change_of, edit_node, unchanged, versions
 from tests.topology.stacks import valid
+from tests.versions import NEXT_KUBERNETES_PATCH, NEXT_TALOS_PATCH, PREVIOUS_CONTRACT
 
 
 @pytest.mark.parametrize(
@@ -17,12 +19,16 @@ from tests.topology.stacks import valid
     [
         (unchanged, {}, []),
         (edit_node(4, retire=True), {}, []),
-        (versions(kubernetes="v1.36.3"), {"bootstrapped": False}, []),
-        (versions(talos="v1.13.10", kubernetes="v1.36.3"), {}, ["Talos upgrade", "Kubernetes upgrade"]),
+        (versions(kubernetes=NEXT_KUBERNETES_PATCH), {"bootstrapped": False}, []),
+        (
+            versions(talos=NEXT_TALOS_PATCH, kubernetes=NEXT_KUBERNETES_PATCH),
+            {},
+            ["Talos upgrade", "Kubernetes upgrade"],
+        ),
         (edit_node(2, retire=True), {}, ["removal of lab-controlplane-03"]),
         (lambda cluster: cluster["secrets"].update(rotations={"talos": 1}), {}, ["rotation of the Talos CA"]),
         (lambda cluster: cluster.update(apiServer={"encryption": "none"}), {}, ["change of the encryption at rest"]),
-        (unchanged, {"contract": "v1.12"}, ["contract raise"]),
+        (unchanged, {"contract": PREVIOUS_CONTRACT}, ["contract raise"]),
     ],
 )
 def test_steps_follow_from_the_stack_file(edit, state, steps):
@@ -30,7 +36,8 @@ def test_steps_follow_from_the_stack_file(edit, state, steps):
 
 
 def test_patch_release_of_etcd_is_a_step(patches):
-    (patches / "controlplane/70-etcd.yaml").write_text("cluster: {etcd: {image: 'registry.k8s.io/etcd:v3.6.12'}}\n")
+    image = f"registry.k8s.io/etcd:{ETCD[DEFAULT_TALOS.contract]}.12"
+    (patches / "controlplane/70-etcd.yaml").write_text(f"cluster: {{etcd: {{image: '{image}'}}}}\n")
     assert irreversible_steps(change_of(patches=patches), ()) == ["change of the etcd version"]
 
 

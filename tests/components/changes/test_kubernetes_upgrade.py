@@ -4,6 +4,18 @@ import pytest
 
 from talos_stacks.releases.compatibility import kubernetes_upgrade_path_error
 from tests.components.changes.support import change_of, errors, errors_for, lab_plan, notes, versions
+from tests.documents import document
+from tests.versions import (
+    CONTRACT_1_13,
+    DEFAULT,
+    KUBERNETES,
+    NEXT_KUBERNETES_PATCH,
+    PREVIOUS_KUBERNETES,
+    kubernetes_release,
+)
+
+OLD, OLDER = PREVIOUS_KUBERNETES, kubernetes_release(2, 2)
+GATE = "HonorPVReclaimPolicy=true"
 
 
 def upgrade(old: str, new: str):
@@ -13,10 +25,10 @@ def upgrade(old: str, new: str):
 @pytest.mark.parametrize(
     ("old", "new", "problem"),
     [
-        ("v1.34.2", "v1.36.1", "more than one minor version above"),
-        ("v1.33.2", "v1.36.1", "more than one minor version above"),
-        ("v1.36.1", "v1.35.4", "a minor version or more below"),
-        ("v1.36.2", "v1.35.9", "a minor version or more below"),
+        (OLDER, KUBERNETES, "more than one minor version above"),
+        (kubernetes_release(3, 2), KUBERNETES, "more than one minor version above"),
+        (KUBERNETES, OLD, "a minor version or more below"),
+        (NEXT_KUBERNETES_PATCH, kubernetes_release(1, 9), "a minor version or more below"),
     ],
 )
 def test_skipping_or_reverting_a_minor_version_is_rejected(old, new, problem):
@@ -24,53 +36,63 @@ def test_skipping_or_reverting_a_minor_version_is_rejected(old, new, problem):
     assert error.startswith(f"versions.kubernetes: {new} is {problem} {old}")
 
 
-@pytest.mark.parametrize(("old", "new"), [("v1.35.2", "v1.36.1"), ("v1.36.2", "v1.36.1"), ("v1.36.1", "v1.36.2")])
+@pytest.mark.parametrize(
+    ("old", "new"), [(OLD, KUBERNETES), (NEXT_KUBERNETES_PATCH, KUBERNETES), (KUBERNETES, NEXT_KUBERNETES_PATCH)]
+)
 def test_next_minor_version_and_any_patch_release_are_accepted(old, new):
     assert errors(upgrade(old, new)) == []
 
 
 def test_upgrade_note_lists_components_and_nodes_in_order():
-    assert notes(upgrade("v1.35.2", "v1.36.1")) == [
-        "plan: Kubernetes v1.35.2 to v1.36.1: kube-apiserver, kube-controller-manager, kube-scheduler and kube-proxy on"
-        " lab-controlplane-01, lab-controlplane-02 and lab-controlplane-03, one component and one control plane at a"
-        " time; then 5 kubelets, one at a time; no node reboots"
+    assert notes(upgrade(OLD, KUBERNETES)) == [
+        f"plan: Kubernetes {OLD} to {KUBERNETES}: kube-apiserver, kube-controller-manager, kube-scheduler and"
+        " kube-proxy on lab-controlplane-01, lab-controlplane-02 and lab-controlplane-03, one component and one control"
+        " plane at a time; then 5 kubelets, one at a time; no node reboots"
     ]
-    assert notes(upgrade("v1.35.2", "v1.35.2")) == []
+    assert notes(upgrade(OLD, OLD)) == []
 
 
 def test_note_for_one_drifted_worker_mentions_only_its_kubelet():
-    change = upgrade("v1.36.1", "v1.36.1")
-    change.state.kubernetes["lab-worker-02"] = {"kubelet": "ghcr.io/siderolabs/kubelet:v1.36.0"}
-    assert notes(change) == ["plan: Kubernetes v1.36.0 to v1.36.1: 1 kubelet, one at a time; no node reboots"]
+    change = upgrade(KUBERNETES, KUBERNETES)
+    change.state.kubernetes["lab-worker-02"] = {"kubelet": f"ghcr.io/siderolabs/kubelet:{NEXT_KUBERNETES_PATCH}"}
+    assert notes(change) == [
+        f"plan: Kubernetes {NEXT_KUBERNETES_PATCH} to {KUBERNETES}: 1 kubelet, one at a time; no node reboots"
+    ]
 
 
 def test_each_component_of_a_partly_upgraded_node_is_checked():
-    change = upgrade("v1.36.1", "v1.36.1")
+    change = upgrade(KUBERNETES, KUBERNETES)
     change.state.kubernetes["lab-controlplane-02"] = {
-        "kube-apiserver": "registry.k8s.io/kube-apiserver:v1.36.1",
-        "kubelet": "ghcr.io/siderolabs/kubelet:v1.34.9",
+        "kube-apiserver": f"registry.k8s.io/kube-apiserver:{KUBERNETES}",
+        "kubelet": f"ghcr.io/siderolabs/kubelet:{OLDER}",
     }
     (error,) = errors(change)
-    assert "v1.36.1 is more than one minor version above v1.34.9, which runs on lab-controlplane-02" in error
+    assert f"{KUBERNETES} is more than one minor version above {OLDER}, which runs on lab-controlplane-02" in error
 
 
-def test_removed_feature_gate_is_rejected_while_nodes_have_it(patches):
-    (patches / "all/90-gate.yaml").write_text(
-        "machine: {kubelet: {extraArgs: {feature-gates: HonorPVReclaimPolicy=true}}}\n"
-    )
-    deployed = lab_plan(versions(kubernetes="v1.35.2"), patches)
-    (error,) = errors_for(versions(kubernetes="v1.36.1"), deployed=deployed)
+@pytest.mark.parametrize(
+    ("start", "patch", "path"),
+    [
+        (DEFAULT, document("KubeletConfig", extraArgs={"feature-gates": GATE}), "KubeletConfig:extraArgs"),
+        (CONTRACT_1_13, f"machine: {{kubelet: {{extraArgs: {{feature-gates: {GATE}}}}}}}", "machine.kubelet.extraArgs"),
+    ],
+    ids=["document", "field"],
+)
+def test_removed_feature_gate_is_rejected_while_nodes_have_it(patches, start, patch, path):
+    (patches / "all/90-gate.yaml").write_text(patch)
+    deployed = lab_plan(versions(kubernetes="v1.35.2"), patches, start)
+    (error,) = errors_for(versions(kubernetes="v1.36.1"), deployed=deployed, start=start)
     assert error.startswith(
         "versions.kubernetes: v1.36.1 does not start with the feature gate HonorPVReclaimPolicy of kubelet, which was"
         " removed in v1.36 but is set on lab-controlplane-01, "
     )
-    assert "(machine.kubelet.extraArgs.feature-gates); remove it, and run `up` with the current Kubernetes" in error
-    assert errors_for(versions(kubernetes="v1.35.3"), deployed=deployed) == []
+    assert f"({path}.feature-gates); remove it, and run `up` with the current Kubernetes" in error
+    assert errors_for(versions(kubernetes="v1.35.3"), deployed=deployed, start=start) == []
 
 
 def test_gate_that_the_new_version_locks_is_rejected(patches):
     (patches / "controlplane/90-gate.yaml").write_text(
-        "cluster: {apiServer: {extraArgs: {feature-gates: 'kube:APIServerTracing=false'}}}\n"
+        document("KubeAPIServerConfig", extraArgs={"feature-gates": "kube:APIServerTracing=false"})
     )
     deployed = lab_plan(versions(kubernetes="v1.33.4"), patches)
     (error,) = errors_for(versions(kubernetes="v1.34.3"), deployed=deployed)
@@ -79,10 +101,10 @@ def test_gate_that_the_new_version_locks_is_rejected(patches):
 
 @pytest.mark.parametrize("suffix", ["-slim", "-rc.1", "+custom"])
 def test_tag_with_a_suffix_counts_as_its_version(suffix):
-    change = upgrade("v1.36.1", "v1.36.1")
-    change.state.kubernetes["lab-worker-02"] = {"kubelet": f"ghcr.io/siderolabs/kubelet:v1.36.1{suffix}"}
+    change = upgrade(KUBERNETES, KUBERNETES)
+    change.state.kubernetes["lab-worker-02"] = {"kubelet": f"ghcr.io/siderolabs/kubelet:{KUBERNETES}{suffix}"}
     assert errors(change) == notes(change) == []
-    change.state.kubernetes["lab-worker-02"] = {"kubelet": f"ghcr.io/siderolabs/kubelet:v1.34.1{suffix}"}
+    change.state.kubernetes["lab-worker-02"] = {"kubelet": f"ghcr.io/siderolabs/kubelet:{OLDER}{suffix}"}
     (error,) = errors(change)
-    assert f"more than one minor version above v1.34.1{suffix}" in error
-    assert "cannot skip" in kubernetes_upgrade_path_error(f"v1.34.1{suffix}", f"v1.36.1{suffix}")
+    assert f"more than one minor version above {OLDER}{suffix}" in error
+    assert "cannot skip" in kubernetes_upgrade_path_error(f"{OLDER}{suffix}", f"{KUBERNETES}{suffix}")

@@ -6,6 +6,8 @@ import pulumi
 import pytest
 from talos_stacks.components.changes.manifests import _report, _report_secrets
 
+from tests.versions import TALOS
+
 CONFIG_MAP = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: hello}\ndata: {a: b}\n"
 
 
@@ -16,8 +18,8 @@ def logged(monkeypatch):
     return lines
 
 
-async def report(old, new, old_talos="v1.13.9", **outputs):
-    old_inputs, new_inputs = {"talos": old_talos, "manifests": old}, {"talos": "v1.13.9", "manifests": new}
+async def report(old, new, old_talos=TALOS, **outputs):
+    old_inputs, new_inputs = {"talos": old_talos, "manifests": old}, {"talos": TALOS, "manifests": new}
     await _report(SimpleNamespace(old_inputs=old_inputs, new_inputs=new_inputs, old_outputs=outputs))
 
 
@@ -63,7 +65,7 @@ async def test_first_sync_warns_only_in_a_running_cluster(monkeypatch):
 async def test_pruning_beside_a_held_control_plane_gets_a_warning(logged, monkeypatch, change, held, warns):
     warnings = []
     monkeypatch.setattr("pulumi.log.warn", warnings.append)
-    old = {"talos": "v1.13.9", "settings": "default", "manifests": {"a": CONFIG_MAP}}
+    old = {"talos": TALOS, "settings": "default", "manifests": {"a": CONFIG_MAP}}
     await _report(SimpleNamespace(old_inputs=old, new_inputs=old | change, old_outputs=old), held)
     assert [warning.startswith("cp3: a held control plane keeps") for warning in warnings] == [True] * warns
 

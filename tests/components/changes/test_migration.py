@@ -1,18 +1,24 @@
 """The errors and notes during a kubeadm migration."""
 
+from dataclasses import replace
+
 import pytest
 from talos_stacks.components.changes.change import StackChange
 
 from talos_stacks.deployed.state import AppliedConfig, DeployedState, InstalledTalos
 from talos_stacks.machineconfig import NodeFacts, make_plan
 from talos_stacks.machineconfig.ingress import Ingress
+from talos_stacks.releases.compatibility import MIGRATION_TALOS
 from tests.components.changes.support import PLATFORM, ROOT, errors, notes, unchanged
 from tests.topology.stacks import valid
+from tests.versions import DEFAULT, KUBERNETES, NEXT_KUBERNETES_PATCH
 
 CONTROL_PLANES = {"master-1", "master-2", "master-3"}
 KUBEADM_NODES = (*CONTROL_PLANES, "node-1.example.net")
 TALOS_NODES = ("cp-1", "cp-2", "cp-3", "worker-1")
 VIP = "192.168.1.120"
+VERSIONS = {**DEFAULT, "talos": str(MIGRATION_TALOS), "contract": str(MIGRATION_TALOS.contract)}
+NEXT_TALOS = str(replace(MIGRATION_TALOS, patch=MIGRATION_TALOS.patch + 1))
 
 
 def migration(*joined: str, removed=(), reset=(), up_to=None, versions=None, vip=None) -> StackChange:
@@ -20,15 +26,15 @@ def migration(*joined: str, removed=(), reset=(), up_to=None, versions=None, vip
 
     def edit(cluster):
         cluster["kubeadm"].update({"upTo": up_to} if up_to else {})
-        cluster["versions"].update(versions or {})
+        cluster["versions"].update(VERSIONS | (versions or {}))
         if vip:
             del cluster["endpoint"]
             cluster["network"]["vip"] = vip
 
     state = DeployedState(
         nodes={name: AppliedConfig(f"urn::{name}", "", "machine:\n    type: worker\n") for name in joined},
-        releases={name: InstalledTalos("v1.13.9", "") for name in joined},
-        kubernetes={name: {"kubelet": "ghcr.io/siderolabs/kubelet:v1.36.2"} for name in joined},
+        releases={name: InstalledTalos(str(MIGRATION_TALOS), "") for name in joined},
+        kubernetes={name: {"kubelet": f"ghcr.io/siderolabs/kubelet:{KUBERNETES}"} for name in joined},
         removed_kubeadm_nodes=set(removed),
         reset_nodes=set(reset),
     )
@@ -84,14 +90,14 @@ def test_reverted_nodes_can_migrate_again_one_by_one():
             " reverted nodes to kubeadm, run `up --refresh`",
         ),
         (
-            {"versions": {"talos": "v1.13.10"}},
-            "versions.talos: v1.13.10 is not the version on the migrated nodes (v1.13.9); restore it until the"
-            " migration is complete",
+            {"versions": {"talos": NEXT_TALOS}},
+            f"versions.talos: {NEXT_TALOS} is not the version on the migrated nodes ({MIGRATION_TALOS}); restore"
+            " it until the migration is complete",
         ),
         (
-            {"versions": {"kubernetes": "v1.36.3"}},
-            "versions.kubernetes: v1.36.3 is not the version on the migrated nodes (v1.36.2); restore it until the"
-            " migration is complete",
+            {"versions": {"kubernetes": NEXT_KUBERNETES_PATCH}},
+            f"versions.kubernetes: {NEXT_KUBERNETES_PATCH} is not the version on the migrated nodes ({KUBERNETES});"
+            " restore it until the migration is complete",
         ),
     ],
 )
@@ -116,7 +122,7 @@ def test_nodes_get_the_vip_with_the_last_control_plane(up_to, has_vip):
 
 
 def test_upgrades_are_allowed_after_the_last_removal():
-    assert errors(migration(*TALOS_NODES, removed=KUBEADM_NODES, versions={"talos": "v1.13.10"})) == []
+    assert errors(migration(*TALOS_NODES, removed=KUBEADM_NODES, versions={"talos": NEXT_TALOS})) == []
 
 
 def test_kubeadm_section_is_required_while_its_control_planes_remain():

@@ -14,14 +14,15 @@ from talos_stacks.machineconfig.network_changes import network_changes
 from talos_stacks.machineconfig.provenance.lookup import SourceLookup
 from talos_stacks.machinery import parse_configuration
 from tests.components.changes.support import lab_plan
+from tests.versions import CONTRACT
 
 NODE = "lab-worker-01"
 BLACKHOLE = "apiVersion: v1alpha1\nkind: BlackholeRouteConfig\nname: 10.9.0.0/16\n"
 
 
-def site(vlan=20, gateway="127.0.10.1", operators=("192.0.2.0/24", "192.0.3.0/24"), contract="v1.13", **rollout):
+def site(vlan=20, gateway="127.0.10.1", operators=("192.0.2.0/24", "192.0.3.0/24"), contract=CONTRACT, **rollout):
     def edit(cluster):
-        cluster["versions"] |= {"talos": "v1.14.1", "contract": contract}
+        cluster["versions"]["contract"] = contract
         cluster["network"] = {"nodes": "127.0.10.0/24", "vip": "127.0.10.5", "gateway": gateway}
         cluster["platform"]["link"] = {"name": "eth0", "vlan": {"id": vlan}}
         cluster |= {"firewall": {"talosApi": list(operators)}, "rollout": rollout}
@@ -38,7 +39,7 @@ def causes(old, plan):
     return describe_causes(changes, facts, parse_configuration(old), SourceLookup(plan, "lab"))
 
 
-@pytest.mark.parametrize("contract", ["v1.13", "v1.14"])
+@pytest.mark.parametrize("contract", ["v1.13", CONTRACT])
 @pytest.mark.parametrize(
     ("change", "key"),
     [
@@ -83,5 +84,6 @@ def test_preview_says_whether_a_change_is_protected(monkeypatch, patches, rollou
     old_inputs, new_inputs = ({"machineConfigurationInput": config} for config in (old, render(plan)))
     asyncio.run(reporter.hook(SimpleNamespace(name=NODE, old_inputs=old_inputs, new_inputs=new_inputs)))
     reporter._log_summary()
-    assert logged[level][-1].startswith(f"the network change of {NODE} (machine.network.interfaces) is ")
+    links = "VLANConfig/eth0.20 and VLANConfig/eth0.21"
+    assert logged[level][-1].startswith(f"the network change of {NODE} ({links}) is ")
     assert text in logged[level][-1]

@@ -16,28 +16,34 @@ from tests.components.changes.support import (
     warnings,
     warnings_for,
 )
+from tests.documents import document
+from tests.versions import NEXT_TALOS_PATCH, PREVIOUS_KUBERNETES, TALOS
 
 SCHEMATIC = "44" * 32
-INSTALLER = f"factory.talos.dev/installer-secureboot/{SCHEMATIC}:v1.13.9"
+INSTALLER = f"factory.talos.dev/installer-secureboot/{SCHEMATIC}:{TALOS}"
+PINNED_INSTALLER = (
+    document("UnattendedInstallConfig", installer={"image": INSTALLER})
+    + "provisioning: { diskSelector: { match: {{ facts.install_expression | flow }} } }\n"
+)
 
 
 def image(**settings: object) -> Edit:
     return lambda cluster: cluster.update(images={"default": settings})
 
 
-def pin(patches: Path, section: str, reference: str) -> Path:
-    (file := patches / "worker/70-own.yaml").write_text(f"machine:\n  {section}:\n    image: {reference}\n")
+def pin(patches: Path, patch: str) -> Path:
+    (file := patches / "worker/70-own.yaml.j2").write_text(patch)
     return file
 
 
 def test_talos_version_and_image_warn_with_a_pinned_installer(patches: Path) -> None:
-    pin(patches, "install", INSTALLER)
+    pin(patches, PINNED_INSTALLER)
     pinned = combined(waive("installer"), image())
     deployed = lab_plan(pinned, patches)
     assert effective_installer(deployed, deployed.topology.workers[0]) == INSTALLER
     assert warnings_for(pinned, deployed=deployed, patches=patches, talos=None) == []
     for edit, start in (
-        (versions(talos="v1.13.10"), "versions.talos: v1.13.10 has no effect on "),
+        (versions(talos=NEXT_TALOS_PATCH), f"versions.talos: {NEXT_TALOS_PATCH} has no effect on "),
         (image(extensions=["siderolabs/zfs"]), "images.default: has no effect on "),
     ):
         (warning,) = warnings_for(combined(pinned, edit), deployed=deployed, patches=patches, talos=None)
@@ -45,14 +51,14 @@ def test_talos_version_and_image_warn_with_a_pinned_installer(patches: Path) -> 
 
 
 def test_kubernetes_version_warns_with_a_pinned_image(patches: Path) -> None:
-    pin(patches, "kubelet", "ghcr.io/siderolabs/kubelet:v1.34.1")
+    pin(patches, document("KubeletConfig", image=f"ghcr.io/siderolabs/kubelet:{PREVIOUS_KUBERNETES}"))
     pinned = waive("topology-owned")
     (warning,) = warnings_for(pinned, deployed=lab_plan(pinned, patches), patches=patches)
     assert warning.startswith("versions.kubernetes: ") and "has no effect on kubelet on lab-worker-01" in warning
 
 
 def test_unpinning_must_keep_secure_boot_and_the_schematic(patches: Path) -> None:
-    file = pin(patches, "install", INSTALLER)
+    file = pin(patches, PINNED_INSTALLER)
     deployed = lab_plan(combined(waive("installer"), image()), patches)
     file.unlink()
     careless = change_of(image(), deployed=deployed, patches=patches, talos=None)
@@ -69,5 +75,5 @@ def test_own_installer_is_installed_only_with_a_new_version() -> None:
     (warning,) = warnings(change)
     assert warning.endswith("one node at a time") and "only with the next Talos version" in warning
     assert notes(change) == []
-    upgrade = change_of(combined(own, versions(talos="v1.13.10")))
-    assert warnings(upgrade) == [] and notes(upgrade)[0].startswith("plan: Talos v1.13.9 to v1.13.10 on ")
+    upgrade = change_of(combined(own, versions(talos=NEXT_TALOS_PATCH)))
+    assert warnings(upgrade) == [] and notes(upgrade)[0].startswith(f"plan: Talos {TALOS} to {NEXT_TALOS_PATCH} on ")

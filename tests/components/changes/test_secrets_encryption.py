@@ -21,12 +21,16 @@ from tests.components.changes.support import (
     read_state,
     warnings,
 )
+from tests.versions import CONTRACT, CONTRACT_1_13, TALOS
 
 MANUAL = "(docs/how-to/migrate-from-kubeadm.md#enable-encryption-at-rest)"
 OLD, NEW = "v1.13.9", "v1.14.1"
+"""Talos before and after it learned to read a list of providers."""
 
 
-def encryption(old: str | None, new: str | None, talos=NEW, *, running="", contract="v1.13", **sections) -> StackChange:
+def encryption(
+    old: str | None, new: str | None, talos=TALOS, *, running="", contract=CONTRACT, **sections
+) -> StackChange:
     """Return a change of ``apiServer.encryption``. None leaves the key out; ``running`` is the deployed Talos."""
 
     def setting(value: str | None, version: str, **overrides) -> Edit:
@@ -38,23 +42,41 @@ def encryption(old: str | None, new: str | None, talos=NEW, *, running="", contr
         return edit
 
     deployed = lab_plan(setting(old, running or talos))
-    return change_of(setting(new, talos, **sections), deployed=deployed, talos=running or talos, contract=contract)
+    return change_of(setting(new, talos, **sections), deployed=deployed)
 
 
-@pytest.mark.parametrize(
-    ("old", "new"),
-    [("none", "reads"), ("reads", "writes"), ("reads", None), ("writes", "reads"), (None, "writes"), (None, "reads")],
-)
-def test_step_that_keeps_secrets_readable_is_accepted(old, new):
-    change = encryption(old, new)
+def on_talos_1_13(old: str | None, new: str | None, talos=OLD, **sections) -> StackChange:
+    """Return the change for a cluster that runs Talos 1.13, and is to run ``talos``."""
+    return encryption(old, new, talos, running=OLD, contract="v1.13", **sections)
+
+
+@pytest.mark.parametrize("contract", ["v1.13", CONTRACT])
+@pytest.mark.parametrize(("old", "new"), [("reads", "writes"), ("writes", "reads"), (None, "writes")])
+def test_step_that_keeps_secrets_readable_is_accepted(old, new, contract):
+    change = encryption(old, new, contract=contract)
     assert errors(change) == warnings(change) == []
 
 
+@pytest.mark.parametrize(("old", "new"), [("none", "reads"), ("reads", None), (None, "reads")])
+def test_step_from_or_to_the_v1alpha1_field_is_accepted(old, new):
+    change = encryption(old, new, contract="v1.13")
+    assert errors(change) == warnings(change) == []
+
+
+@pytest.mark.parametrize("contract", ["v1.13", CONTRACT])
 @pytest.mark.parametrize(("old", "new"), [("none", "writes"), ("none", None), ("writes", "none")])
-def test_error_names_the_skipped_step(old, new):
-    (error,) = errors(encryption(old, new))
+def test_error_names_the_skipped_step(old, new, contract):
+    (error,) = errors(encryption(old, new, contract=contract))
     assert error.startswith("apiServer.encryption: ")
     assert error.endswith(f"; set it to `reads` and run `up` first {MANUAL}")
+
+
+@pytest.mark.parametrize(("new", "problem"), [("reads", "would write Secrets in plaintext"), ("none", "unreadable")])
+def test_new_cluster_must_learn_to_read_plaintext_before_it_writes_any(new, problem):
+    (error,) = errors(encryption(None, new))
+    assert problem in error and error.endswith(f"; set it to `writes` and run `up` first {MANUAL}")
+    step = encryption(None, "writes")
+    assert errors(step) == notes(step) == []
 
 
 def test_notes_name_the_next_step():
@@ -67,14 +89,14 @@ def test_notes_name_the_next_step():
 
 
 def test_plaintext_provider_cannot_be_removed_while_it_writes():
-    (error,) = errors(encryption("reads", None, contract="v1.14"))
+    (error,) = errors(encryption("reads", None))
     assert "would make the current Secrets unreadable on lab-controlplane-01, " in error
     assert "; set it to `writes` and run `up`" in error
 
 
 @pytest.mark.parametrize(
     ("old", "new", "contract", "provider"),
-    [("writes", None, "v1.14", "identity"), ("reads", "none", "v1.13", "secretbox key2")],
+    [("writes", None, CONTRACT, "identity"), *(("reads", "none", it, "secretbox key2") for it in ("v1.13", CONTRACT))],
 )
 def test_removing_a_read_only_provider_gets_a_warning(old, new, contract, provider):
     change = encryption(old, new, contract=contract)
@@ -84,13 +106,13 @@ def test_removing_a_read_only_provider_gets_a_warning(old, new, contract, provid
 
 
 def test_enabling_before_talos_1_14_requires_acceptance():
-    (error,) = errors(encryption("none", None, OLD))
+    (error,) = errors(on_talos_1_13("none", None))
     assert error.startswith(
         "rollout.acceptUnreadableSecrets: encryption at rest is being enabled (lab-controlplane-01, "
     )
     assert "the others cannot read newly written Secrets" in error
     assert "choose a quiet time and set this key to true for one update" in error
-    change = encryption("none", None, OLD, rollout={"acceptUnreadableSecrets": True})
+    change = on_talos_1_13("none", None, rollout={"acceptUnreadableSecrets": True})
     assert errors(change) == warnings(change) == []
     assert any("`talos-stacks kubeadm finish` after this update" in note for note in notes(change))
 
@@ -99,34 +121,36 @@ def test_key_that_a_patch_had_deleted_counts_as_new(patches):
     (patches / "controlplane").mkdir(exist_ok=True)
     (patches / "controlplane/70-x.yaml").write_text("cluster: {secretboxEncryptionSecret: {$patch: delete}}\n")
     waiver = {"check": "machine-secrets", "reason": "the kubeadm API servers have no key"}
-    deployed = lab_plan(lambda cluster: cluster.update(waivers=[*cluster.get("waivers", []), waiver]), patches)
-    (error,) = errors(change_of(deployed=deployed))
+    deployed = lab_plan(
+        lambda cluster: cluster.update(waivers=[*cluster.get("waivers", []), waiver]), patches, CONTRACT_1_13
+    )
+    (error,) = errors(change_of(deployed=deployed, start=CONTRACT_1_13))
     assert error.startswith("rollout.acceptUnreadableSecrets: ")
 
 
 def test_key_cannot_be_removed_before_talos_1_14():
-    (error,) = errors(encryption(None, "none", OLD))
+    (error,) = errors(on_talos_1_13(None, "none"))
     assert "would make the current Secrets unreadable" in error and error.endswith("; restore the encryption key")
 
 
 def test_upgrade_to_talos_1_14_requires_encryption():
     for value in ("none", "reads", "writes"):
-        (error,) = errors(encryption("none", value, NEW, running=OLD))
+        (error,) = errors(on_talos_1_13("none", value, NEW))
         assert error.startswith("versions.talos: v1.14.1 does not start with the config of lab-controlplane-0")
         assert error.endswith(f"enable encryption on the current Talos version, then upgrade {MANUAL}")
-    assert errors(encryption(None, None, NEW, running=OLD)) == []
-    (error,) = errors(encryption("none", "none", OLD, images={"default": {"talos": NEW}}))
+    assert errors(on_talos_1_13(None, None, NEW)) == []
+    (error,) = errors(on_talos_1_13("none", "none", images={"default": {"talos": NEW}}))
     assert error.startswith("images.default.talos: v1.14.1 does not start with the config of lab-controlplane")
 
 
 def test_interrupted_update_can_finish_enabling_encryption():
-    change = encryption("none", None, OLD)
-    change.state.nodes["lab-controlplane-01"] = change_of().state.nodes["lab-controlplane-01"]
+    change = on_talos_1_13("none", None)
+    change.state.nodes["lab-controlplane-01"] = change_of(start=CONTRACT_1_13).state.nodes["lab-controlplane-01"]
     assert errors(change) == []
 
 
 def test_leftover_acceptance_gets_a_warning():
-    (warning,) = warnings(encryption(None, None, OLD, rollout={"acceptUnreadableSecrets": True}))
+    (warning,) = warnings(on_talos_1_13(None, None, rollout={"acceptUnreadableSecrets": True}))
     assert warning.endswith("is only for the update that enables encryption at rest; remove the key")
 
 
@@ -150,7 +174,6 @@ def own_entries(folder: Path, lists: dict[str, str]) -> Plan:
 
     def edit(cluster):
         cluster["apiServer"] = {"encryption": "custom"}
-        cluster["versions"] |= {"talos": NEW, "contract": "v1.13"}
 
     entries = [
         {"resources": names.split(), "providers": [*map(provider, keys.split())]}
@@ -177,22 +200,19 @@ def own_entries(folder: Path, lists: dict[str, str]) -> Plan:
     ],
 )
 def test_own_providers_change_in_steps_that_keep_every_resource_readable(tmp_path, old, new, hint):
-    state = read_state(deployed_resources(own_list(tmp_path / "old", *old), talos=NEW))
+    state = read_state(deployed_resources(own_list(tmp_path / "old", *old)))
     change = StackChange(state, own_list(tmp_path / "new", *new), PLATFORM)
     assert [hint in error for error in errors(change)] == ([True] if hint else [])
     assert not any("`writes`" in note for note in notes(change))
 
 
 def test_own_providers_cannot_be_replaced_by_the_stacks_key(tmp_path):
-    def edit(cluster):
-        cluster["versions"] |= {"talos": NEW, "contract": "v1.13"}
-
-    (error,) = errors(change_of(edit, deployed=own_list(tmp_path / "old", "main identity"), talos=NEW))
+    (error,) = errors(change_of(deployed=own_list(tmp_path / "old", "main identity")))
     assert "restore the previous value, and the patch that has secretbox main" in error
 
 
 def own_change(folder: Path, old: dict[str, str], new: dict[str, str]) -> StackChange:
-    state = read_state(deployed_resources(own_entries(folder / "old", old), talos=NEW))
+    state = read_state(deployed_resources(own_entries(folder / "old", old)))
     return StackChange(state, own_entries(folder / "new", new), PLATFORM)
 
 

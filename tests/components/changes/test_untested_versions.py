@@ -7,15 +7,16 @@ from talos_stacks.components.changes.irreversible_steps import UNTESTED_UPGRADE,
 from talos_stacks.lifecycle.rollout.order import RolloutOrder
 from talos_stacks.releases.compatibility import NEWEST_KUBERNETES, NEWEST_TALOS, NEXT_KUBERNETES, NEXT_TALOS
 from tests.components.changes.support import change_of, combined, errors, lab_plan, versions, warnings
+from tests.documents import document
 from tests.machineconfig.queries import findings_of
 
-KNOWN = {"talos": f"{NEWEST_TALOS}.7", "kubernetes": f"{NEWEST_KUBERNETES}.0", "contract": "v1.13"}
+KNOWN = {"talos": f"{NEWEST_TALOS}.7", "kubernetes": f"{NEWEST_KUBERNETES}.0", "contract": str(NEWEST_TALOS)}
 TALOS = KNOWN | {"talos": f"{NEXT_TALOS}.0", "allowUntested": True}
 BOTH = TALOS | {"kubernetes": f"{NEXT_KUBERNETES}.0"}
 
 
 def change(old, *edits):
-    return change_of(combined(*edits), deployed=lab_plan(versions(**old)), talos=old["talos"])
+    return change_of(combined(*edits), deployed=lab_plan(versions(**old)))
 
 
 def backup(cluster):
@@ -48,10 +49,10 @@ def test_setting_permits_only_the_next_version_on_a_known_contract(tmp_path, val
     ("patch", "changes", "expected"),
     [
         ("", {}, f"versions.talos: {BOTH['talos']} is untested"),
-        ("", {"versions": BOTH | {"contract": str(NEWEST_TALOS)}}, f"{BOTH['kubernetes']} is untested"),
+        ("", {"versions": BOTH | {"contract": "v1.13"}}, f"{BOTH['kubernetes']} is untested"),
         ("", {"versions": KNOWN | {"allowUntested": True}}, "has no effect"),
         ("", {"images": {"default": {"extensions": ["siderolabs/brand-new"]}}}, "is not a known system extension"),
-        ("cluster: {apiServer: {extraArgs: {brand-new: a}}}", {}, "may not start"),
+        (document("KubeAPIServerConfig", extraArgs={"brand-new": "a"}), {}, "may not start"),
         ("cluster: {etcd: {extraArgs: {brand-new: a}}}", {}, f"etcd of Talos {BOTH['talos']} may not start"),
         ("cluster: {etcd: {extraArgs: {cipher-suites: a}}}", {}, f"behaves like {NEWEST_TALOS}"),
         ("cluster: {etcd: {image: 'example.net/etcd:v3.5.26'}}", {}, f"behaves like {NEWEST_TALOS}"),

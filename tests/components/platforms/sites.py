@@ -10,6 +10,7 @@ from talos_stacks.simulator.fake_providers.store import Store
 from talos_stacks.simulator.image_factory.images import build_image
 from tests.e2e.support.small import small_cluster
 from tests.simulator.fake_providers.proxmox import SCHEMATIC, TOKEN, FakeMachines
+from tests.versions import TALOS
 
 KINDS = ("openstack", "proxmox", "scaleway")
 _KEY = "11111111-1111-1111-1111-111111111111"
@@ -57,7 +58,7 @@ class _Buckets:
         self.names.discard(bucket)
 
     async def read(self, bucket: str, key: str) -> bytes:
-        return build_image("-".join(key.split("-")[-2:]), SCHEMATIC, "v1.13.9") or b""
+        return build_image("-".join(key.split("-")[-2:]), SCHEMATIC, TALOS) or b""
 
 
 def _openstack(site: Site) -> Provider:

@@ -8,6 +8,7 @@ from talos_stacks.topology import Topology
 from tests.components.platforms.deployment import Deployment
 from tests.components.platforms.sites import KINDS, Site
 from tests.e2e.support.small import small_cluster
+from tests.versions import NEXT_TALOS_PATCH
 
 
 @pytest.fixture
@@ -46,6 +47,6 @@ def test_upgrade_leaves_the_images_on_the_host_of_a_held_vm(hold_worker):
     cluster = small_cluster("proxmox")
     cluster["nodes"][1]["host"] = "dead"
     stack = hold_worker(cluster)
-    cluster["versions"]["talos"] = "v1.13.10"
+    cluster["versions"]["talos"] = NEXT_TALOS_PATCH
     names = [step.name for step in stack.preview(cluster)]
     assert names and not any(name.startswith("dead-") for name in names)

@@ -21,6 +21,7 @@ from tests.components.platforms.plugin import StepError
 from tests.components.platforms.proxmox_shell import follow
 from tests.components.platforms.sites import Site
 from tests.e2e.support.small import small_cluster
+from tests.versions import NEXT_TALOS_PATCH, TALOS
 
 WORKER = "small-worker"
 REBUILT = {"host": "pve", "vmId": 1121}
@@ -259,7 +260,7 @@ def test_another_host_downloads_shared_images_while_the_default_host_is_down(tmp
         return topology
 
     stack = Deployment(Site("proxmox", tmp_path))
-    stack.up(shared("v1.13.8"))
+    stack.up(shared(TALOS))
     asyncio.run(hosts.take_down(Store(stack.site.path), stack.site.machines, "pve3"))
-    assert stack.preview(shared("v1.13.8")) == []
-    assert [step[:2] for step in stack.up(shared("v1.13.9"))] == [("create", "File")]
+    assert stack.preview(shared(TALOS)) == []
+    assert [step[:2] for step in stack.up(shared(NEXT_TALOS_PATCH))] == [("create", "File")]

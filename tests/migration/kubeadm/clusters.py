@@ -7,6 +7,7 @@ from typing import Any
 
 from talos_stacks.migration.kubeadm.convert import Conversion, convert
 from talos_stacks.migration.kubeadm.objects import read_texts
+from talos_stacks.releases.compatibility import MIGRATION_TALOS
 from talos_stacks.releases.versions import Version, read_version
 
 BASE: dict[str, Any] = {
@@ -38,7 +39,9 @@ def arguments(**flags: object) -> list[dict[str, object]]:
     return [{"name": name.replace("_", "-"), "value": value} for name, value in pairs]
 
 
-def converted(text: str, *more: str, waive: Mapping[str, str] | None = None, talos: str = "v1.13.9") -> Conversion:
+def converted(
+    text: str, *more: str, waive: Mapping[str, str] | None = None, talos: str = str(MIGRATION_TALOS)
+) -> Conversion:
     """Convert a ClusterConfiguration and further documents, which are named 1.yaml, 2.yaml and so on."""
     version = read_version(talos)
     assert isinstance(version, Version)

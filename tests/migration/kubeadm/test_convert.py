@@ -8,6 +8,7 @@ from talos_stacks.findings import Finding, FindingsError
 from talos_stacks.machinery.yaml.load import load
 from talos_stacks.migration.kubeadm.conversion_report import ReportLine
 from talos_stacks.migration.kubeadm.objects import read_texts
+from talos_stacks.releases.compatibility import MIGRATION_TALOS, SUPPORT
 from tests.migration.kubeadm.clusters import arguments, configuration, converted
 from tests.migration.kubeadm.conversions import CONTROL_PLANES, NODES, at, patch
 
@@ -39,7 +40,8 @@ OVERLAP = "patches/controlplane/70-corp-overlap.yaml.j2"
         ),
         (
             {"kubernetesVersion": "v1.29.3"},
-            "kubernetesVersion: v1.29.3 is not supported by Talos v1.13.9, which runs v1.31 to v1.36; upgrade with"
+            f"kubernetesVersion: v1.29.3 is not supported by Talos {MIGRATION_TALOS}, which runs"
+            f" {SUPPORT[MIGRATION_TALOS.contract].kubernetes_range}; upgrade with"
             " kubeadm first, or choose another version with --talos",
         ),
         (

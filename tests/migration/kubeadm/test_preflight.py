@@ -22,6 +22,7 @@ from talos_stacks.migration.kubeadm.preflight import (
     preflight,
     remediation_files,
 )
+from talos_stacks.releases.compatibility import ETCD, MIGRATION_TALOS
 from talos_stacks.releases.versions import Version, read_version
 from tests.migration.kubeadm.clusters import arguments, configuration
 
@@ -32,7 +33,7 @@ GROUPS = "system:bootstrappers:kubeadm:default-node-token,system:bootstrappers:n
 def run_preflight(
     *documents: object,
     waive: Mapping[str, str] | None = None,
-    talos: str = "v1.13.9",
+    talos: str = str(MIGRATION_TALOS),
     opens_cilium_alone: bool | None = None,
     **changes: Any,
 ) -> Report:
@@ -122,7 +123,8 @@ BUDGET: dict[str, Any] = {"kind": "PodDisruptionBudget", "metadata": {"namespace
             "etcd-version",
             [etcd("3.5.21-0")],
             {},
-            "stop 1.yaml: image: etcd v3.6 of Talos v1.13.9 joins as a learner, whose promotion etcd v3.5.21 can lose"
+            f"stop 1.yaml: image: etcd {ETCD[MIGRATION_TALOS.contract]} of Talos {MIGRATION_TALOS} joins as a learner,"
+            " whose promotion etcd v3.5.21 can lose"
             " (fixed in v3.5.26)",
         ),
         (

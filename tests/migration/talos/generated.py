@@ -6,7 +6,7 @@ from typing import Any
 import yaml
 
 from talos_stacks.machinery.secrets import encode_pem
-from tests.migration.talos.clusters import NAME, PLAIN, STATIC, VIP_ON_DHCP, ExampleCluster, bundle, configurations
+from tests.migration.talos.clusters import NAME, PLAIN, STATIC, OlderCluster, bundle, configurations
 
 
 def _without(*fields: str) -> list[str]:
@@ -23,7 +23,7 @@ _LINKS = (
     STATIC.replace("interface: eth0", "deviceSelector: {{hardwareAddr: '52:54:*'}}"),
     STATIC.replace("interface: eth0", "deviceSelector: {{busPath: '0000:01:00.0'}}"),
     STATIC.replace("interface: eth0", "interface: bond0, bond: {{mode: active-backup, interfaces: [eno1, eno2]}}"),
-    VIP_ON_DHCP.own[1],
+    "machine: {{network: {{interfaces: [{{interface: eth0, dhcp: true{more}}}]}}}}",
     "machine: {{nodeLabels: {{example.net/host: {name}}}}}",
 )
 OTHER_CA = encode_pem(bundle().etcd.crt)
@@ -119,7 +119,7 @@ def random_configs(seed: int) -> dict[str, str]:
     )
     shared, control_plane, worker = groups
     image = f"factory.talos.dev/metal-installer/{PLAIN}:v1.14.1"
-    texts = configurations(ExampleCluster(own, shared, control_plane, worker, f"v1.{minor}", image))
+    texts = configurations(OlderCluster(own, shared, control_plane, worker, f"v1.{minor}", image))
     del texts[chance.choice(("cp-2", "cp-2", "worker-1"))]
     return {name: _with_documents(text) for name, text in texts.items()} if seed % 4 == 3 else texts
 

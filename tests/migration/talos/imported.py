@@ -17,6 +17,7 @@ from talos_stacks.machinery import Configuration, generate_configuration, parse_
 from talos_stacks.migration.talos import ImportedCluster, Machine, import_cluster
 from tests.machineconfig.stacks import write
 from tests.migration.talos.clusters import MACHINES, ExampleCluster, configurations
+from tests.versions import TALOS
 
 
 @dataclass(frozen=True)
@@ -62,6 +63,6 @@ def import_example(
     imported = Imported(result, folder / "patches")
     plan = imported.plan()
     for name, text in texts.items():
-        ours, theirs = normalize_configs([imported.config(plan, name).text, text], "v1.14.1")
+        ours, theirs = normalize_configs([imported.config(plan, name).text, text], TALOS)
         assert ours == theirs
     return imported

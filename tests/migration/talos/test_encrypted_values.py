@@ -11,7 +11,7 @@ import pytest
 from talos_stacks.cli.main import main
 from talos_stacks.machinery import parse_configuration
 from talos_stacks.migration.talos import Machine, import_cluster
-from tests.migration.talos.clusters import NAME, STATIC, ExampleCluster, bundle, configurations
+from tests.migration.talos.clusters import NAME, STATIC, OlderCluster, bundle, configurations
 from tests.migration.talos.projects import PROJECTS, Project, write_project
 
 pytestmark = pytest.mark.needs("talhelper")
@@ -140,7 +140,7 @@ def test_values_that_the_stack_file_would_show_in_another_form_are_reported(tmp_
       discovery: {enabled: false}
       network: {podSubnets: [10.42.7.0/16], cni: {name: custom, urls: ["https://example.net/a"]}}
     """
-    example = ExampleCluster((STATIC, NAME.replace("{name}", secrets["host"])), [patch], image=secrets["installer"])
+    example = OlderCluster((STATIC, NAME.replace("{name}", secrets["host"])), [patch], image=secrets["installer"])
     machine = Machine("cp.yaml", parse_configuration(configurations(example)["cp-1"]))
     result = import_cluster([machine], "prod", tmp_path / "patches", secrets)
     assert result.exposed == {

@@ -12,10 +12,11 @@ from talos_stacks.machinery import GenerateArgs, generate_configuration
 from talos_stacks.migration.talos import NodeSpec, machines_in
 from tests.machineconfig.stacks import write
 from tests.migration.talos.clusters import EXAMPLES, bundle, configurations
+from tests.versions import CONTRACT_1_13
 
 TYPES = {
     f"{kind}.yaml": generate_configuration(
-        GenerateArgs("prod", "https://10.1.0.10:6443", kind, bundle(), "v1.13", "1.36.0")
+        GenerateArgs("prod", "https://10.1.0.10:6443", kind, bundle(), CONTRACT_1_13["contract"], "1.36.0")
     )
     for kind in ("controlplane", "worker")
 }

@@ -7,8 +7,9 @@ import pytest
 
 from talos_stacks.cli.main import main
 from talos_stacks.migration.talos import SourcePatch
+from tests.documents import document
 from tests.machineconfig.stacks import write
-from tests.migration.talos.clusters import NAME, STATIC, ExampleCluster, configurations
+from tests.migration.talos.clusters import LINK, NAME, ExampleCluster, configurations
 from tests.migration.talos.imported import Imported, import_example
 from tests.migration.talos.projects import write_project
 
@@ -35,10 +36,11 @@ def test_second_node_gets_the_settings_of_a_single_node(tmp_path: Path) -> None:
     volume = "{apiVersion: v1alpha1, kind: UserVolumeConfig, name: a, provisioning: "
     volume += "{minSize: 1GB, diskSelector: {match: 'disk.serial == \"S5\"'}}}"
     example = ExampleCluster(
-        own=(STATIC, NAME, "machine: {{nodeAnnotations: {{example.net/at: {address}}}}}"),
-        all=(TUNING, volume, "machine: {kubelet: {extraConfig: {maxPods: 200}}}"),
+        own=(LINK, NAME, document("KubeNodeConfig") + "annotations: {{example.net/at: {address}}}"),
+        all=(TUNING, volume, document("KubeletConfig", config={"maxPods": 200})),
         controlplane=(
-            "cluster: {etcd: {extraArgs: {election-timeout: '2000'}}, allowSchedulingOnControlPlanes: true}",
+            "cluster: {etcd: {extraArgs: {election-timeout: '2000'}}}",
+            document("KubeNodeConfig", taints={"node-role.kubernetes.io/control-plane": {"$patch": "delete"}}),
         ),
     )
     imported = import_example({"cp-1": configurations(example)["cp-1"]}, tmp_path)
@@ -57,7 +59,7 @@ def test_second_node_gets_the_settings_of_a_single_node(tmp_path: Path) -> None:
 
 def test_files_keep_their_names_order_and_comments_but_no_secret(tmp_path: Path) -> None:
     texts = {"10-Tuning.yaml": TUNING, "storage.yaml": MODULE.format("nbd"), "gpu.yaml": MODULE.format("uinput")}
-    texts["dns.yaml"] = "# the router\nmachine: {network: {nameservers: [10.1.0.1]}}"
+    texts["dns.yaml"] = "# the router\n" + document("ResolverConfig", nameservers=[{"address": "10.1.0.1"}])
     sources = tuple(SourcePatch(name, text) for name, text in texts.items())
     imported = import_example(ExampleCluster(all=tuple(texts.values())), tmp_path, patches=sources)
     patches = patches_of(imported)

@@ -17,7 +17,7 @@ from talos_stacks.machineconfig.diff import normalize_configs
 from talos_stacks.machinery import Configuration
 from talos_stacks.migration.talos import SourcePatch
 from talos_stacks.releases.versions import Contract
-from tests.migration.talos.clusters import NAME, PLAIN, STATIC, ExampleCluster
+from tests.migration.talos.clusters import NAME, PLAIN, STATIC, OlderCluster
 from tests.migration.talos.generated import ACCEPTED_CA, OTHER_CA, random_configs
 from tests.migration.talos.imported import Imported, import_example
 from tests.oracle.library import query_library
@@ -25,7 +25,7 @@ from tests.projects import read_files
 
 CI_SEEDS = (*range(8), 11, 38)
 DOCUMENTS = Contract(1, 14)
-CLUSTER = ExampleCluster(image=f"factory.talos.dev/metal-installer/{PLAIN}:v1.14.1")
+CLUSTER = OlderCluster(image=f"factory.talos.dev/metal-installer/{PLAIN}:v1.14.1")
 PODS = "machine:\n  kubelet:\n    extraConfig:\n      maxPods: 200 # large nodes\n"
 
 

@@ -6,6 +6,7 @@ from pathlib import Path
 import pytest
 
 from talos_stacks.cli.main import main
+from tests.documents import document
 from tests.migration.talos.clusters import EXAMPLES, MACHINES, ExampleCluster, configurations
 from tests.migration.talos.projects import encrypt
 
@@ -77,10 +78,15 @@ def test_duplicate_and_non_utf8_files_are_reported_once(tmp_path: Path, capsys: 
 def test_encrypted_configs_are_decrypted_and_their_values_stay_secret(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    texts = configurations(ExampleCluster(all=("machine: {nodeAnnotations: {motto: hush-hush}}",)))
+    texts = configurations(ExampleCluster(all=(document("KubeNodeConfig", annotations={"motto": "hush-hush"}),)))
     (tmp_path / "cp-1.yaml").write_text(texts["cp-1"])
     monkeypatch.setenv("PATH", str(tmp_path), prepend=":")
-    encrypt({"cp-1.yaml": "^(key|crt|token|id|secret|motto)$"}, tmp_path, tmp_path, monkeypatch)
+    encrypt(
+        {"cp-1.yaml": "^(key|crt|token|id|secret|motto|cert|privateKey|clusterID|clusterSecret)$"},
+        tmp_path,
+        tmp_path,
+        monkeypatch,
+    )
     code = main(["import", "talosctl", str(tmp_path), "--name", "imported", "--output", "json"])
     output = capsys.readouterr()
     assert (code, "motto: {{ secret(" in output.out, "hush" in output.out) == (0, True, False), output.err

@@ -13,10 +13,12 @@ from talos_stacks.machineconfig import Plan, make_plan
 from talos_stacks.machineconfig.link_settings import link_settings
 from talos_stacks.migration.talos import SourcePatch, images_in
 from talos_stacks.simulator.image_factory.schematic import canonicalize, schematic_id
+from tests.documents import document
 from tests.machineconfig.stacks import write
-from tests.migration.talos.clusters import NAME, STATIC, ExampleCluster, configurations
+from tests.migration.talos.clusters import NAME, STATIC, ExampleCluster, OlderCluster, configurations
 from tests.migration.talos.imported import Imported, import_example
 from tests.migration.talos.projects import PROJECTS, write_project
+from tests.versions import KUBERNETES, NEXT_KUBERNETES_PATCH, TALOS
 
 SELECTED = STATIC.replace("interface: eth0", "deviceSelector: {{busPath: 'bus-{name}-x'}}")
 NEW = {"name": "new", "role": "worker", "address": "10.1.0.30", "installDisk": {"serial": "S9"}}
@@ -55,8 +57,8 @@ def test_project_keeps_its_shared_templates(
 
 
 def test_node_that_differs_on_purpose_gets_no_warning(tmp_path: Path) -> None:
-    built_in = configurations(ExampleCluster(own=(NAME, STATIC.replace("eth0,", "eth0, dhcp: false,"))))
-    texts = configurations(ExampleCluster(own=(NAME, SELECTED))) | {"worker-1": built_in["worker-1"]}
+    built_in = configurations(OlderCluster(own=(NAME, STATIC.replace("eth0,", "eth0, dhcp: false,"))))
+    texts = configurations(OlderCluster(own=(NAME, SELECTED))) | {"worker-1": built_in["worker-1"]}
     imported = import_example(texts, tmp_path)
     assert imported.cluster["nodes"][2]["customLinks"] is False and not peer_warnings(imported.plan())
     node = NEW | {"role": "controlplane", "customLinks": True}
@@ -67,25 +69,25 @@ def test_node_that_differs_on_purpose_gets_no_warning(tmp_path: Path) -> None:
 def test_value_of_each_node_goes_into_its_data_and_is_missed_on_a_new_one(tmp_path: Path) -> None:
     racks = {"cp-1": "left", "cp-2": "right", "worker-1": "attic"}
     texts = {
-        name: configurations(ExampleCluster(all=(f"machine: {{nodeLabels: {{example.net/rack: {rack}}}}}",)))[name]
+        name: configurations(ExampleCluster(all=(document("KubeNodeConfig", labels={"example.net/rack": rack}),)))[name]
         for name, rack in racks.items()
     }
     imported = import_example(texts, tmp_path)
     assert {node["name"]: node["data"]["rack"] for node in imported.cluster["nodes"]} == racks
-    node = NEW | {"role": "controlplane", "customLinks": True, "interface": "eth0"}
+    node = NEW | {"role": "controlplane", "interface": "eth0"}
     (warning,) = peer_warnings(imported.plan(lambda cluster: cluster["nodes"].append(node)))
     assert "give it its own data.rack" in warning
 
 
 def test_patch_of_some_nodes_is_written_once(tmp_path: Path) -> None:
-    module = "machine: {kernel: {modules: [{name: nbd}]}}"
+    module = document("KernelModuleConfig", name="nbd")
     texts = configurations(ExampleCluster(all=(module,))) | {"cp-2": configurations(ExampleCluster())["cp-2"]}
     (text,) = [text for text in texts_of(import_example(texts, tmp_path)) if "nbd" in text]
     assert 'node.name in ["cp-1", "worker-1"]' in text
 
 
 def test_comment_about_one_node_stays_with_it(tmp_path: Path) -> None:
-    patch = "# {0} is here.\nmachine:\n  nodeAnnotations: {{team: blue}}\n  nodeLabels: {{room: {1}}}\n"
+    patch = "# {0} is here.\n" + document("KubeNodeConfig") + "annotations: {{team: blue}}\nlabels: {{room: {1}}}\n"
     own = {name: patch.format(name, room) for name, room in (("cp-1", "attic"), ("cp-2", "cellar"))}
     texts = {name: configurations(ExampleCluster(all=(text,)))[name] for name, text in own.items()}
     sources = tuple(SourcePatch(f"{name}.yaml", text) for name, text in own.items())
@@ -101,7 +103,7 @@ def test_comments_keep_their_subject_when_files_are_merged(tmp_path: Path) -> No
         "  coreDNS:\n    disabled: true\n  # proxy:\n  #   mode: ipvs\n"
     )
     sources = (SourcePatch("cluster.yaml", first, "all"), SourcePatch("cluster.yaml", second, "role"))
-    imported = import_example(ExampleCluster(controlplane=(first, second)), tmp_path, patches=sources)
+    imported = import_example(OlderCluster(controlplane=(first, second)), tmp_path, patches=sources)
     (text,) = [text for text in texts_of(imported) if "scheduler" in text]
     assert "Cilium" not in text and "# Cilium.\n      cni: none" in imported.result.files["Pulumi.prod.yaml"]
     assert "  # For metrics.\n  scheduler:\n    extraArgs:\n      v: \"2\"\n      # profiling: 'true'\n" in text
@@ -110,7 +112,7 @@ def test_comments_keep_their_subject_when_files_are_merged(tmp_path: Path) -> No
 
 def test_comments_of_a_schematic_follow_it_into_the_image(tmp_path: Path) -> None:
     text = "customization:\n  # Old boards.\n  extraKernelArgs:\n    - quiet # less output\n    - net.ifnames=0\n"
-    example = ExampleCluster(image=f"factory.talos.dev/metal-installer/{schematic_id(canonicalize(text))}:v1.13.9")
+    example = ExampleCluster(image=f"factory.talos.dev/metal-installer/{schematic_id(canonicalize(text))}:{TALOS}")
     images = tuple(images_in(yaml.safe_load(text)))
     imported = import_example(example, tmp_path, images=images, patches=(SourcePatch("", text, "all"),))
     expected = "# Old boards.\n        extraKernelArgs:\n          - quiet # less output\n"
@@ -118,14 +120,18 @@ def test_comments_of_a_schematic_follow_it_into_the_image(tmp_path: Path) -> Non
 
 
 def test_kubernetes_prerelease_is_rejected(tmp_path: Path) -> None:
-    texts = {name: text.replace(":v1.33.1", ":v1.33.0-rc.1") for name, text in configurations(ExampleCluster()).items()}
-    with pytest.raises(FindingsError, match=r"prerelease v1\.33\.0-rc\.1.*upgrade-k8s --to v1\.33\.0`"):
+    texts = {
+        name: text.replace(KUBERNETES, f"{KUBERNETES}-rc.1") for name, text in configurations(ExampleCluster()).items()
+    }
+    with pytest.raises(FindingsError, match=rf"prerelease {KUBERNETES}-rc\.1.*upgrade-k8s --to {KUBERNETES}`"):
         import_example(texts, tmp_path)
 
 
 def test_prerelease_of_one_component_ends_with_the_next_upgrade(tmp_path: Path) -> None:
     image = "registry.k8s.io/kube-scheduler"
-    example = ExampleCluster(controlplane=(f"cluster: {{scheduler: {{image: '{image}:v1.33.1-rc.0'}}}}",))
+    example = ExampleCluster(controlplane=(document("KubeSchedulerConfig", image=f"{image}:{KUBERNETES}-rc.0"),))
     imported = import_example(example, tmp_path)
-    config = imported.config(imported.plan(lambda cluster: cluster["versions"].update(kubernetes="v1.33.2")))
-    assert config.find("cluster", "scheduler", "image") == f"{image}:v1.33.2"
+    config = imported.config(
+        imported.plan(lambda cluster: cluster["versions"].update(kubernetes=NEXT_KUBERNETES_PATCH))
+    )
+    assert config.find("cluster", "scheduler", "image") == f"{image}:{NEXT_KUBERNETES_PATCH}"

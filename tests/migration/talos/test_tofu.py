@@ -11,6 +11,7 @@ import yaml
 from talos_stacks.cli.main import main
 from talos_stacks.machineconfig.disk_settings import slot_expression
 from tests.compatibility.pins import assert_pinned_keys
+from tests.documents import document
 from tests.migration.talos.clusters import EXAMPLES, MACHINES, NAME, VIP_ON_DHCP, ExampleCluster, configurations
 
 TEXTS = configurations(EXAMPLES["addresses_and_a_vip"])
@@ -102,9 +103,8 @@ def test_proxmox_settings_are_written_or_listed(selector, tmp_path, capsys):
         from_the_future="hush",
         tags=["k8s"],
     )
-    document = {"apiVersion": "v1alpha1", "kind": "VolumeConfig", "name": "EPHEMERAL"}
-    document["provisioning"] = {"diskSelector": {"match": selector}}
-    texts = {**TEXTS, "worker-1": f"{TEXTS['worker-1']}\n---\n{yaml.safe_dump(document)}"}
+    ephemeral = document("VolumeConfig", name="EPHEMERAL", provisioning={"diskSelector": {"match": selector}})
+    texts = configurations(ExampleCluster(worker=(ephemeral,)))
     vms = [proxmox_vm("cp-1"), proxmox_vm("cp-2"), worker, proxmox_vm("cp-1") | {"name": "other", "node_name": "pve9"}]
     result = imported({"proxmox_virtual_environment_vm": vms}, tmp_path, capsys, texts)
     common = {"host": "pve1", "datastore": "local-lvm", "bridge": "vmbr0", "vlan": 20}

@@ -27,9 +27,11 @@ LINKS = """
   addresses: [{{address: 172.31.7.7/24}}]}}
 """
 OTHERS = """
-machine:
-  install: {wipe: true}
-  kubelet: {extraConfig: {maxPods: 173, serializeImagePulls: false, memoryThrottlingFactor: 0.875}}
+{apiVersion: v1alpha1, kind: UnattendedInstallConfig,
+ provisioning: {wipe: true, diskSelector: {match: disk.serial == "S1"}}}
+---
+{apiVersion: v1alpha1, kind: KubeletConfig,
+ config: {maxPods: 173, serializeImagePulls: false, memoryThrottlingFactor: 0.875}}
 ---
 {apiVersion: v1alpha1, kind: StaticHostConfig, name: 172.29.1.1, hostnames: [a]}
 ---

@@ -9,7 +9,7 @@ import pytest
 from talos_stacks.machineconfig import PlanError
 from talos_stacks.topology import TopologyError, load
 from tests.machineconfig.stacks import IN_DOCUMENTS, TALOS_NETWORK, errors_and_warnings, raw
-from tests.migration.talos.clusters import NAME, STATIC, ExampleCluster, configurations
+from tests.migration.talos.clusters import NAME, STATIC, OlderCluster, configurations
 from tests.migration.talos.imported import import_example
 
 DOCUMENT = "{apiVersion: v1alpha1, kind: %s}"
@@ -155,22 +155,22 @@ def test_waiver_that_an_earlier_release_needed_stays_valid(name: str, tmp_path: 
     assert errors_and_warnings(tmp_path, patch_files(folder, working), waivers=waivers)[0] == ()
 
 
-def network(settings: str) -> ExampleCluster:
-    return ExampleCluster(all=(f"cluster: {{network: {{{settings}}}}}",))
+def network(settings: str) -> OlderCluster:
+    return OlderCluster(all=(f"cluster: {{network: {{{settings}}}}}",))
 
 
 IMPORTS = {
-    "node_network_around_the_pods": ExampleCluster(own=(STATIC.replace("/24", "/8"), NAME)),
+    "node_network_around_the_pods": OlderCluster(own=(STATIC.replace("/24", "/8"), NAME)),
     "pods_in_a_reserved_range": network("podSubnets: [240.0.0.0/16]"),
     "dual_stack_pods_only": network("podSubnets: [10.244.0.0/16, 'fd00:1::/56']"),
     "small_node_ranges": replace(
         network("podSubnets: [100.0.0.0/8]"),
         controlplane=("cluster: {controllerManager: {extraArgs: {node-cidr-mask-size: '25'}}}",),
     ),
-    "kubelet_on_another_network": ExampleCluster(
+    "kubelet_on_another_network": OlderCluster(
         worker=(SECOND_LINK % ("", ", kubelet: {nodeIP: {validSubnets: [10.7.0.0/24]}}"),)
     ),
-    "two_vips_on_one_link": ExampleCluster(controlplane=(DOCUMENT % "Layer2VIPConfig, name: 10.1.0.9, link: eth0",)),
+    "two_vips_on_one_link": OlderCluster(controlplane=(DOCUMENT % "Layer2VIPConfig, name: 10.1.0.9, link: eth0",)),
 }
 
 
@@ -234,7 +234,7 @@ def test_secret_is_not_compared_with_the_settings_beside_it(tmp_path: Path) -> N
     firewall = FIREWALL.replace("TCP", "7000-8000").replace("UDP", "4789") + OWN_PORT
     endpoint = "cluster: {controlPlane: {endpoint: 'https://k8s.example.net:443'}}"
     configs = configurations(
-        ExampleCluster(all=(endpoint,), controlplane=(firewall,), worker=(DOCUMENT % link, DOCUMENT % vlan))
+        OlderCluster(all=(endpoint,), controlplane=(firewall,), worker=(DOCUMENT % link, DOCUMENT % vlan))
     )
     del configs["cp-2"]
     assert not import_example(configs, tmp_path, {"mtu": "9123", "address": "172.20.0.5/24", "port": "7443"}).waived
