@@ -17,8 +17,8 @@ def check_subnets(change: StackChange) -> Iterator[Finding]:
     subnets = {"podSubnets": network.pod_subnets, "serviceSubnets": network.service_subnets}
     for old, node in [(old, node) for old, node in change.existing_nodes if old.is_controlplane][:1]:
         for field in changed_bootstrap_fields(old.text, change.render_text(node)):
-            section, _, key = field.path.rpartition(".")
-            if section == "cluster.network" and key in subnets:
+            key = str(field.setting[-1])
+            if field.setting[:-1] == ("cluster", "network") and key in subnets:
                 yield Finding.at(
                     ("network", key),
                     ", ".join(map(str, subnets[key])),
@@ -33,7 +33,7 @@ def check_load_balancers(change: StackChange) -> Iterator[Finding]:
         return
     findings: list[Finding] = []
     for old, node in change.existing_nodes:
-        final = change.render(node) if "externalCloudProvider" in old.text else None  # rendering and parsing are slow
+        final = change.render(node) if old.configuration.find("cluster", "externalCloudProvider") else None
         closed = list(check_closed_node_ports(final)) if final else []
         if closed and not closes_node_ports(RuleSet.of(old.configuration)):
             findings += closed
@@ -56,7 +56,7 @@ def check_endpoint(change: StackChange) -> Iterator[Finding]:
     """Warn that exported kubeconfigs keep the old endpoint."""
     new = change.topology.endpoint.url
     for applied, node in [(old, node) for old, node in change.existing_nodes if old.is_controlplane][:1]:
-        old = applied.configuration.endpoint
-        if old not in ("", new) and f"endpoint: {old}\n" not in change.render_text(node):
+        old, final = applied.configuration.endpoint, change.render(node)
+        if final and old not in ("", new, final.configuration.endpoint):
             message = f"is not the endpoint in the kubeconfig output ({old}), which this update changes"
             yield Finding.at(("endpoint",), new, message, "export it again afterward, because copies keep the old one")

@@ -11,6 +11,7 @@ from talos_stacks.lifecycle.rollout.steps import PLAN_NOTE
 from talos_stacks.machineconfig.immutable_fields import immutable_changes, parse_pair
 from talos_stacks.machineconfig.impact import Effect, Impact, effects, with_apply_mode
 from talos_stacks.machineconfig.network_changes import network_changes, reason_not_to_try, subject_of, trial_seconds
+from talos_stacks.machineconfig.paths import Path, is_within
 from talos_stacks.machineconfig.provenance.lookup import SourceLookup
 from talos_stacks.topology import Topology
 
@@ -49,7 +50,7 @@ class ConfigImpactReporter:
         minor, upgrades = self._topology.talos_of(node).minor, self._topology.installs(node)
         node_effects = effects(*parsed, minor, upgrades=upgrades)
         for effect in with_apply_mode(node_effects, self._topology.rollout.apply_mode, minor):
-            if not self._is_rotated(effect.path):
+            if not self._is_rotated(effect.setting):
                 self._nodes_by_effect[effect].append(args.name)
         subjects = dict.fromkeys(map(subject_of, network_changes(*parsed)))
         is_move = (args.old_inputs or {}).get("node") != (args.new_inputs or {}).get("node")  # which has its own trial
@@ -59,26 +60,30 @@ class ConfigImpactReporter:
             seconds = trial_seconds(self._topology.rollout, node_effects, is_control_plane=is_control_plane)
             self._network_changes[reason, 0 if reason else seconds][args.name] = subjects
         for field in immutable_changes(*parsed):
-            if self._is_rotated(field.path):
+            if self._is_rotated(field.setting):
                 continue
             # A cluster-wide field is reported once per source line, not once per node.
-            is_cluster_wide, cause = field.path.startswith("cluster."), self._causes.source_of(args.name, field.path)
+            is_cluster_wide, cause = field.is_cluster_wide, self._causes.source_of(args.name, field.location)
             key = f"{cause} {field}" if is_cluster_wide else f"{args.name} {field}"
             if key not in self._warned:
                 self._warned.add(key)
                 pulumi.log.warn(f"{cause} ({args.name}{' and similar nodes' if is_cluster_wide else ''}): {field}")
 
-    def _is_rotated(self, path: str) -> bool:
-        """Return whether the path is a rotated secret. The rotation rule reports those."""
+    def _is_rotated(self, setting: Path) -> bool:
+        """Return whether the setting is a rotated secret. The rotation rule reports those."""
         rotations = self._topology.secrets.rotations
-        counts = {"machine.ca": rotations.talos, "cluster.ca": rotations.kubernetes, "cluster.token": rotations.token}
-        return any(count and f"{path}.".startswith(f"{secret}.") for secret, count in counts.items())
+        counts = {
+            ("machine", "ca"): rotations.talos,
+            ("cluster", "ca"): rotations.kubernetes,
+            ("cluster", "token"): rotations.token,
+        }
+        return any(count and is_within(setting, secret) for secret, count in counts.items())
 
     def _log_summary(self) -> None:
-        for effect, names in sorted(self._nodes_by_effect.items(), key=lambda item: item[0].path):
-            line = f"{effect.path}: {effect.impact.value} ({name_list(sorted(names))})"
+        for effect, names in sorted(self._nodes_by_effect.items(), key=lambda item: item[0].subject):
+            line = f"{effect.subject}: {effect.impact.value} ({name_list(sorted(names))})"
             outage = api_outage_suffix(self._topology, names) if effect.impact is Impact.REBOOT else ""
-            if effect.impact is Impact.REJECTED:
+            if effect.impact in (Impact.REJECTED, Impact.UNKNOWN):
                 pulumi.log.warn(line)
             else:
                 pulumi.log.info(f"{PLAN_NOTE}{line}{outage}")

@@ -10,8 +10,6 @@ from talos_stacks.topology import Node
 from ..messages import removal_suffix
 from .change import StackChange
 
-_LUKS = "luks2"
-"""Every config with an encrypted volume contains this word."""
 _MANUAL = "docs/how-to/secrets.md#encrypt-disks"
 
 
@@ -36,7 +34,5 @@ def check_disk_keys(change: StackChange) -> Iterator[Finding]:
 
 
 def _lockout_paths(change: StackChange, old: AppliedConfig, node: Node) -> list[str]:
-    if _LUKS not in old.text and not any(_LUKS in patch.text for patch in change.plan.patches[node.name]):
-        return []
-    new = change.render(node)
-    return [field.path for field in changed_bootstrap_fields(old.text, new.text) if field.locks_out] if new else []
+    changed = changed_bootstrap_fields(old.text, change.render_text(node))
+    return [str(field.location) for field in changed if field.locks_out]

@@ -1,11 +1,14 @@
 """The rule for reaching a running OpenStack cluster through floating IPs."""
 
-import re
 from collections.abc import Iterator
 
+from talos_stacks.deployed.state import AppliedConfig
 from talos_stacks.findings import Finding, join_names
 
 from .change import StackChange
+
+_TALOS_NAMES = ("machine", "certSANs")
+_API_SERVER_NAMES = ("cluster", "apiServer", "certSANs")
 
 
 def check_certificates(change: StackChange) -> Iterator[Finding]:
@@ -18,7 +21,7 @@ def check_certificates(change: StackChange) -> Iterator[Finding]:
     gateway, *floating = platform.gateway_addresses
     running = (change.state.joined & change.state.configured) - {node.name for node in change.topology.held}
     configs = [old for old, _ in change.existing_nodes if old.name in running]
-    if names := [old.name for old in configs if not _has_address(old.text, gateway)]:
+    if names := [old.name for old in configs if not _has_name(old, _TALOS_NAMES, gateway)]:
         hint = (
             "first run `up` over your current route with this key, `firewall`, platform.talosApi.open set to false and"
             " no new nodes; if port forwards are that route, see docs/how-to/openstack.md#change-the-floating-ips"
@@ -26,15 +29,14 @@ def check_certificates(change: StackChange) -> Iterator[Finding]:
         yield Finding.at(("platform", "gateway", "address"), gateway, _describe(names), hint)
         return
     for address in floating:
-        names = [old.name for old in configs if old.is_controlplane and not _has_address(old.text, address)]
+        names = [old.name for old in configs if old.is_controlplane and not _has_name(old, _API_SERVER_NAMES, address)]
         if names:
             hint = "first run `up` without this change, and with the address in apiServer.certSANs"
             yield Finding.at(("platform", "floatingAddress"), address, _describe(names), hint)
 
 
-def _has_address(config: str, address: object) -> bool:
-    """Return whether a list in a config has the address. Parsing the config of every node would be slow."""
-    return bool(re.search(rf"""^ *- ["']?{re.escape(str(address))}(?![\w./])""", config, re.MULTILINE))
+def _has_name(applied: AppliedConfig, field: tuple[str, ...], address: object) -> bool:
+    return str(address) in (applied.configuration.find(*field) or ())
 
 
 def _describe(names: list[str]) -> str:

@@ -85,7 +85,7 @@ def _needs_of_control_plane(change: StackChange, node: Node) -> Iterator[str]:
         yield f"the upgrade to Kubernetes {desired}"  # No kubelet may be a minor version ahead of an API server.
     addresses = {other.address for other in state.nodes.values()}
     for peer in topology.controlplanes:
-        if RULE_KIND in applied.text and str(peer.address) not in addresses:
+        if applied.configuration.of_kind(RULE_KIND) and str(peer.address) not in addresses:
             yield f"the firewall change for {peer.name}"
 
 

@@ -4,7 +4,6 @@ from collections.abc import Iterator
 
 from talos_stacks.findings import NOTHING, Finding
 from talos_stacks.machineconfig.disk_settings import is_selector_repair, volume_settings
-from talos_stacks.machinery import parse_configuration
 
 from .change import StackChange
 
@@ -13,13 +12,12 @@ def check_repaired_selectors(change: StackChange) -> Iterator[Finding]:
     """Warn that a Proxmox VE volume which never found its disk hides what pods have written to its path since."""
     for old, node in change.existing_nodes:
         volumes = change.topology.platform.volumes_of(node)
-        if node.selected_disk or not volumes or "disk.serial" not in old.text:  # rendering and parsing are slow
+        if node.selected_disk or not volumes:
             continue
-        if not (text := change.render_text(node)):
+        if not (final := change.render(node)):
             continue
-        rendered = parse_configuration(text, lenient=True)
         before = {volume.id: volume.selector for volume in volume_settings(old.configuration)}
-        after = {volume.id: volume.selector for volume in volume_settings(rendered)}
+        after = {volume.id: volume.selector for volume in volume_settings(final.configuration)}
         for name, volume in volumes.items():
             if is_selector_repair(before.get(f"u-{name}"), after.get(f"u-{name}")):
                 yield Finding.at(

@@ -9,7 +9,7 @@ from talos_stacks.lifecycle.node.task_inputs import outage_fields
 from talos_stacks.lifecycle.rollout.operation import NodeOperation
 from talos_stacks.lifecycle.rollout.steps import StepKind
 from talos_stacks.machineconfig.diff import parse_documents
-from talos_stacks.machineconfig.impact import Impact, effects_of_texts
+from talos_stacks.machineconfig.impact import effects_of_texts
 from talos_stacks.machineconfig.manual_edits import is_revert_requested
 from talos_stacks.machineconfig.network_changes import can_break_connections
 from talos_stacks.topology import Node
@@ -116,7 +116,7 @@ class ConfigHooks(NodeHooks):
         if applied is None or not peers:
             return
         effects = effects_of_texts(applied.text, config, self._topology.talos_of(node).minor)
-        restarts = any(effect.impact in (Impact.SERVICE, Impact.IDENTITY) for effect in effects)
+        restarts = any(effect.impact.may_restart for effect in effects)
         cuts_off = can_break_connections(parse_documents(applied.text), parse_documents(config))
         if restarts or cuts_off or is_revert_requested(node.name):
             async with self._wait_options.client_pool(await self._credentials()) as client_pool:

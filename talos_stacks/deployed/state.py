@@ -16,8 +16,9 @@ from talos_stacks.lifecycle.rotation.spec import KINDS
 from talos_stacks.machineconfig.config_images import ConfigImages as ConfigImages
 from talos_stacks.machineconfig.config_images import differ_by_images_only
 from talos_stacks.machineconfig.config_images import kubernetes_images as kubernetes_images
-from talos_stacks.machinery import Bundle, Configuration, KeyPair, parse_configuration
+from talos_stacks.machinery import Bundle, Configuration, KeyPair
 from talos_stacks.machinery.secrets import encode_pem
+from talos_stacks.machinery.sections import parse_shared
 from talos_stacks.pulumi_state import MIGRATED as MIGRATED
 from talos_stacks.pulumi_state import DeployedCluster, StateIndex, StateResource, reveal, tokens, urn_name
 from talos_stacks.pulumi_state.begun_update import BegunUpdate
@@ -77,8 +78,8 @@ class AppliedConfig:
 
     @cached_property
     def configuration(self) -> Configuration:
-        """The parsed config. Parsing is slow, so use it for few nodes only."""
-        return parse_configuration(self.text)
+        """The parsed config. Nodes share its equal parts, so it must not be modified."""
+        return parse_shared(self.text)
 
     @property
     def cluster_name(self) -> str:

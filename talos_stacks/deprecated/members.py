@@ -45,6 +45,20 @@ def retired_method(name: str, function: str) -> Callable[[type], type]:
     return decorate
 
 
+def retired_text(name: str, successor: str) -> Callable[[type], type]:
+    """Give a class a former attribute, which is the text of another attribute."""
+
+    def decorate(target: type) -> type:
+        def text(instance: object) -> str:
+            warn(f"{target.__name__}.{name}", f"str({successor})")
+            return str(getattr(instance, successor))
+
+        setattr(target, name, property(text))
+        return target
+
+    return decorate
+
+
 def removed_field(name: str) -> Callable[[type], type]:
     """Let a class ignore a former optional keyword argument, whose attribute is always None."""
 

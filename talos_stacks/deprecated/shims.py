@@ -3,7 +3,7 @@
 from collections.abc import Callable, Mapping
 from typing import Any
 
-from talos_stacks.deprecated.members import removed_field, renamed, retired_method
+from talos_stacks.deprecated.members import removed_field, renamed, retired_method, retired_text
 from talos_stacks.deprecated.signatures import legacy_signature, removed_parameter
 
 SHIMS: Mapping[str, Mapping[str, Callable[[Any], Any]]] = {
@@ -36,6 +36,9 @@ SHIMS: Mapping[str, Mapping[str, Callable[[Any], Any]]] = {
     "talos_stacks.health.quorum": {
         "Decision": renamed(yes="allowed", words="message", cure="hint", lacking="non_voters", lasting="is_final")
     },
+    "talos_stacks.machineconfig.diff": {"Change": retired_text("display_path", "location")},
+    "talos_stacks.machineconfig.immutable_fields": {"ImmutableChange": retired_text("path", "location")},
+    "talos_stacks.machineconfig.impact": {"Effect": renamed(path="subject")},
     "talos_stacks.simulator.fake_providers.resource": {"Resource": renamed(stores_failed_plan="uses_plugin_sdk")},
     "talos_stacks.simulator.machine.mini_apiserver.selectors": {"matches": renamed(node="obj")},
     "talos_stacks.simulator.machine.services.kubelet": {

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
-from talos_stacks.machineconfig.paths import MAIN, Documents, Path, format_config_path, leaves, title_of
+from talos_stacks.machineconfig.paths import MAIN, ConfigPath, Documents, Path, kind_of, leaves, title_of
 from talos_stacks.machineconfig.provenance.trace import MISSING
 from talos_stacks.machineconfig.redaction import Redacted, unredacted
 from talos_stacks.machinery import ConfigError, parse_configuration
@@ -14,6 +14,8 @@ from talos_stacks.machinery.yaml.load import load
 
 _IDENTITY_KEYS = ("interface", "name", "vlanId", "path", "network", "deviceSelector", "address", "key", "url")
 """The keys that can identify the entries in a list of maps, in order of preference."""
+_ORDERED_KINDS = ("KubeAdmissionControlConfig", "KubeAuthorizerConfig", "LinkAliasConfig")
+"""The documents whose order matters. The API server gets two as lists, and a link gets the first alias that matches."""
 _KIND_ORDER = {"removed": 0, "changed": 1, "added": 2}
 
 
@@ -26,7 +28,7 @@ class Change:
     old: Any = field(default=MISSING, repr=False)
     new: Any = field(default=MISSING, repr=False)
     reordered: bool = False
-    """Whether this is a reordering of a list, in which case ``old`` and ``new`` hold the entry names."""
+    """Whether a list or the documents of a kind are in another order. ``old`` and ``new`` then hold the names."""
 
     @property
     def kind(self) -> str:
@@ -36,9 +38,9 @@ class Change:
         return "added" if self.old is MISSING else "changed"
 
     @property
-    def display_path(self) -> str:
-        """The document and path, formatted for display."""
-        return format_config_path(self.document, self.path)
+    def location(self) -> ConfigPath:
+        """The document and the path."""
+        return ConfigPath(self.document, self.path)
 
 
 def parse_documents(text: str) -> Documents:
@@ -68,7 +70,19 @@ def compare(old: Documents, new: Documents) -> tuple[Change, ...]:
     changes: list[Change] = []
     for title in old.keys() | new.keys():
         changes.extend(_diff_values(title, (), old.get(title, MISSING), new.get(title, MISSING)))
+    changes.extend(_reordered_documents(old, new))
     return in_display_order(changes)
+
+
+def _reordered_documents(old: Documents, new: Documents) -> Iterator[Change]:
+    """Yield a change for each kind whose documents are in another order, at the first one that has moved up."""
+    for kind in _ORDERED_KINDS:
+        before = [title for title in old if kind_of(title) == kind and title in new]
+        after = [title for title in new if title in before]
+        if before != after:
+            moved = next(title for title, previous in zip(after, before, strict=True) if title != previous)
+            old_names, new_names = ([title.partition("/")[2] for title in side] for side in (before, after))
+            yield Change(moved, (), old_names, new_names, reordered=True)
 
 
 def in_display_order(changes: Sequence[Change]) -> tuple[Change, ...]:

@@ -8,7 +8,16 @@ from typing import Any
 from talos_stacks.findings import Finding, Location
 from talos_stacks.machineconfig.generation import generate_args
 from talos_stacks.machineconfig.model import Patch, project_path
-from talos_stacks.machineconfig.paths import MAIN, Path, all_at, leaves, locate_field, value_at
+from talos_stacks.machineconfig.paths import (
+    MAIN,
+    Documents,
+    Path,
+    all_at,
+    leaves,
+    locate_field,
+    value_at,
+    values_by_title,
+)
 from talos_stacks.machineconfig.placeholder import has_placeholder, placeholder_bundle
 from talos_stacks.machineconfig.provenance.origins import Origins, trace_origins
 from talos_stacks.machineconfig.samples import is_sample, with_samples
@@ -86,11 +95,12 @@ class FinalConfig:
 
     def locate(self, path: Path) -> tuple[str, Path]:
         """Return the title of the document that holds a v1alpha1 field, and the path within that document."""
-        return locate_field(path, self._titles)
+        return locate_field(path, self.documents)
 
     @cached_property
-    def _titles(self) -> list[str]:
-        return [document.title for document in self.configuration.documents]
+    def documents(self) -> Documents:
+        """The values of each document, by title."""
+        return values_by_title(self.configuration)
 
     def source_of(self, path: Path, title: str = MAIN) -> str:
         """Return the file and line that set a value, for messages that refer to a second location."""

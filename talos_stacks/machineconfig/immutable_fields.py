@@ -6,13 +6,15 @@ from dataclasses import dataclass
 from functools import lru_cache
 from typing import Any
 
+from talos_stacks.findings import Path
 from talos_stacks.machineconfig.contracts.meaning import in_same_format
 from talos_stacks.machineconfig.disk_settings import is_selector_repair
-from talos_stacks.machineconfig.paths import MAIN, Documents, as_v1alpha1, format_config_path, locate_field
+from talos_stacks.machineconfig.paths import MAIN, ConfigPath, Documents, as_v1alpha1, locate_field, values_by_title
 from talos_stacks.machineconfig.placeholder import has_placeholder
-from talos_stacks.machinery import ConfigError, Configuration, parse_configuration
+from talos_stacks.machinery import ConfigError
 from talos_stacks.machinery.encryption import ENCRYPTION_KIND, document_keys
 from talos_stacks.machinery.fields import SECRETBOX_KEY
+from talos_stacks.machinery.sections import parse_shared
 from talos_stacks.machinery.values import get
 
 _IDENTITY = "nodes with different values cannot discover each other; it must not change in a running cluster"
@@ -80,18 +82,26 @@ _KEYS = "Talos unlocks the volume with an existing key before it adds new ones, 
 class ImmutableChange:
     """A changed field that Talos does not read again, and the consequence of that."""
 
-    path: str
+    location: ConfigPath
+    setting: Path
+    """The identity of the field under every contract."""
     consequence: str
     locks_out: bool = False
     """Whether the node can no longer unlock the volume after its next boot."""
 
-    def contains(self, display_path: str) -> bool:
-        """Return whether ``display_path`` is this field or is inside it."""
-        return display_path == self.path or display_path.startswith((f"{self.path}.", f"{self.path}["))
+    @property
+    def is_of_volume(self) -> bool:
+        """Whether the field belongs to an existing volume."""
+        return self.setting[0] in _VOLUMES
+
+    @property
+    def is_cluster_wide(self) -> bool:
+        """Whether the field belongs to the cluster, and not to one node."""
+        return self.setting[0] in ("cluster", ENCRYPTION_KIND)
 
     def __str__(self) -> str:
         """Return a one-line description that contains no config values."""
-        return f"{self.path} has changed: {self.consequence}"
+        return f"{self.location} has changed: {self.consequence}"
 
 
 def changed_bootstrap_fields(old_text: str, new_text: str) -> tuple[ImmutableChange, ...]:
@@ -104,10 +114,10 @@ def changed_bootstrap_fields(old_text: str, new_text: str) -> tuple[ImmutableCha
 def parse_pair(old_text: str, new_text: str) -> tuple[Documents, Documents] | None:
     """Parse two configs. Return None if either is invalid, which other code reports in more detail."""
     try:
-        old, new = parse_configuration(old_text), parse_configuration(new_text)
+        old, new = parse_shared(old_text), parse_shared(new_text)
     except ConfigError:
         return None
-    return _values(old), _values(new)
+    return values_by_title(old), values_by_title(new)
 
 
 def immutable_changes(old: Documents, new: Documents) -> tuple[ImmutableChange, ...]:
@@ -116,19 +126,23 @@ def immutable_changes(old: Documents, new: Documents) -> tuple[ImmutableChange, 
     return (*_fields(old, new), *_encryption_keys(old, new), *_volumes(old, new))
 
 
-def _values(configuration: Configuration) -> Documents:
-    return {document.title: document.values for document in configuration.documents}
-
-
 def _fields(old: Documents, new: Documents) -> Iterator[ImmutableChange]:
     left, right = as_v1alpha1(old), as_v1alpha1(new)
     for path, consequence in _FIELDS.items():
         before = get(left, *path)
         if before != get(right, *path) and (before or path[-1] not in ENCRYPTION_KEYS):
-            yield ImmutableChange(format_config_path(*locate_field(path, new)), consequence)
+            yield ImmutableChange(_location_of(path, old, new), path, consequence)
     taints = ("machine", "nodeTaints")
     if get(right, "machine", "type") == "worker" and get(left, *taints) != get(right, *taints):
-        yield ImmutableChange(format_config_path(*locate_field(taints, new)), _WORKER_TAINTS)
+        yield ImmutableChange(_location_of(taints, old, new), taints, _WORKER_TAINTS)
+
+
+def _location_of(field: Path, old: Documents, new: Documents) -> ConfigPath:
+    """Return where the new config has a field, or where the old one had it if its document is gone."""
+    title, path = locate_field(field, new)
+    if title == MAIN and get(new.get(MAIN), *path) is None:
+        title, path = locate_field(field, old)
+    return ConfigPath(title, path)
 
 
 def _encryption_keys(old: Documents, new: Documents) -> Iterator[ImmutableChange]:
@@ -142,7 +156,7 @@ def _encryption_keys(old: Documents, new: Documents) -> Iterator[ImmutableChange
                 f"{resource} that were encrypted with {name} can no longer be read; restore its secret, and add the"
                 " new one under another name"
             )
-            yield ImmutableChange(f"{ENCRYPTION_KIND}:config", consequence)
+            yield ImmutableChange(ConfigPath(ENCRYPTION_KIND, ("config",)), (ENCRYPTION_KIND, "config"), consequence)
 
 
 def _volumes(old: Documents, new: Documents) -> Iterator[ImmutableChange]:
@@ -155,30 +169,33 @@ def _volumes(old: Documents, new: Documents) -> Iterator[ImmutableChange]:
             for key in ("provisioning", "filesystem"):
                 sides = before.get(key), after.get(key)
                 if _fixed_settings(sides[0]) != _fixed_settings(sides[1]) and not _follows_its_disk(*sides):
-                    yield ImmutableChange(f"{title}:{key}", _VOLUME)
+                    yield ImmutableChange(ConfigPath(title, (key,)), (kind, key), _VOLUME)
             if kind != _SYSTEM or name not in _PARTITIONS:
-                yield from _encryption_changes(f"{title}:encryption", before.get("encryption"), after.get("encryption"))
+                location = ConfigPath(title, ("encryption",))
+                yield from _encryption_changes(kind, location, before.get("encryption"), after.get("encryption"))
     for name in _PARTITIONS:
-        (_, before), (display_path, after) = _partition_encryption(old, name), _partition_encryption(new, name)
-        yield from _encryption_changes(display_path or _partition_encryption(old, name)[0], before, after)
+        old_location, before = _partition_encryption(old, name)
+        new_location, after = _partition_encryption(new, name)
+        yield from _encryption_changes(_SYSTEM, new_location if after else old_location, before, after)
 
 
-def _partition_encryption(documents: Documents, name: str) -> tuple[str, Any]:
-    """Return the path and value of a system partition's encryption in either format, or ("", None)."""
-    title, old = f"{_SYSTEM}/{name}", ("machine", "systemDiskEncryption", _PARTITIONS[name])
-    if encryption := (documents.get(title) or {}).get("encryption"):
-        return f"{title}:encryption", encryption
-    encryption = get(documents.get(MAIN, {}), *old)
-    return (".".join(old), encryption) if encryption else ("", None)
+def _partition_encryption(documents: Documents, name: str) -> tuple[ConfigPath, Any]:
+    """Return the location and the value of a system partition's encryption, in either format."""
+    title, field = f"{_SYSTEM}/{name}", ("machine", "systemDiskEncryption", _PARTITIONS[name])
+    if encryption := get(documents, title, "encryption"):
+        return ConfigPath(title, ("encryption",)), encryption
+    return ConfigPath(MAIN, field), get(documents, MAIN, *field)
 
 
-def _encryption_changes(display_path: str, before: Any, after: Any) -> Iterator[ImmutableChange]:
+def _encryption_changes(kind: str, location: ConfigPath, before: Any, after: Any) -> Iterator[ImmutableChange]:
     """Report a change in a volume's encryption. Only the keys of an existing volume can be changed."""
     before, after = before or {}, after or {}
     if _without_keys(before) != _without_keys(after):
-        yield ImmutableChange(display_path, _ENCRYPTED, locks_out=True)
+        yield ImmutableChange(location, (kind, "encryption"), _ENCRYPTED, locks_out=True)
     elif before.get("keys") != after.get("keys"):
-        yield ImmutableChange(f"{display_path}.keys", _KEYS, locks_out=not _keeps_a_key(before["keys"], after["keys"]))
+        keys = ConfigPath(location.title, (*location.keys, "keys"))
+        locks_out = not _keeps_a_key(before["keys"], after["keys"])
+        yield ImmutableChange(keys, (kind, "encryption", "keys"), _KEYS, locks_out=locks_out)
 
 
 def _keeps_a_key(before: Any, after: Any) -> bool:

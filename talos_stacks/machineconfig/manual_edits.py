@@ -8,8 +8,7 @@ from talos_stacks.machineconfig.config_images import kubernetes_images, with_kub
 from talos_stacks.machineconfig.diff import Change, compare
 from talos_stacks.machineconfig.firewall import RULE_KIND, is_between
 from talos_stacks.machineconfig.immutable_fields import parse_pair
-from talos_stacks.machineconfig.paths import Documents, format_config_path
-from talos_stacks.machineconfig.redaction import without_indexes
+from talos_stacks.machineconfig.paths import Documents, format_config_path, is_within, without_indexes
 
 _PATH_DEPTH = 3
 _INSTALL = ("machine", "install")
@@ -34,7 +33,7 @@ def edited_paths(applied: str, running: str, desired: str) -> list[str]:
     actual, planned = parse_pair(applied, running), parse_pair(applied, desired)
     if actual is None or planned is None:
         return []
-    edits = (edit for edit in manual_edits(*actual, planned[1]) if edit.path[:2] != _INSTALL)
+    edits = (edit for edit in manual_edits(*actual, planned[1]) if not _is_of_installation(edit))
     return sorted({format_config_path(edit.document, edit.path[:_PATH_DEPTH]) for edit in edits})
 
 
@@ -61,7 +60,7 @@ def own_config(applied: str, running: str, targets: Sequence[str]) -> str:
         edits = remaining
     if not reached:
         return ""
-    if all(edit.path[:2] == _INSTALL for edit in edits):
+    if all(map(_is_of_installation, edits)):
         return running
     images = kubernetes_images(running)  # Kubernetes is upgraded apart from the rest.
     reached = with_kubernetes_images(reached, images)
@@ -69,9 +68,13 @@ def own_config(applied: str, running: str, targets: Sequence[str]) -> str:
     return reached if has_all else with_kubernetes_images(applied, images)
 
 
+def _is_of_installation(change: Change) -> bool:
+    return is_within(change.location.setting, _INSTALL)
+
+
 def _is_own_admission(change: Change, *configs: Documents) -> bool:
     """While nodes move or join, an update lets both their old and their new addresses through the firewall."""
-    if not change.document.startswith(f"{RULE_KIND}/") or change.path[:1] != ("ingress",):
+    if not is_within(change.location.setting, (RULE_KIND, "ingress")):
         return False
     applied, running, desired = (config.get(change.document, {}).get("ingress", ()) for config in configs)
     return is_between(applied, running, desired)

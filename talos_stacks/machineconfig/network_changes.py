@@ -45,7 +45,7 @@ def reason_not_to_try(rollout: Rollout, effects: Iterable[Effect]) -> str:
         return "rollout.tryTimeout is 0"
     if rollout.apply_mode in ("reboot", "staged"):
         return f"with rollout.applyMode {rollout.apply_mode}, it needs a reboot; use auto for this update"
-    paths = [effect.path for effect in effects if effect.impact is Impact.REBOOT]
+    paths = [effect.subject for effect in effects if effect.impact is Impact.REBOOT]
     if paths and rollout.apply_mode == "auto":
         return f"the same config needs a reboot ({join_names(paths, limit=3)}); make that change in a separate update"
     return ""
@@ -56,7 +56,7 @@ def trial_seconds(rollout: Rollout, effects: Iterable[Effect], *, is_control_pla
 
     The length is fixed in advance, because a second apply in try mode would revert to the first one's config.
     """
-    if is_control_plane and any(effect.impact in (Impact.SERVICE, Impact.IDENTITY) for effect in effects):
+    if is_control_plane and any(effect.impact.may_restart for effect in effects):
         return max(rollout.try_timeout, rollout.timeout)
     return rollout.try_timeout
 

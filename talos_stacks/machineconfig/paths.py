@@ -9,17 +9,96 @@ import difflib
 import json
 import re
 from collections.abc import Iterable, Iterator, Mapping
+from contextlib import suppress
+from dataclasses import dataclass
+from itertools import takewhile
 from typing import Any
 
 from talos_stacks.findings import Path
-from talos_stacks.machinery import fields
+from talos_stacks.machinery import Configuration
+from talos_stacks.machinery.field_view import to_v1alpha1_fields
+from talos_stacks.machinery.fields import (
+    ALL_MAPPINGS,
+    ANY,
+    MAPPINGS_BY_KIND,
+    FieldMapping,
+    document_paths_of,
+    mapping_at,
+)
+from talos_stacks.machinery.values import get
 from talos_stacks.trees import children, walk
 
 MAIN = "v1alpha1"
 """The title of the main document, which has no kind."""
 Documents = Mapping[str, Any]
 """A parsed config: plain values by document title."""
+_ENTRY_MAPPINGS = tuple(mapping for mapping in ALL_MAPPINGS if mapping.collection)
+_CA_KIND, _INSTALL_KIND = "KubeAPIServerCAConfig", "UnattendedInstallConfig"
 _NEEDS_BRACKETS = re.compile(r"[.\[\]:\"' ]")
+
+
+@dataclass(frozen=True, eq=False)
+class ConfigPath:
+    """Where one config has a value. Messages print it, and rules ask for its ``setting``.
+
+    The text depends on the contract, so a comparison with a text raises TypeError instead of being false on some.
+    """
+
+    title: str
+    keys: Path = ()
+
+    def __str__(self) -> str:
+        """Return the path as users write it."""
+        return format_config_path(self.title, self.keys)
+
+    def __eq__(self, other: object) -> bool:
+        if isinstance(other, str):
+            raise TypeError("a displayed path cannot be compared; compare its setting")
+        return isinstance(other, ConfigPath) and (self.title, self.keys) == (other.title, other.keys)
+
+    def __hash__(self) -> int:
+        return hash((self.title, self.keys))
+
+    @property
+    def setting(self) -> Path:
+        """The identity of the value under every contract. See ``setting_of``."""
+        return setting_of(self.title, self.keys)
+
+    def contains(self, other: "ConfigPath") -> bool:
+        """Return whether another location of the same config is this one, or is inside it."""
+        return other.title == self.title and other.keys[: len(self.keys)] == self.keys
+
+
+def kind_of(title: str) -> str:
+    """Return the kind in a document title."""
+    return title.partition("/")[0]
+
+
+def without_indexes(path: Path) -> Path:
+    """Replace the list indexes in a path with ``*``, because entries can move."""
+    return tuple(ANY if isinstance(part, int) else part for part in path)
+
+
+def setting_of(title: str, path: Path) -> Path:
+    """Return the identity of the value at a path, which is the same in every form of the config.
+
+    That is its v1alpha1 field, with ``*`` for an entry of a list. A value that no field has is identified by its
+    document's kind and its keys.
+    """
+    if title == MAIN:
+        return without_indexes(path)
+    kind, _, name = title.partition("/")
+    mapping = mapping_at(kind, path)
+    if mapping is None or mapping.is_derived:
+        return (kind, *without_indexes(path))
+    entry = name if mapping.merge == "by-key" else ANY
+    field = tuple(entry if part == ANY else part for part in mapping.field)
+    return (*field, *without_indexes(path[len(mapping.key) :]))
+
+
+def is_within(setting: Path, *sections: Path) -> bool:
+    """Return whether a setting is one of the sections, or is inside one."""
+    return any(setting[: len(section)] == section for section in sections)
 
 
 def format_config_path(title: str, path: Path) -> str:
@@ -46,17 +125,77 @@ def title_of(values: Mapping[str, Any]) -> str:
     return f"{kind}/{name}" if isinstance(name, str) and name else kind
 
 
-def locate_field(field: Path, titles: Iterable[str]) -> tuple[str, Path]:
-    """Return the title and path that hold a v1alpha1 field, in a config that has documents with these titles."""
-    candidates = fields.document_paths_of(field)
-    kinds = {title.partition("/")[0]: title for title in titles} if candidates else {}
-    return next(((kinds[kind], path) for kind, path in candidates if kind in kinds), (MAIN, field))
+def values_by_title(configuration: Configuration) -> Documents:
+    """Return the values of a parsed config's documents."""
+    return {document.title: document.values for document in configuration.documents}
+
+
+def locate_field(field: Path, documents: Documents) -> tuple[str, Path]:
+    """Return the title and path that hold a field of ``as_v1alpha1(documents)``, or that would hold it."""
+    return _locate_entry(field, documents) or _locate_implied(field, documents) or _locate_value(field, documents)
+
+
+def _locate_implied(field: Path, documents: Documents) -> tuple[str, Path] | None:
+    """Locate the install disk, which a selector names, and a worker's Kubernetes CA: its first accepted one."""
+    if field == ("machine", "install", "disk") and _INSTALL_KIND in documents:
+        return _INSTALL_KIND, ("provisioning", "diskSelector", "match")
+    values = documents.get(_CA_KIND)
+    if is_within(field, ("cluster", "ca")) and get(values, "acceptedCAs") and not get(values, "issuingCA"):
+        return _CA_KIND, ("acceptedCAs", 0)
+    return None
+
+
+def _locate_value(field: Path, documents: Documents) -> tuple[str, Path]:
+    paths = document_paths_of(field)
+    candidates = [(title, path) for kind, path in paths for title in documents if kind_of(title) == kind]
+    if not candidates:
+        return MAIN, field
+    for title, path in (*candidates, (MAIN, field)):
+        if get(documents.get(title), *takewhile(lambda part: isinstance(part, str), path)) is not None:
+            return title, path
+    return candidates[0]
+
+
+def _locate_entry(field: Path, documents: Documents) -> tuple[str, Path] | None:
+    """Locate a value within an entry of a list or a map, where each entry can be a document of its own."""
+    mappings = [mapping for mapping in _ENTRY_MAPPINGS if is_within(field[:-1], mapping.collection)]
+    for kind in dict.fromkeys(mapping.kind for mapping in mappings):
+        own = [mapping for mapping in mappings if mapping.kind == kind]
+        depth = len(own[0].collection)
+        holder = _holder_of_entry(own[0], field[depth], documents)
+        if isinstance(holder, int):
+            return MAIN, (*field[:depth], holder, *field[depth + 1 :])
+        if holder is None:
+            continue
+        pattern = (*field[:depth], ANY, *field[depth + 1 :])
+        for mapping in own:
+            if is_within(pattern, mapping.field):
+                return holder, (*mapping.key, *field[len(mapping.field) :])
+        if is_within(own[0].field, pattern) or is_within(pattern, own[0].field[:-1]):
+            return holder, ()
+    return None
+
+
+def _holder_of_entry(mapping: FieldMapping, entry: str | int, documents: Documents) -> str | int | None:
+    """Return the title of the document that is an entry, or the entry's index in the v1alpha1 field."""
+    titles = [title for title in documents if kind_of(title) == mapping.kind]
+    if mapping.merge == "by-key":
+        return next((title for title in titles if title == f"{mapping.kind}/{entry}"), None)
+    if not titles or not isinstance(entry, int):
+        return None
+    indexes = range(len(get(documents.get(MAIN), *mapping.collection) or ()))
+    holders: list[str | int] = [*titles]
+    if mapping.merge == "documents-first":
+        holders = [*titles, *indexes]
+    elif mapping.merge == "documents-last":
+        holders = [*indexes, *titles]
+    return holders[entry] if entry < len(holders) else None
 
 
 def as_v1alpha1(documents: Documents) -> Mapping[str, Any]:
-    """Return the main document, with the settings from Talos 1.14 documents mapped back to their v1alpha1 fields."""
-    others = ((title.partition("/")[0], values) for title, values in documents.items() if title != MAIN)
-    return fields.to_v1alpha1_fields(documents.get(MAIN, {}), others)
+    """Return the main document, with the settings from typed documents mapped back to their v1alpha1 fields."""
+    others = ((kind_of(title), values) for title, values in documents.items() if title != MAIN)
+    return to_v1alpha1_fields(documents.get(MAIN, {}), others)
 
 
 def find_path(documents: Documents, text: str) -> tuple[str, Path] | None:
@@ -65,6 +204,37 @@ def find_path(documents: Documents, text: str) -> tuple[str, Path] | None:
     return next(
         (path for path in all_paths(documents) if normalize_path(format_config_path(*path)) == normalized), None
     )
+
+
+def find_setting(documents: Documents, text: str) -> list[tuple[str, Path]]:
+    """Return where a config has the setting that a text names, which may be written for another contract."""
+    fields = as_v1alpha1(documents)
+    found = [find_path(documents, text)]
+    if field := find_path({MAIN: fields}, _as_field(text)):
+        for path, _ in leaves(value_at(fields, field[1]), field[1]):
+            found.append(_nearest(documents, *locate_field(path, documents)))
+    return [location for location in dict.fromkeys(found) if location]
+
+
+def _as_field(text: str) -> str:
+    """Rewrite the path of a document's key as that of its v1alpha1 field."""
+    kind, _, keys = text.partition(":")
+    keys = normalize_path(keys)
+    for mapping in MAPPINGS_BY_KIND.get(kind, ()):
+        key = ".".join(mapping.key)
+        if not mapping.collection and not mapping.is_derived and f"{keys}.".startswith(f"{key}."):
+            return ".".join(mapping.field) + keys.removeprefix(key)
+    return text
+
+
+def _nearest(documents: Documents, title: str, path: Path) -> tuple[str, Path] | None:
+    """Return a location if it exists. In a document, a converted value can have other keys, so its parent counts."""
+    shortest = len(path) if title == MAIN else 1
+    for length in range(len(path), shortest - 1, -1):
+        with suppress(LookupError):
+            value_at(documents[title], path[:length])
+            return title, path[:length]
+    return None
 
 
 def normalize_path(text: str) -> str:

@@ -22,7 +22,8 @@ from talos_stacks.releases.talos_features import FAST_SECRETS_CONTRACT
 _PREFIX = "s3cr3t7x"
 _PLACEHOLDER = re.compile(rf"{_PREFIX}((?:[0-9a-f]{{2}})+)(?:zz)?L([0-9])")
 _MARK = re.compile(r"<secret [\w-]+>")
-_PEM_BLOCK = re.compile(r"\|\n( +)(-----BEGIN .*(?:\n\1.+)*)")
+_PEM_START = "-----BEGIN "
+_PEM_BLOCK = re.compile(rf"\|\n( +)({_PEM_START}.*(?:\n\1.+)*)")
 """A certificate or key as documents store it: a PEM block scalar rather than base64."""
 _PROPERTIES = re.compile(r"(?:[&!]\S*\s+)*")
 """A YAML anchor or tag before a value."""
@@ -110,6 +111,8 @@ def machine_secrets(bundle: Bundle) -> Iterator[tuple[str, str]]:
 
 def with_all_markers(text: str) -> str:
     """Replace the placeholders of both secrets and machine secrets with markers, such as ``<certs.os.key>``."""
+    if text.startswith(_PEM_START) and (marker := dict(_marks()).get(encode_pem(text))):
+        return marker  # a document has as PEM text what a v1alpha1 field has in base64
     text = _PEM_BLOCK.sub(_mask_pem_block, text)
     for value, name in _marks():
         text = text.replace(value, name)

@@ -15,7 +15,7 @@ from functools import lru_cache
 from itertools import pairwise
 from typing import Any
 
-from talos_stacks.machineconfig.paths import MAIN, Documents, Path, leaves
+from talos_stacks.machineconfig.paths import MAIN, Documents, Path, kind_of, leaves, setting_of, without_indexes
 from talos_stacks.machineconfig.placeholder import child_type_of, has_marker, with_all_markers
 from talos_stacks.machineconfig.provenance.trace import MISSING
 from talos_stacks.machinery.structure import DOCUMENTS, V1ALPHA1, Scalar, Type
@@ -114,8 +114,9 @@ _PUBLIC_TEXTS = """
     cluster.clusterName cluster.controlPlane.endpoint cluster.network.dnsDomain cluster.network.podSubnets.*
     cluster.network.serviceSubnets.* cluster.network.cni.name cluster.proxy.mode cluster.proxy.image
     cluster.etcd.image cluster.etcd.advertisedSubnets.* cluster.etcd.listenSubnets.*
-    cluster.apiServer.image cluster.controllerManager.image cluster.scheduler.image"""
-"""The strings in the main document whose format Talos, the topology or the kernel determines."""
+    cluster.apiServer.image cluster.controllerManager.image cluster.scheduler.image
+    BondConfig.links.* VLANConfig.parent Layer2VIPConfig.link"""
+"""The settings with strings whose format Talos, the topology or the kernel determines."""
 _PUBLIC = frozenset(tuple(path.split(".")) for path in _PUBLIC_TEXTS.split())
 _PUBLIC_DOCUMENT_KEYS = frozenset(("apiVersion", "kind", "name", "hostname"))
 
@@ -186,7 +187,7 @@ def marked_paths(documents: Documents) -> frozenset[DocumentPath]:
 
 def redact_rendered(documents: Documents, secret_paths: Collection[DocumentPath]) -> Documents:
     """Redact a config rendered from files. ``secret_paths`` holds the paths of its secrets."""
-    plaintext = ((title, path) for title, path, value in _all_values(documents) if looks_secret(path, value))
+    plaintext = ((title, path) for title, path, value in _all_values(documents) if is_hidden(title, path, value))
     return _redacted(documents, dict.fromkeys((*secret_paths, *plaintext), True))
 
 
@@ -241,7 +242,7 @@ class _LiveClassifier:
             is_new = isinstance(part, str) and (title, without_indexes(path[: depth + 1])) not in self._secret_paths
             if is_new and self._matches_secret(part):  # the key itself is a secret, so redact the whole map
                 return (title, path[:depth]), True
-        if self._overlaps_a_secret(title, without_indexes(path)) or looks_secret(path, value):
+        if self._overlaps_a_secret(title, without_indexes(path)) or is_hidden(title, path, value):
             return (title, path), True
         if not isinstance(value, str | int | float) or isinstance(value, bool) or value in self._desired_strings:
             return None
@@ -259,12 +260,17 @@ class _LiveClassifier:
 def is_public(title: str, path: Path) -> bool:
     """Return whether a path never holds a secret. List indexes in ``path`` must be ``*``."""
     main = title == MAIN
-    if (main and path in _PUBLIC) or (not main and len(path) == 1 and path[0] in _PUBLIC_DOCUMENT_KEYS):
+    if setting_of(title, path) in _PUBLIC or (not main and len(path) == 1 and path[0] in _PUBLIC_DOCUMENT_KEYS):
         return True
     kind: Type | None = V1ALPHA1 if main else DOCUMENTS.get(kind_of(title))
     for part in path:
         kind = child_type_of(kind, part)
     return isinstance(kind, Scalar) and kind.name not in _FREE_TEXT_TYPES
+
+
+def is_hidden(title: str, path: Path, value: object) -> bool:
+    """Return whether a plaintext value looks like a secret, by its own keys or by the setting that it is."""
+    return looks_secret(path, value) or (title != MAIN and looks_secret(setting_of(title, path), None))
 
 
 def looks_secret(path: Path, value: object) -> bool:
@@ -301,16 +307,6 @@ def is_named_secret(path: Path) -> bool:
     keys = [part for part in path if isinstance(part, str)]
     named = bool(keys) and (keys[-1].lower() in _ALWAYS_SECRET_KEYS or tuple(keys[-2:]) == _IDENTITY)
     return named and "extraArgs" not in keys
-
-
-def kind_of(title: str) -> str:
-    """Return the kind in a document title."""
-    return title.partition("/")[0]
-
-
-def without_indexes(path: Path) -> Path:
-    """Replace the list indexes in a path with ``*``, because entries can move."""
-    return tuple("*" if isinstance(part, int) else part for part in path)
 
 
 def _all_values(documents: Documents) -> Iterator[tuple[str, Path, Any]]:

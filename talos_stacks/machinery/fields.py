@@ -1,35 +1,42 @@
-"""Map the typed documents of Talos 1.14 to the v1alpha1 fields that they replace.
+"""Expand the table of moved fields to the keys of documents, and translate paths in both directions."""
 
-Callers can then look up a setting by one path, whichever format the config has.
-"""
-
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass
-from functools import lru_cache
+from functools import cached_property, lru_cache
 from typing import Any
 
-from talos_stacks.machinery.moved_fields import MOVED_FIELDS
+from talos_stacks.machinery.moved_fields import MOVED_FIELDS, Merge, MovedField
 from talos_stacks.machinery.secrets import encode_pem
-from talos_stacks.machinery.values import deep_copy, get
+from talos_stacks.machinery.values import deep_copy
 from talos_stacks.trees import values_under
 
 Path = tuple[str, ...]
 IndexedPath = tuple[str | int, ...]
+ANY = "*"
+"""Stands for any entry of a list or a map."""
 SECRETBOX_KEY = "key2"
 """The name of the secretbox key. etcd stores this name with the encrypted data."""
-Fields = dict[str, Any]
-_CONTROL_PLANE = "node-role.kubernetes.io/control-plane"
-_DISK_SELECTOR_PREFIX = 'disk.dev_path == "'
 
 
 @dataclass(frozen=True)
 class FieldMapping:
-    """Maps a key of a document kind to the equivalent v1alpha1 field, with a function that converts the value."""
+    """Maps a key of a document kind to the equivalent v1alpha1 field, with a function that converts the value.
+
+    If each document of the kind is one entry of a list or a map, ``field`` has ``ANY`` in the place of that entry.
+    """
 
     kind: str
     key: Path
     field: Path
     convert: Callable[[Any], Any] = deep_copy
+    merge: Merge = "replace"
+    is_derived: bool = False
+    """Whether the field only follows from the key, which is a setting of its own."""
+
+    @cached_property
+    def collection(self) -> Path:
+        """The list or map of which each document is an entry. Empty if the kind has no entries."""
+        return self.field[: self.field.index(ANY)] if ANY in self.field else ()
 
 
 def _encode_pair(pair: Mapping[str, str]) -> dict[str, str]:
@@ -64,74 +71,52 @@ _READERS: Mapping[str, Callable[[Any], Any]] = {
     "pem": encode_pem,
     "secretbox": _secretbox_secret,
     "flannel": lambda _: "flannel",
+    "addresses": lambda servers: [server.get("address", "") for server in _dict_items(servers)],
+    "urls": lambda endpoints: [endpoint.get("url", "") for endpoint in _dict_items(endpoints)],
+    "overrides-path": lambda endpoints: any(item.get("overridePath") for item in _dict_items(endpoints)) or None,
 }
-FIELD_MAPPINGS = tuple(
-    FieldMapping(row.kind, row.key, row.path, _READERS[row.read]) for row in MOVED_FIELDS if row.read
-)
-_KINDS = frozenset(("KubeInlineManifestConfig", "KubeExternalManifestConfig", *(move.kind for move in FIELD_MAPPINGS)))
+_DERIVING_READERS = frozenset(("is-set", "secretbox", "flannel", "overrides-path"))
 
 
-def to_v1alpha1_fields(main: Mapping[str, Any], others: Iterable[tuple[str, Mapping[str, Any]]]) -> Mapping[str, Any]:
-    """Return the v1alpha1 values merged with the (kind, values) of other documents, or ``main`` if none is mapped."""
-    mapped = [(kind, values) for kind, values in others if kind in _KINDS]
-    by_kind = dict(mapped)
-    if not by_kind:
-        return main
-    fields: Fields = deep_copy(dict(main))
-    for move in FIELD_MAPPINGS:
-        value = get(by_kind.get(move.kind), *move.key)
-        if value is not None and (written := move.convert(value)) is not None:
-            set_field(fields, move.field, written)
-    _add_implied_fields(fields, by_kind)
-    for kind, values in mapped:
-        _append_manifest(fields, kind, values)
-    return fields
+def _mappings_of(row: MovedField) -> Iterator[FieldMapping]:
+    def mapping(key: Path, field: Path, read: str) -> FieldMapping:
+        return FieldMapping(row.kind, key, field, _READERS[read], row.merge, read in _DERIVING_READERS)
+
+    if row.read:
+        yield mapping(row.key, row.path, row.read)
+    for entry in row.keys.split():
+        name, _, target = entry.partition("=")
+        key, _, read = (target or name).partition(":")
+        field = (*row.field.split("."), name) if name else tuple(row.field.split("."))
+        yield mapping(tuple(key.split(".")), field, read or "copy")
 
 
-def _add_implied_fields(fields: Fields, by_kind: Mapping[str, Mapping[str, Any]]) -> None:
-    """Add the settings implied by omissions, and normalize the worker's CA and the install disk."""
-    cluster = fields.setdefault("cluster", {})
-    if "KubeAPIServerConfig" in by_kind or get(fields, "machine", "type") in ("controlplane", "init"):
-        if "KubeNetworkConfig" in by_kind and "KubeFlannelCNIConfig" not in by_kind:
-            set_field(cluster, ("network", "cni", "name"), "none")
-        if "KubeNodeConfig" in by_kind and _CONTROL_PLANE not in by_kind["KubeNodeConfig"].get("taints", {}):
-            cluster["allowSchedulingOnControlPlanes"] = True
-    if "ca" not in cluster and cluster.get("acceptedCAs"):
-        cluster["ca"], *cluster["acceptedCAs"] = cluster["acceptedCAs"]
-    expression = get(by_kind.get("UnattendedInstallConfig"), "provisioning", "diskSelector", "match") or ""
-    if expression.startswith(_DISK_SELECTOR_PREFIX):
-        del fields["machine"]["install"]["diskSelector"]
-        fields["machine"]["install"]["disk"] = expression.removeprefix(_DISK_SELECTOR_PREFIX).removesuffix('"')
-
-
-def _append_manifest(fields: Fields, kind: str, values: Mapping[str, Any]) -> None:
-    if kind == "KubeInlineManifestConfig":
-        entry = {"name": values.get("name", ""), "contents": values.get("manifest", "")}
-        fields["cluster"].setdefault("inlineManifests", []).append(entry)
-    elif kind == "KubeExternalManifestConfig":
-        fields["cluster"].setdefault("extraManifests", []).append(values.get("url", ""))
-
-
-def set_field(fields: Fields, path: Path, value: Any) -> None:
-    """Set a field, and add its missing parents."""
-    for key in path[:-1]:
-        fields = fields.setdefault(key, {})
-    fields[path[-1]] = value
+ALL_MAPPINGS = tuple(mapping for row in MOVED_FIELDS for mapping in _mappings_of(row))
+FIELD_MAPPINGS = tuple(mapping for mapping in ALL_MAPPINGS if not mapping.collection)
+"""The mappings of the keys that replace a whole field."""
+MAPPINGS_BY_KIND: Mapping[str, tuple[FieldMapping, ...]] = {
+    kind: tuple(mapping for mapping in ALL_MAPPINGS if mapping.kind == kind)
+    for kind in dict.fromkeys(mapping.kind for mapping in ALL_MAPPINGS)
+}
 
 
 @lru_cache(maxsize=4096)
 def document_paths_of(field: IndexedPath) -> tuple[tuple[str, IndexedPath], ...]:
     """Return the document kinds and paths that replace a v1alpha1 field. Cached: checks call it for every patch."""
     return tuple(
-        (move.kind, (*move.key, *field[len(move.field) :]))
-        for move in FIELD_MAPPINGS
-        if field[: len(move.field)] == move.field
+        (mapping.kind, (*mapping.key, *field[len(mapping.field) :]))
+        for mapping in FIELD_MAPPINGS
+        if field[: len(mapping.field)] == mapping.field
     )
+
+
+def mapping_at(kind: str, path: IndexedPath) -> FieldMapping | None:
+    """Return the mapping of the key that has a path in a typed document. One that is not derived comes first."""
+    matches = [mapping for mapping in MAPPINGS_BY_KIND.get(kind, ()) if path[: len(mapping.key)] == mapping.key]
+    return min(matches, key=lambda mapping: mapping.is_derived, default=None)
 
 
 def v1alpha1_field_of(kind: str, path: IndexedPath) -> IndexedPath | None:
     """Return the v1alpha1 field that corresponds to a path in a typed document, or None."""
-    for move in FIELD_MAPPINGS:
-        if move.kind == kind and path[: len(move.key)] == move.key:
-            return (*move.field, *path[len(move.key) :])
-    return None
+    mapping = mapping_at(kind, path)
+    return (*mapping.field, *path[len(mapping.key) :]) if mapping else None

@@ -1,7 +1,7 @@
 """The one table of the v1alpha1 fields that documents replace. Covers Talos 1.10 to 1.14.
 
-``fields`` reads documents as fields with it, the checks take their hints from it, and a raise of the contract converts
-patches by it. Source: the bridges in Talos v1.14.1, pkg/machinery/config/types/v1alpha1.
+``field_view`` reads documents as fields with it, the checks take their hints from it, and a raise of the contract
+converts patches by it. Source: the bridges in Talos v1.14.1, pkg/machinery/config/types/v1alpha1.
 """
 
 from collections.abc import Iterator
@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from typing import Any, Literal
 
 Path = tuple[str, ...]
+Merge = Literal["replace", "by-key", "documents-first", "documents-last", "if-enabled"]
 
 
 @dataclass(frozen=True)
@@ -31,6 +32,13 @@ class MovedField:
     """The fix, unless it is to use the stack key or the target. A pair is for true and for false."""
     manual: str = ""
     """What replaces a value that cannot be converted."""
+    keys: str = ""
+    """The keys that a map or each entry has in its document: ``KEY``, ``KEY=TARGET`` or ``KEY=TARGET:READ``.
+
+    An empty ``KEY`` stands for the entry itself, and the target ``name`` for the name of the document.
+    """
+    merge: Merge = "replace"
+    """What Talos does if a config has both the field and documents (config/container/container.go)."""
 
     @property
     def path(self) -> Path:
@@ -120,9 +128,12 @@ MOVED_FIELDS = (
     *_same("cluster.network", "KubeNetworkConfig", "serviceSubnets", stack_key="network.serviceSubnets"),
     MovedField("cluster.network.cni", "KubeFlannelCNIConfig", "cni"),
     _replaced("cluster.network.cni.name", "KubeFlannelCNIConfig:backendType", read="flannel"),
-    _conflicting("cluster.network.cni.flannel.extraArgs", "KubeFlannelCNIConfig:extraArgs"),
-    _conflicting(
-        "cluster.network.cni.flannel.kubeNetworkPoliciesEnabled", "KubeFlannelCNIConfig:kubeNetworkPoliciesEnabled"
+    *_same(
+        "cluster.network.cni.flannel",
+        "KubeFlannelCNIConfig",
+        "extraArgs kubeNetworkPoliciesEnabled",
+        convert="",
+        rule="conflicting",
     ),
     _conflicting("cluster.network.cni.urls", hint="use a KubeExternalManifestConfig for each URL"),
     *_same("cluster.proxy", "KubeProxyConfig", "image mode"),
@@ -144,13 +155,15 @@ MOVED_FIELDS = (
     _replaced(
         "cluster.apiServer.admissionControl.*",
         "KubeAdmissionControlConfig",
-        "plugin",
+        "deletable-entry",
+        keys="name configuration",
         hint="use a KubeAdmissionControlConfig for each plugin",
     ),
     _replaced(
         "cluster.apiServer.authorizationConfig.*",
         "KubeAuthorizerConfig",
-        "authorizer",
+        "entry",
+        keys="name type webhook",
         hint="use a KubeAuthorizerConfig for each authorizer",
     ),
     _conflicting("cluster.apiServer.disablePodSecurityPolicy", convert="drop"),
@@ -165,11 +178,34 @@ MOVED_FIELDS = (
         )
         for component in ("apiServer", "controllerManager", "scheduler")
     ),
-    _conflicting("machine.controlPlane.controllerManager.disabled", "KubeControllerManagerConfig:enabled", "negate"),
-    _conflicting("machine.controlPlane.scheduler.disabled", "KubeSchedulerConfig:enabled", "negate"),
-    MovedField("cluster.inlineManifests.*", "KubeInlineManifestConfig", "inline-manifest"),
-    MovedField("cluster.extraManifests.*", "KubeExternalManifestConfig", "external-manifest"),
-    MovedField("cluster.extraManifestHeaders", manual="headers in each KubeExternalManifestConfig"),
+    *(
+        _conflicting(f"machine.controlPlane.{component}.disabled", f"{kind}:enabled", "negate", read="negate")
+        for component, kind in (
+            ("controllerManager", "KubeControllerManagerConfig"),
+            ("scheduler", "KubeSchedulerConfig"),
+        )
+    ),
+    MovedField(
+        "cluster.inlineManifests.*",
+        "KubeInlineManifestConfig",
+        "entry",
+        keys="name contents=manifest",
+        merge="documents-first",
+    ),
+    MovedField(
+        "cluster.extraManifests.*",
+        "KubeExternalManifestConfig",
+        "external-manifest",
+        keys="=url",
+        merge="documents-first",
+    ),
+    MovedField(
+        "cluster.extraManifestHeaders",
+        "KubeExternalManifestConfig:headers",
+        read="copy",
+        manual="headers in each KubeExternalManifestConfig",
+        merge="by-key",
+    ),
     # The Node and the kubelet
     *_same("machine", "KubeNodeConfig", "nodeLabels=labels nodeAnnotations=annotations nodeTaints=taints"),
     *_same("machine.kubelet", "KubeNodeConfig", "nodeIP skipNodeRegistration registerWithFQDN"),
@@ -180,8 +216,8 @@ MOVED_FIELDS = (
         for key in ("allowSchedulingOnControlPlanes", "allowSchedulingOnMasters")
     ),
     *_same("machine.kubelet", "KubeletConfig", "image extraArgs clusterDNS extraConfig=config"),
-    *_same("machine.kubelet", "KubeletConfig", "defaultRuntimeSeccompProfileEnabled", read="", rule="conflicting"),
-    _replaced("machine.kubelet.credentialProviderConfig", "KubeCredentialProviderConfig:configuration", "copy"),
+    *_same("machine.kubelet", "KubeletConfig", "defaultRuntimeSeccompProfileEnabled", rule="conflicting"),
+    *_same("machine.kubelet", "KubeCredentialProviderConfig", "credentialProviderConfig=configuration"),
     _conflicting(
         "machine.kubelet.disableManifestsDirectory",
         convert="drop-if-true",
@@ -195,7 +231,7 @@ MOVED_FIELDS = (
         hint="remove it: the kubelet already sees everything under /var/mnt",
         manual="a user volume: the kubelet sees only /var/mnt and its own folders",
     ),
-    MovedField("machine.pods.*", "KubeStaticPodConfig", "static-pod"),
+    MovedField("machine.pods.*", "KubeStaticPodConfig", "static-pod", keys="=pod", merge="documents-first"),
     # Features. Talos ignores those that are dropped, or a document implies them.
     MovedField("machine.features.rbac", convert="drop"),
     MovedField("machine.features.apidCheckExtKeyUsage", convert="drop"),
@@ -207,8 +243,13 @@ MOVED_FIELDS = (
         read="is-set",
         hint=(_REMOVE, "remove it, and delete the KubePrismConfig with $patch: delete"),
     ),
-    MovedField("machine.features.kubernetesTalosAPIAccess", "KubeTalosAPIAccessConfig", "talos-api-access"),
-    MovedField("machine.features.imageCache.localEnabled", "ImageCacheConfig:local.enabled", "copy"),
+    MovedField(
+        "machine.features.kubernetesTalosAPIAccess",
+        "KubeTalosAPIAccessConfig",
+        "talos-api-access",
+        keys="allowedRoles allowedKubernetesNamespaces",
+    ),
+    MovedField("machine.features.imageCache.localEnabled", "ImageCacheConfig:local.enabled", "copy", read="copy"),
     # The installation
     *_same("machine.install", _INSTALL, "image=installer.image", stack_key="the node's image under images"),
     _replaced(
@@ -242,7 +283,7 @@ MOVED_FIELDS = (
         manual="images.NAME.extraKernelArgs in the stack file; deploy that change first",
     ),
     # The host's network
-    MovedField("machine.network.hostname", "HostnameConfig:hostname", "hostname"),
+    MovedField("machine.network.hostname", "HostnameConfig:hostname", "hostname", read="copy"),
     MovedField("machine.features.stableHostname", "HostnameConfig:auto", "drop"),
     _replaced(
         "machine.network.interfaces.*",
@@ -251,33 +292,74 @@ MOVED_FIELDS = (
         manual="otherLinks in the stack file, or a LinkConfig, BondConfig or other link document",
     ),
     *(MovedField("machine.network.interfaces.*", kind) for kind in ("BondConfig", "VLANConfig", "DHCPv4Config")),
-    *_same("machine.features", "ResolverConfig", "hostDNS", rule="conflicting"),
+    *_same("machine.features", "ResolverConfig", "hostDNS", rule="conflicting", merge="if-enabled"),
     _replaced(
-        "machine.network.nameservers", "ResolverConfig:nameservers", "nameservers", stack_key="network.nameservers"
+        "machine.network.nameservers",
+        "ResolverConfig:nameservers",
+        "nameservers",
+        read="addresses",
+        stack_key="network.nameservers",
     ),
-    _replaced("machine.network.searchDomains", "ResolverConfig:searchDomains.domains", "copy"),
+    _replaced("machine.network.searchDomains", "ResolverConfig:searchDomains.domains", "copy", read="copy"),
     _conflicting(
         "machine.network.disableSearchDomain",
         "ResolverConfig:searchDomains.disableDefault",
         "copy",
+        read="copy",
         hint=("use searchDomains.disableDefault in a ResolverConfig", ""),
     ),
-    MovedField("machine.network.extraHostEntries.*", "StaticHostConfig", "host"),
-    MovedField("machine.network.kubespan", "KubeSpanConfig", "kubespan"),
-    MovedField("machine.time", "TimeSyncConfig", "time"),
+    MovedField(
+        "machine.network.extraHostEntries.*",
+        "StaticHostConfig",
+        "entry",
+        keys="ip=name aliases=hostnames",
+        merge="documents-last",
+    ),
+    MovedField(
+        "machine.network.kubespan",
+        "KubeSpanConfig",
+        "map",
+        keys="enabled advertiseKubernetesNetworks allowDownPeerBypass harvestExtraEndpoints mtu filters",
+    ),
+    MovedField(
+        "machine.time",
+        "TimeSyncConfig",
+        "time",
+        keys="servers=ntp.servers servers=ptp.devices bootTimeout disabled=enabled:negate",
+    ),
     # The host's other settings
-    *_same("machine", "EnvironmentConfig", "env=variables", rule=""),
-    *_same("machine", "SysctlConfig", "sysctls=params", rule=""),
-    *_same("machine", "SysfsConfig", "sysfs=params", rule=""),
-    MovedField("machine.baseRuntimeSpecOverrides", "CRIBaseRuntimeSpecConfig:overrides", "copy"),
-    MovedField("machine.udev.rules", "UdevRulesConfig:rules", "copy"),
-    MovedField("machine.kernel.modules.*", "KernelModuleConfig", "module"),
-    MovedField("machine.registries.mirrors.*", "RegistryMirrorConfig", "mirror"),
-    MovedField("machine.registries.config.*.auth", "RegistryAuthConfig", "registry-auth"),
+    *_same("machine", "EnvironmentConfig", "env=variables", rule="", merge="by-key"),
+    *_same("machine", "SysctlConfig", "sysctls=params", rule="", merge="by-key"),
+    *_same("machine", "SysfsConfig", "sysfs=params", rule="", merge="by-key"),
+    MovedField("machine.baseRuntimeSpecOverrides", "CRIBaseRuntimeSpecConfig:overrides", "copy", read="copy"),
+    MovedField("machine.udev.rules", "UdevRulesConfig:rules", "copy", read="copy"),
+    MovedField(
+        "machine.kernel.modules.*",
+        "KernelModuleConfig",
+        "deletable-entry",
+        keys="name parameters",
+        merge="documents-last",
+    ),
+    MovedField(
+        "machine.registries.mirrors.*",
+        "RegistryMirrorConfig",
+        "mirror",
+        keys="endpoints=endpoints:urls overridePath=endpoints:overrides-path skipFallback",
+        merge="by-key",
+    ),
+    MovedField(
+        "machine.registries.config.*.auth",
+        "RegistryAuthConfig",
+        "registry-auth",
+        keys="username password auth identityToken",
+        merge="by-key",
+    ),
     MovedField(
         "machine.registries.config.*.tls",
         "RegistryTLSConfig",
         "registry-tls",
+        keys="insecureSkipVerify ca=ca:pem clientIdentity=clientIdentity:pair",
+        merge="by-key",
         manual="a RegistryTLSConfig, which takes PEM text instead of base64",
     ),
     MovedField(
@@ -297,6 +379,15 @@ MOVED_FIELDS = (
     MovedField("cluster.apiServer.admissionControl.$patch", "KubeAdmissionControlConfig", "delete-pod-security"),
     MovedField("cluster.discovery.$patch", "DiscoveryServiceConfig", "delete-default"),
 )
+
+OPTIONAL_KINDS = frozenset(
+    (
+        *("CRIBaseRuntimeSpecConfig", "EnvironmentConfig", "HostnameConfig", "ImageCacheConfig", "KubeSpanConfig"),
+        *("KubeCredentialProviderConfig", "KubeExternalManifestConfig", "KubeTalosAPIAccessConfig", "ResolverConfig"),
+        *("SysctlConfig", "SysfsConfig", "TimeSyncConfig", "UdevRulesConfig"),
+    )
+)
+"""The documents that are not tied to contract v1.14: a patch can choose between them and their fields."""
 
 AUTHENTICATION = "configuration in a KubeAuthenticationConfig"
 MOVED_FLAGS = {

@@ -4,6 +4,7 @@ A section is a typed document, or one key under ``machine`` or ``cluster``. The 
 and must not be modified.
 """
 
+import re
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field, replace
 from functools import cached_property, lru_cache
@@ -11,7 +12,7 @@ from itertools import groupby
 from typing import Any
 
 from talos_stacks.machinery.configuration import Configuration, parse_configuration
-from talos_stacks.machinery.contract import release_of
+from talos_stacks.machinery.contract import DEFAULT_RELEASE, release_of
 from talos_stacks.machinery.documents import V1ALPHA1_KIND, Document, check_compatible, read_documents, v1alpha1_first
 from talos_stacks.machinery.encode import encode_shared
 from talos_stacks.machinery.errors import ConfigError
@@ -19,6 +20,10 @@ from talos_stacks.machinery.structure import Release
 from talos_stacks.machinery.yaml.emit import dump
 from talos_stacks.machinery.yaml.load import compose
 from talos_stacks.sharing import once_per_object
+
+_DOCUMENT_START = re.compile(r"^---\n", re.MULTILINE)
+_SECTION_PARENT = re.compile(r"^(?=(?:machine|cluster):\n)", re.MULTILINE)
+_SECTION_KEY = re.compile(r"^(?=    \w+:)", re.MULTILINE)
 
 
 @dataclass(frozen=True)
@@ -34,7 +39,7 @@ class SectionedConfig:
 
     def parse(self, talos_version: str, *, lenient: bool = False) -> Configuration:
         """Return the result of ``parse_configuration`` for the text. Raises ConfigError as it does."""
-        release = release_of(talos_version)
+        release = release_of(talos_version) if talos_version else DEFAULT_RELEASE
         try:
             documents = [
                 _combine([_read_section(text, release, lenient) for text in texts]) for texts in self.documents
@@ -45,6 +50,24 @@ class SectionedConfig:
         if not documents:  # the error must have all problems of a document, with their lines in the whole text
             return parse_configuration(self.text, talos_version, lenient=lenient)
         return Configuration(tuple(documents), release)
+
+
+def parse_shared(text: str) -> Configuration:
+    """Return the result of ``parse_configuration``, with the sections that other nodes' configs have too."""
+    sectioned = SectionedConfig(tuple(map(_split_text, _DOCUMENT_START.split(text))))
+    return sectioned.parse("") if sectioned.text == text else parse_configuration(text)
+
+
+def _split_text(document: str) -> tuple[str, ...]:
+    """Split the text of a document into its sections, if it is laid out as Talos writes it."""
+    sections: list[str] = []
+    for block in filter(None, _SECTION_PARENT.split(document)):
+        parent, _, body = block.partition("\n")
+        if parent in ("machine:", "cluster:"):
+            sections += (f"{parent}\n{child}" for child in _SECTION_KEY.split(body) if child)
+        else:
+            sections.append(block)
+    return tuple(sections) or (document,)
 
 
 def write_sections(documents: list[Document], release: Release) -> SectionedConfig:
@@ -98,8 +121,10 @@ def _join_sections(texts: Iterable[str]) -> str:
 
 @lru_cache(maxsize=512)
 def _read_section(text: str, release: Release, lenient: bool) -> Document:
-    (document,) = read_documents(compose(text), release, lenient=lenient)
-    return document
+    documents = read_documents(compose(text), release, lenient=lenient)
+    if len(documents) != 1:
+        raise ConfigError("a section must be one document")
+    return documents[0]
 
 
 def _combine(sections: list[Document]) -> Document:

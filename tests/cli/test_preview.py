@@ -21,7 +21,8 @@ from talos_stacks.deployed.state import DeployedState, InstalledTalos
 from talos_stacks.lifecycle.rollout.order import Group, RolloutOrder
 from talos_stacks.lifecycle.rollout.steps import RolloutPlan, StepKind
 from talos_stacks.lifecycle.rollout.steps import Step as NodeStep
-from talos_stacks.machineconfig.impact import Impact
+from talos_stacks.machineconfig.impact import IMAGES, Impact
+from talos_stacks.machineconfig.paths import MAIN, ConfigPath
 from talos_stacks.topology.platforms import PLATFORMS
 from tests.cli.fake_nodes import FakeNodes
 from tests.cli.states import with_configs
@@ -219,11 +220,11 @@ def test_long_comment_is_truncated_below_githubs_limit(fields: dict[str, Any]) -
     assert text.count("```") % 2 == 0
 
 
-@pytest.mark.parametrize("path", ["KubeletConfig:image", "machine.kubelet.image"])
+@pytest.mark.parametrize("path", [ConfigPath("KubeletConfig", ("image",)), ConfigPath(MAIN, IMAGES[0])], ids=str)
 @pytest.mark.parametrize(("registry", "is_shown"), [("ghcr.io", False), ("mirror.example.net", True)])
 def test_image_of_a_kubernetes_upgrade_is_repeated_only_if_more_than_its_tag_changes(path, registry, is_shown):
     row = f"~ {path}: ghcr.io/siderolabs/kubelet:v1.36.2 -> {registry}/siderolabs/kubelet:v1.36.3"
-    change = ValueChange(path, row, Impact.SERVICE, "", ("w1",))
+    change = ValueChange(str(path), row, Impact.SERVICE, "", ("w1",), path.setting)
     summary = Preview("lab", kubernetes=(VersionChange("v1.36.2", "v1.36.3"),), changed=(change,))
     assert ("Machine configs" in "".join(title for title, _ in sections(summary))) is is_shown
 

@@ -13,7 +13,7 @@ from talos_stacks.machineconfig.redaction import looks_secret
 
 
 def changes(old: Any, new: Any) -> list[tuple[str, str]]:
-    return [(change.kind, change.display_path) for change in compare({"v1alpha1": old}, {"v1alpha1": new})]
+    return [(change.kind, str(change.location)) for change in compare({"v1alpha1": old}, {"v1alpha1": new})]
 
 
 def test_removals_come_first_then_paths_in_order() -> None:
@@ -30,7 +30,7 @@ def test_removals_come_first_then_paths_in_order() -> None:
 def test_documents_match_by_title_with_v1alpha1_first() -> None:
     old = {"v1alpha1": {"a": 1}, "VLANConfig/x": {"kind": "VLANConfig"}, "TimeSyncConfig": {"enabled": True}}
     new = {"v1alpha1": {"a": 2}, "VLANConfig/y": {"kind": "VLANConfig"}, "TimeSyncConfig": {"enabled": False}}
-    assert [(change.kind, change.display_path) for change in compare(old, new)] == [
+    assert [(change.kind, str(change.location)) for change in compare(old, new)] == [
         ("changed", "a"),
         ("changed", "TimeSyncConfig:enabled"),
         ("removed", "VLANConfig/x:kind"),
@@ -65,7 +65,7 @@ def test_entry_that_changes_type_is_removed_at_its_old_index() -> None:
 
 def test_reordering_is_a_change() -> None:
     (change,) = compare({"d": {"l": [{"name": "a"}, {"name": "b"}]}}, {"d": {"l": [{"name": "b"}, {"name": "a"}]}})
-    assert (change.display_path, change.reordered, change.old, change.new) == ("d:l", True, ["a", "b"], ["b", "a"])
+    assert (str(change.location), change.reordered, change.old, change.new) == ("d:l", True, ["a", "b"], ["b", "a"])
     assert changes({"l": ["a", "b"]}, {"l": ["b", "a"]})
 
 

@@ -1,4 +1,7 @@
-"""Changes to fields that a running node does not read again."""
+"""Changes to fields that a running node does not read again, written for contract v1.13.
+
+tests/components/changes/test_same_edits.py holds the other forms to the same results.
+"""
 
 from typing import Any
 
@@ -10,6 +13,7 @@ from talos_stacks.machineconfig.model import Patch
 from talos_stacks.machineconfig.placeholder import placeholder_bundle
 from talos_stacks.machinery import generate_configuration
 from tests.machineconfig.stacks import rendered, stack
+from tests.versions import CONTRACT_1_13
 
 VOLUME = (
     "apiVersion: v1alpha1\nkind: UserVolumeConfig\nname: data\nprovisioning: {minSize: 1GB, "
@@ -26,13 +30,13 @@ OLD_STATE = "machine: {systemDiskEncryption: {state: {provider: luks2, keys: [{s
 
 
 def configuration(*texts: str, node: str = "cp1", **changes: Any) -> str:
-    topology = stack(**changes)
+    topology = stack(versions=CONTRACT_1_13, **changes)
     patches = (*rendered(topology, node), *(Patch(f"node/{node}/70-x.yaml", text) for text in texts if text.strip()))
     return generate_configuration(generate_args(topology, topology.node(node), patches, placeholder_bundle()))
 
 
 def changed_paths(old: str, new: str) -> list[str]:
-    return [field.path for field in changed_bootstrap_fields(old, new)]
+    return [str(field.location) for field in changed_bootstrap_fields(old, new)]
 
 
 @pytest.mark.parametrize(

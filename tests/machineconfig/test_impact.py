@@ -8,6 +8,7 @@ import pytest
 
 from talos_stacks.machineconfig.diff import parse_documents
 from talos_stacks.machineconfig.impact import Effect, Impact, effects, effects_of_texts, with_apply_mode
+from talos_stacks.machineconfig.paths import MAIN, ConfigPath
 from talos_stacks.machinery import GenerateArgs, generate_configuration, generate_secrets
 from talos_stacks.simulator.machine.configuration import needs_reboot, validate_config
 
@@ -32,7 +33,7 @@ def volume(rest: str) -> str:
 
 
 def effects_between(before: str, after: str, minor: int) -> list[tuple[str, Impact]]:
-    return [(effect.path, effect.impact) for effect in effects_of_texts(text(before), text(after), minor)]
+    return [(effect.subject, effect.impact) for effect in effects_of_texts(text(before), text(after), minor)]
 
 
 @pytest.mark.parametrize(
@@ -148,7 +149,9 @@ def test_identical_configs_have_no_effect() -> None:
 
 def test_effect_omits_values_and_list_indexes() -> None:
     change = "machine: {files: [{path: /var/a, op: create, permissions: 0o600, content: hunter2}]}"
-    assert effects_of_texts(text(), text(change), 14) == (Effect("machine.files", Impact.REBOOT),)
+    assert effects_of_texts(text(), text(change), 14) == (
+        Effect(ConfigPath(MAIN, ("machine", "files")), Impact.REBOOT),
+    )
 
 
 @pytest.mark.parametrize(

@@ -11,8 +11,9 @@ from talos_stacks.cli.options import Parsers, add_command, add_output_option, ad
 from talos_stacks.cli.output.terminal import colorize, print_json, print_verbatim
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.machineconfig.paths import (
+    ConfigPath,
     Path,
-    find_path,
+    find_setting,
     format_config_path,
     leaves,
     normalize_path,
@@ -22,7 +23,7 @@ from talos_stacks.machineconfig.paths import (
 from talos_stacks.machineconfig.placeholder import with_all_markers
 from talos_stacks.machineconfig.provenance.origins import Origins
 from talos_stacks.machineconfig.provenance.trace import ValueEvent, ValueEvents
-from talos_stacks.machineconfig.redaction import looks_secret
+from talos_stacks.machineconfig.redaction import is_hidden
 from talos_stacks.machineconfig.samples import SampledPaths
 from talos_stacks.machinery.yaml import emit
 from talos_stacks.topology.node_ranges import expand_nodes
@@ -33,6 +34,7 @@ first. For a map or a list, every value in it is explained. So are values that a
 
 Write the path as in the machine config, with list items by index. For a document with a kind, put the
 kind first: UserVolumeConfig/local:provisioning.minSize. A key that contains dots can go in brackets.
+A field such as cluster.clusterName is also found in the document that replaces it, and the reverse.
 
 Values that Talos generates from the topology (name, endpoint, role, Kubernetes images) are traced to
 their line in the stack file. Secrets of the stack appear as placeholders such as <secret name>.
@@ -89,9 +91,9 @@ class Explanation:
     steps: ValueEvents
 
     @property
-    def display_path(self) -> str:
-        """The document and path, in the form that the command takes."""
-        return format_config_path(self.title, self.path)
+    def location(self) -> ConfigPath:
+        """The document and the path."""
+        return ConfigPath(self.title, self.path)
 
 
 def _without_sample(entry: Explanation, sampled: SampledPaths) -> Explanation:
@@ -104,25 +106,25 @@ def _without_sample(entry: Explanation, sampled: SampledPaths) -> Explanation:
 
 def _explain_path(origins: Origins, text: str) -> list[Explanation]:
     """Return each value under a path in document order, followed by the values deleted there."""
-    location = find_path(origins.documents, text)
-    entries: list[Explanation] = []
-    if location is not None:
-        title, path = location
-        for below, _ in leaves(value_at(origins.documents[title], path)):
-            entries.append(Explanation(title, (*path, *below), origins.steps(title, (*path, *below))))
-    present = {entry.display_path for entry in entries}
+    present: dict[ConfigPath, Explanation] = {}
+    for title, path in find_setting(origins.documents, text):
+        for leaf, _ in leaves(value_at(origins.documents[title], path), path):
+            present[ConfigPath(title, leaf)] = Explanation(title, leaf, origins.steps(title, leaf))
     deleted = (Explanation(*entry) for entry in origins.removed)
     return [
-        *entries,
-        *(entry for entry in deleted if entry.display_path not in present and _is_at(entry.display_path, text)),
+        *present.values(),
+        *(entry for entry in deleted if entry.location not in present and _is_at(entry.location, text)),
     ]
 
 
-def _is_at(display_path: str, text: str) -> bool:
-    """Return whether `display_path` is at or below the path `text`, ignoring brackets around keys."""
-    display_path, text = normalize_path(display_path), normalize_path(text)
-    rest = display_path.removeprefix(text)
-    return display_path.startswith(text) and (not rest or rest[0] in ".:")
+def _is_at(location: ConfigPath, text: str) -> bool:
+    """Return whether a location or its setting is at or below the path that the user typed, ignoring brackets."""
+    wanted = normalize_path(text)
+    for spelling in (str(location), ".".join(map(str, location.setting))):
+        path = normalize_path(spelling)
+        if path == wanted or path.startswith((f"{wanted}.", f"{wanted}:")):
+            return True
+    return False
 
 
 def _select_stack(options: argparse.Namespace) -> StackFile:
@@ -148,7 +150,7 @@ def _node_names(cluster: Any) -> Iterator[str]:
 
 
 def _format_entry(entry: Explanation) -> Iterator[str]:
-    steps, display_path = entry.steps, colorize(entry.display_path, "bold")
+    steps, display_path = entry.steps, colorize(str(entry.location), "bold")
     last = steps[-1]
     if last.deleted:
         yield f"{display_path}: {colorize('deleted', 'red')}"
@@ -177,13 +179,13 @@ def _safe_value(entry: Explanation, step: ValueEvent) -> Any:
     value = map_strings(with_all_markers, step.value, keys=True)
     if isinstance(value, int) and entry.path[-1:] == ("permissions",):
         return emit.Verbatim(f"0o{value:o}")  # octal, as in the patches
-    return HIDDEN if looks_secret(entry.path, value) and value == step.value else value
+    return HIDDEN if is_hidden(entry.title, entry.path, value) and value == step.value else value
 
 
 def _to_json(entry: Explanation) -> dict[str, Any]:
     last = entry.steps[-1]
     return {
-        "path": entry.display_path,
+        "path": str(entry.location),
         "value": None if last.deleted else _safe_value(entry, last),
         "deleted": last.deleted,
         "steps": [

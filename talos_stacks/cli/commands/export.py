@@ -107,7 +107,7 @@ def _pending_changes(prepared: PreparedStack, stack_state: DeployedState, config
             yield f"{name} is at {stack_state.addresses[name]}, but {prepared.file.path.name} has {node.address}"
         applied, rendered = running_and_rendered(prepared, node, configs[name])
         if applied.documents != rendered.documents:
-            paths = [change.display_path for change in compare(applied.redacted, rendered.redacted)]
+            paths = [str(change.location) for change in compare(applied.redacted, rendered.redacted)]
             yield f"the files change the machine config of {name}: {', '.join(paths) or 'a secret'}"
 
 

@@ -7,15 +7,13 @@ from talos_stacks.cli.configs.rendered_configs import PreparedStack
 from talos_stacks.cli.errors import CliError
 from talos_stacks.machineconfig.diff import Change, normalize_configs, parse_documents
 from talos_stacks.machineconfig.immutable_fields import immutable_changes
-from talos_stacks.machineconfig.paths import Documents
+from talos_stacks.machineconfig.paths import Documents, kind_of, without_indexes
 from talos_stacks.machineconfig.redaction import (
     DocumentPath,
     Redacted,
-    kind_of,
     redact_live,
     redact_rendered,
     secret_paths,
-    without_indexes,
 )
 from talos_stacks.machineconfig.renames import compare_for_display
 from talos_stacks.machinery import ConfigError

@@ -43,7 +43,7 @@ class NodeDifference:
     def read_once(self) -> tuple[ImmutableChange, ...]:
         """The read-once fields that contain a reported change."""
         return tuple(
-            field for field in self.fields if any(field.contains(change.display_path) for change in self.changes)
+            field for field in self.fields if any(field.location.contains(change.location) for change in self.changes)
         )
 
     def lines(self, *, name_stack: bool = False) -> Iterator[str]:
@@ -70,7 +70,7 @@ class NodeDifference:
             "only": self.only or None,
             "changes": [self._change_json(change) for change in self.changes],
             "readOnce": [
-                {"path": read_once.path, "consequence": address_hints(read_once.consequence)}
+                {"path": str(read_once.location), "consequence": address_hints(read_once.consequence)}
                 for read_once in self.read_once
             ],
         }
@@ -78,7 +78,7 @@ class NodeDifference:
     def _change_json(self, change: Change) -> dict[str, Any]:
         sides = {"old": change.old, "new": change.new}
         return {
-            "path": change.display_path,
+            "path": str(change.location),
             "kind": change.kind,
             "secret": any(map(_is_redacted, sides.values())),
             **{side: value for side, value in sides.items() if value is not MISSING and not _is_redacted(value)},
@@ -88,7 +88,7 @@ class NodeDifference:
 
 def format_change(change: Change) -> str:
     """Format a change as its sign, its path and the values that are safe to show."""
-    return f"{_SIGNS[change.kind][0]} {change.display_path}{_format_values(change)}"
+    return f"{_SIGNS[change.kind][0]} {change.location}{_format_values(change)}"
 
 
 def cause_finder(new: Callable[[], OriginsTable], old: Callable[[], OriginsTable] | None) -> Cause:
@@ -96,11 +96,12 @@ def cause_finder(new: Callable[[], OriginsTable], old: Callable[[], OriginsTable
     after, before = cache(new), cache(old or dict)
 
     def cause(change: Change) -> str:
+        display_path = str(change.location)  # the key of origins.json
         if change.kind != "removed":
-            return _newest_origin(after().get("set", {}), change.display_path)
-        if deleted := after().get("removed", {}).get(change.display_path):
+            return _newest_origin(after().get("set", {}), display_path)
+        if deleted := after().get("removed", {}).get(display_path):
             return deleted[0]
-        old_origin = _newest_origin(before().get("set", {}), change.display_path)
+        old_origin = _newest_origin(before().get("set", {}), display_path)
         return f"was set by {old_origin}" if old_origin else "no file sets it"
 
     return cause
@@ -110,7 +111,12 @@ def _newest_origin(table: Mapping[str, Sequence[str]], display_path: str) -> str
     if display_path in table:
         return table[display_path][0]
     return next(
-        (steps[0] for path, steps in table.items() if path.startswith((f"{display_path}[", f"{display_path}."))), ""
+        (
+            steps[0]
+            for path, steps in table.items()
+            if path.startswith((f"{display_path}[", f"{display_path}.", f"{display_path}:"))
+        ),
+        "",
     )
 
 

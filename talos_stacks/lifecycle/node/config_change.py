@@ -73,7 +73,7 @@ class ConfigChange:
                     return Unmet(error.message, error.hint, "the node to report whether the change needs a reboot")
                 return None  # The node was reset, or its current config is what needs fixing.
             effects = with_apply_mode(effects, "reboot" if for_any_change else "auto", running.minor)
-            reasons = [effect.path for effect in effects if effect.impact is Impact.REBOOT]
+            reasons = [effect.subject for effect in effects if effect.impact is Impact.REBOOT]
             if not reasons and dry_run.mode is ApplyMode.REBOOT:
                 reasons = ["reported by Talos"]
             return reasons

@@ -26,7 +26,7 @@ from talos_stacks.machineconfig.config_images import differ_by_images_only, kube
 from talos_stacks.machineconfig.immutable_fields import parse_pair
 from talos_stacks.machineconfig.impact import Effect, Impact, effects, with_apply_mode
 from talos_stacks.machineconfig.network_changes import network_changes, reason_not_to_try
-from talos_stacks.machineconfig.paths import MAIN
+from talos_stacks.machineconfig.paths import is_within
 from talos_stacks.machinery import ConfigError, Configuration, parse_configuration, validate
 from talos_stacks.releases.versions import parse_tag
 from talos_stacks.topology import Topology
@@ -171,7 +171,7 @@ def _config_step(name: str, old: NodeState, new: NodeState, desired: Desired) ->
 
 def _may_need_new_kubernetes(changes: Sequence[Effect]) -> bool:
     """A new flag or manifest may need the new Kubernetes version."""
-    return any(effect.impact in (Impact.SERVICE, Impact.MANIFESTS, Impact.IDENTITY) for effect in changes)
+    return any(effect.impact.may_restart or effect.impact is Impact.MANIFESTS for effect in changes)
 
 
 def _can_old_image_boot(upgrade: TalosUpgrade, old: NodeState, new: NodeState, changes: Sequence[Effect]) -> bool:
@@ -183,7 +183,7 @@ def _can_old_image_boot(upgrade: TalosUpgrade, old: NodeState, new: NodeState, c
     after = parse_tag(upgrade.new.version)
     if before is None or after is None:
         return False
-    if before.contract != after.contract and any(effect.overlaps(MAIN, _ETCD) for effect in changes):
+    if before.contract != after.contract and any(is_within(effect.setting, _ETCD) for effect in changes):
         return False
     try:
         config = parse_configuration(early_config(old, new), str(before))

@@ -74,7 +74,7 @@ def check_conflicting_fields(node_patches: NodePatches) -> Iterator[Finding]:
     contract = node_patches.topology.versions.contract
     for kind, path in CONFLICTING_FIELDS:
         for part in node_patches.of_kind(kind):
-            for other, entry in node_patches.fields(*path):
+            for other, entry in node_patches.v1alpha1_fields(*path):
                 is_moved = uses_documents(contract) and (
                     path in REPLACED or path in CONFLICTING
                 )  # see form-of-contract

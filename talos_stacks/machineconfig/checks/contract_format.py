@@ -24,12 +24,12 @@ from talos_stacks.machinery.checks.cross_document import CONTROL_PLANE_KINDS
 from talos_stacks.machinery.documents import Document
 from talos_stacks.machinery.encryption import ENCRYPTION_KIND
 from talos_stacks.machinery.fields import FIELD_MAPPINGS, Path
-from talos_stacks.machinery.moved_fields import MOVED_FIELDS, MovedField
+from talos_stacks.machinery.moved_fields import MOVED_FIELDS, OPTIONAL_KINDS, MovedField
 from talos_stacks.machinery.values import get
 from talos_stacks.releases.talos_features import uses_documents
 
 _KINDS = frozenset(move.kind for move in MOVED)
-_GENERATED_KINDS = frozenset(move.kind for move in FIELD_MAPPINGS)
+_GENERATED_KINDS = {move.kind for move in FIELD_MAPPINGS} - OPTIONAL_KINDS | {"ResolverConfig"}
 _HOST_DNS = ("machine", "features", "hostDNS")
 _REPLACED = tuple(row for row in MOVED_FIELDS if row.kind and row.convert != "drop" and PATCH not in row.path)
 

@@ -43,7 +43,7 @@ def check_hostname(node_patches: NodePatches) -> Iterator[Finding]:
     """
     contract, name = node_patches.topology.versions.contract, node_patches.node.name
     uses_document = uses_hostname_document(contract)
-    fields, documents = list(node_patches.fields(*_HOSTNAME)), list(node_patches.of_kind("HostnameConfig"))
+    fields, documents = list(node_patches.v1alpha1_fields(*_HOSTNAME)), list(node_patches.of_kind("HostnameConfig"))
     for part, entry in ((part, entry) for part, entry in fields if not entry.is_empty):
         if uses_document and documents:
             message = (
@@ -178,7 +178,7 @@ def check_control_plane_settings(node_patches: NodePatches) -> Iterator[Finding]
     if node_patches.node.is_controlplane:
         return
     for path in CONTROL_PLANE_FIELDS:
-        for part, entry in node_patches.fields(*path):
+        for part, entry in (*node_patches.fields(*path), *node_patches.entry_documents(*path)):
             if entry.is_empty or entry.get(PATCH) is not None:
                 continue
             hint = "move it to a patch in controlplane/"

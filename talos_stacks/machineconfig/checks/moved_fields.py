@@ -10,7 +10,7 @@ from talos_stacks.machineconfig.link_settings import KIND_BY_INTERFACE_KEY
 from talos_stacks.machineconfig.redaction import MACHINE_SECRET_PATHS
 from talos_stacks.machinery.checks.conflicts import conflicting_fields
 from talos_stacks.machinery.fields import FIELD_MAPPINGS, v1alpha1_field_of
-from talos_stacks.machinery.moved_fields import AUTHENTICATION, MOVED_FIELDS, MOVED_FLAGS, MovedField
+from talos_stacks.machinery.moved_fields import AUTHENTICATION, MOVED_FIELDS, MOVED_FLAGS, OPTIONAL_KINDS, MovedField
 
 Advice = str | Callable[[Entry], str]
 """A hint, or a function that derives it from the field's value."""
@@ -18,7 +18,8 @@ Advice = str | Callable[[Entry], str]
 MOVED = tuple(
     move
     for move in FIELD_MAPPINGS
-    if any(move.field[: len(prefix)] == prefix for prefix in conflicting_fields(move.kind))
+    if move.kind not in OPTIONAL_KINDS
+    and any(move.field[: len(prefix)] == prefix for prefix in conflicting_fields(move.kind))
 )
 """Fields that conflict with their replacement document."""
 

@@ -12,7 +12,7 @@ from talos_stacks.machineconfig.paths import MAIN
 from talos_stacks.machineconfig.placeholder import is_marker, with_markers
 from talos_stacks.machineconfig.redaction import looks_secret
 from talos_stacks.machinery.errors import ConfigError
-from talos_stacks.machinery.fields import document_paths_of
+from talos_stacks.machinery.fields import ALL_MAPPINGS, document_paths_of
 from talos_stacks.topology import Node, Topology
 
 HIDDEN = "a secret value"
@@ -98,6 +98,15 @@ class NodePatches:
                 if kind in paths and (entry := part.document.root.get(*paths[kind])) is not None
             ]
         return iter(self._fields[path])
+
+    def v1alpha1_fields(self, *path: str) -> Iterator[tuple[PatchPart, Entry]]:
+        """Yield the values of ``fields`` that are written as v1alpha1 fields, for the checks of a patch's form."""
+        return ((part, entry) for part, entry in self.fields(*path) if part.document.is_main)
+
+    def entry_documents(self, *path: str) -> Iterator[tuple[PatchPart, Entry]]:
+        """Yield the documents that are each an entry of a v1alpha1 list or map, such as the inline manifests."""
+        kinds = {mapping.kind for mapping in ALL_MAPPINGS if mapping.collection == path}
+        return ((part, part.document.root) for part in self.of_kind(*kinds))
 
     def of_kind(self, *kinds: str) -> Iterator[PatchPart]:
         """Yield the documents of the given kinds."""

@@ -124,10 +124,12 @@ def _drop_if(expected: bool) -> _Conversion:
     return drop
 
 
-def _named(keys: str, name_key: str = "name") -> _Conversion:
-    """Convert each entry of a list to a document that is named after one of its keys."""
+def _named(*other_keys: str) -> _Conversion:
+    """Convert each entry of a list to a document that is named after the first of its keys."""
 
     def converter(row: MovedField, entry: Any, _: Path) -> Iterator[Put]:
+        first, *rest = row.keys.split()
+        name_key, keys = first.partition("=")[0], " ".join((*rest, *other_keys))
         name = as_text(as_public(get(entry, name_key)))
         yield Put(row.kind, (), {}, name)
         yield from copies(row.kind, entry, keys, name=name, skip=name_key)
@@ -179,7 +181,7 @@ def _kube_prism(row: MovedField, value: Any, _: Path) -> list[Put]:
 
 def _talos_api_access(row: MovedField, value: Any, _: Path) -> list[Put]:
     kind = row.kind
-    puts = copies(kind, value, "allowedRoles allowedKubernetesNamespaces", skip="enabled")
+    puts = copies(kind, value, row.keys, skip="enabled")
     return [Put(kind, (), {}), *puts] if is_true(value.get("enabled", True)) else [deletion(kind)]
 
 
@@ -252,7 +254,7 @@ def _mirror(row: MovedField, value: Any, path: Path) -> Iterator[Put]:
 
 
 def _registry_auth(row: MovedField, value: Any, path: Path) -> list[Put]:
-    return copies(row.kind, value, "username password auth identityToken", name=str(path[-2]))
+    return copies(row.kind, value, row.keys, name=str(path[-2]))
 
 
 def _registry_tls(row: MovedField, value: Any, path: Path) -> Iterator[Put]:
@@ -269,12 +271,11 @@ def _ca(row: MovedField, value: Any, _: Path) -> list[Put]:
     return [Put(row.kind, row.key, pair) if "key" in pair else Put(row.kind, ("acceptedCAs",), [*pair.values()])]
 
 
-_KUBESPAN = "enabled advertiseKubernetesNetworks allowDownPeerBypass harvestExtraEndpoints mtu filters"
 _CONVERSIONS: Mapping[str, _Conversion] = {
-    "authorizer": _named("type webhook"),
     "ca": _ca,
     "cni": _cni,
     "copy": _copy,
+    "deletable-entry": _named(PATCH),
     "delete": _delete(),
     "delete-default": _delete("default"),
     "delete-pod-security": _delete("PodSecurity"),
@@ -283,20 +284,17 @@ _CONVERSIONS: Mapping[str, _Conversion] = {
     "drop": lambda _row, _value, _path: [],
     "drop-if-false": _drop_if(False),
     "drop-if-true": _drop_if(True),
+    "entry": _named(),
     "external-manifest": lambda _row, url, _path: [_external_manifest(url)],
-    "host": _named("aliases=hostnames", "ip"),
     "hostname": _hostname,
-    "inline-manifest": _named("contents=manifest"),
     "interface": lambda _row, value, path: convert_interface(value, path),
     "kube-prism": _kube_prism,
     "kubelet-mount": _kubelet_mount,
-    "kubespan": lambda row, value, _: copies(row.kind, value, _KUBESPAN),
+    "map": lambda row, value, _: copies(row.kind, value, row.keys),
     "mirror": _mirror,
-    "module": _named(f"parameters {PATCH}"),
     "nameservers": _nameservers,
     "negate": lambda row, value, _: [Put(row.kind, row.key, not is_true(value))],
     "pem": lambda row, value, _: [Put(row.kind, row.key, decode_pem(value))],
-    "plugin": _named(f"configuration {PATCH}"),
     "registry-auth": _registry_auth,
     "registry-tls": _registry_tls,
     "scheduling": _scheduling,

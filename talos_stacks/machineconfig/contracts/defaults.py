@@ -20,7 +20,7 @@ class NewDefault:
     name: str
     effect: str
     paths: tuple[str, ...]
-    """Where it shows in a config's meaning. ``*`` matches any text."""
+    """Where it shows in a config's meaning. ``*`` matches any entry of a list, and a kind all its documents."""
     patch: str = ""
     """What restores the earlier behavior, before the project's patches."""
     control_plane_patch: str = ""
@@ -35,7 +35,7 @@ NEW_DEFAULTS = (
         "uki-cmdline",
         "from the next upgrade, GRUB takes the kernel arguments from the image alone; arguments from the first boot,"
         " such as net.ifnames=0, are lost",
-        ("behavior:ukiCmdline", "machine.install.extraKernelArgs*"),
+        ("behavior:ukiCmdline", "machine.install.extraKernelArgs"),
         "machine:\n  install:\n    grubUseUKICmdline: false\n",
     ),
     NewDefault(
@@ -59,19 +59,19 @@ NEW_DEFAULTS = (
     NewDefault(
         "api-server-probes",
         "the API server gets probes, and answers /livez, /readyz and /healthz without authentication",
-        ("KubeAPIServerConfig:startupProbes", "KubeAuthenticationConfig:configuration.anonymous.*"),
+        ("KubeAPIServerConfig:startupProbes", "KubeAuthenticationConfig:configuration.anonymous"),
         control_plane_patch=_document("KubeAPIServerConfig", "startupProbes: false")
         + _document("KubeAuthenticationConfig", "configuration: { anonymous: { enabled: false }, jwt: [] }"),
     ),
     NewDefault(
         "encrypted-only",
         "the API server cannot read a Secret that was stored without encryption",
-        ("KubeEtcdEncryptionConfig:config.resources?0?.providers???.identity",),
+        ("KubeEtcdEncryptionConfig:config.resources.*.providers.*.identity",),
     ),
     NewDefault(
         "dhcp-client-id",
         "DHCP requests carry the MAC address as a client identifier; some servers then lease another address",
-        ("DHCPv4Config/*:clientIdentifier",),
+        ("DHCPv4Config:clientIdentifier",),
     ),
     NewDefault(
         "no-default-dhcp",
@@ -86,7 +86,7 @@ NEW_DEFAULTS = (
     NewDefault(
         "managed-taints",
         "Talos keeps a role's taints on its Nodes; a worker that lacks one updates no labels until you restore it",
-        ("behavior:managedTaints*",),
+        ("behavior:managedTaints",),
     ),
 )
 

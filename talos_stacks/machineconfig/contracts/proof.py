@@ -2,12 +2,12 @@
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
-from fnmatch import fnmatchcase
 
 from talos_stacks.machineconfig.contracts.defaults import NEW_DEFAULTS, NewDefault
 from talos_stacks.machineconfig.contracts.meaning import Meaning, meaning
 from talos_stacks.machineconfig.diff import Change, compare
 from talos_stacks.machineconfig.final_config import FinalConfig, build_shared_config
+from talos_stacks.machineconfig.paths import MAIN, ConfigPath, is_within, kind_of, without_indexes
 from talos_stacks.machineconfig.plan import Plan
 
 _IDENTITY = """HostnameConfig KubeClusterConfig DiscoveryIdentityConfig KubeAPIServerCAConfig KubeAggregatorCAConfig
@@ -25,21 +25,30 @@ class Difference:
 
     @property
     def path(self) -> str:
-        """The document and the key."""
-        return self.change.display_path
+        """The document and the key, as the report shows them and ``--accept`` takes them."""
+        return str(self.change.location)
 
     @property
     def default(self) -> NewDefault | None:
         """The contract's new default that explains the difference, if any."""
-        return next((item for item in NEW_DEFAULTS if any(fnmatchcase(self.path, path) for path in item.paths)), None)
+        return next((item for item in NEW_DEFAULTS if any(map(self._matches, item.paths))), None)
 
     @property
     def is_identity(self) -> bool:
         """Whether a name, a key or a certificate differs. Nobody can accept that."""
-        return self.default is None and any(map(self.is_within, _IDENTITY.split()))
+        return self.default is None and any(map(self._matches, _IDENTITY.split()))
+
+    def _matches(self, pattern: str) -> bool:
+        """Return whether the value is within ``FIELD``, ``DOCUMENT`` or ``DOCUMENT:KEY``."""
+        document, _, keys = pattern.partition(":")
+        if "." in document:
+            document, keys = MAIN, document
+        if document not in (self.change.document, kind_of(self.change.document)):
+            return False
+        return not keys or is_within(without_indexes(self.change.path), tuple(keys.split(".")))
 
     def is_within(self, path: str) -> bool:
-        """Return whether the value is at or below a path, or in a document with that title."""
+        """Return whether the value is at or below a path that the user typed, or in a document with that title."""
         return self.path == path or self.path.startswith(tuple(path + separator for separator in ".:["))
 
 
@@ -52,15 +61,17 @@ def _meanings(plan: Plan) -> Iterator[tuple[str, Meaning]]:
     for node in plan.topology.nodes:
         final = node.name in plan.patches and build_shared_config(plan.topology, node, plan.patches[node.name])
         if isinstance(final, FinalConfig):
-            yield node.name, meaning({document.title: document.values for document in final.configuration.documents})
+            yield node.name, meaning(final.documents)
 
 
 def find_differences(old: Mapping[str, Meaning], new: Mapping[str, Meaning]) -> list[Difference]:
     """Return each value that differs, with its nodes. Every node of ``new`` must be in ``old``."""
-    found: dict[tuple[str, str], Difference] = {}
+    found: dict[tuple[ConfigPath, str], Difference] = {}
     for name in new:
         for change in compare(old[name], new[name]):
-            if change.display_path == "KubeClusterConfig:clusterName" and change.kind == "added":
+            if change.reordered and not change.path:
+                continue  # the meaning has the order of documents as a value, where it matters
+            if change.location.setting == ("cluster", "clusterName") and change.kind == "added":
                 continue  # a worker's fields may omit the name, and the document requires it
-            found.setdefault((change.display_path, change.kind), Difference(change)).nodes.append(name)
+            found.setdefault((change.location, change.kind), Difference(change)).nodes.append(name)
     return [*found.values()]

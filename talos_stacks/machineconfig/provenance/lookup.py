@@ -3,7 +3,7 @@
 from talos_stacks.findings import Path, format_path
 from talos_stacks.machineconfig.diff import Change
 from talos_stacks.machineconfig.generation import argument_sources, generate_args
-from talos_stacks.machineconfig.paths import MAIN, find_path
+from talos_stacks.machineconfig.paths import ConfigPath
 from talos_stacks.machineconfig.placeholder import placeholder_bundle
 from talos_stacks.machineconfig.plan import Plan
 from talos_stacks.machineconfig.provenance.origins import Origins, trace_origins
@@ -24,13 +24,12 @@ class SourceLookup:
         """Return the stack file or the shared file that has a key of the cluster."""
         return self._settings.location_of(key).file or self.stack_file
 
-    def source_of(self, name: str, display_path: str) -> str:
+    def source_of(self, name: str, location: ConfigPath) -> str:
         """Return the file and line that last set or deleted a node's field, or a note that no file does."""
         node_origins = self._origins_of(name)
         if node_origins is None:
             return "machine configuration"
-        title, path = find_path(node_origins.documents, display_path) or (MAIN, tuple(display_path.split(".")))
-        return str(node_origins.origin(title, path) or "no file sets it")
+        return str(node_origins.origin(location.title, location.keys) or "no file sets it")
 
     def origin_of(self, name: str, change: Change) -> Origin | None:
         """Return what set the new value of a change, or what deleted the old one. None if no file does."""

@@ -7,8 +7,7 @@ from typing import Any
 from talos_stacks.findings import Path
 from talos_stacks.machineconfig import NodeFacts
 from talos_stacks.machineconfig.link_settings import INTERFACES, LINK_KINDS
-from talos_stacks.machineconfig.paths import MAIN, Documents
-from talos_stacks.machineconfig.redaction import kind_of
+from talos_stacks.machineconfig.paths import MAIN, Documents, kind_of
 from talos_stacks.machinery.fields import v1alpha1_field_of
 from talos_stacks.migration.talos.known_secrets import KnownSecrets
 from talos_stacks.migration.yaml_writer import Expression, literal

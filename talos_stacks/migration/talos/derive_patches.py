@@ -5,12 +5,13 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from talos_stacks.findings import Path
-from talos_stacks.machineconfig.paths import MAIN, Documents
+from talos_stacks.machineconfig.paths import MAIN, Documents, kind_of
 from talos_stacks.machineconfig.placeholder import child_type_of
 from talos_stacks.machineconfig.provenance.trace import MISSING
-from talos_stacks.machineconfig.redaction import is_machine_secret, kind_of
+from talos_stacks.machineconfig.redaction import is_machine_secret
 from talos_stacks.machinery import ConfigError, parse_configuration
 from talos_stacks.machinery.fields import FIELD_MAPPINGS
+from talos_stacks.machinery.moved_fields import OPTIONAL_KINDS
 from talos_stacks.machinery.patches import apply_patches, read_patch
 from talos_stacks.machinery.structure import V1ALPHA1, Struct, Type
 from talos_stacks.machinery.yaml.emit import dump
@@ -26,7 +27,12 @@ SPLIT_KINDS = (
     *("ResolverConfig", "SysctlConfig", "SysfsConfig"),
 )
 """The documents with independent settings, which are shared and put into files one by one."""
-_MERGED_KINDS = frozenset(("VolumeConfig", "TimeSyncConfig", *(mapping.kind for mapping in FIELD_MAPPINGS)))
+_MERGED_KINDS = frozenset(
+    (
+        *("VolumeConfig", "TimeSyncConfig", "EnvironmentConfig", *SPLIT_KINDS),
+        *(mapping.kind for mapping in FIELD_MAPPINGS if mapping.kind not in OPTIONAL_KINDS),
+    )
+)
 """The documents that hold values from the stack file or machine secrets. A patch changes them field by field."""
 ORDERED_KINDS = ("KubeAuthorizerConfig", "KubeAdmissionControlConfig")
 """The generated documents whose order matters. They are replaced and shared all together."""

@@ -9,8 +9,8 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from talos_stacks.machineconfig.checks.machine import CONTROL_PLANE_FIELDS, KERNEL_ARGUMENTS
-from talos_stacks.machineconfig.paths import MAIN, Documents, leaves
-from talos_stacks.machineconfig.redaction import is_machine_secret, kind_of
+from talos_stacks.machineconfig.paths import MAIN, Documents, kind_of, leaves
+from talos_stacks.machineconfig.redaction import is_machine_secret
 from talos_stacks.machinery.values import get
 from talos_stacks.migration.talos.derive_patches import DELETE, Difference
 from talos_stacks.migration.talos.machine import Machine

@@ -7,8 +7,9 @@ from itertools import takewhile
 from typing import Any
 
 from talos_stacks.findings import Path
+from talos_stacks.machineconfig.paths import kind_of
 from talos_stacks.machineconfig.placeholder import has_placeholder
-from talos_stacks.machineconfig.redaction import kind_of, looks_secret
+from talos_stacks.machineconfig.redaction import looks_secret
 from talos_stacks.migration.talos.known_secrets import KnownSecrets
 from talos_stacks.migration.talos.settings import PatchSetting
 from talos_stacks.migration.talos.units import Unit

@@ -11,9 +11,8 @@ from talos_stacks.findings import Finding, FindingsError, Location
 from talos_stacks.machineconfig import Plan, PlanError, make_plan
 from talos_stacks.machineconfig.checks.peers import lacks_custom_links
 from talos_stacks.machineconfig.link_settings import INTERFACES, LINK_KINDS
-from talos_stacks.machineconfig.paths import MAIN, Documents
+from talos_stacks.machineconfig.paths import MAIN, Documents, kind_of
 from talos_stacks.machineconfig.placeholder import machine_secrets
-from talos_stacks.machineconfig.redaction import kind_of
 from talos_stacks.machineconfig.sources import Sources
 from talos_stacks.machinery import Bundle
 from talos_stacks.machinery.values import get

@@ -6,8 +6,7 @@ from dataclasses import dataclass, replace
 from itertools import pairwise
 
 from talos_stacks.machineconfig.link_settings import LINK_KINDS
-from talos_stacks.machineconfig.paths import MAIN, leaves
-from talos_stacks.machineconfig.redaction import kind_of
+from talos_stacks.machineconfig.paths import MAIN, kind_of, leaves
 from talos_stacks.machinery.fields import v1alpha1_field_of
 from talos_stacks.migration.talos.derive_patches import APPENDED_LISTS
 from talos_stacks.migration.talos.machine import Machine

@@ -5,8 +5,7 @@ from dataclasses import dataclass
 
 from talos_stacks.findings import Path
 from talos_stacks.machineconfig.link_settings import INTERFACES, LINK_KINDS
-from talos_stacks.machineconfig.paths import MAIN
-from talos_stacks.machineconfig.redaction import kind_of
+from talos_stacks.machineconfig.paths import MAIN, kind_of
 from talos_stacks.migration.talos.derive_patches import ORDERED_KINDS, Difference
 from talos_stacks.migration.talos.machine import Machine
 from talos_stacks.migration.talos.settings import PatchSetting, settings_in

@@ -6,9 +6,9 @@ from dataclasses import replace
 from typing import Any
 
 from talos_stacks.findings import Path
-from talos_stacks.machineconfig.paths import MAIN
+from talos_stacks.machineconfig.paths import MAIN, kind_of
 from talos_stacks.machineconfig.placeholder import child_type_of
-from talos_stacks.machineconfig.redaction import kind_of, looks_secret, manifest_looks_secret
+from talos_stacks.machineconfig.redaction import looks_secret, manifest_looks_secret
 from talos_stacks.machinery.structure import DOCUMENTS, V1ALPHA1, Scalar, Struct, Type
 from talos_stacks.machinery.yaml.commented import Annotated, Inline, annotate
 from talos_stacks.machinery.yaml.spans import Comments

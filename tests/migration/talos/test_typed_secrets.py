@@ -88,7 +88,7 @@ def test_values_of_every_type_stay_secret_in_import_render_explain_and_diff(
     prepared = prepare(read("prod", project))
     live, rendered = running_and_rendered(prepared, prepared.node("cp-1"), config)
     changes = compare(live.redacted, rendered.redacted)
-    assert [change.display_path for change in changes if is_real_change(change, rendered)] == []
+    assert [str(change.location) for change in changes if is_real_change(change, rendered)] == []
 
 
 def test_secret_names_of_documents_do_not_depend_on_their_order(

@@ -17,16 +17,14 @@ from talos_stacks.cli.deployed.state import read as read_state
 from talos_stacks.cli.deployed.unfinished import with_unfinished_work
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.stackfile import StackFile
-from talos_stacks.clients.talos.kubernetes_images import COMPONENTS
 from talos_stacks.deployed.pending import PendingChanges
 from talos_stacks.deployed.state import DeployedState
 from talos_stacks.findings import join_names
 from talos_stacks.health.reconfigure import reconfigure_hint
 from talos_stacks.lifecycle.node.routes import routes_during_moves, use_routes
 from talos_stacks.lifecycle.rollout.steps import RolloutPlan, StepKind
-from talos_stacks.machineconfig.impact import FORMAT, Effect, Impact, effects, with_apply_mode
+from talos_stacks.machineconfig.impact import IMAGES, Effect, Impact, effects, with_apply_mode
 from talos_stacks.machineconfig.manual_edits import manual_edits
-from talos_stacks.machineconfig.paths import format_config_path
 from talos_stacks.machineconfig.renames import compare_for_display, find_renames
 from talos_stacks.pulumi_state import StateIndex, tokens
 from talos_stacks.pulumi_state.vm_migrations import VmMigration
@@ -35,11 +33,6 @@ from talos_stacks.topology import Node
 _RELEASE, _KUBERNETES, _APPLY, _MANIFESTS = "Release", "Kubernetes", "ConfigurationApply", "Manifests"
 _SECRETS, _TALOS_ACCESS = "ManifestSecrets", "TalosAccess"
 _MEMBERSHIP = "Membership"
-KUBERNETES_IMAGES = {
-    *(".".join((*component.path, "image")) for component in COMPONENTS),
-    *(format_config_path(component.document, ("image",)) for component in COMPONENTS),
-}
-"""The machine config paths that the Kubernetes upgrade resource manages."""
 
 
 @dataclass(frozen=True)
@@ -60,6 +53,8 @@ class ValueChange:
     impact: Impact
     cause: str
     machines: tuple[str, ...] = ()
+    setting: tuple[str | int, ...] = ()
+    """The identity of the value under every contract. ``path`` is only for display."""
 
 
 @dataclass(frozen=True)
@@ -325,7 +320,7 @@ def _reverting_changes(prepared: PreparedStack, node: Node, applied_text: str, t
     predicted = [
         effect
         for effect in _predict(prepared, node, running, applied)
-        if effect.path not in KUBERNETES_IMAGES and any(effect.overlaps(edit.document, edit.path) for edit in edits)
+        if not effect.changes_only(*IMAGES) and any(effect.overlaps(edit.document, edit.path) for edit in edits)
     ]
     return _rows(prepared, node, running, applied, predicted)
 
@@ -344,7 +339,7 @@ def _rows(
     cause = cause_finder(lambda: origins_table(prepared.origins(node)), None)
     # With a new format, nearly every value moves, which would hide those that change.
     changes = (
-        () if any(effect.path == FORMAT for effect in predicted) else compare_for_display(old.redacted, new.redacted)
+        () if any(effect.location is None for effect in predicted) else compare_for_display(old.redacted, new.redacted)
     )
     rows, shown = [], set[Effect]()
     old_titles = dict(zip(old.redacted, old.documents, strict=True))
@@ -354,12 +349,16 @@ def _rows(
         title = dict(zip(side.redacted, side.documents, strict=True))[change.document]  # a name can be redacted
         matching = [effect for effect in predicted if effect.overlaps(title, change.path)]
         if change.document in renames:
-            matching += [effect for effect in predicted if effect.document == renames[change.document]]
+            matching += [effect for effect in predicted if effect.overlaps(renames[change.document], ())]
         shown.update(matching)
         for impact in dict.fromkeys(effect.impact for effect in matching):  # none for a value that only moves
-            rows.append(ValueChange(change.display_path, format_change(change), impact, cause(change)))
+            rows.append(
+                ValueChange(
+                    str(change.location), format_change(change), impact, cause(change), setting=change.location.setting
+                )
+            )
     others = (effect for effect in predicted if effect not in shown)
-    return [*rows, *(ValueChange(effect.path, f"~ {effect.path}", effect.impact, "") for effect in others)]
+    return [*rows, *(ValueChange(effect.subject, f"~ {effect.subject}", effect.impact, "") for effect in others)]
 
 
 def _changes_own_manifests(step: Step) -> bool:

@@ -3,7 +3,7 @@
 import re
 from collections.abc import Iterator, Sequence
 
-from talos_stacks.cli.commands.preview.changes import KUBERNETES_IMAGES, Preview, ValueChange, VersionChange
+from talos_stacks.cli.commands.preview.changes import Preview, ValueChange, VersionChange
 from talos_stacks.cli.output.batches import format_batches
 from talos_stacks.cli.output.terminal import colorize
 from talos_stacks.clients.talos.errors import NO_ENDPOINT
@@ -11,7 +11,7 @@ from talos_stacks.findings import join_names
 from talos_stacks.lifecycle.rollout.dead_nodes import describe_choices
 from talos_stacks.lifecycle.rollout.order import Batch
 from talos_stacks.lifecycle.rollout.steps import PLAN_NOTE, RolloutPlan, StepKind
-from talos_stacks.machineconfig.impact import Impact
+from talos_stacks.machineconfig.impact import IMAGES, Impact
 
 _WITH_SCHEMATIC = re.compile(r"(v\S+) \((.+)\)")
 _TIMES = {1: "once", 2: "twice", 3: "three times"}
@@ -135,7 +135,7 @@ def _repeats_upgrade(change: ValueChange, preview: Preview) -> bool:
     if change.impact is Impact.UPGRADE:
         return set(change.machines) <= set(preview.rollout.nodes_with(StepKind.UPGRADE))
     patterns = (rf": (\S+:|){re.escape(upgrade.old)} -> \1{re.escape(upgrade.new)}$" for upgrade in preview.kubernetes)
-    return change.path in KUBERNETES_IMAGES and any(re.search(pattern, change.text) for pattern in patterns)
+    return change.setting in IMAGES and any(re.search(pattern, change.text) for pattern in patterns)
 
 
 def _batch_rows(batches: Sequence[Batch]) -> list[str]:

@@ -1,0 +1,223 @@
+"""The impact of a change of each setting on a running node. Covers Talos 1.10 to 1.14.
+
+A setting is listed once, by its identity (``ConfigPath.setting``), so a document has the impact of the field that it
+replaces. A setting that is not listed has an unknown impact, and a test fails if Talos's schema has one.
+"""
+
+from collections.abc import Mapping
+from enum import Enum
+
+from talos_stacks.findings import Path
+from talos_stacks.machinery.fields import MAPPINGS_BY_KIND
+from talos_stacks.machinery.structure import DOCUMENTS
+from talos_stacks.releases.talos_features import never_reboots_to_apply
+from talos_stacks.releases.versions import Contract
+
+
+class Impact(Enum):
+    """The effect of a change on a node, from least to most disruptive. The values are shown in messages."""
+
+    NOTHING = "no effect on the running node"
+    MANIFESTS = "applied to Kubernetes after the control plane nodes"
+    LIVE = "takes effect immediately"
+    SERVICE = "a service restarts"
+    UNKNOWN = "its effect is unknown"
+    STAGED = "takes effect when you reboot the node"
+    REBOOT = "needs a reboot"
+    UPGRADE = "triggers a Talos upgrade"
+    REINSTALL = "needs a wipe of the node or the volume"
+    IDENTITY = "changes the identity of the node or the cluster"
+    REJECTED = "Talos rejects it, because rollout.applyMode is no_reboot"
+
+    @property
+    def may_restart(self) -> bool:
+        """Whether a service or a static pod, such as the API server, may restart while the node stays up."""
+        return self in (Impact.SERVICE, Impact.IDENTITY, Impact.UNKNOWN)
+
+
+_Table = Mapping[Path, Impact]
+
+
+def _fields(texts: Mapping[Impact, str]) -> _Table:
+    return {tuple(field.split(".")): impact for impact, text in texts.items() for field in text.split()}
+
+
+def _documents(texts: Mapping[Impact, str]) -> _Table:
+    """Read kinds, each followed by keys: ``Kind: key key``."""
+    table: dict[Path, Impact] = {}
+    for impact, text in texts.items():
+        kind = ""
+        for word in text.split():
+            if word.endswith(":"):
+                kind = word.removesuffix(":")
+            else:
+                table[(kind, *word.split("."))] = impact
+    return table
+
+
+_ACCEPTED_LIVE = _fields(
+    {
+        Impact.NOTHING: "machine.install machine.kubelet.extraConfig.registerWithTaints",
+        Impact.MANIFESTS: """
+            cluster.inlineManifests cluster.extraManifests cluster.extraManifestHeaders cluster.proxy cluster.coreDNS
+            cluster.network.cni cluster.externalCloudProvider.manifests
+        """,
+        Impact.LIVE: """
+            debug cluster.token cluster.discovery cluster.adminKubeconfig cluster.allowSchedulingOnControlPlanes
+            cluster.allowSchedulingOnMasters machine.acceptedCAs machine.time machine.certSANs machine.network
+            machine.sysfs machine.sysctls machine.logging machine.kernel machine.registries machine.pods
+            machine.seccompProfiles machine.nodeAnnotations machine.nodeLabels machine.nodeTaints
+            machine.features.kubernetesTalosAPIAccess machine.features.hostDNS machine.features.imageCache
+            machine.features.nodeAddressSortAlgorithm
+        """,
+        Impact.SERVICE: """
+            cluster.apiServer cluster.controllerManager cluster.scheduler cluster.controlPlane cluster.acceptedCAs
+            cluster.externalCloudProvider.enabled machine.kubelet machine.controlPlane machine.features.kubePrism
+        """,
+        Impact.REBOOT: "cluster.etcd",
+        Impact.REINSTALL: """
+            machine.install.disk machine.install.diskSelector machine.install.wipe machine.install.legacyBIOSSupport
+        """,
+        Impact.IDENTITY: """
+            cluster.network.podSubnets cluster.network.serviceSubnets cluster.network.dnsDomain cluster.clusterName
+            cluster.id cluster.secret cluster.ca cluster.aggregatorCA cluster.serviceAccount cluster.etcd.ca
+            cluster.secretboxEncryptionSecret cluster.aescbcEncryptionSecret machine.type machine.ca
+            machine.network.hostname
+        """,
+    }
+)
+"""The fields that Talos before 1.14 stores without a reboot. It reboots automatically for any other."""
+_SINCE_1_14 = _fields(
+    {
+        Impact.LIVE: """
+            version persist machine.token machine.udev machine.features.rbac machine.features.stableHostname
+            machine.features.apidCheckExtKeyUsage
+        """,
+        Impact.SERVICE: "machine.baseRuntimeSpecOverrides",
+        Impact.REBOOT: """
+            machine.env machine.files machine.disks machine.systemDiskEncryption machine.features.diskQuotaSupport
+        """,
+    }
+)
+_LINK = "up mtu addresses routes multicast"
+_BOND = """
+    hardwareAddr links bondMode miimon updelay downdelay useCarrier xmitHashPolicy arpInterval arpIpTargets nsIp6Targets
+    arpValidate arpAllTargets lacpRate failOverMac adSelect adActorSysPrio adUserPortKey adLACPActive primaryReselect
+    resendIGMP minLinks lpInterval packetsPerSlave numPeerNotif tlbLogicalLb allSlavesActive peerNotifDelay missedMax
+"""
+_NETWORK = f"""
+    BGPInstanceConfig: vrf localASN routerID routeSource advertise multipath maxPaths installRoutes importRoutes
+        neighbors
+    BlackholeRouteConfig: metric
+    BondConfig: {_LINK} {_BOND}
+    BridgeConfig: {_LINK} hardwareAddr links stp vlan
+    DHCPv4Config: routeMetric ignoreHostname ignoreRoutes clientIdentifier duidRaw
+    DHCPv6Config: routeMetric ignoreHostname clientIdentifier duidRaw
+    DummyLinkConfig: {_LINK} hardwareAddr
+    EthernetConfig: features rings channels wakeOnLan
+    HCloudVIPConfig: link apiToken
+    HTTPProbeConfig: interval failureThreshold url timeout
+    KubeSpanEndpointsConfig: extraAnnouncedEndpoints
+    Layer2VIPConfig: link
+    LinkAliasConfig: selector
+    LinkConfig: {_LINK}
+    NetworkDefaultActionConfig: ingress
+    NetworkRuleConfig: portSelector ingress
+    RoutingRuleConfig: src dst table action iifName oifName fwMark fwMask
+    SideroLinkConfig: apiUrl uniqueToken
+    TCPProbeConfig: interval failureThreshold endpoint timeout
+    TimeSyncConfig: ntp.useNTS
+    VLANConfig: {_LINK} vlanID vlanMode parent
+    VRFConfig: {_LINK} hardwareAddr links table
+    VethConfig: {_LINK} peer
+    WireguardConfig: {_LINK} privateKey listenPort firewallMark peers
+"""
+_STORAGE = """
+    ExistingVolumeConfig: discovery mount trim scrub
+    ExternalVolumeConfig: filesystemType mount
+    FilesystemScrubConfig: interval
+    FilesystemTrimConfig: interval
+    LVMLogicalVolumeConfig: type mirrors stripes provisioning
+    LVMVolumeGroupConfig: provisioning
+    RAIDArrayConfig: level metadata provisioning
+    RawVolumeConfig: provisioning encryption
+    SwapVolumeConfig: provisioning encryption
+    UserVolumeConfig: volumeType provisioning filesystem encryption mount trim scrub
+    VolumeConfig: provisioning filesystem encryption trim scrub
+    ZswapConfig: maxPoolPercent shrinkerEnabled
+"""
+"""These are the impacts on a new volume. ``immutable_fields`` finds the changes that an existing one cannot take."""
+_DOCUMENTS = _documents(
+    {
+        Impact.NOTHING: "UnattendedInstallConfig: reboot",
+        Impact.MANIFESTS: """
+            KubeFlannelCNIConfig: backendType backendPort backendMTU backendExtraConfig resources
+            KubeProxyConfig: config resources
+        """,
+        Impact.LIVE: f"""
+            {_NETWORK} {_STORAGE}
+            DiscoveryServiceConfig: endpoint
+            EtcFileConfig: mode contents
+            EventSinkConfig: endpoint
+            ImageVerificationConfig: rules
+            KmsgLogConfig: url
+            OOMConfig: triggerExpression cgroupRankingExpression strictCgroupClassOrdering sampleInterval
+            PCIDriverRebindConfig: targetDriver
+            WatchdogTimerConfig: device timeout
+        """,
+        # The Kubernetes settings become flags or files of a static pod (Talos v1.14.0-rc.1, controllers/k8s).
+        Impact.SERVICE: """
+            CRICustomizationConfig: content
+            ContainerConfig: image entrypoint args workingDir runAs environment mounts security network resources
+                dependsOn
+            ExtensionServiceConfig: configFiles environment
+            KubeAPIServerConfig: startupProbes
+            KubeAggregatorCAConfig: acceptedCAs
+            KubeAuthenticationConfig: configuration
+            KubeEtcdEncryptionConfig: config
+            KubeNetworkConfig: nodeCIDRMaskSizeIPv4 nodeCIDRMaskSizeIPv6
+            KubePrismConfig: tlsServerName
+            KubeServiceAccountConfig: issuer.issuerURL accepted
+        """,
+        # Only the boot starts sandboxd, and CRI's next start waits for it (Talos v1.14.0-rc.1, system/services/cri.go).
+        # containerd and other Go services load the system's CAs once, and Talos restarts none of them for new ones.
+        # Only the boot sequence mounts system volumes (v1alpha1_sequencer_tasks.go).
+        Impact.REBOOT: """
+            SecurityProfileConfig: workloadIsolation
+            TrustedRootsConfig: certificates
+            VolumeConfig: mount
+        """,
+        Impact.IDENTITY: "HostnameConfig: auto",
+    }
+)
+"""The keys of documents that replace no v1alpha1 field."""
+_ALL = {**_ACCEPTED_LIVE, **_SINCE_1_14, **_DOCUMENTS}
+
+
+def impact_of(setting: Path, minor: int) -> Impact:
+    """Return the impact of a changed setting on a node that runs Talos 1.``minor``."""
+    if not is_accepted_live(setting, minor):
+        return Impact.REBOOT
+    return _lookup(_ALL, setting) or _impact_of_section(setting)
+
+
+def is_accepted_live(setting: Path, minor: int) -> bool:
+    """Return whether Talos stores a changed setting without a reboot, even if only a boot reads it."""
+    if never_reboots_to_apply(Contract(1, minor)) or setting[:1] not in (("machine",), ("persist",), ("version",)):
+        return True
+    return _lookup(_ACCEPTED_LIVE, setting) is not None
+
+
+def _lookup(table: _Table, setting: Path) -> Impact | None:
+    """Return the impact of the longest table entry that is a prefix of the setting."""
+    prefixes = (setting[:length] for length in range(len(setting), 0, -1))
+    return next((table[prefix] for prefix in prefixes if prefix in table), None)
+
+
+def _impact_of_section(section: Path) -> Impact:
+    """Return the impact of an empty map or document. It sets nothing, so it has the least impact of its settings."""
+    impacts = [impact for setting, impact in _ALL.items() if setting[: len(section)] == section]
+    if len(section) == 1 and section[0] in DOCUMENTS:
+        mappings = MAPPINGS_BY_KIND.get(str(section[0]), ())
+        impacts += [_lookup(_ALL, mapping.field) or Impact.UNKNOWN for mapping in mappings]
+    return min(impacts, key=[*Impact].index, default=Impact.UNKNOWN)

@@ -1,0 +1,149 @@
+"""The same edit of a deployed cluster has the same verdict, whichever form its machine configs have."""
+
+from dataclasses import dataclass
+from pathlib import Path
+
+import pytest
+import yaml
+from talos_stacks.components.changes.analysis import ERRORS, WARNINGS, analyze
+from talos_stacks.components.changes.change import StackChange
+
+from talos_stacks.cli.configs.difference import format_change
+from talos_stacks.machineconfig.contracts.parts import PARTS
+from talos_stacks.machineconfig.contracts.patch_rewrite import RewriteOptions, rewrite_patch
+from talos_stacks.machineconfig.diff import compare
+from talos_stacks.machineconfig.immutable_fields import immutable_changes, parse_pair
+from talos_stacks.machineconfig.impact import effects
+from talos_stacks.machineconfig.network_changes import can_break_connections, network_changes
+from talos_stacks.machineconfig.plan import unchecked_plan
+from talos_stacks.machineconfig.redaction import redact_rendered, secret_paths
+from talos_stacks.releases.compatibility import DEFAULT_TALOS
+from talos_stacks.topology import load
+from tests import versions
+from tests.components.changes.support import PLATFORM, deployed_resources, read_state
+
+EDITS = yaml.safe_load(Path(__file__).with_name("same_edits.yaml").read_text())
+KEPT_PARTS = [part.name for part in PARTS]
+FORMS = {
+    "fields": {"contract": "v1.13"},
+    "documents": {},
+    "raised": {"withoutDefaults": KEPT_PARTS},
+}
+"""The versions of each form. All run the Talos release of a new cluster."""
+_ROLE_TAINTS = (
+    "Before contract v1.14, a role's taints are those that the kubelet registers with, not ones Talos manages."
+)
+ALLOWED_DIFFERENCES = {
+    ("taint of a role", "fields", "impacts"): _ROLE_TAINTS,
+    ("taint of a role", "fields", "read_once"): _ROLE_TAINTS,
+}
+"""The parts of a verdict that may differ from that of the documents, by edit and form, each with the reason."""
+CANARY = "CANARY"
+
+
+@dataclass(frozen=True)
+class Verdict:
+    """What the user is told and what the rollout does. All but the findings are by node."""
+
+    impacts: dict
+    read_once: dict
+    is_tried: dict
+    can_break_connections: dict
+    shows_value: dict
+    errors: list
+    warnings: list
+
+
+def cluster(form, changes):
+    raw = {
+        "name": "mine",
+        "versions": {**versions.DEFAULT, **FORMS[form]},
+        "secrets": {"generate": True},
+        "network": {"nodes": "10.9.0.0/24", "gateway": "10.9.0.1", "vip": "10.9.0.5", "interface": "eth0"},
+        "platform": {"kind": "bare-metal"},
+        "nodes": [
+            {"name": "cp", "role": "controlplane", "address": "10.9.0.11", "installDisk": {"serial": "S1"}},
+            {"name": "w", "role": "worker", "address": "10.9.0.21", "installDisk": {"serial": "S2"}},
+        ],
+    }
+    for key, value in changes.items():
+        *parents, last = key.split(".")
+        parent = raw
+        for step in parents:
+            parent = parent[int(step)] if step.isdigit() else parent.setdefault(step, {})
+        parent[last] = getattr(versions, value) if str(value).startswith("NEXT_") else value
+    return raw
+
+
+def patch_text(edit, side, form):
+    text = edit.get(side, "")
+    if form == "fields" or not text:
+        return text
+    options = RewriteOptions(DEFAULT_TALOS.contract, kept_parts=KEPT_PARTS if form == "raised" else ())
+    if form == "documents" and "documents" in edit:
+        return f"apiVersion: v1alpha1\n{edit['documents'][side]}"
+    return rewrite_patch(yaml.safe_dump(yaml.safe_load(text), sort_keys=False), options).template
+
+
+def plan_of(edit, side, form, folder):
+    patches = folder / form / side
+    (patches / edit.get("for", "controlplane")).mkdir(parents=True)
+    (patches.parent / "talos-stacks.json").write_text("{}")
+    if text := patch_text(edit, side, form):
+        (patches / edit.get("for", "controlplane") / "70-edit.yaml.j2").write_text(f"{text}\n")
+    changes = edit.get("stack" if side == "after" else "stack before", {})
+    plan, findings = unchecked_plan(load(cluster(form, changes)), patches)
+    assert not findings
+    return plan
+
+
+def verdict_of(edit, form, folder):
+    old, new = (plan_of(edit, side, form, folder) for side in ("before", "after"))
+    resources = deployed_resources(old, contract=str(old.topology.versions.contract), talos=versions.TALOS)
+    change = StackChange(read_state(resources), new, PLATFORM)
+    pairs = {node.name: parse_pair(applied.text, change.render_text(node)) for applied, node in change.existing_nodes}
+
+    def by_node(judge):
+        return {name: judge(*pair) for name, pair in pairs.items()}
+
+    return Verdict(
+        by_node(impacts),
+        by_node(lambda *pair: sorted(field.consequence for field in immutable_changes(*pair))),
+        by_node(lambda *pair: bool(network_changes(*pair))),
+        by_node(can_break_connections),
+        by_node(shows_canary),
+        keys_of(analyze(change, ERRORS)),
+        keys_of(analyze(change, WARNINGS)),
+    )
+
+
+def impacts(old, new):
+    return sorted({effect.impact.name for effect in effects(old, new, DEFAULT_TALOS.minor, upgrades=True)})
+
+
+def shows_canary(*sides):
+    redacted = (redact_rendered(side, secret_paths(side, side)) for side in sides)
+    return any(CANARY in format_change(change) for change in compare(*redacted))
+
+
+def keys_of(findings):
+    """Name each finding by its stack file key. One in a patch has a path of the form, so its check names it."""
+    return [finding.location.path if finding.location.is_in_stack_file else finding.check for finding in findings]
+
+
+@pytest.mark.parametrize("name", EDITS)
+def test_edit_has_the_same_verdict_in_every_form(name, tmp_path):
+    edit = EDITS[name]
+    verdicts = {form: vars(verdict_of(edit, form, tmp_path)) for form in FORMS}
+    usual = verdicts["documents"]
+    changed = next(found for found in usual["impacts"].values() if found)
+    assert (changed, bool(usual["errors"])) == (edit.get("expect", changed), edit.get("rejected", False))
+    differences = {
+        (name, form, part): (usual[part], value)
+        for form, verdict in verdicts.items()
+        for part, value in verdict.items()
+        if value != usual[part]
+    }
+    allowed = {key for key in ALLOWED_DIFFERENCES if key[0] == name}
+    assert {key: sides for key, sides in differences.items() if key not in allowed} == {}
+    assert differences.keys() == allowed, "a difference is gone; remove it from the list"
