@@ -301,8 +301,20 @@ async def pass_config_gate(probe, monkeypatch, name, *, applied, running, desire
     await gates.before_update[-1](SimpleNamespace(name=name, new_inputs={"machineConfigurationInput": desired}))
 
 
-APPLIED = "machine:\n    kubelet:\n        image: kubelet:old\n    install:\n        image: installer:v1\n"
-UPGRADED, EDIT = APPLIED.replace("v1", "v2"), "    env: {A: b}\n"
+APPLIED = """\
+apiVersion: v1alpha1
+kind: KubeletConfig
+image: kubelet:old
+---
+apiVersion: v1alpha1
+kind: UnattendedInstallConfig
+installer:
+    image: installer:first
+---
+machine:
+    type: worker
+"""
+UPGRADED, EDIT = APPLIED.replace("first", "second"), "    env: {A: b}\n"
 NEW_KUBELET = APPLIED.replace("old", "new")
 
 
@@ -314,7 +326,7 @@ NEW_KUBELET = APPLIED.replace("old", "new")
         (APPLIED + EDIT, UPGRADED, True),
         (APPLIED, APPLIED, True),
         (NEW_KUBELET, NEW_KUBELET, False),
-        (NEW_KUBELET, NEW_KUBELET.replace("v1", "v2"), False),
+        (NEW_KUBELET, NEW_KUBELET.replace("first", "second"), False),
         (APPLIED, NEW_KUBELET, True),
         (NEW_KUBELET + EDIT, NEW_KUBELET + EDIT, True),
         (TalosError(CP1, Code.UNAVAILABLE, "no answer"), UPGRADED, True),
@@ -327,7 +339,7 @@ async def test_only_the_images_of_a_finished_upgrade_skip_the_gate(probe, monkey
 
 @pytest.mark.parametrize(("version", "is_rejected"), [("v1.35.1", False), ("v1.35.2", False), ("v1.36.0", True)])
 async def test_apply_does_not_revert_a_manual_kubernetes_upgrade(probe, monkeypatch, version, is_rejected):
-    config = "machine:\n    kubelet:\n        image: kubelet:{}\n".format
+    config = partial(APPLIED.replace, "old")
     configs = {"applied": config("v1.35.1"), "running": config(version), "desired": config("v1.35.2") + EDIT}
     with pytest.raises(pulumi.RunError, match="runs a different image of kubelet") if is_rejected else nullcontext():
         await pass_config_gate(probe, monkeypatch, WORKER1, **configs)
