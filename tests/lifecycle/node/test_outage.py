@@ -1,7 +1,8 @@
 """One table of rules, run against every caller of the routine that takes a node down."""
 
 from dataclasses import fields, replace
-from unittest.mock import AsyncMock
+from functools import partial
+from unittest.mock import AsyncMock, Mock, patch
 
 import pytest
 
@@ -41,11 +42,17 @@ def fields_of(task, base):
     return {field.name: getattr(task, field.name) for field in fields(base)}
 
 
+async def upgrade_with_legacy_call(*arguments):
+    with patch.object(Client, "passes_kernel_arguments", AsyncMock(return_value=True)):
+        await upgrade_node(*arguments, adopt=False)
+
+
 CALLERS = {
     "config": lambda task, *rest: stage_and_reboot(task, "", *rest),
     "reboot": reboot_node,
     "machine": lambda task, *rest: prepare_power_off(task, *rest, shut_down=True),
-    "upgrade": lambda task, *rest: upgrade_node(replace(task, staged=True), *rest, adopt=False),
+    "upgrade": partial(upgrade_node, adopt=False),
+    "legacy upgrade": upgrade_with_legacy_call,
     "wipe": lambda task, *rest: wipe(Wipe(**fields_of(task, Outage), disks=("/dev/sdb",)), *rest),
     "removal": lambda task, *rest: remove_node(Membership(**fields_of(task, Task), labels=(), reboot=True), *rest),
     "kubeadm": lambda task, *rest: remove_kubeadm_machine(
@@ -75,8 +82,8 @@ class Attempt(TalosUpgrade):
         assert "unschedulable" not in await self.leftovers()
 
     async def annotate(self, annotations, **spec):
-        patch = {"metadata": {"annotations": annotations}, "spec": spec}
-        await (await api(self.lab)).nodes.patch(self.machine.name, patch)
+        change = {"metadata": {"annotations": annotations}, "spec": spec}
+        await (await api(self.lab)).nodes.patch(self.machine.name, change)
 
     async def clean_up(self):
         await self.annotate(dict.fromkeys((ANNOTATION, COMMAND, CORDON)), unschedulable=None)
@@ -95,6 +102,7 @@ def data_disks(cluster):
 def lab(cluster, monkeypatch):
     for call in ("apply", "reboot", "shutdown", "upgrade", "reset"):
         monkeypatch.setattr(Client, call, AsyncMock(side_effect=WentDownError))
+    monkeypatch.setattr(Client, "install", AsyncMock(return_value=Mock(exit_code=0)))
     monkeypatch.setattr(Power, "power_off", AsyncMock(side_effect=WentDownError))
     monkeypatch.setattr("talos_stacks.lifecycle.kubeadm_removal.run.wait_until_interoperable", AsyncMock())
     monkeypatch.delenv(SKIP, raising=False)
@@ -160,7 +168,8 @@ async def test_node_that_is_uncordoned_during_its_drain_is_drained_again(lab, mo
 
     monkeypatch.setattr(kubernetes_node, "drain", drains := AsyncMock(side_effect=drain))
     await attempt.assert_goes_down(caller)
-    assert drains.await_count == attempt.count("node-cordoned") == 2
+    assert attempt.count("node-cordoned") == 2
+    assert drains.await_count == (3 if caller == "upgrade" else 2), "an upgrade drains for its installer and its reboot"
 
 
 @every_caller
