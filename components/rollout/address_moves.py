@@ -29,6 +29,7 @@ from talos_stacks.lifecycle.rollout.steps import StepKind
 from talos_stacks.machineconfig.address_move import with_endpoint
 from talos_stacks.machineconfig.firewall import RULE_KIND, RuleSet, with_sources
 from talos_stacks.machinery import parse_configuration
+from talos_stacks.machinery.sections import parse_shared
 from talos_stacks.topology import Node, Topology
 
 from .amendment import Amendment
@@ -210,14 +211,15 @@ class AddressMoves:
                 amendment = admission([move.node for move in moves], self._configs[source])
                 await self._amend(name, amendment)
 
-        await asyncio.gather(*(admit(name) for name, node in self._state.nodes.items() if RULE_KIND in node.text))
+        firewalled = [name for name, node in self._state.nodes.items() if node.configuration.of_kind(RULE_KIND)]
+        await asyncio.gather(*map(admit, firewalled))
 
     def _config_for(self, move: Move, pending: Sequence[Move]) -> str:
         """Return the desired config, whose firewall still admits the nodes that have yet to move or to leave."""
         desired = self._configs[move.node.name]
         leaving = [address for name, address in self._addresses.items() if name not in self._configs]
         addresses = [ip_address(address) for address in (*leaving, *(other.old_address for other in pending))]
-        if not addresses or RULE_KIND not in desired:
+        if not addresses or not parse_shared(desired).of_kind(RULE_KIND):
             return desired
         before = RuleSet.of(self._state.nodes[move.node.name].configuration)
         return with_sources(parse_configuration(desired), before, addresses).text

@@ -6,7 +6,8 @@ from dataclasses import replace
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.health.polling import WaitOptions
 from talos_stacks.machineconfig.impact import NO_KEXEC
-from talos_stacks.machinery import Configuration, parse_configuration
+from talos_stacks.machinery import Configuration
+from talos_stacks.machinery.sections import parse_shared
 from talos_stacks.releases.talos_features import uses_uki_cmdline
 from talos_stacks.topology import Node
 
@@ -30,9 +31,9 @@ async def prepare_upgrade(
     ``applied`` is the config in the state, and ``arguments`` are the new image's kernel arguments. Raises NotReady and
     TalosError.
     """
-    if not (arguments or _has_upgrade_settings(desired) or _has_upgrade_settings(applied)):
+    new, old = parse_shared(desired), parse_shared(applied)
+    if not (arguments or _has_upgrade_settings(new) or _has_upgrade_settings(old)):
         return
-    new, old = parse_configuration(desired), parse_configuration(applied)
     await Amendment(
         "the config that its installer and extensions need",
         lambda current: with_installer_settings(with_extensions(current, new, old), new, arguments),
@@ -40,8 +41,7 @@ async def prepare_upgrade(
     ).apply(node, credentials, wait_options)
 
 
-def _has_upgrade_settings(text: str) -> bool:
-    config = parse_configuration(text, lenient=True)
+def _has_upgrade_settings(config: Configuration) -> bool:
     return any(map(config.of_kind, _KINDS)) or any(config.find(*field) for field in _FIELDS)
 
 

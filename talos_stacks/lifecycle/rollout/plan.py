@@ -32,8 +32,6 @@ from talos_stacks.releases.versions import parse_tag
 from talos_stacks.topology import Topology
 
 _ETCD = ("cluster", "etcd")
-_MODULE_KIND = "KernelModuleConfig"
-_EXTENSION_KINDS = ("ExtensionServiceConfig", _MODULE_KIND)
 
 
 @dataclass(frozen=True)
@@ -199,7 +197,7 @@ def _extension_settings(config: Configuration) -> set[tuple[str, str]]:
     An extension service can depend on its config, or on a device that a module creates. Talos finishes booting only
     once every service has started, and waits 70 minutes for that.
     """
-    settings = {document.id for document in config.documents if document.kind in _EXTENSION_KINDS}
+    settings = {("service", document.name) for document in config.of_kind("ExtensionServiceConfig")}
     for module in config.find("machine", "kernel", "modules") or ():
-        settings.add((_MODULE_KIND, module["name"]))
+        settings.add(("module", module["name"]))
     return settings

@@ -18,7 +18,7 @@ from talos_stacks.health.probes import NO_RETRY
 from talos_stacks.health.workload.spec import SKIP, is_skipped
 from talos_stacks.lifecycle.node.kubernetes_node import poll_api
 from talos_stacks.lifecycle.node.spec import NodeRef
-from talos_stacks.machinery import parse_configuration
+from talos_stacks.machinery.sections import parse_shared
 from talos_stacks.ports import KUBERNETES_API_PORT
 from talos_stacks.topology import Node, Topology
 
@@ -113,10 +113,7 @@ class _NodeGate:
         """Return whether a node's config lets its kubelet register."""
         if node.name not in self._registers:
             text = await (await self._client_pool.client(node)).machine_configuration()
-            is_skipping = False
-            if "skipNodeRegistration" in text:  # parsing is slow
-                is_skipping = parse_configuration(text, lenient=True).find("machine", "kubelet", "skipNodeRegistration")
-            self._registers[node.name] = not is_skipping
+            self._registers[node.name] = not parse_shared(text).find("machine", "kubelet", "skipNodeRegistration")
         return self._registers[node.name]
 
 

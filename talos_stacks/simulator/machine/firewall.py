@@ -49,5 +49,4 @@ def _lists(rule: Document, key: str, address: str) -> bool:
 
 
 def _has_kubespan(settings: Settings) -> bool:
-    legacy = section(section(settings.machine.get("network")).get("kubespan"))
-    return any(config.get("enabled") for config in (legacy, *settings.kind("KubeSpanConfig")))
+    return bool(section(section(settings.machine.get("network")).get("kubespan")).get("enabled"))

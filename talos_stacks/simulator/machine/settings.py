@@ -55,8 +55,7 @@ class Settings:
     def hostname(self) -> str | None:
         """The static hostname, from ``machine.network`` or a HostnameConfig document."""
         static = section(self.machine.get("network")).get("hostname")
-        named = (document.get("hostname") for document in self.kind("HostnameConfig"))
-        return next((str(name) for name in (static, *named) if name), None)
+        return str(static) if static else None
 
     @cached_property
     def os_ca(self) -> CertificateAuthority:
@@ -163,7 +162,7 @@ class Settings:
     def talos_api_access(self) -> Document | None:
         """The roles and namespaces that ServiceAccounts of ``talos.dev`` may use. None if the feature is off."""
         feature = section(section(self.machine.get("features")).get("kubernetesTalosAPIAccess"))
-        return next(self.kind("KubeTalosAPIAccessConfig"), feature if feature.get("enabled") else None)
+        return feature if feature.get("enabled") else None
 
     @property
     def cni(self) -> str:

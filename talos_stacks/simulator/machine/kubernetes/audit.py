@@ -11,8 +11,7 @@ _DEFAULT_RULES = [{"level": "Metadata"}]
 
 def custom_policy(settings: Settings) -> Document:
     """Return the configured audit policy. Empty for Talos's default one, which the lab omits to save CPU."""
-    documents = (document.get("configuration") for document in settings.kind("KubeAuditPolicyConfig"))
-    policy = section(next(documents, settings.component("apiServer").get("auditPolicy")))
+    policy = section(settings.component("apiServer").get("auditPolicy"))
     return {} if policy.get("rules") == _DEFAULT_RULES else policy
 
 

@@ -29,7 +29,6 @@ SECTIONS = {API_SERVER: "apiServer", "kube-controller-manager": "controllerManag
 """The configuration key of each component, below ``cluster``."""
 STATIC_PODS = tuple(SECTIONS)
 _TYPES = dict(zip(STATIC_PODS, ("APIServerConfigs", "ControllerManagerConfigs", "SchedulerConfigs"), strict=True))
-_DOCUMENTS = {"kube-controller-manager": "KubeControllerManagerConfig", SCHEDULER: "KubeSchedulerConfig"}
 _NOT_IN_THE_POD = ("certSANs", "admissionControl", "auditPolicy", "authorizationConfig")
 _DIGEST = 100  # a field number that no spec has
 _Items = Callable[[ResourceContext], Iterator[Item]]
@@ -42,9 +41,7 @@ def image_of(session: ResourceContext, app: str) -> str:
 
 def is_enabled(settings: Settings, app: str) -> bool:
     """Return whether a control plane component is enabled in the configuration."""
-    if section(section(settings.machine.get("controlPlane")).get(SECTIONS[app])).get("disabled"):
-        return False
-    return app == API_SERVER or all(document.get("enabled") is not False for document in settings.kind(_DOCUMENTS[app]))
+    return not section(section(settings.machine.get("controlPlane")).get(SECTIONS[app])).get("disabled")
 
 
 def version_of(session: ResourceContext, app: str) -> str:
@@ -109,13 +106,17 @@ def _local_port(settings: Settings) -> int:
     return settings.kube_prism_port if settings.kube_prism else _api_port(settings)
 
 
-def _config_file(name: str, key: str, document: str) -> _Items:
+def _config_file(name: str, key: str) -> _Items:
     def items(session: ResourceContext) -> Iterator[Item]:
         if _is_control_plane(session):
-            config = session.settings.component("apiServer").get(key), [*session.settings.kind(document)]
-            yield Item(name, wire.message(_digest(config)), "{}")
+            yield Item(name, wire.message(_digest(session.settings.component("apiServer").get(key))), "{}")
 
     return items
+
+
+def _authentication_config(session: ResourceContext) -> Iterator[Item]:
+    if _is_control_plane(session):
+        yield Item("authentication", wire.message(_digest(session.settings.document("KubeAuthenticationConfig"))), "{}")
 
 
 def _root_secrets(session: ResourceContext) -> Iterator[Item]:
@@ -139,8 +140,6 @@ def _kubelet_settings(session: ResourceContext) -> list[object]:
     settings = session.settings
     return [
         settings.component("kubelet"),
-        settings.document("KubeletConfig"),
-        settings.document("KubeCredentialProviderConfig"),
         settings.service_subnets,
         settings.dns_domain,
         settings.external_cloud_provider,
@@ -234,20 +233,16 @@ COMPONENTS = {
     app: _control_plane_kind(name, _component(app), sensitive=app == API_SERVER) for app, name in _TYPES.items()
 }
 CONFIG_FILES = (
-    _control_plane_kind(
-        "AdmissionControlConfigs", _config_file("admission-control", "admissionControl", "KubeAdmissionControlConfig")
-    ),
-    _control_plane_kind(
-        "AuditPolicyConfigs", _config_file("audit-policy", "auditPolicy", "KubeAuditPolicyConfig"), sensitive=True
-    ),
+    _control_plane_kind("AdmissionControlConfigs", _config_file("admission-control", "admissionControl")),
+    _control_plane_kind("AuditPolicyConfigs", _config_file("audit-policy", "auditPolicy"), sensitive=True),
     _control_plane_kind(
         "AuthorizationConfigs",
-        _config_file("authorization", "authorizationConfig", "KubeAuthorizerConfig"),
+        _config_file("authorization", "authorizationConfig"),
         sensitive=True,
     ),
     _control_plane_kind(
         "AuthenticationConfigs",
-        _config_file("authentication", "", "KubeAuthenticationConfig"),
+        _authentication_config,
         sensitive=True,
         since=releases.FINAL_CONFIGS,
     ),
