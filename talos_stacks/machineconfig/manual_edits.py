@@ -11,7 +11,6 @@ from talos_stacks.machineconfig.immutable_fields import parse_pair
 from talos_stacks.machineconfig.paths import Documents, format_config_path, is_within, without_indexes
 
 _PATH_DEPTH = 3
-_INSTALL = ("machine", "install")
 
 
 def is_revert_requested(name: str) -> bool:
@@ -33,7 +32,7 @@ def edited_paths(applied: str, running: str, desired: str) -> list[str]:
     actual, planned = parse_pair(applied, running), parse_pair(applied, desired)
     if actual is None or planned is None:
         return []
-    edits = (edit for edit in manual_edits(*actual, planned[1]) if not _is_of_installation(edit))
+    edits = (edit for edit in manual_edits(*actual, planned[1]) if not is_of_installation(edit))
     return sorted({format_config_path(edit.document, edit.path[:_PATH_DEPTH]) for edit in edits})
 
 
@@ -60,7 +59,7 @@ def own_config(applied: str, running: str, targets: Sequence[str]) -> str:
         edits = remaining
     if not reached:
         return ""
-    if all(map(_is_of_installation, edits)):
+    if all(map(is_of_installation, edits)):
         return running
     images = kubernetes_images(running)  # Kubernetes is upgraded apart from the rest.
     reached = with_kubernetes_images(reached, images)
@@ -68,8 +67,9 @@ def own_config(applied: str, running: str, targets: Sequence[str]) -> str:
     return reached if has_all else with_kubernetes_images(applied, images)
 
 
-def _is_of_installation(change: Change) -> bool:
-    return is_within(change.location.setting, _INSTALL)
+def is_of_installation(change: Change) -> bool:
+    """Return whether a change is one of the install settings, which only an installation reads."""
+    return is_within(change.location.setting, ("machine", "install"), ("UnattendedInstallConfig",))
 
 
 def _is_own_admission(change: Change, *configs: Documents) -> bool:

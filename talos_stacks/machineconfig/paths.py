@@ -251,7 +251,8 @@ def all_paths(documents: Documents) -> Iterator[tuple[str, Path]]:
 def similar_paths(documents: Documents, text: str, also: Iterable[str] = ()) -> list[str]:
     """Return the paths that are most similar to a text, best first."""
     known = dict.fromkeys(also)
-    known |= dict.fromkeys(format_config_path(*path) for path in all_paths(documents))
+    for form in (documents, {MAIN: as_v1alpha1(documents)}):
+        known |= dict.fromkeys(format_config_path(*path) for path in all_paths(form))
     tail = text.rpartition(":")[2].rpartition(".")[2]
     same_end = [path for path in known if tail and path.endswith((f".{tail}", f":{tail}"))]
     close = difflib.get_close_matches(text, list(known), n=5, cutoff=0.6)

@@ -18,6 +18,7 @@ from typing import Any
 from talos_stacks.machineconfig.paths import MAIN, Documents, Path, kind_of, leaves, setting_of, without_indexes
 from talos_stacks.machineconfig.placeholder import child_type_of, has_marker, with_all_markers
 from talos_stacks.machineconfig.provenance.trace import MISSING
+from talos_stacks.machinery.fields import ANY
 from talos_stacks.machinery.structure import DOCUMENTS, V1ALPHA1, Scalar, Type
 
 MACHINE_SECRET_PATHS: dict[tuple[str, ...], str] = {
@@ -270,7 +271,9 @@ def is_public(title: str, path: Path) -> bool:
 
 def is_hidden(title: str, path: Path, value: object) -> bool:
     """Return whether a plaintext value looks like a secret, by its own keys or by the setting that it is."""
-    return looks_secret(path, value) or (title != MAIN and looks_secret(setting_of(title, path), None))
+    if looks_secret(path, value):
+        return True
+    return title != MAIN and looks_secret(tuple(key for key in setting_of(title, path) if key != ANY), None)
 
 
 def looks_secret(path: Path, value: object) -> bool:

@@ -12,10 +12,11 @@ from talos_stacks.machinery import Bundle, KeyPair, generate_secrets, talosconfi
 from tests.cli.fake_nodes import FakeNodes
 from tests.cli.states import with_configs
 from tests.cli.support import Run
+from tests.machineconfig.queries import document
 
 PATCH = "machine:\n  sysctls:\n    vm.max_map_count: '262144'\n"
 SECRET = 'machine:\n  sysctls:\n    vm.own: {{ secret("own") | flow }}\n'
-DELETE = "machine:\n  features:\n    hostDNS:\n      $patch: delete\n"
+DELETE = document("ResolverConfig", "hostDNS: {$patch: delete}")
 
 
 def git(folder: Path, *arguments: str) -> None:
@@ -46,17 +47,20 @@ class TestFolders:
         assert run("render", "--stack", "lab", "--out", "a", "--origins")[0] == 0
         own.write_text(DELETE)
         (checkout / "patches/node/lab-worker-01").mkdir(parents=True)
-        (checkout / "patches/node/lab-worker-01/70-disk.yaml").write_text("machine:\n  install:\n    wipe: true\n")
+        wipe = "provisioning: {wipe: true, diskSelector: {match: {{ facts.install_expression | flow }} }}"
+        disk = document("UnattendedInstallConfig", wipe)
+        (checkout / "patches/node/lab-worker-01/70-disk.yaml.j2").write_text(disk)
         assert run("render", "--stack", "lab", "--out", "b", "--origins")[0] == 0
         code, out, err = run("diff", "--from", "a", "--to", "b", "--node", "lab-worker-01")
         assert (code, err) == (2, "")
         assert out.splitlines() == [
             "lab-worker-01: 4 differences",
-            "  - machine.features.hostDNS.enabled: true  patches/worker/70-own.yaml:4 (deletes it)",
-            "  - machine.features.hostDNS.forwardKubeDNSToHost: true  patches/worker/70-own.yaml:4 (deletes it)",
             '  - machine.sysctls["vm.max_map_count"]: "262144"  was set by patches/worker/70-own.yaml:3',
-            "  ~ machine.install.wipe: false -> true  patches/node/lab-worker-01/70-disk.yaml:3",
-            "  ! machine.install.wipe has changed: an installed Talos stays on its disk, even after the default"
+            "  - ResolverConfig:hostDNS.enabled: true  patches/worker/70-own.yaml:4 (deletes it)",
+            "  - ResolverConfig:hostDNS.forwardKubeDNSToHost: true  patches/worker/70-own.yaml:4 (deletes it)",
+            "  ~ UnattendedInstallConfig:provisioning.wipe: false -> true  patches/node/lab-worker-01/70-disk.yaml.j2:4",
+            "  ! UnattendedInstallConfig:provisioning.wipe has changed:"
+            " an installed Talos stays on its disk, even after the default"
             " reset; retire the node with `rollout.reset.systemLabelsToWipe: []`, which erases its whole system disk;"
             " then remove that key, boot the machine from installation media, and add it again",
             "1 of 1 nodes differ",
@@ -251,9 +255,9 @@ class TestRunningNodes:
         assert code == 2 and '  - machine.sysctls["vm.x"] (not shown)  no file sets it\n' in out
 
     def test_change_to_a_read_once_field_is_flagged(self, run: Run, machines: dict[str, str], checkout: Path) -> None:
-        text = "machine:\n  kubelet:\n    extraConfig:\n      registerWithTaints: [{key: gpu, effect: NoSchedule}]\n"
+        text = document("KubeletConfig", "config: {registerWithTaints: [{key: gpu, effect: NoSchedule}]}")
         (checkout / "patches/worker/70-own.yaml").write_text(text)
-        field = "machine.kubelet.extraConfig.registerWithTaints"
+        field = "KubeletConfig:config.registerWithTaints"
         consequence = "a node registers only once, so its taints do not change; set them through the Kubernetes API"
         code, out, err = run("diff", "--node", "lab-worker-01")
         assert (code, err) == (2, "")
@@ -271,7 +275,10 @@ class TestRunningNodes:
             machines[name] = machines[name].replace(bundle.cluster_id, "b3RoZXI=")
             _, out, _ = run("diff", "--node", name, "--output", "json", *options)
             paths = [item["path"] for item in json.loads(out)["nodes"][0]["readOnce"]]
-            assert paths == ["cluster.clusterName", *(() if options else ("cluster.id",))]
+            assert paths == [
+                "KubeClusterConfig:clusterName",
+                *(() if options else ("DiscoveryIdentityConfig:clusterID",)),
+            ]
 
     def test_unreachable_node_is_an_error_but_others_are_shown(
         self, run: Run, checkout: Path, machines: dict[str, str]
@@ -321,7 +328,17 @@ class TestRunningNodes:
         name = "lab-worker-01"
         machines[name] = machines[name].replace("clusterName: lab", "clusterName: before")
         code, out, _ = run("diff", "--node", name)
-        assert code == 2 and "  ~ cluster.clusterName: before -> lab  Pulumi.lab.yaml:6\n" in out
+        assert code == 2 and "  ~ KubeClusterConfig:clusterName: before -> lab  Pulumi.lab.yaml:6\n" in out
+
+    def test_reordered_authorizers_are_a_difference(self, run, machines):
+        name = "lab-controlplane-01"
+        documents = machines[name].split("---\n")
+        first, second = (index for index, text in enumerate(documents) if "kind: KubeAuthorizerConfig" in text)
+        documents[first], documents[second] = documents[second], documents[first]
+        machines[name] = "---\n".join(documents)
+        for options in ((), ("--talosconfig", "talosconfig")):
+            code, out, _ = run("diff", "--node", name, *options)
+            assert code == 2 and "  ~ KubeAuthorizerConfig/node: reordered, rbac, node -> node, rbac" in out
 
     def test_secrets_are_not_compared_with_a_talosconfig(
         self, run: Run, machines: dict[str, str], monkeypatch: pytest.MonkeyPatch

@@ -6,16 +6,17 @@ import pytest
 
 from tests.cli.fake_nodes import FakeNodes
 from tests.cli.support import Run
+from tests.machineconfig.queries import document
 
 WORD = "correcthorse"
 FORMS = ("", " ~ 'x'", " | default('y')", " | string")
 """Template expressions that are applied to the secret."""
 PLACES = [
     'machine: {{sysctls: {{a: "{}"}}}}\n',
-    'machine: {{nodeAnnotations: {{a: "{}", b: plain}}}}\n',
+    document("KubeNodeConfig", 'annotations: {{a: "{}", b: plain}}'),
     'machine: {{env: {{A: "{}", B: plain}}}}\n',
-    'machine: {{kubelet: {{extraArgs: {{provider-id: "{}", v: "3"}}}}}}\n',
-    'machine: {{kubelet: {{extraConfig: {{allowedUnsafeSysctls: ["x", "{}"]}}}}}}\n',
+    document("KubeletConfig", 'extraArgs: {{provider-id: "{}", v: "3"}}'),
+    document("KubeletConfig", 'config: {{allowedUnsafeSysctls: ["x", "{}"]}}'),
     'machine: {{files: [{{path: /var/x, op: create, permissions: 0o600, content: "{}"}}]}}\n',
     'machine: {{certSANs: ["{}.example"], time: {{servers: ["{}.example"]}}}}\n',
     'machine: {{registries: {{mirrors: {{docker.io: {{endpoints: ["https://m.example/{}"]}}}}}}}}\n',
@@ -28,7 +29,7 @@ PLACES = [
     "cluster: {{inlineManifests: [{{name: a, contents: "
     '"{{apiVersion: v1, kind: Namespace, metadata: {{name: {}}}}}"}}]}}\n',
     'cluster: {{extraManifests: ["https://a.example/{}", "https://b.example"]}}\n',
-    'cluster: {{apiServer: {{env: {{X: "{}"}}, extraArgs: {{etcd-prefix: "{}"}}}}}}\n',
+    document("KubeAPIServerConfig", 'env: {{X: "{}"}}\nextraArgs: {{etcd-prefix: "{}"}}'),
     'apiVersion: v1alpha1\nkind: ExtensionServiceConfig\nname: a\nenvironment: ["A={}"]\n',
     'apiVersion: v1alpha1\nkind: ExtensionServiceConfig\nname: a\nconfigFiles: [{{content: "{}", mountPath: /x}}]\n',
     'apiVersion: v1alpha1\nkind: EnvironmentConfig\nvariables: {{A: "{}"}}\n',

@@ -7,6 +7,7 @@ import pytest
 
 from tests.cli.fake_nodes import FakeNodes
 from tests.cli.support import Run
+from tests.machineconfig.queries import document
 
 SECRET = "correcthorse"
 QUOTED = 'battery"staple\\x'
@@ -49,17 +50,17 @@ SECRETS = [
     'machine: {sysctls: {plain: {{ ("user-" ~ secret("pw")) | flow }}}}\n',
     'machine: {sysctls: {plain: "x{{ secret("quoted") }}y"}}\n',
     'machine: {env: {DBPASS: {{ secret("pw") | flow }}}}\n',
-    "machine: {nodeAnnotations: {j: {{ {'a': secret(\"quoted\")} | flow | flow }}}}\n",
+    document("KubeNodeConfig", "annotations: {j: {{ {'a': secret(\"quoted\")} | flow | flow }}}"),
     'machine: {registries: {config: {r.example: {auth: {username: a, password: {{ secret("pw") | flow }}}}}}}\n',
-    'machine: {kubelet: {extraArgs: {v: "token={{ secret("pw") }}"}}}\n',
-    'machine: {kubelet: {extraArgs: {provider-id: {{ [secret("pw"), "x"] | join(",") | flow }}}}}\n',
+    document("KubeletConfig", 'extraArgs: {v: "token={{ secret("pw") }}"}'),
+    document("KubeletConfig", 'extraArgs: {provider-id: {{ [secret("pw"), "x"] | join(",") | flow }}}'),
     'machine: {files: [{path: /var/x, op: create, permissions: 0o600, content: {{ secret("pw") | flow }}}]}\n',
     'machine: {certSANs: ["{{ secret("pw") }}.example"], time: {servers: ["{{ secret("pw") }}.example"]}}\n',
     'cluster: {extraManifests: ["https://m.example/?t={{ secret("pw") }}"]}\n',
 ]
 
 
-KEY = 'machine: {nodeLabels: { {{ secret("pw") }}: "yes", other: "1"}}\n'
+KEY = document("KubeNodeConfig", 'labels: { {{ secret("pw") }}: "yes", other: "1"}')
 NAME = """apiVersion: v1alpha1
 kind: ExtensionServiceConfig
 name: {{ secret("pw") }}
@@ -78,7 +79,7 @@ def test_secret_from_a_removed_patch_stays_hidden(patch: str, run: Run, nodes: F
 
 
 def test_secret_used_as_key_or_name_stays_hidden(run: Run, nodes: FakeNodes) -> None:
-    for patch, expected in {KEY: "machine.nodeLabels (secret)", NAME: "ExtensionServiceConfig/(secret"}.items():
+    for patch, expected in {KEY: "KubeNodeConfig:labels (secret)", NAME: "ExtensionServiceConfig/(secret"}.items():
         apply(nodes, patch)
         (nodes.checkout / PATCH).unlink()
         assert expected in checked_diff(run, *NODE)
@@ -138,12 +139,8 @@ def test_template_that_inspects_a_secret_is_rejected(run: Run, nodes: FakeNodes)
     assert (code, out) == (1, "") and "inspects or modifies the value of a secret" in err and SECRET not in err
 
 
-ORDINARY = """machine:
-  sysctls: {vm.max_map_count: "262144"}
-  kubelet: {image: ghcr.io/siderolabs/kubelet:v1.36.1, extraArgs: {v: "2"}}
-  certSANs: [own.example.org, 10.1.2.3]
-  nodeLabels: {tier: gold}
-"""
+def tier(name):
+    return document("KubeNodeConfig", f"labels: {{tier: {name}}}")
 
 
 def test_public_fields_of_a_running_node_are_shown(run: Run, nodes: FakeNodes) -> None:
@@ -153,36 +150,36 @@ def test_public_fields_of_a_running_node_are_shown(run: Run, nodes: FakeNodes) -
     nodes.texts[name] = nodes.texts[name].replace("clusterName: lab", "clusterName: before")
     (nodes.checkout / "Pulumi.lab.yaml").write_text(text)
     nodes.texts[name] = nodes.texts[name].replace("127.0.10.11", "127.0.10.99")
+    nodes.texts[name] = nodes.texts[name].replace("image: 127.0.10.2:8443/", "image: old.example.net/")
     by_path = changes(run, *NODE)
-    assert by_path["cluster.clusterName"] | {"cause": ""} == {
-        "path": "cluster.clusterName",
+    assert by_path["KubeClusterConfig:clusterName"] | {"cause": ""} == {
+        "path": "KubeClusterConfig:clusterName",
         "kind": "changed",
         "secret": False,
         "old": "before",
         "new": "lab",
         "cause": "",
     }
+    assert by_path["UnattendedInstallConfig:installer.image"]["old"].startswith("old.example.net/")
     certificate = by_path["machine.certSANs[0]"]
     assert certificate["new"] == "127.0.10.11" and "old" not in certificate, "free text on a node may be a secret"
 
 
 def test_free_text_that_no_patch_sets_is_not_shown(run: Run, nodes: FakeNodes) -> None:
-    apply(
-        nodes,
-        ORDINARY.replace("  kubelet: {image: ghcr.io/siderolabs/kubelet:v1.36.1, extraArgs", "  kubelet: {extraArgs"),
-    )
-    (nodes.checkout / PATCH).write_text("machine: {nodeLabels: {tier: silver}}\n")
+    fields = 'machine: {sysctls: {vm.max_map_count: "262144"}, certSANs: [own.example.org, 10.1.2.3]}\n'
+    apply(nodes, fields + document("KubeletConfig", 'extraArgs: {v: "2"}') + tier("gold"))
+    (nodes.checkout / PATCH).write_text(tier("silver"))
     out = checked_diff(run, *NODE)
     assert '- machine.sysctls["vm.max_map_count"] (not shown)  no file sets it' in out
-    assert "- machine.kubelet.extraArgs.v (not shown)" in out
+    assert "- KubeletConfig:extraArgs.v (not shown)" in out
     assert "- machine.certSANs[1] (not shown)" in out and "- machine.certSANs[2] (not shown)" in out
-    assert "~ machine.nodeLabels.tier: (not shown) -> silver" in out
+    assert "~ KubeNodeConfig:labels.tier: (not shown) -> silver" in out
 
 
 def test_plain_values_are_shown_between_renderings(run: Run, checkout: Path) -> None:
-    (checkout / PATCH).write_text("machine: {nodeLabels: {tier: gold}, env: {no_proxy: a.example}}\n")
+    (checkout / PATCH).write_text("machine: {env: {no_proxy: a.example}}\n" + tier("gold"))
     assert run("render", "--stack", "lab", "--out", "a")[0] == 0
-    (checkout / PATCH).write_text("machine: {nodeLabels: {tier: silver}}\n")
+    (checkout / PATCH).write_text(tier("silver"))
     assert run("render", "--stack", "lab", "--out", "b")[0] == 0
     _, out, _ = run("diff", *NODE, "--from", "a", "--to", "b")
-    assert "~ machine.nodeLabels.tier: gold -> silver" in out and "- machine.env.no_proxy: a.example" in out
+    assert "~ KubeNodeConfig:labels.tier: gold -> silver" in out and "- machine.env.no_proxy: a.example" in out

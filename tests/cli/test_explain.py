@@ -2,19 +2,22 @@ import json
 from pathlib import Path
 
 from tests.cli.support import Run
+from tests.examples import lab_stack_file
+from tests.machineconfig.queries import document
+from tests.versions import CONTRACT, CONTRACT_1_13, KUBERNETES
 
 KUBEPRISM = "patches/all/31-kubeprism.yaml.j2"
 
 
 def test_value_shows_what_it_overrode(run: Run, checkout: Path) -> None:
-    (checkout / "patches/worker/70-own.yaml").write_text("machine:\n  features:\n    kubePrism:\n      port: 7446\n")
+    (checkout / "patches/worker/70-own.yaml").write_text(document("KubePrismConfig", "port: 7446"))
     code, out, _ = run("explain", "lab-worker-01", "machine.features.kubePrism.port")
     assert code == 0
     assert out.splitlines() == [
-        "machine.features.kubePrism.port = 7446",
+        "KubePrismConfig:port = 7446",
         "  set by patches/worker/70-own.yaml:4",
-        f"  overrides 7445 from {KUBEPRISM}:7",
-        "  overrides 7445 from Talos defaults for worker, contract v1.13",
+        f"  overrides 7445 from {KUBEPRISM}:11",
+        f"  overrides 7445 from Talos defaults for worker, contract {CONTRACT}",
     ]
 
 
@@ -39,14 +42,14 @@ def test_path_can_name_a_document_kind(run: Run, checkout: Path) -> None:
 
 
 def test_deleted_value_is_explained(run: Run, checkout: Path) -> None:
-    text = "machine:\n  features:\n    hostDNS:\n      $patch: delete\n"
+    text = document("ResolverConfig", "hostDNS: {$patch: delete}")
     (checkout / "patches/worker/70-own.yaml").write_text(text)
     code, out, _ = run("explain", "lab-worker-01", "machine.features.hostDNS.enabled")
     assert code == 0
     assert out.splitlines() == [
-        "machine.features.hostDNS.enabled: deleted",
+        "ResolverConfig:hostDNS.enabled: deleted",
         "  deleted by patches/worker/70-own.yaml:4",
-        "  it was true from Talos defaults for worker, contract v1.13",
+        f"  it was true from Talos defaults for worker, contract {CONTRACT}",
     ]
 
 
@@ -78,9 +81,9 @@ def test_secrets_are_shown_as_placeholders(run: Run, checkout: Path) -> None:
 
 
 def test_unknown_path_suggests_similar_ones(run: Run, checkout: Path) -> None:
-    code, out, err = run("explain", "lab-worker-01", "machine.instal.disk")
+    code, out, err = run("explain", "lab-worker-01", "machine.instal.image")
     assert (code, out) == (1, "")
-    assert "similar paths: machine.install.disk" in err and err.count("\n") == 1
+    assert "similar paths: machine.install.image" in err and err.count("\n") == 1
 
 
 def test_trailing_dot_is_ignored(run: Run, checkout: Path) -> None:
@@ -94,7 +97,7 @@ def test_unknown_node_suggests_similar_ones(run: Run, checkout: Path) -> None:
 
 def test_all_stack_errors_are_reported(run: Run, checkout: Path) -> None:
     file = checkout / "Pulumi.lab.yaml"
-    file.write_text(file.read_text().replace("kubernetes: v1.36.2", "kubernetes: v1.99.0\n      colour: blue"))
+    file.write_text(file.read_text().replace(f"kubernetes: {KUBERNETES}", "kubernetes: v1.99.0\n      colour: blue"))
     code, _, err = run("explain", "lab-worker-01", "machine.type")
     assert code == 1
     assert err.startswith("error: Pulumi.lab.yaml: 2 errors\n") and "v1.99.0" in err and "colour" in err
@@ -104,15 +107,17 @@ def test_plaintext_passwords_in_patches_are_hidden(run: Run, checkout: Path) -> 
     (checkout / "patches/worker/70-own.yaml").write_text(
         "machine:\n"
         "  registries: {config: {r.example: {auth: {username: jane, password: hunter2}}}}\n"
-        "  kubelet: {extraArgs: {provider-id: 'token=hunter2'}}\n"
         "  sysctls: {vm.a: '1'}\n"
+        + document("KubeletConfig", "extraArgs: {provider-id: 'token=hunter2'}")
+        + document("RegistryAuthConfig", "name: s.example\nusername: jane\npassword: hunter2")
     )
     (checkout / "patches/worker/71-own.yaml").write_text(
         "machine:\n  registries: {config: {r.example: {auth: {password: hunter3}}}}\n"
     )
     for output in ("text", "json"):
-        code, out, _ = run("explain", "lab-worker-01", "machine", "--output", output)
-        assert code == 0 and "hunter" not in out and "jane" not in out
+        code, out, err = run("explain", "lab-worker-01", "machine", "--output", output)
+        assert code == 0, err
+        assert "hunter" not in out and "jane" not in out
         assert "vm.a" in out and "(hidden)" in out
     _, out, _ = run("explain", "lab-worker-01", "machine.registries.config[r.example].auth.password")
     assert out.splitlines() == [
@@ -140,6 +145,32 @@ def test_generated_values_point_to_the_stack_file_line(run: Run, checkout: Path)
     _, out, _ = run("explain", "lab-controlplane-02", "cluster.clusterName", "--output", "json")
     (step,) = json.loads(out)["entries"][0]["steps"]
     assert (step["file"], step["line"]) == ("Pulumi.lab.yaml", line("name: lab"))
+
+
+def explained(run, path, node="lab-controlplane-01"):
+    code, out, err = run("explain", node, path)
+    assert code == 0, err
+    return [line for line in out.splitlines() if not line.startswith(" ")]
+
+
+def test_field_is_followed_to_its_documents(run, checkout):
+    patch = "machine: {sysctls: {vm.a: '1'}}\n" + document("SysctlConfig", "params: {vm.b: '2'}")
+    patch += document("KubeExternalManifestConfig", "name: a\nurl: https://example.net/a.yaml")
+    (checkout / "patches/controlplane/70-own.yaml").write_text(patch)
+    assert explained(run, "cluster.clusterName") == ["KubeClusterConfig:clusterName = lab"]
+    assert explained(run, "machine.sysctls") == ['machine.sysctls["vm.a"] = "1"', 'SysctlConfig:params["vm.b"] = "2"']
+    assert explained(run, "cluster.extraManifests[0]") == [
+        "KubeExternalManifestConfig/a:url = https://example.net/a.yaml"
+    ]
+    assert explained(run, "cluster.ca.key") == ["KubeAPIServerCAConfig:issuingCA.key = <certs.k8s.key>"]
+    assert explained(run, "cluster.ca.crt", "lab-worker-01") == [
+        "KubeAPIServerCAConfig:acceptedCAs[0] = <certs.k8s.crt>"
+    ]
+
+
+def test_key_of_a_document_is_followed_to_its_field_under_an_older_contract(run, checkout):
+    (checkout / "Pulumi.lab.yaml").write_text(lab_stack_file(CONTRACT_1_13))
+    assert explained(run, "KubeNetworkConfig:podSubnets[0]") == ["cluster.network.podSubnets[0] = 10.244.0.0/16"]
 
 
 def test_file_permissions_are_shown_in_octal(run: Run, checkout: Path) -> None:

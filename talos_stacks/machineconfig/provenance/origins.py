@@ -6,7 +6,7 @@ from functools import cached_property, lru_cache
 from typing import Any
 
 from talos_stacks.machineconfig.model import Patch
-from talos_stacks.machineconfig.paths import Path, leaves, title_of, value_at
+from talos_stacks.machineconfig.paths import Path, leaves, locate_field, title_of, value_at
 from talos_stacks.machineconfig.provenance.trace import (
     MISSING,
     NO_HISTORY,
@@ -110,8 +110,8 @@ def trace_origins(
 ) -> Origins:
     """Apply ``patches`` to the base config for ``args``, and record each step. The patches in ``args`` are ignored.
 
-    ``base_origins`` overrides the origin of base values at some paths of the main document. Raises ConfigError if Talos
-    would reject a patch.
+    ``base_origins`` overrides the origin of some v1alpha1 fields, in whichever document has them. Raises ConfigError if
+    Talos would reject a patch.
     """
     return _Replay(args, base_origins).run(patches)
 
@@ -127,9 +127,11 @@ class _Replay:
             document.id: _base_history(document, release=self._release, base=self._base) for document in self._documents
         }
         self._removed: Removals = ()
-        main = self._documents[0].id
-        for path, origin in base_origins.items():
-            self._histories[main] = _with_origin(self._histories[main], path=path, origin=origin)
+        ids = {document.title: document.id for document in self._documents}
+        values = {document.title: document.values for document in self._documents}
+        for setting, origin in base_origins.items():
+            title, path = locate_field(setting, values)
+            self._histories[ids[title]] = _with_origin(self._histories[ids[title]], path=path, origin=origin)
 
     def run(self, patches: Sequence[Patch]) -> Origins:
         for patch in patches:

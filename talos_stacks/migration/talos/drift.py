@@ -6,6 +6,7 @@ from dataclasses import dataclass, field
 from talos_stacks.findings import join_names
 from talos_stacks.machineconfig import NodeFacts
 from talos_stacks.machineconfig.diff import compare, normalize_configs
+from talos_stacks.machineconfig.manual_edits import is_of_installation
 from talos_stacks.machineconfig.paths import MAIN, format_config_path
 from talos_stacks.machineconfig.schematic import Schematic, installed_release, installed_schematic
 from talos_stacks.releases.versions import parse_tag, release_of
@@ -46,7 +47,7 @@ def config_differences(facts: NodeFacts, running: RunningNode, desired: str) -> 
     sections = [
         format_config_path(change.document.partition("/")[0], change.path[: _SHOWN_DEPTH * (change.document == MAIN)])
         for change in compare(*normalize_configs([running.config, desired], version))
-        if change.path[:2] != ("machine", "install") and change.document != "UnattendedInstallConfig"
+        if not is_of_installation(change)
     ]
     if sections:
         yield f"has another config in {join_names(list(dict.fromkeys(sections)))}"

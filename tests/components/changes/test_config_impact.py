@@ -1,6 +1,7 @@
 """The warning for a config change that a running node ignores names the node, the file and the line."""
 
 import asyncio
+from dataclasses import replace
 from types import SimpleNamespace
 from unittest.mock import Mock
 
@@ -27,8 +28,8 @@ provisioning:
 WIPE_PATH = "UnattendedInstallConfig:provisioning.wipe"
 
 
-def render(plan: Plan) -> dict[str, str]:
-    bundle = placeholder_bundle()
+def render(plan: Plan, bundle=None) -> dict[str, str]:
+    bundle = bundle or placeholder_bundle()
     return {
         name: generate_configuration(generate_args(plan.topology, plan.topology.node(name), plan.patches[name], bundle))
         for name in NODES
@@ -71,6 +72,16 @@ def test_warning_covers_stack_file_keys_and_removed_fields(report, patches):
         "no file sets it (lab-controlplane-01): KubeletConfig:config.registerWithTaints",
         "no file sets it (lab-controlplane-02): KubeletConfig:config.registerWithTaints",
     ]
+
+
+def test_rotated_ca_is_left_to_the_rotation_rule(report, patches):
+    bundle = placeholder_bundle()
+    old = render(lab_plan(patches=patches), replace(bundle, k8s=bundle.k8s_aggregator))
+    assert report(old, lab_plan(lambda cluster: cluster["secrets"].update(rotations={"kubernetes": 1}), patches)) == []
+    assert {line.partition("): ")[2] for line in report(old, lab_plan(patches=patches))} == {
+        "KubeAPIServerCAConfig:issuingCA",
+        "KubeAPIServerCAConfig:acceptedCAs[0]",
+    }
 
 
 def test_no_file_is_named_if_tracing_needs_a_real_secret(report, patches, monkeypatch):
