@@ -1,18 +1,21 @@
 """The stack files and patches of every release render the machine configs that the release rendered."""
 
 import json
+from importlib.metadata import version
 from itertools import product
 
 import pytest
 import yaml
 
 from talos_stacks.cli.main import main
-from tests.compatibility.releases import FORMAT_1, FORMAT_2, FORMAT_3, FORMAT_4, FORMAT_5, unpack
+from tests.compatibility.releases import FORMAT_1, FORMAT_2, FORMAT_3, FORMAT_4, FORMAT_5, FORMAT_6, unpack
 
+EXAMPLES = ("homelab", "lab", "openstack", "prod", "staging", "takeover")
 STACKS = [
     *((FORMAT_1, stack) for stack in ("homelab", "lab", "prod")),
-    *product((FORMAT_2, FORMAT_3, FORMAT_4, FORMAT_5), ("homelab", "lab", "openstack", "prod", "staging", "takeover")),
-    *product((FORMAT_4, FORMAT_5), ("racks",)),
+    *product((FORMAT_2, FORMAT_3, FORMAT_4, FORMAT_5, FORMAT_6), EXAMPLES),
+    *product((FORMAT_4, FORMAT_5, FORMAT_6), ("racks",)),
+    (FORMAT_6, "hosts"),
 ]
 
 
@@ -21,11 +24,10 @@ def format_1(tmp_path):
     return unpack(FORMAT_1, tmp_path) / "project"
 
 
-@pytest.mark.parametrize(("release", "stack"), STACKS)
-def test_machine_configs_are_unchanged(release, stack, tmp_path):
-    project = unpack(release, tmp_path) / "project"
+def assert_renders_released_configs(project, stack):
     assert main(["render", "--project", str(project), "--stack", stack, "--no-origins"]) == 0
-    released = {file.stem: list(yaml.safe_load_all(file.read_text())) for file in tmp_path.glob(f"final/{stack}/*")}
+    files = project.parent.glob(f"final/{stack}/*")
+    released = {file.stem: list(yaml.safe_load_all(file.read_text())) for file in files}
     rendered = project.glob(f"out/{stack}/*/final.yaml")
     assert released
     for cluster in (documents[0]["cluster"] for documents in released.values() if stack == "staging"):
@@ -35,6 +37,19 @@ def test_machine_configs_are_unchanged(release, stack, tmp_path):
             written = json.loads((project / "out/staging/kubernetes-secrets.json").read_text())
             assert written["items"] == [yaml.safe_load(manifest["contents"])]
     assert {file.parent.name: list(yaml.safe_load_all(file.read_text())) for file in rendered} == released
+
+
+@pytest.mark.parametrize(("release", "stack"), STACKS)
+def test_machine_configs_are_unchanged(release, stack, tmp_path):
+    assert_renders_released_configs(unpack(release, tmp_path) / "project", stack)
+
+
+def test_project_that_new_wrote_keeps_its_machine_configs_before_and_after_an_update(tmp_path):
+    project = unpack(FORMAT_6, tmp_path) / "new"
+    assert_renders_released_configs(project, "mine")
+    assert main(["update", "--project", str(project), "--yes"]) == 0
+    assert json.loads((project / "talos-stacks.json").read_text())["version"] == version("talos-stacks")
+    assert_renders_released_configs(project, "mine")
 
 
 def test_old_template_variables_warn_with_their_successor(format_1, capsys):

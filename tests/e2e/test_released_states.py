@@ -1,12 +1,16 @@
-"""The program takes over the stacks of every release, and replaces, deletes and reboots nothing."""
+"""The program takes over the stacks of every release, and replaces, deletes and reboots nothing.
+
+The unmarked cases open one state of each earlier format, and update a running cluster of the newest.
+"""
 
 import json
 import sys
+from itertools import product
 
 import pytest
 import yaml
 
-from tests.compatibility.releases import FORMAT_1, FORMAT_2, FORMAT_3, FORMAT_4, FORMAT_5, RELEASES, unpack
+from tests.compatibility.releases import FORMAT_1, FORMAT_2, FORMAT_3, FORMAT_4, FORMAT_5, FORMAT_6, RELEASES, unpack
 from tests.e2e.support.rehearsal import Rehearsal, first_json, kind_and_name
 from tests.waiting import eventually
 
@@ -16,13 +20,8 @@ DISRUPTIONS = {"boot", "etcd-bootstrap", "etcd-down", "etcd-left", "installed", 
 
 
 def exhaustive(*values):
-    """Return a case that CI leaves out."""
+    """Return a case that runs only in the shards."""
     return pytest.param(*values, marks=pytest.mark.exhaustive)
-
-
-def newest_in_ci(releases):
-    """Return the releases as parameters, of which all but the last are exhaustive."""
-    return [*map(exhaustive, releases[:-1]), releases[-1]]
 
 
 @pytest.fixture
@@ -80,12 +79,12 @@ def changed_resources(lab):
     return sorted(name for name in changes if not name.startswith(others))
 
 
-@pytest.mark.parametrize("release", newest_in_ci(RELEASES))
+@pytest.mark.parametrize("release", [*map(exhaustive, RELEASES[:-1]), RELEASES[-1]])
 def test_up_on_a_running_cluster_disrupts_no_node(release, open_stack):
     lab, state = open_stack(release, "lab")
     lab.command(sys.executable, "-m", "tests.e2e.support.restore_machines", str(state))
     eventually(lambda: len(lab.journal("kubelet-joined")) >= 5, within=120, what="a Node for each machine")
-    if release in (FORMAT_3, FORMAT_4, FORMAT_5):
+    if release in RELEASES[RELEASES.index(FORMAT_3) :]:
         assert preview(lab) == []
     else:
         assert [step["urn"] for step in changing_steps(lab) if not is_bookkeeping(step)] == []
@@ -107,7 +106,7 @@ def test_preview_changes_no_vm(release, stack, open_stack):
     assert [name for name in preview(lab) if name.startswith(("VmLegacy ", "Instance "))] == []
 
 
-@pytest.mark.parametrize("stack", ["home", exhaustive("homelab"), "openstack", "staging"])
+@pytest.mark.parametrize("stack", ["home", *map(exhaustive, ("homelab", "openstack", "staging"))])
 def test_format_3_previews_without_changes(stack, open_stack):
     lab, _ = open_stack(FORMAT_3, stack)
     # Only staging has a Secret, which leaves the configs of its control planes.
@@ -119,14 +118,21 @@ def test_format_3_previews_without_changes(stack, open_stack):
         assert "platform.insecure: true would send the platform's credential" in lab.pulumi("preview", fails=True)
 
 
-@pytest.mark.parametrize("stack", ["homelab", "openstack", "staging"])
-@pytest.mark.parametrize("release", newest_in_ci([FORMAT_4, FORMAT_5]))
+@pytest.mark.parametrize(
+    ("release", "stack"),
+    [
+        (FORMAT_4, "homelab"),
+        exhaustive(FORMAT_5, "homelab"),
+        (FORMAT_6, "hosts"),
+        *(exhaustive(*case) for case in product((FORMAT_4, FORMAT_5, FORMAT_6), ("openstack", "staging"))),
+    ],
+)
 def test_later_formats_preview_without_changes(release, stack, open_stack):
     lab, _ = open_stack(release, stack)
     assert changed_resources(lab) == []
 
 
-@pytest.mark.parametrize("release", newest_in_ci([FORMAT_4, FORMAT_5]))
+@pytest.mark.parametrize("release", [exhaustive(FORMAT_4), FORMAT_5, FORMAT_6])
 def test_health_checks_bmcs_and_a_raised_contract_preview_without_changes(release, open_stack):
     lab, _ = open_stack(release, "racks")
     assert preview(lab) == []
