@@ -10,6 +10,7 @@ from talos_stacks.machineconfig.redaction import looks_secret
 from talos_stacks.machineconfig.schematic import FactoryInstaller, Schematic
 from talos_stacks.migration.talos.known_secrets import KnownSecrets
 from talos_stacks.migration.talos.machine import Machine
+from talos_stacks.releases.talos_features import lacks_official_installer
 from talos_stacks.releases.versions import ImageRef, Version
 from talos_stacks.topology import IMAGE_FACTORY, Image
 from talos_stacks.topology.image_source import OFFICIAL_INSTALLER
@@ -86,13 +87,18 @@ def _image(machine: Machine, host: str, platform: str, known: KnownSecrets) -> d
     if installer and installer.host == host and running != "":
         name = {} if installer.name == f"{platform}-installer" else {"installerName": installer.name}
         image, is_secure = _contents(machine, running or installer.schematic_id, known) | name, installer.secure_boot
-    elif running and repository == OFFICIAL_INSTALLER:
-        image, is_secure = _contents(machine, running, known), _has_tpm_key(machine)
+    elif repository == OFFICIAL_INSTALLER and (running or _needs_factory(machine)):
+        image, is_secure = _contents(machine, running or Schematic().id, known), _has_tpm_key(machine)
     else:
         image = {"installer": repository}
         is_secure = "secureboot" in repository or (repository != OFFICIAL_INSTALLER and _has_tpm_key(machine))
     image |= {"tag": machine.tag} if machine.tag != str(machine.talos) else {}
     return image | ({"secureBoot": True} if is_secure else {})
+
+
+def _needs_factory(machine: Machine) -> bool:
+    """Return whether only the Image Factory has the plain installer of the node's Talos version."""
+    return machine.talos is not None and lacks_official_installer(machine.talos)
 
 
 def _contents(machine: Machine, schematic_id: str, known: KnownSecrets) -> dict[str, Any]:

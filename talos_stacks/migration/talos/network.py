@@ -88,8 +88,8 @@ def _servers(config: Configuration, contract: Contract) -> dict[str, Any]:
     """Return the DNS and NTP servers that are in the form that the built-in patches write for the contract."""
     if not uses_documents(contract):
         return {
-            "nameservers": config.find("machine", "network", "nameservers"),
-            "timeServers": config.find("machine", "time", "servers"),
+            "nameservers": get(config.v1alpha1, "machine", "network", "nameservers"),
+            "timeServers": get(config.v1alpha1, "machine", "time", "servers"),
         }
     documents = {document.kind: document.values for document in config.documents}
     return {

@@ -386,3 +386,10 @@ def test_vip_of_only_some_control_planes_stays_in_their_patches(tmp_path: Path) 
     without = configurations(ExampleCluster(own=(LINK.replace("{vip}", ""), NAME)))
     imported = import_example(configurations(ExampleCluster()) | {"cp-2": without["cp-2"]}, tmp_path)
     assert "vip" not in imported.cluster["network"] and not imported.waived
+
+
+def test_servers_in_documents_of_an_older_contract_stay_in_patches(tmp_path: Path) -> None:
+    resolver = document("ResolverConfig", nameservers=[{"address": "10.1.0.53"}])
+    time = document("TimeSyncConfig", ntp={"servers": ["time.example.net"]})
+    imported = import_example(OlderCluster(all=(resolver, time)), tmp_path)
+    assert not {"nameservers", "timeServers"} & imported.cluster["network"].keys() and not imported.waived

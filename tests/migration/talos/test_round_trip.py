@@ -7,7 +7,7 @@ import pytest
 
 from talos_stacks.cli.main import main
 from tests.documents import document
-from tests.migration.talos.clusters import EXAMPLES, MACHINES, ExampleCluster, configurations
+from tests.migration.talos.clusters import EXAMPLES, MACHINES, ExampleCluster, OlderCluster, configurations
 from tests.migration.talos.projects import encrypt
 
 
@@ -47,6 +47,26 @@ def test_import_from_opentofu_state_reproduces_machine_configs(
     code = main(["import", "tofu", str(tmp_path / "state.json"), "--name", "imported", "--output", "json"])
     result = json.loads(capsys.readouterr().out)
     assert (result["differences"], code) == ([], 0)
+
+
+@pytest.mark.parametrize(
+    "example",
+    [
+        ExampleCluster(all=(document("UnattendedInstallConfig", **{"$patch": "delete"}),)),
+        OlderCluster(all=("machine: {install: {disk: {$patch: delete}, diskSelector: {$patch: delete}}}",)),
+    ],
+    ids=["documents", "fields"],
+)
+def test_config_without_an_install_disk_leaves_only_that_key_blank(
+    example: ExampleCluster, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    (tmp_path / "cp-1.yaml").write_text(configurations(example)["cp-1"])
+    version = f"--talos-version={example.image.rpartition(':')[2]}"
+    code = main(["import", "talosctl", str(tmp_path), "--name", "imported", version, "--output", "json"])
+    output = capsys.readouterr()
+    assert code == 2, output.err
+    result = json.loads(output.out)
+    assert (result["differences"], result["blanks"]) == ([], ["nodes[0].installDisk"])
 
 
 def test_missing_or_failing_tool_is_reported(
