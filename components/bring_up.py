@@ -17,7 +17,8 @@ from talos_stacks.health.polling import WaitOptions
 from talos_stacks.lifecycle.node.task_inputs import ControlPlanes
 from talos_stacks.machine_identity import Roster
 from talos_stacks.machineconfig.provenance.lookup import SourceLookup
-from talos_stacks.machinery import KeyPair, parse_configuration, talosconfig
+from talos_stacks.machinery import KeyPair, talosconfig
+from talos_stacks.machinery.sections import parse_shared
 from talos_stacks.pulumi_state import tokens
 from talos_stacks.topology import KubeadmNode, Node, Topology
 from talos_stacks.topology.port_forwards import talosctl_endpoints
@@ -404,9 +405,10 @@ class _Children:
     def _with_current_endpoint(self, kubeconfig: str, config: str) -> str:
         """The provider fetches the kubeconfig once, and keeps the endpoint of that time."""
         _, fetched = self._deployed.kubeconfig or ("", "")
-        if not fetched or f"endpoint: {fetched}\n" in config:
+        if not fetched:
             return kubeconfig
-        return with_server(kubeconfig, parse_configuration(config).endpoint)
+        endpoint = parse_shared(config).endpoint
+        return kubeconfig if endpoint == fetched else with_server(kubeconfig, endpoint)
 
     async def _wait_until_usable(self, credentials: Credentials, wait_options: WaitOptions) -> None:
         """A cluster that is imported or migrated already runs, so what fails there does not block."""

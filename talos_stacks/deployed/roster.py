@@ -9,14 +9,15 @@ from talos_stacks.machine_identity import MachineIdentity, Roster
 from talos_stacks.machineconfig import Plan
 from talos_stacks.machineconfig.final_config import FinalConfig, build_shared_config
 from talos_stacks.machineconfig.model import Patch
+from talos_stacks.machinery import ConfigError
 from talos_stacks.topology import Node
 
 _IDENTITY_FIELDS = re.compile(r"clusterName|HostnameConfig|(?<!kubernetes\.io/)hostname\b")
 
 
-def recorded_roster(state: DeployedState, cluster: str) -> Roster:
-    """Return the identity in each applied config. ``cluster`` is the likely cluster name, which saves parsing."""
-    identities = {name: (_applied_identity(applied, name, cluster),) for name, applied in state.nodes.items()}
+def recorded_roster(state: DeployedState) -> Roster:
+    """Return the identity in each applied config."""
+    identities = {name: (_applied_identity(applied),) for name, applied in state.nodes.items()}
     return Roster(identities, state.unclaimed)
 
 
@@ -28,7 +29,7 @@ def desired_roster(plan: Plan) -> Roster:
 
 def update_roster(plan: Plan, state: DeployedState) -> Roster:
     """Return what machines may report during an update: their applied identity, or the one that it gives them."""
-    recorded = recorded_roster(state, plan.topology.name)
+    recorded = recorded_roster(state)
     # A retiring node gets no config, so its entry in the stack file adds nothing to the state.
     retiring = [node.name for node in plan.topology.retiring if node.name in state.nodes]
     desired = desired_roster(plan).without(retiring)
@@ -46,10 +47,12 @@ def _renamed_workers(plan: Plan, state: DeployedState, recorded: Roster) -> Rost
     return Roster(identities)
 
 
-def _applied_identity(applied: AppliedConfig, name: str, cluster: str) -> MachineIdentity:
-    if f"clusterName: {cluster}\n" in applied.text and f"hostname: {name}\n" in applied.text:
-        return MachineIdentity(cluster, name, applied.machine_type)
-    return decode.machine_identity(applied.text)
+def _applied_identity(applied: AppliedConfig) -> MachineIdentity:
+    try:
+        config = applied.configuration
+    except ConfigError:  # A newer talos-stacks may have applied fields that this one does not know.
+        return decode.machine_identity(applied.text)
+    return MachineIdentity(config.cluster_name, config.hostname, config.machine_type)
 
 
 def _desired_identity(plan: Plan, node: Node) -> MachineIdentity:

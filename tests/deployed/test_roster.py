@@ -4,8 +4,9 @@ import shutil
 
 from talos_stacks.clients.talos import decode
 from talos_stacks.deployed.comparison import compare
-from talos_stacks.deployed.roster import desired_roster, update_roster
+from talos_stacks.deployed.roster import desired_roster, recorded_roster, update_roster
 from talos_stacks.machine_identity import MachineIdentity
+from tests.cli.states import with_configs
 from tests.components.changes.support import ROOT, change_of, deployed_resources, edit_node, lab_plan, read_state
 from tests.documents import document
 
@@ -54,3 +55,13 @@ def test_cluster_name_of_a_waived_patch_counts(tmp_path):
     plan = lab_plan(lambda cluster: cluster.update(waivers=waivers), patches)
     assert desired_roster(plan).identities[WORKER] == (MachineIdentity("Old_Name", WORKER, "worker"),)
     assert update_roster(plan, read_state(deployed_resources(plan))) == desired_roster(plan)
+
+
+def test_names_elsewhere_in_a_config_are_not_its_identity():
+    pod = {"metadata": {"name": "a"}, "spec": {"nodeSelector": {"kubernetes.io/hostname": WORKER}}}
+    state = change_of().state
+    renamed = state.nodes[WORKER].text.replace(f"hostname: {WORKER}\n", "hostname: imported\n")
+    text = f"{renamed}---\n{document('KubeStaticPodConfig', name='a', pod=pod)}"
+    for config in (text, f"{text}---\n{document('ConfigOfTheFuture')}"):
+        roster = recorded_roster(with_configs(state, {WORKER: config}))
+        assert roster.identities[WORKER] == (MachineIdentity("lab", "imported", "worker"),)

@@ -133,7 +133,7 @@ def _expected_machines(resources: StateIndex, deployed: DeployedState) -> Roster
     cluster = deployed.cluster_name or (component.name if component else "")
     unrecorded = deployed.memberships - deployed.nodes.keys()
     identities = {name: (MachineIdentity(cluster, name, deployed.role_of(name)),) for name in unrecorded}
-    return recorded_roster(deployed, cluster) | Roster(identities)
+    return recorded_roster(deployed) | Roster(identities)
 
 
 def _require_direct_routes(

@@ -147,7 +147,7 @@ def _is_issued_by(credentials: Credentials, deployed: DeployedState) -> bool:
 
 def _expected_machines(stack: StackFile, topology: Topology, deployed: DeployedState | None) -> Roster:
     """Return the identities in the state. Only a node without one must be what the files describe."""
-    recorded = recorded_roster(deployed, topology.name) if deployed else Roster()
+    recorded = recorded_roster(deployed) if deployed else Roster()
     if all(node.name in recorded.identities for node in (*topology.nodes, *topology.retiring)):
         return recorded
     return recorded | desired_machines(stack, topology).without(recorded.identities)
