@@ -53,7 +53,7 @@ def test_second_node_gets_the_settings_of_a_single_node(tmp_path: Path) -> None:
     plan = imported.plan(lambda cluster: cluster["nodes"].extend(nodes))
     for role in ("controlplane", "worker"):
         config = imported.config(plan, role)
-        assert config.find("machine", "sysctls", "vm.swappiness") == "10" and "S5" not in config.text
+        assert config.find("machine", "sysctls", "vm.swappiness") == "10" and '"S5"' not in config.text
         assert bool(config.find("cluster", "etcd", "extraArgs")) == (role == "controlplane")
 
 
@@ -63,13 +63,14 @@ def test_files_keep_their_names_order_and_comments_but_no_secret(tmp_path: Path)
     sources = tuple(SourcePatch(name, text) for name, text in texts.items())
     imported = import_example(ExampleCluster(all=tuple(texts.values())), tmp_path, patches=sources)
     patches = patches_of(imported)
-    assert patches["all/71-tuning"].splitlines()[1:-1] == [
-        "# For the {{ '{' }}{ database }}.",
+    assert patches["all/71-tuning"].partition("\n  certSANs:")[0].splitlines()[1:] == [
         "machine:",
+        "  # For the {{ '{' }}{ database }}.",
         "  sysctls:",
         '    vm.swappiness: "10" # no swap yet',
         '    fs.file-max: "99999"',
     ]
+    assert "hush" not in str(patches)
     assert MODULE.format("nbd") in patches["all/71-storage"] and MODULE.format("uinput") in patches["all/72-gpu"]
     assert "# the router\n      nameservers:" in imported.result.files["Pulumi.prod.yaml"]
 

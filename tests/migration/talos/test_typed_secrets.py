@@ -95,8 +95,8 @@ def test_secret_names_of_documents_do_not_depend_on_their_order(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: Capture
 ) -> None:
     hosts = [f"{{apiVersion: v1alpha1, kind: StaticHostConfig, name: 172.29.1.{n}, hostnames: [a{n}]}}" for n in (2, 1)]
-    main_document, *documents = configurations(ExampleCluster(all=hosts))["cp-1"].split("---\n")
-    write(tmp_path, {"source/cp-1.yaml": "---\n".join([main_document, *reversed(documents)])})
+    main_document, *documents = configurations(ExampleCluster(all=hosts))["cp-1"].split("\n---\n")
+    write(tmp_path, {"source/cp-1.yaml": "\n---\n".join([main_document, *reversed(documents)])})
     write(tmp_path, {"patches/z.yaml": hosts[1], "patches/a.yaml": hosts[0]})
     monkeypatch.setenv("PATH", str(tmp_path), prepend=":")
     encrypt({"cp-1.yaml": "^name$"}, tmp_path / "source", tmp_path, monkeypatch)

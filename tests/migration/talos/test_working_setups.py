@@ -8,9 +8,10 @@ import pytest
 
 from talos_stacks.machineconfig import PlanError
 from talos_stacks.topology import TopologyError, load
-from tests.machineconfig.stacks import IN_DOCUMENTS, TALOS_NETWORK, errors_and_warnings, raw
+from tests.machineconfig.stacks import TALOS_NETWORK, errors_and_warnings, raw
 from tests.migration.talos.clusters import NAME, STATIC, OlderCluster, configurations
 from tests.migration.talos.imported import import_example
+from tests.versions import CONTRACT_1_13, KUBERNETES, NEXT_KUBERNETES_PATCH
 
 DOCUMENT = "{apiVersion: v1alpha1, kind: %s}"
 LINKS = "machine: {network: {interfaces: [%s]}}"
@@ -44,30 +45,58 @@ FIREWALL = "\n---\n".join(
 BACKEND = FIREWALL.replace("TCP", "6443").replace("UDP", "8472") + "\n---\n" + DOCUMENT % "KubeFlannelCNIConfig, X"
 OWN_PORT = "\n---\ncluster: {controlPlane: {localAPIServerPort: 7443}}"
 SECOND_LINK = "machine: {network: {interfaces: [{interface: eth1, addresses: [10.7.0.5/24]%s}]}%s}"
+OWN_PORT_DOCUMENT = "\n---\n" + DOCUMENT % "KubeAPIServerConfig, apiPort: 7443"
+SECOND_LINK_DOCUMENT = DOCUMENT % "LinkConfig, name: eth1, addresses: [{address: 10.7.0.5/24}]"
+SECOND_VIP = f"{SECOND_LINK_DOCUMENT}\n---\n{DOCUMENT % 'Layer2VIPConfig, link: eth1, name: %s'}"
+BRIDGE = DOCUMENT % "BridgeConfig, name: br0, addresses: [{address: 10.7.0.1/24}], %s"
+SCHEDULER_DOCUMENTS = "\n---\n".join(
+    DOCUMENT % text for text in (f"KubeStaticPodConfig, name: a, pod: {POD}", "KubeSchedulerConfig, enabled: %s")
+)
+IN_FIELDS: dict[str, Any] = {"versions": CONTRACT_1_13}
 SETUPS: dict[str, tuple[str, str, str, str, dict[str, Any]]] = {
+    "vip_document_on_another_network": ("vip", "controlplane", SECOND_VIP % "10.7.0.9", SECOND_VIP % "10.8.0.9", {}),
+    "vip_document_beside_an_address": ("vip", "controlplane", SECOND_VIP % "10.7.0.9", SECOND_VIP % "10.7.0.5", {}),
+    "bridge_document_without_ports": (
+        *("address-twice", "all"),
+        BRIDGE % "stp: {enabled: false}",
+        BRIDGE % "links: [eth1]",
+        {},
+    ),
+    "repeated_flag_in_the_document_of_flannel": (
+        *("list-doubles", "controlplane"),
+        DOCUMENT % "KubeFlannelCNIConfig, extraArgs: [--iface, eth0, --iface, eth1]",
+        DOCUMENT % "KubeFlannelCNIConfig, extraArgs: [--iface=eth0, --iface=eth0]",
+        TALOS_NETWORK,
+    ),
+    "own_scheduler_in_documents": (
+        *("static-pod-twice", "controlplane"),
+        SCHEDULER_DOCUMENTS % "false",
+        SCHEDULER_DOCUMENTS % "true",
+        {},
+    ),
     "taint_that_the_kubelet_registers": (
         *("worker-taint", "worker"),
         TAINT % "extraConfig: {registerWithTaints: [{key: gpu, value: a, effect: NoSchedule}]}",
         TAINT % "extraConfig: {registerWithTaints: [{key: other, effect: NoSchedule}]}",
-        {},
+        IN_FIELDS,
     ),
     "taint_in_the_kubelets_argument": (
         *("worker-taint", "worker"),
         TAINT % "extraArgs: {register-with-taints: 'b:NoSchedule,gpu=a:NoSchedule'}",
         TAINT % "extraArgs: {register-with-taints: 'b:NoSchedule'}",
-        {},
+        IN_FIELDS,
     ),
     "vip_on_another_network": (
         *("vip", "controlplane"),
         SECOND_LINK % (", vip: {ip: 10.7.0.9}", ""),
         SECOND_LINK % (", vip: {ip: 10.8.0.9}", ""),
-        {},
+        IN_FIELDS,
     ),
     "vip_beside_an_address": (
         *("vip", "controlplane"),
         SECOND_LINK % (", vip: {ip: 10.7.0.9}", ""),
         SECOND_LINK % (", vip: {ip: 10.7.0.5}", ""),
-        {},
+        IN_FIELDS,
     ),
     "append_to_a_file_that_talos_keeps": (
         *("list-doubles", "worker"),
@@ -79,13 +108,13 @@ SETUPS: dict[str, tuple[str, str, str, str, dict[str, Any]]] = {
         *("address-twice", "all"),
         LINKS % "{interface: br0, addresses: [10.7.0.1/24], bridge: {stp: {enabled: false}}}",
         LINKS % "{interface: br0, addresses: [10.7.0.1/24], bridge: {interfaces: [eth1]}}",
-        {},
+        IN_FIELDS,
     ),
     "selected_links_with_different_mtus": (
         *("vlan-mtu", "worker"),
         LINKS % (SELECTED % 9000),
         LINKS % (SELECTED % 1500),
-        {},
+        IN_FIELDS,
     ),
     "vlan_in_a_vlan": ("vlan-mtu", "worker", STACKED.replace("SIZE", "8000"), STACKED.replace("SIZE", "9100"), {}),
     "two_appends_to_one_file": (
@@ -98,38 +127,38 @@ SETUPS: dict[str, tuple[str, str, str, str, dict[str, Any]]] = {
         *("list-doubles", "controlplane"),
         FLANNEL % "--iface, eth0, --iface, eth1",
         FLANNEL % "--iface=eth0, --iface=eth0",
-        TALOS_NETWORK,
+        IN_FIELDS | TALOS_NETWORK,
     ),
     "variant_of_the_kubelet": (
         *("topology-owned", "worker"),
-        "machine: {kubelet: {image: 'ghcr.io/siderolabs/kubelet:v1.36.2-fat'}}",
-        "machine: {kubelet: {image: 'ghcr.io/siderolabs/kubelet:v1.36.1-fat'}}",
+        DOCUMENT % f"KubeletConfig, image: 'ghcr.io/siderolabs/kubelet:{KUBERNETES}-fat'",
+        DOCUMENT % f"KubeletConfig, image: 'ghcr.io/siderolabs/kubelet:{NEXT_KUBERNETES_PATCH}-fat'",
         {},
     ),
     "repeated_argument_of_a_container": (
         *("list-doubles", "worker"),
         DOCUMENT % "ContainerConfig, name: a, image: example.net/app, args: [-v, a, -v, b]",
         DOCUMENT % "ContainerConfig, name: a, image: example.net/app, environment: [A=b, A=b]",
-        {"versions": IN_DOCUMENTS},
+        {},
     ),
-    "own_scheduler": ("static-pod-twice", "controlplane", SCHEDULER % "true", SCHEDULER % "false", {}),
+    "own_scheduler": ("static-pod-twice", "controlplane", SCHEDULER % "true", SCHEDULER % "false", IN_FIELDS),
     "firewall_for_another_api_port": (
         *("firewall-locks-out", "controlplane"),
-        FIREWALL.replace("TCP", "7443").replace("UDP", "4789") + OWN_PORT,
-        FIREWALL.replace("TCP", "6443").replace("UDP", "4789") + OWN_PORT,
+        FIREWALL.replace("TCP", "7443").replace("UDP", "4789") + OWN_PORT_DOCUMENT,
+        FIREWALL.replace("TCP", "6443").replace("UDP", "4789") + OWN_PORT_DOCUMENT,
         {"endpoint": "https://k8s.example.net:443"},
     ),
     "firewall_for_another_flannel_port": (
         *("firewall-locks-out", "controlplane"),
         BACKEND.replace("X", "backendPort: 8472"),
         BACKEND.replace("X", "backendPort: 8473"),
-        {"versions": IN_DOCUMENTS, **TALOS_NETWORK},
+        TALOS_NETWORK,
     ),
     "firewall_for_flannel_without_a_tunnel": (
         *("firewall-locks-out", "controlplane"),
         BACKEND.replace("X", "backendType: host-gw"),
         BACKEND.replace("X", "backendType: vxlan"),
-        {"versions": IN_DOCUMENTS, **TALOS_NETWORK},
+        TALOS_NETWORK,
     ),
 }
 """The check, the folder, a patch that works, one that does not, and changes of the stack. === separates two files."""
@@ -150,9 +179,9 @@ def test_check_tells_a_working_setup_from_a_broken_one(name: str, tmp_path: Path
 
 @pytest.mark.parametrize("name", ["taint_that_the_kubelet_registers", "own_scheduler"])
 def test_waiver_that_an_earlier_release_needed_stays_valid(name: str, tmp_path: Path) -> None:
-    check, folder, working, _, _ = SETUPS[name]
+    check, folder, working, _, changes = SETUPS[name]
     waivers = [{"check": check, "reason": "it works"}]
-    assert errors_and_warnings(tmp_path, patch_files(folder, working), waivers=waivers)[0] == ()
+    assert errors_and_warnings(tmp_path, patch_files(folder, working), waivers=waivers, **changes)[0] == ()
 
 
 def network(settings: str) -> OlderCluster:
@@ -204,25 +233,38 @@ def test_subnets_that_no_cluster_runs_with_are_rejected_in_an_import(subnets: di
         load(cluster | {"secrets": {"importFrom": "machineSecrets"}})
 
 
+@pytest.mark.parametrize("has_fields", [False, True], ids=["documents", "fields"])
 @pytest.mark.parametrize(
-    ("link", "is_imported", "is_rejected"),
+    ("field", "document", "is_imported", "is_rejected"),
     [
-        ("interface: eth1", True, False),
-        ("interface: eth1", False, True),
-        ("interface: lo", True, True),
-        ("interface: br0, bridge: {stp: {enabled: false}}", True, True),
+        ("interface: eth1", "LinkConfig, name: eth1", True, False),
+        ("interface: eth1", "LinkConfig, name: eth1", False, True),
+        ("interface: lo", "LinkConfig, name: lo", True, True),
+        (
+            "interface: br0, bridge: {stp: {enabled: false}}",
+            "BridgeConfig, name: br0, stp: {enabled: false}",
+            True,
+            True,
+        ),
     ],
 )
-def test_only_an_imported_kubelet_may_use_another_link(link, is_imported, is_rejected, tmp_path: Path) -> None:
-    patch = SECOND_LINK.replace("interface: eth1", link) % ("", ", kubelet: {nodeIP: {validSubnets: [10.7.0.0/24]}}")
+def test_only_an_imported_kubelet_may_use_another_link(field, document, is_imported, is_rejected, has_fields, tmp_path):
     changes = {"secrets": {"importFrom": "machineSecrets"}} if is_imported else {}
-    errors = errors_and_warnings(tmp_path, patch_files("worker", f"{SUBNET}\n===\n{patch}"), **changes)[0]
-    assert any(line.endswith("[kubelet-subnets]") for line in errors) == is_rejected, errors
+    if has_fields:
+        changes |= IN_FIELDS
+        link = SECOND_LINK.replace("interface: eth1", field)
+        patches = SUBNET, link % ("", ", kubelet: {nodeIP: {validSubnets: [10.7.0.0/24]}}")
+    else:
+        subnets = DOCUMENT % "KubeNodeConfig, nodeIP: {validSubnets: %s}"
+        link = SECOND_LINK_DOCUMENT.replace("LinkConfig, name: eth1", document)
+        patches = subnets % "{$patch: delete}", subnets % "[10.7.0.0/24]", link
+    errors = errors_and_warnings(tmp_path, patch_files("worker", "\n===\n".join(patches)), **changes)[0]
+    assert [line.rpartition(" ")[2] for line in errors] == ["[kubelet-subnets]"] * is_rejected, errors
 
 
 def test_imported_worker_must_admit_flannel(tmp_path: Path) -> None:
     patch = FIREWALL.replace("TCP", "6443").replace("UDP", "53")
-    changes = {"versions": IN_DOCUMENTS, "secrets": {"importFrom": "machineSecrets"}, **TALOS_NETWORK}
+    changes = {"secrets": {"importFrom": "machineSecrets"}, **TALOS_NETWORK}
     errors = errors_and_warnings(tmp_path, patch_files("worker", patch), **changes)[0]
     assert [line for line in errors if "4789" in line and line.endswith("[firewall-locks-out]")], errors
 
