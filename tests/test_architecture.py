@@ -125,6 +125,42 @@ def test_program_uses_nothing_that_windows_lacks():
     assert {path: names for path in portable if (names := posix_only(path))} == {}
 
 
+def is_call_of(node, *names):
+    return isinstance(node, ast.Call) and getattr(node.func, "attr", getattr(node.func, "id", "")) in names
+
+
+def is_config_text(node):
+    return getattr(node, "attr", "") == "text" or is_call_of(node, "render_text")
+
+
+def is_displayed_path(node):
+    is_location = is_call_of(node, "str") and node.args and getattr(node.args[0], "attr", "") == "location"
+    return is_location or is_call_of(node, "format_config_path")
+
+
+def test_rules_search_no_config_text():
+    """The text of a setting depends on the contract, so such a rule is silently off for some clusters."""
+    searches = [
+        f"{path.relative_to(ROOT)}:{node.lineno}"
+        for path in files("components.changes", "components.rollout", "talos_stacks.deployed", "talos_stacks.lifecycle")
+        for node in syntax(path)
+        if (isinstance(node, ast.Compare) and isinstance(node.ops[0], ast.In | ast.NotIn))
+        and is_config_text(node.comparators[0])
+    ]
+    assert searches == []
+
+
+def test_no_displayed_path_is_compared():
+    comparisons = [
+        f"{path.relative_to(ROOT)}:{node.lineno}"
+        for path in files("components", "talos_stacks")
+        for node in syntax(path)
+        if (isinstance(node, ast.Compare) and any(map(is_displayed_path, (node.left, *node.comparators))))
+        or (is_call_of(node, "startswith", "endswith") and is_displayed_path(node.func.value))
+    ]
+    assert comparisons == []
+
+
 def test_decision_records_are_indexed_under_unique_numbers():
     names = [path.name for path in RECORDS]
     assert sorted(re.findall(r"\]\((\d{4}-.*?)\)", (DECISIONS / "index.md").read_text())) == names

@@ -31,7 +31,9 @@ class FirewallAccess(RolloutPart):
         known = {node.address for node in deployed}
         known.update(str(move.node.address) for move in self._state.moves(self._topology))  # admitted by now
         self._joining = [node for node in self._topology.nodes if str(node.address) not in known]
-        firewalled = (node for node in deployed if RULE_KIND in node.text and node.name not in context.held)
+        firewalled = (
+            node for node in deployed if node.configuration.of_kind(RULE_KIND) and node.name not in context.held
+        )
         self._pending = list(firewalled) if self._joining else []
 
     async def open_all(self) -> None:

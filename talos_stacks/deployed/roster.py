@@ -4,12 +4,11 @@ import re
 from collections.abc import Iterable
 
 from talos_stacks.clients.talos import decode
-from talos_stacks.deployed.state import AppliedConfig, DeployedState
+from talos_stacks.deployed.state import DeployedState
 from talos_stacks.machine_identity import MachineIdentity, Roster
 from talos_stacks.machineconfig import Plan
 from talos_stacks.machineconfig.final_config import FinalConfig, build_shared_config
 from talos_stacks.machineconfig.model import Patch
-from talos_stacks.machinery import ConfigError
 from talos_stacks.topology import Node
 
 _IDENTITY_FIELDS = re.compile(r"clusterName|HostnameConfig|(?<!kubernetes\.io/)hostname\b")
@@ -17,7 +16,7 @@ _IDENTITY_FIELDS = re.compile(r"clusterName|HostnameConfig|(?<!kubernetes\.io/)h
 
 def recorded_roster(state: DeployedState) -> Roster:
     """Return the identity in each applied config."""
-    identities = {name: (_applied_identity(applied),) for name, applied in state.nodes.items()}
+    identities = {name: (decode.machine_identity(applied.text),) for name, applied in state.nodes.items()}
     return Roster(identities, state.unclaimed)
 
 
@@ -45,14 +44,6 @@ def _renamed_workers(plan: Plan, state: DeployedState, recorded: Roster) -> Rost
         if old_name := former.get(str(node.address)):
             identities[node.name] = recorded.identities[old_name]
     return Roster(identities)
-
-
-def _applied_identity(applied: AppliedConfig) -> MachineIdentity:
-    try:
-        config = applied.configuration
-    except ConfigError:  # A newer talos-stacks may have applied fields that this one does not know.
-        return decode.machine_identity(applied.text)
-    return MachineIdentity(config.cluster_name, config.hostname, config.machine_type)
 
 
 def _desired_identity(plan: Plan, node: Node) -> MachineIdentity:

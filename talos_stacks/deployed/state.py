@@ -1,6 +1,5 @@
 """The deployed cluster according to the Pulumi state. An update reads it before it registers anything (ADR 21)."""
 
-import re
 from collections.abc import Iterable, Mapping, Sequence, Set
 from dataclasses import dataclass, field, replace
 from functools import cached_property
@@ -16,7 +15,7 @@ from talos_stacks.lifecycle.rotation.spec import KINDS
 from talos_stacks.machineconfig.config_images import ConfigImages as ConfigImages
 from talos_stacks.machineconfig.config_images import differ_by_images_only
 from talos_stacks.machineconfig.config_images import kubernetes_images as kubernetes_images
-from talos_stacks.machinery import Bundle, Configuration, KeyPair
+from talos_stacks.machinery import Bundle, ConfigError, Configuration, KeyPair
 from talos_stacks.machinery.secrets import encode_pem
 from talos_stacks.machinery.sections import parse_shared
 from talos_stacks.pulumi_state import MIGRATED as MIGRATED
@@ -26,7 +25,6 @@ from talos_stacks.pulumi_state.zones import machine_zones
 from talos_stacks.topology import Topology
 
 _NO_RESOURCE = StateResource.of({})
-_MACHINE_TYPE = re.compile(r"^machine:\n    type: (\w+)$", re.MULTILINE)
 
 
 def sent_config(inputs: Mapping[str, Any], outputs: Mapping[str, Any]) -> str:
@@ -68,8 +66,10 @@ class AppliedConfig:
     @property
     def machine_type(self) -> str:
         """The machine type in the config."""
-        match = _MACHINE_TYPE.search(self.text)
-        return match[1] if match else ""
+        try:
+            return str(self.configuration.find("machine", "type") or "")
+        except ConfigError:  # The state has no readable config of the node.
+            return ""
 
     @property
     def is_controlplane(self) -> bool:
@@ -79,7 +79,7 @@ class AppliedConfig:
     @cached_property
     def configuration(self) -> Configuration:
         """The parsed config. Nodes share its equal parts, so it must not be modified."""
-        return parse_shared(self.text)
+        return parse_shared(self.text, lenient=True)
 
     @property
     def cluster_name(self) -> str:

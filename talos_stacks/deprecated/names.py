@@ -195,6 +195,8 @@ NAMES = {
     "machinery.fields.Place": "talos_stacks.machinery.fields.IndexedPath",
     "machinery.fields.field_of": "talos_stacks.machinery.fields.v1alpha1_field_of",
     "machinery.fields.in_fields": "talos_stacks.machinery.field_view.to_v1alpha1_fields",
+    "talos_stacks.machinery.fields.set_field": "talos_stacks.machinery.field_view.set_field",
+    "talos_stacks.machinery.fields.to_v1alpha1_fields": "talos_stacks.machinery.field_view.to_v1alpha1_fields",
     "machinery.fields.places_of": "talos_stacks.machinery.fields.document_paths_of",
     "nodelist.in_full": "talos_stacks.topology.node_ranges.expand_nodes",
     "stackfile.Written": "talos_stacks.topology.stackfile.StackFileContents",

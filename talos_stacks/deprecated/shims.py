@@ -26,6 +26,7 @@ SHIMS: Mapping[str, Mapping[str, Callable[[Any], Any]]] = {
         "prepare": renamed(beside="other_errors"),
         "check_changes": renamed(beside="other_errors"),
     },
+    "talos_stacks.deployed.roster": {"recorded_roster": removed_parameter("cluster", 1)},
     "talos_stacks.deployed.state": {"DeployedState": renamed(applied="nodes")},
     "talos_stacks.findings": {
         "Location": renamed(is_in_a_stack_file="is_in_stack_file"),

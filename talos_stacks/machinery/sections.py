@@ -52,10 +52,12 @@ class SectionedConfig:
         return Configuration(tuple(documents), release)
 
 
-def parse_shared(text: str) -> Configuration:
+def parse_shared(text: str, *, lenient: bool = False) -> Configuration:
     """Return the result of ``parse_configuration``, with the sections that other nodes' configs have too."""
     sectioned = SectionedConfig(tuple(map(_split_text, _DOCUMENT_START.split(text))))
-    return sectioned.parse("") if sectioned.text == text else parse_configuration(text)
+    if sectioned.text != text:
+        return parse_configuration(text, lenient=lenient)
+    return sectioned.parse("", lenient=lenient)
 
 
 def _split_text(document: str) -> tuple[str, ...]:
