@@ -11,6 +11,7 @@ import pytest
 
 from tests.checkout import ROOT
 from tests.guarantees import EVERY_RUN, ROWS, read_rows
+from tests.suites import files_of, suite_of
 
 CLAIMS = [row.text for row in ROWS if row.section == "The README's claims"]
 SECTIONS_WITH_CLAIMS = ("A stack file", "Why talos-stacks")
@@ -88,6 +89,11 @@ def test_cited_tests_exist():
 
 def test_no_marker_keeps_a_cited_test_out_of_ci():
     assert sorted(filter(never_runs, EVERY_RUN)) == []
+
+
+def test_suites_of_every_ci_run_select_the_cited_tests():
+    files = {suite: files_of(suite) for suite in ("check", "fast", "integration")}
+    assert [test for test in EVERY_RUN if test.partition("::")[0] not in files.get(suite_of(test, ()), ())] == []
 
 
 def test_no_test_is_cited_in_both_columns():
