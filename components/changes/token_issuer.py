@@ -11,7 +11,6 @@ from typing import Any
 from talos_stacks.findings import Finding, Location, merge_by_node
 from talos_stacks.machineconfig.checks.waivers import TOKEN_ISSUER
 from talos_stacks.machineconfig.final_config import FinalConfig
-from talos_stacks.machineconfig.paths import MAIN
 from talos_stacks.machineconfig.placeholder import has_placeholder
 from talos_stacks.machinery import Configuration
 from talos_stacks.machinery.values import get
@@ -106,7 +105,7 @@ def _endpoint_finding(final: FinalConfig, old: str) -> Finding:
 def _patch_finding(final: FinalConfig, flag: str, message: str, hint: str) -> Finding:
     """Return a finding at the flag or the document key that decides."""
     if final.find(*_ARGUMENTS, flag) is not None or not final.configuration.of_kind(_DOCUMENT):
-        return final.finding(message, hint, title=MAIN, path=(*_ARGUMENTS, flag))
+        return final.finding(message, hint, path=(*_ARGUMENTS, flag))
     has_audiences = flag == _AUDIENCES and any(final.all_at("accepted", "audiences", kinds=(_DOCUMENT,)))
     path = ("accepted", "audiences") if has_audiences else ("issuer", "issuerURL")
     return final.finding(message, hint, title=_DOCUMENT, path=path)

@@ -102,14 +102,17 @@ class FinalConfig:
         """The values of each document, by title."""
         return values_by_title(self.configuration)
 
-    def source_of(self, path: Path, title: str = MAIN) -> str:
-        """Return the file and line that set a value, for messages that refer to a second location."""
-        origin = self.origins.origin(*(self.locate(path) if title == MAIN else (title, path)))
+    def source_of(self, path: Path, title: str = "") -> str:
+        """Return the file and line that set a value, for messages that refer to a second location. See ``finding``."""
+        origin = self.origins.origin(*((title, path) if title else self.locate(path)))
         return str(origin) if origin is not None and origin.file else "the generated base config"
 
-    def finding(self, message: str, hint: str, *, title: str = MAIN, path: Path = (), value: str = "") -> Finding:
-        """Create a finding located at the file and line that set ``path``, or its nearest parent."""
-        return self._finding(message, hint, *(self.locate(path) if title == MAIN else (title, path)), value)
+    def finding(self, message: str, hint: str, *, title: str = "", path: Path = (), value: str = "") -> Finding:
+        """Create a finding located at the file and line that set ``path``, or its nearest parent.
+
+        Without a title, the path is that of a v1alpha1 field, in whichever document has it.
+        """
+        return self._finding(message, hint, *((title, path) if title else self.locate(path)), value)
 
     def _finding(self, message: str, hint: str, title: str, path: Path, value: str) -> Finding:
         value_path, source, line = self._locate(title, path, value)
@@ -142,7 +145,8 @@ class FinalConfig:
         """Return the path of a value at or below ``path``, and the file and line that set it or its nearest parent."""
         documents = self.origins.documents
         if title not in documents:
-            return path, "", None
+            deletions = [steps[-1].origin for document, _, steps in self.origins.removed if document == title and steps]
+            return (path, deletions[-1].file, deletions[-1].line) if deletions else (path, "", None)
         for length in range(len(path), 0 if title == MAIN else -1, -1):
             for candidate in (*self._paths_with_value(title, path[:length], value), path[:length]):
                 origin = self.origins.origin(title, candidate)

@@ -10,8 +10,9 @@ from talos_stacks.machineconfig.built_in import built_in_patches
 from talos_stacks.machineconfig.final_config import build_final_config
 from talos_stacks.machineconfig.paths import MAIN, format_config_path, leaves
 from tests.advice.reading import named_in
-from tests.machineconfig.stacks import IN_DOCUMENTS, raw, write
+from tests.machineconfig.stacks import raw, write
 from tests.projects import old_project
+from tests.versions import DEFAULT
 
 DELETE = {"$patch": "delete"}
 ENCRYPTION = "all/45-encryption.yaml.j2"
@@ -68,21 +69,21 @@ def assert_only_deleted(before, after, path):
 )
 def test_section_is_deleted_in_its_document_which_keeps_its_other_settings(root, section, expected):
     write(root, {"controlplane/70-x.yaml": patch_with(section, DELETE)})
-    before = settings(root, versions=IN_DOCUMENTS)
-    path = named_in(findings(root, versions=IN_DOCUMENTS), r"; delete (\S+) with {\$patch: delete}")
+    before = settings(root, versions=DEFAULT)
+    path = named_in(findings(root, versions=DEFAULT), r"; delete (\S+) with {\$patch: delete}")
     write(root, {"controlplane/71-y.yaml": patch_with(path, DELETE)})
-    assert path == expected and "has no effect" not in findings(root, versions=IN_DOCUMENTS)
-    assert_only_deleted(before, settings(root, versions=IN_DOCUMENTS), path)
+    assert path == expected and "has no effect" not in findings(root, versions=DEFAULT)
+    assert_only_deleted(before, settings(root, versions=DEFAULT), path)
 
 
 def test_section_that_the_stack_file_owns_is_turned_off_there(root):
     write(root, {"all/70-x.yaml": patch_with("cluster.discovery", DELETE)})
-    key = named_in(findings(root, versions=IN_DOCUMENTS), r"for a value from the stack file, change (\S+) instead")
-    assert "has no effect" not in findings(root, versions=IN_DOCUMENTS, **{key.replace(".", "__"): False})
+    key = named_in(findings(root, versions=DEFAULT), r"for a value from the stack file, change (\S+) instead")
+    assert "has no effect" not in findings(root, versions=DEFAULT, **{key.replace(".", "__"): False})
 
 
 def test_kube_prism_is_turned_off_by_deleting_its_document(root):
-    changes = {"versions": IN_DOCUMENTS, "network__cni": "flannel", "network__kubeProxy": True}
+    changes = {"versions": DEFAULT, "network__cni": "flannel", "network__kubeProxy": True}
     before = settings(root, **changes)
     write(root, {"all/70-x.yaml": patch_with("machine.features.kubePrism.enabled", False)})
     kind = named_in(findings(root, **changes), r"remove it, and delete the (\S+) with \$patch: delete")

@@ -5,12 +5,15 @@ from typing import Any
 
 from hypothesis import strategies as st
 
+from talos_stacks.machinery.contract import release_of
 from talos_stacks.machinery.structure import DOCUMENTS, V1ALPHA1, AnyMap, ListOf, MapOf, Release, Scalar, Struct, Type
+from tests.versions import TALOS
 
 SECRET = "{{ secret('pw') | flow }}"
 _EMBEDDED_SECRET = "x-{{ secret('pw') }}.y"
 _LEVELS = ("all", "controlplane", "worker", "platform/proxmox", "platform/bare-metal", "node/w1", "node/cp1")
 _MAX_DEPTH = 5
+_DEFAULT_RELEASE = release_of(TALOS)
 _TEXTS = [
     *("a", "eth0", "bond0", "", "off", "010", "1", "1e3", "true", "null", "é", "x" * 300, "a b", "{{ node.name }}"),
     *(
@@ -144,7 +147,7 @@ def _typed_documents(draw: st.DrawFn, kind: Struct, release: Release) -> Any:
 
 
 @st.composite
-def files(draw: st.DrawFn, release: Release = (1, 13, 9)) -> dict[str, str]:
+def files(draw: st.DrawFn, release: Release = _DEFAULT_RELEASE) -> dict[str, str]:
     """Draw one to three patch files, keyed by their path under patches/."""
     by_path = {}
     for number in range(draw(st.sampled_from([1, 1, 1, 2, 3]))):

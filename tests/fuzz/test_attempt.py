@@ -7,6 +7,7 @@ import pytest
 
 from talos_stacks.machineconfig import final_config as configuration
 from tests.fuzz.attempt import LateRejectionError, attempt
+from tests.machineconfig.queries import one_line
 from tests.machineconfig.stacks import PATCHES, raw, write
 
 SECRET = "machine: {sysctls: {a: {{ secret('pw') | flow }}}}\n"
@@ -21,8 +22,9 @@ def attempt_without_validation(folder: Path, monkeypatch: pytest.MonkeyPatch, **
 
 
 def test_late_rejection_is_detected_despite_unrelated_secret(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    with pytest.raises(LateRejectionError, match="nodeLabels"):
-        attempt_without_validation(tmp_path, monkeypatch, secret=SECRET, wrong="machine: {nodeLabels: {'a b': ''}}\n")
+    wrong = one_line("KubeNodeConfig", "labels: {'a b': ''}")
+    with pytest.raises(LateRejectionError, match="labels"):
+        attempt_without_validation(tmp_path, monkeypatch, secret=SECRET, wrong=wrong)
 
 
 def test_invalid_secret_value_is_not_a_harness_failure(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -12,8 +12,9 @@ from tests.fuzz import patches, topologies
 from tests.fuzz.attempt import attempt
 from tests.fuzz.profile import examples
 from tests.machineconfig.stacks import BARE_METAL, OLD, PATCHES, raw, write
+from tests.versions import CONTRACT_1_13
 
-STACKS: list[dict[str, Any]] = [{}, BARE_METAL, {"versions": OLD}]
+STACKS: list[dict[str, Any]] = [{}, BARE_METAL, {"versions": CONTRACT_1_13}, {"versions": OLD}]
 
 
 @examples(120)

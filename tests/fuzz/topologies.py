@@ -11,6 +11,7 @@ from hypothesis import strategies as st
 
 from talos_stacks.topology.node_ranges import expand_nodes
 from tests.topology.stacks import FOLDERS, cluster, clusters, stack_files
+from tests.versions import CONTRACT, KUBERNETES, TALOS
 
 KeyPath = tuple[str | int, ...]
 _NAME_KEYED_MAPS = {("images",), ("zones",), ("nodes", "*", "disks"), ("platform", "volumes")}
@@ -45,12 +46,13 @@ JUNK: st.SearchStrategy[Any] = st.sampled_from(
 VERSIONS = [
     {"talos": talos, "kubernetes": kubernetes, "contract": contract}
     for talos, kubernetes in (
+        (TALOS, KUBERNETES),
         ("v1.13.9", "v1.36.2"),
         ("v1.12.4", "v1.35.0"),
         ("v1.11.6", "v1.33.1"),
         ("v1.10.9", "v1.32.0"),
     )
-    for contract in ("v1.13", "v1.12", "v1.11", "v1.10")
+    for contract in (CONTRACT, "v1.13", "v1.12", "v1.11", "v1.10")
 ]
 
 

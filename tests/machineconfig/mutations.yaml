@@ -1,5 +1,7 @@
 # Each entry changes one thing in a valid stack and gives the single finding that results. `rule` is the check id.
-# `stack` names a variant in test_mutations.py, `files` are added to the built-in patches, and `warns` marks a warning.
+# `stack` names a variant in stacks.py, `files` are added to the built-in patches, and `warns` marks a warning.
+# `versions` names an older form or release in test_mutations.py. In a `line`, $TALOS, $KUBERNETES and $CONTRACT stand
+# for the default versions.
 - rule: yaml
   line: >-
     patches/all/70-x.yaml:1 (cp1, w1): is not valid YAML: did not find expected node content; fix the syntax
@@ -27,8 +29,8 @@
 - rule: json-patch
   line: >-
     patches/worker/70-x.yaml:1 (w1): is a JSON patch, which Talos cannot apply to the multi-document configs of
-    contract v1.12 and later (using v1.13); write it as a strategic merge patch, such as machine: {install: {disk:
-    /dev/vda}} [json-patch]
+    contract v1.12 and later (using $CONTRACT); write it as a strategic merge patch, such as machine: {install:
+    {disk: /dev/vda}} [json-patch]
   files:
     worker/70-x.yaml: |
       [{"op": "replace", "path": "/machine/install/disk", "value": "/dev/vda"}]
@@ -49,6 +51,7 @@
       kind: TimeSyncConf
       enabled: true
 - rule: unknown-kind
+  versions: talos-1.13
   line: >-
     patches/worker/70-x.yaml:2 (w1): SysctlConfig requires Talos 1.14, but the node runs v1.13.9; use
     machine.sysctls, or upgrade to Talos v1.14.0 or later [unknown-kind]
@@ -58,11 +61,10 @@
       kind: SysctlConfig
       params: {a: b}
 - rule: unknown-kind
-  stack: contract-1.11
+  versions: talos-1.11
   line: >-
     patches/worker/70-x.yaml:2 (w1): TimeSyncConfig requires Talos 1.12, but the node runs v1.11.6; use
-    machine.time.servers or machine.time.disabled or machine.time.bootTimeout, or upgrade to Talos v1.12.0 or
-    later [unknown-kind]
+    machine.time.disabled, or upgrade to Talos v1.12.0 or later [unknown-kind]
   files:
     worker/70-x.yaml: |
       apiVersion: v1alpha1
@@ -78,7 +80,7 @@
         kubelet:
           extraMount: []
 - rule: unknown-key
-  stack: contract-1.11
+  versions: talos-1.11
   line: >-
     patches/worker/70-x.yaml:3 (w1): machine.install.grubUseUKICmdline requires Talos 1.12 or later; remove it
     [unknown-key]
@@ -88,6 +90,7 @@
         install:
           grubUseUKICmdline: true
 - rule: wrong-type
+  versions: fields
   line: >-
     patches/worker/70-x.yaml:3 (w1): machine.install.wipe must be true or false, not maybe; fix the value
     [wrong-type]
@@ -98,14 +101,15 @@
           wipe: maybe
 - rule: read-differently
   line: >-
-    patches/worker/70-x.yaml:3 (w1): machine.kubelet.extraConfig.since: Talos reads 2024-01-01 as
-    2024-01-01T00:00:00Z; use 2024-01-01T00:00:00Z, or "2024-01-01" for a string [read-differently]
+    patches/worker/70-x.yaml:3 (w1): config.since: Talos reads 2024-01-01 as 2024-01-01T00:00:00Z; use
+    2024-01-01T00:00:00Z, or "2024-01-01" for a string [read-differently]
   files:
     worker/70-x.yaml: |
-      machine:
-        kubelet:
-          extraConfig: {since: 2024-01-01}
+      apiVersion: v1alpha1
+      kind: KubeletConfig
+      config: {since: 2024-01-01}
 - rule: read-differently
+  versions: fields
   line: >-
     patches/worker/70-x.yaml:5 (w1): machine.network.interfaces[0].vlans[0].vlanId: Talos reads 010 as 8; use 8,
     or "010" for a string [read-differently]
@@ -118,13 +122,13 @@
               vlans: [{vlanId: 010}]
 - rule: read-differently
   line: >-
-    patches/worker/70-x.yaml:3 (w1): machine.kubelet.extraConfig.kubeAPIQPS: Talos reads 1.10 as 1.1; use 1.1, or
-    "1.10" for a string [read-differently]
+    patches/worker/70-x.yaml:3 (w1): config.kubeAPIQPS: Talos reads 1.10 as 1.1; use 1.1, or "1.10" for a string
+    [read-differently]
   files:
     worker/70-x.yaml: |
-      machine:
-        kubelet:
-          extraConfig: {kubeAPIQPS: 1.10}
+      apiVersion: v1alpha1
+      kind: KubeletConfig
+      config: {kubeAPIQPS: 1.10}
 - rule: null-deletes-nothing
   line: >-
     patches/worker/70-x.yaml:2 (w1): machine.nodeLabels: null has no effect and does not delete the key; use
@@ -135,13 +139,14 @@
         nodeLabels: null
 - rule: list-doubles
   line: >-
-    patches/worker/70-x.yaml:3 (w1): 192.168.1.1 appears twice in nameservers, first in
-    patches/all/25-dns.yaml.j2:4; set it in one place only: Talos appends lists [list-doubles]
+    patches/worker/70-x.yaml:4 (w1): 192.168.1.1 appears twice in nameservers, first in
+    patches/all/25-dns.yaml.j2:10; set it in one place only: Talos appends lists [list-doubles]
   files:
     worker/70-x.yaml: |
-      machine:
-        network:
-          nameservers: [192.168.1.1]
+      apiVersion: v1alpha1
+      kind: ResolverConfig
+      nameservers:
+        - address: 192.168.1.1
 - rule: list-doubles
   line: >-
     patches/node/cp1/70-x.yaml:4 (cp1): /var/lib/a appears twice in files, first in
@@ -157,6 +162,7 @@
           - {path: /var/lib/b, op: create, content: b}
           - {path: /var/lib/a, op: create, content: a}
 - rule: list-doubles
+  versions: fields
   line: >-
     patches/node/w1/70-x.yaml:4 (w1): /var/mnt/a appears twice in extraMounts, first in
     patches/worker/70-x.yaml:4; set it in one place only: Talos appends lists [list-doubles]
@@ -207,7 +213,6 @@
               ---
               kind: Deployment
 - rule: manifest
-  stack: contract-1.14
   line: >-
     patches/controlplane/70-x.yaml:4 (cp1): manifest a contains an invalid Kubernetes object: missing apiVersion
     and kind and metadata.name; write it as you would for `kubectl apply` [manifest]
@@ -264,6 +269,7 @@
       name: data
       provisioning: {minSize: 1GB, diskSelector: {match: disk.serial == "x"}}
 - rule: document-and-field
+  versions: fields
   line: >-
     patches/worker/70-x.yaml:1 (w1): ResolverConfig conflicts with machine.network.nameservers at
     patches/all/25-dns.yaml.j2:4; set it in only one of them [document-and-field]
@@ -273,23 +279,21 @@
       kind: ResolverConfig
       nameservers: [{address: 10.0.0.1}]
 - rule: form-of-contract
-  stack: contract-1.14
   line: >-
-    patches/worker/70-x.yaml:1 (w1): machine.kubelet.extraArgs is replaced by a document in contract v1.14; use
+    patches/worker/70-x.yaml:1 (w1): machine.kubelet.extraArgs is replaced by a document in contract $CONTRACT; use
     extraArgs in a KubeletConfig [form-of-contract]
   files:
     worker/70-x.yaml: |
       machine: {kubelet: {extraArgs: {v: "2"}}}
 - rule: form-of-contract
-  stack: contract-1.14
   line: >-
-    patches/worker/70-x.yaml:1 (w1): machine.network.interfaces is replaced by a document in contract v1.14; use a
-    LinkConfig and a DHCPv4Config [form-of-contract]
+    patches/worker/70-x.yaml:1 (w1): machine.network.interfaces is replaced by a document in contract $CONTRACT; use
+    a LinkConfig and a DHCPv4Config [form-of-contract]
   files:
     worker/70-x.yaml: |
       machine: {network: {interfaces: [{interface: eth1, dhcp: true}]}}
 - rule: form-of-contract
-  stack: talos-1.14
+  versions: fields
   line: >-
     patches/worker/70-x.yaml:3 (w1): KubeletConfig cannot be used with contract v1.13; use
     machine.kubelet.extraArgs [form-of-contract]
@@ -299,7 +303,6 @@
       kind: KubeletConfig
       extraArgs: {v: "2"}
 - rule: topology-owned
-  stack: contract-1.14
   line: >-
     patches/worker/70-x.yaml:3 (w1): KubeClusterConfig:clusterName is other, but the stack file specifies homelab;
     remove it from the patch, or set name in the stack file [topology-owned]
@@ -309,7 +312,6 @@
       kind: KubeClusterConfig
       clusterName: other
 - rule: machine-secrets
-  stack: contract-1.14
   line: >-
     patches/worker/70-x.yaml:3 (w1): DiscoveryIdentityConfig:clusterSecret is a machine secret, which the stack
     manages; remove it; to use your own, import a secrets.yaml that has cluster.secret (secrets.importFrom)
@@ -320,7 +322,6 @@
       kind: DiscoveryIdentityConfig
       clusterSecret: hunter2
 - rule: worker-label
-  stack: contract-1.14
   line: >-
     patches/worker/70-x.yaml:3 (w1): a worker may not set the label node-role.kubernetes.io/db on itself, so none
     of its labels would apply; set it through the Kubernetes API after the node joins, or use another prefix
@@ -341,6 +342,7 @@
       name: db_data
       provisioning: {minSize: 1GB, diskSelector: {match: system_disk}}
 - rule: interface-twice
+  versions: fields
   line: >-
     patches/worker/70-x.yaml:5 (w1): interface eth1 appears twice in one list, first at
     patches/worker/70-x.yaml:4; merge the two entries [interface-twice]
@@ -353,6 +355,7 @@
             - {interface: eth1, mtu: 9000}
 - rule: interface-twice
   stack: bare-metal
+  versions: fields
   line: >-
     patches/node/w1/70-x.yaml:4 (w1): two entries with the same deviceSelector both set mtu (first at
     patches/worker/70-x.yaml:4), and Talos does not merge them; configure the interface in one place
@@ -370,6 +373,7 @@
             - {deviceSelector: {busPath: '0000:18:00.0'}, mtu: 9000}
 - rule: interface-named-and-selected
   stack: one-interface
+  versions: fields
   line: >-
     patches/node/cp1/70-x.yaml:4 (cp1): selects the interface that patches/all/20-network.yaml.j2:6 names eth0:
     Talos would treat the entries as two interfaces and apply both; use interface: eth0 instead of deviceSelector
@@ -382,6 +386,7 @@
             - deviceSelector: {hardwareAddr: 'bc:24:11:aa:00:01'}
               mtu: 9000
 - rule: interface-in-two-forms
+  versions: fields
   line: >-
     patches/node/w1/70-x.yaml:1 (w1): LinkConfig eth0 configures an interface that
     patches/all/20-network.yaml.j2:6 also configures; configure the interface in one place
@@ -393,6 +398,7 @@
       name: eth0
       mtu: 9000
 - rule: address
+  versions: fields
   line: >-
     patches/node/w1/70-x.yaml:4 (w1): sets the address 192.168.1.77/24, but the stack file specifies
     192.168.1.122; remove it from the patch, or change the address of w1 in the stack file [address]
@@ -403,6 +409,7 @@
           interfaces:
             - {interface: eth0, addresses: [192.168.1.77/24]}
 - rule: dhcp-beside-address
+  versions: fields
   line: >-
     patches/node/w1/70-x.yaml:4 (w1): enables DHCP on eth0, which gets 192.168.1.122 from the stack file; remove
     it [dhcp-beside-address]
@@ -413,6 +420,7 @@
           interfaces:
             - {interface: eth0, dhcp: true}
 - rule: vip
+  versions: fields
   line: >-
     patches/node/w1/70-x.yaml:4 (w1): assigns the VIP 192.168.1.120 to a worker; move it to a patch in
     controlplane/ [vip]
@@ -425,7 +433,7 @@
 - rule: host-name
   line: >-
     patches/node/w1/70-x.yaml:3 (w1): machine.network.hostname is not allowed from contract v1.12 on (using
-    v1.13); remove it: the built-in patch 10-hostname sets HostnameConfig [host-name]
+    $CONTRACT); remove it: the built-in patch 10-hostname sets HostnameConfig [host-name]
   files:
     node/w1/70-x.yaml: |
       machine:
@@ -441,11 +449,12 @@
       kind: HostnameConfig
       auto: stable
 - rule: installer
+  versions: fields
   line: >-
     patches/node/w1/70-x.yaml:3 (w1): sets the installer image ghcr.io/siderolabs/installer:v1.13.9, but the stack
     file specifies
-    factory.talos.dev/nocloud-installer/ce4c980550dd2ab1b17bbf2b08801c7eb59418eafe8f279833297925d67c7515:v1.13.9;
-    set versions.talos or images.default in the stack file instead [installer]
+    factory.talos.dev/nocloud-installer/ce4c980550dd2ab1b17bbf2b08801c7eb59418eafe8f279833297925d67c7515:$TALOS; set
+    versions.talos or images.default in the stack file instead [installer]
   files:
     node/w1/70-x.yaml: |
       machine:
@@ -468,6 +477,7 @@
       machine:
         ca: {crt: aHVudGVyMg==}
 - rule: machine-secrets
+  versions: fields
   line: >-
     patches/controlplane/70-x.yaml:2 (cp1): cluster.secretboxEncryptionSecret is a machine secret, which the stack
     manages; remove it; to use your own, import a secrets.yaml that has secrets.secretboxencryptionsecret
@@ -486,6 +496,7 @@
         etcd:
           ca: {crt: aHVudGVyMg==, key: aHVudGVyMg==}
 - rule: kernel-arguments
+  versions: fields
   line: >-
     patches/node/w1/70-x.yaml:3 (w1): machine.install.extraKernelArgs is not allowed from contract v1.12 on (using
     v1.13); move the arguments to images.default.extraKernelArgs in the stack file [kernel-arguments]
@@ -496,15 +507,17 @@
           extraKernelArgs: [net.ifnames=0]
 - rule: worker-label
   line: >-
-    patches/worker/70-x.yaml:3 (w1): a worker may not set the label node-role.kubernetes.io/worker on itself, so
+    patches/worker/70-x.yaml:4 (w1): a worker may not set the label node-role.kubernetes.io/worker on itself, so
     none of its labels would apply; set it through the Kubernetes API after the node joins, or use another prefix
     [worker-label]
   files:
     worker/70-x.yaml: |
-      machine:
-        nodeLabels:
-          node-role.kubernetes.io/worker: ""
+      apiVersion: v1alpha1
+      kind: KubeNodeConfig
+      labels:
+        node-role.kubernetes.io/worker: ""
 - rule: worker-taint
+  versions: talos-1.13
   line: >-
     patches/worker/70-x.yaml:3 (w1): a worker may not set the taint gpu on itself; use
     machine.kubelet.extraConfig.registerWithTaints, which applies when the node registers [worker-taint]
@@ -523,6 +536,7 @@
         etcd:
           advertisedSubnets: [192.168.1.0/24]
 - rule: control-plane-only
+  versions: fields
   line: >-
     patches/worker/70-x.yaml:2 (w1): cluster.apiServer is a control plane setting, and workers ignore it; move it
     to a patch in controlplane/ [control-plane-only]
@@ -532,6 +546,7 @@
         apiServer:
           certSANs: [a.example.net]
 - rule: cannot-be-merged
+  versions: fields
   line: >-
     patches/worker/70-x.yaml:5 (w1): $patch: delete cannot delete anything inside a list item
     (machine.network.interfaces.[0].vlans.[0]); fix the patch [cannot-be-merged]
@@ -552,6 +567,7 @@
         files:
           - {pth: /var/a, $patch: delete}
 - rule: interface-name
+  versions: fields
   line: >-
     patches/worker/70-x.yaml:5 (w1): w1 has no interface eth7, only eth0, eth1; use one of those, or add an
     interface to the node [interface-name]
@@ -574,6 +590,7 @@
       provisioning:
         diskSelector: {match: system_disk}
 - rule: talos-refuses
+  versions: fields
   line: >-
     patches/controlplane/70-x.yaml:3 (cp1): cluster.network.cni.urls must be empty if the CNI is none; fix the
     patch, or the stack file key that the patch reads [talos-refuses]
@@ -584,33 +601,34 @@
           cni: {name: none, urls: [https://example.net/a.yaml]}
 - rule: topology-owned
   line: >-
-    patches/worker/70-x.yaml:3 (w1): machine.kubelet.image is ghcr.io/siderolabs/kubelet:v1.20.0, but the stack
-    file specifies v1.36.2; remove it from the patch, or set versions.kubernetes in the stack file
-    [topology-owned]
+    patches/worker/70-x.yaml:3 (w1): KubeletConfig:image is ghcr.io/siderolabs/kubelet:v1.20.0, but the stack file
+    specifies $KUBERNETES; remove it from the patch, or set versions.kubernetes in the stack file [topology-owned]
   files:
     worker/70-x.yaml: |
-      machine:
-        kubelet:
-          image: ghcr.io/siderolabs/kubelet:v1.20.0
+      apiVersion: v1alpha1
+      kind: KubeletConfig
+      image: ghcr.io/siderolabs/kubelet:v1.20.0
 - rule: topology-owned
   line: >-
-    patches/all/70-x.yaml:2 (cp1, w1): cluster.clusterName is other, but the stack file specifies homelab; remove
-    it from the patch, or set name in the stack file [topology-owned]
+    patches/all/70-x.yaml:3 (cp1, w1): KubeClusterConfig:clusterName is other, but the stack file specifies homelab;
+    remove it from the patch, or set name in the stack file [topology-owned]
   files:
     all/70-x.yaml: |
-      cluster:
-        clusterName: other
+      apiVersion: v1alpha1
+      kind: KubeClusterConfig
+      clusterName: other
 - rule: topology-owned
   line: >-
-    patches/all/70-x.yaml:3 (cp1, w1): cluster.controlPlane.endpoint is https://api.example.net:6443, but the
-    stack file specifies https://192.168.1.120:6443; remove it from the patch, or set endpoint in the stack file
+    patches/all/70-x.yaml:3 (cp1, w1): KubeClusterConfig:endpoint is https://api.example.net:6443, but the stack
+    file specifies https://192.168.1.120:6443; remove it from the patch, or set endpoint in the stack file
     [topology-owned]
   files:
     all/70-x.yaml: |
-      cluster:
-        controlPlane:
-          endpoint: https://api.example.net:6443
+      apiVersion: v1alpha1
+      kind: KubeClusterConfig
+      endpoint: https://api.example.net:6443
 - rule: topology-owned
+  versions: fields
   line: >-
     patches/all/70-x.yaml:3 (cp1, w1): cluster.network.podSubnets is not set, but the stack file specifies
     10.244.0.0/16; remove it from the patch, or set network.podSubnets in the stack file [topology-owned]
@@ -621,22 +639,22 @@
           podSubnets: {$patch: delete}
 - rule: topology-owned
   line: >-
-    patches/worker/70-x.yaml:3 (w1): cluster.network.serviceSubnets is 10.97.0.0/16, but the stack file specifies
+    patches/worker/70-x.yaml:3 (w1): KubeNetworkConfig:serviceSubnets is 10.97.0.0/16, but the stack file specifies
     10.96.0.0/12; remove it from the patch, or set network.serviceSubnets in the stack file [topology-owned]
   files:
     worker/70-x.yaml: |
-      cluster:
-        network:
-          serviceSubnets: [10.97.0.0/16]
+      apiVersion: v1alpha1
+      kind: KubeNetworkConfig
+      serviceSubnets: [10.97.0.0/16]
 - rule: topology-owned
   line: >-
-    patches/all/70-x.yaml:3 (cp1, w1): cluster.network.dnsDomain is example.net, but the stack file specifies
+    patches/all/70-x.yaml:3 (cp1, w1): KubeNetworkConfig:dnsDomain is example.net, but the stack file specifies
     cluster.local; remove it from the patch, or set network.dnsDomain in the stack file [topology-owned]
   files:
     all/70-x.yaml: |
-      cluster:
-        network:
-          dnsDomain: example.net
+      apiVersion: v1alpha1
+      kind: KubeNetworkConfig
+      dnsDomain: example.net
 - rule: topology-owned
   line: >-
     patches/node/cp1/70-x.yaml:2 (cp1): machine.type is worker, but the stack file specifies controlplane; remove
@@ -648,23 +666,27 @@
 - rule: topology-owned
   stack: bare-metal
   line: >-
-    patches/node/cp1/70-x.yaml:3 (cp1): machine.install.diskSelector is serial: S2, but the stack file specifies
-    serial: S1; remove it from the patch, or set the node's installDisk in the stack file [topology-owned]
+    patches/node/cp1/70-x.yaml:5 (cp1): UnattendedInstallConfig:provisioning.diskSelector.match is disk.serial ==
+    "S2" && disk.transport != "", but the stack file specifies disk.serial == "S1"; remove it from the patch, or set
+    the node's installDisk in the stack file [topology-owned]
   files:
     node/cp1/70-x.yaml: |
-      machine:
-        install:
-          diskSelector: {serial: S2}
+      apiVersion: v1alpha1
+      kind: UnattendedInstallConfig
+      provisioning:
+        diskSelector:
+          match: disk.serial == "S2" && disk.transport != ""
 - rule: topology-owned
   line: >-
-    patches/controlplane/70-x.yaml:3 (cp1): cluster.proxy.disabled is false, but the stack file specifies true;
-    remove it from the patch, or set network.kubeProxy in the stack file [topology-owned]
+    patches/controlplane/70-x.yaml:3 (cp1): KubeProxyConfig:enabled contradicts network.kubeProxy: false in the
+    stack file; remove it from the patch, or set network.kubeProxy in the stack file [topology-owned]
   files:
     controlplane/70-x.yaml: |
-      cluster:
-        proxy:
-          disabled: false
+      apiVersion: v1alpha1
+      kind: KubeProxyConfig
+      enabled: true
 - rule: talos-refuses
+  versions: fields
   line: >-
     patches/node/w1/70-x.yaml:6 (w1): machine.network eth1: both cidr and addresses are set; use only addresses; fix
     the patch, or the stack file key that the patch reads [talos-refuses]
@@ -679,25 +701,25 @@
 - rule: api-certificate
   stack: behind-a-name
   line: >-
-    patches/controlplane/70-x.yaml:3 (cp1): cluster.apiServer.certSANs is missing 192.168.1.120, which clients use
-    to reach the API; add 192.168.1.120, or keep the list that the built-in patch 60-certificates sets
+    patches/controlplane/70-x.yaml:3 (cp1): KubeAPIServerConfig:certExtraSANs is missing 192.168.1.120, which
+    clients use to reach the API; add 192.168.1.120, or keep the list that the built-in patch 60-certificates sets
     [api-certificate]
   files:
     controlplane/70-x.yaml: |
-      cluster:
-        apiServer:
-          certSANs: {$patch: delete}
+      apiVersion: v1alpha1
+      kind: KubeAPIServerConfig
+      certExtraSANs: {$patch: delete}
 - rule: kubelet-subnets
   line: >-
-    patches/worker/70-x.yaml:4 (w1): machine.kubelet.nodeIP.validSubnets leaves the kubelet without an address:
+    patches/worker/70-x.yaml:4 (w1): KubeNodeConfig:nodeIP.validSubnets leaves the kubelet without an address:
     192.168.1.0/24, !192.168.1.120/32, !192.168.1.122/32 does not match 192.168.1.122; include the node's network
     192.168.1.0/24, and do not exclude 192.168.1.122 [kubelet-subnets]
   files:
     worker/70-x.yaml: |
-      machine:
-        kubelet:
-          nodeIP:
-            validSubnets: ["!192.168.1.122/32"]
+      apiVersion: v1alpha1
+      kind: KubeNodeConfig
+      nodeIP:
+        validSubnets: ["!192.168.1.122/32"]
 - rule: etcd-subnets
   line: >-
     patches/controlplane/70-x.yaml:3 (cp1): cluster.etcd.listenSubnets lets etcd pick the VIP 192.168.1.120, which
@@ -724,20 +746,20 @@
     another prefix [kubelet-label]
   files:
     worker/70-x.yaml: |
-      machine:
-        kubelet:
-          extraArgs:
-            node-labels: a=b,node-role.kubernetes.io/worker=,topology.kubernetes.io/zone=z
+      apiVersion: v1alpha1
+      kind: KubeletConfig
+      extraArgs:
+        node-labels: a=b,node-role.kubernetes.io/worker=,topology.kubernetes.io/zone=z
 - rule: kubelet-label
   line: >-
     patches/controlplane/70-x.yaml:4 (cp1): the kubelet will not start: a node may not set the label node.k8s.io/x
     on itself; set it through the Kubernetes API after the node joins, or use another prefix [kubelet-label]
   files:
     controlplane/70-x.yaml: |
-      machine:
-        kubelet:
-          extraArgs:
-            node-labels: a=b,node.k8s.io/x=y
+      apiVersion: v1alpha1
+      kind: KubeletConfig
+      extraArgs:
+        node-labels: a=b,node.k8s.io/x=y
 - rule: patch-word
   line: >-
     patches/worker/70-x.yaml:2 (w1): unknown directive $patch: remove; use $patch: delete to delete, or remove
@@ -756,6 +778,7 @@
         kubelet: {$patch: replace}
 - rule: interface-twice
   stack: bare-metal
+  versions: fields
   line: >-
     patches/node/w1/70-x.yaml:5 (w1): two entries with the same deviceSelector both set mtu (first at
     patches/node/w1/70-x.yaml:4), and Talos does not merge them; configure the interface in one place
@@ -768,6 +791,7 @@
             - {deviceSelector: {hardwareAddr: 'bc:24:11:aa:00:01'}, mtu: 1500}
             - {deviceSelector: {hardwareAddr: 'BC:24:11:AA:00:01'}, mtu: 9000}
 - rule: vlan-twice
+  versions: fields
   line: >-
     patches/node/w1/70-x.yaml:7 (w1): VLAN 0x5 appears twice in one list, first at patches/node/w1/70-x.yaml:6;
     merge the two entries [vlan-twice]
@@ -781,7 +805,7 @@
                 - {vlanId: 5, mtu: 1500}
                 - {vlanId: 0x5, mtu: 1400}
 - rule: machine-secrets
-  stack: contract-1.11
+  versions: talos-1.11
   line: >-
     patches/worker/70-x.yaml:1 (w1): machine.token is a machine secret, which the stack manages; remove it; to use
     your own, import a secrets.yaml that has trustdinfo.token (secrets.importFrom) [machine-secrets]
@@ -860,34 +884,34 @@
     worker/70-x.yaml: "machine:\n  type: 'a' b\n"
 - rule: free-list-doubles
   line: >-
-    patches/controlplane/70-x.yaml:9 (cp1): kube-system appears twice in
-    cluster.apiServer.admissionControl[0].configuration.exemptions.namespaces, first in the generated base config;
+    patches/controlplane/70-x.yaml:8 (cp1): kube-system appears twice in
+    KubeAdmissionControlConfig/PodSecurity:configuration.exemptions.namespaces, first in the generated base config;
     set it in one place only: Talos appends lists [free-list-doubles]
   files:
     controlplane/70-x.yaml: |
-      cluster:
-        apiServer:
-          admissionControl:
-            - name: PodSecurity
-              configuration:
-                exemptions:
-                  namespaces:
-                    - web
-                    - kube-system
+      apiVersion: v1alpha1
+      kind: KubeAdmissionControlConfig
+      name: PodSecurity
+      configuration:
+        exemptions:
+          namespaces:
+            - web
+            - kube-system
 - rule: free-list-repeats
   warns: true
   line: >-
-    patches/controlplane/71-x.yaml:1 (cp1): 10.96.0.10 has no effect in machine.kubelet.extraConfig.clusterDNS,
-    because patches/all/70-x.yaml:4 already sets it; set it in one place only: Talos appends lists
-    [free-list-repeats]
+    patches/controlplane/71-x.yaml:3 (cp1): 10.96.0.10 has no effect in KubeletConfig:config.clusterDNS, because
+    patches/all/70-x.yaml:4 already sets it; set it in one place only: Talos appends lists [free-list-repeats]
   files:
     all/70-x.yaml: |
-      machine:
-        kubelet:
-          extraConfig:
-            clusterDNS: [10.96.0.10]
+      apiVersion: v1alpha1
+      kind: KubeletConfig
+      config:
+        clusterDNS: [10.96.0.10]
     controlplane/71-x.yaml: |
-      machine: {kubelet: {extraConfig: {clusterDNS: [10.96.0.10]}}}
+      apiVersion: v1alpha1
+      kind: KubeletConfig
+      config: {clusterDNS: [10.96.0.10]}
 - rule: empty-unsets-nothing
   line: >-
     patches/controlplane/71-x.yaml:3 (cp1): machine.sysctls["vm.swappiness"]: "" does not unset the value from
@@ -907,16 +931,16 @@
     from 17 to 32 [node-mask]
   files:
     controlplane/70-x.yaml: |
-      cluster:
-        controllerManager:
-          extraArgs:
-            node-cidr-mask-size: "130"
+      apiVersion: v1alpha1
+      kind: KubeControllerManagerConfig
+      extraArgs:
+        node-cidr-mask-size: "130"
 - rule: unused-credential
-  warns: true
   stack: mirrored
+  warns: true
   line: >-
     patches/worker/70-x.yaml.j2:5 (w1): the credential for docker.io does not apply to its mirrors
-    (mirror.example.net, patches/all/28-registries.yaml.j2:8); use the mirror's host name, mirror.example.net
+    (mirror.example.net, patches/all/28-registries.yaml.j2:21); use the mirror's host name, mirror.example.net
     [unused-credential]
   files:
     worker/70-x.yaml.j2: |
@@ -940,6 +964,7 @@
               overridePath: true
 - rule: own-link
   stack: bonded
+  versions: fields
   line: >-
     patches/node/cp1/70-x.yaml:7 (cp1): sets MTU 1400 on the primary link (patches/all/20-network.yaml.j2:23),
     which has MTU 1500; set the link's vlan.mtu in the stack file instead [own-link]
@@ -956,8 +981,8 @@
   stack: bonded
   line: >-
     patches/controlplane/70-x.yaml:3 (cp1): assigns the VIP 192.168.1.120 to eth5 in Layer2VIPConfig, but
-    patches/all/20-network.yaml.j2:30 already assigns it to bond0.20; remove it: the stack file determines the
-    VIP's link [vip-twice]
+    patches/all/22-addresses.yaml.j2:14 already assigns it to bond0.20 in Layer2VIPConfig; remove it: the stack file
+    determines the VIP's link [vip-twice]
   files:
     controlplane/70-x.yaml: |
       apiVersion: v1alpha1
@@ -968,7 +993,7 @@
   stack: bonded
   line: >-
     patches/node/cp1/70-x.yaml:6 (cp1): VLAN storage has MTU 9000, but its parent bond0 has 1500 in
-    patches/all/20-network.yaml.j2:9; lower the VLAN's MTU to 1500 or less, or raise the MTU of bond0 to 9000
+    patches/all/21-links.yaml.j2:15; lower the VLAN's MTU to 1500 or less, or raise the MTU of bond0 to 9000
     [vlan-mtu]
   files:
     node/cp1/70-x.yaml: |
@@ -979,7 +1004,6 @@
       parent: bond0
       mtu: 9000
 - rule: link-name
-  stack: contract-1.14
   line: >-
     patches/node/cp1/70-x.yaml:3 (cp1): link name storage-of-rack-7 is longer than the kernel limit of 15
     characters; use a shorter name [link-name]
@@ -1053,6 +1077,7 @@
         diskSelector:
           match: disk.rotational
 - rule: mount
+  versions: fields
   warns: true
   line: >-
     patches/worker/71-y.yaml:5 (w1): mounts /var/lib/data from the system disk, but volume data
@@ -1103,22 +1128,24 @@
 - rule: pods-without-addresses
   warns: true
   line: >-
-    patches/all/70-x.yaml:1 (cp1): allows 500 pods per node, but a /24 node CIDR has only 253 addresses; set
-    machine.kubelet.extraConfig.maxPods to 253 or less, or lower node-cidr-mask-size-ipv4 [pods-without-addresses]
+    patches/all/70-x.yaml:3 (cp1): allows 500 pods per node, but a /24 node CIDR has only 253 addresses; set
+    KubeletConfig:config.maxPods to 253 or less, or lower KubeNetworkConfig:nodeCIDRMaskSizeIPv4
+    [pods-without-addresses]
   files:
     all/70-x.yaml: |
-      machine: {kubelet: {extraConfig: {maxPods: 500}}}
+      apiVersion: v1alpha1
+      kind: KubeletConfig
+      config: {maxPods: 500}
 - rule: own-argument
   line: >-
     patches/controlplane/70-x.yaml:3 (cp1): the API server will not start: Talos manages the argument
     tls-cert-file; remove it [own-argument]
   files:
     controlplane/70-x.yaml: |
-      cluster:
-        apiServer:
-          extraArgs: {tls-cert-file: /var/a}
+      apiVersion: v1alpha1
+      kind: KubeAPIServerConfig
+      extraArgs: {tls-cert-file: /var/a}
 - rule: own-argument
-  stack: contract-1.14
   line: >-
     patches/controlplane/70-x.yaml:3 (cp1): etcd will not start: Talos manages the argument
     listen-client-http-urls; remove it [own-argument]
@@ -1128,7 +1155,6 @@
         etcd:
           extraArgs: {listen-client-http-urls: "http://0.0.0.0:2383"}
 - rule: own-argument
-  stack: contract-1.14
   line: >-
     patches/worker/70-x.yaml:3 (w1): the kubelet will not start: Talos manages the argument cert-dir; remove it
     [own-argument]
@@ -1143,11 +1169,10 @@
     mean "maxPods"?) [kubelet-setting]
   files:
     worker/70-x.yaml: |
-      machine:
-        kubelet:
-          extraConfig: {maxpods: 200}
+      apiVersion: v1alpha1
+      kind: KubeletConfig
+      config: {maxpods: 200}
 - rule: kubelet-setting
-  stack: contract-1.14
   line: >-
     patches/worker/70-x.yaml:4 (w1): the kubelet will not start: systemReserved must be a map of strings;
     fix the value [kubelet-setting]
@@ -1158,7 +1183,6 @@
       config:
         systemReserved: {cpu: 1}
 - rule: kubelet-setting
-  stack: contract-1.14
   line: >-
     patches/worker/70-x.yaml:4 (w1): the kubelet will not start: shutdownGracePeriod must be a duration string such
     as 30s; fix the value [kubelet-setting]
@@ -1178,6 +1202,7 @@
         files:
           - {path: /etc/multipath.conf, op: create, permissions: 0o644, content: a}
 - rule: unseen-file
+  versions: fields
   line: >-
     patches/controlplane/70-x.yaml:3 (cp1): the API server cannot see /var/a/authentication.yaml, which is not
     mounted in its pod; mount it with cluster.apiServer.extraVolumes [unseen-file]
@@ -1187,7 +1212,6 @@
         apiServer:
           extraArgs: {authentication-config: /var/a/authentication.yaml}
 - rule: unseen-file
-  stack: contract-1.14
   line: >-
     patches/controlplane/70-x.yaml:3 (cp1): the API server cannot see /var/a/kubeconfig, which is not mounted in
     its pod; remove it: contract v1.14 and later do not support extra volumes [unseen-file]
@@ -1197,7 +1221,6 @@
       kind: KubeAPIServerConfig
       extraArgs: {audit-webhook-config-file: /var/a/kubeconfig}
 - rule: unseen-file
-  stack: contract-1.14
   line: >-
     patches/controlplane/70-x.yaml:7 (cp1): the API server cannot see /var/a/kubeconfig, which is not mounted in
     its pod; remove it: contract v1.14 and later do not support extra volumes [unseen-file]
@@ -1211,6 +1234,7 @@
         timeout: 3s
         connectionInfo: {type: KubeConfigFile, kubeConfigFile: /var/a/kubeconfig}
 - rule: unseen-file
+  versions: fields
   line: >-
     patches/controlplane/70-x.yaml:3 (cp1): the API server does not run as root and cannot read /var/a/kubeconfig;
     set permissions: 0o444 [unseen-file]
@@ -1224,6 +1248,7 @@
           extraArgs: {audit-webhook-config-file: /a/kubeconfig}
           extraVolumes: [{hostPath: /var/a, mountPath: /a}]
 - rule: unwritten-file
+  versions: fields
   warns: true
   line: >-
     patches/controlplane/70-x.yaml:3 (cp1): the scheduler will not start until /var/a/ca.crt exists, and no
@@ -1241,17 +1266,16 @@
     everything; move it before that rule [unreached]
   files:
     controlplane/70-x.yaml: |
-      cluster:
-        apiServer:
-          auditPolicy:
-            apiVersion: audit.k8s.io/v1
-            kind: Policy
-            rules:
-              - {level: Metadata, omitStages: [RequestReceived]}
-              - {level: None, users: ["system:kube-proxy"]}
+      apiVersion: v1alpha1
+      kind: KubeAuditPolicyConfig
+      configuration:
+        apiVersion: audit.k8s.io/v1
+        kind: Policy
+        rules:
+          - {level: Metadata, omitStages: [RequestReceived]}
+          - {level: None, users: ["system:kube-proxy"]}
 - rule: unreached
   warns: true
-  stack: contract-1.14
   line: >-
     patches/controlplane/70-x.yaml:4 (cp1): this audit rule never matches, because rule 2 before it matches
     everything; move it before that rule [unreached]
@@ -1266,7 +1290,6 @@
           - {level: None, users: ["system:kube-proxy"]}
 - rule: unreached
   warns: true
-  stack: contract-1.14
   line: >-
     patches/controlplane/70-x.yaml:5 (cp1): these keys for secrets are never used, because the keys in the
     generated base config come first; remove them [unreached]
@@ -1280,7 +1303,6 @@
             providers: [{identity: {}}]
 - rule: anonymous-access
   warns: true
-  stack: contract-1.14
   line: >-
     patches/controlplane/70-x.yaml:4 (cp1): does not set anonymous, so the API server accepts anonymous requests
     on all paths; add anonymous: {enabled: true, conditions: [{path: /livez}, {path: /readyz}, {path: /healthz}]}
@@ -1302,7 +1324,6 @@
           - {apiVersion: v1, kind: Pod, metadata: {name: good}, spec: {containers: [{name: a, image: a.example/a}]}}
           - {apiVersion: apps/v1, kind: Deployment, metadata: {name: cache}, spec: {template: {}}}
 - rule: static-pod
-  stack: contract-1.14
   line: >-
     patches/controlplane/70-x.yaml:5 (cp1): a static pod has no spec.containers[0].image, so the kubelet rejects
     all static pods; add it, or remove the pod [static-pod]
@@ -1325,7 +1346,6 @@
           - {apiVersion: v1, kind: Pod, metadata: {name: cache}, spec: {containers: [{name: a, image: a.example/a}]}}
           - {apiVersion: v1, kind: Pod, metadata: {name: cache, namespace: default}, spec: {containers: [{name: a, image: a.example/a}]}}
 - rule: static-pod-twice
-  stack: contract-1.14
   line: >-
     patches/controlplane/70-x.yaml:5 (cp1): static pod kube-system/kube-scheduler is already defined by Talos, and
     the kubelet runs only one; use another name [static-pod-twice]
@@ -1348,7 +1368,6 @@
           modules:
             - name: drbd
 - rule: missing-extension
-  stack: contract-1.14
   line: >-
     patches/worker/70-x.yaml:3 (w1): kernel module nvidia_uvm requires
     siderolabs/nvidia-open-gpu-kernel-modules-lts, which is not in image default; add it to
@@ -1369,7 +1388,6 @@
       name: tailscale
       environment: [TS_ROUTES=10.0.0.0/8]
 - rule: mirror-path
-  stack: contract-1.14
   line: >-
     patches/all/70-x.yaml:5 (cp1, w1): mirror mirror.example.net of docker.io has no path, but overridePath is set
     (patches/all/70-x.yaml:5); append /v2 to its URL [mirror-path]
@@ -1381,12 +1399,11 @@
       endpoints:
         - {url: "https://mirror.example.net", overridePath: true}
 - rule: unused-credential
-  warns: true
   stack: mirrored
+  warns: true
   line: >-
-    patches/worker/70-x.yaml:4 (w1): the TLS config for docker.io does not apply to its mirrors
-    (mirror.example.net, patches/all/28-registries.yaml.j2:8); use the mirror's host name, mirror.example.net
-    [unused-credential]
+    patches/worker/70-x.yaml:4 (w1): the TLS config for docker.io does not apply to its mirrors (mirror.example.net,
+    patches/all/28-registries.yaml.j2:21); use the mirror's host name, mirror.example.net [unused-credential]
   files:
     worker/70-x.yaml: |
       machine:
@@ -1394,7 +1411,6 @@
           config:
             docker.io: {tls: {insecureSkipVerify: true}}
 - rule: talos-refuses
-  stack: contract-1.14
   line: >-
     patches/worker/70-x.yaml:4 (w1): RegistryTLSConfig/registry.example.net: ca is not a valid certificate: its PEM
     header must be CERTIFICATE; fix the patch, or the stack file key that the patch reads [talos-refuses]
@@ -1405,7 +1421,6 @@
       name: registry.example.net
       ca: no PEM
 - rule: talos-refuses
-  stack: contract-1.14
   line: >-
     patches/all/70-x.yaml:3 (cp1, w1): ImageCacheConfig: machine.features.imageCache is also set; remove it; fix
     the patch, or the stack file key that the patch reads [talos-refuses]
@@ -1419,7 +1434,6 @@
       kind: ImageCacheConfig
       local: {enabled: true}
 - rule: free-list-doubles
-  stack: contract-1.14
   line: >-
     patches/controlplane/70-x.yaml:5 (cp1): kube-system appears twice in
     KubeAdmissionControlConfig/PodSecurity:configuration.exemptions.namespaces, first in the generated base
@@ -1432,7 +1446,6 @@
       configuration:
         exemptions: {namespaces: [kube-system]}
 - rule: free-list-doubles
-  stack: contract-1.14
   line: >-
     patches/controlplane/70-x.yaml:4 (cp1): packed appears twice in KubeSchedulerConfig:config.profiles, first in
     patches/controlplane/70-x.yaml:4; set it in one place only: Talos appends lists [free-list-doubles]
@@ -1443,9 +1456,8 @@
       config:
         profiles: [{schedulerName: packed}, {schedulerName: packed}]
 - rule: form-of-contract
-  stack: contract-1.14
   line: >-
-    patches/controlplane/70-x.yaml:3 (cp1): cluster.apiServer.extraVolumes does not exist in contract v1.14;
+    patches/controlplane/70-x.yaml:3 (cp1): cluster.apiServer.extraVolumes does not exist in contract $CONTRACT;
     remove it: extra volumes are not supported [form-of-contract]
   files:
     controlplane/70-x.yaml: |
@@ -1453,9 +1465,8 @@
         apiServer:
           extraVolumes: [{hostPath: /var/a, mountPath: /a}]
 - rule: form-of-contract
-  stack: contract-1.14
   line: >-
-    patches/worker/70-x.yaml:3 (w1): machine.network.searchDomains is replaced by a document in contract v1.14;
+    patches/worker/70-x.yaml:3 (w1): machine.network.searchDomains is replaced by a document in contract $CONTRACT;
     use searchDomains.domains in a ResolverConfig [form-of-contract]
   files:
     worker/70-x.yaml: |
@@ -1463,7 +1474,6 @@
         network:
           searchDomains: [example.net]
 - rule: list-doubles
-  stack: contract-1.14
   line: >-
     patches/worker/70-x.yaml:3 (w1): a appears twice in rules, first in patches/worker/70-x.yaml:3; set it in one
     place only: Talos appends lists [list-doubles]
@@ -1473,7 +1483,6 @@
       kind: UdevRulesConfig
       rules: [a, a]
 - rule: talos-refuses
-  stack: contract-1.14
   line: >-
     patches/worker/70-x.yaml:3 (w1): SysfsConfig: params: a key is empty; fix the patch, or the stack file key
     that the patch reads [talos-refuses]
@@ -1503,7 +1512,6 @@
       name: collector
       url: https://logs.example.net
 - rule: talos-refuses
-  stack: contract-1.14
   line: >-
     patches/worker/70-x.yaml:3 (w1): KubeNodeConfig: annotations: "owner of it" must have a name of 1 to 63 letters,
     digits, -, _ and .; fix the patch, or the stack file key that the patch reads [talos-refuses]
@@ -1513,7 +1521,6 @@
       kind: KubeNodeConfig
       annotations: {"owner of it": storage}
 - rule: talos-refuses
-  stack: contract-1.14
   line: >-
     patches/worker/70-x.yaml:3 (w1): StaticHostConfig/nas: name must be an IP address; fix the patch, or the stack
     file key that the patch reads [talos-refuses]
@@ -1524,6 +1531,7 @@
       name: nas
       hostnames: [nas.example.net]
 - rule: talos-refuses
+  versions: fields
   line: >-
     patches/worker/70-x.yaml.j2:7 (w1): machine.network wg0: wireguard: peers[0].publicKey must be 32 bytes encoded
     in base64; fix the patch, or the stack file key that the patch reads [talos-refuses]
@@ -1547,7 +1555,7 @@
       kind: KubeSpanConfig
       enabled: true
 - rule: own-link
-  stack: bare-metal-1.14
+  stack: bare-metal
   line: >-
     patches/worker/70-x.yaml:4 (w1): adds 10.20.0.12/24 to the primary link (patches/all/21-links.yaml.j2:11),
     which has 192.168.1.122/24; remove it, or put it on another interface or VLAN [own-link]
@@ -1558,7 +1566,7 @@
       name: enp3s0
       addresses: [{address: 10.20.0.12/24}]
 - rule: own-link
-  stack: bare-metal-1.14
+  stack: bare-metal
   line: >-
     patches/worker/70-x.yaml:4 (w1): adds a second default route via 192.168.1.2 to the primary link
     (patches/all/21-links.yaml.j2:11), whose gateway is 192.168.1.1; set the gateway in the stack file instead, or
@@ -1570,7 +1578,7 @@
       name: enp3s0
       routes: [{gateway: 192.168.1.2}]
 - rule: own-link
-  stack: bare-metal-1.14
+  stack: bare-metal
   line: >-
     patches/worker/70-x.yaml:4 (w1): takes down the primary link (patches/all/21-links.yaml.j2:11), which holds
     the node's address; remove it [own-link]
@@ -1581,7 +1589,7 @@
       name: enp3s0
       up: false
 - rule: own-link
-  stack: bare-metal-1.14
+  stack: bare-metal
   line: >-
     patches/worker/70-x.yaml:4 (w1): adds the primary link (patches/all/21-links.yaml.j2:11) to BridgeConfig br0,
     so it loses its own address; use another interface [own-link]
@@ -1593,8 +1601,8 @@
       links: [enp3s0]
 - rule: own-link
   line: >-
-    patches/worker/70-x.yaml:4 (w1): adds the primary link (patches/all/20-network.yaml.j2:6) to VRFConfig blue,
-    so its routes leave the main table; use another interface [own-link]
+    patches/worker/70-x.yaml:4 (w1): adds the primary link (patches/all/21-links.yaml.j2:11) to VRFConfig blue, so
+    its routes leave the main table; use another interface [own-link]
   files:
     worker/70-x.yaml: |
       apiVersion: v1alpha1
@@ -1604,6 +1612,7 @@
       table: 123
 - rule: own-link
   stack: leased
+  versions: fields
   line: >-
     patches/worker/70-x.yaml:4 (w1): makes Talos ignore the primary link (patches/all/20-network.yaml.j2:6),
     leaving it without an address; remove it [own-link]
@@ -1614,7 +1623,7 @@
           interfaces:
             - { interface: eth0, ignore: true }
 - rule: own-link
-  stack: bonded-1.14
+  stack: bonded
   line: >-
     patches/worker/70-x.yaml:4 (w1): sets MTU 9000 on the primary link (patches/all/21-links.yaml.j2:11), which
     has MTU 1500; set the link's mtu in the stack file instead [own-link]
@@ -1625,7 +1634,7 @@
       name: bond0
       mtu: 9000
 - rule: own-link
-  stack: bonded-1.14
+  stack: bonded
   line: >-
     patches/worker/70-x.yaml:4 (w1): overrides bondMode of the bond at patches/all/21-links.yaml.j2:11; set it in
     the link's bond in the stack file instead [own-link]
@@ -1636,7 +1645,7 @@
       name: bond0
       bondMode: active-backup
 - rule: own-link
-  stack: bonded-1.14
+  stack: bonded
   line: >-
     patches/worker/70-x.yaml:4 (w1): adds port0 to BridgeConfig br0, but it is already a member of the bond at
     patches/all/21-links.yaml.j2:11; use another interface [own-link]
@@ -1647,7 +1656,7 @@
       name: br0
       links: [port0]
 - rule: vlan-twice
-  stack: bonded-1.14
+  stack: bonded
   line: >-
     patches/worker/70-x.yaml:1 (w1): VLANConfig storage defines VLAN bond0.20, which VLANConfig bond0.20 already
     defines at patches/all/21-links.yaml.j2:22; merge the two documents [vlan-twice]
@@ -1659,7 +1668,7 @@
       parent: bond0
       vlanID: 20
 - rule: dhcp-beside-address
-  stack: bare-metal-1.14
+  stack: bare-metal
   line: >-
     patches/worker/70-x.yaml:1 (w1): enables DHCP on enp3s0, which gets 192.168.1.122 from the stack file; remove
     it [dhcp-beside-address]
@@ -1670,7 +1679,6 @@
       name: enp3s0
 - rule: mount
   warns: true
-  stack: contract-1.14
   line: >-
     patches/worker/70-x.yaml:7 (w1): mounts /data, which cannot exist because the root file system is read-only;
     use a path under /var, or a volume under /var/mnt [mount]
@@ -1690,19 +1698,20 @@
     [kubelet-setting]
   files:
     worker/70-x.yaml: |
-      machine:
-        kubelet:
-          extraConfig: {maxPods: "200"}
+      apiVersion: v1alpha1
+      kind: KubeletConfig
+      config: {maxPods: "200"}
 - rule: kubelet-setting
   line: >-
     patches/worker/70-x.yaml:3 (w1): the kubelet will not start: failSwapOn must be true or false; fix the value
     [kubelet-setting]
   files:
     worker/70-x.yaml: |
-      machine:
-        kubelet:
-          extraConfig: {failSwapOn: "no"}
+      apiVersion: v1alpha1
+      kind: KubeletConfig
+      config: {failSwapOn: "no"}
 - rule: authentication-twice
+  versions: fields
   line: >-
     patches/controlplane/70-x.yaml:6 (cp1): the API server will not start: anonymous in this file conflicts with
     the argument anonymous-auth; remove it: Talos disables anonymous access [authentication-twice]
@@ -1722,6 +1731,7 @@
           extraArgs:
             authentication-config: /var/a/authentication.yaml
 - rule: authentication-twice
+  versions: fields
   line: >-
     patches/controlplane/70-x.yaml:6 (cp1): the API server will not start: jwt in this file conflicts with the
     argument oidc-issuer-url; configure all issuers in the file, and remove apiServer.oidc from the stack file
@@ -1745,7 +1755,6 @@
             oidc-client-id: kubernetes
 - rule: certificate-name
   warns: true
-  stack: contract-1.14
   line: >-
     patches/controlplane/70-x.yaml:3 (cp1): https://k8s.example.net in KubeAPIServerConfig:certExtraSANs is
     neither a DNS name nor a host address; list each name or address separately, without a scheme, port or prefix
@@ -1757,6 +1766,7 @@
       certExtraSANs: ["https://k8s.example.net"]
 - rule: address
   stack: dual-stack
+  versions: fields
   line: >-
     patches/node/w1/70-x.yaml:4 (w1): sets the address fd00:1::77/64, but the stack file specifies 192.168.1.122
     and fd00:1::b1; remove it from the patch, or change the address of w1 in the stack file [address]
@@ -1767,7 +1777,7 @@
           interfaces:
             - {interface: eth7, addresses: ["fd00:1::77/64"]}
 - rule: vip-twice
-  stack: dual-stack-1.14
+  stack: dual-stack
   line: >-
     patches/controlplane/70-x.yaml:3 (cp1): assigns the VIP fd00:1::120 to eth5 in Layer2VIPConfig, but
     patches/all/22-addresses.yaml.j2:14 already assigns it to bond0.20 in Layer2VIPConfig; remove it: the stack
@@ -1780,6 +1790,7 @@
       link: eth5
 - rule: own-link
   stack: dual-stack
+  versions: fields
   line: >-
     patches/node/cp1/70-x.yaml:6 (cp1): adds a second default route via fe80::2 to the primary link
     (patches/all/20-network.yaml.j2:23), whose gateway is fe80::1; set the gateway in the stack file instead, or
@@ -1795,50 +1806,48 @@
 - rule: topology-owned
   stack: ipv6-first
   line: >-
-    patches/worker/70-x.yaml:4 (w1): machine.kubelet.extraArgs.node-ip is 192.168.1.122, but the stack file
-    specifies fd00:1::b1,192.168.1.122; remove it from the patch, or set the node's address in the stack file
-    [topology-owned]
+    patches/worker/70-x.yaml:4 (w1): KubeletConfig:extraArgs.node-ip is 192.168.1.122, but the stack file specifies
+    fd00:1::b1,192.168.1.122; remove it from the patch, or set the node's address in the stack file [topology-owned]
   files:
     worker/70-x.yaml: |
-      machine:
-        kubelet:
-          extraArgs:
-            node-ip: 192.168.1.122
+      apiVersion: v1alpha1
+      kind: KubeletConfig
+      extraArgs:
+        node-ip: 192.168.1.122
 - rule: kubelet-subnets
   stack: dual-stack
   line: >-
-    patches/worker/70-x.yaml:4 (w1): machine.kubelet.nodeIP.validSubnets leaves the kubelet without an address:
+    patches/worker/70-x.yaml:4 (w1): KubeNodeConfig:nodeIP.validSubnets leaves the kubelet without an address:
     192.168.1.0/24, !192.168.1.120/32, fd00:1::b1/128, !fd00:1::/64 does not match fd00:1::b1; include the node's
     network fd00:1::/64, and do not exclude fd00:1::b1 [kubelet-subnets]
   files:
     worker/70-x.yaml: |
-      machine:
-        kubelet:
-          nodeIP:
-            validSubnets: ["!fd00:1::/64"]
+      apiVersion: v1alpha1
+      kind: KubeNodeConfig
+      nodeIP:
+        validSubnets: ["!fd00:1::/64"]
 - rule: topology-owned
   line: >-
-    patches/worker/70-x.yaml:4 (w1): machine.kubelet.extraArgs.node-ip is 10.9.0.1, but the stack file specifies
+    patches/worker/70-x.yaml:4 (w1): KubeletConfig:extraArgs.node-ip is 10.9.0.1, but the stack file specifies
     192.168.1.122; remove it from the patch, or set the node's address in the stack file [topology-owned]
   files:
     worker/70-x.yaml: |
-      machine:
-        kubelet:
-          extraArgs:
-            node-ip: 10.9.0.1
+      apiVersion: v1alpha1
+      kind: KubeletConfig
+      extraArgs:
+        node-ip: 10.9.0.1
 - rule: topology-owned
   line: >-
-    patches/controlplane/70-x.yaml:4 (cp1): cluster.controllerManager.extraArgs.cluster-cidr is 10.0.0.0/8, but
+    patches/controlplane/70-x.yaml:4 (cp1): KubeControllerManagerConfig:extraArgs.cluster-cidr is 10.0.0.0/8, but
     the stack file specifies 10.244.0.0/16; remove it from the patch, or set network.podSubnets in the stack file
     [topology-owned]
   files:
     controlplane/70-x.yaml: |
-      cluster:
-        controllerManager:
-          extraArgs:
-            cluster-cidr: 10.0.0.0/8
+      apiVersion: v1alpha1
+      kind: KubeControllerManagerConfig
+      extraArgs:
+        cluster-cidr: 10.0.0.0/8
 - rule: topology-owned
-  stack: contract-1.14
   line: >-
     patches/controlplane/70-x.yaml:4 (cp1): KubeletConfig:extraArgs.hostname-override is other, but the stack file
     specifies cp1; remove it from the patch, or set the node's name in the stack file [topology-owned]
@@ -1854,42 +1863,43 @@
     of NoSchedule, PreferNoSchedule, NoExecute [registered-taint]
   files:
     worker/70-x.yaml: |
-      machine:
-        kubelet:
-          extraArgs:
-            register-with-taints: a:NoExecute,b=c:NoSchedul
+      apiVersion: v1alpha1
+      kind: KubeletConfig
+      extraArgs:
+        register-with-taints: a:NoExecute,b=c:NoSchedul
 - rule: registered-taint
   line: >-
     patches/worker/70-x.yaml:6 (w1): the kubelet cannot register the node: unknown taint effect NoSchedul; use one
     of NoSchedule, PreferNoSchedule, NoExecute [registered-taint]
   files:
     worker/70-x.yaml: |
-      machine:
-        kubelet:
-          extraConfig:
-            registerWithTaints:
-              - {key: a, effect: NoExecute}
-              - {key: b, effect: NoSchedul}
+      apiVersion: v1alpha1
+      kind: KubeletConfig
+      config:
+        registerWithTaints:
+          - {key: a, effect: NoExecute}
+          - {key: b, effect: NoSchedul}
 - rule: registered-taint
   line: >-
     patches/worker/70-x.yaml:4 (w1): the kubelet cannot register the node: taint key a=b:NoSchedule must have a name
     of 1 to 63 letters, digits, -, _ and .; fix the key [registered-taint]
   files:
     worker/70-x.yaml: |
-      machine:
-        kubelet:
-          extraConfig:
-            registerWithTaints: ["a=b:NoSchedule"]
+      apiVersion: v1alpha1
+      kind: KubeletConfig
+      config:
+        registerWithTaints: ["a=b:NoSchedule"]
 - rule: patch-word
   line: >-
-    patches/worker/70-x.yaml:4 (w1): unknown directive $patch: deleted; use $patch: delete to delete, or remove
+    patches/worker/70-x.yaml:5 (w1): unknown directive $patch: deleted; use $patch: delete to delete, or remove
     $patch to merge [patch-word]
   files:
     worker/70-x.yaml: |
-      machine:
-        nodeLabels:
-          example.net/rack:
-            $patch: deleted
+      apiVersion: v1alpha1
+      kind: KubeNodeConfig
+      labels:
+        example.net/rack:
+          $patch: deleted
 - rule: template-in-plain-file
   line: >-
     patches/worker/70-x.yaml:3 (w1): contains template syntax, but only .j2 files are rendered; rename it to
@@ -1914,6 +1924,7 @@
         diskSelector:
           match: disk.serail == 'a'
 - rule: interface-name
+  versions: fields
   line: >-
     patches/worker/70-x.yaml:4 (w1): no interface ens18 on proxmox, where interfaces are named eth0, eth1, ...;
     use eth0 or another ethN name [interface-name]
@@ -1934,13 +1945,15 @@
       name: enp6s19
 - rule: topology-owned
   line: >-
-    patches/node/w1/70-x.yaml:3 (w1): machine.install.disk is /dev/vda, but the stack file specifies /dev/sda;
-    remove it from the patch [topology-owned]
+    patches/node/w1/70-x.yaml:5 (w1): UnattendedInstallConfig:provisioning.diskSelector.match is /dev/vda, but the
+    stack file specifies /dev/sda; remove it from the patch [topology-owned]
   files:
     node/w1/70-x.yaml: |
-      machine:
-        install:
-          disk: /dev/vda
+      apiVersion: v1alpha1
+      kind: UnattendedInstallConfig
+      provisioning:
+        diskSelector:
+          match: disk.dev_path == "/dev/vda"
 - rule: empty-unsets-nothing
   line: >-
     patches/worker/71-y.yaml:3 (w1): WatchdogTimerConfig:timeout: 0s does not unset the value from
@@ -1956,6 +1969,7 @@
       kind: WatchdogTimerConfig
       timeout: 0s
 - rule: empty-unsets-nothing
+  versions: fields
   line: >-
     patches/worker/70-x.yaml:3 (w1): machine.install.image: "" does not unset the value from
     patches/all/15-install.yaml.j2:5; delete it with {$patch: delete} [empty-unsets-nothing]
@@ -1970,11 +1984,12 @@
     use v [argument]
   files:
     controlplane/70-x.yaml: |
-      cluster:
-        apiServer:
-          extraArgs:
-            --v: "2"
+      apiVersion: v1alpha1
+      kind: KubeAPIServerConfig
+      extraArgs:
+        --v: "2"
 - rule: argument
+  versions: fields
   line: >-
     patches/controlplane/70-x.yaml:4 (cp1): the API server will not start: oidc-client-id requires
     oidc-issuer-url; use apiServer.oidc in the stack file, which sets both [argument]
@@ -1985,6 +2000,7 @@
           extraArgs:
             oidc-client-id: kubernetes
 - rule: default-route-twice
+  versions: fields
   line: >-
     patches/worker/70-x.yaml:7 (w1): a second default route via 10.9.0.1 has the same metric as the one via
     192.168.1.1 (patches/all/20-network.yaml.j2:30); remove it, or set a metric above 1024 [default-route-twice]
@@ -1999,7 +2015,6 @@
                 - {network: 0.0.0.0/0, gateway: 10.9.0.1}
                 - {network: 10.8.0.0/16, gateway: 10.9.0.1}
 - rule: default-route-twice
-  stack: contract-1.14
   line: >-
     patches/worker/70-x.yaml:5 (w1): a second default route via 10.9.0.1 has the same metric as the one via
     192.168.1.1 (patches/all/21-links.yaml.j2:33); remove it, or set a metric above 1024 [default-route-twice]
@@ -2026,24 +2041,27 @@
         minSize: 10GiB
 - rule: topology-owned
   line: >-
-    patches/worker/70-x.yaml:3 (w1): machine.install.diskSelector is type: ssd, but the stack file specifies disk:
-    /dev/sda; remove it from the patch [topology-owned]
+    patches/worker/70-x.yaml:5 (w1): UnattendedInstallConfig:provisioning.diskSelector is match: !disk.rotational &&
+    disk.transport != "", but the stack file specifies match: disk.dev_path == "/dev/sda"; remove it from the patch
+    [topology-owned]
   files:
     worker/70-x.yaml: |
-      machine:
-        install:
-          diskSelector: {type: ssd}
+      apiVersion: v1alpha1
+      kind: UnattendedInstallConfig
+      provisioning:
+        diskSelector:
+          match: '!disk.rotational && disk.transport != ""'
 - rule: api-port
   line: >-
     patches/controlplane/70-x.yaml:3 (cp1): the API server listens on port 443, but clients connect to
-    https://192.168.1.120:6443; use port 443 in the endpoint, or set cluster.controlPlane.localAPIServerPort to
-    6443 [api-port]
+    https://192.168.1.120:6443; use port 443 in the endpoint, or set KubeAPIServerConfig:apiPort to 6443 [api-port]
   files:
     controlplane/70-x.yaml: |
-      cluster:
-        controlPlane:
-          localAPIServerPort: 443
+      apiVersion: v1alpha1
+      kind: KubeAPIServerConfig
+      apiPort: 443
 - rule: talos-refuses
+  versions: fields
   line: >-
     patches/worker/70-x.yaml.j2:3 (w1): machine.nodeLabels: "a/b/c" has more than one slash; fix the patch, or the
     stack file key that the patch reads [talos-refuses]
@@ -2058,12 +2076,13 @@
     63 letters, digits, -, _ and .; fix the key [registered-taint]
   files:
     worker/70-x.yaml: |
-      machine:
-        kubelet:
-          extraConfig:
-            registerWithTaints:
-              - {key: a b, effect: NoExecute}
+      apiVersion: v1alpha1
+      kind: KubeletConfig
+      config:
+        registerWithTaints:
+          - {key: a b, effect: NoExecute}
 - rule: address-of-pods
+  versions: fields
   line: >-
     patches/node/w1/70-x.yaml:4 (w1): 10.244.3.5/24 overlaps the pod subnet 10.244.0.0/16; use an address in
     another network [address-of-pods]
@@ -2075,7 +2094,6 @@
             - { interface: eth1, addresses: [10.244.3.5/24] }
 - rule: address-of-services
   warns: true
-  stack: contract-1.14
   line: >-
     patches/worker/70-x.yaml:4 (w1): 10.96.3.5/24 overlaps the service subnet 10.96.0.0/12; use an address in
     another network [address-of-services]
@@ -2086,6 +2104,7 @@
       name: eth1
       addresses: [{ address: 10.96.3.5/24 }]
 - rule: unreached-gateway
+  versions: fields
   line: >-
     patches/worker/70-x.yaml:7 (w1): gateway 10.4.0.1 is not in any network of its link; use a gateway that the
     link can reach, or give the link an address in the gateway's network [unreached-gateway]
@@ -2101,6 +2120,7 @@
                 - { network: 10.8.0.0/16, gateway: 10.3.0.1 }
 - rule: address-twice
   stack: two-workers
+  versions: fields
   line: >-
     patches/worker/70-x.yaml:4 (w2): 10.3.0.5 is also assigned to w1; give each node its own address, with
     otherLinks in the stack file or with a patch in node/ [address-twice]
@@ -2113,8 +2133,8 @@
             - { interface: lo, addresses: [10.5.0.5/32] }
             - { interface: any0, dummy: true, addresses: [10.6.0.5/32] }
 - rule: endpoint-elsewhere
-  warns: true
   stack: behind-a-name
+  warns: true
   line: >-
     patches/worker/70-x.yaml:5 (w1): maps the endpoint hostname k8s.example.net to the wrong address 192.168.1.50;
     remove the hostname, or map it to 192.168.1.120 [endpoint-elsewhere]
@@ -2129,8 +2149,8 @@
     controlplane/70-x.yaml: |
       machine: { network: { extraHostEntries: [{ ip: 127.0.0.1, aliases: [k8s.example.net] }] } }
 - rule: endpoint-elsewhere
-  warns: true
   stack: behind-a-name
+  warns: true
   line: >-
     patches/worker/70-x.yaml:3 (w1): maps the endpoint hostname k8s.example.net to the wrong address 127.0.0.1;
     remove the hostname, or map it to 192.168.1.120 [endpoint-elsewhere]
@@ -2142,16 +2162,21 @@
       hostnames: [k8s.example.net]
 - rule: server-of-pods
   line: >-
-    patches/all/70-x.yaml:4 (cp1, w1): 10.96.0.10 is in the service subnet 10.96.0.0/12, but the node needs a
+    patches/all/70-x.yaml:10 (cp1, w1): 10.96.0.10 is in the service subnet 10.96.0.0/12, but the node needs a
     server before any pod runs; add a server outside the cluster [server-of-pods]
   files:
     all/70-x.yaml: |
-      machine:
-        network:
-          nameservers: [10.96.0.10, 10.5.0.10]
-        time: { servers: [10.96.0.10] }
+      apiVersion: v1alpha1
+      kind: ResolverConfig
+      nameservers:
+        - address: 10.96.0.10
+        - address: 10.5.0.10
+      ---
+      apiVersion: v1alpha1
+      kind: TimeSyncConfig
+      ntp:
+        servers: [10.96.0.10]
 - rule: server-of-pods
-  stack: contract-1.14
   line: >-
     patches/worker/70-x.yaml:3 (w1): 10.244.0.10 is in the pod subnet 10.244.0.0/16, but the node needs a server
     before any pod runs; add a server outside the cluster [server-of-pods]
@@ -2173,7 +2198,6 @@
             unsafe-no-fsync: "false"
             quota-backend-bytes: "8589934592"
 - rule: etcd-members
-  stack: contract-1.14
   line: >-
     patches/controlplane/70-x.yaml:4 (cp1): etcd will not start: election-timeout 1000 is too short for
     heartbeat-interval 500; set election-timeout to at least 2500 [etcd-members]
@@ -2184,6 +2208,7 @@
           extraArgs:
             heartbeat-interval: "500"
 - rule: authorization
+  versions: fields
   line: >-
     patches/controlplane/70-x.yaml:4 (cp1): authorization-mode AlwaysAllow gives every client full access to the
     API server; remove it [authorization]
@@ -2195,27 +2220,26 @@
             authorization-mode: Node,AlwaysAllow
 - rule: topology-owned
   line: >-
-    patches/all/70-x.yaml:4 (cp1, w1): machine.kubelet.extraConfig.clusterDomain is corp.example, but the stack
-    file specifies cluster.local; remove it from the patch, or set network.dnsDomain in the stack file
-    [topology-owned]
+    patches/all/70-x.yaml:4 (cp1, w1): KubeletConfig:config.clusterDomain is corp.example, but the stack file
+    specifies cluster.local; remove it from the patch, or set network.dnsDomain in the stack file [topology-owned]
   files:
     all/70-x.yaml: |
-      machine:
-        kubelet:
-          extraConfig:
-            clusterDomain: corp.example
+      apiVersion: v1alpha1
+      kind: KubeletConfig
+      config:
+        clusterDomain: corp.example
 - rule: topology-owned
   line: >-
-    patches/controlplane/70-x.yaml:4 (cp1): cluster.apiServer.extraArgs.secure-port is 7443, but the stack file
+    patches/controlplane/70-x.yaml:4 (cp1): KubeAPIServerConfig:extraArgs.secure-port is 7443, but the stack file
     specifies 6443; remove it from the patch [topology-owned]
   files:
     controlplane/70-x.yaml: |
-      cluster:
-        apiServer:
-          extraArgs:
-            secure-port: "7443"
+      apiVersion: v1alpha1
+      kind: KubeAPIServerConfig
+      extraArgs:
+        secure-port: "7443"
 - rule: cannot-be-merged
-  stack: contract-1.11
+  versions: talos-1.11
   line: >-
     patches/worker/70-x.yaml (w1): machine.kubelet.foo is an unknown key; fix the patch
     [cannot-be-merged]
@@ -2243,10 +2267,10 @@
       name: more
       provisioning: { minSize: 900GiB, diskSelector: { match: "!system_disk" } }
 - rule: unknown-kind
-  stack: contract-1.11
+  versions: talos-1.11
   line: >-
     patches/worker/70-x.yaml:2 (w1): RegistryMirrorConfig requires Talos 1.12, but the node runs v1.11.6; use
-    machine.registries.mirrors, or upgrade to Talos v1.12.0 or later [unknown-kind]
+    machine.registries.mirrors.*.endpoints, or upgrade to Talos v1.12.0 or later [unknown-kind]
   files:
     worker/70-x.yaml: |
       apiVersion: v1alpha1
@@ -2254,9 +2278,8 @@
       name: ghcr.io
       endpoints: [{ url: "https://mirror.example.net" }]
 - rule: missing-secret
-  stack: contract-1.14
   line: >-
-    machine configuration (w1): the config has neither cluster.ca nor a KubeAPIServerCAConfig, so Kubernetes
+    patches/worker/70-x.yaml:1 (w1): the config has neither cluster.ca nor a KubeAPIServerCAConfig, so Kubernetes
     cannot run on the node; remove the deletion from the patch; if an import wrote it, import the cluster again
     [missing-secret]
   files:
@@ -2266,6 +2289,7 @@
       $patch: delete
 - rule: custom-links
   stack: custom-links
+  versions: fields
   line: >-
     machine configuration (w1): the node has customLinks, but no patch configures the gateway 192.168.1.1; use
     {{ facts.gateway | flow }} in the patch for its links, or remove customLinks [custom-links]

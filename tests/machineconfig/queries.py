@@ -3,16 +3,23 @@
 from pathlib import Path
 from typing import Any
 
+import pytest
 from ruamel.yaml import YAML
 
 from talos_stacks.machineconfig import PlanError, make_plan
+from talos_stacks.machineconfig.final_config import FinalConfig, build_final_config
+from talos_stacks.machinery import Configuration
 from talos_stacks.topology import Topology
 from tests.machineconfig.stacks import (
+    IN_FIELDS,
     errors_and_warnings,
     raw,
     rendered,
     write,
 )
+from tests.versions import DEFAULT
+
+IN_BOTH_FORMS = pytest.mark.parametrize("versions", [DEFAULT, IN_FIELDS], ids=["documents", "fields"])
 
 
 def plan_errors(folder: Path, files: dict[str, str], **changes: Any) -> tuple[str, ...]:
@@ -22,6 +29,11 @@ def plan_errors(folder: Path, files: dict[str, str], **changes: Any) -> tuple[st
 def document(kind: str, body: str = "") -> str:
     """Return a typed document as the next document of a patch."""
     return f"---\napiVersion: v1alpha1\nkind: {kind}\n{body}\n"
+
+
+def one_line(kind: str, keys: str) -> str:
+    """Return a typed document in flow style, so that every finding in it is on line 1."""
+    return f"{{apiVersion: v1alpha1, kind: {kind}, {keys}}}\n"
 
 
 def findings_of(folder: Path, patch: str, layer: str = "controlplane", **changes: Any) -> list[str]:
@@ -44,3 +56,10 @@ def values_at(topology: Topology, name: str, *path: str) -> list[Any]:
             if document is not None:
                 values.append(document)
     return values
+
+
+def config_of(topology: Topology, name: str) -> Configuration:
+    """Return the config that the built-in patches give a node. Its ``find`` reads a setting in either form."""
+    final = build_final_config(topology, topology.node(name), rendered(topology, name))
+    assert isinstance(final, FinalConfig), final
+    return final.configuration

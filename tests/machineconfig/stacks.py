@@ -16,6 +16,7 @@ from talos_stacks.machineconfig.render import render_node as rendered_node
 from talos_stacks.machineconfig.sources import Sources
 from talos_stacks.project.lock import ProjectLock
 from talos_stacks.topology import Node, Topology, load
+from tests.machineconfig.single_sign_on import SSO
 from tests.versions import DEFAULT
 
 PATCHES = Path(__file__).parents[2] / "patches"
@@ -67,7 +68,8 @@ def stack(**changes: Any) -> Topology:
 
 
 OLD = {"talos": "v1.11.6", "kubernetes": "v1.33.1", "contract": "v1.11"}
-IN_DOCUMENTS = DEFAULT
+IN_FIELDS = {**DEFAULT, "contract": "v1.13"}
+"""The default Talos release with the last contract that has all settings in v1alpha1 fields."""
 TALOS_NETWORK: dict[str, Any] = {"network__cni": "flannel", "network__kubeProxy": True}
 """Makes Talos run Flannel and kube-proxy."""
 BARE_METAL: dict[str, Any] = {
@@ -111,6 +113,32 @@ IPV6_FIRST: dict[str, Any] = {
     "nodes": [{**node, "address": node["address"][::-1]} for node in DUAL["nodes"]],
     **{f"network__{key}": DUAL[f"network__{key}"][::-1] for key in ("vip", "podSubnets", "serviceSubnets")},
 }
+
+_CP1, _W1 = _HOMELAB["nodes"]
+_DNS_ENDPOINT = {"endpoint": "https://k8s.example.net:6443"}
+VARIANTS: dict[str, dict[str, Any]] = {
+    "plain": {},
+    "bare-metal": BARE_METAL,
+    "bonded": BONDED,
+    "dual-stack": DUAL,
+    "ipv6-first": IPV6_FIRST,
+    "one-interface": ONE_INTERFACE,
+    "schedulable": {"allowSchedulingOnControlPlanes": True},
+    "custom-links": {"nodes": [_CP1, {**_W1, "customLinks": True}]},
+    "behind-a-name": _DNS_ENDPOINT,
+    "leased": {
+        "platform__dhcp": True,
+        "nodes": [{**_CP1, "mac": "BC:24:11:00:00:01"}, {**_W1, "mac": "BC:24:11:00:00:02"}],
+    },
+    "two-workers": {"nodes": [_CP1, _W1, {**_W1, "name": "w2", "address": "192.168.1.123"}]},
+    "mirrored": {"network__registryMirrors": {"docker.io": ["https://mirror.example.net"]}},
+    "talos-access": SSO,
+    "talos-network": TALOS_NETWORK,
+    "with-a-role": {"roles": {"db": {"labels": {"example.net/db": "yes"}}}, "nodes": [_CP1, {**_W1, "role": "db"}]},
+    "without-discovery": {"network__discovery": False},
+    "without-interface": {**BARE_METAL, "network__interface": None, "network__vip": None, **_DNS_ENDPOINT},
+}
+"""Valid stacks as changes for ``raw``, by the names that the tables of mistakes use."""
 
 
 def write(root: Path, files: dict[str, str]) -> Path:

@@ -3,7 +3,8 @@
 import pytest
 
 from tests.machineconfig.queries import document, findings_of
-from tests.machineconfig.stacks import TALOS_NETWORK
+from tests.machineconfig.stacks import IN_FIELDS, TALOS_NETWORK
+from tests.versions import DEFAULT
 
 V1_10 = {"talos": "v1.10.9", "kubernetes": "v1.31.9", "contract": "v1.10"}
 V1_13 = {"talos": "v1.13.9", "kubernetes": "v1.33.4", "contract": "v1.13"}
@@ -89,11 +90,14 @@ def test_setting_without_a_conflict_has_no_finding(tmp_path, versions, patch):
 
 
 @pytest.mark.parametrize(
-    "patch",
-    [arguments("apiServer", "authorization-mode: 'Node,Webhook,RBAC'"), arguments("scheduler", "kube-api-qps: '9'")],
+    ("versions", "patch"),
+    [
+        (IN_FIELDS, arguments("apiServer", "authorization-mode: 'Node,Webhook,RBAC'")),
+        (DEFAULT, document("KubeSchedulerConfig", "extraArgs: {kube-api-qps: '9'}")),
+    ],
 )
-def test_overridden_argument_is_a_warning(tmp_path, patch):
-    (warning,) = findings_of(tmp_path, patch)
+def test_overridden_argument_is_a_warning(tmp_path, versions, patch):
+    (warning,) = findings_of(tmp_path, patch, versions=versions)
     assert warning.startswith("warning: ") and warning.endswith("[overridden-argument]")
 
 
@@ -115,3 +119,18 @@ def test_setting_that_defeats_a_health_probe_is_rejected(tmp_path, versions, pat
 def test_node_mask_of_the_network_document_counts(tmp_path):
     patch = document("KubeNetworkConfig", "nodeCIDRMaskSizeIPv4: 25")
     assert findings_of(tmp_path, patch, versions=DOCUMENTS, network__podSubnets=["10.244.0.0/25"]) == []
+
+
+@pytest.mark.parametrize(("name", "kind"), [("node", "Node"), ("rbac", "RBAC")])
+def test_authorizer_that_talos_no_longer_adds_can_be_moved_but_not_deleted(tmp_path, name, kind):
+    deletion = document("KubeAuthorizerConfig", f"name: {name}\n$patch: delete")
+    (error,) = findings_of(tmp_path, deletion)
+    assert f"the API server has no {kind} authorizer" in error and error.endswith("[authorization]")
+    assert findings_of(tmp_path, deletion + document("KubeAuthorizerConfig", f"name: last\ntype: {kind}")) == []
+
+
+def test_config_file_of_kube_proxy_may_repeat_the_pod_subnets(tmp_path):
+    patch = document("KubeProxyConfig", "config: {clusterCIDR: %s}")
+    assert findings_of(tmp_path, patch % "10.244.0.0/16", **TALOS_NETWORK) == []
+    (error,) = findings_of(tmp_path, patch % "10.0.0.0/8", **TALOS_NETWORK)
+    assert "KubeProxyConfig:config.clusterCIDR is 10.0.0.0/8, but the stack file specifies 10.244.0.0/16" in error

@@ -107,6 +107,6 @@ def test_etcd_image_must_have_the_flags_of_talos(tmp_path, versions, tag):
 
 
 def test_unknown_argument_can_be_waived(tmp_path):
-    files = {"controlplane/70-x.yaml": cluster("apiServer", "vendor-flag: a")}
+    files = {"controlplane/70-x.yaml": document("KubeAPIServerConfig", "extraArgs: {vendor-flag: a}")}
     waivers = [{"check": "unknown-argument", "reason": "our build has it"}]
     assert errors_and_warnings(tmp_path, files, waivers=waivers)[0] == ()

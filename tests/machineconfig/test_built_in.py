@@ -59,8 +59,8 @@ def test_file_at_the_same_path_overrides_built_in_patch(name: str, root: Path) -
 
 def test_disabled_file_removes_built_in_patch(root: Path) -> None:
     before = sources(make_plan(raw(), patches=root))
-    after = sources(make_plan(raw(), patches=write(root, {"all/35-discovery.yaml.j2.disabled": "a reason"})))
-    assert set(before) ^ set(after) == {"all/35-discovery.yaml.j2"}
+    after = sources(make_plan(raw(), patches=write(root, {"all/31-kubeprism.yaml.j2.disabled": "a reason"})))
+    assert set(before) ^ set(after) == {"all/31-kubeprism.yaml.j2"}
 
 
 def test_misspelled_disabled_file_is_rejected(root: Path) -> None:

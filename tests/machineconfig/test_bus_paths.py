@@ -5,10 +5,11 @@ from typing import Any
 
 import pytest
 
-from tests.machineconfig.stacks import BARE_METAL, IN_DOCUMENTS, OLD, errors_and_warnings
+from tests.machineconfig.stacks import BARE_METAL, OLD, errors_and_warnings
+from tests.versions import DEFAULT
 
 
-@pytest.mark.parametrize("versions", [OLD, IN_DOCUMENTS])
+@pytest.mark.parametrize("versions", [OLD, DEFAULT])
 @pytest.mark.parametrize(("end", "count"), [("", 0), ("/", 2)])
 def test_trailing_slash_warns_for_disks_and_ports(versions: Any, end: str, count: int, tmp_path: Path) -> None:
     node = BARE_METAL["nodes"][0] | {"installDisk": {"busPath": f"/pci0000:00/0000:00:05.0{end}"}}

@@ -10,8 +10,10 @@ from talos_stacks.machineconfig import Patch
 from talos_stacks.machineconfig.model import redact_finding
 from talos_stacks.machineconfig.placeholder import resolve_patch_secrets
 from talos_stacks.topology import load
+from tests.machineconfig.queries import document, one_line
 from tests.machineconfig.stacks import (
     BARE_METAL,
+    IN_FIELDS,
     OLD,
     PATCHES,
     check_patches,
@@ -110,12 +112,19 @@ def test_deleted_document_causes_no_conflict(tmp_path: Path) -> None:
 
 
 def test_second_bare_metal_interface_may_use_a_selector(tmp_path: Path) -> None:
-    assert patch_check_lines(stack(**BARE_METAL), with_patches(tmp_path, {"node/cp1/70-nic.yaml": SELECTED})) == []
+    assert (
+        patch_check_lines(
+            stack(**BARE_METAL, versions=IN_FIELDS), with_patches(tmp_path, {"node/cp1/70-nic.yaml": SELECTED})
+        )
+        == []
+    )
 
 
 def test_selector_with_node_address_conflicts_with_named_interface(tmp_path: Path) -> None:
     text = SELECTED.replace("mtu: 9000", "addresses: [192.168.1.121/24]")
-    (line,) = patch_check_lines(stack(**BARE_METAL), with_patches(tmp_path, {"node/cp1/70-nic.yaml": text}))
+    (line,) = patch_check_lines(
+        stack(**BARE_METAL, versions=IN_FIELDS), with_patches(tmp_path, {"node/cp1/70-nic.yaml": text})
+    )
     assert "names enp3s0" in line
 
 
@@ -125,9 +134,10 @@ def test_same_selector_twice_is_allowed_unless_settings_overlap(tmp_path: Path) 
         "all/70-nic.yaml": entry % "dhcp: false, addresses: [10.9.0.1/24], vlans: [{vlanId: 5}]",
         "node/cp1/70-nic.yaml": entry % "mtu: 9000, addresses: [10.9.0.2/24], vlans: [{vlanId: 6}]",
     }
-    assert patch_check_lines(stack(**BARE_METAL), with_patches(tmp_path, files)) == []
+    assert patch_check_lines(stack(**BARE_METAL, versions=IN_FIELDS), with_patches(tmp_path, files)) == []
     (line,) = patch_check_lines(
-        stack(**BARE_METAL), with_patches(tmp_path, {"node/cp1/71-nic.yaml": entry % "vlans: [{vlanId: 6, mtu: 9000}]"})
+        stack(**BARE_METAL, versions=IN_FIELDS),
+        with_patches(tmp_path, {"node/cp1/71-nic.yaml": entry % "vlans: [{vlanId: 6, mtu: 9000}]"}),
     )
     assert "both set vlans (first at patches/node/cp1/70-nic.yaml:1)" in line
 
@@ -138,7 +148,9 @@ def test_duplicate_cert_san_is_allowed(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("name", ["0.0.0.0", "'::'", "224.0.0.1", "10.0.0.0/24", "https://x", "a b", "x:6443", "1.2.3"])
-@pytest.mark.parametrize("place", ["machine: {certSANs: [%s]}\n", "cluster: {apiServer: {certSANs: [%s]}}\n"])
+@pytest.mark.parametrize(
+    "place", ["machine: {certSANs: [%s]}\n", one_line("KubeAPIServerConfig", "certExtraSANs: [%s]")]
+)
 def test_invalid_cert_san_warns(place: str, name: str, tmp_path: Path) -> None:
     refused, (line,) = errors_and_warnings(tmp_path, {"controlplane/70-x.yaml": place % name})
     assert refused == () and line.startswith(f"patches/controlplane/70-x.yaml:1 (cp1): {name.strip(chr(39))} in ")
@@ -158,13 +170,13 @@ FOR_CONTROL_PLANES = "cluster: {proxy: {disabled: true}, apiServer: {certSANs: [
 def test_control_plane_setting_is_allowed_in_a_shared_layer(level: str, tmp_path: Path) -> None:
     root = with_patches(tmp_path, {f"{level}/70-x.yaml": FOR_CONTROL_PLANES})
     nodes = [node | {"zone": "a"} for node in raw()["nodes"]]
-    assert patch_check_lines(stack(zones={"a": {}}, nodes=nodes), root) == []
+    assert patch_check_lines(stack(zones={"a": {}}, nodes=nodes, versions=IN_FIELDS), root) == []
 
 
 @pytest.mark.parametrize("level", ["worker", "node/w1"])
 def test_control_plane_setting_in_a_worker_layer_is_rejected(level: str, tmp_path: Path) -> None:
     root = with_patches(tmp_path, {f"{level}/70-x.yaml": FOR_CONTROL_PLANES})
-    first, second = patch_check_lines(stack(), root)
+    first, second = patch_check_lines(stack(versions=IN_FIELDS), root)
     assert first.startswith(f"patches/{level}/70-x.yaml:1 (w1): ")
     assert "cluster.apiServer is a control plane setting, and workers ignore it" in first
     assert "cluster.proxy is a control plane setting" in second
@@ -188,24 +200,25 @@ def test_control_plane_secret_must_not_reach_workers(tmp_path: Path) -> None:
     ],
 )
 def test_unassigned_node_network_address_is_rejected(tmp_path: Path, text: str) -> None:
-    (line,) = patch_check_lines(stack(), with_patches(tmp_path, {"node/cp1/70-nic.yaml": text}))
+    (line,) = patch_check_lines(stack(versions=IN_FIELDS), with_patches(tmp_path, {"node/cp1/70-nic.yaml": text}))
     assert "sets the address 192.168.1.77/24, but the stack file specifies 192.168.1.121; remove it from the" in line
 
 
 def test_address_in_another_network_is_allowed(tmp_path: Path) -> None:
-    text = "machine: {network: {interfaces: [{interface: eth1, addresses: [10.9.0.1/24]}]}}\n"
+    text = one_line("LinkConfig", "name: eth1, addresses: [{address: 10.9.0.1/24}]")
     assert patch_check_lines(stack(), with_patches(tmp_path, {"node/cp1/70-nic.yaml": text})) == []
 
 
 def test_dhcp_on_the_static_interface_is_rejected(tmp_path: Path) -> None:
-    text = "machine: {network: {interfaces: [{interface: eth0, dhcp: true}, {interface: eth1, dhcp: true}]}}\n"
+    text = document("DHCPv4Config", "name: eth0") + document("DHCPv4Config", "name: eth1")
     (line,) = patch_check_lines(stack(), with_patches(tmp_path, {"node/cp1/70-nic.yaml": text}))
     assert "enables DHCP on eth0, which gets 192.168.1.121 from the stack file; remove it" in line
 
 
 def test_disabling_dhcp_is_rejected_for_leased_addresses(tmp_path: Path) -> None:
     text = "machine: {network: {interfaces: [{interface: eth1, dhcp: false}]}}\n"
-    (line,) = patch_check_lines(load(valid("scaleway")), with_patches(tmp_path, {"node/cp-01/70-nic.yaml": text}))
+    topology = load(valid("scaleway") | {"versions": IN_FIELDS})
+    (line,) = patch_check_lines(topology, with_patches(tmp_path, {"node/cp-01/70-nic.yaml": text}))
     assert "disables DHCP on eth1, which gets 172.16.20.11 from DHCP; remove it" in line
 
 
@@ -219,13 +232,15 @@ def test_disabling_dhcp_is_rejected_for_leased_addresses(tmp_path: Path) -> None
 )
 def test_vip_on_a_worker_is_rejected(tmp_path: Path, text: str) -> None:
     (line,) = (
-        line for line in patch_check_lines(stack(), with_patches(tmp_path, {"all/70-vip.yaml": text})) if "(w1)" in line
+        line
+        for line in patch_check_lines(stack(versions=IN_FIELDS), with_patches(tmp_path, {"all/70-vip.yaml": text}))
+        if "(w1)" in line
     )
     assert "(w1): assigns the VIP 192.168.1.120 to a worker; move it to a patch in controlplane/" in line
 
 
 def test_different_vip_is_rejected(tmp_path: Path) -> None:
-    text = "machine: {network: {interfaces: [{interface: eth0, vip: {ip: 192.168.1.99}}]}}\n"
+    text = one_line("Layer2VIPConfig", "name: 192.168.1.99, link: eth0")
     (line,) = patch_check_lines(stack(), with_patches(tmp_path, {"controlplane/70-vip.yaml": text}))
     assert "sets the VIP 192.168.1.99, but the stack file specifies 192.168.1.120" in line
 
@@ -256,31 +271,32 @@ def test_install_kernel_arguments_are_allowed_in_older_contracts(tmp_path: Path)
 
 def test_kernel_arguments_are_allowed_without_the_uki_cmdline(tmp_path: Path) -> None:
     patches = with_patches(tmp_path, {"controlplane/70-k.yaml": ARGUMENTS + "    grubUseUKICmdline: false\n"})
-    assert patch_check_lines(stack(), patches) == []
+    assert patch_check_lines(stack(versions=IN_FIELDS), patches) == []
 
 
 LABELS = (
-    "machine:\n"
-    "  nodeLabels:\n"
-    '    node-role.kubernetes.io/worker: ""\n'
-    "    topology.kubernetes.io/zone: z1\n"
-    '    node.longhorn.io/create-default-disk: "true"\n'
-    "    node.kubernetes.io/x: y\n"
-    "    plain: y\n"
+    "apiVersion: v1alpha1\n"
+    "kind: KubeNodeConfig\n"
+    "labels:\n"
+    '  node-role.kubernetes.io/worker: ""\n'
+    "  topology.kubernetes.io/zone: z1\n"
+    '  node.longhorn.io/create-default-disk: "true"\n'
+    "  node.kubernetes.io/x: y\n"
+    "  plain: y\n"
 )
 
 
 def test_only_restricted_worker_labels_are_rejected(tmp_path: Path) -> None:
     lines = patch_check_lines(stack(), with_patches(tmp_path, {"worker/70-l.yaml": LABELS}))
     assert lines == [
-        "patches/worker/70-l.yaml:3 (w1): a worker may not set the label node-role.kubernetes.io/worker on itself,"
+        "patches/worker/70-l.yaml:4 (w1): a worker may not set the label node-role.kubernetes.io/worker on itself,"
         " so none of its labels would apply; set it through the Kubernetes API after the node joins,"
         " or use another prefix"
     ]
 
 
 def test_control_planes_may_set_any_label_or_taint(tmp_path: Path) -> None:
-    text = LABELS + '  nodeTaints: {gpu: "true:NoSchedule"}\n'
+    text = LABELS + 'taints: {gpu: "true:NoSchedule"}\n'
     assert patch_check_lines(stack(), with_patches(tmp_path, {"controlplane/70-l.yaml": text})) == []
 
 
@@ -291,7 +307,9 @@ def test_etcd_on_a_worker_is_rejected(tmp_path: Path) -> None:
 
 
 def test_deleting_a_label_on_all_nodes_is_allowed(tmp_path: Path) -> None:
-    text = "machine: {nodeLabels: {node.kubernetes.io/exclude-from-external-load-balancers: {$patch: delete}}}\n"
+    text = one_line(
+        "KubeNodeConfig", "labels: {node.kubernetes.io/exclude-from-external-load-balancers: {$patch: delete}}"
+    )
     assert (
         patch_check_lines(stack(allowSchedulingOnControlPlanes=True), with_patches(tmp_path, {"all/70-l.yaml": text}))
         == []
@@ -299,7 +317,7 @@ def test_deleting_a_label_on_all_nodes_is_allowed(tmp_path: Path) -> None:
 
 
 def test_real_secret_value_is_checked_but_never_shown(tmp_path: Path) -> None:
-    text = 'machine: {network: {interfaces: [{interface: eth0, addresses: ["{{ secret("ip") }}/24"]}]}}\n'
+    text = one_line("LinkConfig", 'name: eth0, addresses: [{address: "{{ secret("ip") }}/24"}]')
     write(tmp_path, {"node/cp1/70-nic.yaml.j2": text})
     assert patch_check_lines(stack(), tmp_path) == []
     patches = rendered(stack(), "cp1", tmp_path)
@@ -331,12 +349,22 @@ def test_finding_on_many_nodes_abbreviates_the_names() -> None:
 def test_aescbc_key_is_allowed_only_as_a_secret_reference(tmp_path: Path) -> None:
     reference = 'cluster:\n  aescbcEncryptionSecret: {{ secret("old") | flow }}\n'
     root = with_patches(tmp_path / "a", {"controlplane/77-old.yaml.j2": reference})
-    assert patch_check_lines(stack(), root) == []
-    resolved = [resolve_patch_secrets(patch, {"old": "hunter2"}) for patch in rendered(stack(), "cp1", root)]
-    assert check_patches(stack(), {"cp1": resolved}) == ()
+    assert patch_check_lines(stack(versions=IN_FIELDS), root) == []
+    resolved = [
+        resolve_patch_secrets(patch, {"old": "hunter2"}) for patch in rendered(stack(versions=IN_FIELDS), "cp1", root)
+    ]
+    assert check_patches(stack(versions=IN_FIELDS), {"cp1": resolved}) == ()
     plaintext = with_patches(
         tmp_path / "b", {"controlplane/77-old.yaml": "cluster: {aescbcEncryptionSecret: hunter2}\n"}
     )
-    (line,) = patch_check_lines(stack(), plaintext)
+    (line,) = patch_check_lines(stack(versions=IN_FIELDS), plaintext)
     assert 'to keep reading data encrypted with it, use {{ secret("...") | flow }}' in line
     assert "hunter2" not in line
+
+
+@pytest.mark.parametrize(("match", "is_accepted"), [('disk.dev_path == "/dev/sda"', True), ("disk.size > 1u", False)])
+def test_install_disk_of_a_vm_is_the_one_of_its_platform(match: str, is_accepted: bool, tmp_path: Path) -> None:
+    text = one_line("UnattendedInstallConfig", f"provisioning: {{diskSelector: {{match: '{match}'}}}}")
+    errors, _ = errors_and_warnings(tmp_path, {"worker/70-x.yaml": text})
+    expected = f'is match: {match}, but the stack file specifies match: disk.dev_path == "/dev/sda"'
+    assert [expected in line for line in errors] == ([] if is_accepted else [True])

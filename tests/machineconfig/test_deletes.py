@@ -7,7 +7,9 @@ import pytest
 
 from talos_stacks.machineconfig import make_plan
 from talos_stacks.machineconfig.final_config import FinalConfig, build_final_config
-from tests.machineconfig.stacks import IN_DOCUMENTS, OLD, PATCHES, errors_and_warnings, raw
+from tests.machineconfig.queries import one_line
+from tests.machineconfig.stacks import IN_FIELDS, OLD, PATCHES, errors_and_warnings, raw
+from tests.versions import CONTRACT
 
 VOLUME = "apiVersion: v1alpha1\nkind: UserVolumeConfig\nname: a\n$patch: delete\n"
 
@@ -19,7 +21,7 @@ def texts(patches: Path, **changes: Any) -> list[str]:
     return [final.text for final in finals if isinstance(final, FinalConfig)]
 
 
-IN_FIELDS = (
+OLD_FORMS = (
     "machine: {nodeLabels: {x/y: {$patch: delete}}, time: {$patch: delete}}\n",
     "machine: {network: {interfaces: [{interface: eth9, $patch: delete}]}}\n",
 )
@@ -33,9 +35,9 @@ ANYWHERE = (
 @pytest.mark.parametrize(
     ("versions", "text"),
     [
-        *(({}, text) for text in (*IN_FIELDS, *ANYWHERE)),
-        *(({"versions": OLD}, text) for text in (*IN_FIELDS, *ANYWHERE)),
-        *(({"versions": IN_DOCUMENTS}, text) for text in ANYWHERE),
+        *(({"versions": IN_FIELDS}, text) for text in (*OLD_FORMS, *ANYWHERE)),
+        *(({"versions": OLD}, text) for text in (*OLD_FORMS, *ANYWHERE)),
+        *(({}, text) for text in ANYWHERE),
     ],
 )
 def test_deleting_an_absent_value_changes_nothing(text: str, versions: dict[str, Any], tmp_path: Path) -> None:
@@ -53,7 +55,7 @@ def test_built_in_document_can_be_deleted_in_its_layer(tmp_path: Path) -> None:
 
 def test_load_balancer_exclusion_label_can_be_deleted_everywhere(tmp_path: Path) -> None:
     label = "node.kubernetes.io/exclude-from-external-load-balancers"
-    text = f"machine: {{nodeLabels: {{{label}: {{$patch: delete}}}}}}\n"
+    text = one_line("KubeNodeConfig", f"labels: {{{label}: {{$patch: delete}}}}")
     assert label in "".join(texts(PATCHES))
     assert errors_and_warnings(tmp_path, {"all/70-x.yaml": text}) == ((), ())
     assert label not in "".join(texts(tmp_path / "patches"))
@@ -71,6 +73,6 @@ def test_load_balancer_exclusion_label_can_be_deleted_everywhere(tmp_path: Path)
 def test_deleting_a_section_that_moved_to_a_document_warns(section: str, document: str, tmp_path: Path) -> None:
     keys = section.split(".")
     files = {"controlplane/70-x.yaml": f"{': {'.join(keys)}: {{$patch: delete{'}' * len(keys)}\n"}
-    refused, (warned,) = errors_and_warnings(tmp_path, files, versions=IN_DOCUMENTS)
+    refused, (warned,) = errors_and_warnings(tmp_path, files)
     assert not refused
-    assert f"70-x.yaml:1 (cp1): deleting {section} has no effect: contract v1.14 keeps it in {document};" in warned
+    assert f"70-x.yaml:1 (cp1): deleting {section} has no effect: contract {CONTRACT} keeps it in {document};" in warned

@@ -7,8 +7,9 @@ import pytest
 
 from talos_stacks.machineconfig import make_plan
 from talos_stacks.machineconfig.final_config import FinalConfig, build_final_config
-from tests.machineconfig.stacks import BARE_METAL, IN_DOCUMENTS, PATCHES, errors_and_warnings, raw
+from tests.machineconfig.stacks import BARE_METAL, IN_FIELDS, PATCHES, errors_and_warnings, raw
 from tests.topology.stacks import valid
+from tests.versions import CONTRACT_1_13, DEFAULT
 
 KEYS = "provider: luks2, keys: [{slot: 0, nodeID: {}}, {slot: 1, tpm: {%s}}]"
 DOCUMENT = "apiVersion: v1alpha1\nkind: %s\nname: %s\n%sencryption: {" + KEYS + "}\n"
@@ -58,10 +59,10 @@ def test_other_key_types_need_no_tpm(tmp_path: Path) -> None:
     assert refused(tmp_path, SEALED[0].replace("tpm: {}", "kms: {endpoint: 'https://kms.example.net'}")) == ()
 
 
-@pytest.mark.parametrize(("talos", "word"), [("v1.13.9", "none"), ("v1.14.1", "reads")])
-def test_secret_encryption_during_a_migration_warns(talos: str, word: str, tmp_path: Path) -> None:
+@pytest.mark.parametrize(("versions", "word"), [(CONTRACT_1_13, "none"), (IN_FIELDS, "reads"), (DEFAULT, "reads")])
+def test_secret_encryption_during_a_migration_warns(versions: Any, word: str, tmp_path: Path) -> None:
     changes = {
-        "versions__talos": talos,
+        "versions": versions,
         "secrets": {"importFrom": "pki"},
         "backup": valid("kubeadm")["backup"],
         "kubeadm": {"nodes": [{"name": "master-1", "role": "controlplane", "address": "192.168.1.11"}]},
@@ -82,7 +83,7 @@ def keys(final: FinalConfig) -> dict[str, dict[int, str]]:
     }
 
 
-@pytest.mark.parametrize("versions", [{}, {"versions": IN_DOCUMENTS}])
+@pytest.mark.parametrize("versions", [{}, {"versions": CONTRACT_1_13}])
 def test_disk_encryption_settings_become_volume_keys(versions: dict[str, Any]) -> None:
     nodes = raw()["nodes"]
     nodes[1] |= {

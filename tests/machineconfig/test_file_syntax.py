@@ -6,11 +6,12 @@ import pytest
 
 from talos_stacks.machineconfig.placeholder import placeholder_bundle
 from tests.machineconfig.queries import document, findings_of
-from tests.machineconfig.stacks import IN_DOCUMENTS
+from tests.machineconfig.stacks import IN_FIELDS
+from tests.versions import CONTRACT_1_13
 
 CRI = "/etc/cri/conf.d/20-customization.part"
 CERTIFICATE = placeholder_bundle().k8s.crt
-NEW = {"versions": IN_DOCUMENTS}
+FIELDS = {"versions": IN_FIELDS}
 READS = "cluster: {apiServer: {extraVolumes: [{hostPath: /var/a, mountPath: /a}], extraArgs: {%s: /a/b}}}\n"
 
 
@@ -27,10 +28,10 @@ def customization(content: str) -> str:
     [
         (file(CRI, "[plugins]\nhunter2 = hunter2"), {}, f"{CRI} is not valid TOML: its line 2 cannot be parsed, so"),
         (file(CRI, "[hunter2]\n[hunter2]"), {}, "its line 2 repeats a table or key"),
-        (file(CRI, "a = {\n b = 1 }"), {}, "containerd and the kubelet will not start"),
-        (customization('[plugins."a]'), NEW, "its line 1 cannot be parsed"),
+        (file(CRI, "a = {\n b = 1 }"), {"versions": CONTRACT_1_13}, "containerd and the kubelet will not start"),
+        (customization('[plugins."a]'), {}, "its line 1 cannot be parsed"),
         (file("/etc/kubernetes/manifests/a", "a: [hunter2"), {}, "the kubelet will not run this pod"),
-        (file("/var/a/b", "a: b: c") + READS % "tracing-config-file", {}, "the API server will not start"),
+        (file("/var/a/b", "a: b: c") + READS % "tracing-config-file", FIELDS, "the API server will not start"),
     ],
 )
 def test_file_that_stops_its_reader_is_rejected_without_quoting_it(tmp_path, patch, changes, expected):
@@ -43,10 +44,10 @@ def test_file_that_stops_its_reader_is_rejected_without_quoting_it(tmp_path, pat
     ("patch", "changes", "expected"),
     [
         (file("/var/a.json", "{'a': 1}"), {}, "JSON"),
-        (file("/var/a/b", "MIIB") + READS % "peer-ca-file", {}, "PEM"),
+        (file("/var/a/b", "MIIB") + READS % "peer-ca-file", FIELDS, "PEM"),
         (file("/etc/nfsmount.conf", "[ NFSMount_Global_Options\nhard=True", "overwrite"), {}, "INI"),
-        (customization("a = {\n b = 1 }"), NEW, "TOML"),
-        (document("EtcFileConfig", "name: a.toml\ncontents: 'a: 1'"), NEW, "TOML"),
+        (customization("a = {\n b = 1 }"), {}, "TOML"),
+        (document("EtcFileConfig", "name: a.toml\ncontents: 'a: 1'"), {}, "TOML"),
         (document("ExtensionServiceConfig", "name: a\nconfigFiles: [{mountPath: /a.yaml, content: '['}]"), {}, "YAML"),
         (
             document("TrustedRootsConfig", f"name: a\ncertificates: {json.dumps(' '.join(CERTIFICATE.split()))}"),
@@ -81,5 +82,13 @@ def test_file_that_parses_has_no_finding(tmp_path, patch):
 
 
 def test_unknown_key_in_the_audit_policy_is_rejected(tmp_path):
-    (error,) = findings_of(tmp_path, "cluster: {apiServer: {auditPolicy: {rules: [{level: None, user: [a]}]}}}")
+    (error,) = findings_of(
+        tmp_path, document("KubeAuditPolicyConfig", "configuration: {rules: [{level: None, user: [a]}]}")
+    )
     assert error.endswith('unknown key user; fix the name (did you mean "users"?) [audit-policy]')
+
+
+def test_conflicting_key_of_an_authentication_file_is_found_in_json(tmp_path):
+    patch = file("/var/a/b", '{"anonymous": {"enabled": false}}') + READS % "authentication-config"
+    (error,) = findings_of(tmp_path, patch, **FIELDS)
+    assert error.endswith("[authentication-twice]")

@@ -4,7 +4,6 @@ import pytest
 
 from talos_stacks.machineconfig.checks.audit_rules import covers
 from tests.machineconfig.queries import document, findings_of
-from tests.machineconfig.stacks import IN_DOCUMENTS
 
 SIGNED = "keyless: {issuer: 'https://example.net', subject: a}"
 IDENTITY, KEY = "{identity: {}}", "{aescbc: {keys: [{name: a, secret: \"{{ secret('a') }}\"}]}}"
@@ -60,7 +59,7 @@ def kubespan(filters: str) -> str:
     ],
 )
 def test_first_match_that_stops_a_component_is_rejected(tmp_path, patch, expected):
-    (error,) = findings_of(tmp_path, patch, versions=IN_DOCUMENTS)
+    (error,) = findings_of(tmp_path, patch)
     assert error.startswith("error: ") and expected in error and error.endswith("[first-match]")
 
 
@@ -80,7 +79,7 @@ def test_first_match_that_stops_a_component_is_rejected(tmp_path, patch, expecte
     ],
 )
 def test_hidden_entry_is_a_warning(tmp_path, patch, expected):
-    (warning,) = findings_of(tmp_path, patch, versions=IN_DOCUMENTS)
+    (warning,) = findings_of(tmp_path, patch)
     assert warning.startswith("warning: ") and expected in warning and warning.endswith("[unreached]")
 
 
@@ -95,7 +94,7 @@ def test_lists_in_a_working_order_have_no_finding(tmp_path):
         SECOND_LINK,
         kubespan("0.0.0.0/0, '!10.0.0.0/8'"),
     )
-    assert findings_of(tmp_path, "".join(patches), versions=IN_DOCUMENTS) == []
+    assert findings_of(tmp_path, "".join(patches)) == []
 
 
 @pytest.mark.parametrize(

@@ -9,11 +9,12 @@ from talos_stacks.machineconfig import make_plan
 from talos_stacks.machineconfig.generation import generate_args
 from talos_stacks.machineconfig.impact import Impact, effects_of_texts
 from talos_stacks.machinery import generate_configuration, generate_secrets, parse_configuration
-from tests.machineconfig.stacks import IN_DOCUMENTS, OLD, raw, write
+from talos_stacks.releases.compatibility import DEFAULT_TALOS
+from tests.machineconfig.stacks import IN_FIELDS, OLD, raw, write
+from tests.versions import CONTRACT_1_13, DEFAULT
 
 SECRETS = generate_secrets("v1.6")
-CURRENT = raw()["versions"]
-UPGRADED = CURRENT | {"contract": "v1.11"}
+UPGRADED = DEFAULT | {"contract": "v1.11"}
 
 
 def worker_config(patches: Path, **changes: Any) -> str:
@@ -28,10 +29,10 @@ def worker_config(patches: Path, **changes: Any) -> str:
         (UPGRADED, "", ["a", "b=1"]),
         (UPGRADED, "extraKernelArgs: [a, c]", ["b=1", "a", "c"]),
         (UPGRADED, "grubUseUKICmdline: true", []),
-        (CURRENT, "", []),
-        (CURRENT, "grubUseUKICmdline: false", ["a", "b=1"]),
-        (CURRENT, "grubUseUKICmdline: {$patch: delete}", ["a", "b=1"]),
-        (IN_DOCUMENTS, "", []),
+        (IN_FIELDS, "", []),
+        (IN_FIELDS, "grubUseUKICmdline: false", ["a", "b=1"]),
+        (IN_FIELDS, "grubUseUKICmdline: {$patch: delete}", ["a", "b=1"]),
+        (DEFAULT, "", []),
     ],
 )
 def test_grub_gets_the_arguments_of_the_image(tmp_path: Path, versions: Any, install: str, expected: list[str]) -> None:
@@ -42,7 +43,7 @@ def test_grub_gets_the_arguments_of_the_image(tmp_path: Path, versions: Any, ins
     assert list(parse_configuration(text).find("machine", "install", "extraKernelArgs") or ()) == expected
 
 
-@pytest.mark.parametrize(("versions", "minor"), [(CURRENT, 13), (IN_DOCUMENTS, 14)])
+@pytest.mark.parametrize(("versions", "minor"), [(CONTRACT_1_13, 13), (DEFAULT, DEFAULT_TALOS.minor)])
 def test_only_enabling_kexec_again_needs_a_reboot(tmp_path: Path, versions: Any, minor: int) -> None:
     kexec, firmware = (
         worker_config(tmp_path / "patches", versions=versions, rollout__rebootMode=mode)

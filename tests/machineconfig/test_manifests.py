@@ -17,6 +17,7 @@ from talos_stacks.machineconfig.final_config import FinalConfig, build_final_con
 from talos_stacks.machineconfig.kubernetes_secrets import secret_objects
 from talos_stacks.machineconfig.placeholder import resolve_patch_secrets
 from talos_stacks.topology import load
+from tests.machineconfig.queries import one_line
 from tests.machineconfig.stacks import PATCHES, raw, write
 
 CHART = {"repository": "https://charts.example.net", "version": "1.2.3", "digest": f"sha256:{'0' * 64}"}
@@ -218,3 +219,14 @@ def test_secret_that_stays_inline_warns_with_talos_access(tmp_path: Path, access
     plan = plan_with(tmp_path, files, {"folders": ["own"]}, talosAccess=access)
     warned = [item.location.file for item in plan.warned if item.check == "talos-access-secret"]
     assert warned == [f"patches/{name}" for name in list(files)[:2] if access]
+
+
+def test_document_cannot_have_the_name_of_a_manifest_from_a_folder(tmp_path: Path) -> None:
+    """Talos keeps one manifest for each name."""
+    own = one_line(
+        "KubeInlineManifestConfig", f"name: own-one, manifest: {json.dumps(OBJECT.format('Namespace', 'b'))}"
+    )
+    files = {"manifests/own/one.yaml": OBJECT.format("Namespace", "a"), "controlplane/70-x.yaml": own}
+    (line,) = errors(tmp_path, files, {"folders": ["own"]})
+    assert line.startswith("patches/controlplane/70-x.yaml:1 (cp1): own-one appears twice in inlineManifests, also in")
+    assert "patches/manifests/own/one.yaml:1" in line

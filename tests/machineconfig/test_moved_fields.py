@@ -20,9 +20,10 @@ from talos_stacks.machinery.checks.conflicts import conflicting_fields
 from talos_stacks.machinery.secrets import encode_pem
 from talos_stacks.machinery.structure import V1ALPHA1, Struct
 from talos_stacks.machinery.values import get
-from tests.machineconfig.stacks import BARE_METAL, IN_DOCUMENTS, TALOS_NETWORK, raw, stack, write
+from tests.machineconfig.stacks import BARE_METAL, IN_FIELDS, TALOS_NETWORK, raw, stack, write
+from tests.versions import KUBERNETES, TALOS
 
-STACK = {**BARE_METAL, **TALOS_NETWORK, "versions": IN_DOCUMENTS, "nodes": BARE_METAL["nodes"][:1]}
+STACK = {**BARE_METAL, **TALOS_NETWORK, "nodes": BARE_METAL["nodes"][:1]}
 STACK["allowSchedulingOnControlPlanes"] = False
 NODE = STACK["nodes"][0]
 TOPOLOGY = stack(**STACK)
@@ -41,7 +42,7 @@ def document(kind: str, **values: Any) -> dict[str, Any]:
 
 KEPT: list[tuple[str, Any]] = [
     *((f"cluster.{name}.{key}", value) for name in IMAGES for key, value in COMPONENT.items()),
-    *((f"cluster.{name}.image", f"example.net/kube-{image}:v1.36.2") for name, image in IMAGES.items()),
+    *((f"cluster.{name}.image", f"example.net/kube-{image}:{KUBERNETES}") for name, image in IMAGES.items()),
     *((field, value) for field in ("cluster.coreDNS.disabled", "cluster.proxy.disabled") for value in (True, False)),
     *(("cluster.network.cni.name", name) for name in ("none", "flannel")),
     *((f"machine.node{name}", {"example.net/a": "b"}) for name in ("Labels", "Annotations")),
@@ -60,7 +61,7 @@ KEPT: list[tuple[str, Any]] = [
     ("cluster.network.dnsDomain", "example.internal"),
     ("cluster.network.podSubnets", ["10.20.0.0/16"]),
     ("cluster.network.serviceSubnets", ["10.30.0.0/16"]),
-    ("cluster.proxy.image", "example.net/kube-proxy:v1.36.2"),
+    ("cluster.proxy.image", f"example.net/kube-proxy:{KUBERNETES}"),
     ("cluster.proxy.mode", "nftables"),
     ("cluster.scheduler.config", {"percentageOfNodesToScore": 50}),
     ("machine.features.hostDNS", {"enabled": True, "forwardKubeDNSToHost": False}),
@@ -70,7 +71,7 @@ KEPT: list[tuple[str, Any]] = [
     ("machine.kubelet.clusterDNS", ["169.254.2.53"]),
     ("machine.kubelet.extraArgs", {"v": "2"}),
     ("machine.kubelet.extraConfig", {"maxPods": 120}),
-    ("machine.kubelet.image", "example.net/kubelet:v1.36.2"),
+    ("machine.kubelet.image", f"example.net/kubelet:{KUBERNETES}"),
     ("machine.kubelet.nodeIP", {"validSubnets": ["!192.168.1.7/32"]}),
     ("machine.kubelet.registerWithFQDN", True),
     ("machine.kubelet.skipNodeRegistration", True),
@@ -157,7 +158,7 @@ REWRITTEN: list[tuple[str, Any, list[dict[str, Any]], dict[str, Any]]] = [
     ("machine.install.disk", "/dev/disk/by-id/a", [], {"nodes": [{**NODE, "installDisk": "/dev/disk/by-id/a"}]}),
     ("machine.install.diskSelector", {"serial": "S2"}, [], {"nodes": [{**NODE, "installDisk": {"serial": "S2"}}]}),
     ("machine.install.extensions", [{"image": "a"}], [], {"images": {"default": {"extensions": ["siderolabs/zfs"]}}}),
-    ("machine.install.image", "example.net/a:v1.14.2", [], {"images": {"default": {"installer": "example.net/a"}}}),
+    ("machine.install.image", f"example.net/a:{TALOS}", [], {"images": {"default": {"installer": "example.net/a"}}}),
     (
         "machine.install.wipe",
         True,
@@ -330,7 +331,7 @@ def test_field_is_allowed_if_the_conflicting_part_of_its_document_is_deleted(tmp
     ],
 )
 def test_followed_advice_for_an_older_contract_keeps_the_setting(tmp_path, kind, key, value, expected):
-    versions = IN_DOCUMENTS | {"contract": "v1.13"}
+    versions = IN_FIELDS
     named = {"name": "default"} if kind == "DiscoveryServiceConfig" else {}
     hint = advice(document(kind, **named, **{key: value}), versions=versions)
     documents, keys = follow(hint, value)

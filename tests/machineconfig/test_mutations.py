@@ -1,7 +1,9 @@
 """Each check rejects a valid stack with one mutation, and reports only that problem."""
 
+import json
 import shutil
 from pathlib import Path
+from string import Template
 from typing import Any
 
 import pytest
@@ -11,22 +13,22 @@ from talos_stacks.machineconfig import PlanError, make_plan
 from talos_stacks.machineconfig.checks import CHECKS
 from talos_stacks.machineconfig.checks.expected_settings import UNAPPLIED_CHECKS
 from talos_stacks.machineconfig.checks.waivers import CHANGE_CHECKS
+from talos_stacks.machineconfig.contracts.patch_rewrite import RewriteOptions, rewrite_patch
+from talos_stacks.machineconfig.placeholder import placeholder_bundle
 from talos_stacks.machineconfig.redaction import MACHINE_SECRET_PATHS as SECRETS
-from tests.machineconfig.queries import plan_errors
+from tests.machineconfig.queries import IN_BOTH_FORMS, document, one_line, plan_errors
 from tests.machineconfig.stacks import (
-    BARE_METAL,
-    BONDED,
-    DUAL,
-    IN_DOCUMENTS,
-    IPV6_FIRST,
+    IN_FIELDS,
     OLD,
-    ONE_INTERFACE,
     PATCHES,
+    VARIANTS,
     errors_and_warnings,
     raw,
+    stack,
     write,
 )
 from tests.topology.stacks import clusters
+from tests.versions import CONTRACT, CONTRACT_1_13, DEFAULT, KUBERNETES, TALOS
 
 TESTED_ELSEWHERE = {
     "firewall-node-ports",
@@ -42,38 +44,8 @@ TESTED_ELSEWHERE = {
     *CHANGE_CHECKS,
 }
 """Checks without an entry in mutations.yaml, because they need a special setup. They have their own tests."""
-DNS_ENDPOINT = {"endpoint": "https://k8s.example.net:6443"}
-MACS = ("BC:24:11:00:00:01", "BC:24:11:00:00:02")
-STACKS: dict[str, dict[str, Any]] = {
-    "plain": {},
-    "contract-1.11": {"versions": OLD},
-    "contract-1.14": {"versions": IN_DOCUMENTS},
-    "talos-1.14": {"versions": {**IN_DOCUMENTS, "contract": "v1.13"}},
-    "bare-metal": BARE_METAL,
-    "bare-metal-1.14": {**BARE_METAL, "versions": IN_DOCUMENTS},
-    "bonded": BONDED,
-    "bonded-1.14": {**BONDED, "versions": IN_DOCUMENTS},
-    "dual-stack": DUAL,
-    "dual-stack-1.14": {**DUAL, "versions": IN_DOCUMENTS},
-    "ipv6-first": IPV6_FIRST,
-    "ipv6-first-1.14": {**IPV6_FIRST, "versions": IN_DOCUMENTS},
-    "one-interface": ONE_INTERFACE,
-    "schedulable": {"allowSchedulingOnControlPlanes": True},
-    "custom-links": {
-        "nodes": [raw()["nodes"][0], {**raw()["nodes"][1], "customLinks": True}],
-    },
-    "behind-a-name": DNS_ENDPOINT,
-    "leased": {
-        "platform__dhcp": True,
-        "nodes": [{**node, "mac": mac} for node, mac in zip(raw()["nodes"], MACS, strict=True)],
-    },
-    "two-workers": {"nodes": [*raw()["nodes"], {**raw()["nodes"][1], "name": "w2", "address": "192.168.1.123"}]},
-    "mirrored": {"network__registryMirrors": {"docker.io": ["https://mirror.example.net"]}},
-    "without-discovery": {"versions": IN_DOCUMENTS, "network__discovery": False},
-    "without-interface": {name: value for name, value in BARE_METAL.items() if name != "network__interface"}
-    | {"network__vip": None, **DNS_ENDPOINT},
-}
-TAINT = {"worker/70-x.yaml": 'machine:\n  nodeTaints:\n    gpu: "true:NoSchedule"\n'}
+VERSIONS = {"default": DEFAULT, "fields": IN_FIELDS, "talos-1.13": CONTRACT_1_13, "talos-1.11": OLD}
+LABEL = {"worker/70-x.yaml": "apiVersion: v1alpha1\nkind: KubeNodeConfig\nlabels: {node-role.kubernetes.io/db: a}\n"}
 
 
 def mutations() -> list[dict[str, Any]]:
@@ -83,11 +55,12 @@ def mutations() -> list[dict[str, Any]]:
 
 @pytest.mark.parametrize("mutation", mutations(), ids=lambda mutation: mutation["rule"])
 def test_mutation_produces_exactly_its_expected_finding(mutation: dict[str, Any], tmp_path: Path) -> None:
-    changes = STACKS[mutation.get("stack", "plain")]
-    before = errors_and_warnings(tmp_path, {}, **changes)[1]
+    changes = VARIANTS[mutation.get("stack", "plain")] | {"versions": VERSIONS[mutation.get("versions", "default")]}
+    before = errors_and_warnings(tmp_path, {}, **changes)[1] if mutation.get("warns") else ()
     refused, warned = errors_and_warnings(tmp_path, mutation["files"], **changes)
     reported = warned if mutation.get("warns") else refused
-    assert tuple(line for line in reported if line not in before) == (mutation["line"],)
+    expected = Template(mutation["line"]).safe_substitute(TALOS=TALOS, KUBERNETES=KUBERNETES, CONTRACT=CONTRACT)
+    assert tuple(line for line in reported if line not in before) == (expected,)
     assert not mutation.get("warns") or not refused
     assert mutation["line"].endswith(f" [{mutation['rule']}]")
 
@@ -115,9 +88,10 @@ def test_every_check_has_a_mutation_and_a_summary() -> None:
         assert summary.endswith(".") and ". " not in summary, f"{check} needs a one-sentence summary"
 
 
-@pytest.mark.parametrize("name", STACKS)
-def test_valid_stack_has_no_errors(name: str, tmp_path: Path) -> None:
-    assert plan_errors(tmp_path, {}, **STACKS[name]) == ()
+@IN_BOTH_FORMS
+@pytest.mark.parametrize("name", VARIANTS)
+def test_valid_stack_has_no_errors(name: str, versions: Any, tmp_path: Path) -> None:
+    assert plan_errors(tmp_path, {}, **VARIANTS[name], versions=versions) == ()
 
 
 @pytest.mark.parametrize("file", clusters(), ids=lambda file: file.name)
@@ -134,6 +108,9 @@ def test_oversized_config_is_rejected_with_largest_keys(tmp_path: Path, monkeypa
     assert line.startswith("patches/controlplane/70-big.yaml:3 (cp1): the config is ")
     assert "mode limit of 50000; largest keys: cluster.inlineManifests (60003 bytes)" in line
     assert line.endswith("[message-size]")
+    big = one_line("KubeInlineManifestConfig", f"name: big, manifest: '#{'x' * 59_999}'")
+    (line,) = plan_errors(tmp_path, {"controlplane/70-big.yaml": big})
+    assert "largest keys: KubeInlineManifestConfig/big:manifest (60001 bytes)" in line
 
 
 CIDR = {"node/w1/70-x.yaml": "machine: {network: {interfaces: [{interface: eth1, cidr: 10.9.0.1/24}]}}\n"}
@@ -147,7 +124,7 @@ def warned(folder: Path, files: dict[str, str], **changes: Any) -> tuple[str, ..
 
 
 def test_talos_warning_is_reported_as_a_warning(tmp_path: Path) -> None:
-    (line,) = warned(tmp_path, CIDR)
+    (line,) = warned(tmp_path, CIDR, versions=IN_FIELDS)
     assert line.startswith(WARNING) and line.endswith("[talos-warns]")
 
 
@@ -155,14 +132,14 @@ def test_warnings_are_reported_along_with_errors(tmp_path: Path) -> None:
     root = tmp_path / "patches"
     shutil.copytree(PATCHES, root)
     with pytest.raises(PlanError) as caught:
-        make_plan(raw(), patches=write(root, CIDR | TAINT))
+        make_plan(raw(versions=IN_FIELDS), patches=write(root, CIDR | {"all/70-x.yaml": "machine: {sysctl: {}}"}))
     assert len(caught.value.findings) == 1
     assert caught.value.plan and caught.value.plan.warnings[0].startswith(WARNING)
 
 
 def test_warning_can_be_waived(tmp_path: Path) -> None:
     waiver = {"check": "talos-warns", "node": "w1", "reason": "older machines read it too"}
-    assert warned(tmp_path, CIDR, waivers=[waiver]) == ()
+    assert warned(tmp_path, CIDR, versions=IN_FIELDS, waivers=[waiver]) == ()
 
 
 COMMON_NETWORKS = {
@@ -177,9 +154,12 @@ COMMON_NETWORKS = {
 
 
 @pytest.mark.parametrize("interface", COMMON_NETWORKS.values(), ids=COMMON_NETWORKS)
-def test_common_network_setups_pass(interface: str, tmp_path: Path) -> None:
+@IN_BOTH_FORMS
+def test_common_network_setups_pass(interface: str, versions: Any, tmp_path: Path) -> None:
     text = f"machine: {{network: {{interfaces: [{{{interface}}}]}}}}\n"
-    assert plan_errors(tmp_path, {"all/70-x.yaml" if "/32" in text else "worker/70-x.yaml": text}) == ()
+    text = rewrite_patch(text, RewriteOptions(stack(versions=versions).versions.contract)).template
+    file = "all/70-x.yaml" if "/32" in text else "worker/70-x.yaml"
+    assert plan_errors(tmp_path, {file: text}, versions=versions) == ()
 
 
 PLAINTEXT = [
@@ -255,16 +235,16 @@ def warnings_ignoring_errors(folder: Path, files: dict[str, str]) -> tuple[str, 
 
 
 def test_waiver_suppresses_a_finding(tmp_path: Path) -> None:
-    waiver = {"check": "worker-taint", "reason": "the cloud controller takes it away"}
-    assert plan_errors(tmp_path, TAINT, waivers=[waiver]) == ()
-    assert plan_errors(tmp_path, TAINT, waivers=[waiver | {"node": "w1"}]) == ()
+    waiver = {"check": "worker-label", "reason": "NodeRestriction is off"}
+    assert plan_errors(tmp_path, LABEL, waivers=[waiver]) == ()
+    assert plan_errors(tmp_path, LABEL, waivers=[waiver | {"node": "w1"}]) == ()
 
 
 def test_waiver_for_another_node_is_reported_as_unused(tmp_path: Path) -> None:
-    waiver = {"check": "worker-taint", "node": "cp1", "reason": "x"}
-    first, second = plan_errors(tmp_path, TAINT, waivers=[waiver])
-    assert first == "waivers[0].check: worker-taint matches no finding for cp1; remove the waiver"
-    assert second.endswith("[worker-taint]")
+    waiver = {"check": "worker-label", "node": "cp1", "reason": "x"}
+    first, second = plan_errors(tmp_path, LABEL, waivers=[waiver])
+    assert first == "waivers[0].check: worker-label matches no finding for cp1; remove the waiver"
+    assert second.endswith("[worker-label]")
 
 
 def test_unused_waiver_is_an_error(tmp_path: Path) -> None:
@@ -285,8 +265,8 @@ def test_template_errors_cannot_be_waived(tmp_path: Path) -> None:
 
 def test_patch_and_final_config_errors_are_reported_together(tmp_path: Path) -> None:
     files = {
-        "worker/70-x.yaml": "cluster:\n  apiServer: {certSANs: [a.example.net]}\n",
-        "controlplane/70-y.yaml": "cluster:\n  network:\n    cni: {name: none, urls: [https://example.net/a.yaml]}\n",
+        "worker/70-x.yaml": one_line("KubeExternalManifestConfig", "name: a, url: 'https://example.net/a'"),
+        "controlplane/70-y.yaml": one_line("KubeNodeConfig", "labels: {a/b/c: d}"),
         "controlplane/71-z.yaml": "cluster:\n  etcd:\n    listenSubnets: [192.168.1.0/24]\n",
     }
     rules = [line.rpartition("[")[2] for line in plan_errors(tmp_path, files)]
@@ -296,7 +276,7 @@ def test_patch_and_final_config_errors_are_reported_together(tmp_path: Path) -> 
 def test_render_error_on_one_node_hides_no_other_errors(tmp_path: Path) -> None:
     files = {
         "node/cp1/70-x.yaml.j2": "machine: {env: {A: '{{ node.nothing }}'}}\n",
-        "node/w1/70-x.yaml": 'machine:\n  nodeTaints:\n    gpu: "true:NoSchedule"\n',
+        "node/w1/70-x.yaml": LABEL["worker/70-x.yaml"],
         "all/notes.txt": "",
         "workers/70-x.yaml": "",
     }
@@ -310,8 +290,8 @@ def test_render_error_on_one_node_hides_no_other_errors(tmp_path: Path) -> None:
 
 
 def test_stray_file_hides_no_other_errors(tmp_path: Path) -> None:
-    first, second = plan_errors(tmp_path, {**TAINT, "all/notes.txt": ""})
-    assert "notes.txt is not a valid patch name" in first and second.endswith("[worker-taint]")
+    first, second = plan_errors(tmp_path, {**LABEL, "all/notes.txt": ""})
+    assert "notes.txt is not a valid patch name" in first and second.endswith("[worker-label]")
 
 
 @pytest.mark.parametrize("value", ['{{ secret("pw") }}', "{{ secret('pw') }}", "{% for a in b %}"])
@@ -340,7 +320,11 @@ def test_unresolved_secret_of_any_type_causes_no_finding(tmp_path: Path) -> None
             "      r.example.net: {tls: {ca: {{ secret('ca') | flow }}}}\n"
         )
     }
-    assert plan_errors(tmp_path, files) == ()
+    assert plan_errors(tmp_path, files, versions=IN_FIELDS) == ()
+    text = document("LinkConfig", "name: eth1\nmtu: {{ secret('mtu') }}")
+    text += document("ResolverConfig", "nameservers: [{address: {{ secret('server') | flow }}}]")
+    text += document("RegistryTLSConfig", "name: r.example.net\nca: {{ secret('ca') | flow }}")
+    assert plan_errors(tmp_path, {"worker/70-x.yaml.j2": text}) == ()
 
 
 def test_patch_may_repeat_a_managed_value_in_another_spelling(tmp_path: Path) -> None:
@@ -354,24 +338,31 @@ def test_patch_may_repeat_a_managed_value_in_another_spelling(tmp_path: Path) ->
             "  apiServer: {image: 'registry.example.net/kube-apiserver:v1.36.2'}\n"
         )
     }
-    assert plan_errors(tmp_path, files) == ()
+    assert plan_errors(tmp_path, files, versions=CONTRACT_1_13) == ()
+    text = document("KubeClusterConfig", "clusterName: homelab\nendpoint: 'https://192.168.1.120:6443/'")
+    text += document("KubeAPIServerConfig", f"image: registry.example.net/kube-apiserver:{KUBERNETES}")
+    assert plan_errors(tmp_path, {"node/cp1/70-x.yaml": text}) == ()
 
 
 def test_override_corrected_by_a_later_patch_is_allowed(tmp_path: Path) -> None:
-    files = {"all/29-x.yaml": "cluster: {network: {dnsDomain: example.net}}\n"}
+    files = {"all/29-x.yaml": one_line("KubeNetworkConfig", "dnsDomain: example.net")}
     assert plan_errors(tmp_path, files) == ()
 
 
 def test_waived_override_is_still_validated_by_talos(tmp_path: Path) -> None:
-    files = {"worker/70-x.yaml": "machine: {kubelet: {image: 'ghcr.io/siderolabs/kubelet:v1.20.0'}}\n"}
+    files = {"worker/70-x.yaml": one_line("KubeletConfig", "image: 'ghcr.io/siderolabs/kubelet:v1.20.0'")}
     waiver = {"check": "topology-owned", "reason": "x"}
     (line,) = plan_errors(tmp_path, files, waivers=[waiver])
-    assert "machine.kubelet.image: Talos 1.13 supports Kubernetes 1.31 to 1.36, not 1.20;" in line
+    assert " supports Kubernetes " in line and ", not 1.20;" in line and line.endswith("[talos-refuses]")
 
 
 def test_password_in_an_overriding_url_is_hidden(tmp_path: Path) -> None:
     proxy = {"http": "http://proxy.example.net:3128"}
-    files = {"worker/70-x.yaml": "machine: {env: {http_proxy: 'http://user:hunter2@p.example.net:3128'}}\n"}
+    files = {
+        "worker/70-x.yaml": one_line(
+            "EnvironmentConfig", "variables: {http_proxy: 'http://user:hunter2@p.example.net:3128'}"
+        )
+    }
     (line,) = plan_errors(tmp_path, files, network__proxy=proxy)
     assert "http_proxy is a different value, but the stack file specifies http://proxy.example.net:3128;" in line
     assert "hunter2" not in line
@@ -410,6 +401,8 @@ def test_unrelated_json_patch_is_not_a_machine_secret(tmp_path: Path) -> None:
 
 def test_patch_may_add_accepted_cas(tmp_path: Path) -> None:
     text = "machine: {acceptedCAs: [{crt: aHVudGVyMg==}]}\ncluster: {acceptedCAs: [{crt: aHVudGVyMg==}]}\n"
+    assert plan_errors(tmp_path, {"all/70-x.yaml": text}, versions=IN_FIELDS) == ()
+    text = one_line("KubeAPIServerCAConfig", f"acceptedCAs: [{json.dumps(placeholder_bundle().os.crt)}]")
     assert plan_errors(tmp_path, {"all/70-x.yaml": text}) == ()
 
 

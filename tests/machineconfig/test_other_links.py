@@ -9,8 +9,10 @@ import yaml
 from talos_stacks.machineconfig.generation import generate_args
 from talos_stacks.machineconfig.placeholder import placeholder_bundle
 from talos_stacks.machinery import generate_configuration
-from tests.machineconfig.stacks import BARE_METAL, IN_DOCUMENTS, errors_and_warnings, raw, rendered, stack
+from talos_stacks.releases.compatibility import DEFAULT_TALOS, LIBRARIES
+from tests.machineconfig.stacks import BARE_METAL, IN_FIELDS, errors_and_warnings, raw, rendered, stack
 from tests.oracle.library import query_library
+from tests.versions import CONTRACT_1_13, DEFAULT
 
 ADDRESSED = {"addresses": ["10.20.0.12/24"], "routes": [{"to": "10.21.0.0/16", "via": "10.20.0.1"}]}
 LINKS = {
@@ -73,11 +75,11 @@ def link_documents(changes: dict[str, Any]) -> list[dict[str, Any]]:
 
 
 def test_links_render_as_interfaces_up_to_contract_1_13() -> None:
-    assert link_documents(with_links()) == [{"machine": {"network": {"interfaces": AS_FIELDS}}}]
+    assert link_documents(with_links(versions=IN_FIELDS)) == [{"machine": {"network": {"interfaces": AS_FIELDS}}}]
 
 
 def test_links_render_as_documents_from_contract_1_14() -> None:
-    documents = link_documents(with_links(versions=IN_DOCUMENTS))
+    documents = link_documents(with_links())
     assert [(document["kind"], document["name"]) for document in documents] == [
         (kind, name) for kind, name, _ in AS_DOCUMENTS
     ]
@@ -87,14 +89,17 @@ def test_links_render_as_documents_from_contract_1_14() -> None:
 
 def test_vlan_on_a_long_port_name_is_shortened() -> None:
     link = {"name": "enp65s0f0np0", "vlan": {"id": 110}}
-    changes = {**BARE_METAL, "platform": {"kind": "bare-metal", "link": link}, "versions": IN_DOCUMENTS}
+    changes = {**BARE_METAL, "platform": {"kind": "bare-metal", "link": link}}
     topology = stack(**{**changes, "network__interface": None})
     text = "\n---\n".join(patch.text for patch in rendered(topology, topology.nodes[0].name))
     documents = {document["kind"]: document for document in yaml.safe_load_all(text) if document and "kind" in document}
     assert documents["VLANConfig"]["name"] == documents["Layer2VIPConfig"]["link"] == "enp6a64b45.110"
 
 
-@pytest.mark.parametrize(("library", "versions"), [("1.13.9", raw()["versions"]), ("1.14.1", IN_DOCUMENTS)])
+@pytest.mark.parametrize(
+    ("library", "versions"),
+    [("1.13.9", CONTRACT_1_13), (str(LIBRARIES[DEFAULT_TALOS.contract]).removeprefix("v"), DEFAULT)],
+)
 @pytest.mark.needs("talos-library")
 def test_talos_library_accepts_additional_links(library: str, versions: Any, tmp_path: Path) -> None:
     changes = with_links(versions=versions)

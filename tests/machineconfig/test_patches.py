@@ -2,11 +2,16 @@
 
 import pytest
 
-from tests.machineconfig.queries import values_at
-from tests.machineconfig.stacks import BARE_METAL, OLD, PATCHES, stack
+from talos_stacks.machineconfig.link_settings import link_settings
+from tests.machineconfig.queries import IN_BOTH_FORMS, config_of, values_at
+from tests.machineconfig.stacks import BARE_METAL, IN_FIELDS, OLD, PATCHES, VARIANTS, stack
 
 CONTROL_PLANE = {"name": "cp1", "role": "controlplane", "address": "192.168.1.121", "cores": 4, "memory": 8192}
 LABEL = "node.kubernetes.io/exclude-from-external-load-balancers"
+
+
+def setting(topology, name, field):
+    return config_of(topology, name).find(*field.split("."))
 
 
 def test_hostname_is_a_document_from_contract_1_12() -> None:
@@ -25,68 +30,80 @@ def test_numeric_looking_hostname_stays_a_string() -> None:
     assert values_at(topology, "0x10", "hostname") == ["0x10"]
 
 
-def test_interface_is_complete_and_only_control_planes_get_the_vip() -> None:
-    entry = {
-        "interface": "eth0",
-        "dhcp": False,
-        "addresses": ["192.168.1.121/24"],
-        "routes": [{"network": "0.0.0.0/0", "gateway": "192.168.1.1"}],
-    }
-    assert values_at(stack(), "cp1", "machine", "network", "interfaces") == [[entry | {"vip": {"ip": "192.168.1.120"}}]]
-    assert values_at(stack(), "w1", "machine", "network", "interfaces") == [
-        [entry | {"addresses": ["192.168.1.122/24"]}]
-    ]
+@IN_BOTH_FORMS
+@pytest.mark.parametrize(("name", "address", "vips"), [("cp1", "121", ("192.168.1.120",)), ("w1", "122", ())])
+def test_interface_is_complete_and_only_control_planes_get_the_vip(versions, name, address, vips) -> None:
+    config = config_of(stack(versions=versions), name)
+    links = list(link_settings(config))
+    assert {link.name for link in links} == {"eth0"} and not any(link.dhcp for link in links)
+    assert [str(own) for link in links for own in link.addresses] == [f"192.168.1.{address}/24"]
+    assert [route for link in links for route in link.routes] == [("", "192.168.1.1")]
+    assert config.vips == vips
 
 
-def test_bare_metal_without_an_interface_name_is_left_unconfigured() -> None:
-    bare = {key: value for key, value in BARE_METAL.items() if key != "network__interface"}
-    topology = stack(**bare, network__vip=None, endpoint="https://k8s.example.net:6443")
-    assert values_at(topology, "cp1", "machine", "network", "interfaces") == []
+@IN_BOTH_FORMS
+def test_bare_metal_without_an_interface_name_is_left_unconfigured(versions) -> None:
+    assert not list(link_settings(config_of(stack(**VARIANTS["without-interface"], versions=versions), "cp1")))
 
 
-def test_kubelet_and_etcd_subnets_exclude_the_vip() -> None:
-    subnets = ["192.168.1.0/24", "!192.168.1.120/32"]
-    assert values_at(stack(), "w1", "machine", "kubelet", "nodeIP", "validSubnets") == [subnets]
-    assert values_at(stack(), "cp1", "cluster", "etcd", "advertisedSubnets") == [subnets]
-    assert values_at(stack(), "w1", "cluster", "etcd") == []
+@IN_BOTH_FORMS
+def test_kubelet_and_etcd_subnets_exclude_the_vip(versions) -> None:
+    subnets, topology = ["192.168.1.0/24", "!192.168.1.120/32"], stack(versions=versions)
+    assert setting(topology, "w1", "machine.kubelet.nodeIP.validSubnets") == subnets
+    assert setting(topology, "cp1", "cluster.etcd.advertisedSubnets") == subnets
+    assert setting(topology, "w1", "cluster.etcd") is None
 
 
 def test_install_disk_follows_the_platform() -> None:
-    assert values_at(stack(), "cp1", "machine", "install", "disk") == ["/dev/sda"]
-    assert values_at(stack(**BARE_METAL), "cp1", "machine", "install", "diskSelector") == [{"serial": "S1"}]
-    assert values_at(stack(**BARE_METAL), "w1", "machine", "install", "disk") == ["/dev/disk/by-id/x"]
+    match = ("provisioning", "diskSelector", "match")
+    assert values_at(stack(), "cp1", *match) == ['disk.dev_path == "/dev/sda"']
+    assert values_at(stack(**BARE_METAL), "cp1", *match) == ['disk.serial == "S1"']
+    assert values_at(stack(**BARE_METAL), "w1", *match) == ['"/dev/disk/by-id/x" in disk.symlinks']
 
 
+def test_install_disk_is_a_field_up_to_contract_1_13() -> None:
+    bare_metal = stack(**BARE_METAL, versions=IN_FIELDS)
+    assert values_at(stack(versions=IN_FIELDS), "cp1", "machine", "install", "disk") == ["/dev/sda"]
+    assert values_at(bare_metal, "cp1", "machine", "install", "diskSelector") == [{"serial": "S1"}]
+    assert values_at(bare_metal, "w1", "machine", "install", "disk") == ["/dev/disk/by-id/x"]
+
+
+@IN_BOTH_FORMS
 @pytest.mark.parametrize(("cni", "disabled"), [("none", True), ("flannel", False)])
-def test_kube_proxy_follows_the_cni(cni: str, disabled: bool) -> None:
-    topology = stack(network__cni=cni)
-    assert values_at(topology, "cp1", "cluster", "network", "cni", "name") == [cni]
-    assert values_at(topology, "cp1", "cluster", "proxy", "disabled") == [disabled]
-    assert values_at(topology, "w1", "cluster", "proxy") == []
+def test_kube_proxy_follows_the_cni(versions, cni: str, disabled: bool) -> None:
+    topology = stack(network__cni=cni, versions=versions)
+    assert setting(topology, "cp1", "cluster.network.cni.name") == cni
+    assert setting(topology, "cp1", "cluster.proxy.disabled") is disabled
+    assert setting(topology, "w1", "cluster.proxy") is None
 
 
-def test_kubeprism_listens_on_port_7445_everywhere() -> None:
+@IN_BOTH_FORMS
+def test_kubeprism_listens_on_port_7445_everywhere(versions) -> None:
     for name in ("cp1", "w1"):
-        assert values_at(stack(), name, "machine", "features", "kubePrism") == [{"enabled": True, "port": 7445}]
+        assert setting(stack(versions=versions), name, "machine.features.kubePrism") == {"enabled": True, "port": 7445}
 
 
-def test_serving_certificates_use_pinned_manifests() -> None:
-    topology = stack(kubelet={"servingCertificates": {"approver": "v0.10.0", "metricsServer": "v0.8.1"}})
-    assert values_at(topology, "w1", "machine", "kubelet", "extraArgs") == [{"rotate-server-certificates": "true"}]
-    (manifests,) = values_at(topology, "cp1", "cluster", "extraManifests")
-    assert [url for url in manifests if "/v0.10.0/" in url or "/v0.8.1/" in url] == manifests
-    assert values_at(topology, "w1", "cluster", "extraManifests") == []
-    assert values_at(stack(), "cp1", "cluster", "extraManifests") == []
+@IN_BOTH_FORMS
+def test_serving_certificates_use_pinned_manifests(versions) -> None:
+    serving = {"approver": "v0.10.0", "metricsServer": "v0.8.1"}
+    topology = stack(kubelet__servingCertificates=serving, versions=versions)
+    assert setting(topology, "w1", "machine.kubelet.extraArgs") == {"rotate-server-certificates": "true"}
+    approver, metrics_server = setting(topology, "cp1", "cluster.extraManifests")
+    assert "/v0.10.0/" in approver and "/v0.8.1/" in metrics_server
+    assert not setting(topology, "w1", "cluster.extraManifests")
+    assert not setting(stack(versions=versions), "cp1", "cluster.extraManifests")
 
 
+@IN_BOTH_FORMS
 @pytest.mark.parametrize("discovery", [True, False])
-def test_discovery_follows_the_stack_file(discovery: bool) -> None:
-    assert values_at(stack(network__discovery=discovery), "w1", "cluster", "discovery", "enabled") == [discovery]
+def test_discovery_follows_the_stack_file(versions, discovery: bool) -> None:
+    topology = stack(network__discovery=discovery, versions=versions)
+    assert bool(setting(topology, "w1", "cluster.discovery.enabled")) is discovery
 
 
-def test_only_configured_oidc_settings_become_arguments() -> None:
+def test_only_configured_oidc_settings_become_arguments_up_to_contract_1_13() -> None:
     oidc = {"issuer": "https://sso.example.net", "clientId": "kubernetes", "groupsPrefix": "oidc:"}
-    topology = stack(apiServer={"oidc": oidc})
+    topology = stack(apiServer={"oidc": oidc}, versions=IN_FIELDS)
     assert values_at(topology, "cp1", "cluster", "apiServer", "extraArgs") == [
         {
             "oidc-issuer-url": "https://sso.example.net",
@@ -97,13 +114,13 @@ def test_only_configured_oidc_settings_become_arguments() -> None:
     assert values_at(topology, "w1", "cluster", "apiServer") == []
 
 
-def test_cert_sans_list_endpoint_vip_and_extras_once() -> None:
+@IN_BOTH_FORMS
+def test_cert_sans_list_endpoint_vip_and_extras_once(versions) -> None:
     sans = {"certSANs": ["10.30.0.9", "k8s.example.net", "198.51.100.10"]}
-    topology = stack(endpoint="https://k8s.example.net:6443", apiServer=sans)
-    assert values_at(topology, "cp1", "cluster", "apiServer", "certSANs") == [
-        ["192.168.1.120", "k8s.example.net", "10.30.0.9", "198.51.100.10"]
-    ]
-    assert values_at(topology, "cp1", "machine", "certSANs") == [["192.168.1.121"]]
+    topology = stack(endpoint="https://k8s.example.net:6443", apiServer=sans, versions=versions)
+    names = ["192.168.1.120", "k8s.example.net", "10.30.0.9", "198.51.100.10"]
+    assert setting(topology, "cp1", "cluster.apiServer.certSANs") == names
+    assert setting(topology, "cp1", "machine.certSANs") == ["192.168.1.121"]
 
 
 def test_endpoint_san_is_not_repeated_up_to_contract_1_11() -> None:
@@ -111,15 +128,17 @@ def test_endpoint_san_is_not_repeated_up_to_contract_1_11() -> None:
     assert values_at(topology, "cp1", "cluster", "apiServer", "certSANs") == [["192.168.1.120"]]
 
 
-def test_control_planes_are_schedulable_without_workers() -> None:
-    topology = stack(nodes=[CONTROL_PLANE])
-    assert values_at(topology, "cp1", "cluster", "allowSchedulingOnControlPlanes") == [True]
-    assert values_at(topology, "cp1", "machine", "nodeLabels", LABEL) == [{"$patch": "delete"}]
+@IN_BOTH_FORMS
+def test_control_planes_are_schedulable_without_workers(versions) -> None:
+    topology = stack(nodes=[CONTROL_PLANE], versions=versions)
+    assert setting(topology, "cp1", "cluster.allowSchedulingOnControlPlanes") is True
+    assert LABEL not in (setting(topology, "cp1", "machine.nodeLabels") or {})
 
 
-def test_control_planes_keep_talos_defaults_with_workers() -> None:
-    assert values_at(stack(), "cp1", "cluster", "allowSchedulingOnControlPlanes") == []
-    assert values_at(stack(), "cp1", "machine", "nodeLabels") == []
+@IN_BOTH_FORMS
+def test_control_planes_keep_talos_defaults_with_workers(versions) -> None:
+    assert not setting(stack(versions=versions), "cp1", "cluster.allowSchedulingOnControlPlanes")
+    assert LABEL in setting(stack(versions=versions), "cp1", "machine.nodeLabels")
 
 
 def test_every_template_stays_under_forty_lines() -> None:

@@ -1,11 +1,15 @@
-"""Patches that change or add to the primary link, which the stack file defines."""
+"""Patches that change or add to the primary link, which the stack file defines.
+
+Entries of machine.network.interfaces and link documents are read by different code, so each has its own tests.
+"""
 
 from pathlib import Path
 from typing import Any
 
 import pytest
 
-from tests.machineconfig.stacks import BONDED, errors_and_warnings
+from tests.machineconfig.queries import IN_BOTH_FORMS, document
+from tests.machineconfig.stacks import BONDED, IN_FIELDS, ONE_INTERFACE, errors_and_warnings
 
 ENTRY = "machine: {network: {interfaces: [{interface: bond0, %s}]}}\n"
 BUILT_IN = "patches/all/20-network.yaml.j2"
@@ -15,7 +19,7 @@ VLAN = "apiVersion: v1alpha1\nkind: VLANConfig\nname: %s\nvlanID: %s\nparent: bo
 
 
 def refused(folder: Path, text: str, file: str = "node/cp1/70-x.yaml.j2", **changes: Any) -> tuple[str, ...]:
-    return errors_and_warnings(folder, {file: text}, **(changes or BONDED))[0]
+    return errors_and_warnings(folder, {file: text}, **(changes or BONDED), versions=IN_FIELDS)[0]
 
 
 @pytest.mark.parametrize(
@@ -137,7 +141,7 @@ def test_bond_member_may_be_tuned(tmp_path: Path) -> None:
 
 def test_second_address_on_a_plain_primary_link_is_rejected(tmp_path: Path) -> None:
     text = "machine: {network: {interfaces: [{interface: eth0, addresses: [10.9.0.5/24]}]}}\n"
-    (line,) = errors_and_warnings(tmp_path, {"node/cp1/70-x.yaml": text})[0]
+    (line,) = errors_and_warnings(tmp_path, {"node/cp1/70-x.yaml": text}, versions=IN_FIELDS)[0]
     assert "adds 10.9.0.5/24 to the primary link (patches/all/20-network.yaml.j2:6), which has 192.168.1.121/24" in line
 
 
@@ -189,3 +193,83 @@ def test_patch_may_add_a_secondary_family_vip_without_network_vip(tmp_path: Path
     text = VIP.replace("192.168.1.120", "fd00::5") % "bond0.20"
     assert refused(tmp_path, text, **{**BONDED, "network__vip": None}) == ()
     assert "sets the VIP fd00::5, but the stack file specifies 192.168.1.120" in refused(tmp_path, text)[0]
+
+
+def alias(name: str, match: str) -> str:
+    return document("LinkAliasConfig", f"name: {name}\nselector: {{match: '{match}'}}")
+
+
+def link(kind: str, name: str, settings: str = "") -> str:
+    return document(kind, f"name: {name}\n{settings}")
+
+
+MEMBER = 'link.bus_path == "0000:18:00.1"'
+ADDRESS = "addresses: [{address: 10.9.0.5/24}]"
+
+
+@pytest.mark.parametrize(
+    ("text", "message"),
+    [
+        (link("VLANConfig", "bond0.20", "mtu: 1400"), "sets MTU 1400 on the primary link"),
+        (link("VLANConfig", "bond0.20", ADDRESS), "adds 10.9.0.5/24 to the primary link"),
+        (link("VLANConfig", "bond0.20", "routes: [{gateway: 192.168.1.254}]"), "adds a second default route"),
+        (link("BondConfig", "bond0", "up: false"), "takes down the primary link"),
+        (link("BondConfig", "bond0", "links: [eth7]"), "overrides links of the bond"),
+        (link("BridgeConfig", "br0", "links: [bond0.20]"), "so it loses its own address"),
+        (alias("a", MEMBER), "LinkAliasConfig a selects 0000:18:00.1, but a link has only one alias"),
+        (alias("storage", MEMBER), "LinkAliasConfig storage selects 0000:18:00.1"),
+        (alias("a", f'{MEMBER} && link.driver == "igb"'), "LinkAliasConfig a selects 0000:18:00.1"),
+        (alias("net%d", "true"), "LinkAliasConfig net%d selects 0000:18:00.0"),
+        (alias("net%d", 'glob("0000:18:*", link.bus_path)'), "LinkAliasConfig net%d selects 0000:18:00.0"),
+        (link("LinkConfig", "port1", ADDRESS), "configures port1 as a separate link"),
+        (link("DHCPv6Config", "port1"), "configures port1 as a separate link"),
+        (link("VLANConfig", "a", "parent: port1\nvlanID: 7"), "configures port1 as a separate link"),
+    ],
+)
+def test_document_that_overrides_the_primary_link_is_rejected_once(text: str, message: str, tmp_path: Path) -> None:
+    (line,), warnings = errors_and_warnings(tmp_path, {"node/cp1/70-x.yaml": text}, **BONDED)
+    assert line.startswith("patches/node/cp1/70-x.yaml:") and message in line and line.endswith("[own-link]")
+    assert not [warning for warning in warnings if warning.endswith("[unreached]")]
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        link("VLANConfig", "bond0.20", "routes: [{gateway: 192.168.1.254, metric: 2048}]"),
+        link("VLANConfig", "bond0.30", f"parent: bond0\nvlanID: 30\n{ADDRESS}"),
+        link("BondConfig", "bond0", "minLinks: 1"),
+        link("LinkConfig", "port1", "mtu: 1500"),
+        alias("a", 'link.bus_path == "0000:18:00.7"') + link("LinkConfig", "a", ADDRESS),
+        alias("a", 'link.driver == "igb"'),
+        alias("spare%d", "true"),  # it is applied after the aliases of the bond, and names the other links
+    ],
+)
+def test_documents_that_add_to_the_primary_link_are_allowed(text: str, tmp_path: Path) -> None:
+    assert errors_and_warnings(tmp_path, {"node/cp1/70-x.yaml": text}, **BONDED)[0] == ()
+
+
+def test_alias_of_a_member_of_a_bond_in_fields_is_harmless_until_it_is_used(tmp_path: Path) -> None:
+    assert refused(tmp_path, alias("a", MEMBER)) == ()
+    (line,) = refused(tmp_path, alias("a", MEMBER) + link("BridgeConfig", "br0", "links: [a]"))
+    assert "adds a to BridgeConfig br0, but it is already a member of the bond" in line
+
+
+@IN_BOTH_FORMS
+@pytest.mark.parametrize(
+    "text",
+    [
+        link("LinkConfig", "net0", "up: false"),
+        link("DHCPv4Config", "net0"),
+        link("BridgeConfig", "br0", "links: [net0]"),
+    ],
+)
+def test_only_interface_cannot_be_configured_under_an_alias(versions: Any, text: str, tmp_path: Path) -> None:
+    files = {"node/cp1/70-x.yaml": alias("net%d", "true") + text}
+    (line,), _ = errors_and_warnings(tmp_path, files, **ONE_INTERFACE, versions=versions)
+    assert "net0 is an alias of the interface that" in line and line.endswith("[interface-named-and-selected]")
+
+
+def test_alias_may_name_a_network_card_that_is_passed_through(tmp_path: Path) -> None:
+    files = {"node/w1/70-x.yaml": alias("fast", 'link.driver == "mlx5_core"') + link("LinkConfig", "fast", ADDRESS)}
+    control_plane, worker = ONE_INTERFACE["nodes"]
+    assert errors_and_warnings(tmp_path, files, nodes=[control_plane, worker | {"pci": [{"mapping": "nic"}]}])[0] == ()

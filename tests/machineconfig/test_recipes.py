@@ -14,23 +14,14 @@ import pytest
 from talos_stacks.machineconfig.generation import generate_args
 from talos_stacks.machineconfig.placeholder import placeholder_bundle, resolve_patch_secrets
 from talos_stacks.machinery import generate_configuration
-from tests.machineconfig.stacks import (
-    BARE_METAL,
-    IN_DOCUMENTS,
-    OLD,
-    PATCHES,
-    errors_and_warnings,
-    raw,
-    rendered,
-    stack,
-    write,
-)
+from tests.machineconfig.stacks import BARE_METAL, OLD, PATCHES, errors_and_warnings, rendered, stack, write
 from tests.oracle.library import query_library
+from tests.versions import CONTRACT_1_13, DEFAULT
 
 PAGE = PATCHES.parent / "docs" / "how-to" / "patch-recipes.md"
 _BLOCK = re.compile(r"```yaml\n(.*?)```", re.DOTALL)
 _HEADER = re.compile(r"# patches/(\S+?)(, up to contract v1\.13|, from contract v1\.14 on|)\n")
-_VERSIONS = {"v1.11": OLD, "v1.13": raw()["versions"], "v1.14": IN_DOCUMENTS}
+_VERSIONS = {"v1.11": OLD, "v1.13": CONTRACT_1_13, "v1.14": DEFAULT}
 _CONTRACTS = {
     ", up to contract v1.13": ("v1.11", "v1.13"),
     ", from contract v1.14 on": ("v1.14",),

@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from tests.machineconfig.stacks import errors_and_warnings
+from tests.machineconfig.stacks import IN_FIELDS, errors_and_warnings
 
 AUTH = "machine: {registries: {config: {%s: {auth: {username: a, password: '{{ secret(\"pw\") }}'}}}}}\n"
 AUTH_DOCUMENT = (
@@ -71,19 +71,19 @@ MIRRORS = "machine: {registries: {mirrors: {docker.io: {%s}}}}\n"
 )
 def test_patch_cannot_leave_a_mirror_without_its_path(settings: str, message: str, tmp_path: Path) -> None:
     files = {"all/70-x.yaml": MIRRORS % settings}
-    (line,), _ = errors_and_warnings(tmp_path, files, network__registryMirrors=WITH_PATH)
+    (line,), _ = errors_and_warnings(tmp_path, files, network__registryMirrors=WITH_PATH, versions=IN_FIELDS)
     assert line.startswith("patches/all/70-x.yaml:1 (cp1, w1): ") and message in line
 
 
 @pytest.mark.parametrize("settings", ["overridePath: true", f"endpoints: ['{MIRROR}/v2/other']"])
 def test_mirror_with_a_path_passes(settings: str, tmp_path: Path) -> None:
     files = {"all/70-x.yaml": MIRRORS % settings}
-    assert errors_and_warnings(tmp_path, files, network__registryMirrors=WITH_PATH) == ((), ())
+    assert errors_and_warnings(tmp_path, files, network__registryMirrors=WITH_PATH, versions=IN_FIELDS) == ((), ())
 
 
 def test_deleting_a_stack_file_mirror_is_rejected(tmp_path: Path) -> None:
     files = {"all/70-x.yaml": MIRRORS % "$patch: delete"}
-    (line,), _ = errors_and_warnings(tmp_path, files, network__registryMirrors=WITH_PATH)
+    (line,), _ = errors_and_warnings(tmp_path, files, network__registryMirrors=WITH_PATH, versions=IN_FIELDS)
     assert line.endswith("[unapplied-registries]")
 
 

@@ -7,6 +7,7 @@ import pytest
 
 from talos_stacks.releases.compatibility import DEFAULT_TALOS, SUPPORT, defects_of
 from tests.machineconfig.queries import findings_of
+from tests.versions import CONTRACT_1_13
 
 
 @pytest.mark.parametrize(
@@ -21,7 +22,7 @@ from tests.machineconfig.queries import findings_of
     ],
 )
 def test_faulty_release_is_reported_where_it_is_set(tmp_path, changes, start, issue):
-    (warning,) = findings_of(tmp_path, "", **changes)
+    (warning,) = findings_of(tmp_path, "", versions=dict(CONTRACT_1_13), **changes)
     assert warning.startswith(f"warning: {start}")
     assert warning.endswith(f"/issues/{issue}); use the latest v1.13 release [release-defect]")
 

@@ -12,6 +12,7 @@ from talos_stacks.machineconfig.placeholder import with_markers
 from talos_stacks.machineconfig.templates.limits import MAX_OUTPUT_LENGTH, MAX_STEPS
 from talos_stacks.topology import ROLES, Role
 from tests.machineconfig.stacks import RenderingError, raw, render_cluster, render_errors, rendered, stack, write
+from tests.versions import TALOS
 
 
 def texts(root: Path, **changes: object) -> list[str]:
@@ -348,4 +349,4 @@ def test_crlf_and_byte_order_mark_are_accepted(tmp_path: Path) -> None:
 def test_installer_has_the_nodes_schematic() -> None:
     topology = stack()
     installer = NodeFacts(topology, topology.node("cp1")).installer
-    assert installer.startswith("factory.talos.dev/nocloud-installer/ce4c9805") and installer.endswith(":v1.13.9")
+    assert installer.startswith("factory.talos.dev/nocloud-installer/ce4c9805") and installer.endswith(f":{TALOS}")

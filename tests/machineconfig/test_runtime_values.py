@@ -2,9 +2,10 @@
 
 import pytest
 
-from tests.machineconfig.stacks import IN_DOCUMENTS, OLD, TALOS_NETWORK, errors_and_warnings, raw
+from tests.machineconfig.queries import one_line
+from tests.machineconfig.stacks import IN_FIELDS, OLD, TALOS_NETWORK, errors_and_warnings
+from tests.versions import DEFAULT
 
-CURRENT = raw()["versions"]
 VOLUME = """apiVersion: v1alpha1
 kind: UserVolumeConfig
 name: data
@@ -12,32 +13,32 @@ provisioning: {diskSelector: {match: '!system_disk'}, minSize: 1GiB}
 encryption: {provider: luks2, keys: [{slot: 0, nodeID: {}}], %s}
 """
 STATE = "machine: {systemDiskEncryption: {state: {keys: [{slot: 0, nodeID: {}}], %s}}}"
-KUBELET = "machine: {kubelet: {extraConfig: {%s}}}"
+KUBELET = one_line("KubeletConfig", "config: {%s}")
 DOCUMENT = "apiVersion: v1alpha1\nkind: %s\n"
 CASES = [
-    (CURRENT, "machine: {files: [{path: /var/a, content: a, permissions: 0o644, op: %s}]}", "create", "replace"),
-    (CURRENT, STATE % "provider: %s", "LUKS2", "luks"),
-    (CURRENT, STATE % "provider: luks2, cipher: %s", "aes-xts-plain64", "aes-xts"),
-    (CURRENT, VOLUME % "options: [%s]", "no_read_workqueue", "allow_discards"),
+    (DEFAULT, "machine: {files: [{path: /var/a, content: a, permissions: 0o644, op: %s}]}", "create", "replace"),
+    (DEFAULT, STATE % "provider: %s", "LUKS2", "luks"),
+    (DEFAULT, STATE % "provider: luks2, cipher: %s", "aes-xts-plain64", "aes-xts"),
+    (DEFAULT, VOLUME % "options: [%s]", "no_read_workqueue", "allow_discards"),
     (OLD, "cluster: {apiServer: {disablePodSecurityPolicy: %s}}", "true", "false"),
-    (CURRENT, "cluster: {proxy: {mode: %s}}", "ipvs", "IPVS"),
-    (CURRENT, KUBELET % "cpuManagerPolicy: %s", "static", "Static"),
-    (CURRENT, KUBELET % "evictionHard: {%s: 1Gi}", "memory.available", "memory.free"),
-    (CURRENT, "machine: {kubelet: {extraArgs: {topology-manager-scope: %s}}}", "pod", "node"),
-    (CURRENT, "cluster: {apiServer: {auditPolicy: {rules: [{level: %s}]}}}", "Request", "All"),
+    (IN_FIELDS, "cluster: {proxy: {mode: %s}}", "ipvs", "IPVS"),
+    (DEFAULT, KUBELET % "cpuManagerPolicy: %s", "static", "Static"),
+    (DEFAULT, KUBELET % "evictionHard: {%s: 1Gi}", "memory.available", "memory.free"),
+    (DEFAULT, DOCUMENT % "KubeletConfig" + "extraArgs: {topology-manager-scope: %s}", "pod", "node"),
+    (DEFAULT, DOCUMENT % "KubeAuditPolicyConfig" + "configuration: {rules: [{level: %s}]}", "Request", "All"),
     (
-        CURRENT,
-        "cluster: {apiServer: {admissionControl: [{name: PodSecurity, configuration: {defaults: {enforce: %s}}}]}}",
+        DEFAULT,
+        DOCUMENT % "KubeAdmissionControlConfig" + "name: PodSecurity\nconfiguration: {defaults: {enforce: %s}}",
         "restricted",
         "strict",
     ),
-    (IN_DOCUMENTS, DOCUMENT % "KubeFlannelCNIConfig" + "backendType: %s", "host-gw", "hostgw"),
-    (IN_DOCUMENTS, DOCUMENT % "KubeProxyConfig" + "config: {mode: %s}", "nftables", "ebpf"),
-    (IN_DOCUMENTS, DOCUMENT % "KubeletConfig" + "config: {memorySwap: {swapBehavior: %s}}", "LimitedSwap", "Unlimited"),
+    (DEFAULT, DOCUMENT % "KubeFlannelCNIConfig" + "backendType: %s", "host-gw", "hostgw"),
+    (DEFAULT, DOCUMENT % "KubeProxyConfig" + "config: {mode: %s}", "nftables", "ebpf"),
+    (DEFAULT, DOCUMENT % "KubeletConfig" + "config: {memorySwap: {swapBehavior: %s}}", "LimitedSwap", "Unlimited"),
 ]
 
 
-def errors(folder, patch, versions=CURRENT):
+def errors(folder, patch, versions=DEFAULT):
     return errors_and_warnings(folder, {"controlplane/70-x.yaml": patch}, versions=versions, **TALOS_NETWORK)[0]
 
 
@@ -57,12 +58,12 @@ def test_file_without_an_operation_is_rejected(tmp_path):
 
 
 def test_value_that_talos_rejects_is_reported_once(tmp_path):
-    (error,) = errors(tmp_path, DOCUMENT % "KubeProxyConfig" + "mode: ebpf", IN_DOCUMENTS)
+    (error,) = errors(tmp_path, DOCUMENT % "KubeProxyConfig" + "mode: ebpf")
     assert error.endswith("[talos-refuses]")
 
 
 def test_resource_amounts_must_be_kubernetes_quantities(tmp_path):
-    patch = "cluster: {apiServer: {resources: {requests: {cpu: 0.5, memory: %s}}}}"
+    patch = DOCUMENT % "KubeAPIServerConfig" + "resources: {requests: {cpu: 0.5, memory: %s}}"
     assert errors(tmp_path, patch % "2Gi") == ()
     (error,) = errors(tmp_path, patch % "2GB")
-    assert "cluster.apiServer.resources.requests.memory cannot be 2GB" in error and "[resource-quantity]" in error
+    assert "KubeAPIServerConfig:resources.requests.memory cannot be 2GB" in error and "[resource-quantity]" in error

@@ -10,7 +10,9 @@ from talos_stacks.machineconfig import PlanError, make_plan
 from talos_stacks.machineconfig.final_config import FinalConfig, build_shared_config
 from talos_stacks.machineconfig.plan import unchecked_plan
 from talos_stacks.machinery import parse_configuration
-from tests.machineconfig.stacks import IN_DOCUMENTS, OLD, raw, stack, write
+from tests.machineconfig.queries import one_line
+from tests.machineconfig.stacks import OLD, raw, stack, write
+from tests.versions import CONTRACT_1_13, DEFAULT
 
 NODES = [
     raw()["nodes"][0],
@@ -96,7 +98,7 @@ def test_removed_keys_are_listed_in_config_order(tmp_path: Path) -> None:
     assert [path[-1] for _, path, _ in removed if path[1] == "sysctls"] == list("abcdef")
 
 
-@pytest.mark.parametrize("versions", [OLD, raw()["versions"], IN_DOCUMENTS], ids=lambda versions: versions["contract"])
+@pytest.mark.parametrize("versions", [OLD, CONTRACT_1_13, DEFAULT], ids=lambda versions: versions["contract"])
 def test_sections_equal_the_whole_config_after_all_checks(versions: dict[str, str], tmp_path: Path) -> None:
     block = 'machine: {files: [{path: /var/c, op: create, content: "---\\nmachine:\\n    type: a\\n\\n"}]}\n'
     finals = final_configs(tmp_path, {"all/72-block.yaml": block}, versions=versions)
@@ -119,8 +121,8 @@ def test_template_that_is_faulty_for_one_node_is_reported(tmp_path: Path) -> Non
 
 
 def test_patch_is_checked_again_for_another_machine_type(tmp_path: Path) -> None:
-    files = {"all/70-x.yaml": "machine: {nodeTaints: {a: 'b:NoSchedule'}}\n"}
-    assert nodes_with_finding(tmp_path, "worker-taint", files) == {"w1", "w2", "w3"}
+    files = {"all/70-x.yaml": one_line("KubeNodeConfig", "labels: {node-role.kubernetes.io/a: ''}")}
+    assert nodes_with_finding(tmp_path, "worker-label", files) == {"w1", "w2", "w3"}
 
 
 def test_patch_is_checked_again_for_another_talos_version(tmp_path: Path) -> None:

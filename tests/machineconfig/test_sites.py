@@ -9,9 +9,10 @@ import yaml
 
 from talos_stacks.machineconfig import Plan, PlanError, make_plan
 from talos_stacks.machineconfig.final_config import FinalConfig, build_final_config
+from talos_stacks.machineconfig.link_settings import link_settings
 from talos_stacks.topology import Topology, load
 from tests.checkout import ROOT
-from tests.machineconfig.queries import values_at
+from tests.machineconfig.queries import IN_BOTH_FORMS, config_of, values_at
 from tests.machineconfig.stacks import BARE_METAL, PATCHES, raw, stack, write
 from tests.versions import CONTRACT_1_13
 
@@ -68,9 +69,10 @@ def test_node_uses_its_zones_mirrors_or_borrowed_ones(prod: Topology, node: str,
     ],
 )
 def test_mirror_with_a_path_sets_override_path(urls: list[str], has_path: bool) -> None:
-    (mirrors,) = values_at(
-        stack(network__registryMirrors={"docker.io": urls}), "w1", "machine", "registries", "mirrors"
-    )
+    (endpoints,) = values_at(stack(network__registryMirrors={"docker.io": urls}), "w1", "endpoints")
+    assert endpoints == [{"url": url, "overridePath": has_path} for url in urls]
+    old = stack(network__registryMirrors={"docker.io": urls}, versions=CONTRACT_1_13)
+    (mirrors,) = values_at(old, "w1", "machine", "registries", "mirrors")
     assert mirrors["docker.io"] == {"endpoints": urls} | ({"overridePath": True} if has_path else {})
 
 
@@ -79,7 +81,9 @@ def with_mirror_patch(folder: Path, value: str) -> Plan:
     shutil.copytree(PATCHES, folder / "patches")
     text = f"machine: {{registries: {{mirrors: {{docker.io: {{overridePath: {value}}}}}}}}}\n"
     write(folder / "patches", {"all/70-mirror.yaml": text})
-    return make_plan(raw(network__registryMirrors={"docker.io": [HUB]}), patches=folder / "patches")
+    return make_plan(
+        raw(network__registryMirrors={"docker.io": [HUB]}, versions=CONTRACT_1_13), patches=folder / "patches"
+    )
 
 
 HUB = "https://mirror.example.internal/v2/hub"
@@ -101,8 +105,8 @@ def test_patch_cannot_disable_override_path(tmp_path: Path) -> None:
 def test_oidc_issuer_is_rendered_verbatim() -> None:
     issuer = "https://sso.example.internal/realms/k8s/"
     topology = stack(apiServer={"oidc": {"issuer": issuer, "clientId": "kubernetes"}})
-    (flags,) = values_at(topology, "cp1", "cluster", "apiServer", "extraArgs")
-    assert flags["oidc-issuer-url"] == issuer
+    ((authenticator,),) = values_at(topology, "cp1", "configuration", "jwt")
+    assert authenticator["issuer"]["url"] == issuer
 
 
 def test_address_is_on_the_vlan_of_the_bond(prod: Topology) -> None:
@@ -120,19 +124,30 @@ def test_address_is_on_the_vlan_of_the_bond(prod: Topology) -> None:
     assert other["vlans"][0]["vlanId"] == 130 and other["bond"]["deviceSelectors"][0] == {"busPath": "0000:3b:00.0"}
 
 
-def test_bond_without_a_vlan_holds_the_address_and_vip() -> None:
+def links_of(topology: Topology) -> dict[str, tuple[list[str], str]]:
+    """Return the addresses and the VIP of each link of the control plane node."""
+    links: dict[str, tuple[list[str], str]] = {}
+    for link in link_settings(config_of(topology, "cp1")):
+        name = link.created_name or link.name
+        addresses, vip = links.get(name, ([], ""))
+        links[name] = [*addresses, *map(str, link.addresses)], vip or link.vip
+    return links
+
+
+@IN_BOTH_FORMS
+def test_bond_without_a_vlan_holds_the_address_and_vip(versions: Any) -> None:
     link = {"name": "bond0", "bond": {"mode": "active-backup", "members": PORTS}}
     bare = {"platform": {"kind": "bare-metal", "link": link}, "nodes": NODES}
-    (interface,) = values_at(stack(**bare), "cp1", "machine", "network", "interfaces")[0]
-    assert interface["addresses"] == ["192.168.1.121/24"] and interface["vip"] == {"ip": "192.168.1.120"}
-    assert "vlans" not in interface
+    assert links_of(stack(**bare, versions=versions)) == {"bond0": (["192.168.1.121/24"], "192.168.1.120")}
 
 
-def test_vlan_without_a_bond_holds_the_vip() -> None:
+@IN_BOTH_FORMS
+def test_vlan_without_a_bond_holds_the_vip(versions: Any) -> None:
     bare = {"platform": {"kind": "bare-metal", "link": {"name": "eno1", "vlan": {"id": 7}}}, "nodes": NODES}
-    (interface,) = values_at(stack(**bare), "cp1", "machine", "network", "interfaces")[0]
-    assert (interface["interface"], interface["vlans"][0]["vip"]) == ("eno1", {"ip": "192.168.1.120"})
-    assert not {"bond", "addresses", "vip", "mtu"} & set(interface)
+    assert links_of(stack(**bare, versions=versions)) == {
+        "eno1": ([], ""),
+        "eno1.7": (["192.168.1.121/24"], "192.168.1.120"),
+    }
 
 
 def test_worker_gets_only_its_local_volume_and_mount(prod: Topology) -> None:

@@ -12,25 +12,27 @@ from talos_stacks.findings import Finding
 from talos_stacks.machineconfig import PlanError, make_plan
 from talos_stacks.machineconfig.checks.talos_access_sections import API_ACCESS, AUDIT, AUDIT_RULE
 from talos_stacks.machineconfig.final_config import FinalConfig, build_final_config
+from tests.machineconfig.queries import one_line
 from tests.machineconfig.single_sign_on import OIDC, SSO
-from tests.machineconfig.stacks import IN_DOCUMENTS, OLD, raw, stack, write
+from tests.machineconfig.stacks import IN_FIELDS, OLD, raw, stack, write
 from tests.projects import old_project
 from tests.topology.stacks import valid
+from tests.versions import DEFAULT
 
-FORMATS = pytest.mark.parametrize("versions", [OLD, IN_DOCUMENTS], ids=["fields", "documents"])
+FORMATS = pytest.mark.parametrize("versions", [OLD, DEFAULT], ids=["fields", "documents"])
 OWN = "controlplane/72-own.yaml"
 OWN_RULES = [{"level": "None", "verbs": ["get"]}, {"level": "RequestResponse"}]
 
 
 def own_access(versions: dict[str, str], **values: Any) -> dict[str, str]:
-    if versions is IN_DOCUMENTS:
+    if versions is DEFAULT:
         return {OWN: yaml.safe_dump({"apiVersion": "v1alpha1", "kind": "KubeTalosAPIAccessConfig", **values})}
     return {OWN: yaml.safe_dump({"machine": {"features": {"kubernetesTalosAPIAccess": {"enabled": True, **values}}}})}
 
 
 def own_audit(versions: dict[str, str], **values: Any) -> dict[str, str]:
     policy = {"apiVersion": "audit.k8s.io/v1", "kind": "Policy", **values}
-    if versions is IN_DOCUMENTS:
+    if versions is DEFAULT:
         return {
             OWN: yaml.safe_dump({"apiVersion": "v1alpha1", "kind": "KubeAuditPolicyConfig", "configuration": policy})
         }
@@ -72,7 +74,7 @@ def test_groups_get_the_prefix_and_are_listed_by_role() -> None:
 def test_control_planes_allow_the_roles_and_audit_first(root: Path, versions: dict[str, str]) -> None:
     final = config_of(root, **SSO, versions=versions)
     assert API_ACCESS.values(final) == {
-        **({"apiVersion": "v1alpha1", "kind": API_ACCESS.kind} if versions is IN_DOCUMENTS else {"enabled": True}),
+        "enabled": True,
         "allowedRoles": ["os:operator", "os:reader"],
         "allowedKubernetesNamespaces": ["talos-access"],
     }
@@ -103,7 +105,7 @@ def test_own_access_is_extended_and_shared_roles_are_reported(root: Path, versio
 
 def test_patch_that_disables_the_access_is_rejected(root: Path) -> None:
     write(root, own_access(OLD, enabled=False))
-    (error,) = errors_of(root, raw(**SSO))
+    (error,) = errors_of(root, raw(**SSO, versions=IN_FIELDS))
     assert (error.check, error.location.file) == ("talos-access-disabled", f"patches/{OWN}")
 
 
@@ -122,7 +124,7 @@ def test_errors_in_an_own_audit_policy_keep_their_line(root: Path, versions: dic
 
 
 def test_policy_that_omits_completed_responses_is_rejected(root: Path) -> None:
-    write(root, own_audit(OLD, omitStages=["ResponseComplete"], rules=OWN_RULES))
+    write(root, own_audit(DEFAULT, omitStages=["ResponseComplete"], rules=OWN_RULES))
     (error,) = errors_of(root, raw(**SSO))
     assert (error.check, error.location.file) == ("talos-access-audit", f"patches/{OWN}")
 
@@ -138,7 +140,7 @@ def test_admin_role_needs_a_waiver_as_its_opt_in(root: Path) -> None:
 
 def test_patches_of_an_earlier_release_need_no_update(tmp_path: Path) -> None:
     project = old_project(tmp_path)
-    assert API_ACCESS.values(config_of(project / "patches", **SSO))["enabled"] is True
+    assert API_ACCESS.values(config_of(project / "patches", **SSO))["allowedRoles"] == ["os:operator", "os:reader"]
 
 
 @pytest.mark.parametrize(
@@ -180,6 +182,12 @@ def test_settings_that_let_nobody_in_are_warned_about(root: Path, changes: dict[
 def test_identity_provider_from_a_patch_needs_no_oidc_key(root: Path) -> None:
     arguments = {"oidc-issuer-url": "https://login.example.net", "oidc-client-id": "k8s"}
     write(root, {OWN: yaml.safe_dump({"cluster": {"apiServer": {"extraArgs": arguments}}})})
+    assert warnings_of(root, talosAccess={"sso:a": "os:reader"}, versions=IN_FIELDS) == []
+    issuer = "{issuer: {url: 'https://login.example.net', audiences: [k8s]}}"
+    anonymous = "{enabled: true, conditions: [{path: /livez}, {path: /readyz}]}"
+    write(
+        root, {OWN: one_line("KubeAuthenticationConfig", f"configuration: {{jwt: [{issuer}], anonymous: {anonymous}}}")}
+    )
     assert warnings_of(root, talosAccess={"sso:a": "os:reader"}) == []
 
 

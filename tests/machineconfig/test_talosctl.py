@@ -9,8 +9,9 @@ from typing import Any
 import pytest
 
 from talos_stacks.machineconfig.checks import talosctl
-from tests.machineconfig.queries import plan_errors
-from tests.machineconfig.stacks import raw
+from tests.machineconfig.queries import one_line, plan_errors
+from tests.machineconfig.stacks import IN_FIELDS, raw
+from tests.versions import TALOS
 
 ERROR_OUTPUT = (
     "1 error occurred:\n\t* v1alpha1.Config: 1 error occurred:\n"
@@ -31,7 +32,7 @@ sys.exit(1 if OUTPUT else 0)
 """
 
 
-def install(folder: Path, monkeypatch: pytest.MonkeyPatch, output: str = "", version: str = "v1.13.9") -> Path:
+def install(folder: Path, monkeypatch: pytest.MonkeyPatch, output: str = "", version: str = TALOS) -> Path:
     folder.mkdir()
     program = folder / "talosctl"
     program.write_text(SCRIPT.replace("OUTPUT", repr(output)).replace("VERSION", version))
@@ -55,7 +56,7 @@ def test_configs_differing_only_in_name_and_address_are_validated_once(
 
 def test_config_is_passed_in_a_private_temporary_file(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     folder = install(tmp_path / "bin", monkeypatch)
-    assert plan_errors(tmp_path, {}) == ()
+    assert plan_errors(tmp_path, {}) == () and calls(folder)
     for call in calls(folder):
         assert call["arguments"][:4] == ["validate", "--mode", "metal", "--config"]
         assert len(call["arguments"]) == 5 and "machine:" not in " ".join(call["arguments"])
@@ -75,7 +76,7 @@ def test_talosctl_inherits_no_secret_variables(tmp_path: Path, monkeypatch: pyte
 
 def test_talosctl_error_is_located_at_the_patch(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     install(tmp_path / "bin", monkeypatch, ERROR_OUTPUT)
-    assert plan_errors(tmp_path, {}) == (
+    assert plan_errors(tmp_path, {}, versions=IN_FIELDS) == (
         "patches/all/15-install.yaml.j2:7 (cp1, w1): machine.install.disk:"
         ' disk "/dev/sda" is not to my liking; fix the patch, or the stack file key that the patch reads'
         " [talosctl-refuses]",
@@ -93,7 +94,7 @@ def test_secret_of_unknown_format_is_not_an_error(tmp_path: Path, monkeypatch: p
 
 def test_already_rejected_config_is_not_validated_again(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     folder = install(tmp_path / "bin", monkeypatch, ERROR_OUTPUT)
-    text = "cluster:\n  network:\n    cni: {name: none, urls: [https://example.net/a.yaml]}\n"
+    text = one_line("KubeNodeConfig", "labels: {a/b/c: d}")
     lines = plan_errors(tmp_path, {"controlplane/70-x.yaml": text})
     assert [line.rpartition("[")[2] for line in lines] == ["talos-refuses]", "talosctl-refuses]"]
     assert len(calls(folder)) == 1, "only for the worker"

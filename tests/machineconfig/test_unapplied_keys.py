@@ -18,8 +18,10 @@ from talos_stacks.machineconfig.checks.expected_settings import SETTINGS
 from talos_stacks.topology import load
 from talos_stacks.topology.platforms import PLATFORMS
 from tests.components.every_key import keys, stack
-from tests.machineconfig.stacks import DUAL, IN_DOCUMENTS, raw, write
+from tests.machineconfig.queries import document, one_line
+from tests.machineconfig.stacks import DUAL, IN_FIELDS, raw, write
 from tests.projects import old_project
+from tests.versions import CONTRACT, CONTRACT_1_13, DEFAULT
 
 NOT_IN_MACHINE_CONFIG = (
     *(f"nodes.*.{key}" for key in ("bridge", "datastore", "diskCache", "onBoot", "smbiosSerial", "vlan")),
@@ -82,8 +84,8 @@ def clusters() -> Iterator[dict[str, Any]]:
     """Yield clusters that together use every built-in patch, in both config formats."""
     leased = raw(platform__dhcp=True, nodes=[CP1 | {"mac": "BC:24:11:00:00:01"}])
     for cluster in (raw(**EXTRAS), raw(**DUAL), leased, *map(stack, PLATFORMS)):
-        yield cluster
-        yield {**cluster, "versions": IN_DOCUMENTS}
+        yield {**cluster, "versions": CONTRACT_1_13}
+        yield {**cluster, "versions": DEFAULT}
 
 
 @cache
@@ -121,7 +123,7 @@ def test_disabling_any_built_in_patch_is_detected(source: str, root: Path) -> No
     if "kubeprism" in source:  # Talos's default is the same
         write(root, {"all/05-off.yaml": "machine: {features: {kubePrism: {enabled: false}}}\n"})
     formats = {cluster["versions"]["contract"] for cluster in clusters_using()[source]}
-    for contract in formats - ({"v1.14"} if "kubeprism" in source else set()):
+    for contract in formats - ({CONTRACT} if "kubeprism" in source else set()):
         candidates = (cluster for cluster in clusters_using()[source] if cluster["versions"]["contract"] == contract)
         files = (error.location.file for cluster in candidates for error in errors(root, cluster))
         assert f"patches/{marker}" in files, contract
@@ -190,17 +192,17 @@ def test_missing_copy_in_an_old_project_is_named(tmp_path: Path) -> None:
             "diskEncryption",
             "apiVersion: v1alpha1\nkind: VolumeConfig\nname: EPHEMERAL\n$patch: delete",
         ),
-        ("role", "roles.db.labels", "machine: {nodeLabels: {example.net/db: 'no'}}"),
-        ("role", "roles.db.taints", "machine: {kubelet: {extraConfig: {$patch: delete}}}"),
-        ("dns", "network.nameservers", "machine: {network: {nameservers: {$patch: delete}}}"),
+        ("role", "roles.db.labels", one_line("KubeNodeConfig", "labels: {example.net/db: 'no'}")),
+        ("role", "roles.db.taints", one_line("KubeNodeConfig", "taints: {$patch: delete}")),
+        ("dns", "network.nameservers", one_line("ResolverConfig", "nameservers: {$patch: delete}")),
         ("firewall", "firewall", "apiVersion: v1alpha1\nkind: NetworkDefaultActionConfig\n$patch: delete"),
-        ("kubeprism", "network.kubeProxy", "machine: {features: {kubePrism: {port: 7446}}}"),
+        ("kubeprism", "network.kubeProxy", one_line("KubePrismConfig", "port: 7446")),
     ],
 )
 def test_later_patch_that_undoes_a_key_is_named(check: str, key: str, patch: str, root: Path) -> None:
     worker = W1 | {"role": "db", "diskEncryption": {"nodeID": True}}
     cluster = raw(nodes=[CP1, worker], roles={"db": ROLE}, firewall={"talosApi": ["0.0.0.0/0"]})
-    label = "machine: {nodeLabels: {example.net/%s: a}}\n"
+    label = one_line("KubeNodeConfig", "labels: {example.net/%s: a}")
     write(root, {"all/70-a.yaml": label % "a", "worker/70-b.yaml": f"{patch}\n", "node/w1/70-c.yaml": label % "c"})
     (error,) = errors(root, cluster)
     assert (error.check, error.location.file, error.location.nodes) == (
@@ -213,7 +215,10 @@ def test_later_patch_that_undoes_a_key_is_named(check: str, key: str, patch: str
 
 def test_key_may_arrive_through_another_patch_in_another_form(root: Path) -> None:
     resolver = "apiVersion: v1alpha1\nkind: ResolverConfig\nnameservers: [{address: 9.9.9.9}, {address: 192.168.1.1}]\n"
-    assert errors(write(root, {"all/25-dns.yaml.j2.disabled": "", "all/70-dns.yaml": resolver}), raw()) == ()
+    assert (
+        errors(write(root, {"all/25-dns.yaml.j2.disabled": "", "all/70-dns.yaml": resolver}), raw(versions=IN_FIELDS))
+        == ()
+    )
 
 
 def test_waiver_covers_one_topic_only(root: Path) -> None:
@@ -230,7 +235,7 @@ def test_existing_waiver_needs_no_second_one(root: Path) -> None:
 
 
 def test_imported_cluster_may_lack_implied_settings_but_not_stack_keys(root: Path) -> None:
-    deletions = "machine: {certSANs: {$patch: delete}, network: {nameservers: {$patch: delete}}}\n"
+    deletions = "machine: {certSANs: {$patch: delete}}\n" + document("ResolverConfig", "nameservers: {$patch: delete}")
     write(root, {"all/70-homelab-without.yaml.j2": deletions})
     assert [error.check for error in errors(root, raw())] == ["unapplied-dns"]
 

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from talos_stacks.machineconfig.checks.selectors import evaluate_selector, is_unique_selector
-from tests.machineconfig.stacks import BARE_METAL, errors_and_warnings
+from tests.machineconfig.stacks import BARE_METAL, IN_FIELDS, errors_and_warnings
 
 WHOLE = (
     "apiVersion: v1alpha1\nkind: UserVolumeConfig\nname: %s\nvolumeType: disk\n"
@@ -28,6 +28,11 @@ def stack() -> dict[str, Any]:
     changes["nodes"][1]["disks"] = {"local": {"serial": "L1"}, "other": {"wwid": "naa.2", "type": "nvme"}}
     changes["nodes"][1]["installDisk"] = {"serial": "S1", "busPath": "/pci0/ata1", "type": "ssd"}
     return changes
+
+
+def check_mounts(folder: Path, *texts: str) -> tuple[tuple[str, ...], tuple[str, ...]]:
+    """Check the kubelet's extraMounts, which no document has."""
+    return check(folder, *texts, **stack(), versions=IN_FIELDS)
 
 
 def check(folder: Path, *texts: str, **changes: Any) -> tuple[tuple[str, ...], tuple[str, ...]]:
@@ -166,7 +171,7 @@ def test_selector_is_unique_only_with_an_identifying_attribute() -> None:
 )
 def test_mount_that_misses_or_hides_a_volume_warns(destination: str, source: str, message: str, tmp_path: Path) -> None:
     raw = PART % ("RawVolumeConfig", "raw", 'disk.serial == "R"')
-    refused, (line,) = check(tmp_path, raw, MOUNT % (destination, source))
+    refused, (line,) = check_mounts(tmp_path, raw, MOUNT % (destination, source))
     assert refused == ()
     assert line.startswith("patches/node/w1/71-x.yaml:1 (w1): ") and message in line and line.endswith("[mount]")
 
@@ -183,27 +188,27 @@ def test_mount_that_misses_or_hides_a_volume_warns(destination: str, source: str
     ],
 )
 def test_mount_of_an_existing_path_passes(destination: str, source: str, tmp_path: Path) -> None:
-    assert check(tmp_path, MOUNT % (destination, source)) == ((), ())
+    assert check_mounts(tmp_path, MOUNT % (destination, source)) == ((), ())
 
 
 def test_mount_of_a_machine_disks_partition_passes(tmp_path: Path) -> None:
     disks = "machine: {disks: [{device: /dev/disk/by-id/d, partitions: [{mountpoint: /var/mnt/old}]}]}\n"
-    lines = check(tmp_path, disks, MOUNT % ("/data", "/var/mnt/old"))[1]
+    lines = check_mounts(tmp_path, disks, MOUNT % ("/data", "/var/mnt/old"))[1]
     assert not [line for line in lines if "[mount]" in line]
 
 
 def test_mount_over_an_earlier_mount_warns(tmp_path: Path) -> None:
     inner, outer = MOUNT % ("/opt/x/y", "/var/a"), MOUNT % ("/opt/x", "/var/b")
-    _, (line,) = check(tmp_path, inner, outer)
+    _, (line,) = check_mounts(tmp_path, inner, outer)
     assert "hides the earlier mount at /opt/x/y (patches/node/w1/70-x.yaml:1);" in line
-    assert check(tmp_path, outer, inner) == ((), ())
+    assert check_mounts(tmp_path, outer, inner) == ((), ())
 
 
 def test_control_plane_extra_volumes_are_checked(tmp_path: Path) -> None:
     part = PART % ("UserVolumeConfig", "audit", SERIAL)
     text = "cluster: {apiServer: {extraVolumes: [{hostPath: /var/lib/audit, mountPath: /audit}]}}\n"
     files = {"controlplane/70-x.yaml": part, "controlplane/71-x.yaml": text}
-    refused, (line,) = errors_and_warnings(tmp_path, files)
+    refused, (line,) = errors_and_warnings(tmp_path, files, versions=IN_FIELDS)
     assert refused == () and line.endswith("is at /var/mnt/audit; use hostPath: /var/mnt/audit [mount]")
 
 

@@ -19,7 +19,8 @@ from talos_stacks.machinery import (
 )
 from talos_stacks.topology import Topology, load
 from tests.machineconfig import golden
-from tests.machineconfig.stacks import BARE_METAL, DUAL, IN_DOCUMENTS, OLD, PATCHES, raw, rendered, stack, write
+from tests.machineconfig.stacks import BARE_METAL, DUAL, OLD, PATCHES, raw, rendered, stack, write
+from tests.versions import CONTRACT_1_13, DEFAULT
 
 LABEL = "node.kubernetes.io/exclude-from-external-load-balancers"
 CHANGES: dict[str, dict[str, Any]] = {
@@ -45,11 +46,11 @@ def clusters() -> Iterator[Any]:
     for name, topology in golden.stacks().items():
         yield pytest.param(topology, id=name)
         if topology.migration is None:
-            versions = topology.versions.model_copy(update=dict(load(raw(versions=IN_DOCUMENTS)).versions))
-            yield pytest.param(topology.model_copy(update={"versions": versions}), id=f"{name}-1.14")
+            versions = topology.versions.model_copy(update=dict(load(raw(versions=DEFAULT)).versions))
+            yield pytest.param(topology.model_copy(update={"versions": versions}), id=f"{name}-default")
     for name, changes in CHANGES.items():
-        yield pytest.param(stack(**changes), id=name)
-        yield pytest.param(stack(**{**changes, "versions": IN_DOCUMENTS}), id=f"{name}-1.14")
+        yield pytest.param(stack(**{**changes, "versions": DEFAULT}), id=name)
+        yield pytest.param(stack(**{"versions": CONTRACT_1_13, **changes}), id=f"{name}-fields")
 
 
 @lru_cache
@@ -70,7 +71,9 @@ def test_every_node_config_validates_without_warnings(topology: Topology) -> Non
         assert validate(configuration(topology, node.name)) == ()
 
 
-@pytest.mark.parametrize("changes", [{}, {"versions": OLD}, {"versions": IN_DOCUMENTS}], ids=["1.13", "1.11", "1.14"])
+@pytest.mark.parametrize(
+    "changes", [{"versions": CONTRACT_1_13}, {"versions": OLD}, {}], ids=["1.13", "1.11", "default"]
+)
 def test_schedulable_control_plane_has_no_load_balancer_exclusion_label(
     changes: dict[str, Any], tmp_path: Path
 ) -> None:

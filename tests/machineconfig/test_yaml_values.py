@@ -10,14 +10,16 @@ from ruamel.yaml import YAML
 from talos_stacks.machineconfig import Patch
 from talos_stacks.machineconfig.generation import generate_args
 from talos_stacks.machineconfig.placeholder import placeholder_bundle
-from talos_stacks.machinery import generate_configuration, parse_configuration
+from talos_stacks.machinery import ConfigError, generate_configuration, parse_configuration
 from tests.machineconfig.stacks import rendered, stack
+from tests.versions import CONTRACT_1_13
 
 TOPOLOGY = stack()
 PATCHES = rendered(TOPOLOGY, "w1")
 # Words that a YAML 1.1 parser reads as base-60 numbers, booleans, octal numbers or dates.
 WORDS = ["52:54:00:12:34:56", "12:34:56", "off", "on", "yes", "No", "y", "010", "0o10", "1_000", "2024-01-01", "1.10"]
 WORDS += ["0x1f", "1e3", "+5", ".5", "=", "<<", "2024-01-01T00:00:00Z", "0b1", "true", "1.0", "190:20:30"]
+DATES = ["2024-01-01", "2024-01-01T00:00:00Z"]
 
 
 def configuration(text: str) -> str:
@@ -31,11 +33,20 @@ def label(text: str) -> object:
     return documents[0]["machine"]["nodeLabels"]["x"]
 
 
-@pytest.mark.parametrize("word", WORDS)
+@pytest.mark.parametrize("word", [word for word in WORDS if word not in DATES])
 def test_unquoted_word_in_a_string_field_is_preserved(word: str) -> None:
     text = configuration(f"machine:\n  nodeLabels:\n    x: {word}\n")
     assert label(text) == word
     assert parse_configuration(text).find("machine", "nodeLabels", "x") == word
+
+
+@pytest.mark.parametrize("date", DATES)
+def test_unquoted_date_in_a_string_field_is_rejected_from_contract_1_14(date: str) -> None:
+    text, old = f"machine:\n  nodeLabels:\n    x: {date}\n", stack(versions=CONTRACT_1_13)
+    with pytest.raises(ConfigError, match="quote the date"):
+        configuration(text)
+    args = generate_args(old, old.node("w1"), [Patch("node/w1/70-x.yaml", text)], placeholder_bundle())
+    assert label(generate_configuration(args)) == date
 
 
 @pytest.mark.parametrize("word", WORDS)

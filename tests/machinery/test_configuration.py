@@ -116,7 +116,10 @@ def test_partial_url_is_merged_into_the_endpoint() -> None:
         "//a.example.net": "https://a.example.net",
         "http:": "http://192.168.1.120:6443",
     }.items():
-        assert generate_and_parse(f"cluster: {{controlPlane: {{endpoint: '{patch}'}}}}\n").endpoint == endpoint
+        assert (
+            generate_and_parse(f"cluster: {{controlPlane: {{endpoint: '{patch}'}}}}\n", talos_version="v1.13").endpoint
+            == endpoint
+        )
 
 
 def test_extra_args_accept_lists_from_1_13_6() -> None:

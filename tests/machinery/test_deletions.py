@@ -16,7 +16,8 @@ configFiles:
 def test_field_and_map_entry_are_deleted() -> None:
     configuration = generate_and_parse(
         "machine:\n  install:\n    disk: {$patch: delete}\n"
-        "  nodeLabels:\n    node.kubernetes.io/exclude-from-external-load-balancers: {$patch: delete}\n"
+        "  nodeLabels:\n    node.kubernetes.io/exclude-from-external-load-balancers: {$patch: delete}\n",
+        talos_version="v1.13",
     )
     assert "disk" not in configuration.find("machine", "install")
     assert configuration.find("machine", "nodeLabels") is None
@@ -79,11 +80,11 @@ def test_named_document_is_deleted() -> None:
 )
 def test_invalid_or_unmatched_deletion_is_rejected(patch: str, message: str) -> None:
     with pytest.raises(ConfigError, match=message):
-        generate_text(patch)
+        generate_text(patch, talos_version="v1.13")
 
 
 def test_deleting_absent_unnamed_document_produces_invalid_config() -> None:
-    text = generate_text("apiVersion: v1alpha1\nkind: KubeSpanConfig\n$patch: delete\n")
+    text = generate_text("apiVersion: v1alpha1\nkind: KubeSpanConfig\n$patch: delete\n", talos_version="v1.13")
     with pytest.raises(ConfigError, match="duplicate document"):
         parse_configuration(text)
 
@@ -92,15 +93,17 @@ DELETE_DOCUMENT = "apiVersion: v1alpha1\nkind: WireguardConfig\nname: wg0\n$patc
 
 
 def test_deleting_absent_document_twice_changes_nothing() -> None:
-    assert generate_text(DELETE_DOCUMENT, DELETE_DOCUMENT) == generate_text()
+    assert generate_text(DELETE_DOCUMENT, DELETE_DOCUMENT, talos_version="v1.13") == generate_text(
+        talos_version="v1.13"
+    )
     with pytest.raises(ConfigError, match="finds no document WireguardConfig/wg0"):
-        generate_text(DELETE_DOCUMENT)
+        generate_text(DELETE_DOCUMENT, talos_version="v1.13")
 
 
 def test_deleting_field_of_absent_document_twice_is_rejected() -> None:
     part = "apiVersion: v1alpha1\nkind: TrustedRootsConfig\nname: {$patch: delete}\n"
     with pytest.raises(ConfigError, match="finds no name in TrustedRootsConfig"):
-        generate_text(part, part)
+        generate_text(part, part, talos_version="v1.13")
 
 
 def test_deletion_does_not_resolve_an_aliased_kind() -> None:
@@ -111,4 +114,4 @@ def test_deletion_does_not_resolve_an_aliased_kind() -> None:
 def test_deletion_with_other_api_version_matches_nothing() -> None:
     added = "apiVersion: v1alpha1\nkind: WireguardConfig\nname: wg0\n"
     with pytest.raises(ConfigError, match="finds no document WireguardConfig/wg0"):
-        generate_text(added, DELETE_DOCUMENT.replace("v1alpha1", "v1"))
+        generate_text(added, DELETE_DOCUMENT.replace("v1alpha1", "v1"), talos_version="v1.13")

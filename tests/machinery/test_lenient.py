@@ -14,7 +14,7 @@ PATCH = (
 
 
 def test_invalid_keys_and_values_are_dropped() -> None:
-    args = arguments(PATCH)
+    args = arguments(PATCH, talos_version="v1.13")
     with pytest.raises(ConfigError):
         generate_configuration(args)
     configuration = parse_configuration(generate_configuration(replace(args, lenient=True)))

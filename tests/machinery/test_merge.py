@@ -55,7 +55,7 @@ def test_false_overrides_but_empty_string_does_not() -> None:
 
 def test_empty_value_overrides_argument_but_not_label() -> None:
     labels = "machine: {nodeLabels: {zone: '%s'}, kubelet: {extraArgs: {v: '%s'}}}\n"
-    configuration = generate_and_parse(labels % ("a", "4"), labels % ("", ""))
+    configuration = generate_and_parse(labels % ("a", "4"), labels % ("", ""), talos_version="v1.13")
     assert configuration.find("machine", "nodeLabels", "zone") == "a"
     assert configuration.find("machine", "kubelet", "extraArgs") == {"v": ""}
 
@@ -68,7 +68,9 @@ def test_certificates_are_replaced_whole() -> None:
 
 def test_endpoint_keeps_parts_that_the_patch_omits() -> None:
     patch = "cluster: {controlPlane: {endpoint: 'https://other:7443/path'}}\n"
-    configuration = generate_and_parse(patch, "cluster: {controlPlane: {endpoint: 'https://third'}}\n")
+    configuration = generate_and_parse(
+        patch, "cluster: {controlPlane: {endpoint: 'https://third'}}\n", talos_version="v1.13"
+    )
     assert configuration.endpoint == "https://third/path"
 
 
@@ -81,7 +83,7 @@ def test_conflicting_documents_are_rejected() -> None:
 def test_routing_rules_cannot_be_merged() -> None:
     rule = "apiVersion: v1alpha1\nkind: RoutingRuleConfig\nname: '1000'\ntable: '100'\n"
     with pytest.raises(ConfigError, match="src cannot be merged"):
-        generate_and_parse(rule, rule)
+        generate_and_parse(rule, rule, talos_version="v1.13")
 
 
 def test_patches_do_not_change_each_other_or_later_nodes() -> None:

@@ -17,11 +17,13 @@ ANCHOR = 'machine:\n  sysctls: &s {a: "1", b: "2"}\n'
     ],
 )
 def test_alias_is_merged_into_map_of_strings(text: str, expected: dict[str, str]) -> None:
-    assert generate_and_parse(ANCHOR + text).find("machine", "sysfs") == expected
+    assert generate_and_parse(ANCHOR + text, talos_version="v1.13").find("machine", "sysfs") == expected
 
 
 def test_merge_keys_can_be_chained() -> None:
-    configuration = generate_and_parse(ANCHOR + '  sysfs: &t {<<: *s, c: "3"}\n  env: {<<: *t, d: "4"}\n')
+    configuration = generate_and_parse(
+        ANCHOR + '  sysfs: &t {<<: *s, c: "3"}\n  env: {<<: *t, d: "4"}\n', talos_version="v1.13"
+    )
     assert configuration.find("machine", "env") == {"a": "1", "b": "2", "c": "3", "d": "4"}
 
 

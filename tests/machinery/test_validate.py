@@ -1,11 +1,16 @@
-"""Machine config validation, with a case for each check."""
+"""The validation of the v1alpha1 fields and of the documents of Talos 1.13, with a case for each check."""
+
+from functools import partial
 
 import pytest
 
 from talos_stacks.findings import Path
 from talos_stacks.machinery import ConfigError, parse_configuration, validate
-from tests.machinery.texts import generate_and_parse, generate_text, has_valid_path
+from tests.machinery import texts
+from tests.machinery.texts import has_valid_path
 
+generate_text = partial(texts.generate_text, talos_version="v1.13")
+generate_and_parse = partial(texts.generate_and_parse, talos_version="v1.13")
 KEY = "OJ34O6J1z4ZZB+t16c+vYrzIrKddxyU3Z2eLhwYzqE8="
 
 

@@ -9,9 +9,10 @@ from talos_stacks.machinery import Configuration, GenerateArgs, generate_configu
 from talos_stacks.machinery.problems import ConfigProblem
 from talos_stacks.machinery.structure import DOCUMENTS, V1ALPHA1, AnyMap, ListOf, MapOf, Struct, Type
 from tests.machinery.golden import BUNDLE
+from tests.versions import CONTRACT, CONTRACT_1_13, TALOS
 
 
-def generate_text(*patches: str, machine_type: str = "controlplane", talos_version: str = "v1.13") -> str:
+def generate_text(*patches: str, machine_type: str = "controlplane", talos_version: str = CONTRACT) -> str:
     """Generate a config with the given patches, which may be indented."""
     return generate_configuration(arguments(*patches, machine_type=machine_type, talos_version=talos_version))
 
@@ -21,7 +22,7 @@ def with_api_version(text: str) -> str:
     return re.sub(r"(?<!v1alpha1\n)^kind: ", "apiVersion: v1alpha1\nkind: ", text, flags=re.MULTILINE)
 
 
-def arguments(*patches: str, machine_type: str = "controlplane", talos_version: str = "v1.13") -> GenerateArgs:
+def arguments(*patches: str, machine_type: str = "controlplane", talos_version: str = CONTRACT) -> GenerateArgs:
     """Return the generation arguments for a test cluster."""
     texts: Sequence[str] = [dedent(patch) for patch in patches]
     return GenerateArgs(
@@ -36,10 +37,10 @@ def arguments(*patches: str, machine_type: str = "controlplane", talos_version: 
 
 
 def generate_and_parse(
-    *patches: str, machine_type: str = "controlplane", talos_version: str = "v1.13"
+    *patches: str, machine_type: str = "controlplane", talos_version: str = CONTRACT
 ) -> Configuration:
-    """Generate a config and parse it as Talos 1.14 for contract 1.14, or as Talos 1.13 for older contracts."""
-    machine = "v1.14.1" if talos_version == "v1.14" else "v1.13.9"
+    """Generate a config and parse it with the default Talos release, or with Talos 1.13 for an older contract."""
+    machine = TALOS if talos_version == CONTRACT else CONTRACT_1_13["talos"]
     return parse_configuration(generate_text(*patches, machine_type=machine_type, talos_version=talos_version), machine)
 
 

@@ -15,7 +15,7 @@ from talos_stacks.machinery.contract import contract_of
 from talos_stacks.machinery.pki import generate_secrets
 from talos_stacks.releases.compatibility import LIBRARIES, NEWEST_TALOS, OLDEST_GENERATOR
 from tests.machineconfig import golden as stacks
-from tests.machineconfig.stacks import DUAL, IN_DOCUMENTS
+from tests.machineconfig.stacks import DUAL
 from tests.machineconfig.stacks import stack as stack_of
 from tests.machinery import golden, texts
 from tests.oracle.compare import GenerateCase, ParseCase
@@ -31,6 +31,7 @@ from tests.oracle.patches import (
     single_item_lists,
 )
 from tests.oracle.variations import variations
+from tests.versions import DEFAULT
 
 WANT = os.environ.get("WANT", "")
 TESTS = Path(__file__).parents[1]
@@ -49,7 +50,7 @@ def recorded_cases() -> list[GenerateCase | ParseCase]:
 def stack_cases() -> list[GenerateCase | ParseCase]:
     """Return every node of the example stacks and of two dual-stack ones, with its patches and fake secrets."""
     pairs = []
-    newest = IN_DOCUMENTS | {"talos": str(LIBRARIES[NEWEST_TALOS])}
+    newest = DEFAULT | {"talos": str(LIBRARIES[NEWEST_TALOS])}
     dual = {"dual-stack": stack_of(**DUAL), "dual-stack-1.14": stack_of(**DUAL, versions=newest)}
     for stack, topology in (stacks.stacks() | dual).items():
         for name, node_patches in stacks.patches_of(topology).items():

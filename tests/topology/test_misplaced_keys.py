@@ -106,6 +106,6 @@ def test_entry_that_is_indented_out_of_the_cluster_is_reported(tmp_path: Path) -
 def test_legitimate_keys_are_accepted(added: str, tmp_path: Path) -> None:
     (tmp_path / "__main__.py").write_text('pulumi.Config().get_object("rollout")')
     (tmp_path / "patches" / "all").mkdir(parents=True)
-    template = "{% if cluster.data.get('rollout') %}\nmachine: {nodeLabels: {slow: 'yes'}}\n{% endif %}\n"
+    template = "{% if cluster.data.get('rollout') %}\nmachine: {env: {slow: 'yes'}}\n{% endif %}\n"
     (tmp_path / "patches" / "all" / "70-slow.yaml.j2").write_text(template)
     assert errors_of(f"{BASE}{added}\n", tmp_path, patches=True) == []

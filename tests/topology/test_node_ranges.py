@@ -9,7 +9,9 @@ from talos_stacks.machineconfig import make_plan
 from talos_stacks.simulator.stackfile import read
 from talos_stacks.topology import load
 from talos_stacks.topology.node_ranges import expand_nodes
+from tests.machineconfig.queries import config_of
 from tests.topology.stacks import ROOT, cluster, stack_text
+from tests.versions import CONTRACT_1_13
 
 FILE = ROOT / "tests/topology/valid/roles-and-ranges.yaml"
 
@@ -48,7 +50,16 @@ def test_node_overrides_zone_and_zone_overrides_role() -> None:
 
 
 def test_custom_role_sets_labels_and_taints() -> None:
-    plan = make_plan(cluster(FILE), patches=ROOT / "patches")
+    topology = load(cluster(FILE))
+    gpu = config_of(topology, "gpu-09")
+    assert gpu.find("machine", "nodeLabels", "example.net/gpu") == "a100"
+    taints = {"example.net/gpu": "present:NoSchedule", "example.net/slow": "PreferNoSchedule"}
+    assert gpu.find("machine", "nodeTaints") == taints
+    assert not config_of(topology, "worker-01").find("machine", "nodeTaints")
+
+
+def test_kubelet_registers_the_taints_of_a_role_up_to_contract_1_13() -> None:
+    plan = make_plan(cluster(FILE) | {"versions": CONTRACT_1_13}, patches=ROOT / "patches")
     texts = {node.name: "\n".join(patch.text for patch in plan.patches[node.name]) for node in plan.topology.nodes}
     assert 'nodeLabels: {"example.net/gpu": "a100"}' in texts["gpu-09"]
     assert '{"key": "example.net/gpu", "value": "present", "effect": "NoSchedule"}' in texts["gpu-09"]

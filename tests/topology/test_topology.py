@@ -19,6 +19,7 @@ from talos_stacks.topology import (
     load,
 )
 from tests.topology.stacks import ROOT, cluster, valid
+from tests.versions import CONTRACT_1_13
 
 
 def test_endpoint_uses_vip_and_talosconfig_uses_node_addresses() -> None:
@@ -102,7 +103,7 @@ def test_kube_proxy_default_follows_the_cni() -> None:
 
 
 def test_versions_compare_numerically() -> None:
-    versions = load(valid()).versions
+    versions = load(valid() | {"versions": CONTRACT_1_13}).versions
     assert versions.talos == Version(1, 13, 9) and str(versions.talos) == "v1.13.9"
     assert versions.talos.contract == versions.contract == Contract(1, 13) and str(versions.contract) == "v1.13"
     assert Version(1, 9, 10) < Version(1, 10, 0)

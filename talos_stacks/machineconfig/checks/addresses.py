@@ -9,19 +9,14 @@ from typing import Any
 from talos_stacks.findings import Finding
 from talos_stacks.machineconfig.checks.interfaces import parse_interface
 from talos_stacks.machineconfig.final_config import FinalConfig
-from talos_stacks.machineconfig.paths import MAIN, Path, all_at
+from talos_stacks.machineconfig.paths import Path, all_at
 from talos_stacks.machineconfig.placeholder import has_placeholder
 
 _DEVICES = ("machine", "network", "interfaces", "*")
 _LINK_KINDS = ("LinkConfig", "BondConfig", "BridgeConfig", "VLANConfig", "VRFConfig", "WireguardConfig")
 _DHCP_KINDS = ("DHCPv4Config", "DHCPv6Config")
-_SERVER_PATHS = (
-    ("machine", "network", "nameservers", "*"),
-    ("machine", "time", "servers", "*"),
-    ("nameservers", "*", "address"),
-    ("ntp", "servers", "*"),
-)
-_SERVER_KINDS = (MAIN, "ResolverConfig", "TimeSyncConfig")
+_SERVER_PATHS = (("machine", "network", "nameservers", "*"), ("machine", "time", "servers", "*"))
+_HOST_ENTRIES = ("machine", "network", "extraHostEntries", "*")
 _LOCAL_LINK = re.compile(r"lo|dummy[0-9]+")
 """Links that the kernel creates itself. Many nodes may use the same address on them."""
 _Interface = IPv4Interface | IPv6Interface
@@ -84,9 +79,7 @@ def _overlapping_addresses(final: FinalConfig, owner: str) -> Iterator[Finding]:
 def check_external_servers(final: FinalConfig) -> Iterator[Finding]:
     """Reject DNS or NTP servers that are all inside the cluster, because a node needs them before any pod runs."""
     for server_path in _SERVER_PATHS:
-        servers = [
-            (*match, _enclosing_subnet(final, match[2])) for match in final.all_at(*server_path, kinds=_SERVER_KINDS)
-        ]
+        servers = [(*match, _enclosing_subnet(final, match[2])) for match in final.all_at(*server_path)]
         for title, path, server, subnet in servers if all(subnet for *_, subnet in servers) else ():
             message = f"{server} is in {subnet}, but the node needs a server before any pod runs"
             yield final.finding(message, "add a server outside the cluster", title=title, path=path, value=str(server))
@@ -113,14 +106,15 @@ def check_endpoint_host_entry(final: FinalConfig) -> Iterator[Finding]:
         if node == final.node or len(control_planes) == 1
         for address in node.addresses
     }
-    for title, path, ip, names in _host_entries(final):
+    for path, entry in all_at(final.configuration.fields, *_HOST_ENTRIES):
+        ip, names = str(entry.get("ip")), entry.get("aliases") or []
         address = parse_interface(ip)
         if not shared or address is None or final.topology.endpoint.host not in map(str.lower, names):
             continue
         if address.ip not in shared | own and not (final.node.is_controlplane and address.ip.is_loopback):
             message = f"maps the endpoint hostname {final.topology.endpoint.host} to the wrong address {address.ip}"
             hint = f"remove the hostname, or map it to {' or '.join(sorted(map(str, shared)))}"
-            yield final.finding(message, hint, title=title, path=path, value=ip)
+            yield final.finding(message, hint, path=(*path, "ip"), value=ip)
 
 
 def check_route_gateways(final: FinalConfig) -> Iterator[Finding]:
@@ -189,14 +183,6 @@ def _cluster_subnets(final: FinalConfig) -> list[tuple[str, IPv4Network | IPv6Ne
     network = final.topology.network
     pods = [("pod", subnet) for subnet in network.pod_subnets]
     return pods + [("service", subnet) for subnet in network.service_subnets]
-
-
-def _host_entries(final: FinalConfig) -> Iterator[tuple[str, Path, str, list[str]]]:
-    """Yield the document title, address path, address and hostnames of each static host entry."""
-    for title, path, entry in final.all_at("machine", "network", "extraHostEntries", "*"):
-        yield title, (*path, "ip"), str(entry.get("ip")), entry.get("aliases") or []
-    for document in final.configuration.of_kind("StaticHostConfig"):
-        yield document.title, ("name",), document.name, document.values.get("hostnames") or []
 
 
 def _links(final: FinalConfig) -> Iterator[_Link]:

@@ -14,7 +14,6 @@ from talos_stacks.machineconfig.checks.file_syntax import containerd_settings
 from talos_stacks.machineconfig.checks.interfaces import parse_address
 from talos_stacks.machineconfig.checks.pods import FALSE_WORDS
 from talos_stacks.machineconfig.final_config import FinalConfig
-from talos_stacks.machineconfig.paths import MAIN
 from talos_stacks.machinery.go_formats import parse_go_duration
 from talos_stacks.machinery.values import get
 from talos_stacks.releases.compatibility import ETCD
@@ -54,7 +53,8 @@ class _Conflict:
     hint: str = "remove it"
     setting: str = ""
     """The part of the value that conflicts, if not the whole key."""
-    title: str = MAIN
+    title: str = ""
+    """The document that has the path. Empty for a v1alpha1 field in either form."""
 
 
 def check_conflicting_arguments(final: FinalConfig) -> Iterator[Finding]:
@@ -78,7 +78,8 @@ def check_overridden_arguments(final: FinalConfig) -> Iterator[Finding]:
     if not final.node.is_controlplane:
         return
     modes = _arguments(final, _API_SERVER).get("authorization-mode", "").split(",")
-    if "RBAC" in modes and {*takewhile(lambda mode: mode != "RBAC", modes)} - {"Node"}:
+    has_document = any(final.configuration.of_kind("KubeAPIServerConfig"))  # in which Talos rejects the argument
+    if not has_document and "RBAC" in modes and {*takewhile(lambda mode: mode != "RBAC", modes)} - {"Node"}:
         message = "Talos puts Node and RBAC first in authorization-mode, and the first authorizer that decides wins"
         hint = "list the authorizers in cluster.apiServer.authorizationConfig instead"
         yield final.finding(message, hint, path=(*_API_SERVER, "authorization-mode"))

@@ -21,13 +21,7 @@ _SECTIONS = {
     "kube-proxy": ("cluster", "proxy"),
     "etcd": ("cluster", "etcd"),
 }
-_DOCUMENTS = {
-    "kube-controller-manager": "KubeControllerManagerConfig",
-    "kube-scheduler": "KubeSchedulerConfig",
-    "kube-proxy": "KubeProxyConfig",
-}
-"""The documents of the components that can be disabled."""
-_FLANNEL = ((MAIN, ("cluster", "network", "cni", "flannel", "extraArgs")), ("KubeFlannelCNIConfig", ("extraArgs",)))
+_FLANNEL = ("cluster", "network", "cni", "flannel", "extraArgs", "*")
 _FLANNEL_FLAG = re.compile(r"--?([A-Za-z][^=]*)")
 
 
@@ -144,7 +138,7 @@ def _component_uses(final: FinalConfig) -> Iterator[_Use]:
         title, config_path, config = _config_file(final, component)
         for setting in settings_of(component, _unreported_arguments(final, section), config):
             if setting.flag:
-                yield _Use(setting, MAIN, (*section, "extraArgs", setting.flag), version)
+                yield _Use(setting, *final.locate((*section, "extraArgs", setting.flag)), version)
             else:
                 yield _Use(setting, title, (*config_path, "featureGates", setting.name), version)
 
@@ -154,9 +148,7 @@ def is_enabled(final: FinalConfig, component: str) -> bool:
     if component == "kubelet":
         return True
     section = _SECTIONS[component]
-    documents = final.configuration.of_kind(_DOCUMENTS.get(component, ""))
     is_disabled = final.find(*section, "disabled") or final.find("machine", "controlPlane", section[-1], "disabled")
-    is_disabled = is_disabled or any(document.values.get("enabled") is False for document in documents)
     return final.node.is_controlplane and not is_disabled
 
 
@@ -179,7 +171,6 @@ def _config_file(final: FinalConfig, component: str) -> tuple[str, Path, object]
 
 
 def _flannel_uses(final: FinalConfig) -> Iterator[_Use]:
-    for kind, steps in _FLANNEL if final.node.is_controlplane else ():
-        for title, path, word in final.all_at(*steps, "*", kinds=(kind,)):
-            if flag := _FLANNEL_FLAG.match(str(word)):
-                yield _Use(Setting("flannel", FLAG, flag[1]), title, path, _known_minor(final, "flannel"))
+    for title, path, word in final.all_at(*_FLANNEL) if final.node.is_controlplane else ():
+        if flag := _FLANNEL_FLAG.match(str(word)):
+            yield _Use(Setting("flannel", FLAG, flag[1]), title, path, _known_minor(final, "flannel"))

@@ -22,6 +22,7 @@ _COMPONENT_PATHS = {
     **{("cluster", section): name for section, name in COMPONENTS.items()},
 }
 _AUTHORIZATION = "authorization-mode"
+_REQUIRED_AUTHORIZERS = {"Node": "the kubelets", "RBAC": "the controller manager, the scheduler and all pods"}
 _ETCD = ("cluster", "etcd", "extraArgs")
 _MANAGED_BY_TALOS = "Talos manages etcd membership"
 _UNSAFE_ETCD_ARGUMENTS = {
@@ -64,13 +65,26 @@ def check_argument_syntax(final: FinalConfig) -> Iterator[Finding]:
 
 
 def check_authorization_mode(final: FinalConfig) -> Iterator[Finding]:
-    """Reject the authorization mode AlwaysAllow on the API server and the kubelet."""
+    """Reject the authorization mode AlwaysAllow, and an API server without the Node or the RBAC authorizer."""
+    yield from _missing_authorizers(final)
     for path in (("cluster", "apiServer"), ("machine", "kubelet")):
         mode_path = (*path, "extraArgs", _AUTHORIZATION)
         modes = final.find(*mode_path) or ()
         if "AlwaysAllow" in ",".join([modes] if isinstance(modes, str) else modes).split(","):
             message = f"{_AUTHORIZATION} AlwaysAllow gives every client full access to {_COMPONENT_PATHS[path]}"
             yield final.finding(message, "remove it", path=mode_path)
+
+
+def _missing_authorizers(final: FinalConfig) -> Iterator[Finding]:
+    """Report the authorizers that Talos adds only if the API server has no document (InjectDefaultAuthorizers)."""
+    if not (final.node.is_controlplane and final.configuration.of_kind("KubeAPIServerConfig")):
+        return
+    types = {kind for _, _, kind in final.all_at("type", kinds=("KubeAuthorizerConfig",))}
+    for kind, clients in _REQUIRED_AUTHORIZERS.items():
+        if kind not in types:
+            message = f"the API server has no {kind} authorizer, so it denies the requests of {clients}"
+            hint = f"keep the KubeAuthorizerConfig {kind.lower()}, or add one with type: {kind}"
+            yield final.finding(message, hint, title=f"KubeAuthorizerConfig/{kind.lower()}", path=("type",))
 
 
 def check_etcd_arguments(final: FinalConfig) -> Iterator[Finding]:

@@ -9,12 +9,19 @@ _PER_PATCH_CHECKS = frozenset(("document-and-field", "host-name", "kernel-argume
 """Checks that inspect a path in every patch of a node, where Talos validates only the merged result."""
 
 
-PREFERRED_CHECKS = (MANAGED_FIELD, "list-doubles")
+PREFERRED_CHECKS = (MANAGED_FIELD, "list-doubles", "node-mask")
 """Final config checks that take precedence over other findings at the same path."""
 
 
 def is_duplicate(finding: Finding, other: Finding) -> bool:
     """Return whether ``finding`` duplicates ``other``, or is a consequence of it."""
+    if other.check == "node-mask" and other.location.is_in_stack_file:  # Talos also checks a KubeNetworkConfig
+        is_same_subnet = finding.location.document == "KubeNetworkConfig" and finding.value == other.value
+        return finding.check == TALOS_REJECTS and is_same_subnet
+    return _is_duplicate_on_node(finding, other)
+
+
+def _is_duplicate_on_node(finding: Finding, other: Finding) -> bool:
     here, there = finding.location, other.location
     if here.nodes != there.nodes or finding.check == other.check:
         return False

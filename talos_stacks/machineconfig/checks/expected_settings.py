@@ -63,6 +63,8 @@ class Exact:
     """What the hint calls the stack key. Empty if no key can change the value."""
     when: Callable[[Configuration], object] | None = None
     """Selects the configs to compare. By default, all are compared."""
+    switch: Form | None = None
+    """The document or key that decides the field without having its value, with the value of the stack key."""
 
 
 @dataclass(frozen=True)
@@ -134,9 +136,7 @@ def _site_key(facts: NodeFacts, field: str, key: str) -> str:
 
 def _hostname(facts: NodeFacts) -> Iterator[Setting]:
     """Require the node's name as its hostname."""
-    name = facts.node.name
-    forms = (_document("HostnameConfig", name, "hostname"), _field("machine.network.hostname", name))
-    yield _setting("name", "all/10-hostname", *forms[:: 1 if facts.hostname_is_a_document else -1], is_implied=True)
+    yield _setting("name", "all/10-hostname", _field("machine.network.hostname", facts.node.name), is_implied=True)
 
 
 def _installer(facts: NodeFacts) -> Iterator[Setting]:
@@ -226,9 +226,8 @@ def _other_links(facts: NodeFacts) -> Iterator[Setting]:
 def _dns(facts: NodeFacts) -> Iterator[Setting]:
     """Require the stack file's nameservers."""
     if servers := facts.site.nameservers:
-        document = _document("ResolverConfig", [{"address": server} for server in servers], "nameservers")
-        forms = _by_contract(facts, _field("machine.network.nameservers", servers), document)
-        yield _setting(_site_key(facts, "nameservers", "nameservers"), "all/25-dns", *forms)
+        form = _field("machine.network.nameservers", servers)
+        yield _setting(_site_key(facts, "nameservers", "nameservers"), "all/25-dns", form)
 
 
 def _time(facts: NodeFacts) -> Iterator[Setting]:
@@ -426,16 +425,21 @@ def _cluster_values(facts: NodeFacts) -> Iterator[Setting]:
         default = default_pod_network()[name] if topology.secrets.import_from else ""  # an imported config may omit it
         yield _exact(f"network.{name}", "all/30-cluster-network", form, default=default)
     form = _field("cluster.discovery.enabled", network.discovery)
-    yield _exact("network.discovery", "all/35-discovery", form, default=False)
+    switch = _document("DiscoveryServiceConfig/default", network.discovery)
+    yield _exact("network.discovery", "all/35-discovery", form, default=False, switch=switch)
     for image in IMAGES:
         yield _exact("versions.kubernetes", "", Form(MAIN, image, str(topology.versions.kubernetes)))
     if not facts.node.is_controlplane:
         return
     patch = "controlplane/30-cluster-network"
-    yield _exact("network.cni", patch, _field("cluster.network.cni.name", network.cni), default="flannel")
-    yield _exact("network.kubeProxy", patch, _field("cluster.proxy.disabled", not network.kube_proxy), default=False)
-    form = _field("cluster.allowSchedulingOnControlPlanes", topology.allow_scheduling_on_control_planes)
-    yield _exact("allowSchedulingOnControlPlanes", "controlplane/65-scheduling", form, default=False)
+    form, switch = _field("cluster.network.cni.name", network.cni), _document("KubeFlannelCNIConfig", network.cni)
+    yield _exact("network.cni", patch, form, default="flannel", switch=switch)
+    form = _field("cluster.proxy.disabled", not network.kube_proxy)
+    switch = _document("KubeProxyConfig", network.kube_proxy, "enabled")
+    yield _exact("network.kubeProxy", patch, form, default=False, switch=switch)
+    key, is_allowed = "allowSchedulingOnControlPlanes", topology.allow_scheduling_on_control_planes
+    switch = _document("KubeNodeConfig", is_allowed, "taints", "node-role.kubernetes.io/control-plane")
+    yield _exact(key, "controlplane/65-scheduling", _field(f"cluster.{key}", is_allowed), default=False, switch=switch)
     if "api-server-documents" not in topology.versions.documents:
         for flag, text in facts.api_server_arguments.items():
             yield _exact("apiServer.oidc", "controlplane/55-oidc", _field(f"cluster.apiServer.extraArgs.{flag}", text))
@@ -475,14 +479,17 @@ def _install_disk(facts: NodeFacts) -> Iterator[Setting]:
         both = (_field(f"machine.install.{name}", None) for name in ("disk", "diskSelector"))
         return _exact(key, patch, _field(f"machine.install.{field}", value), *both, hint=hint, **options)
 
-    if disk is None:
-        yield install("disk", platform.system_disk, default=_GENERATED_DISK)
-        if not has_document:
-            yield install("diskSelector", "", display=f"disk: {platform.system_disk}")
-        return
-
     def in_document(config: Configuration) -> bool:  # an imported node can have it with an older contract
         return has_document or any(config.of_kind("UnattendedInstallConfig"))
+
+    def names_device(config: Configuration) -> bool:
+        return not (in_document(config) and config.find("machine", "install", "diskSelector"))
+
+    if disk is None:
+        display = f"match: {facts.install_expression}" if has_document else f"disk: {platform.system_disk}"
+        yield install("disk", platform.system_disk, default=_GENERATED_DISK, when=names_device)
+        yield install("diskSelector", "", display=display)
+        return
 
     def matches_only_device(config: Configuration) -> object:
         return in_document(config) and disk.ambiguous and disk.path and config.find("machine", "install", "disk")
@@ -519,6 +526,8 @@ def _derived_arguments(facts: NodeFacts) -> Iterator[Setting]:
         ("network.dnsDomain", "machine.kubelet.extraConfig.clusterDomain", network.dns_domain),
     ):
         yield _exact(key, "", _field(path, value), default=value, hint=key if "." in key else f"the node's {key}")
+    # With a KubeProxyConfig, Talos puts the subnets into kube-proxy's config file unless that has the key.
+    yield _exact("network.podSubnets", "", _document("KubeProxyConfig", pods, "config", "clusterCIDR"), default=pods)
 
 
 SETTINGS: Mapping[str, Callable[[NodeFacts], Iterator[Setting]]] = {

@@ -56,10 +56,7 @@ def check_extension_configs(final: FinalConfig) -> Iterator[Finding]:
 
 def _requirements(final: FinalConfig) -> Iterator[tuple[str, str, str, tuple[str | int, ...], tuple[str, ...]]]:
     """Yield the kind, name, document title, path and providing extensions of each module or service in use."""
-    for title, path, name in (
-        *final.all_at("machine", "kernel", "modules", "*", "name"),
-        *final.all_at("name", kinds=("KernelModuleConfig",)),
-    ):
+    for title, path, name in final.all_at("machine", "kernel", "modules", "*", "name"):
         yield "kernel module", name, title, path, _MODULE_PROVIDERS.get(name, ())
     for title, path, name in final.all_at("name", kinds=("ExtensionServiceConfig",)):
         yield "service", name, title, path, (name,) if f"siderolabs/{name}" in EXTENSIONS else ()

@@ -93,9 +93,7 @@ def _files(final: FinalConfig) -> Iterator[_File]:
         yield from _by_name(file.get("mountPath", ""), file.get("content"), title, (*path, "content"))
     for kind, steps, name, format_name in (
         (MAIN, "machine.udev.rules.*", "this rule", "udev syntax"),
-        ("UdevRulesConfig", "rules.*", "this rule", "udev syntax"),
         ("TrustedRootsConfig", "certificates", "this certificate", "PEM"),
-        ("RegistryTLSConfig", "ca", "this CA", "PEM"),
         ("ImageVerificationConfig", "rules.*.publicKey.certificate", "this key", "PEM"),
     ):
         for title, path, text in final.all_at(*steps.split("."), kinds=(kind,)):

@@ -13,6 +13,8 @@ from talos_stacks.machineconfig.contracts.parts import part_of
 from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.paths import MAIN, Path, format_config_path, leaves
 from talos_stacks.machinery.arguments import MANAGED_ARGUMENTS
+from talos_stacks.machinery.errors import ConfigError
+from talos_stacks.machinery.yaml.entries import parse_entries
 
 _FILES = ("machine", "files")
 _ALLOWED_OUTSIDE_VAR = ("/etc/cri/conf.d/20-customization.part", "/etc/kubernetes/manifests")
@@ -21,12 +23,9 @@ _FILE_ARGUMENT = re.compile(r"(?:^|-)(?:config|file|kubeconfig)$|(?:ca|cert|key)
 _DEFAULT_MOUNTS = ("/etc/ssl", "/system", "/usr", "/var/log/audit/kube")
 """Paths that a component can see without an extra volume."""
 _WEBHOOKS = (
-    (MAIN, ("cluster", "apiServer", "admissionControl")),
-    (MAIN, ("cluster", "apiServer", "authorizationConfig")),
-    ("KubeAdmissionControlConfig", ("configuration",)),
-    ("KubeAuthorizerConfig", ("webhook",)),
+    ("cluster", "apiServer", "admissionControl", "*", "configuration"),
+    ("cluster", "apiServer", "authorizationConfig", "*", "webhook"),
 )
-"""The document kinds and paths that configure webhooks."""
 _WORLD_READABLE = 0o004
 _SET_BY_TALOS = "anonymous-auth"
 _CONFLICTING_ARGUMENTS = {
@@ -113,9 +112,17 @@ def check_authentication_config(final: FinalConfig) -> Iterator[Finding]:
         path, file = node_files.files.get(node_files.host_path(reference), ((), {}))
         for field, (argument, hint) in _CONFLICTING_ARGUMENTS.items():
             is_set = argument in arguments or argument == _SET_BY_TALOS
-            if reference.path[-1] == "authentication-config" and is_set and f"\n{field}:" in f"\n{file.get('content')}":
+            if reference.path[-1] == "authentication-config" and is_set and _has_key(file.get("content", ""), field):
                 message = f"the API server will not start: {field} in this file conflicts with the argument {argument}"
                 yield final.finding(message, hint, path=(*path, "content"))
+
+
+def _has_key(text: str, key: str) -> bool:
+    """Return whether a file in YAML or JSON has a top-level key."""
+    try:
+        return any(root.get(key) for root in parse_entries(text))
+    except ConfigError:  # file-syntax reports this
+        return False
 
 
 def component_files(final: FinalConfig) -> Iterator[tuple[str, tuple[str, str]]]:
@@ -138,9 +145,11 @@ def _file_references(final: FinalConfig) -> Iterator[_FileReference]:
         for argument, value in (final.find(*section) or {}).items():
             for item in value if isinstance(value, list) else [value]:
                 if _FILE_ARGUMENT.search(argument) and argument not in MANAGED_ARGUMENTS[component]:  # see own-argument
-                    yield from _if_needs_mount(_FileReference(component, str(item), MAIN, (*section, argument)))
-    for kind, root in _WEBHOOKS:
-        for title, path, settings in final.all_at(*root, kinds=(kind,)):
+                    yield from _if_needs_mount(
+                        _FileReference(component, str(item), *final.locate((*section, argument)))
+                    )
+    for root in _WEBHOOKS:
+        for title, path, settings in final.all_at(*root):
             for below, value in leaves(settings):
                 if below[-1:] == ("kubeConfigFile",):
                     yield from _if_needs_mount(_FileReference("apiServer", str(value), title, (*path, *below)))

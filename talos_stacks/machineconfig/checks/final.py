@@ -1,13 +1,12 @@
 """Check a final config against Talos's validation, and for problems that only clients or platforms would notice."""
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_address, ip_network
-from typing import Any
 
 from talos_stacks.findings import NOTHING, Finding
 from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.link_settings import link_settings
-from talos_stacks.machineconfig.paths import format_config_path, leaves
+from talos_stacks.machineconfig.paths import MAIN, Path, all_at, format_config_path, leaves
 from talos_stacks.ports import KUBERNETES_API_PORT
 from talos_stacks.releases.talos_features import adds_endpoint_san
 from talos_stacks.topology.addresses import is_unassignable
@@ -59,7 +58,7 @@ def check_api_server_port(final: FinalConfig) -> Iterator[Finding]:
     direct_addresses = (*final.topology.network.vips, *final.node.addresses)
     if final.node.is_controlplane and endpoint.address in direct_addresses and endpoint.port != port:
         message = f"the API server listens on port {port}, but clients connect to {endpoint}"
-        hint = f"use port {port} in the endpoint, or set {'.'.join(path)} to {endpoint.port}"
+        hint = f"use port {port} in the endpoint, or set {format_config_path(*final.locate(path))} to {endpoint.port}"
         yield (
             final.finding(message, hint, path=path) if configured else Finding.at(("endpoint",), NOTHING, message, hint)
         )
@@ -123,18 +122,19 @@ def check_message_size(final: FinalConfig) -> Iterator[Finding]:
 
 
 def _too_large(final: FinalConfig, message: str) -> Finding:
-    largest = sorted(_sizes(final.configuration.v1alpha1), key=lambda pair: -pair[1])
-    keys = ", ".join(f"{key} ({count} bytes)" for key, count in largest[:3])
-    path = tuple(largest[0][0].split(".")) if largest else ()
+    largest = sorted(_sizes(final), key=lambda part: -part[2])[:3]
+    keys = ", ".join(f"{format_config_path(title, path)} ({size} bytes)" for title, path, size in largest)
+    title, path, _ = largest[0]
     hint = "install large manifests after the cluster is up"
-    return final.finding(f"the config {message}; largest keys: {keys}", hint, path=path)
+    return final.finding(f"the config {message}; largest keys: {keys}", hint, title=title, path=path)
 
 
-def _sizes(values: Mapping[str, Any]) -> Iterator[tuple[str, int]]:
-    """Yield the approximate size in bytes of each key under machine and cluster."""
-    for part in ("machine", "cluster"):
-        for key, value in (values.get(part) or {}).items():
-            yield f"{part}.{key}", sum(len(str(leaf)) + 1 for _, leaf in leaves(value))
+def _sizes(final: FinalConfig) -> Iterator[tuple[str, Path, int]]:
+    """Yield the approximate size in bytes of each key under machine and cluster, and in the other documents."""
+    for document in final.configuration.documents:
+        steps = ("*", "*") if document.kind == MAIN else ("*",)
+        for path, value in all_at(document.values, *steps):
+            yield document.title, path, sum(len(str(leaf)) + 1 for _, leaf in leaves(value))
 
 
 def _subnet_findings(final: FinalConfig, path: tuple[str, ...], component: str, address: _Address) -> Iterator[Finding]:
@@ -143,7 +143,7 @@ def _subnet_findings(final: FinalConfig, path: tuple[str, ...], component: str, 
     Talos excludes the VIPs in the config from the addresses of the kubelet and from those that etcd advertises, but not
     from those that etcd listens on (controllers/k8s/nodeip_config.go and controllers/etcd/config.go, 1.10 to 1.14).
     """
-    subnets, field = [str(subnet) for subnet in final.find(*path) or ()], ".".join(path)
+    subnets, field = [str(subnet) for subnet in final.find(*path) or ()], format_config_path(*final.locate(path))
     vip = next((candidate for candidate in final.topology.network.vips if candidate.version == address.version), None)
     if path != _LISTEN and str(vip) in _normalize_sans(final.configuration.vips):
         vip = None

@@ -4,6 +4,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
 from talos_stacks.findings import Finding, join_names
+from talos_stacks.machineconfig.checks.node_patches import NodePatches
 from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.firewall import (
     DEFAULT_ACTION_KIND,
@@ -13,7 +14,6 @@ from talos_stacks.machineconfig.firewall import (
     address_span,
     network_span,
 )
-from talos_stacks.machineconfig.paths import MAIN
 from talos_stacks.machinery.values import get
 from talos_stacks.ports import KUBERNETES_API_PORT, TALOS_API_PORT
 from talos_stacks.sharing import once_per_object
@@ -61,7 +61,7 @@ def check_required_ports(final: FinalConfig) -> Iterator[Finding]:
     services = _services(
         final.topology,
         is_controlplane=final.node.is_controlplane,
-        has_kubespan=_has_kubespan(final),
+        has_kubespan=bool(final.find("machine", "network", "kubespan", "enabled")),
         api_port=_api_port(final),
         flannel_port=_flannel_port(final),
     )
@@ -169,7 +169,8 @@ def _blocked_clients(firewall: RuleSet, service: _Service) -> Sequence[str]:
 
 def _firewall(final: FinalConfig) -> RuleSet | None:
     """Return the node's firewall, or None if it has none or if part of it is a secret."""
-    if any(patch.is_secret and RULE_KIND in patch.text for patch in final.patches):
+    with_secrets = NodePatches(final.topology, final.node, [patch for patch in final.patches if patch.is_secret])
+    if any(with_secrets.of_kind(RULE_KIND)):
         return None
     firewall = RuleSet.of(final.configuration)
     return firewall if firewall.rules or firewall.blocks else None
@@ -180,7 +181,7 @@ def _api_port(final: FinalConfig) -> int | None:
     port: int | None = final.find(*_API_PORT)
     if not port:
         return KUBERNETES_API_PORT
-    return None if final.is_secret_at(MAIN, _API_PORT, port) else port
+    return None if final.is_secret_at(*final.locate(_API_PORT), port) else port
 
 
 def _flannel_port(final: FinalConfig) -> int | None:
@@ -191,8 +192,3 @@ def _flannel_port(final: FinalConfig) -> int | None:
         override = get(document.values, "backendExtraConfig", "Port")
         return override if isinstance(override, int) else document.values.get("backendPort") or _KERNEL_VXLAN
     return _VXLAN
-
-
-def _has_kubespan(final: FinalConfig) -> bool:
-    enabled = [document.values.get("enabled") for document in final.configuration.of_kind("KubeSpanConfig")]
-    return bool(final.find("machine", "network", "kubespan", "enabled") or any(enabled))

@@ -11,7 +11,6 @@ from talos_stacks.machineconfig.checks.links import routes_of
 from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.firewall import NetworkRule, RuleSet, Span
 from talos_stacks.machineconfig.link_settings import DEFAULT_METRIC, link_settings
-from talos_stacks.machineconfig.paths import MAIN
 from talos_stacks.machinery.encryption import ENCRYPTION_KIND
 from talos_stacks.machinery.go_formats import matches_glob
 from talos_stacks.machinery.values import get
@@ -140,7 +139,10 @@ def _aliases(final: FinalConfig) -> Iterator[Finding]:
         for document in documents
         if (match := get(document.values, "selector", "match"))
     ]
+    ports = {f"LinkAliasConfig/{port['name']}" for port in final.facts.ports if final.facts.has_link_documents}
     for (title, path, _), (earlier, _, _) in _hidden(aliases, hides):
+        if ports & {title, earlier}:  # own-link rejects this
+            continue
         message = f"{title} never names a link, because {earlier} is applied first and a link has only one alias"
         yield final.finding(message, "make the selectors match different links", title=title, path=path)
 
@@ -240,11 +242,10 @@ def _kubelet_subnets(final: FinalConfig) -> Iterator[Finding]:
 
 def _endpoint_filters(final: FinalConfig) -> Iterator[Finding]:
     """Report an exclusion that comes too early. It only removes the addresses that the subnets before it matched."""
-    for kind, steps in ((MAIN, ("machine", "network", "kubespan")), ("KubeSpanConfig", ())):
-        filters = list(final.all_at(*steps, "filters", "endpoints", "*", kinds=(kind,)))
-        for (title, path, exclusion), (_, _, subnet) in _hidden(filters[::-1], _includes_again):
-            message = f"{exclusion} excludes nothing, because {subnet} after it includes those addresses again"
-            yield final.finding(message, "move it to the end", title=title, path=path)
+    filters = list(final.all_at("machine", "network", "kubespan", "filters", "endpoints", "*"))
+    for (title, path, exclusion), (_, _, subnet) in _hidden(filters[::-1], _includes_again):
+        message = f"{exclusion} excludes nothing, because {subnet} after it includes those addresses again"
+        yield final.finding(message, "move it to the end", title=title, path=path)
 
 
 def _includes_again(subnet: str, exclusion: str) -> bool:

@@ -8,12 +8,15 @@ from ipaddress import IPv4Address, IPv4Interface, IPv6Address, IPv6Interface, ip
 from talos_stacks.findings import Finding
 from talos_stacks.machineconfig.checks.node_patches import NodePatches, PatchPart
 from talos_stacks.machineconfig.documents import Entry
+from talos_stacks.machineconfig.templates.context import NodeFacts
 from talos_stacks.machinery import ConfigError
 from talos_stacks.machinery.yaml.load import ScalarNode, scalar_value
 
 _INTERFACES = ("machine", "network", "interfaces")
 _LOGICAL = ("bond", "bridge", "dummy", "wireguard")
 _PHYSICAL_LINK_KINDS = ("LinkConfig", "DHCPv4Config", "DHCPv6Config")
+_LINK_NAME_KEYS = {**dict.fromkeys(_PHYSICAL_LINK_KINDS, "name"), "VLANConfig": "parent", "Layer2VIPConfig": "link"}
+"""The key with which a document refers to a link that it does not create."""
 _MAC_KEYS = (("hardwareAddr",), ("permanentAddr",))
 
 
@@ -50,10 +53,7 @@ def check_interface_names(node_patches: NodePatches) -> Iterator[Finding]:
     """Reject an interface name that the platform's kernel does not use, or that the node does not have."""
     platform, existing = node_patches.topology.platform, node_patches.node.interfaces
     named = [(part, name) for part, _, name in named_interfaces(node_patches)]
-    named += [
-        (part, name) for part in node_patches.of_kind(*_PHYSICAL_LINK_KINDS) if (name := part.document.root.get("name"))
-    ]
-    named += [(part, name) for part in node_patches.of_kind("VLANConfig") if (name := part.document.root.get("parent"))]
+    named += link_uses(node_patches)
     named += [(part, port) for part, _, ports in links_with_members(node_patches) for port in ports]
     for part, name in named:
         if not platform.has_interfaces_like(name.text):
@@ -67,7 +67,12 @@ def check_interface_names(node_patches: NodePatches) -> Iterator[Finding]:
 
 
 def check_name_and_selector(node_patches: NodePatches) -> Iterator[Finding]:
-    """Reject an interface that one entry names and another selects, because Talos does not merge the two."""
+    """Reject an interface that is configured both by its name and by a selector or an alias."""
+    yield from _selected_entries(node_patches)
+    yield from _aliased_links(node_patches)
+
+
+def _selected_entries(node_patches: NodePatches) -> Iterator[Finding]:
     named = _physical(node_patches, "interface")
     for part, entry in _physical(node_patches, "deviceSelector"):
         if named and _is_primary_interface(node_patches, entry):
@@ -79,6 +84,25 @@ def check_name_and_selector(node_patches: NodePatches) -> Iterator[Finding]:
                 " Talos would treat the entries as two interfaces and apply both"
             )
             yield node_patches.finding(part, entry, message, f"use interface: {shown} instead of deviceSelector")
+
+
+def _aliased_links(node_patches: NodePatches) -> Iterator[Finding]:
+    """Report the first document that configures the primary link under an alias, which hides it from own-link."""
+    aliases, own = link_aliases(node_patches), node_patches.topology.interface_of(node_patches.node)
+    if not aliases or node_patches.node.custom_links or own in aliases:
+        return
+    if "pci" in node_patches.node.model_fields_set:  # the alias may name a network card that is passed through
+        return
+    generated = {document["name"] for document in NodeFacts(node_patches.topology, node_patches.node).other_links}
+    named = [part.location for part in node_patches.of_kind("LinkConfig") if part.document.name == own]
+    named += [part.location_of(entry) for part, entry, name in named_interfaces(node_patches) if name.text == own]
+    alias_names = "|".join(re.escape(alias).replace("%d", "[0-9]+") for alias in aliases.keys() - generated)
+    members = [(part, port) for part, _, ports in links_with_members(node_patches) for port in ports]
+    for part, name in (*link_uses(node_patches), *members) if named and alias_names else ():
+        if re.fullmatch(alias_names, name.text) and _is_primary_interface(node_patches, part.document.root):
+            message = f"{part.format_value(name)} is an alias of the interface that {named[0]} names {own}"
+            yield node_patches.finding(part, name, message, f"use {own} instead of the alias")
+            return
 
 
 def check_mixed_formats(node_patches: NodePatches) -> Iterator[Finding]:
@@ -121,6 +145,21 @@ def named_interfaces(node_patches: NodePatches) -> Iterator[tuple[PatchPart, Ent
             yield part, entry, name
 
 
+def link_aliases(node_patches: NodePatches) -> dict[str, tuple[PatchPart, Entry]]:
+    """Return the selector of each link alias by its name, with the last document that sets it."""
+    parts = node_patches.of_kind("LinkAliasConfig")
+    return {
+        part.document.name: (part, match) for part in parts if (match := part.document.root.get("selector", "match"))
+    }
+
+
+def link_uses(node_patches: NodePatches) -> Iterator[tuple[PatchPart, Entry]]:
+    """Yield the name of each link to which a document gives settings, DHCP, a VLAN or a VIP."""
+    for part in node_patches.of_kind(*_LINK_NAME_KEYS):
+        if name := part.document.root.get(_LINK_NAME_KEYS[part.document.kind]):
+            yield part, name
+
+
 def links_with_members(node_patches: NodePatches) -> Iterator[tuple[PatchPart, str, tuple[Entry, ...]]]:
     """Yield each bond, bridge and VRF with its display name and its named member links."""
     for part, entry in interface_entries(node_patches):
@@ -129,6 +168,12 @@ def links_with_members(node_patches: NodePatches) -> Iterator[tuple[PatchPart, s
             yield part, part.format_value(name) if name else f"a {kind}", entry.items_at(kind, "interfaces")
     for part in node_patches.of_kind("BondConfig", "BridgeConfig", "VRFConfig"):
         yield part, part.title, part.document.root.items_at("links")
+
+
+def address_entries(link: Entry) -> tuple[Entry, ...]:
+    """Return the addresses of an interface entry, a VLAN entry or a link document."""
+    cidr = link.get("cidr")
+    return (*(item.get("address") or item for item in link.items_at("addresses")), *([cidr] if cidr else ()))
 
 
 def vlan_id_of(vlan: Entry) -> object:
@@ -220,7 +265,7 @@ def _is_primary_interface(node_patches: NodePatches, entry: Entry) -> bool:
     """Return whether a selected interface is certain to hold the node's address."""
     if len(node_patches.node.interfaces) == 1 or entry.get("vip") is not None:
         return True
-    addresses = [parse_address(item.text) for item in entry.items_at("addresses")]
+    addresses = [parse_address(item.text) for item in address_entries(entry)]
     return any(
         address in network for address in addresses if address for network in node_patches.topology.network.nodes
     )

@@ -5,14 +5,14 @@ from typing import Any
 
 from talos_stacks.findings import Finding
 from talos_stacks.machineconfig.final_config import FinalConfig
-from talos_stacks.machineconfig.link_settings import DEFAULT_METRIC
+from talos_stacks.machineconfig.link_settings import DEFAULT_METRIC, KIND_BY_INTERFACE_KEY
 from talos_stacks.machineconfig.paths import Path, all_at
+from talos_stacks.machineconfig.placeholder import has_placeholder
 from talos_stacks.topology.link import DEFAULT_MTU, MAX_LINK_NAME_LENGTH
 
 _LOGICAL_LINK_KINDS = ("VLANConfig", "BondConfig", "BridgeConfig", "DummyLinkConfig", "WireguardConfig", "VRFConfig")
 """Documents that create a link with the document's name."""
 _DEVICES = ("machine", "network", "interfaces", "*")
-"""The metric of a route that sets none."""
 _Mtu = tuple[int, str, Path]
 """An MTU in bytes, with the document title and path that set it."""
 
@@ -48,10 +48,14 @@ def check_default_routes(final: FinalConfig) -> Iterator[Finding]:
 
 def check_link_names(final: FinalConfig) -> Iterator[Finding]:
     """Reject a link name that is too long for the kernel, because the link and its addresses are never created."""
-    for document in final.configuration.documents:
-        if document.kind in _LOGICAL_LINK_KINDS and len(document.name) > MAX_LINK_NAME_LENGTH:
-            message = f"link name {document.name} is longer than the kernel limit of {MAX_LINK_NAME_LENGTH} characters"
-            yield final.finding(message, "use a shorter name", title=document.title, path=("name",))
+    names = list(final.all_at("name", kinds=_LOGICAL_LINK_KINDS))
+    for title, path, device in final.all_at(*_DEVICES):
+        if any(map(device.get, KIND_BY_INTERFACE_KEY)):
+            names.append((title, (*path, "interface"), device.get("interface", "")))
+    for title, path, name in names:
+        if len(name) > MAX_LINK_NAME_LENGTH and not has_placeholder(name):
+            message = f"link name {name} is longer than the kernel limit of {MAX_LINK_NAME_LENGTH} characters"
+            yield final.finding(message, "use a shorter name", title=title, path=path)
 
 
 def routes_of(final: FinalConfig) -> Iterator[tuple[str, Path, dict[str, Any]]]:

@@ -42,22 +42,20 @@ _IDENTITY_KEYS: dict[str, tuple[str, ...]] = {
 _SETS = frozenset(("certSANs", "validSubnets", "advertisedSubnets", "listenSubnets", "extraManifests"))
 """Lists that Talos deduplicates, so repeated entries are harmless."""
 
-_AUDIT = (MAIN, ("cluster", "apiServer", "auditPolicy"))
-_KUBELET = (MAIN, ("machine", "kubelet", "extraConfig"))
+_AUDIT = ("cluster", "apiServer", "auditPolicy")
+_KUBELET = ("machine", "kubelet", "extraConfig")
 _FREE_FORM_MAPS = (
     _AUDIT,
     _KUBELET,
-    (MAIN, ("machine", "baseRuntimeSpecOverrides")),
-    (MAIN, ("machine", "kubelet", "credentialProviderConfig")),
-    (MAIN, ("cluster", "apiServer", "admissionControl", "*", "configuration")),
-    (MAIN, ("cluster", "apiServer", "authorizationConfig", "*", "webhook")),
-    (MAIN, ("cluster", "scheduler", "config")),
-    ("CRIBaseRuntimeSpecConfig", ("overrides",)),
-    ("KubeAdmissionControlConfig", ("configuration",)),
-    ("KubeAuthorizerConfig", ("webhook",)),
-    ("KubeCredentialProviderConfig", ("configuration",)),
+    ("machine", "baseRuntimeSpecOverrides"),
+    ("machine", "kubelet", "credentialProviderConfig"),
+    ("cluster", "apiServer", "admissionControl", "*", "configuration"),
+    ("cluster", "apiServer", "authorizationConfig", "*", "webhook"),
+    ("cluster", "scheduler", "config"),
 )
-"""Free-form maps that are merged across patches, by kind. Pods and seccomp profiles are appended instead."""
+"""Free-form maps that are merged across patches. Pods and seccomp profiles are appended instead."""
+_MIXED_LISTS = (("cluster", "inlineManifests"), ("machine", "kernel", "modules"))
+"""The lists with named entries to which Talos adds an entry for each document."""
 _REPEATS_ALLOWED = ("args", "command", "entrypoint")
 """Lists in which repeated entries are intentional."""
 _STRICT_KUBELET_LISTS = ("registerWithTaints", "reservedMemory")
@@ -66,6 +64,7 @@ _STRICT_KUBELET_LISTS = ("registerWithTaints", "reservedMemory")
 
 def check_list_duplicates(final: FinalConfig) -> Iterator[Finding]:
     """Reject a duplicate entry or name in a list that patches append to, unless Talos deduplicates the list."""
+    yield from _names_in_both_forms(final)
     for document in final.configuration.documents:
         for path, field, items in _lists_with_duplicates(document.struct, document.values, path=(), field=""):
             names = _IDENTITY_KEYS.get(field, ())
@@ -78,6 +77,17 @@ def check_list_duplicates(final: FinalConfig) -> Iterator[Finding]:
                 source = final.source_of((*path, first), document.title)
                 message = f"{shown or 'an entry'} appears twice in {field}, first in {source}"
                 yield final.finding(message, _HINT, title=document.title, path=(*path, index), value=shown)
+
+
+def _names_in_both_forms(final: FinalConfig) -> Iterator[Finding]:
+    """Report a document that has the name of an entry of its v1alpha1 list, such as a manifest from a folder."""
+    for field in _MIXED_LISTS:
+        names = list(final.all_at(*field, "*", "name"))
+        in_list = {name: path for title, path, name in names if title == MAIN}
+        for title, path, name in names:
+            if title != MAIN and name in in_list:
+                message = f"{name} appears twice in {field[-1]}, also in {final.source_of(in_list[name], MAIN)}"
+                yield final.finding(message, "rename or remove one of them", title=title, path=path, value=name)
 
 
 def _may_repeat(field: str, items: list[Any], index: int) -> bool:
@@ -162,13 +172,11 @@ def _lists_with_duplicates(kind: Type, value: Any, *, path: Path, field: str) ->
 
 
 def _free_form_duplicates(final: FinalConfig) -> Iterator[_Duplicate]:
-    for kind, root in _FREE_FORM_MAPS:
-        for title, path, free in final.all_at(*root, kinds=(kind,)):
+    for root in _FREE_FORM_MAPS:
+        for title, path, free in final.all_at(*root):
             for below, items in _free_lists(free):
                 field, full_path = str((*path, *below)[-1]), (*path, *below)
-                is_ignored = (kind, root) == _AUDIT or (
-                    (kind, root) == _KUBELET and below[0] not in _STRICT_KUBELET_LISTS
-                )
+                is_ignored = root == _AUDIT or (root == _KUBELET and below[0] not in _STRICT_KUBELET_LISTS)
                 if field in _REPEATS_ALLOWED:
                     continue
                 for index, first in _duplicate_indexes(items, _IDENTITY_KEYS.get(field, ("name",))):

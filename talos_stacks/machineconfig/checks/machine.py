@@ -177,19 +177,22 @@ def check_control_plane_settings(node_patches: NodePatches) -> Iterator[Finding]
     """Reject a control plane setting that reaches only workers, or that gives a worker a secret."""
     if node_patches.node.is_controlplane:
         return
+    for part, entry, name in _control_plane_settings(node_patches):
+        hint = "move it to a patch in controlplane/"
+        if part.patch.is_secret:
+            message = f"{name} is a control plane setting, and this patch would give its secret to a worker"
+            yield node_patches.finding(part, entry, message, hint)
+        elif part.layer not in _control_plane_layers(node_patches.topology):
+            yield node_patches.finding(part, entry, f"{name} is a control plane setting, and workers ignore it", hint)
+
+
+def _control_plane_settings(node_patches: NodePatches) -> Iterator[tuple[PatchPart, Entry, str]]:
+    """Yield each field or document that a worker ignores, with its name. Talos itself rejects the other documents."""
     for path in CONTROL_PLANE_FIELDS:
-        for part, entry in (*node_patches.fields(*path), *node_patches.entry_documents(*path)):
-            if entry.is_empty or entry.get(PATCH) is not None:
-                continue
-            hint = "move it to a patch in controlplane/"
-            if part.patch.is_secret:
-                message = (
-                    f"{format_path(path)} is a control plane setting, and this patch would give its secret to a worker"
-                )
-                yield node_patches.finding(part, entry, message, hint)
-            elif part.layer not in _control_plane_layers(node_patches.topology):
-                message = f"{format_path(path)} is a control plane setting, and workers ignore it"
-                yield node_patches.finding(part, entry, message, hint)
+        for part, entry in node_patches.v1alpha1_fields(*path):
+            if not entry.is_empty and entry.get(PATCH) is None:
+                yield part, entry, format_path(path)
+        yield from ((part, entry, part.title) for part, entry in node_patches.entry_documents(*path))
 
 
 @once_per_object

@@ -1,19 +1,25 @@
 """Check that no patch overrides a value that the stack file manages."""
 
 from collections.abc import Iterator
+from dataclasses import replace
 from ipaddress import ip_network
 from typing import Any
 
 from talos_stacks.findings import Finding
 from talos_stacks.machineconfig.checks.deduplicate import MANAGED_FIELD
 from talos_stacks.machineconfig.checks.expected_settings import SETTINGS, Exact, Form
-from talos_stacks.machineconfig.checks.node_patches import NodePatches
+from talos_stacks.machineconfig.checks.network import TRUE_WORDS
+from talos_stacks.machineconfig.checks.node_patches import NodePatches, PatchPart
 from talos_stacks.machineconfig.checks.waivers import has_wide_waiver
+from talos_stacks.machineconfig.contracts.parts import part_of
+from talos_stacks.machineconfig.deletes import deletes_document
+from talos_stacks.machineconfig.documents import Entry
 from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.impact import IMAGES
-from talos_stacks.machineconfig.paths import MAIN, Path, format_config_path
+from talos_stacks.machineconfig.paths import MAIN, Path, all_at, format_config_path
 from talos_stacks.machineconfig.redaction import looks_secret
 from talos_stacks.machineconfig.templates.context import NodeFacts
+from talos_stacks.machinery.fields import mapping_at
 from talos_stacks.machinery.values import get
 from talos_stacks.ports import KUBERNETES_API_PORT
 from talos_stacks.releases.versions import KUBELET_VARIANTS, ImageRef
@@ -27,17 +33,16 @@ _FORMER_FIELDS: dict[Path, tuple[str, ...]] = {
 
 def check_managed_fields(final: FinalConfig) -> Iterator[Finding]:
     """Reject a patch that overrides a value from the stack file, such as the name, endpoint, versions or subnets."""
-    settings = list(SETTINGS[MANAGED_FIELD](final.facts))
-    for setting in settings:
-        if setting.exact and setting.forms[0].document == MAIN:
-            yield from _field_findings(final, setting.key, setting.forms[0], setting.exact)
+    for setting in SETTINGS[MANAGED_FIELD](final.facts):
+        form = setting.forms[0]
+        if form.document != MAIN and isinstance(form.value, list):
+            yield from _list_findings(final, setting.key, form)
+        elif setting.exact:
+            yield from _field_findings(final, setting.key, form, setting.exact)
     port = final.find("cluster", "controlPlane", "localAPIServerPort") or KUBERNETES_API_PORT
     yield from _field_findings(
         final, "", Form(MAIN, ("cluster", "apiServer", "extraArgs", "secure-port"), port), Exact(port)
     )
-    for setting in settings:
-        if setting.forms[0].document != MAIN:
-            yield from _document_findings(final, setting.key, setting.forms[0])
 
 
 def check_overwritten_fields(patches: NodePatches) -> Iterator[Finding]:
@@ -47,17 +52,38 @@ def check_overwritten_fields(patches: NodePatches) -> Iterator[Finding]:
     for setting in SETTINGS[MANAGED_FIELD](NodeFacts(patches.topology, patches.node)):
         form = setting.forms[0]
         entries = [*patches.fields(*map(str, form.path))] if setting.exact and form.document == MAIN else []
-        if not entries or not (last := entries[-1][0]).patch.is_built_in:
+        own = [(part, entry) for part, entry in entries if not part.patch.is_built_in and entry.text]
+        if not own or not (last := _last_setter(patches, form.path)).patch.is_built_in:
             continue
-        for part, entry in entries:
-            if not part.patch.is_built_in and entry.text and entry.text.lower() != _text(form.value).lower():
-                message = f"has no effect, because {last.patch.file} (built in) sets it to {_text(form.value)} later"
+        for part, entry in own:
+            if _field_text(part, entry).lower() != _text(form.value).lower():
+                message = f"has no effect, because {last.patch.file} (built in) applies {setting.key} later"
                 yield patches.finding(part, entry, message, f"remove it, and set {setting.key} in the stack file")
+
+
+def _last_setter(patches: NodePatches, field: Path) -> PatchPart:
+    """Return the last document that sets a field, or that deletes the document which has it."""
+    setters = [part for part, _ in patches.fields(*map(str, field))]
+    titles = {part.document.qualified_name for part in setters}
+    deletions = [
+        part for part in patches.parts if deletes_document(part.document) and part.document.qualified_name in titles
+    ]
+    return max((setters[-1], *deletions), key=patches.parts.index)
+
+
+def _field_text(part: PatchPart, entry: Entry) -> str:
+    """Return the value that a scalar gives its v1alpha1 field. A document may have the opposite, or only imply it."""
+    mapping = mapping_at(part.document.kind, entry.path)
+    if mapping is None or mapping.key != entry.path:
+        return entry.text
+    is_flag = entry.path[-1] == "enabled"
+    return _text(mapping.convert(entry.text.lower() in TRUE_WORDS if is_flag else entry.text))
 
 
 def _field_findings(final: FinalConfig, key: str, form: Form, exact: Exact) -> Iterator[Finding]:
     path, expected = form.path, _text(form.value)
-    value = _text(final.find(*map(str, path)))
+    matches = final.all_at(*map(str, path), kinds=(form.document,))
+    value = next((_text(found) for _, _, found in matches), "")
     former = _text(final.find(*_FORMER_FIELDS[path])) if path in _FORMER_FIELDS else ""
     effective = value or (former if former == expected else "") or _text(exact.default)
     if effective == expected or (exact.when and not exact.when(final.configuration)):
@@ -68,15 +94,34 @@ def _field_findings(final: FinalConfig, key: str, form: Form, exact: Exact) -> I
     if is_variant and not has_wide_waiver(final.topology, MANAGED_FIELD, final.node.name):
         return
     if _normalize(path, effective) != _normalize(path, expected):
-        actual = "a different value" if looks_secret(path, value) else value
-        field = format_config_path(*final.locate(path))
-        message = f"{field} is {actual or 'not set'}, but the stack file specifies {_text(exact.display) or expected}"
-        name = key if exact.hint is None else exact.hint
-        hint = "remove it from the patch" + (f", or set {name} in the stack file" if name else "")
-        yield final.finding(message, hint, path=path, value=actual)
+        yield _mismatch(final, key, form, exact, "a different value" if looks_secret(path, value) else value)
 
 
-def _document_findings(final: FinalConfig, key: str, form: Form) -> Iterator[Finding]:
+def _mismatch(final: FinalConfig, key: str, form: Form, exact: Exact, actual: str) -> Finding:
+    title, path = final.locate(form.path) if form.document == MAIN else (form.document, form.path)
+    name = key if exact.hint is None else exact.hint
+    hint = "remove it from the patch" + (f", or set {name} in the stack file" if name else "")
+    if not (exact.switch and _is_in_documents(final, form.path)):
+        expected = _text(exact.display) or _text(form.value)
+        message = f"{format_config_path(title, path)} is {actual or 'not set'}, but the stack file specifies {expected}"
+        return final.finding(message, hint, title=title, path=path, value=actual)
+    switch = exact.switch
+    subject = format_config_path(switch.document, switch.path)
+    if not any(all_at(final.documents.get(switch.document), *map(str, switch.path))):
+        subject = f"the absence of {subject}"
+    message = f"{subject} contradicts {key}: {_text(switch.value)} in the stack file"
+    finding = final.finding(message, hint, title=switch.document, path=switch.path)
+    # Waivers name the field.
+    return replace(finding, location=replace(finding.location, document=title, path=path), value=actual)
+
+
+def _is_in_documents(final: FinalConfig, field: Path) -> bool:
+    """Return whether documents decide a field's value, and not the field itself."""
+    is_kept = part_of(field) in final.topology.versions.without_defaults
+    return final.facts.in_documents and not is_kept and get(final.configuration.v1alpha1, *map(str, field)) is None
+
+
+def _list_findings(final: FinalConfig, key: str, form: Form) -> Iterator[Finding]:
     for document in final.configuration.of_kind(form.document):
         if get(document.values, *map(str, form.path)) != form.value:
             message = f"{format_config_path(form.document, form.path)} differs from {key} in the stack file"

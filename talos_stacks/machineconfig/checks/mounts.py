@@ -149,7 +149,7 @@ def _shadowed_mounts(final: FinalConfig, mount: _Mount, earlier: Sequence[_Mount
     for other in earlier:
         inside = _is_under(other.destination, mount.destination) and other.destination != mount.destination
         if other.path[:-1] == mount.path[:-1] and inside and other.source != other.destination:
-            other_source = final.source_of((*other.path, other.keys[1]))
+            other_source = final.source_of((*other.path, other.keys[1]), other.title)
             message = f"hides the earlier mount at {other.destination} ({other_source})"
             yield mount.keys[1], message, "move the outer mount to an earlier patch than the inner one"
 
@@ -169,10 +169,7 @@ def _mounts(final: FinalConfig) -> Iterator[_Mount]:
                 yield _Mount(posixpath.normpath(source), posixpath.normpath(destination), title, entry_path, keys)
     # For a static pod's hostPath volumes only the source matters: a mount inside the pod hides nothing from others.
     volumes = ("spec", "volumes", "*", "hostPath", "path")
-    for title, entry_path, host_path in (
-        *final.all_at("machine", "pods", "*", *volumes),
-        *final.all_at("pod", *volumes, kinds=("KubeStaticPodConfig",)),
-    ):
+    for title, entry_path, host_path in final.all_at("machine", "pods", "*", *volumes):
         if str(host_path).startswith("/"):
             source = posixpath.normpath(str(host_path))
             yield _Mount(source, source, title, entry_path[:-1], ("path", "path"))

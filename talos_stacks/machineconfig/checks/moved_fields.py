@@ -3,7 +3,7 @@
 from collections.abc import Callable, Iterator, Mapping
 from functools import partial
 
-from talos_stacks.findings import format_path, join_names
+from talos_stacks.findings import Path, format_path, join_names
 from talos_stacks.machineconfig.checks.network import TRUE_WORDS
 from talos_stacks.machineconfig.documents import Entry
 from talos_stacks.machineconfig.link_settings import KIND_BY_INTERFACE_KEY
@@ -98,7 +98,9 @@ def _stack_advice(stack_key: str) -> Advice:
     return _switch(off, on) if sign == "!" else _switch(on, off)
 
 
-_STACK_KEYS = {row.field: row.stack_key for row in MOVED_FIELDS if row.stack_key and ": " not in row.stack_key}
+_STACK_KEYS: Mapping[Path, str] = {
+    row.path: row.stack_key for row in MOVED_FIELDS if row.stack_key and ": " not in row.stack_key
+}
 REPLACED = {row.path: _advice(row) for row in MOVED_FIELDS if row.rule == "replaced"}
 """The fields that no patch may set."""
 REMOVED = {row.path: _advice(row) for row in MOVED_FIELDS if row.rule == "removed"}
@@ -118,13 +120,14 @@ def hint_for_older_contract(kind: str, entry: Entry) -> str:
     if field is None:
         return ""
     name, is_on = format_path(field), entry.text.lower() in TRUE_WORDS
-    if name in _STACK_KEYS:
-        return _stack_key(_STACK_KEYS[name])
+    if field in _STACK_KEYS:
+        return _stack_key(_STACK_KEYS[field])
     if field[:2] in MACHINE_SECRET_PATHS or kind == "KubeFlannelCNIConfig":
         return "remove it"
-    return {
-        "cluster.acceptedCAs": f"use {name}, with each certificate in base64 as crt",
-        "cluster.coreDNS.disabled": f"use {name}: {str(not is_on).lower()}",
-        "cluster.discovery.enabled": "use cluster.discovery.registries.service.endpoint",
-        "cluster.proxy.disabled": _stack_key(f"network.kubeProxy: {str(is_on).lower()}"),
-    }.get(name, f"use {name}")
+    hints: Mapping[Path, str] = {
+        ("cluster", "acceptedCAs"): f"use {name}, with each certificate in base64 as crt",
+        ("cluster", "coreDNS", "disabled"): f"use {name}: {str(not is_on).lower()}",
+        ("cluster", "discovery", "enabled"): "use cluster.discovery.registries.service.endpoint",
+        ("cluster", "proxy", "disabled"): _stack_key(f"network.kubeProxy: {str(is_on).lower()}"),
+    }
+    return hints.get(field, f"use {name}")

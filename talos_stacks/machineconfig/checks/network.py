@@ -4,6 +4,7 @@ from collections.abc import Iterator
 
 from talos_stacks.findings import Finding
 from talos_stacks.machineconfig.checks.interfaces import (
+    address_entries,
     interface_entries,
     named_interfaces,
     parse_address,
@@ -53,7 +54,7 @@ def check_dhcp(node_patches: NodePatches) -> Iterator[Finding]:
             )
             yield node_patches.finding(part, dhcp, message, "remove it")
     facts = NodeFacts(node_patches.topology, node_patches.node)
-    for part in node_patches.of_kind("DHCPv4Config") if facts.in_documents and not leases else ():
+    for part in node_patches.of_kind("DHCPv4Config") if facts.has_link_documents and not leases else ():
         if part.document.name in (own, facts.addressed_link):
             message = (
                 f"enables DHCP on {part.document.name}, which gets {node_patches.node.address} from the stack file"
@@ -110,7 +111,7 @@ def check_duplicate_vip(node_patches: NodePatches) -> Iterator[Finding]:
 def _addresses(node_patches: NodePatches) -> Iterator[tuple[PatchPart, Entry]]:
     for part, entry in interface_entries(node_patches):
         for device in (entry, *entry.items_at("vlans")):
-            yield from ((part, item) for item in device.items_at("addresses"))
+            yield from ((part, item) for item in address_entries(device))
     for part in node_patches.documents_with_kind:
         for item in part.document.root.items_at("addresses"):
             address = item.get("address")

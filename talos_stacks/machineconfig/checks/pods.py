@@ -3,8 +3,9 @@
 from collections.abc import Iterator
 from ipaddress import IPv4Network, IPv6Network, ip_network
 
-from talos_stacks.findings import Finding
+from talos_stacks.findings import Finding, Path
 from talos_stacks.machineconfig.final_config import FinalConfig
+from talos_stacks.machineconfig.paths import format_config_path
 
 _ARGUMENTS = ("cluster", "controllerManager", "extraArgs")
 FALSE_WORDS = ("false", "f", "0")
@@ -41,8 +42,9 @@ def check_node_cidr_mask(final: FinalConfig) -> Iterator[Finding]:
     for index, network in enumerate(final.topology.network.pod_subnets):
         if _FAMILY_FLAGS[network.version] not in arguments:
             mask = _default_mask(final, network.version)
+            alternative = f", or set {format_config_path(*_mask_location(final, network.version))}"
             for message, hint in _default_mask_problems(network, mask, nodes, gaps[network.version]):
-                yield Finding.at(("network", "podSubnets", index), str(network), message, hint)
+                yield Finding.at(("network", "podSubnets", index), str(network), message, hint + alternative)
 
 
 def check_max_pods(final: FinalConfig) -> Iterator[Finding]:
@@ -59,13 +61,20 @@ def check_max_pods(final: FinalConfig) -> Iterator[Finding]:
     free = max(2 ** (32 - int(mask)) - 3, 0)  # minus the network, bridge and broadcast addresses
     if max_pods > free:
         message = f"allows {max_pods} pods per node, but a /{mask} node CIDR has only {free} addresses"
-        hint = f"set machine.kubelet.extraConfig.maxPods to {free} or less, or lower {_FAMILY_FLAGS[4]}"
-        path = (
-            _MAX_PODS
-            if final.find(*_MAX_PODS)
-            else (*_ARGUMENTS, _FAMILY_FLAGS[4] if _FAMILY_FLAGS[4] in arguments else _MASK_FLAG)
-        )
-        yield final.finding(message, hint, path=path)
+        limit, mask_location = final.locate(_MAX_PODS), _mask_location(final, 4)
+        hint = f"set {format_config_path(*limit)} to {free} or less, or lower {format_config_path(*mask_location)}"
+        title, path = limit if final.find(*_MAX_PODS) else mask_location
+        yield final.finding(message, hint, title=title, path=path)
+
+
+def _mask_location(final: FinalConfig, version: int) -> tuple[str, Path]:
+    """Return the document and path that set the prefix length of a node CIDR, or where a patch would set it."""
+    for flag in (_FAMILY_FLAGS[version], _MASK_FLAG):
+        if flag in _arguments(final):
+            return final.locate((*_ARGUMENTS, flag))
+    if final.configuration.of_kind("KubeNetworkConfig"):
+        return "KubeNetworkConfig", (f"nodeCIDRMaskSizeIPv{version}",)
+    return final.locate((*_ARGUMENTS, _FAMILY_FLAGS[version]))
 
 
 def _arguments(final: FinalConfig) -> dict[str, str]:
@@ -85,14 +94,10 @@ def _default_mask_problems(
 ) -> Iterator[tuple[str, str]]:
     """Yield a message and a hint if a pod subnet does not work with the default node CIDR mask."""
     bits = mask - network.prefixlen
-    alternative = f", or set {_FAMILY_FLAGS[network.version]} in cluster.controllerManager.extraArgs"
     if bits > max_gap:
-        yield (
-            "is too large for kube-controller-manager",
-            f"use a prefix length of /{mask - max_gap} or longer{alternative}",
-        )
+        yield ("is too large for kube-controller-manager", f"use a prefix length of /{mask - max_gap} or longer")
     elif bits < 0 or 2**bits < nodes:
-        hint = f"use a prefix length of /{mask - (nodes - 1).bit_length()} or shorter{alternative}"
+        hint = f"use a prefix length of /{mask - (nodes - 1).bit_length()} or shorter"
         yield f"is too small to give each of {nodes} nodes a /{mask}", hint
 
 

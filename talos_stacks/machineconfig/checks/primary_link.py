@@ -5,12 +5,11 @@ from dataclasses import dataclass
 from ipaddress import ip_interface
 
 from talos_stacks.findings import Finding
-from talos_stacks.machineconfig.checks.interfaces import named_interfaces, parse_address, vlan_id_of
+from talos_stacks.machineconfig.checks.interfaces import address_entries, named_interfaces, parse_address, vlan_id_of
 from talos_stacks.machineconfig.checks.network import TRUE_WORDS
 from talos_stacks.machineconfig.checks.node_patches import NodePatches, PatchPart
 from talos_stacks.machineconfig.checks.ports import check_link_members
 from talos_stacks.machineconfig.documents import Entry
-from talos_stacks.releases.talos_features import uses_documents
 from talos_stacks.topology import Link
 from talos_stacks.topology.link import DEFAULT_MTU, vlan_name
 
@@ -41,7 +40,7 @@ class _PrimaryLink:
 def check_primary_link(node_patches: NodePatches) -> Iterator[Finding]:
     """Reject a patch that changes the MTU, bond, address, default route or DHCP of the link with the node's address.
 
-    It also rejects disabling that link, or making it a member of another link.
+    It also rejects disabling that link, making it a member of another link, and reusing a member of its bond.
     """
     primary, link = _find_primary_link(node_patches), node_patches.topology.link_of(node_patches.node)
     if primary is None or node_patches.node.custom_links:
@@ -77,7 +76,9 @@ def check_primary_link(node_patches: NodePatches) -> Iterator[Finding]:
 def _named_links(node_patches: NodePatches) -> Iterator[tuple[PatchPart, Entry, Entry]]:
     """Yield each named link with its name: machine.network.interfaces entries first, then documents."""
     yield from named_interfaces(node_patches)
-    for part in node_patches.of_kind(*_LINK_KINDS) if uses_documents(node_patches.topology.versions.contract) else ():
+    if "link-documents" not in node_patches.topology.versions.documents:  # see interface-in-two-forms
+        return
+    for part in node_patches.of_kind(*_LINK_KINDS):
         name = part.document.root.get("name")
         if name is not None:
             yield part, part.document.root, name
@@ -90,7 +91,7 @@ def _find_primary_link(node_patches: NodePatches) -> _PrimaryLink | None:
         if name.text == node_patches.topology.interface_of(node_patches.node):
             link = link or (part, entry)
         for holder in _holders(node_patches, part, entry, name.text):
-            if link is not None and (leases or address in {item.text for item in _address_entries(holder)}):
+            if link is not None and (leases or address in {item.text for item in address_entries(holder)}):
                 return _PrimaryLink(*link, part, holder)
     return None
 
@@ -148,7 +149,7 @@ def _address_findings(
     node_patches: NodePatches, primary: _PrimaryLink, part: PatchPart, holder: Entry
 ) -> Iterator[Finding]:
     """Report a second IPv4 address on a static link. The address check covers addresses in the node networks."""
-    for item in () if node_patches.topology.platform.leases else _address_entries(holder):
+    for item in () if node_patches.topology.platform.leases else address_entries(holder):
         address = parse_address(item.text)
         if address is None or address.version == 6:
             continue
@@ -197,8 +198,3 @@ def _default_gateways(holder: Entry) -> Iterator[tuple[int, Entry]]:
         )
         if is_default and gateway is not None and (address := parse_address(gateway.text)):
             yield address.version, gateway
-
-
-def _address_entries(holder: Entry) -> tuple[Entry, ...]:
-    cidr = holder.get("cidr")
-    return (*(item.get("address") or item for item in holder.items_at("addresses")), *([cidr] if cidr else ()))

@@ -6,16 +6,13 @@ from urllib.parse import urlsplit
 
 from talos_stacks.findings import Finding
 from talos_stacks.machineconfig.final_config import FinalConfig
-from talos_stacks.machineconfig.paths import Path, all_at
+from talos_stacks.machineconfig.paths import MAIN, Path, all_at, value_at
 
 _MIRRORS = ("machine", "registries", "mirrors", "*")
 _WILDCARD = "*"
 """The mirror entry for all registries that have none of their own."""
-_HOST_SETTINGS = {
-    "auth": ("the credential for", "RegistryAuthConfig"),
-    "tls": ("the TLS config for", "RegistryTLSConfig"),
-}
-"""The per-host v1alpha1 keys, each with its label in messages and its equivalent document."""
+_HOST_SETTINGS = {"auth": "the credential for", "tls": "the TLS config for"}
+"""The per-host keys, each with its label in messages."""
 _DOCKER = frozenset(("docker.io", "index.docker.io", "registry-1.docker.io"))
 
 
@@ -87,26 +84,21 @@ def _intended_host(name: str, mirrors: Collection[str]) -> str:
 
 def _endpoints(final: FinalConfig) -> Iterator[_Endpoint]:
     """Yield every mirror of every registry."""
-    for title, path, mirror in final.all_at(*_MIRRORS):
-        overrides_path = bool(mirror.get("overridePath"))
-        for below, url in all_at(mirror, "endpoints", "*"):
-            yield _Endpoint(str(path[-1]), url, title, (*path, *below), overrides_path, (*path, "overridePath"))
-    for document in final.configuration.of_kind("RegistryMirrorConfig"):
-        for below, endpoint in all_at(document.values, "endpoints", "*"):
-            url, overrides_path = str(endpoint.get("url", "")), bool(endpoint.get("overridePath"))
-            yield _Endpoint(
-                document.name, url, document.title, (*below, "url"), overrides_path, (*below, "overridePath")
-            )
+    for path, mirror in all_at(final.configuration.fields, *_MIRRORS):
+        for (_, index), url in all_at(mirror, "endpoints", "*"):
+            title, location = final.locate((*path, "endpoints", index))
+            # A document has the flag in each endpoint, and the field has one for all of them.
+            flag = (*path, "overridePath") if title == MAIN else (*location, "overridePath")
+            overrides_path = bool(value_at(final.documents[title], flag[:-1]).get("overridePath"))
+            yield _Endpoint(str(path[-1]), url, title, location, overrides_path, flag)
 
 
 def _host_settings(final: FinalConfig) -> Iterator[tuple[str, str, str, Path]]:
     """Yield the label, host name, document title and path of each credential and TLS config."""
-    for key, (label, kind) in _HOST_SETTINGS.items():
-        for title, path, value in final.all_at("machine", "registries", "config", "*", key):
+    for key, label in _HOST_SETTINGS.items():
+        for path, value in all_at(final.configuration.fields, "machine", "registries", "config", "*", key):
             if value:
-                yield label, str(path[-2]), title, path
-        for document in final.configuration.of_kind(kind):
-            yield label, document.name, document.title, ("name",)
+                yield label, str(path[-2]), *final.locate(path)
 
 
 def _host(url: str) -> str:

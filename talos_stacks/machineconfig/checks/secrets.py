@@ -12,7 +12,7 @@ from talos_stacks.machineconfig.paths import MAIN, format_config_path
 from talos_stacks.machineconfig.redaction import MACHINE_SECRET_PATHS
 from talos_stacks.machineconfig.secret_detection import find_plaintext_secrets, plaintext_secret_objects
 from talos_stacks.machinery.encryption import ENCRYPTION_KIND
-from talos_stacks.machinery.fields import document_paths_of
+from talos_stacks.machinery.fields import FIELD_MAPPINGS, document_paths_of
 from talos_stacks.releases.talos_features import uses_documents
 
 _AESCBC_KEY = ("cluster", "aescbcEncryptionSecret")
@@ -22,7 +22,11 @@ _AESCBC_KEY = ("cluster", "aescbcEncryptionSecret")
 def check_machine_secrets(node_patches: NodePatches) -> Iterator[Finding]:
     """Reject a patch that sets a machine secret, because a node with different secrets cannot join the cluster."""
     for path, key in MACHINE_SECRET_PATHS.items():
-        for part, entry in (*node_patches.fields(*path), *_json_patch_entries(node_patches, path)):
+        for part, entry in (
+            *node_patches.fields(*path),
+            *_document_entries(node_patches, path),
+            *_json_patch_entries(node_patches, path),
+        ):
             if entry.is_empty or (path[1] == "etcd" and not node_patches.node.is_controlplane):  # see worker-etcd
                 continue
             if path == _AESCBC_KEY and part.patch.is_secret:
@@ -70,6 +74,13 @@ def check_plaintext_secrets(node_patches: NodePatches) -> Iterator[Finding]:
 def _plaintext_secrets(text: str) -> tuple[tuple[Entry, ...], ...]:
     """Return the plaintext secrets in each document of a patch."""
     return tuple(tuple(find_plaintext_secrets(document)) for document in parse(text))
+
+
+def _document_entries(node_patches: NodePatches, path: tuple[str, ...]) -> Iterator[tuple[PatchPart, Entry]]:
+    """Yield the values of documents that replace only a key inside a secret's field."""
+    for mapping in FIELD_MAPPINGS:
+        if mapping.field[:-1] == path:
+            yield from ((part, entry) for part, entry in node_patches.fields(*mapping.field) if part.document.kind)
 
 
 def _json_patch_entries(node_patches: NodePatches, path: tuple[str, ...]) -> Iterator[tuple[PatchPart, Entry]]:

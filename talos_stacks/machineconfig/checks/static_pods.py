@@ -14,10 +14,7 @@ _REQUIRED_KEYS: tuple[Path, ...] = (("metadata", "name"), ("spec", "containers")
 
 def check_static_pod_fields(final: FinalConfig) -> Iterator[Finding]:
     """Reject a static pod that lacks a name, containers or images, because the kubelet then rejects all static pods."""
-    for title, path, pod in (
-        *final.all_at("machine", "pods", "*"),
-        *final.all_at("pod", kinds=("KubeStaticPodConfig",)),
-    ):
+    for title, path, pod in final.all_at("machine", "pods", "*"):
         containers = get(pod, "spec", "containers")
         missing = [keys for keys in _REQUIRED_KEYS if not get(pod, *keys)]
         for index, container in enumerate(containers if isinstance(containers, list) else ()):
@@ -32,10 +29,7 @@ def check_static_pod_names(final: FinalConfig) -> Iterator[Finding]:
     first_by_name: dict[tuple[str, str], tuple[str, Path]] = {
         ("kube-system", pod): ("", ()) for pod in _CONTROL_PLANE_PODS if is_enabled(final, pod)
     }
-    for title, path, metadata in (
-        *final.all_at("machine", "pods", "*", "metadata"),
-        *final.all_at("pod", "metadata", kinds=("KubeStaticPodConfig",)),
-    ):
+    for title, path, metadata in final.all_at("machine", "pods", "*", "metadata"):
         fields, name_path = metadata if isinstance(metadata, dict) else {}, (*path, "name")
         name = str(fields.get("namespace", "default")), str(fields.get("name", ""))
         other, other_path = first_by_name.setdefault(name, (title, name_path))

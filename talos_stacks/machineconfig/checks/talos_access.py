@@ -3,7 +3,9 @@
 from collections.abc import Iterator
 
 from talos_stacks.findings import NOTHING, Finding, join_names
+from talos_stacks.machineconfig.checks.node_patches import NodePatches
 from talos_stacks.machineconfig.checks.talos_access_sections import ACCESS_SOURCE, API_ACCESS, AUDIT
+from talos_stacks.machineconfig.deletes import deletes_document
 from talos_stacks.machineconfig.final_config import FinalConfig, build_shared_config
 from talos_stacks.machinery.values import get
 from talos_stacks.topology.talos_access import MANUAL, NAMESPACE
@@ -24,10 +26,17 @@ def check_admin_role(final: FinalConfig) -> Iterator[Finding]:
 def check_not_disabled(final: FinalConfig) -> Iterator[Finding]:
     """Reject a patch that disables Talos API access from Kubernetes, which `talosAccess` would enable again."""
     own = _without_access_patch(final)
-    if own and API_ACCESS.values(own).get("enabled") is False:
-        title, path = API_ACCESS.locate(own)
-        message = "disables Talos API access from Kubernetes, which talosAccess needs"
-        yield own.finding(message, "remove this setting, or talosAccess", title=title, path=(*path, "enabled"))
+    if own is None:
+        return
+    message = "disables Talos API access from Kubernetes, which talosAccess needs"
+    hint, values = "remove this setting, or talosAccess", API_ACCESS.values(own)
+    if values.get("enabled") is False:
+        yield own.finding(message, hint, path=(*API_ACCESS.field, "enabled"))
+    elif not values:  # the document has no key that disables it, so a patch deletes it instead
+        patches = NodePatches(own.topology, own.node, own.patches)
+        for part in patches.parts:
+            if part.document.kind == API_ACCESS.kind and deletes_document(part.document):
+                yield patches.finding(part, None, message, hint)
 
 
 def check_shared_roles(final: FinalConfig) -> Iterator[Finding]:

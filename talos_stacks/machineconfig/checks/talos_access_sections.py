@@ -4,6 +4,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
+from talos_stacks.machineconfig.contracts.parts import part_of
 from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.paths import MAIN
 from talos_stacks.machinery.values import get
@@ -32,15 +33,14 @@ class Section:
         """Return the title and path at which a config has the map, or else at which its contract expects it."""
         config = final.configuration
         has_field = get(config.v1alpha1, *self.field) is not None
-        is_document = config.of_kind(self.kind) or (not has_field and uses_documents(final.topology.versions.contract))
+        versions = final.topology.versions
+        expects_document = uses_documents(versions.contract) and part_of(self.field) not in versions.without_defaults
+        is_document = config.of_kind(self.kind) or (not has_field and expects_document)
         return (self.kind, self.key) if is_document else (MAIN, self.field)
 
     def values(self, final: FinalConfig) -> Mapping[str, Any]:
         """Return the map in a config. It is empty if the config has none."""
-        title, path = self.locate(final)
-        documents = final.configuration.of_kind(self.kind)
-        root = final.configuration.v1alpha1 if title == MAIN else documents[0].values if documents else {}
-        return get(root, *path) or {}
+        return final.find(*self.field) or {}
 
     def patch_lines(self, final: FinalConfig, body: list[str]) -> list[str]:
         """Return the lines of a patch that has the lines of ``body`` in this map."""

@@ -18,10 +18,10 @@ CHANGE_CHECKS = {
 NODE_FAULT = "node-fault"
 """The id of the checks that query a node: whether its config fits its hardware, and whether it took effect."""
 _NARROWED = {
-    "host-name": "hostname",
-    "machine-certificate": "machine.certSANs",
-    "kubelet-subnets": "nodeIP.validSubnets",
-    "etcd-subnets": "etcd.advertisedSubnets",
+    "host-name": ("hostname",),
+    "machine-certificate": ("machine", "certSANs"),
+    "kubelet-subnets": ("nodeIP", "validSubnets"),
+    "etcd-subnets": ("etcd", "advertisedSubnets"),
 }
 """Checks that earlier releases applied to more configs, with the end of their field's path.
 
@@ -127,9 +127,9 @@ def _report_if_unused(index: int, waiver: Waiver, findings: Iterable[Finding]) -
 
 
 def _covers(waiver: Waiver, finding: Finding) -> bool:
-    field = _NARROWED.get(waiver.check) if finding.check.startswith("unapplied-") else None
+    end = _NARROWED.get(waiver.check) if finding.check.startswith("unapplied-") else None
     return (
-        (waiver.check == finding.check or (field is not None and waiver_path(finding).endswith(field)))
+        (waiver.check == finding.check or (end is not None and finding.location.path[-len(end) :] == end))
         and (waiver.node is None or waiver.node in finding.location.nodes)
         and (waiver.path is None or waiver.path == waiver_path(finding))
         and waiver.value in (None, finding.value)
