@@ -64,12 +64,12 @@ def start_order(part: Part) -> tuple[bool, float]:
 
 def is_quick(duration: Duration) -> bool:
     """Return whether a file is quick enough for ``make test``."""
-    return duration.tests > 0 and duration.seconds <= 1 + 0.05 * duration.tests
+    return duration.tests > 0 and duration.seconds <= 1.5 + 0.08 * duration.tests
 
 
 def is_cheap(duration: Duration) -> bool:
     """Return whether a file is quick enough for every CI run."""
-    return duration.tests > 0 and duration.seconds <= 4 + 0.25 * duration.tests
+    return duration.tests > 0 and duration.seconds <= 12 + 0.4 * duration.tests
 
 
 @cache
