@@ -272,4 +272,5 @@ def test_only_interface_cannot_be_configured_under_an_alias(versions: Any, text:
 def test_alias_may_name_a_network_card_that_is_passed_through(tmp_path: Path) -> None:
     files = {"node/w1/70-x.yaml": alias("fast", 'link.driver == "mlx5_core"') + link("LinkConfig", "fast", ADDRESS)}
     control_plane, worker = ONE_INTERFACE["nodes"]
-    assert errors_and_warnings(tmp_path, files, nodes=[control_plane, worker | {"pci": [{"mapping": "nic"}]}])[0] == ()
+    nodes = [control_plane, worker | {"pci": [{"mapping": "nic"}]}]
+    assert errors_and_warnings(tmp_path, files, nodes=nodes, platform__pciMappings=["nic"])[0] == ()
