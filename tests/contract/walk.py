@@ -15,6 +15,7 @@ from tests.contract.phases import DOWN, MAINTENANCE, Phase, observe_phase, recor
 from tests.contract.recorder import record
 from tests.contract.recordings import HANG, STATES, Document, find, load, outcome
 from tests.simulator.machine.lab import Lab, has_booted, until
+from tests.simulator.machine.patches import installer
 
 _TIMEOUT = 60.0  # seconds
 (_SCHEMATIC,) = Registry().schematics
@@ -95,7 +96,7 @@ class Walk:
             state,
             machine.hardware.address,
             self._credentials,
-            Inputs(self._configuration(machine), self._installer, _TIMEOUT, during_snapshot),
+            Inputs(self._configuration(machine), installer(self._version), _TIMEOUT, during_snapshot),
             machine="simulator",
             plan=tuple(step for step, _ in outcomes),
             hanging=[step for step, code in outcomes if code == HANG],

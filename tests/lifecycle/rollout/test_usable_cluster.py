@@ -13,8 +13,6 @@ from talos_stacks.health.workload.spec import SKIP
 from talos_stacks.lifecycle.node.kubernetes_node import any_api
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.rollout.usable_cluster import wait_until_usable, warn_unless_usable
-from talos_stacks.releases.versions import Contract
-from talos_stacks.simulator.tools.kubernetes import ensure_programs
 from tests.checkout import ROOT
 from tests.components.rollout.support import lab_topology
 from tests.simulator.machine.lab import etcd, running, until
@@ -180,7 +178,7 @@ async def test_without_a_cni_a_worker_must_register_only_if_talos_serves_the_end
 @pytest.mark.needs("kubernetes")
 async def test_real_kubernetes_waits_for_what_the_manifests_install(cluster):
     lab = cluster.lab
-    lab.kubernetes, lab.simulation.kubernetes = "1.34.3", ensure_programs(Contract(1, 34), print)
+    lab.use_real_kubernetes()
     await cluster.start(NO_CNI, CLOUD, worker=[CLOUD], platform="scaleway", zone="fr-par-1")
     await cluster.gate()
     assert cluster.has_warned("until you install a cloud controller manager")

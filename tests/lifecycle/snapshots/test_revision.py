@@ -11,9 +11,7 @@ from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.snapshots import restore
 from talos_stacks.lifecycle.snapshots.encryption import SnapshotFile
 from talos_stacks.lifecycle.snapshots.revision import with_new_revision
-from talos_stacks.releases.versions import Contract
 from talos_stacks.simulator.machine.services.endpoints import admin_tls
-from talos_stacks.simulator.tools.kubernetes import ensure_programs
 from tests.cli.machines import member
 from tests.simulator.machine.lab import etcd, running, until
 
@@ -23,7 +21,7 @@ MAPS = "/api/v1/namespaces/kube-system/configmaps"
 @pytest.fixture
 async def lab(tmp_path):
     async for single in running(tmp_path, etcd()):
-        single.kubernetes, single.simulation.kubernetes = "1.34.3", ensure_programs(Contract(1, 34), print)
+        single.use_real_kubernetes()
         machine = await single.in_maintenance("cp1", 11)
         await single.apply(machine, single.configuration("cp1"))
         await single.bootstrap(machine)

@@ -39,8 +39,9 @@ from talos_stacks.simulator.machine import Hardware, Machine, Simulation
 from talos_stacks.simulator.machine.api.dispatch import METHODS
 from talos_stacks.simulator.machine.pki import CertKeyPair, client_context
 from talos_stacks.simulator.tools import ETCD, ETCDUTL
+from talos_stacks.simulator.tools.kubernetes import ensure_programs
 from tests.simulator.machine.patches import document, install_on, installer
-from tests.versions import CONTRACT, DEFAULT
+from tests.versions import CONTRACT, DEFAULT, INSTALLED_KUBERNETES
 
 SPEED = 200.0  # simulated seconds per real second
 Mode = ApplyConfigurationRequest
@@ -144,6 +145,11 @@ class Lab:
         """Give the next machines and configurations these ``versions`` of a stack file."""
         self.talos, self.contract = versions["talos"], versions["contract"]
         self.kubernetes = versions["kubernetes"].removeprefix("v")
+
+    def use_real_kubernetes(self) -> None:
+        """Let the next control plane nodes run the real components, in a version that needs no build."""
+        self.kubernetes = INSTALLED_KUBERNETES.removeprefix("v")
+        self.simulation.kubernetes = ensure_programs(contract_of(INSTALLED_KUBERNETES), print)
 
     def configuration(self, name: str, role: str = "controlplane", *patches: str, vip: bool = False) -> str:
         """Generate a machine configuration for this lab's cluster, which installs the release that the machine booted.

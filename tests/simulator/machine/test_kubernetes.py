@@ -30,13 +30,12 @@ from talos_stacks.health.workload.spec import Check
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.manifests.apply import Applier, Outcome
 from talos_stacks.lifecycle.talos_upgrade.disruption_budgets import wait_for_disruption_budgets
+from talos_stacks.machinery.encryption import ENCRYPTION_KIND, IDENTITY, encryption_config, providers_of
 from talos_stacks.machinery.pki import CLIENT_AUTH
-from talos_stacks.releases.versions import Contract
 from talos_stacks.simulator.machine.kubernetes.manifests import manifests
 from talos_stacks.simulator.machine.mini_apiserver import operators
 from talos_stacks.simulator.machine.pki import client_context
 from talos_stacks.simulator.machine.storage import StorageLayout
-from talos_stacks.simulator.tools.kubernetes import ensure_programs
 from tests.advice.following import commands_in, follow
 from tests.checkout import ROOT
 from tests.cli.machines import member
@@ -56,7 +55,15 @@ BUDGETS = "/apis/policy/v1/namespaces/default/poddisruptionbudgets"
 CONTROLLER = ROOT / "patches/manifests/scaleway"
 MANIFESTS = ("controller.yaml", "rights.yaml")
 SECRETS = "/registry/secrets/"
-WITHOUT_KEY = deletion("KubeEtcdEncryptionConfig")
+
+
+def encryption(*keys: dict[str, Any]) -> tuple[str, str]:
+    """Return the patches that encrypt with the first key, if any. Unlike Talos's default, they can read plaintext."""
+    return deletion(ENCRYPTION_KIND), document(ENCRYPTION_KIND, config=encryption_config([*keys, {IDENTITY: {}}]))
+
+
+def with_key(lab: Lab, *patches: str) -> str:
+    return lab.configuration("cp1", "controlplane", *encryption(*providers_of(lab.secrets)), *patches)
 
 
 def joined(lab: Lab) -> bool:
@@ -67,10 +74,10 @@ def joined(lab: Lab) -> bool:
 async def cluster(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Lab]:
     """One control plane node and two workers."""
     async for lab in running(tmp_path_factory.mktemp("kubernetes"), etcd()):
-        lab.kubernetes, lab.simulation.kubernetes = "1.34.3", ensure_programs(Contract(1, 34), print)
+        lab.use_real_kubernetes()
         for name, octet in MACHINES.items():
             machine = await lab.in_maintenance(name, octet)
-            role, patches = ("controlplane", [WITHOUT_KEY]) if name == "cp1" else ("worker", [])
+            role, patches = ("controlplane", encryption()) if name == "cp1" else ("worker", ())
             await lab.apply(machine, lab.configuration(name, role, *patches))
         await lab.bootstrap(lab.named("cp1"))
         await until(partial(joined, lab), "three nodes", within=90)
@@ -131,7 +138,7 @@ async def test_new_encryption_key_encrypts_secrets_once_rewritten(cluster: Lab, 
     stored = machine.session.etcd.local().range
     before = await stored(SECRETS)
     assert before and not any(map(_is_encrypted, before.values()))
-    await cluster.apply(machine, cluster.configuration("cp1"))
+    await cluster.apply(machine, with_key(cluster))
 
     async def all_encrypted() -> bool:
         with contextlib.suppress(KubernetesError):
@@ -166,7 +173,7 @@ async def test_new_image_restarts_component_and_updates_mirror_pod(cluster: Lab,
     process = await until(find_pid, "the process")
     kind = {"kube-apiserver": "KubeAPIServerConfig", "kube-scheduler": "KubeSchedulerConfig"}[app]
     image = f"registry.k8s.io/{app}:v1.34.1"
-    await cluster.apply(machine, cluster.configuration("cp1", "controlplane", document(kind, image=image)))
+    await cluster.apply(machine, with_key(cluster, document(kind, image=image)))
 
     async def is_replaced() -> bool:
         pod = await mirror_pod()

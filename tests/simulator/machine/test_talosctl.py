@@ -12,7 +12,7 @@ from talos_stacks.machinery import client_certificate, talosconfig
 from tests.programs import find_program
 from tests.simulator.machine.lab import Lab, until
 from tests.simulator.machine.patches import SCHEMATIC, installer
-from tests.simulator.machine.support import NEXT, SYSCTL, all_healthy
+from tests.simulator.machine.support import NEXT, SYSCTL, all_healthy, start_machine
 from tests.versions import NEXT_TALOS_PATCH, TALOS
 
 TALOSCTL = find_program("talosctl")
@@ -82,13 +82,20 @@ async def test_client_side_health_check_passes(cluster: Lab, talosctl: Talosctl)
     assert "all k8s nodes to report schedulable: OK" in output
 
 
-async def test_get_dry_run_and_patch_machine_config(cluster: Lab, talosctl: Talosctl, tmp_path: Path) -> None:
+async def test_get_machine_config_and_dry_run(cluster: Lab, talosctl: Talosctl, tmp_path: Path) -> None:
     assert "v1alpha1" in await talosctl("get", "machineconfig")
     assert "type: controlplane" in await talosctl("get", "mc", "v1alpha1", "-o", "yaml")
     file = tmp_path / "cp1.yaml"
     file.write_text(cluster.configuration("cp1", "controlplane", SYSCTL, vip=True))
     assert "+    net.core.somaxconn" in await talosctl("apply-config", "--dry-run", "-f", str(file))
-    assert "without a reboot" in await talosctl("patch", "mc", "-p", SYSCTL)
+
+
+async def test_patch_machine_config(cluster: Lab, talosctl: Talosctl) -> None:
+    """talosctl parses the config that it patches, so the machine has a contract that conda-forge's build knows."""
+    machine = await start_machine(cluster, "w3", 23, "worker", platform="nocloud", talos_version="v1.12.11")
+    await until(lambda: cluster.is_reachable(machine), "the API")
+    patch = "machine: {sysctls: {vm.swappiness: '10'}}"
+    assert "without a reboot" in await talosctl("patch", "mc", "-n", machine.hardware.address, "-p", patch)
 
 
 async def test_apply_config_in_maintenance_mode(cluster: Lab, talosctl: Talosctl, tmp_path: Path) -> None:

@@ -90,12 +90,14 @@ class TalosHost:
 
     @property
     def has_pod_network(self) -> bool:
-        """Whether the configuration names a CNI plugin, or has Calico's operator install one. That is not simulated."""
+        """Whether the control planes name a CNI plugin, or have Calico's operator install one. It is not simulated."""
         if self._session.simulation.has_cni_daemon_set and not self._session.settings.is_control_plane:
-            return False  # a worker's configuration names no plugin
-        if self._session.settings.cni != "none":
+            return False  # kubeadm's control planes have installed it
+        control_planes = list(self._session.control_planes())
+        configs = [peer.settings for peer in control_planes] or [self._session.settings]
+        if any(settings.cni != "none" for settings in configs):
             return True
-        for peer in self._session.control_planes():
+        for peer in control_planes:
             for objects in peer.extra_manifests.loaded.values():
                 if any(map(is_calico_installation, objects)):
                     return True
