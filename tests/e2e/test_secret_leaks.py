@@ -129,7 +129,11 @@ def test_leak_search_finds_secrets_in_show_secrets_output(watched: WatchedStack)
     }
     names = set(secrets.values()) - {UNKNOWN_KEY, "the passphrase of the state"} - unused
     assert {leak.removesuffix(" in here") for leak in leaks(secrets, [("here", exported)])} >= names
-    assert {name.rpartition(": ")[2] for name in names} >= {"key", "privateKey", "secret", "token", "clusterSecret"}
+    assert {name.rpartition(": ")[2] for name in names} >= {"key", "privateKey", "secret", "token"}
+    config = parse_configuration(watched.rehearsal.configurations()["lab-controlplane-01"])
+    for field in ("secret", "secretboxEncryptionSecret"):
+        is_searched = config.find("cluster", field).encode() in secrets
+        assert is_searched, field
 
 
 def test_process_watcher_sees_arguments_and_environment() -> None:
