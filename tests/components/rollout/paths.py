@@ -28,7 +28,8 @@ from tests.versions import DEFAULT, NEXT_TALOS_PATCH, TALOS
 
 OCTETS = {"cp1": 11, "cp2": 12, "cp3": 13, "w1": 21, "w2": 22}
 VERSIONS = (TALOS, NEXT_TALOS_PATCH)
-DISKS = [{"serial": "SYS"}, {"name": "/dev/sdb", "serial": "DATA", "size": 4 << 30}]
+DATA_DISK = "/dev/sdb"
+DISKS = [{"serial": "SYS"}, {"name": DATA_DISK, "serial": "DATA", "size": 4 << 30}]
 NEEDS_REBOOT = document("EnvironmentConfig", variables={"SITE": "north"})
 CHANGES = ("configuration", "node-cordoned", "reboot", "power-off", "upgrade", "installed")
 """The journal events of a node that a path has touched."""
@@ -57,7 +58,7 @@ class Cluster:
         await until(lambda: len(self.lab.events("kubelet-joined")) >= len(OCTETS), "all Nodes")
 
     async def reset(self, *patches):
-        """Undo the faults and configs of the last test. The workers then have these patches, also in the state."""
+        """Undo what the last test has done. The workers then have these patches, also in the state."""
         self.patches = list(patches)
         self.rollout = {}
         self.timeout = 90
@@ -73,7 +74,14 @@ class Cluster:
         for machine in machines:
             if machine.session.text != configs[machine.name]:
                 await self.apply(machine.name, configs[machine.name])
+            if not patches:  # The hardware check accepts a volume of any size if its partition exists.
+                machine.partitions.wipe_disks([DATA_DISK])
         await probe.wait_for_cluster()
+        for node in topology.nodes:
+            if self.lab.named(node.name).version != VERSIONS[0]:
+                schematic = installed_schematic(topology.image_of(node))
+                release = talos_installation(topology, node, schematic, topology.controlplanes)
+                await upgrade_node(release, self.lab.credentials(), print, adopt=False)
         await (await probe.leases()).finish(topology.nodes)
         await until(self.vip_holder, "a holder of the VIP")
         self.state = DeployedState(
