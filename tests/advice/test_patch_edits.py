@@ -10,7 +10,7 @@ from talos_stacks.machineconfig.built_in import built_in_patches
 from talos_stacks.machineconfig.final_config import build_final_config
 from talos_stacks.machineconfig.paths import MAIN, format_config_path, leaves
 from tests.advice.reading import named_in
-from tests.machineconfig.stacks import raw, write
+from tests.machineconfig.stacks import IN_FIELDS, raw, write
 from tests.projects import old_project
 from tests.versions import DEFAULT
 
@@ -92,7 +92,7 @@ def test_kube_prism_is_turned_off_by_deleting_its_document(root):
 
 
 @pytest.mark.parametrize(
-    ("path", "value", "empty"), [("machine.env.A", "b", ""), ("machine.kubelet.clusterDNS", ["10.96.0.53"], [])]
+    ("path", "value", "empty"), [("machine.env.A", "b", ""), ("KubeletConfig:clusterDNS", ["10.96.0.53"], [])]
 )
 def test_value_is_deleted_instead_of_emptied(root, path, value, empty):
     write(root, {"all/70-a.yaml": patch_with("machine.env.B", "c"), "all/71-b.yaml": patch_with(path, value)})
@@ -105,15 +105,17 @@ def test_value_is_deleted_instead_of_emptied(root, path, value, empty):
 
 
 def test_generated_list_is_deleted_and_set_again(root):
-    before, plan = settings(root), make_plan(raw(), patches=root)
+    """Only the v1alpha1 field is such a list. Each plugin has a document of its own."""
+    before, plan = settings(root, versions=IN_FIELDS), make_plan(raw(versions=IN_FIELDS), patches=root)
     final = build_final_config(plan.topology, plan.topology.node("cp1"), plan.patches["cp1"])
     entries = next(yaml.safe_load_all(final.text))["cluster"]["apiServer"]["admissionControl"]
     entries[0]["configuration"]["exemptions"]["namespaces"] = []
     patch = patch_with("cluster.apiServer.admissionControl", entries)
     write(root, {"controlplane/71-b.yaml": patch})
-    path = named_in(findings(root), r"delete (\S+) with {\$patch: delete}, which drops all its generated entries")
+    message = findings(root, versions=IN_FIELDS)
+    path = named_in(message, r"delete (\S+) with {\$patch: delete}, which drops all its generated entries")
     write(root, {"controlplane/70-a.yaml": patch_with(path, DELETE)})
-    after = settings(root)
+    after = settings(root, versions=IN_FIELDS)
     changed = [key for key in before | after if before.get(key) != after.get(key)]
     assert changed and all(".exemptions.namespaces" in key for key in changed)
 
