@@ -12,7 +12,7 @@ from talos_stacks.cli.main import main
 from talos_stacks.cli.project.stackfile import read
 from talos_stacks.machineconfig.diff import compare
 from tests.machineconfig.stacks import write
-from tests.migration.talos.clusters import NAME, ExampleCluster, configurations
+from tests.migration.talos.clusters import NAME, ExampleCluster, OlderCluster, configurations
 from tests.migration.talos.projects import encrypt, write_project
 
 Capture = pytest.CaptureFixture[str]
@@ -95,7 +95,8 @@ def test_secret_names_of_documents_do_not_depend_on_their_order(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: Capture
 ) -> None:
     hosts = [f"{{apiVersion: v1alpha1, kind: StaticHostConfig, name: 172.29.1.{n}, hostnames: [a{n}]}}" for n in (2, 1)]
-    main_document, *documents = configurations(ExampleCluster(all=hosts))["cp-1"].split("\n---\n")
+    # sops encrypts the name of every document, and contract v1.13 generates no other document that has one.
+    main_document, *documents = configurations(OlderCluster(all=hosts))["cp-1"].split("\n---\n")
     write(tmp_path, {"source/cp-1.yaml": "\n---\n".join([main_document, *reversed(documents)])})
     write(tmp_path, {"patches/z.yaml": hosts[1], "patches/a.yaml": hosts[0]})
     monkeypatch.setenv("PATH", str(tmp_path), prepend=":")
