@@ -9,7 +9,7 @@ from typing import Any
 from talos_stacks.findings import Path
 from talos_stacks.machineconfig.paths import kind_of
 from talos_stacks.machineconfig.placeholder import has_placeholder
-from talos_stacks.machineconfig.redaction import looks_secret
+from talos_stacks.machineconfig.redaction import is_hidden
 from talos_stacks.migration.talos.known_secrets import KnownSecrets
 from talos_stacks.migration.talos.settings import PatchSetting
 from talos_stacks.migration.talos.units import Unit
@@ -77,12 +77,12 @@ class NodeTemplate:
         if isinstance(first, list) and all(len(value) == len(first) for value in values):
             columns = enumerate(zip(*values, strict=True))
             return [self._merge(setting, (*path, index), column) for index, column in columns]
-        if type(first) not in (str, int) or any(self._is_secret(path, value) for value in values):
+        if type(first) not in (str, int) or any(self._is_secret(setting.title, path, value) for value in values):
             raise _NoTemplateError
         return self._from_variables(values) or self._from_new_key(setting, path, values)
 
-    def _is_secret(self, path: Path, value: str | int) -> bool:
-        return self._known.is_at(path, value) or looks_secret(path, value) or has_placeholder(str(value))
+    def _is_secret(self, title: str, path: Path, value: str | int) -> bool:
+        return self._known.is_at(path, value) or is_hidden(title, path, value) or has_placeholder(str(value))
 
     def _variables(self) -> dict[str, list[Any]]:
         """Return the value of each variable on each node."""

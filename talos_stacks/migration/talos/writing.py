@@ -8,7 +8,7 @@ from typing import Any
 from talos_stacks.findings import Path
 from talos_stacks.machineconfig.paths import MAIN, kind_of
 from talos_stacks.machineconfig.placeholder import child_type_of
-from talos_stacks.machineconfig.redaction import looks_secret, manifest_looks_secret
+from talos_stacks.machineconfig.redaction import is_hidden, manifest_looks_secret
 from talos_stacks.machinery.structure import DOCUMENTS, V1ALPHA1, Scalar, Struct, Type
 from talos_stacks.machinery.yaml.commented import Annotated, Inline, annotate
 from talos_stacks.machinery.yaml.spans import Comments
@@ -48,7 +48,7 @@ class SecretCollector:
             return value
         text = str(value).lower() if isinstance(value, bool) else str(value)
         is_text = isinstance(value, str) and value not in ("true", "false") and not _PUBLIC_KEYS.intersection(path)
-        if not (self.known.is_at(path, value) or (is_text and looks_secret(path, value))):
+        if not (self.known.is_at(path, value) or (is_text and is_hidden(title, path, value))):
             return value
         reference = self._hide(title, path, text)
         if isinstance(value, str):

@@ -18,7 +18,7 @@ from talos_stacks.machineconfig.deletes import PATCH
 from talos_stacks.machineconfig.documents import parse
 from talos_stacks.machineconfig.placeholder import with_all_markers
 from talos_stacks.machineconfig.provenance.trace import MISSING
-from talos_stacks.machineconfig.redaction import is_machine_secret, looks_secret
+from talos_stacks.machineconfig.redaction import is_hidden, is_machine_secret
 from talos_stacks.machineconfig.secret_detection import find_plaintext_secrets
 
 _GUIDE = "docs/how-to/raise-contract.md"
@@ -119,8 +119,9 @@ def _shown(difference: Difference, value: Any) -> str:
     if value is MISSING:
         return "nothing"
     path = difference.change.path
-    is_hidden = (difference.is_identity and path != ("hostname",)) or looks_secret(path, value)
-    return "a value" if is_hidden else show(with_all_markers(value) if isinstance(value, str) else value)
+    if (difference.is_identity and path != ("hostname",)) or is_hidden(difference.change.document, path, value):
+        return "a value"
+    return show(with_all_markers(value) if isinstance(value, str) else value)
 
 
 def _plaintext_secrets(plan: Plan) -> set[str]:
