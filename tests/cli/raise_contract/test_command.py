@@ -84,7 +84,7 @@ def test_preview_of_a_raise_to_documents_has_no_reboot_and_no_warning(tmp_path: 
     code, output = raise_(*UNAVOIDABLE)
     assert code == 0, output
     for name, text in texts_of(tmp_path).items():
-        assert [(item.path, item.impact) for item in effects_of_texts(old[name], text, 14)] == [
+        assert [(item.subject, item.impact) for item in effects_of_texts(old[name], text, 14)] == [
             (FORMAT, Impact.SERVICE)
         ]
         assert changed_bootstrap_fields(old[name], text) == ()
