@@ -15,6 +15,7 @@ from tests.components.rollout.support import CONTROL_PLANES, lab_topology
 from tests.simulator.machine.lab import cancel_when, etcd, running, until
 from tests.simulator.machine.patches import document, route
 from tests.simulator.machine.support import SYSCTL
+from tests.versions import CONTRACT_1_13, DEFAULT
 
 NAME = CONTROL_PLANES[0]
 ROUTE = route("10.9.0.0/16")
@@ -59,9 +60,10 @@ class Site:
 
 
 @pytest.fixture
-async def site(tmp_path, monkeypatch):
+async def site(request, tmp_path, monkeypatch):
     monkeypatch.setattr("talos_stacks.lifecycle.node.config_trial.SETTLE", 0.3)
     async for lab in running(tmp_path, etcd()):
+        lab.use(getattr(request, "param", DEFAULT))
         machine = await lab.in_maintenance(NAME, 11)
         await lab.apply(machine, lab.configuration(NAME))
         await until(lambda: machine.session and machine.session.running and lab.is_reachable(machine), "the boot")  # noqa: B023
@@ -176,8 +178,14 @@ async def test_only_live_network_changes_are_tried(site):
     await site.update(ROUTE, needs_reboot)
     await site.update(ROUTE, applyMode="staged")
     await site.update(ROUTE, seconds=0)
-    assert not site.health.called
-    await site.update(ROUTE, needs_reboot, applyMode="no_reboot")  # The provider's apply reports the rejection.
+    assert not site.health.called and site.modes == []
+    await site.update(ROUTE, needs_reboot, seconds=60, applyMode="no_reboot")  # Talos applies it all without a reboot.
+    assert site.runs(site.config(ROUTE, needs_reboot)) and site.modes == ["TRY", "NO_REBOOT"]
+
+
+@pytest.mark.parametrize("site", [CONTRACT_1_13], ids=["v1.13"], indirect=True)
+async def test_trial_that_talos_rejects_is_left_for_the_providers_apply_to_report(site):
+    await site.update(ROUTE, "machine: {env: {WHO: me}}", applyMode="no_reboot")
     assert site.runs(site.before) and site.modes == []
 
 
