@@ -12,7 +12,12 @@ from tests.checkout import ROOT
 from tests.durations import Duration, Part, duration_of
 from tests.guarantees import EVERY_RUN
 
-CHECKS = ("tests/test_architecture.py", "tests/test_portability.py", "tests/test_start_up.py")
+CHECKS = (
+    "tests/pulumi_state/test_boundary.py",
+    "tests/test_architecture.py",
+    "tests/test_portability.py",
+    "tests/test_start_up.py",
+)
 """The tests of the source itself."""
 WHOLE_STACK = "tests/e2e/test_bring_up.py"
 """The only slow file of ``make test``."""
@@ -24,7 +29,8 @@ IN_EVERY_CI_RUN = (
     # The fault table, and the comparison with Talos's library.
     "tests/components/rollout/test_faults.py",
     "tests/oracle/",
-    # What users already have: released projects and states, and the manual.
+    # What users already have: released projects and states, the manual and the commands in hints.
+    "tests/advice/test_commands.py",
     "tests/compatibility/",
     "tests/docs/",
     "tests/e2e/test_released_states.py",
