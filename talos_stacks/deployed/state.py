@@ -16,6 +16,7 @@ from talos_stacks.machineconfig.config_images import ConfigImages as ConfigImage
 from talos_stacks.machineconfig.config_images import differ_by_images_only
 from talos_stacks.machineconfig.config_images import kubernetes_images as kubernetes_images
 from talos_stacks.machinery import Bundle, ConfigError, Configuration, KeyPair
+from talos_stacks.machinery.contract import DEFAULT_RELEASE
 from talos_stacks.machinery.secrets import encode_pem
 from talos_stacks.machinery.sections import parse_shared
 from talos_stacks.pulumi_state import MIGRATED as MIGRATED
@@ -79,7 +80,7 @@ class AppliedConfig:
     @cached_property
     def configuration(self) -> Configuration:
         """The parsed config. Nodes share its equal parts, so it must not be modified."""
-        return parse_shared(self.text, lenient=True)
+        return parse_shared(self.text, lenient=True) if self.text else Configuration((), DEFAULT_RELEASE)
 
     @property
     def cluster_name(self) -> str:
