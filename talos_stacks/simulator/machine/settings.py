@@ -55,7 +55,9 @@ class Settings:
     def hostname(self) -> str | None:
         """The static hostname, from ``machine.network`` or a HostnameConfig document."""
         static = section(self.machine.get("network")).get("hostname")
-        return str(static) if static else None
+        # A partial config, which maintenance mode accepts, has documents but no v1alpha1 fields.
+        named = (document.get("hostname") for document in self.kind("HostnameConfig"))
+        return next((str(name) for name in (static, *named) if name), None)
 
     @cached_property
     def os_ca(self) -> CertificateAuthority:

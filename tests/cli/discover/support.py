@@ -11,18 +11,25 @@ from talos_stacks.clients.talos.gen.resources_pb2 import DiscoveredVolumeSpec
 from talos_stacks.clients.talos.hardware import Disk, Hardware, Link
 from talos_stacks.clients.talos.system import System
 from talos_stacks.topology import stackfile
-from tests.versions import CONTRACT, KUBERNETES, TALOS
+from tests.versions import DEFAULT, TALOS
 
-HEAD = f"""\
+
+def head(versions):
+    """Return the start of a stack file, without nodes."""
+    talos, kubernetes, contract = versions["talos"], versions["kubernetes"], versions["contract"]
+    return f"""\
 # The office cluster.
 config:
   talos-stacks:cluster:
     name: office # do not rename
-    versions: {{ talos: {TALOS}, kubernetes: {KUBERNETES}, contract: {CONTRACT} }}
+    versions: {{ talos: {talos}, kubernetes: {kubernetes}, contract: {contract} }}
     secrets: {{ generate: true }}
     network: {{ nodes: NET.0/24, gateway: NET.1 }}
     platform: {{ kind: bare-metal }}
 """
+
+
+HEAD = head(DEFAULT)
 CONTROL_PLANE = """\
     nodes:
       # in the left rack

@@ -13,7 +13,7 @@ from talos_stacks.simulator import stackfile
 from talos_stacks.simulator.lab.hardware import read_hardware
 from talos_stacks.simulator.machine import Machine
 from talos_stacks.topology import load
-from tests.cli.discover.support import CONTROL_PLANE, HEAD, Keyboard, cluster_in, write_project
+from tests.cli.discover.support import CONTROL_PLANE, HEAD, Keyboard, cluster_in, head, write_project
 from tests.cli.states import deployed_state
 from tests.compatibility.pins import assert_pinned_keys
 from tests.contract import recordings
@@ -26,7 +26,7 @@ from tests.versions import CONTRACT_1_13
 async def test_recorded_machine_is_read_written_and_rehearsed(lab, run, tmp_path, monkeypatch):
     lab.use(CONTRACT_1_13)  # the release of the recording
     original = await recorded_machine(lab)
-    path = write_project(tmp_path / "project", HEAD, lab.network)
+    path = write_project(tmp_path / "project", head(CONTRACT_1_13), lab.network)
     monkeypatch.setattr("sys.stdin", Keyboard("3"))
     options = ("--write", "--role", "controlplane", "--project", "project", "--output", "json")
     code, out, err = await asyncio.to_thread(run, "discover", f"{lab.network}.8/29", *options)
