@@ -118,7 +118,7 @@ class _Comparison:
         fixed = next((field for field in self._immutable if field.location.contains(change.location)), None)
         if fixed and fixed.is_of_volume:
             return Impact.REBOOT if fixed.setting[-1] == "keys" else Impact.REINSTALL
-        if setting[-1] in ENCRYPTION_KEYS and not fixed:
+        if setting[:-1] == ("cluster",) and setting[-1] in ENCRYPTION_KEYS and not fixed:
             return Impact.SERVICE  # the key is new, or has moved to a document
         if self._upgrades and setting == _INSTALLER and _release(change.old) != _release(change.new):
             return Impact.UPGRADE
@@ -184,9 +184,9 @@ def _truncate(path: Path) -> Path:
 
 
 def _modules(side: Documents) -> list[tuple[object, object]]:
-    """Return each kernel module's name and parameters."""
+    """Return each kernel module's name and parameters. A document overrides the entry that has its name."""
     modules = get(as_v1alpha1(side), *_MODULES) or ()
-    return [(get(module, "name"), get(module, "parameters") or []) for module in modules]
+    return list({get(module, "name"): get(module, "parameters") or [] for module in modules}.items())
 
 
 def _volume_grows(title: str, old: Documents, new: Documents) -> bool:

@@ -271,7 +271,7 @@ def is_public(title: str, path: Path) -> bool:
 
 def is_hidden(title: str, path: Path, value: object) -> bool:
     """Return whether a plaintext value looks like a secret, by its own keys or by the setting that it is."""
-    if looks_secret(path, value):
+    if looks_secret(path, value) or is_named_secret(path):
         return True
     return title != MAIN and looks_secret(tuple(key for key in setting_of(title, path) if key != ANY), None)
 

@@ -153,6 +153,16 @@ def explained(run, path, node="lab-controlplane-01"):
     return [line for line in out.splitlines() if not line.startswith(" ")]
 
 
+def test_header_with_a_credential_is_hidden_and_a_secret_name_is_suggested_as_its_marker(run, checkout):
+    patch = document("KubeExternalManifestConfig", "name: a\nurl: https://a.example\nheaders: {Authorization: hunter2}")
+    patch += document("KernelModuleConfig", 'name: {{ secret("own") | flow }}')
+    (checkout / "patches/controlplane/70-own.yaml.j2").write_text(patch)
+    assert explained(run, "cluster.extraManifestHeaders") == [
+        "KubeExternalManifestConfig/a:headers.Authorization = (hidden)"
+    ]
+    assert "KernelModuleConfig/<secret own>" in run("explain", "lab-controlplane-01", "KernelModuleConfig")[2]
+
+
 def test_field_is_followed_to_its_documents(run, checkout):
     patch = "machine: {sysctls: {vm.a: '1'}}\n" + document("SysctlConfig", "params: {vm.b: '2'}")
     patch += document("KubeExternalManifestConfig", "name: a\nurl: https://example.net/a.yaml")

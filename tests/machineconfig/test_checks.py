@@ -182,6 +182,22 @@ def test_control_plane_setting_in_a_worker_layer_is_rejected(level: str, tmp_pat
     assert "cluster.proxy is a control plane setting" in second
 
 
+def test_secret_of_another_setting_in_the_same_patch_may_reach_workers(tmp_path):
+    text = (
+        "{apiVersion: v1alpha1, kind: KubeExternalManifestConfig, name: a, url: 'https://example.net/a.yaml'}\n---\n"
+        "machine: {sysctls: {a: {{ secret('a') | flow }}}}\n"
+    )
+    assert patch_check_lines(stack(), with_patches(tmp_path, {"all/70-x.yaml.j2": text})) == []
+
+
+def test_document_may_override_the_entry_of_a_kernel_module(tmp_path):
+    files = {
+        "all/70-x.yaml": "machine: {kernel: {modules: [{name: nbd}]}}\n",
+        "worker/70-x.yaml": "{apiVersion: v1alpha1, kind: KernelModuleConfig, name: nbd, parameters: [a=b]}\n",
+    }
+    assert errors_and_warnings(tmp_path, files)[0] == ()
+
+
 def test_control_plane_secret_must_not_reach_workers(tmp_path: Path) -> None:
     text = "cluster: {inlineManifests: [{name: a, contents: {{ secret('a') | flow }}}]}\n"
     (line,) = patch_check_lines(stack(), with_patches(tmp_path, {"all/70-x.yaml.j2": text}))

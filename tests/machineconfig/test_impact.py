@@ -241,6 +241,7 @@ def test_kernel_module_document_needs_a_reboot_only_to_unload_or_change_a_module
     tuned = document("KernelModuleConfig", "name: zfs\nparameters: [zfs_arc_max=1]")
     field = "version: v1alpha1\nmachine: {kernel: {modules: [{name: zfs}]}}"
     assert impacts("", tuned, 14) == impacts(field, plain, 14) == {Impact.LIVE}
+    assert impacts(field, f"{field}\n---\n{tuned}", 14) == {Impact.REBOOT}
     assert impacts(plain, tuned, 14) == impacts(plain, "", 14) == {Impact.REBOOT}
 
 

@@ -68,7 +68,7 @@ def run(options: argparse.Namespace) -> int:
     if not entries:
         deleted_paths = (format_config_path(title, path) for title, path, _ in origins.removed)
         similar = similar_paths(origins.documents, options.path, deleted_paths)
-        hint = f"; similar paths: {', '.join(similar)}" if similar else ""
+        hint = f"; similar paths: {with_all_markers(', '.join(similar))}" if similar else ""
         raise CliError(f"{node.name} has no value at {options.path}, and no patch deletes one{hint}")
     if options.output == "json":
         print_json(

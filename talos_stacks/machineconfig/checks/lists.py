@@ -54,8 +54,8 @@ _FREE_FORM_MAPS = (
     ("cluster", "scheduler", "config"),
 )
 """Free-form maps that are merged across patches. Pods and seccomp profiles are appended instead."""
-_MIXED_LISTS = (("cluster", "inlineManifests"), ("machine", "kernel", "modules"))
-"""The lists with named entries to which Talos adds an entry for each document."""
+_MANIFESTS = ("cluster", "inlineManifests")
+"""Talos adds an entry to this list for each document. A kernel module's document, in contrast, overrides its entry."""
 _REPEATS_ALLOWED = ("args", "command", "entrypoint")
 """Lists in which repeated entries are intentional."""
 _STRICT_KUBELET_LISTS = ("registerWithTaints", "reservedMemory")
@@ -81,13 +81,12 @@ def check_list_duplicates(final: FinalConfig) -> Iterator[Finding]:
 
 def _names_in_both_forms(final: FinalConfig) -> Iterator[Finding]:
     """Report a document that has the name of an entry of its v1alpha1 list, such as a manifest from a folder."""
-    for field in _MIXED_LISTS:
-        names = list(final.all_at(*field, "*", "name"))
-        in_list = {name: path for title, path, name in names if title == MAIN}
-        for title, path, name in names:
-            if title != MAIN and name in in_list:
-                message = f"{name} appears twice in {field[-1]}, also in {final.source_of(in_list[name], MAIN)}"
-                yield final.finding(message, "rename or remove one of them", title=title, path=path, value=name)
+    names = list(final.all_at(*_MANIFESTS, "*", "name"))
+    in_list = {name: path for title, path, name in names if title == MAIN}
+    for title, path, name in names:
+        if title != MAIN and name in in_list:
+            message = f"{name} appears twice in {_MANIFESTS[-1]}, also in {final.source_of(in_list[name], MAIN)}"
+            yield final.finding(message, "rename or remove one of them", title=title, path=path, value=name)
 
 
 def _may_repeat(field: str, items: list[Any], index: int) -> bool:

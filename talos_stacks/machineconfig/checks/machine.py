@@ -9,6 +9,7 @@ from talos_stacks.machineconfig.checks.waivers import has_wide_waiver
 from talos_stacks.machineconfig.deletes import PATCH
 from talos_stacks.machineconfig.documents import Entry
 from talos_stacks.machineconfig.layers import layer_folders
+from talos_stacks.machineconfig.placeholder import has_placeholder
 from talos_stacks.machineconfig.templates.context import NodeFacts
 from talos_stacks.releases.talos_features import registers_worker_taints, uses_hostname_document, uses_uki_cmdline
 from talos_stacks.sharing import once_per_object
@@ -179,11 +180,16 @@ def check_control_plane_settings(node_patches: NodePatches) -> Iterator[Finding]
         return
     for part, entry, name in _control_plane_settings(node_patches):
         hint = "move it to a patch in controlplane/"
-        if part.patch.is_secret:
+        if part.patch.is_secret and _has_secret(entry):
             message = f"{name} is a control plane setting, and this patch would give its secret to a worker"
             yield node_patches.finding(part, entry, message, hint)
         elif part.layer not in _control_plane_layers(node_patches.topology):
             yield node_patches.finding(part, entry, f"{name} is a control plane setting, and workers ignore it", hint)
+
+
+def _has_secret(entry: Entry) -> bool:
+    """Return whether a value, or any key or value in it, has a secret. The rest of its file does not count."""
+    return any(has_placeholder(f"{inner.path[-1:]} {inner.text}") for inner in entry.walk())
 
 
 def _control_plane_settings(node_patches: NodePatches) -> Iterator[tuple[PatchPart, Entry, str]]:
