@@ -49,7 +49,7 @@ class TestFolders:
         (checkout / "patches/node/lab-worker-01").mkdir(parents=True)
         wipe = "provisioning: {wipe: true, diskSelector: {match: {{ facts.install_expression | flow }} }}"
         disk = document("UnattendedInstallConfig", wipe)
-        (checkout / "patches/node/lab-worker-01/70-disk.yaml.j2").write_text(disk)
+        (checkout / "patches/node/lab-worker-01/70-d.yaml.j2").write_text(disk)
         assert run("render", "--stack", "lab", "--out", "b", "--origins")[0] == 0
         code, out, err = run("diff", "--from", "a", "--to", "b", "--node", "lab-worker-01")
         assert (code, err) == (2, "")
@@ -58,7 +58,7 @@ class TestFolders:
             '  - machine.sysctls["vm.max_map_count"]: "262144"  was set by patches/worker/70-own.yaml:3',
             "  - ResolverConfig:hostDNS.enabled: true  patches/worker/70-own.yaml:4 (deletes it)",
             "  - ResolverConfig:hostDNS.forwardKubeDNSToHost: true  patches/worker/70-own.yaml:4 (deletes it)",
-            "  ~ UnattendedInstallConfig:provisioning.wipe: false -> true  patches/node/lab-worker-01/70-disk.yaml.j2:4",
+            "  ~ UnattendedInstallConfig:provisioning.wipe: false -> true  patches/node/lab-worker-01/70-d.yaml.j2:4",
             "  ! UnattendedInstallConfig:provisioning.wipe has changed:"
             " an installed Talos stays on its disk, even after the default"
             " reset; retire the node with `rollout.reset.systemLabelsToWipe: []`, which erases its whole system disk;"
