@@ -1,62 +1,14 @@
 """Read the disks in a VM's configuration, and change single ones through the API of qemu-server."""
 
-import re
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import dataclass
-from typing import Any
 
 from talos_stacks.clients.proxmox import Client
+from talos_stacks.clients.proxmox_vm import Drive as Drive  # a released name
+from talos_stacks.clients.proxmox_vm import drives_in as drives_in  # a released name
 
 from .disk_tags import WantedDisk
 
-_INTERFACE = re.compile(r"(ide|sata|scsi|virtio)\d+")
-_GIB_PER_UNIT = {"": 2**-30, "K": 2**-20, "M": 2**-10, "G": 1, "T": 2**10}
 _POLL_INTERVAL = 1.0  # seconds
-
-
-@dataclass(frozen=True)
-class Drive:
-    """An attached disk. ``volume`` is ``DATASTORE:NAME``, or the path of a device that is passed through."""
-
-    volume: str
-    options: Mapping[str, str]
-
-    @classmethod
-    def parse(cls, text: str) -> "Drive":
-        """Parse a value such as ``local-lvm:vm-100-disk-0,size=32G``."""
-        volume, *options = text.split(",")
-        return cls(volume, dict(option.partition("=")[::2] for option in options))
-
-    @property
-    def datastore(self) -> str:
-        """The datastore, or an empty string for a device."""
-        return "" if self.volume.startswith("/") else self.volume.partition(":")[0]
-
-    @property
-    def size(self) -> int:
-        """The size in whole GiB, rounded down as the provider does."""
-        size = re.fullmatch(r"([\d.]+)([KMGT]?)", self.options.get("size", ""))
-        return int(float(size[1]) * _GIB_PER_UNIT[size[2]]) if size else 0
-
-    @property
-    def cache(self) -> str:
-        """The cache mode."""
-        return self.options.get("cache", "none")
-
-    @property
-    def serial(self) -> str:
-        """The serial number, or an empty string."""
-        return self.options.get("serial", "")
-
-    def belongs_to(self, vm_id: int) -> bool:
-        """Return whether Proxmox VE deletes the volume with this VM. A CSI driver names its volumes after another."""
-        return bool(self.datastore) and re.search(rf"[:/]vm-{vm_id}-", self.volume) is not None
-
-
-def drives_in(config: Mapping[str, Any]) -> dict[str, Drive]:
-    """Return a VM's disks by interface, without CD-ROM and cloud-init drives."""
-    drives = {key: Drive.parse(config[key]) for key in sorted(config) if _INTERFACE.fullmatch(key)}
-    return {key: drive for key, drive in drives.items() if drive.options.get("media") != "cdrom"}
 
 
 def taken_slots(

@@ -1,6 +1,7 @@
 """Ask Proxmox VE about the stack's VMs. The provider has no function for a VM's lock, protection or disks."""
 
 from collections.abc import Awaitable, Callable, Iterator, Mapping
+from functools import partial
 from typing import Any, TypeVar
 
 import pulumi
@@ -12,6 +13,7 @@ from ..inputs import changed_inputs
 from .deployed import DeployedVm
 from .disk_tags import has_disk_tags, owned_disks
 from .drives import drives_in
+from .observations import Observations
 from .provider import API_TOKEN
 
 T = TypeVar("T")
@@ -31,6 +33,7 @@ class Queries:
         """``pool`` is the one in the state."""
         self._settings, self._config, self._vms, self._provider = settings, config, vms, provider
         self._pool = pool
+        self.observations = Observations(partial(open_client, settings, config))
 
     async def is_online(self, host: str) -> bool | None:
         """Return whether a host is an online member of the Proxmox cluster, or None if that is unknown."""

@@ -83,18 +83,36 @@ class Api:
             return _data([{"id": name, "map": [f"node={host}" for host in hosts]} for name, hosts in mappings])
         if match := re.fullmatch("GET /nodes/([^/]+)/network", route):
             return _data([{"iface": name, "type": "bridge"} for name in site.bridges(self._cluster(), match[1])])
-        if match := re.fullmatch(r"GET /nodes/([^/]+)/qemu/(\d+)/(config|migrate)", route):
+        if match := re.fullmatch(
+            r"GET /nodes/([^/]+)/qemu/(\d+)/(config|migrate|pending|snapshot|status/current)", route
+        ):
             if vms.get(match[2], {}).get("node") == match[1]:
-                vm = vms[match[2]]
-                return _data(_config(vm)) if match[3] == "config" else await self._preconditions(vm, request)
+                return await self._describe_vm(match[3], vms[match[2]], request)
             message = f"Configuration file 'nodes/{match[1]}/qemu-server/{match[2]}.conf' does not exist\n"
             return Response.of({"data": None, "message": message}, HTTPStatus.INTERNAL_SERVER_ERROR)
         return self._describe_site(route, request)
 
+    async def _describe_vm(self, endpoint: str, vm: Mapping[str, Any], request: Request) -> Response:
+        if endpoint == "migrate":
+            return await self._preconditions(vm, request)
+        if endpoint == "pending":
+            return _data([{"key": key, "value": value} for key, value in _config(vm).items()])
+        if endpoint == "snapshot":
+            return _data([{"name": "current"}])
+        if endpoint == "status/current":
+            status = "running" if await self._is_running(vm) else "stopped"
+            return _data({"status": status, "ha": {"managed": int(bool(vm.get("ha")))}})
+        return _data(_config(vm))
+
+    async def _is_running(self, vm: Mapping[str, Any]) -> bool:
+        machines = await self._machines() if self._machines else []
+        is_off = any(machine["uuid"] == vm["uuid"] and machine["stage"] == "off" for machine in machines)
+        return vm["running"] and not is_off
+
     def _describe_site(self, route: str, request: Request) -> Response:
         if route == "GET /access/permissions":
             return _data(proxmox_migration.permissions(request.query["path"]))
-        if route == "GET /cluster/replication":
+        if route == "GET /cluster/replication" or re.fullmatch("GET /nodes/[^/]+/tasks", route):
             return _data([])
         if match := re.fullmatch("GET /nodes/([^/]+)/storage", route):
             return _data(proxmox_migration.datastores(match[1]))
@@ -107,9 +125,7 @@ class Api:
             return Response.of({"data": None, "message": "Permission check failed (VM.Migrate)"}, HTTPStatus.FORBIDDEN)
         if lock := vm.get("lock"):
             return Response.of({"data": None, "message": f"VM is locked ({lock})"}, HTTPStatus.INTERNAL_SERVER_ERROR)
-        machines = await self._machines() if self._machines else []
-        is_off = any(machine["uuid"] == vm["uuid"] and machine["stage"] == "off" for machine in machines)
-        running = vm["running"] and not is_off
+        running = await self._is_running(vm)
         return _data(proxmox_migration.preconditions(vm, request.query["target"], running=running))
 
 

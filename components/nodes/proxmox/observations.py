@@ -1,0 +1,62 @@
+"""Read each VM once for all checks of an update, and again before a step changes it."""
+
+import asyncio
+from collections.abc import Awaitable, Callable, Mapping
+from dataclasses import dataclass
+from functools import partial
+from typing import Any
+
+from talos_stacks.clients.proxmox import Client, ProxmoxError
+from talos_stacks.clients.proxmox_vm import ObservedVm, observe_vm
+from talos_stacks.once import Once
+
+_CONCURRENCY = 10
+
+
+@dataclass(frozen=True)
+class Observation:
+    """What Proxmox VE has answered about one VM ID.
+
+    If the VM could not be read, ``error`` says why. Then no check of that VM has passed, and its step must stop.
+    """
+
+    guest: Mapping[str, Any] | None = None
+    """The entry in the cluster's resources, which a VM on an offline host has too. None if no guest has the ID."""
+    vm: ObservedVm | None = None
+    """None for a container, a missing guest, an error, and a stack without an API token."""
+    error: str = ""
+    has_token: bool = True
+    """False if the program passes its own provider and has no API token, so that nothing can be read."""
+
+    @property
+    def is_missing(self) -> bool:
+        """Whether Proxmox VE has answered, and lists no guest with the ID."""
+        return self.has_token and not self.error and self.guest is None
+
+
+class Observations:
+    """The observations of one run of the program. They never raise, so that one host cannot block the other VMs."""
+
+    def __init__(self, open_client: Callable[[], Awaitable[Client | None]]) -> None:
+        self._open_client = open_client
+        self._slots = asyncio.Semaphore(_CONCURRENCY)
+        self._first: dict[int, Once[Observation]] = {}
+
+    async def first(self, vm_id: int) -> Observation:
+        """Return a VM as it was when this run first asked for it."""
+        return await self._first.setdefault(vm_id, Once(partial(self.now, vm_id)))()
+
+    async def now(self, vm_id: int) -> Observation:
+        """Read a VM again."""
+        client = await self._open_client()
+        if client is None:
+            return Observation(has_token=False)
+        guest = None
+        async with self._slots, client:
+            try:
+                guest = await client.find_guest(vm_id)
+                if guest is None or guest.get("type") != "qemu":
+                    return Observation(guest)
+                return Observation(guest, await observe_vm(client, guest["node"], vm_id))
+            except ProxmoxError as error:
+                return Observation(guest, error=str(error))
