@@ -20,6 +20,10 @@ class DeployedVm:
     outputs: Mapping[str, Any]
     requested_bios: str | None
     """The firmware that the stack file had, which a refresh does not overwrite. None for an imported or older VM."""
+    uuid: str = ""
+    """The recorded SMBIOS UUID, which a refresh does not overwrite. It is empty until an update has learned it."""
+    pool: str | None = None
+    """The stack's resource pool."""
 
     @property
     def vm_id(self) -> int:
@@ -71,9 +75,11 @@ class DeployedVm:
 
 def deployed_vms(state: Sequence[Resource]) -> dict[str, DeployedVm]:
     """Return the VMs by node name, without those that a failed replacement has already deleted."""
+    index = StateIndex(state)
+    pool = index.outputs("PoolLegacy").get("poolId")
     return {
-        name: DeployedVm(vm.inputs, vm.outputs, vm.replacement_trigger)
-        for name, vm in StateIndex(state).existing("VmLegacy").items()
+        name: DeployedVm(vm.inputs, vm.outputs, vm.replacement_trigger, pool=pool)
+        for name, vm in index.existing("VmLegacy").items()
         if vm.outputs
     }
 
