@@ -292,9 +292,7 @@ class CheckedChange:
         names = {*self.replacements.rejoining, *deployed.reset_nodes, *deployed.replaced_nodes}
         nodes = [node for node in self.plan.topology.nodes if not node.hold]
         return frozenset(
-            node.name
-            for node in nodes
-            if node.name in names or (node.name in lost and not getattr(node, "adopt", None))
+            node.name for node in nodes if node.name in names or (node.name in lost and not node.is_imported)
         )
 
     @property
@@ -507,7 +505,7 @@ async def create_machines(
         )
         options = pulumi.ResourceOptions(parent=shared.platform, depends_on=machine_order.machine_dependencies(node))
         machine = (moved or {}).get(name) or module.provision(name, args, options)
-        has_no_vm = bool(machine.resources) and name not in previous.machines and not getattr(node, "adopt", None)
+        has_no_vm = bool(machine.resources) and name not in previous.machines and not node.is_imported
         machines[name] = replace(
             machine, succeeds_lost_machine=has_no_vm and is_member, moved_from=old_addresses.get(name, "")
         )

@@ -81,7 +81,7 @@ def _find_obstacles(change: StackChange, move: Move) -> Iterator[tuple[str, str]
         if address == move.new.address:
             hint = f"in an earlier update, move {name}, or retire it, which erases it; swap through a free address"
             yield f"still belongs to {name}", hint
-    if node.name not in state.memberships or getattr(node, "adopt", False):
+    if node.name not in state.memberships or node.is_imported:
         yield "its import is unfinished", f"{restore}, run `up`, and remove any `adopt` before you move the node"
     has_lost_machine = change.platform.creates_machines and node.name not in state.machines
     if has_lost_machine or node.name not in state.joined & state.configured:

@@ -39,7 +39,7 @@ def check_retiring_nodes(change: StackChange) -> Iterator[Finding]:
     """Reject retiring a node without a Membership, because deleting that resource is what removes the node."""
     for node in change.topology.retiring:
         # An imported VM is a running node, even if its update failed before the state had a config for it.
-        is_imported = getattr(node, "adopt", False) and node.name in change.state.protected_machines
+        is_imported = node.is_imported and node.name in change.state.protected_machines
         if (node.name in change.state.nodes or is_imported) and node.name not in change.state.memberships:
             yield Finding.at(
                 (*change.topology.place_of(node), "retire"),

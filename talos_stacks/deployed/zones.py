@@ -43,7 +43,7 @@ def in_machine_zones(plan: P, state: "DeployedState") -> P:
 def keeps_label(node: Node, applied: "AppliedConfig | None") -> bool:
     """Return whether a node has its zone in the stack file as a label, wherever its machine is."""
     if applied is None:
-        return bool(getattr(node, "adopt", None))
+        return node.is_imported
     return bool(applied.configuration.find("machine", "nodeLabels", _LABEL) == node.zone)
 
 

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 from talos_stacks.findings import NOTHING, Finding
 from talos_stacks.migration.secrets_source import MACHINE_SECRETS_KEY
-from talos_stacks.topology import Node, Topology
+from talos_stacks.topology import Topology
 from talos_stacks.topology.platforms import PLATFORMS
 
 RECOVERED_SECRETS_KEY = "recoveredSecrets"
@@ -22,9 +22,5 @@ def check_rebuildable(topology: Topology) -> Iterator[Finding]:
 def as_import(topology: Topology) -> Topology:
     """Return the topology that imports its secrets and its VMs, and restores no snapshot."""
     secrets = topology.secrets.model_copy(update={"generate": False, "import_from": MACHINE_SECRETS_KEY})
-    return topology.with_each_node(_adopted).model_copy(update={"secrets": secrets, "bootstrap_given": None})
-
-
-def _adopted(node: Node) -> Node:
-    """``adopt`` is a flag where the stack file identifies the VM anyway. Elsewhere, the user supplies an ID."""
-    return node.model_copy(update={"adopt": True}) if getattr(node, "adopt", None) is False else node
+    imported = topology.with_each_node(lambda node: node.as_imported())
+    return imported.model_copy(update={"secrets": secrets, "bootstrap_given": None})

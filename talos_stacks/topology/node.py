@@ -89,6 +89,20 @@ class Node(Model):
     # Properties that only some platforms know. Their node classes override these defaults.
 
     @property
+    def is_vm(self) -> bool:
+        """Whether the machine is a VM, which the stack creates or imports."""
+        return False
+
+    @property
+    def is_imported(self) -> bool:
+        """Whether the node has `adopt`, so that the stack imports its VM instead of creating it."""
+        return False
+
+    def as_imported(self) -> Self:
+        """Return this node with `adopt` if that is a flag. Where it is the VM's ID, only the user can supply it."""
+        return self
+
+    @property
     def interfaces(self) -> tuple[str, ...]:
         """The names of all interfaces of a machine that the stack creates. Empty for existing hardware."""
         return ()

@@ -114,7 +114,7 @@ def _require_own_cluster(
     if not deployed.is_import_unfinished:
         return
     # An earlier release lifted the protection of an adopted VM in the next update, even if that was rejected too.
-    to_adopt = {node.name for node in topology.nodes if getattr(node, "adopt", None)} if topology else set()
+    to_adopt = {node.name for node in topology.nodes if node.is_imported} if topology else set()
     adopted = []
     for name, machine in resources.cluster.machines.items():
         if name not in deployed.nodes and (machine.is_protected or name in to_adopt):

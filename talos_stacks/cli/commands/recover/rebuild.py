@@ -55,7 +55,7 @@ def rebuild(target: PulumiStack, options: argparse.Namespace) -> int:
         _forget_nodes(target, force=options.force)
     command = resume_command(stack, options.project, ["recover"], ["--talosconfig", str(options.talosconfig)])
     # Only the preview reports all differences between the VMs and the stack file at once.
-    has_vms = any(hasattr(node, "adopt") for node in topology.nodes)
+    has_vms = any(node.is_vm for node in topology.nodes)
     request = UpdateRequest(selected_stack(options), command, yes=True, skip_preview=not has_vms, may_erase=False)
     if code := apply_update(plan_update(request)):
         return code

@@ -55,6 +55,16 @@ class OpenStackNode(Node):
     """The ID of an existing port with the node's address, such as a previous server's. By default, one is created."""
 
     @property
+    def is_vm(self) -> bool:
+        """Always true on this platform."""
+        return True
+
+    @property
+    def is_imported(self) -> bool:
+        """Whether the node has `adopt`."""
+        return self.adopt is not None
+
+    @property
     def interfaces(self) -> tuple[str, ...]:
         """Only eth0, because a server has one port."""
         return ("eth0",)

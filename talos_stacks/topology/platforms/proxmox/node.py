@@ -1,7 +1,7 @@
 """A Proxmox VE node: a VM with its CPU, disks, network devices and PCI passthrough devices."""
 
 import re
-from typing import Annotated, Any, Literal
+from typing import Annotated, Any, Literal, Self
 
 from pydantic import AfterValidator, Field
 
@@ -220,6 +220,20 @@ class ProxmoxNode(Node):
         if self.ephemeral:
             return {EPHEMERAL: self.ephemeral, **self.volumes}
         return dict(self.volumes)
+
+    @property
+    def is_vm(self) -> bool:
+        """Always true on this platform."""
+        return True
+
+    @property
+    def is_imported(self) -> bool:
+        """Whether the node has `adopt`."""
+        return self.adopt
+
+    def as_imported(self) -> Self:
+        """Return this node with `adopt`. The stack file identifies its VM anyway."""
+        return self.model_copy(update={"adopt": True})
 
     @property
     def interfaces(self) -> tuple[str, ...]:

@@ -71,6 +71,16 @@ class ScalewayNode(Node):
     """An existing Instance to import into the stack unchanged. Remove this key after the import."""
 
     @property
+    def is_vm(self) -> bool:
+        """Always true on this platform."""
+        return True
+
+    @property
+    def is_imported(self) -> bool:
+        """Whether the node has `adopt`."""
+        return self.adopt is not None
+
+    @property
     def system_disk_size(self) -> int | None:
         """The root volume size, if the node sets its own."""
         return self.root_volume.size if self.root_volume else None
