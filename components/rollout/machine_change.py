@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 import pulumi
 
 from talos_stacks.clients.talos import NotReady
+from talos_stacks.health.quorum import is_outage_accepted
 from talos_stacks.health.workload.spec import HealthChecks
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.spec import Outage
@@ -169,8 +170,7 @@ class MachineHooks(NodeHooks):
 
     @property
     def _accepts_outage(self) -> bool:
-        members = len(self._control_planes)
-        return members == 1 or (members == 2 and self._topology.rollout.accept_quorum_loss)
+        return is_outage_accepted(self._control_planes, accept_loss=self._topology.rollout.accept_quorum_loss)
 
     async def _steps_after_power_off(self, node: Node) -> Sequence[Step]:
         """Return the steps that share the drain of a machine change, unless that could hold up a repair."""

@@ -4,10 +4,11 @@ An unknown state never counts as safe. If a control plane does not respond or th
 that could cost a vote is blocked.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from enum import Enum
 
+from talos_stacks.clients.talos.pool import Addressable, is_retiring
 from talos_stacks.findings import plural
 from talos_stacks.health.members import EtcdCluster, MemberState, NodeView, Reason, rejoin_command
 
@@ -75,6 +76,15 @@ def check_quorum(step: MemberOperation, name: str, views: Sequence[NodeView], *,
     messages = [message, *(reason.message for reason in reasons)]
     hints = dict.fromkeys(reason.hint for reason in reasons if reason.hint)
     return Decision(False, "; ".join(messages), hint="; ".join(hints), non_voters=non_voters, is_final=is_final)
+
+
+def is_outage_accepted(control_planes: Iterable[Addressable], *, accept_loss: bool) -> bool:
+    """Return whether etcd may stop while one control plane is down: there is one, or two with ``accept_loss``.
+
+    A retiring node does not count, because it may have left etcd. A ``NodeView`` counts, because it was observed.
+    """
+    count = sum(not is_retiring(machine) for machine in control_planes)
+    return count == 1 or (count == 2 and accept_loss)
 
 
 def majority(voters: int) -> int:
@@ -166,10 +176,9 @@ def _is_downtime_intended(step: MemberOperation, etcd: EtcdCluster, accept_loss:
     """Return whether the downtime is intended: the stack has one control plane, or two and accepts quorum loss."""
     if step is not MemberOperation.GOES_DOWN:
         return False
-    size = len(etcd.control_planes)
-    if etcd.not_voting or size != len(etcd.voters):
+    if etcd.not_voting or len(etcd.control_planes) != len(etcd.voters):
         return False
-    return size == 1 or (size == 2 and accept_loss)
+    return is_outage_accepted(etcd.control_planes, accept_loss=accept_loss)
 
 
 def _too_few_voters(step: MemberOperation, etcd: EtcdCluster, accept_loss: bool) -> Reason:

@@ -33,9 +33,14 @@ def has_talos(machine: Addressable) -> bool:
     return bool(getattr(machine, "has_talos", True))
 
 
+def is_retiring(machine: Addressable) -> bool:
+    """Return whether a machine has ``retire`` set."""
+    return bool(getattr(machine, "retire", False))
+
+
 def is_leaving(machine: Addressable) -> bool:
     """Return whether a machine is being removed: it is a kubeadm control plane, or has ``retire`` set."""
-    return not has_talos(machine) or bool(getattr(machine, "retire", False))
+    return not has_talos(machine) or is_retiring(machine)
 
 
 @dataclass(frozen=True)

@@ -11,6 +11,7 @@ from talos_stacks.clients.talos.models import InstallResult
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.health.polling import Report, WaitOptions, label, report_heartbeats
 from talos_stacks.health.pulling import explain_failed_pull, registry_hint
+from talos_stacks.health.quorum import is_outage_accepted
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.annotations import ANNOTATION, Marker, Phase
 from talos_stacks.lifecycle.node.kubernetes_node import operation_context
@@ -210,7 +211,8 @@ class _Upgrade:
     async def _request_upgrade(self, observed: UpgradeObservation, *, staged: bool) -> None:
         self._has_started = True
         await self._mark(Phase.UPGRADING, observed)
-        force = self._release.accept_quorum_loss and sum(not node.retire for node in self._release.control_planes) == 2
+        accept_loss = self._release.accept_quorum_loss
+        force = accept_loss and is_outage_accepted(self._release.control_planes, accept_loss=accept_loss)
 
         def upgrade(client: Client) -> Awaitable[str]:
             image, timeout = self._release.image, self._release.timeout
