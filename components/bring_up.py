@@ -20,6 +20,7 @@ from talos_stacks.machineconfig.provenance.lookup import SourceLookup
 from talos_stacks.machinery import KeyPair, talosconfig
 from talos_stacks.machinery.sections import parse_shared
 from talos_stacks.pulumi_state import tokens
+from talos_stacks.pulumi_state.cluster import CONTRACT, STOP_FOR_EARLIER_RELEASES
 from talos_stacks.topology import KubeadmNode, Node, Topology
 from talos_stacks.topology.port_forwards import talosctl_endpoints
 
@@ -175,7 +176,8 @@ class _Children:
         # The next update reads these facts, which are in no machine config. See DeployedState.
         self._parent.register_outputs(
             {
-                "contract": str(topology.versions.contract),
+                **STOP_FOR_EARLIER_RELEASES,
+                CONTRACT: str(topology.versions.contract),
                 "bootstrap": bootstrap_id,
                 "recoverFrom": args.recovery.source if args.recovery else "",
                 "importFrom": topology.secrets.import_from or "",

@@ -78,6 +78,7 @@ from .state.failed_creates import replace_failed_creates
 from .state.failed_updates import require_refresh_after_failure
 from .state.previous import PreviousState, StateReader, renamed_cluster_error
 from .state.protected_machines import keep_unchanged, protected_retiring_nodes
+from .state.release import reject_newer_state
 from .state.retained_components import retain_components
 from .unfinished_update import StoredUpdate, reject_obstacles, with_unfinished_work
 
@@ -235,6 +236,7 @@ async def read_previous(plan: Plan, readers: StateReaders) -> Previous:
     """Wait until Pulumi has passed in the state."""
     await readers.bring_up.urn.future()
     resources = readers.state.resources
+    reject_newer_state(resources)
     state = StateIndex(resources)
     deployed = DeployedState.of(StateIndex(readers.bring_up_state.resources), state).with_import_of(plan.topology)
     # After a rename, the cluster has no state. The applied configurations do, and they depend on the secrets.

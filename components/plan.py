@@ -44,7 +44,7 @@ from .confirmed_inputs import bind_plan, bind_program, bind_rendering
 from .lost_state import is_rebuilding
 from .nodes import PLATFORMS
 from .nodes.base import SecretInputs
-from .project_folder import project_folder
+from .project_folder import project_folder, reject_newer_project
 from .providers import check_lifecycle_plugin, has_provider
 from .registry import current_program
 from .state.address_mapping import check_port_forwards
@@ -126,6 +126,7 @@ def prepare(
         topology: The topology in stack file form. By default it is read from the config key ``cluster``.
         opts: The cluster's resource options, which may hold the platform's provider.
     """
+    reject_newer_project()
     file = read_stack_file()
     bind_program(file)
     raw = with_shared_settings(read_config_object(config, "cluster") if topology is None else topology)
@@ -167,6 +168,7 @@ def prepare(
 
 def render_patches(topology: Mapping[str, object], config: pulumi.Config) -> Plan:
     """Validate and render only what machine configs need, without the platform's credentials or the machine secrets."""
+    reject_newer_project()
     patches = project_folder() / "patches"
     try:
         rendered = make_plan(topology, patches=patches, inline_secrets=True)  # only a Cluster can create the Secrets

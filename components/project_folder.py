@@ -5,6 +5,7 @@ from pathlib import Path
 import pulumi
 
 from talos_stacks.project import is_project
+from talos_stacks.project.release import describe_newer_project
 from talos_stacks.pulumi_cli.invocation import invocations
 
 from .registry import current_program
@@ -27,6 +28,12 @@ def use_project_folder(folder: str | Path | None) -> None:
     """Set the folder for the rest of this run, unless it is None. Raises ``pulumi.RunError`` if it has no project."""
     if folder is not None:
         current_program().folder = _require_project(Path(folder).resolve(), "folder")
+
+
+def reject_newer_project() -> None:
+    """Raise ``pulumi.RunError`` if a newer release has written the project's files."""
+    if problem := describe_newer_project(project_folder()):
+        raise pulumi.RunError(f"nothing was changed: {problem}")
 
 
 def _inline_folder() -> Path:

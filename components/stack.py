@@ -15,7 +15,7 @@ from .cluster_args import ClusterArgs
 from .confirmed_inputs import bind_program
 from .plain_hints import address_messages
 from .plan import default_config, read_config_object, read_stack_file, validation_error
-from .project_folder import use_project_folder
+from .project_folder import reject_newer_project, use_project_folder
 from .providers import check_lifecycle_plugin
 from .sdk_patches import require_pulumi_version, run_blocking
 
@@ -40,6 +40,7 @@ def load_stack(config: pulumi.Config | None = None, *, folder: str | Path | None
     """
     address_messages()
     use_project_folder(folder)
+    reject_newer_project()
     bind_program(read_stack_file())
     config = config or default_config()
     has_foundation, has_cluster = (read_config_object(config, key) is not None for key in ("foundation", "cluster"))

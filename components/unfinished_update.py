@@ -18,6 +18,7 @@ from talos_stacks.topology import Topology
 from .rollout.context import log_progress
 from .rollout.etcd_backup import admin_candidates
 from .sdk_patches import store_outputs
+from .state.release import release_output
 
 if TYPE_CHECKING:
     from talos_stacks.deployed.update_record import UpdateRecord
@@ -58,10 +59,10 @@ class StoredUpdate:
     async def begin(self, holder: pulumi.ComponentResource, configs: Mapping[str, pulumi.Output[str]]) -> None:
         """Return once the state has the targets of this update."""
         if not is_recorded(self._state, self._topology):
-            holder.register_outputs({})
+            holder.register_outputs(release_output())
             return
         if pulumi.runtime.is_dry_run():
-            holder.register_outputs({BEGUN: pulumi.UNKNOWN, TARGETS: pulumi.UNKNOWN})
+            holder.register_outputs({BEGUN: pulumi.UNKNOWN, TARGETS: pulumi.UNKNOWN, **release_output()})
             return
         from talos_stacks.deployed.update_record import UpdateRecord  # not needed in a preview
 
@@ -70,6 +71,7 @@ class StoredUpdate:
         outputs = {
             BEGUN: begun_output(self._id, record.leaving, self._growing),
             TARGETS: pulumi.Output.secret(record.begin().packed),
+            **release_output(),
         }
         await store_outputs(holder, outputs)
 

@@ -24,6 +24,7 @@ from ..registry import current_program
 from ..sdk_patches import run_blocking
 from ..state.failed_updates import require_refresh_after_failure
 from ..state.previous import PreviousState
+from ..state.release import reject_newer_state, release_output
 from .changes import check_changes
 from .database import Database, DatabaseArgs
 
@@ -67,6 +68,7 @@ class Foundation(pulumi.ComponentResource):
         reader = pulumi.ResourceOptions(state_migrations=[previous.read])
         super().__init__(tokens.FOUNDATION, name, None, pulumi.ResourceOptions.merge(opts, reader))
         run_blocking(self.urn.future())
+        reject_newer_state(previous.resources)
         require_refresh_after_failure(previous.resources)
         if errors := [str(finding) for finding in check_changes(wanted, previous.resources)]:
             raise validation_error(errors)
@@ -82,7 +84,7 @@ class Foundation(pulumi.ComponentResource):
         )
         self.outputs = pulumi.Output.all(**outputs).apply(partial(_check_outputs, wanted))
         current_program().foundation = wanted, self.network
-        self.register_outputs({})
+        self.register_outputs(release_output())
 
     def _create_private_resources(self) -> dict[str, Any]:
         """Create the private network with its gateway and database, and return their outputs."""

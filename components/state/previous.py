@@ -9,6 +9,8 @@ from talos_stacks.pulumi_cli.invocation import invocations
 from talos_stacks.pulumi_state import Resource, StateIndex, tokens, urn_name
 from talos_stacks.topology.state_check import RENAMED_PREFIX
 
+from .release import is_newer_state
+
 MACHINE_SECRETS = tokens.SECRETS
 
 Migration = Callable[[pulumi.StateMigrationArgs], pulumi.StateMigrationResult | None]
@@ -44,6 +46,8 @@ class PreviousState(StateReader):
 
         def read_and_migrate(args: pulumi.StateMigrationArgs) -> pulumi.StateMigrationResult | None:
             self.read(args)
+            if is_newer_state(self.resources):  # The program rejects it, and must leave it as it is.
+                return None
             result = None
             for step in (migration, *later):
                 current = pulumi.StateMigrationArgs(args.urn, result.new_state) if result else args

@@ -16,6 +16,7 @@ from talos_stacks.cli.errors import describe_error
 from talos_stacks.cli.options import selected_organization, stack_for_hints
 from talos_stacks.cli.output.terminal import colorize, print_result
 from talos_stacks.cli.output.wrapping import wrap
+from talos_stacks.cli.project_release import check_project_release
 from talos_stacks.findings import nearest
 from talos_stacks.pulumi_cli.hints import hints_for
 from talos_stacks.pulumi_cli.organization import use_organization
@@ -159,6 +160,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
             options = _parse_arguments(sys.argv[1:] if arguments is None else arguments)
             selection.enter_context(use_organization(selected_organization(options)))
             selection.enter_context(hints_for(stack_for_hints(options)))
+            check_project_release(options)
             code: int = options.run(options)
             return code
         except BrokenPipeError:  # the reader is gone, so the entry point exits silently

@@ -44,6 +44,8 @@ class Requirements:
     """Whether the machines at the addresses of the control planes must be those nodes."""
     besides: Collection[str] = ()
     """The nodes whose deployed machines the user has declared lost."""
+    release: bool = True
+    """Whether the state must not be from a newer release. Only a command that changes nothing may do without that."""
 
     def rejects(self, difference: Difference) -> bool:
         """Return whether the difference matters to the command."""
@@ -54,7 +56,7 @@ class Requirements:
         return difference.aspect in (self.control_planes if difference.is_control_plane else self.workers)
 
 
-READ_ONLY = Requirements(identity=False)
+READ_ONLY = Requirements(identity=False, release=False)
 """For a command that reports on the deployed nodes, and must work whatever is wrong."""
 
 

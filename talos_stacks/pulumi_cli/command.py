@@ -24,6 +24,8 @@ _ADDED_COMMANDS = """Commands that talos-stacks adds to those of Pulumi, which f
   recover  make a stack usable again after an interrupted update
 """
 _LOCKING_COMMANDS = (*NODE_COMMANDS, "apply", "import", "state")
+_WITHOUT_PROGRAM = ("destroy", "refresh")
+"""Those of ``NODE_COMMANDS`` that do not run the program, which would reject the state of a newer release."""
 
 
 def main(arguments: Sequence[str], recover_nodes: recover.NodeRecovery = lambda _: []) -> int:
@@ -41,7 +43,7 @@ def main(arguments: Sequence[str], recover_nodes: recover.NodeRecovery = lambda 
         return recover.main(executable, arguments[1:], recover_nodes)
     try:
         if arguments and arguments[0] in _LOCKING_COMMANDS and not {"-h", "--help"} & {*arguments}:
-            require_unlocked(PulumiStack.selected_by(executable, arguments))
+            _require_changeable(PulumiStack.selected_by(executable, arguments), arguments[0])
         if arguments and arguments[0] in ("plan", "apply"):
             from talos_stacks.pulumi_cli import plans  # slow to import
 
@@ -60,3 +62,9 @@ def main(arguments: Sequence[str], recover_nodes: recover.NodeRecovery = lambda 
             return code
     os.environ |= variables_for(arguments)
     return os.execv(executable, [str(executable), *arguments])  # noqa: S606
+
+
+def _require_changeable(stack: PulumiStack, command: str) -> None:
+    require_unlocked(stack)
+    if command in _WITHOUT_PROGRAM:
+        stack.reject_newer_state()

@@ -61,6 +61,7 @@ def recover(stack: PulumiStack, force: bool, restore: str = "") -> list[str]:
     url = stack.backend_url()
     actions = _remove_partial_files(stack, url, force)
     if restore not in ("", "yes"):
+        stack.reject_newer_state()
         actions += _restore_backup(stack, url, _list_backups(stack, url), restore, force)
     try:
         deployment, holders = _export_and_clear(stack)
@@ -86,6 +87,7 @@ def recover(stack: PulumiStack, force: bool, restore: str = "") -> list[str]:
 def _export_and_clear(stack: PulumiStack) -> tuple[dict[str, Any], list[LockHolder] | None]:
     """Return the state before clearing its pending operations, and the result of ``_clear_pending``."""
     deployment = stack.deployment()
+    stack.reject_newer_state(deployment)
     return deployment, _clear_pending(stack, deployment)
 
 

@@ -11,10 +11,13 @@ from typing import Any
 
 from talos_stacks.internal_variables import RELAYS_MESSAGES
 from talos_stacks.project import PROJECT
+from talos_stacks.project.release import describe_newer_state
 from talos_stacks.pulumi_cli.flags import STACK_FLAGS, flag_values
 from talos_stacks.pulumi_cli.organization import StackName, qualify
 from talos_stacks.pulumi_cli.statefiles import SCHEME, backend_folder
 from talos_stacks.pulumi_state import MEMBERSHIP_TYPE as MEMBERSHIP_TYPE  # a released name
+from talos_stacks.pulumi_state import StateIndex
+from talos_stacks.pulumi_state.release import stored_releases
 
 WITHOUT_CHECKPOINTS: Mapping[str, str] = {"PULUMI_SKIP_CHECKPOINTS": "true"}
 """The environment for a preview, in which Pulumi otherwise serializes and discards the whole state after each change.
@@ -152,6 +155,19 @@ class PulumiStack:
     def deployment(self) -> dict[str, Any]:
         """Return the state, with its secrets encrypted. Raises PulumiError."""
         return parse_json(self._run_checked("stack", "export")).get("deployment") or {}
+
+    def reject_newer_state(self, deployment: Mapping[str, Any] | None = None) -> None:
+        """Raise PulumiError if a newer release has written the state. ``deployment`` saves its export.
+
+        A state that is missing or unreadable names no release. The caller reports or repairs it.
+        """
+        if deployment is None:
+            try:
+                deployment = self.deployment()
+            except (PulumiError, ValueError):
+                return
+        if problem := describe_newer_state(self.name, stored_releases(StateIndex.of_deployment(deployment))):
+            raise PulumiError(f"nothing was changed: {problem}")
 
     def config(self, *options: str) -> dict[str, Any]:
         """Return the config, or nothing if it cannot be read. The option ``--show-secrets`` decrypts it."""

@@ -5,9 +5,18 @@ from dataclasses import dataclass
 
 from talos_stacks.pulumi_state import tokens
 from talos_stacks.pulumi_state.index import StateIndex
+from talos_stacks.pulumi_state.release import stored_releases
 
 MIGRATED = "kubeadm"
 """The ``bootstrap`` output of ``BringUp`` for a cluster that was migrated from kubeadm, and so never bootstrapped."""
+CONTRACT = "configContract"
+"""The output of ``BringUp`` with the Talos version contract. Releases before 0.8.0 had it in ``contract``."""
+STOP_FOR_EARLIER_RELEASES = {"contract": "v0.8"}
+"""The output of ``BringUp`` that keeps releases before 0.8.0 from updating the stack.
+
+They do not read which release has written a state, and would overwrite the outputs that they do not know, such as the
+stale VMs. But they reject a stack file whose contract differs from this output, and no stack file can have this one.
+"""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -40,6 +49,8 @@ class DeployedCluster:
     """The value of ``secrets.importFrom`` in the last update."""
     architecture: str = ""
     """The architecture that the nodes were installed for. Empty if the state predates this output."""
+    written_by: tuple[str, ...] = ()
+    """The result of ``stored_releases``."""
 
     @classmethod
     def of(cls, state: StateIndex, platform: StateIndex | None = None) -> "DeployedCluster":
@@ -58,8 +69,9 @@ class DeployedCluster:
             is_bootstrapped="bootstrap" in facts or any(item.type == tokens.BOOTSTRAP for item in state),
             is_migrated=facts.get("bootstrap") == MIGRATED,
             bootstrap_address=(bootstrap.input("node") or "") if bootstrap else "",
-            contract=facts.get("contract", ""),
+            contract=facts.get(CONTRACT) or facts.get("contract", ""),
             recover_from=facts.get("recoverFrom", ""),
             import_from=facts.get("importFrom", ""),
             architecture=facts.get("architecture", ""),
+            written_by=stored_releases(platform or state),
         )

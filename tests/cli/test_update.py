@@ -162,7 +162,7 @@ def test_changed_and_deleted_files_are_left_alone(project: Path, update: Update)
     assert "is up to date" in update()[1]
 
 
-def test_lock_file_identifies_the_files_of_a_later_release(update: Update, run: Run, tmp_path: Path) -> None:
+def test_lock_file_identifies_the_files_of_another_release(update: Update, run: Run, tmp_path: Path) -> None:
     project = tmp_path / "project"
     run("new", str(project), "--empty")
     write_files(project, {"Pulumi.lab.yaml": released_files("f5a527b9")["Pulumi.lab.yaml"]})
@@ -173,10 +173,10 @@ def test_lock_file_identifies_the_files_of_a_later_release(update: Update, run: 
     lock["files"] |= {name: digest(content) for name, content in earlier.items()}
     lock["pins"].append("dropped==1.0")
     lock["builtInPatches"]["controlplane/50-etcd.yaml.j2"] = "0"
-    lock["version"] = "9.0.0"
+    lock["version"] = "0.0.9"
     (project / "talos-stacks.json").write_text(json.dumps(lock))
     code, out, _ = update("--yes")
-    assert code == 0 and "no machine config changes" not in out and "this is a downgrade" in out
+    assert code == 0 and "no machine config changes" not in out and f"read what changed from 0.0.9 to {VERSION}" in out
     assert "the built-in patches/controlplane/50-etcd.yaml.j2 has changed; it applies to lab-controlplane-01" in out
     files = read_files(project)
     assert all(files[name] == content for name, content in release_files.project_files().items())

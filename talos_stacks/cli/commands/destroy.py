@@ -24,10 +24,12 @@ from talos_stacks.findings import WARNING_PREFIX, join_names
 from talos_stacks.internal_variables import CHECK_DELETION, DEPLOYED_ROSTER, DESTROY, REPORT_OUTAGE
 from talos_stacks.lifecycle.node.direct_route import describe_missing_route, without_direct_route
 from talos_stacks.machine_identity import MachineIdentity, Roster
+from talos_stacks.project.release import describe_newer_state
 from talos_stacks.pulumi_cli.shims import with_language_host
 from talos_stacks.pulumi_cli.stack import PulumiStack, combined_output
 from talos_stacks.pulumi_state import StateIndex, tokens
 from talos_stacks.pulumi_state.host_outage import HostOutage, stale_vms
+from talos_stacks.pulumi_state.release import stored_releases
 from talos_stacks.topology import Topology
 from talos_stacks.topology.state_check import DELETION_PREFIX
 
@@ -70,6 +72,8 @@ def run(options: argparse.Namespace) -> int:
         raise CliError(_SHARED_ETCD.format(evidence="the stack file has `kubeadm`"))
     exported = backend.decrypted_resources(stack)
     resources = StateIndex(exported)
+    if problem := describe_newer_state(stack.name, stored_releases(resources)):
+        raise CliError(f"nothing was destroyed: {problem}")
     deployed = DeployedState.of(resources.cluster)
     if topology:
         deployed = deployed.with_import_of(topology)

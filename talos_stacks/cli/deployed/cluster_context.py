@@ -28,6 +28,7 @@ from talos_stacks.lifecycle.node.task_inputs import possible_members
 from talos_stacks.lifecycle.snapshots.errors import SnapshotError
 from talos_stacks.machine_identity import Roster
 from talos_stacks.machineconfig.plan import unchecked_plan
+from talos_stacks.project.release import describe_newer_state
 from talos_stacks.topology import Node, Topology, TopologyError, load
 
 T = TypeVar("T")
@@ -126,12 +127,13 @@ def load_context(options: argparse.Namespace, requirements: Requirements | None 
     else:
         deployed = state.read(stack)
         credentials = accepted_credentials(topology.nodes, deployed)
+    requirements = requirements or Requirements()
+    if deployed and requirements.release and (problem := describe_newer_state(stack.name, deployed.written_by)):
+        raise CliError(f"nothing was changed: {problem}")
     if deployed:
         topology = with_machine_zones(topology, deployed)
     roster = _expected_machines(stack, topology, deployed)
-    context = ClusterContext(
-        stack, topology, replace(credentials, roster=roster), deployed, requirements or Requirements()
-    )
+    context = ClusterContext(stack, topology, replace(credentials, roster=roster), deployed, requirements)
     if deployed:
         context = _compare_with_state(context, deployed)
     context.require_identities()

@@ -6,12 +6,13 @@ from dataclasses import replace
 
 from talos_stacks.cli.deployed import backend
 from talos_stacks.cli.errors import CliError
-from talos_stacks.cli.output.terminal import print_progress
+from talos_stacks.cli.output.terminal import print_progress, warn
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.deployed.secrets import DeployedSecrets
 from talos_stacks.deployed.state import DeployedState
 from talos_stacks.lifecycle.rotation.spec import KINDS
 from talos_stacks.machinery import ConfigError
+from talos_stacks.project.release import describe_newer_state
 from talos_stacks.pulumi_state import StateIndex, tokens
 from talos_stacks.topology import Topology
 from talos_stacks.topology.node_ranges import mapping
@@ -67,6 +68,8 @@ def from_resources(stack: StackFile, resources: backend.Resources, config: Mappi
     # Earlier releases have the kubeconfig only in the stack outputs.
     kubeconfig = state.outputs(tokens.CLUSTER).get("kubeconfig") or whole.outputs(tokens.STACK).get("kubeconfig")
     deployed = replace(DeployedState.of(state), secrets=secrets, config=config, admin_kubeconfig=str(kubeconfig or ""))
+    if describe_newer_state(stack.name, deployed.written_by):
+        warn(f"the state of {stack.name} is from a newer talos-stacks, so this release may overlook something in it")
     if deployed.rotating:
         kinds = ", ".join(deployed.rotating)
         print_progress(f"a rotation of {stack.name} is not complete ({kinds}); `up` will resume it")

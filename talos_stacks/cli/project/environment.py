@@ -5,7 +5,8 @@ import json
 import sys
 from pathlib import Path
 
-from talos_stacks.project import LOCK_FILE, PROJECT
+from talos_stacks.project import LOCK_FILE
+from talos_stacks.project.release import installed_release
 
 
 def runs_in_virtualenv() -> bool:
@@ -25,9 +26,7 @@ def restore_environment(folder: Path) -> None:
     """Link the .venv that a fresh clone lacks, but only if this is the release that the project pins."""
     if (folder / ".venv").exists():
         return
-    from importlib.metadata import version  # slow to import
-
     # Pulumi creates a .venv that is still missing from requirements.txt, and `check` reports an invalid lock file.
     with contextlib.suppress(OSError, ValueError, KeyError, TypeError, RecursionError):
-        if json.loads((folder / LOCK_FILE).read_bytes())["version"] == version(PROJECT):
+        if json.loads((folder / LOCK_FILE).read_bytes())["version"] == installed_release():
             link_environment(folder)

@@ -55,7 +55,8 @@ def run(options: argparse.Namespace) -> int:
     """Take the snapshot and print where it was saved."""
     if options.out and options.out.exists() and not options.force:
         raise CliError(f"{options.out} already exists; choose another file, or overwrite it with --force")
-    context = load_context(options, Requirements(targets=[options.copy_from] if options.copy_from else []))
+    targets = [options.copy_from] if options.copy_from else []
+    context = load_context(options, Requirements(targets=targets, release=False))
     backup = _backup_settings(context)
     storage, name = storage_for(backup, context.stack.folder), snapshot_name(context.name)
     if options.out:

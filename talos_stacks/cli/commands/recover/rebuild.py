@@ -33,6 +33,8 @@ def rebuild(target: PulumiStack, options: argparse.Namespace) -> int:
     """Rebuild the state, or resume that, and return the exit code. Raises CliError."""
     stack, credentials = selected_stack(options), read_talosconfig(options.talosconfig)
     topology, deployment = load_topology(stack), _readable_deployment(stack, target)
+    with as_cli_error():
+        target.reject_newer_state(deployment or {})
     if StateIndex.of_deployment(deployment or {}).cluster.only(tokens.KUBECONFIG):
         if not stack.is_missing(RECOVERED_SECRETS_KEY):
             backend.remove_secret(stack, RECOVERED_SECRETS_KEY)

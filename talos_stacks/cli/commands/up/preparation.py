@@ -46,6 +46,7 @@ def prepare(stack: StackFile, target: PulumiStack, *, yes: bool, may_create: boo
     if deployment is None or deployment.get("pending_operations"):
         recover_dead_update(target, yes=yes)
         deployment = target.deployment()
+    target.reject_newer_state(deployment)
     return StateIndex.of_deployment(deployment)
 
 

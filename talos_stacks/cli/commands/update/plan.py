@@ -1,6 +1,5 @@
 """Plan an update: which files change, in which order, and what that does to the machine configs."""
 
-import re
 from dataclasses import dataclass, replace
 from pathlib import Path
 
@@ -85,10 +84,4 @@ def _in_safe_order(
 def _version_notes(old: ProjectLock | None, new: ProjectLock) -> list[str]:
     if old is None or old.version == new.version:
         return []
-    if _numbers(old.version) <= _numbers(new.version):
-        return [f"read what changed from {old.version} to {new.version}: {DATA / 'docs/reference/changelog.md'}"]
-    return [f"this is a downgrade: the project is at {old.version}, and {new.version} is installed"]
-
-
-def _numbers(version: str) -> list[int]:
-    return [int(number) for number in re.findall(r"\d+", version)[:3]]
+    return [f"read what changed from {old.version} to {new.version}: {DATA / 'docs/reference/changelog.md'}"]

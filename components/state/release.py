@@ -1,0 +1,29 @@
+"""Store the release in the state, and stop the program at the state of a newer release."""
+
+from collections.abc import Sequence
+
+import pulumi
+
+from talos_stacks.project.release import describe_newer_state, installed_release
+from talos_stacks.pulumi_state import Resource, StateIndex
+from talos_stacks.pulumi_state.release import WRITTEN_BY, stored_releases
+
+
+def release_output() -> dict[str, str]:
+    """Return the component output that names this release."""
+    return {WRITTEN_BY: installed_release()}
+
+
+def is_newer_state(resources: Sequence[Resource]) -> bool:
+    """Return whether a newer release has written these resources."""
+    return bool(_describe_state(resources))
+
+
+def reject_newer_state(resources: Sequence[Resource]) -> None:
+    """Raise ``pulumi.RunError`` if a newer release has written these resources."""
+    if problem := _describe_state(resources):
+        raise pulumi.RunError(f"nothing was changed: {problem}")
+
+
+def _describe_state(resources: Sequence[Resource]) -> str:
+    return describe_newer_state(pulumi.get_stack(), stored_releases(StateIndex(resources)))

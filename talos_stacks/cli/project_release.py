@@ -1,0 +1,30 @@
+"""Decide which commands run in a project that a newer release has written."""
+
+import argparse
+
+from talos_stacks.cli.errors import CliError
+from talos_stacks.cli.options import project_folder
+from talos_stacks.cli.output.terminal import warn
+from talos_stacks.project.release import describe_newer_project
+
+_ALLOWED = frozenset(
+    {"access", "doctor", "export", "lab", "login", "stacks", "status", "etcd decrypt", "etcd snapshot", "etcd status"}
+)
+"""The commands that change no state, no real node and no file of the project, and that an emergency may need."""
+
+
+def check_project_release(options: argparse.Namespace) -> None:
+    """Raise CliError if a newer release has written the project. A command in ``_ALLOWED`` only warns."""
+    if "project" not in options:
+        return
+    try:
+        folder = project_folder(options)
+    except CliError:  # The command reports that, if it needs a project.
+        return
+    problem = describe_newer_project(folder)
+    if not problem:
+        return
+    subcommand = vars(options).get(options.command)
+    if _ALLOWED.isdisjoint((options.command, f"{options.command} {subcommand}")):
+        raise CliError(problem)
+    warn(problem)
