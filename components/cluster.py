@@ -1,7 +1,6 @@
 """The Cluster component and its phases. Each phase is a function of the results of the earlier ones."""
 
 import asyncio
-import json
 import os
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
@@ -20,18 +19,17 @@ from talos_stacks.internal_variables import CHECK_DELETION, ONLY_STATE
 from talos_stacks.lifecycle.address_move.spec import Move
 from talos_stacks.lifecycle.node.blank_machines import blank_machines
 from talos_stacks.lifecycle.node.task_inputs import health_checks_of
-from talos_stacks.lifecycle.rollout.steps import GROWTH_NOTE
 from talos_stacks.machine_identity import Roster
 from talos_stacks.machineconfig.provenance.lookup import SourceLookup
 from talos_stacks.machineconfig.schematic import Schematic, installed_schematic
 from talos_stacks.migration.secrets_source import SecretsSource
+from talos_stacks.program_report import ProgramReport, send
 from talos_stacks.pulumi_state import Resource, StateIndex, StateResource, tokens
 from talos_stacks.pulumi_state.begun_update import FINISHED
 from talos_stacks.pulumi_state.host_outage import HostOutage
 from talos_stacks.pulumi_state.inputs import reboot_causes
 from talos_stacks.topology import KubeadmNode, Node, Topology
 from talos_stacks.topology.platform_trust import check_platform_trust
-from talos_stacks.topology.state_check import DELETION_PREFIX, RESULT_PREFIX
 
 from .bring_up import AdminConfigs, BringUpArgs, BringUpParent, register_bring_up
 from .changes.change import StackChange
@@ -59,6 +57,7 @@ from .nodes.replacements import ReplacementGuard, requested_replacements
 from .oidc_kubeconfig import oidc_kubeconfig
 from .plan import Plan, filled_secrets, validation_error
 from .plan import check_changes as check_change_rules
+from .plan_notes import PlanNote, log_note
 from .providers import talos_provider
 from .recovery import Recovery
 from .registry import current_program
@@ -157,6 +156,7 @@ class Cluster(pulumi.ComponentResource):
         plan, readers = self._plan, self._readers
         module = PLATFORMS[plan.topology.platform.kind]()
         previous = await read_previous(plan, readers)
+        send(ProgramReport(unplannable=_unplannable_changes(plan, previous)))
         if plan.topology.held and not previous.deployed.is_bootstrapped:
             pulumi.log.warn("`hold` has no effect until the cluster is in the state, so this update needs every node")
             plan = replace(plan, topology=plan.topology.ignoring_holds())
@@ -177,15 +177,7 @@ class Cluster(pulumi.ComponentResource):
 
     async def unplannable_changes(self) -> list[str]:
         """Wait for the state migrations, and describe what this update does that an update plan cannot hold."""
-        previous = await read_previous(self._plan, self._readers)
-        changes = {
-            "renews a client certificate": previous.has_renewed_certificate,
-            # A plan records the import ID, which is a path of the process that made the plan.
-            "imports the machine secrets": previous.secrets_to_import is not None,
-            # A preview shows the current secrets, and the update passes new ones to every node.
-            "rotates secrets": bool(PendingChanges(self._plan.topology, previous.deployed).rotations),
-        }
-        return [description for description, is_due in changes.items() if is_due]
+        return _unplannable_changes(self._plan, await read_previous(self._plan, self._readers))
 
     def _set_outputs(self, shared: "SharedResources", admin: AdminConfigs, finished: pulumi.Input[Any]) -> None:
         topology, secrets = self._plan.topology, shared.secrets
@@ -242,6 +234,17 @@ async def read_previous(plan: Plan, readers: StateReaders) -> Previous:
     # After a rename, the cluster has no state. The applied configurations do, and they depend on the secrets.
     source = None if readers.state.has_secrets or deployed.nodes else plan.secrets_source
     return Previous(resources, deployed, state.machines, source, readers.renewal.has_renewed)
+
+
+def _unplannable_changes(plan: Plan, previous: Previous) -> list[str]:
+    changes = {
+        "renews a client certificate": previous.has_renewed_certificate,
+        # A plan records the import ID, which is a path of the process that made the plan.
+        "imports the machine secrets": previous.secrets_to_import is not None,
+        # A preview shows the current secrets, and the update passes new ones to every node.
+        "rotates secrets": bool(PendingChanges(plan.topology, previous.deployed).rotations),
+    }
+    return [description for description, is_due in changes.items() if is_due]
 
 
 async def with_outage(plan: Plan, module: PlatformModule, previous: Previous) -> Previous:
@@ -425,7 +428,8 @@ async def create_shared(
     obstacles = ObstacleCheck(module, platform)
     # Stop if the platform would keep a machine whose node this update resets. A command can ask about all.
     if os.environ.get(CHECK_DELETION):
-        raise pulumi.RunError(DELETION_PREFIX + json.dumps(await obstacles.to_deletion(previous.machines)))
+        send(ProgramReport(deletion_obstacles=await obstacles.to_deletion(previous.machines)))
+        raise pulumi.RunError("stopped after the deletion check")
     deleted = previous.machines.keys() & {node.name for node in topology.retiring}
     obstacles.rejections.raise_for(await obstacles.to_deletion(deleted | guard.requested))
     return SharedResources(
@@ -480,7 +484,8 @@ async def create_machines(
     plan, topology, module, previous = change.plan, change.plan.topology, change.module, change.previous
     deployed, rollout = previous.deployed, _create_rollout(change, shared)
     if rollout.growing and pulumi.runtime.is_dry_run():
-        pulumi.log.info(GROWTH_NOTE + ", ".join(rollout.growing))
+        send(ProgramReport(growing=list(rollout.growing)))
+        log_note(PlanNote(f"a larger disk needs a reboot of {', '.join(rollout.growing)}"))
     for line in describe_unfilled_disks(module, topology, previous.resources, deployed):
         pulumi.log.warn(line)
     reboots = RebootWarnings(topology, module.reboots)
@@ -655,8 +660,9 @@ def _node_table(plan: Plan) -> list[NodeInfo]:
 
 
 def state_check_result(changes: Sequence[str]) -> pulumi.RunError:
-    """Return the error that ends a state check. Only a failed program keeps Pulumi from deleting the resources."""
-    return pulumi.RunError(RESULT_PREFIX + " and ".join(changes) if changes else "no state migration is due")
+    """Report a state check, and return its error. Only a failed program keeps Pulumi from deleting the resources."""
+    send(ProgramReport(unplannable=changes))
+    return pulumi.RunError("stopped after the state check" if changes else "no state migration is due")
 
 
 def _reject_second_cluster(name: str) -> None:

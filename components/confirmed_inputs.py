@@ -13,9 +13,10 @@ from pathlib import Path
 import pulumi
 from pulumi.runtime.config import CONFIG, get_config_env
 
-from talos_stacks.internal_variables import CONFIRMED_INPUTS, INPUTS_REPORT
+from talos_stacks.internal_variables import CONFIRMED_INPUTS
 from talos_stacks.machineconfig import Plan
 from talos_stacks.migration.secrets_source import SecretsSource
+from talos_stacks.program_report import ProgramReport, is_report_requested, send
 from talos_stacks.topology.stackfile import PARTS, StackFileContents
 
 
@@ -24,16 +25,13 @@ def bind_input(name: str, value: object) -> None:
 
     ``name`` is the subject of that error, such as ``a patch``.
     """
-    report, confirmed = os.environ.get(INPUTS_REPORT), os.environ.get(CONFIRMED_INPUTS)
-    if not report and not confirmed:
+    confirmed = os.environ.get(CONFIRMED_INPUTS, "")
+    if not is_report_requested() and not confirmed:
         return
     digest = hashlib.sha256(json.dumps(value, sort_keys=True, default=str).encode()).hexdigest()
     line = f"{name}={digest}"
-    if report:
-        with Path(report).open("a", encoding="utf-8") as file:
-            file.write(f"{line}\n")
-        return
-    previewed = [other for other in str(confirmed).splitlines() if other.startswith(f"{name}=")]
+    send(ProgramReport(inputs=[line]))
+    previewed = [other for other in confirmed.splitlines() if other.startswith(f"{name}=")]
     if previewed and line not in previewed:  # a preview does not run the code that waits for an unknown output
         raise pulumi.RunError(
             f"{pulumi.get_stack()} has changed since this preview: {name} differs, so nothing was applied;"

@@ -1,6 +1,5 @@
 """Let an update give up VMs on offline hosts only if the user has confirmed it, and their nodes are really down."""
 
-import os
 from collections.abc import Collection, Iterator, Sequence
 
 import pulumi
@@ -10,21 +9,20 @@ from talos_stacks.deployed.state import DeployedState
 from talos_stacks.findings import join_names
 from talos_stacks.health.conditions import in_maintenance
 from talos_stacks.health.probes import QUICK_PROBE
-from talos_stacks.internal_variables import REPORT_OUTAGE
+from talos_stacks.program_report import ProgramReport, is_report_requested, send
 from talos_stacks.pulumi_state import Resource, StateIndex
-from talos_stacks.pulumi_state.host_outage import REPORT_PREFIX, HostOutage, marked_vms
+from talos_stacks.pulumi_state.host_outage import HostOutage, marked_vms
 from talos_stacks.topology import Node, Topology
 
 from .rollout.etcd_backup import admin_candidates
 
 
 def report_outage(outage: HostOutage) -> None:
-    """Tell the command that runs this preview. A user of plain Pulumi gets the cautions instead."""
-    if not os.environ.get(REPORT_OUTAGE):
+    """Report the outage, and log its cautions. A command shows those of its preview itself."""
+    send(ProgramReport(outage=outage))
+    if not (is_report_requested() and pulumi.runtime.is_dry_run()):
         for caution in outage.cautions:
             pulumi.log.warn(caution)
-    elif outage.offline or outage.urns or outage.stale_vms or outage.migrated:
-        pulumi.log.info(REPORT_PREFIX + outage.text)
 
 
 def require_confirmation(

@@ -44,6 +44,7 @@ from .confirmed_inputs import bind_plan, bind_program, bind_rendering
 from .lost_state import is_rebuilding
 from .nodes import PLATFORMS
 from .nodes.base import SecretInputs
+from .plan_notes import log_note
 from .project_folder import project_folder, reject_newer_project
 from .providers import check_lifecycle_plugin, has_provider
 from .registry import current_program
@@ -214,7 +215,7 @@ def check_changes(edits: StackChange, other_errors: Iterable[Finding]) -> None:
     for warning in analyze(edits, WARNINGS):
         pulumi.log.warn(str(_with_line(warning)))
     for note in describe(edits):
-        pulumi.log.info(note)
+        log_note(note)
 
 
 def validation_error(faults: Iterable[Finding | str]) -> pulumi.RunError:

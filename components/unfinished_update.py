@@ -8,9 +8,11 @@ import pulumi
 
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.deployed.state import DeployedState
+from talos_stacks.findings import join_names
 from talos_stacks.health.polling import WaitOptions
 from talos_stacks.health.reconfigure import is_confirmed
 from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.program_report import ProgramReport, send
 from talos_stacks.pulumi_cli.invocation import is_partial_update
 from talos_stacks.pulumi_state.begun_update import BEGUN, TARGETS, begun_output, finished_output
 from talos_stacks.topology import Topology
@@ -26,12 +28,24 @@ if TYPE_CHECKING:
 
 async def with_unfinished_work(state: DeployedState, topology: Topology) -> DeployedState:
     """Return the state with what an unfinished update has done. Only then does a preview contact nodes."""
-    is_preview = pulumi.runtime.is_dry_run()
-    if not state.begun.targets or (is_preview and topology.platform.port_forward_mode == "during-up"):
+    if not state.begun.targets:
         return state
     from talos_stacks.deployed.catch_up import catch_up  # slow to import
+    from talos_stacks.deployed.found_work import found_work, with_closed_ports
 
-    return await catch_up(state, topology, admin_candidates(state)[0], None if is_preview else log_progress)
+    if not pulumi.runtime.is_dry_run():
+        return await catch_up(state, topology, admin_candidates(state)[0], log_progress)
+    if topology.platform.port_forward_mode == "during-up":
+        caught_up = with_closed_ports(state, topology)
+    else:
+        caught_up = await catch_up(state, topology, admin_candidates(state)[0])
+    send(ProgramReport(found=found_work(state, caught_up)))
+    if state.begun.is_unfinished and caught_up.ahead.unchecked:
+        pulumi.log.warn(
+            f"{join_names(sorted(caught_up.ahead.unchecked))}: cannot be queried for what the unfinished update has"
+            " changed; `up` undoes whatever the files no longer ask for, which may need a drain and a reboot"
+        )
+    return caught_up
 
 
 def reject_obstacles(state: DeployedState, replaced: Collection[str]) -> None:

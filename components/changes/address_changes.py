@@ -6,10 +6,10 @@ from urllib.parse import urlsplit
 
 from talos_stacks.findings import Finding
 from talos_stacks.lifecycle.address_move.spec import MANUAL, Move, find_moves
-from talos_stacks.lifecycle.rollout.steps import PLAN_NOTE
 from talos_stacks.machineconfig.address_move import has_static_address
 
 from ..messages import removal_suffix
+from ..plan_notes import PlanNote
 from .change import StackChange
 
 _SUCCESSOR = (
@@ -64,8 +64,8 @@ def check_untried_moves(change: StackChange) -> Iterator[Finding]:
 def describe_moves(change: StackChange) -> Iterator[str]:
     """Describe each move, in the order of the update."""
     for move in change.pending.moves:
-        yield (
-            f"{PLAN_NOTE}{move.node.name} moves from {move.old_address} to {move.new.address} before any other change:"
+        yield PlanNote(
+            f"{move.node.name} moves from {move.old_address} to {move.new.address} before any other change:"
             " it is drained and rebooted, and keeps its data"
         )
 

@@ -7,7 +7,6 @@ from typing import Any
 import pulumi
 
 from talos_stacks.deployed.state import sent_config
-from talos_stacks.lifecycle.rollout.steps import PLAN_NOTE
 from talos_stacks.machineconfig.immutable_fields import immutable_changes, parse_pair
 from talos_stacks.machineconfig.impact import Effect, Impact, effects, with_apply_mode
 from talos_stacks.machineconfig.network_changes import network_changes, reason_not_to_try, subject_of, trial_seconds
@@ -16,6 +15,7 @@ from talos_stacks.machineconfig.provenance.lookup import SourceLookup
 from talos_stacks.topology import Topology
 
 from ..messages import api_outage_suffix, name_list
+from ..plan_notes import PlanNote, log_note
 
 ApplyInputs = Mapping[str, Any] | None
 """The inputs of a ConfigurationApply, as a resource hook receives them."""
@@ -86,7 +86,7 @@ class ConfigImpactReporter:
             if effect.impact in (Impact.REJECTED, Impact.UNKNOWN):
                 pulumi.log.warn(line)
             else:
-                pulumi.log.info(f"{PLAN_NOTE}{line}{outage}")
+                log_note(PlanNote(f"{line}{outage}"))
         for (reason, seconds), nodes in sorted(self._network_changes.items()):
             subjects = name_list(sorted({subject for subjects in nodes.values() for subject in subjects}))
             change = f"the network change of {name_list(sorted(nodes))} ({subjects})"

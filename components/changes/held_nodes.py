@@ -3,13 +3,13 @@
 from collections.abc import Collection, Iterator
 
 from talos_stacks.findings import Finding
-from talos_stacks.lifecycle.rollout.steps import PLAN_NOTE
 from talos_stacks.lifecycle.rotation.spec import KINDS
 from talos_stacks.machineconfig.firewall import RULE_KIND
 from talos_stacks.machinery.encryption import provider_names
 from talos_stacks.releases.versions import image_version
 from talos_stacks.topology import Node
 
+from ..plan_notes import PlanNote
 from .change import StackChange
 from .token_issuer import rejects_new_tokens
 
@@ -54,7 +54,7 @@ def check_replacements(change: StackChange, replaced: Collection[str]) -> Iterat
 def describe_holds(change: StackChange) -> Iterator[str]:
     """Name the held nodes, for which Pulumi shows no change."""
     for node in change.topology.held:
-        yield f"{PLAN_NOTE}{node.name} is held, and gets no change; `talos-stacks preview` shows what it misses"
+        yield PlanNote(f"{node.name} is held, and gets no change; `talos-stacks preview` shows what it misses")
 
 
 def _needs_of(change: StackChange, node: Node) -> Iterator[str]:

@@ -6,13 +6,13 @@ from collections.abc import Iterator, Mapping
 from talos_stacks.clients.talos.kubernetes_images import CONTROL_PLANE, Argument, arguments
 from talos_stacks.findings import Finding, join_names, plural
 from talos_stacks.lifecycle.rollout.order import RolloutOrder
-from talos_stacks.lifecycle.rollout.steps import PLAN_NOTE
 from talos_stacks.releases.compatibility import is_kubernetes_step
 from talos_stacks.releases.kubernetes_removals import removed_in
 from talos_stacks.releases.versions import Contract, image_version, parse_tag
 from talos_stacks.topology import Node
 
 from ..messages import node_list
+from ..plan_notes import PlanNote
 from .change import StackChange
 
 _PATH = ("versions", "kubernetes")
@@ -71,7 +71,7 @@ def describe_upgrade(change: StackChange) -> Iterator[str]:
         components = join_names(component.name for component in CONTROL_PLANE)
         order = "one component and one control plane at a time"
         steps = f"{components} on {node_list(control_planes)}, {order}; then {steps}"
-    yield f"{PLAN_NOTE}Kubernetes {join_names(sorted(by_version))} to {change.topology.versions.kubernetes}: {steps}"
+    yield PlanNote(f"Kubernetes {join_names(sorted(by_version))} to {change.topology.versions.kubernetes}: {steps}")
 
 
 def _obstacle(argument: Argument, minor: Contract) -> str:

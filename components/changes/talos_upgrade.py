@@ -7,12 +7,12 @@ from talos_stacks.clients.talos.kubernetes_images import tag
 from talos_stacks.deployed.state import InstalledTalos
 from talos_stacks.findings import Finding, Path
 from talos_stacks.lifecycle.rollout.order import RolloutOrder
-from talos_stacks.lifecycle.rollout.steps import PLAN_NOTE
 from talos_stacks.releases.compatibility import SUPPORT, upgrade_path_error
 from talos_stacks.releases.versions import parse_tag
 from talos_stacks.topology import Node
 
 from ..messages import api_outage_suffix, node_list
+from ..plan_notes import PlanNote
 from .change import StackChange
 
 
@@ -67,7 +67,7 @@ def describe_upgrades(change: StackChange) -> Iterator[str]:
     for (difference, verb), nodes in affected.items():
         outage = api_outage_suffix(change.topology, [node.name for node in nodes])
         steps = f"each node is drained, {verb} and rebooted; {order}{outage}"
-        yield f"{PLAN_NOTE}Talos {difference} on {node_list(nodes)}: {steps}"
+        yield PlanNote(f"Talos {difference} on {node_list(nodes)}: {steps}")
 
 
 def _upgrades(change: StackChange) -> Iterator[tuple[Node, InstalledTalos, InstalledTalos]]:

@@ -17,6 +17,7 @@ from talos_stacks.lifecycle.rollout.operation import NodeOperation
 from talos_stacks.lifecycle.rollout.scheduler import RolloutStopped
 from talos_stacks.lifecycle.rollout.steps import Step, StepKind
 from talos_stacks.once import Once
+from talos_stacks.program_report import ProgramReport, send
 from talos_stacks.pulumi_cli.invocation import is_partial_update
 from talos_stacks.topology import Node
 
@@ -185,6 +186,7 @@ class MachineHooks(NodeHooks):
             needed = [other for other in self._topology.nodes if other.name not in joining]
         for other in needed:
             if await self._gates.survey.is_unhealthy(other):
+                send(ProgramReport(deviating=[node.name]))
                 pulumi.log.warn(
                     f"{node.name}: is drained again after its machine change, because {other.name} is unhealthy"
                 )

@@ -27,6 +27,7 @@ from talos_stacks.lifecycle.talos_upgrade.run import upgrade_node
 from talos_stacks.machineconfig.impact import effects_of_texts
 from talos_stacks.machineconfig.kernel_arguments import grub_arguments
 from talos_stacks.machinery import parse_configuration
+from talos_stacks.program_report import ProgramReport, send
 from talos_stacks.topology import Node
 
 from ..resources.node import talos_installation
@@ -165,4 +166,5 @@ def _within(operation: NodeOperation, task: T) -> T:
 
 
 def _warn_of_second_reboot(node: Node, reason: str) -> None:
+    send(ProgramReport(deviating=[node.name]))
     pulumi.log.warn(f"{node.name}: reboots once more for its config, in the same drain, because {reason}")

@@ -5,9 +5,9 @@ from collections.abc import Callable, Sequence
 
 import pulumi
 
+from talos_stacks.program_report import ProgramReport, send
 from talos_stacks.pulumi_cli.invocation import invocations
 from talos_stacks.pulumi_state import Resource, StateIndex, tokens, urn_name
-from talos_stacks.topology.state_check import RENAMED_PREFIX
 
 from .release import is_newer_state
 
@@ -63,13 +63,15 @@ class PreviousState(StateReader):
 
 
 def renamed_cluster_error(urn: str, old_name: str) -> pulumi.RunError:
-    """Return the error for a component whose VMs are in the state below its previous name.
+    """Report a component whose VMs are in the state below its previous name, and return the error.
 
     Pulumi passes a component only its own state, and an alias would need the old name before any state can be read.
     """
     prefix, name = urn.removesuffix(urn_name(urn)), urn_name(urn)
+    send(ProgramReport(renamed_to=name))
     command = shlex.join(["pulumi", "state", "rename", prefix + old_name, name])
     return pulumi.RunError(
-        f"nothing was changed: {RENAMED_PREFIX}{name}, so their disks cannot be compared with the stack file;"
-        f" restore the previous name, use `talos-stacks up`, or first run: {command}"
+        f"nothing was changed: the state has this cluster's VMs under another name than {name}, so their disks cannot"
+        " be compared with the stack file; restore the previous name, use `talos-stacks up`, or first run:"
+        f" {command}"
     )

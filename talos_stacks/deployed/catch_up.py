@@ -12,7 +12,8 @@ from dataclasses import dataclass, replace
 from talos_stacks.clients.kubernetes import Node as KubernetesNode
 from talos_stacks.clients.talos import Credentials, NotReady, TalosError, decode
 from talos_stacks.clients.talos.pool import ClientPool
-from talos_stacks.deployed.state import Ahead, DeployedState, InstalledTalos, kubernetes_images
+from talos_stacks.deployed.found_work import with_address, with_config, with_talos
+from talos_stacks.deployed.state import Ahead, DeployedState, InstalledTalos
 from talos_stacks.health.conditions import Unmet
 from talos_stacks.health.polling import Report, WaitOptions, poll_until
 from talos_stacks.health.probes import NODE_PROBE
@@ -205,12 +206,7 @@ def _with_address(state: DeployedState, name: str, location: Location, desired: 
         address = next(target for target in reversed(targets) if target != stored)
     if address in (stored, desired):
         return state
-    return replace(
-        state,
-        nodes={**state.nodes, name: replace(state.nodes[name], address=address)},
-        member_addresses={**state.member_addresses, name: address},
-        ahead=replace(state.ahead, addresses={**state.ahead.addresses, name: stored}),
-    )
+    return with_address(state, name, address)
 
 
 def _with_talos(
@@ -223,11 +219,7 @@ def _with_talos(
     has_marker = bool(node and marker_in(node.annotations))
     if not TalosUpgrade.between(observed.talos, state.releases[name]) and not has_marker:
         return state
-    return replace(
-        state,
-        releases={**state.releases, name: observed.talos},
-        ahead=replace(state.ahead, releases=state.ahead.releases | {name}),
-    )
+    return with_talos(state, name, observed.talos)
 
 
 def _with_config(state: DeployedState, name: str, location: Location) -> DeployedState:
@@ -249,9 +241,4 @@ def _with_config(state: DeployedState, name: str, location: Location) -> Deploye
         return state
     if text == applied.text:
         text = MARK + text  # so that the plan has a step
-    ahead = replace(state.ahead, configs=state.ahead.configs | {name})
-    kubernetes = state.kubernetes
-    if (images := kubernetes_images(text)) != kubernetes_images(applied.text) and images != kubernetes.get(name):
-        kubernetes = {**kubernetes, name: images}
-        ahead = replace(ahead, has_kubernetes=True)
-    return replace(state, nodes={**state.nodes, name: replace(applied, text=text)}, kubernetes=kubernetes, ahead=ahead)
+    return with_config(state, name, text)

@@ -11,7 +11,7 @@ from talos_stacks.findings import join_names
 from talos_stacks.health.polling import WaitOptions, warn
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.rollout.outcome import OutcomeCheck
-from talos_stacks.lifecycle.rollout.steps import NOT_VERIFIED
+from talos_stacks.program_report import ProgramReport, send
 from talos_stacks.pulumi_state.begun_update import BegunUpdate, Targets
 from talos_stacks.topology import Topology
 
@@ -57,7 +57,8 @@ class UpdateRecord:
         check = OutcomeCheck(self._topology, credentials, wait_options)
         await check.wait_for_members(self._no_longer_leaving - self._held)
         for problem in await check.run(self._state.ahead.unchecked, uncordon):
-            warn(wait_options.report, NOT_VERIFIED + problem)
+            warn(wait_options.report, f"not verified: {problem}")
+            send(ProgramReport(unverified=[problem]))
         late = (await catch_up(self._expected_of_unchecked_nodes(), self._topology, credentials)).ahead
         if late.nodes:
             raise OperationError(

@@ -42,6 +42,7 @@ MODULES = {
     "talos_stacks.cli.deployed.rotation_state": "talos_stacks.deployed.rotation_state",
     "talos_stacks.cli.rotation_state": "talos_stacks.deployed.rotation_state",
     "talos_stacks.components.state.deployed": "talos_stacks.deployed.state",
+    "talos_stacks.topology.state_check": "talos_stacks.internal_variables",
     "talos_stacks.git_ignore": "talos_stacks.project.git_ignore",
     "talos_stacks.key_readers": "talos_stacks.project.key_readers",
     "talos_stacks.project_lock": "talos_stacks.project.lock",
@@ -135,8 +136,6 @@ COMMANDS = {
 
 NAMES = {
     "talos_stacks.topology.port_forwards.MANAGED_VARIABLE": "talos_stacks.internal_variables.MANAGED_PORT_FORWARDS",
-    "talos_stacks.topology.state_check.CHECK_DELETION": "talos_stacks.internal_variables.CHECK_DELETION",
-    "talos_stacks.topology.state_check.ONLY_STATE": "talos_stacks.internal_variables.ONLY_STATE",
     "adoption.Adopted": "talos_stacks.migration.talos.ImportedCluster",
     "adoption.Said": "talos_stacks.migration.talos.NodeSpec",
     "adoption.Virtual": "talos_stacks.migration.talos.VirtualMachine",

@@ -47,7 +47,9 @@ def main(arguments: Sequence[str], recover_nodes: recover.NodeRecovery = lambda 
         if arguments and arguments[0] in ("plan", "apply"):
             from talos_stacks.pulumi_cli import plans  # slow to import
 
-            arguments = plans.pulumi_arguments(executable, arguments)
+            command = plans.pulumi_command(executable, arguments)
+            arguments = command.arguments
+            os.environ.update(command.environment)
     except PulumiError as error:
         sys.stderr.write(address_hints(f"{error}\n"))
         return 1

@@ -6,13 +6,15 @@ import hashlib
 import json
 import re
 import sys
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
 from talos_stacks.project import find_project
-from talos_stacks.pulumi_cli.migrations import pending_changes
-from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack, combined_output, parse_json
+from talos_stacks.pulumi_cli.preview import PulumiPreview, run_preview
+from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack
+from talos_stacks.pulumi_cli.update_preview import preview_update
 from talos_stacks.pulumi_state import StateIndex
 from talos_stacks.pulumi_state.begun_update import needs_refresh
 
@@ -36,8 +38,16 @@ def parser(name: str) -> argparse.ArgumentParser:
     return command
 
 
-def pulumi_arguments(executable: Path, arguments: Sequence[str]) -> list[str]:
-    """Prepare ``plan`` or ``apply``, and return the arguments of the pulumi command that completes it.
+@dataclass(frozen=True)
+class PulumiCommand:
+    """The arguments of a pulumi command, and its additional variables."""
+
+    arguments: Sequence[str]
+    environment: Mapping[str, str] = field(default_factory=dict)
+
+
+def pulumi_command(executable: Path, arguments: Sequence[str]) -> PulumiCommand:
+    """Prepare ``plan`` or ``apply``, and return the pulumi command that completes it.
 
     Raises PulumiError if a preview fails or differs from the plan.
     """
@@ -45,34 +55,62 @@ def pulumi_arguments(executable: Path, arguments: Sequence[str]) -> list[str]:
     prepare = _plan if arguments[0] == "plan" else _apply
     stack = PulumiStack(executable, options.stack)
     refresh = ["--refresh"] if needs_refresh(StateIndex.of_deployment(stack.deployment())) else []
-    return [*prepare(stack, options.file, refresh), *refresh, "--stack", options.stack, "--non-interactive"]
+    command = prepare(stack, options.file, refresh)
+    return replace(command, arguments=[*command.arguments, "--stack", options.stack, "--non-interactive"])
 
 
-def _plan(stack: PulumiStack, file: Path, flags: Sequence[str]) -> list[str]:
+def _plan(stack: PulumiStack, file: Path, flags: Sequence[str]) -> PulumiCommand:
     file.unlink(missing_ok=True)
-    if not (changes := pending_changes(stack)):
-        return ["preview", "--save-plan", str(file)]
-    sys.stderr.write(f"==> Pulumi cannot save an update plan that {changes}; saving the preview's steps in {file}\n")
-    file.write_text(json.dumps(_summarize(stack, flags), indent=1), encoding="utf-8")
-    return ["preview"]
+    files = _digest_files_of(stack)
+    preview = preview_update(stack, flags, {})
+    changes = list(preview.report.unplannable)
+    if list(preview.options) != list(flags):  # `apply` needs the same preview to find out how it must refresh.
+        changes.append("works around an offline host or a migrated VM")
+    if not changes:  # If the preview has failed, Pulumi shows the errors.
+        return PulumiCommand(["preview", "--save-plan", str(file), *flags])
+    summary = _summarize(preview, files)
+    reason = " and ".join(changes)
+    _print_progress(f"==> Pulumi cannot save an update plan that {reason}; saving the preview's steps in {file}")
+    file.write_text(json.dumps(summary, indent=1), encoding="utf-8")
+    return PulumiCommand(["preview", *preview.options], preview.environment)
 
 
-def _apply(stack: PulumiStack, file: Path, flags: Sequence[str]) -> list[str]:
-    return ["up", "--yes", "--skip-preview", *enforcing_options(stack, file, flags)]
+def _apply(stack: PulumiStack, file: Path, flags: Sequence[str]) -> PulumiCommand:
+    update = ["up", "--yes", "--skip-preview"]
+    planned = _read_summary(file)
+    if planned is None:
+        return PulumiCommand([*update, "--plan", str(file), *flags])
+    files = _digest_files_of(stack)
+    preview = preview_update(stack, flags, {}, may_write=True, announce=_print_progress)
+    _require_same(stack, file, planned, _summarize(preview, files))
+    return PulumiCommand([*update, *preview.options], preview.environment)
 
 
-def enforcing_options(stack: PulumiStack, file: Path, flags: Sequence[str]) -> list[str]:
-    """Return the options that hold ``pulumi up FLAGS`` to a saved plan. Raises PulumiError if it is known to differ."""
+def enforcing_options(
+    stack: PulumiStack, file: Path, flags: Sequence[str], environment: Mapping[str, str]
+) -> list[str]:
+    """Return the options that hold an update to a saved plan. Raises PulumiError if it is known to differ.
+
+    ``flags`` and ``environment`` are those that ``preview_update`` has settled on for the update.
+    """
     planned = _read_summary(file)
     if planned is None:
         return ["--plan", str(file)]
-    current = _summarize(stack, flags)
+    files = _digest_files_of(stack)
+    _require_same(stack, file, planned, _summarize(run_preview(stack, flags, environment), files))
+    return []
+
+
+def _require_same(stack: PulumiStack, file: Path, planned: Mapping[str, Any], current: Mapping[str, Any]) -> None:
     if planned != current:
         differences = sorted(set(planned[_STEPS_KEY]) ^ set(current[_STEPS_KEY]))
         lines = [f"  {'no longer' if step in planned[_STEPS_KEY] else 'not'} planned: {step}" for step in differences]
         headline = f"{file}: stack {stack.name} changed after this plan was made; nothing was applied. Run plan again"
         raise PulumiError("\n".join([headline, *(lines or ["  the stack file or a file in patches/ differs"])]))
-    return []
+
+
+def _print_progress(line: str) -> None:
+    sys.stderr.write(f"{line}\n")
 
 
 def _read_summary(file: Path) -> dict[str, Any] | None:
@@ -84,19 +122,16 @@ def _read_summary(file: Path) -> dict[str, Any] | None:
     return None
 
 
-def _summarize(stack: PulumiStack, flags: Sequence[str]) -> dict[str, Any]:
-    """Run a preview, and return its steps with a digest of the files that determine their values."""
-    files = digest_files(stack.folder or find_project(), stack.short_name)
-    result = stack.run("preview", "--json", *flags)
-    if result.returncode:
-        raise PulumiError(combined_output(stack.run("preview", *flags)))  # the same errors, as text
-    preview = parse_json(result.stdout)
-    steps = sorted(
-        " ".join([step["op"], step["urn"], *sorted(step.get("diffReasons") or ())])
-        for step in preview.get("steps") or ()
-        if step["op"] != "same"
-    )
+def _summarize(preview: PulumiPreview, files: str) -> dict[str, Any]:
+    """Return a preview's steps with a digest of the files that determine their values. Raises PulumiError."""
+    if preview.errors:
+        raise PulumiError("\n".join(f"error: {error}" for error in preview.errors))
+    steps = sorted(" ".join([step.op, step.urn, *sorted(step.diff_reasons)]) for step in preview.steps)
     return {_STEPS_KEY: steps, "files": files}
+
+
+def _digest_files_of(stack: PulumiStack) -> str:
+    return digest_files(stack.folder or find_project(), stack.short_name)
 
 
 def digest_files(folder: Path, stack: str) -> str:

@@ -4,17 +4,14 @@ A provider cannot delete such a VM. So it is given up: a command marks it with `
 confirmed that, and Pulumi then drops it from the state. A program cannot mark a resource that it does not register.
 """
 
-import json
 from collections.abc import Mapping, Sequence
-from dataclasses import asdict, dataclass, field
-from typing import Any, Self
+from dataclasses import dataclass, field
+from typing import Any
 
 from talos_stacks.pulumi_state import tokens
 from talos_stacks.pulumi_state.index import StateIndex
 from talos_stacks.pulumi_state.resource import StateResource
 
-REPORT_PREFIX = "host outage: "
-"""The start of the program's message for ``REPORT_OUTAGE``. The rest of the line is ``HostOutage.text``."""
 STALE_VMS = "staleVms"
 """The output of the ``Platform`` component that has the node's name for the ID of each VM that was given up."""
 
@@ -41,17 +38,6 @@ class HostOutage:
     """For each of ``stale_vms`` on an offline host, the command with which root keeps it from starting."""
     migrated: Mapping[str, str] = field(default_factory=dict)
     """The host of each node whose VM is not where the state says. Only a refresh lets Pulumi change that VM."""
-
-    @property
-    def text(self) -> str:
-        """One line of JSON."""
-        return json.dumps(asdict(self))
-
-    @classmethod
-    def find(cls, output: str) -> Self:
-        """Return the outage that a program has reported in its output."""
-        _, found, rest = output.partition(REPORT_PREFIX)
-        return cls(**json.JSONDecoder().raw_decode(rest)[0]) if found else cls()
 
 
 def stale_vms(state: StateIndex) -> Mapping[str, str]:

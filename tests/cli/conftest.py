@@ -11,6 +11,7 @@ from talos_stacks.machinery import Bundle, client_certificate, generate_secrets,
 from tests.cli.fake_nodes import FakeNodes
 from tests.cli.support import ROOT, Run
 from tests.examples import lab_stack_file
+from tests.reports import fake_report
 
 
 @pytest.fixture
@@ -72,6 +73,7 @@ cd {folder}
 [ "$1" = version ] && echo v3.274.1 && exit
 echo "$@" >> arguments
 [ -e fails ] && cat fails >&2 && exit 1
+{fake_report(folder)}
 cat "$1"
 """
     )

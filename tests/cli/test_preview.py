@@ -23,12 +23,15 @@ from talos_stacks.lifecycle.rollout.steps import RolloutPlan, StepKind
 from talos_stacks.lifecycle.rollout.steps import Step as NodeStep
 from talos_stacks.machineconfig.impact import IMAGES, Impact
 from talos_stacks.machineconfig.paths import MAIN, ConfigPath
+from talos_stacks.program_report import ProgramReport
+from talos_stacks.pulumi_state.vm_migrations import VmMigration
 from talos_stacks.topology.platforms import PLATFORMS
 from tests.cli.fake_nodes import FakeNodes
 from tests.cli.states import with_configs
 from tests.compatibility.pins import assert_pinned_keys
 from tests.components.rollout.support import WORKERS, lab_topology, zoned_topology
 from tests.examples import lab_stack_file
+from tests.reports import fake_report
 from tests.topology.stacks import valid
 from tests.versions import CONTRACT_1_13, KUBERNETES, NEXT_KUBERNETES_PATCH, NEXT_TALOS_PATCH, TALOS
 
@@ -52,7 +55,7 @@ def summarize(fake_nodes: FakeNodes, *, query_nodes: bool = True) -> Preview:
 def use_fake_pulumi(output: Path, folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Replace Pulumi with a script that prints a file."""
     script = folder / "pulumi"
-    script.write_text(f"#!/bin/sh\ncat {output}\n")
+    script.write_text(f"#!/bin/sh\n{fake_report(folder)}\ncat {output}\n")
     script.chmod(0o755)
     monkeypatch.setattr("talos_stacks.cli.commands.preview.pulumi_preview.pulumi_executable", lambda: script)
 
@@ -182,7 +185,8 @@ def test_json_has_the_pinned_keys() -> None:
     migrated = {"nodeName": "b", "migrate": True}
     resources = (Step("update", "proxmoxve", "VmLegacy", "cp1", (), {"nodeName": "a"}, migrated),)
     summary = Preview("lab", talos=versions, kubernetes=versions, changed=changes, edited=changes, resources=resources)
-    summary = replace(summary, moving={"cp1": ("10.0.0.1", "10.0.0.2")})
+    report = ProgramReport(migrations={"cp1": VmMigration("a", "b", is_live=True)})
+    summary = replace(summary, moving={"cp1": ("10.0.0.1", "10.0.0.2")}, report=report)
     order = RolloutOrder((Group({"cp1": "controlplane"}),))
     plan = RolloutPlan({"cp1": (UPGRADE,)}, order, {"w1": (StepKind.CONFIG,)})
     assert_pinned_keys("preview", json_format.to_json(replace(summary, rollout=plan)))
@@ -371,7 +375,7 @@ def test_version_change_fits_in_eight_lines_and_states_everything_once(nodes):
     steps = [Step("update", "talos-lifecycle", "Release", name, (), old, new) for name in nodes.texts]
     steps.append(Step("update", "talos-lifecycle", "Manifests", "manifests", (), {}, {}))
     stack = read("lab", nodes.checkout)
-    digest = PulumiPreview(tuple(steps), (), (), (f"plan: Talos {TALOS} to {NEXT_TALOS_PATCH}",))
+    digest = PulumiPreview(tuple(steps), (), ())
     assert list(lines(build_preview(stack, digest, nodes.state(stack)))) == [
         "Drained and rebooted: all 5 nodes",
         "1. Talos: control planes one at a time, then workers, 1 at a time",

@@ -118,7 +118,7 @@ async def test_up_lists_its_losses_before_it_asks(commands: Commands, monkeypatc
     monkeypatch.setattr(losses, "local_volumes", AsyncMock(return_value=["data"]))
     preview = PulumiPreview((Step("delete", "talos-lifecycle", "Membership", "w1", (), {}, {}),), (), ())
     monkeypatch.setattr("talos_stacks.cli.commands.up.planning.open_stack", lambda *_, **__: StateIndex())
-    monkeypatch.setattr("talos_stacks.cli.commands.up.planning.run_preview", lambda *_, **__: preview)
+    monkeypatch.setattr("talos_stacks.cli.commands.up.planning.preview_update", lambda *_, **__: preview)
     plan = steps.RolloutPlan({"w1": (steps.Step(steps.StepKind.REMOVAL, drains=True, erases=True),)})
     summary = replace(Preview.of("demo", preview), rollout=plan)
     monkeypatch.setattr("talos_stacks.cli.commands.up.planning.summarize", lambda *_, **__: summary)

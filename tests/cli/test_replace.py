@@ -1,16 +1,19 @@
 """`talos-stacks replace` runs like `up`, and erases a node once however often it is resumed."""
 
 import json
+import os
 import subprocess
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any
+from unittest.mock import patch
 
 import pytest
 
 from talos_stacks.cli.deployed.replacements import urns_to_replace
 from talos_stacks.cli.deployed.update import UpdateResult
+from talos_stacks.program_report import start_report
 from talos_stacks.pulumi_cli.stack import PulumiStack, Result
 from talos_stacks.pulumi_state import StateIndex, tokens
 from tests.cli.support import Run
@@ -35,7 +38,9 @@ class Backend:
     tags: dict[str, str] = field(default_factory=dict)
     history: list[dict[str, str]] = field(default_factory=list)
 
-    def run(self, *arguments: str, **_: object) -> Result:
+    def run(self, *arguments: str, environment: Any = None, **_: object) -> Result:
+        with patch.dict(os.environ, environment or {}):
+            start_report()
         output = ""
         match arguments:
             case ("stack", "tag", "set", name, value):

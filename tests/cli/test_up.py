@@ -12,8 +12,8 @@ import pytest
 
 from talos_stacks.cli.deployed.update import UpdateResult
 from talos_stacks.cli.output.progress.rows import Row
-from talos_stacks.internal_variables import CONFIRMED_ERASURES, CONFIRMED_INPUTS, INPUTS_REPORT
-from talos_stacks.lifecycle.rollout.steps import NOT_VERIFIED
+from talos_stacks.internal_variables import CONFIRMED_ERASURES, CONFIRMED_INPUTS
+from talos_stacks.program_report import ProgramReport
 from talos_stacks.pulumi_cli.processes import current_user
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack
 from talos_stacks.pulumi_state import SIGNATURE_KEY, StateIndex, tokens
@@ -21,6 +21,7 @@ from talos_stacks.pulumi_state.begun_update import BEGUN, begun_output
 from talos_stacks.pulumi_state.erasures import erasure_key
 from tests.cli.support import Run
 from tests.cli.updates import Keyboard, Updates, during_preview, fake_updates
+from tests.reports import fake_report
 
 JOIN = {"op": "create", "urn": f"urn:pulumi:lab::talos-stacks::{tokens.CONFIGURATION_APPLY}::lab-worker-01"}
 
@@ -98,7 +99,7 @@ def test_what_pulumi_or_an_editor_writes_during_the_preview_is_no_change(
 
 
 def test_update_gets_what_the_program_read_in_the_preview(run: Run, updates: Updates, fake_pulumi: Path) -> None:
-    during_preview(fake_pulumi, f'echo "a patch=1234" >> "${INPUTS_REPORT}"')
+    fake_report(fake_pulumi, inputs=["a patch=1234"])
     assert run("up", "--yes")[0] == run("up", "--yes", "--skip-preview")[0] == 0
     assert [variables.get(CONFIRMED_INPUTS) for variables in updates.environments] == ["a patch=1234", None]
 
@@ -301,7 +302,9 @@ def test_update_without_steps_is_not_called_up_to_date_while_a_node_is_not_verif
     run: Run, updates: Updates, fake_pulumi: Path
 ) -> None:
     (fake_pulumi / "preview").write_text(json.dumps({"steps": []}))
-    updates.results.append(UpdateResult(0, warnings=(f"{NOT_VERIFIED}lab-worker-01 is held", "another warning")))
+    updates.results.append(
+        UpdateResult(0, warnings=("a warning",), report=ProgramReport(unverified=["lab-worker-01 is held"]))
+    )
     code, out, _ = run("up", "--yes")
     assert code == 0 and out.endswith("lab has nothing to apply, but lab-worker-01 is held.\n")
 
@@ -314,3 +317,21 @@ def test_unfinished_update_is_refreshed_and_not_passed_over(run: Run, updates: U
     code, _, err = run("up")
     assert (code, updates.options) == (1, []) and "did not finish; to check its nodes and finish it, add --yes" in err
     assert (run("up", "--yes")[0], updates.options) == (0, [["--stack", "lab", "--refresh"]])
+
+
+@pytest.mark.parametrize("command", ["up", "preview"])
+@pytest.mark.parametrize(
+    ("written", "problem"),
+    [("", "has written no report"), ("a patch=1234\n", "unknown format"), ('{"version": 0}\n', "unknown format")],
+)
+def test_program_of_another_release_is_rejected(command, written, problem, run, updates, fake_pulumi):
+    (fake_pulumi / "report").write_text(written)
+    code, _, err = run(command, *(["--yes"] if command == "up" else []))
+    assert (code, updates.options) == (1, []) and problem in err and "another release of talos-stacks" in err
+
+
+def test_wording_of_a_message_changes_no_plan(run, fake_pulumi):
+    note = {"severity": "info", "message": 'host outage: {"stopping": {"121": "w1"}}'}
+    (fake_pulumi / "preview").write_text(json.dumps({"diagnostics": [note]}))
+    code, out, _ = run("up")
+    assert code == 0 and "no changes in lab" in out

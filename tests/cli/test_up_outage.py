@@ -6,8 +6,9 @@ import pytest
 
 from talos_stacks.cli.deployed.update import UpdateResult
 from talos_stacks.pulumi_state import tokens
-from talos_stacks.pulumi_state.host_outage import REPORT_PREFIX, HostOutage
+from talos_stacks.pulumi_state.host_outage import HostOutage
 from tests.cli.updates import fake_updates
+from tests.reports import fake_report
 
 JOIN = {"op": "create", "urn": f"urn:pulumi:lab::talos-stacks::{tokens.CONFIGURATION_APPLY}::lab-worker-01"}
 FENCE = "sed -i '/^onboot:/d' /etc/pve/nodes/pve2/qemu-server/121.conf"
@@ -22,8 +23,8 @@ def updates(checkout, fake_pulumi, monkeypatch):
 
 
 def report(fake_pulumi, outage, *errors, steps=()):
-    diagnostics = [{"severity": "info", "message": REPORT_PREFIX + outage.text}]
-    diagnostics += [{"severity": "error", "message": error} for error in errors]
+    fake_report(fake_pulumi, outage=outage)
+    diagnostics = [{"severity": "error", "message": error} for error in errors]
     (fake_pulumi / "preview").write_text(json.dumps({"steps": steps, "diagnostics": diagnostics}))
 
 

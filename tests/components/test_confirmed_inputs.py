@@ -9,11 +9,12 @@ import pytest
 from talos_stacks.components.cluster_args import ClusterArgs
 from talos_stacks.components.stack import load_stack
 
-from talos_stacks.internal_variables import CONFIRMED_INPUTS, INPUTS_REPORT
+from talos_stacks.internal_variables import CONFIRMED_INPUTS
 from talos_stacks.topology import stackfile
 from tests.components.mocked import run_program
 from tests.examples import lab_stack_file
 from tests.projects import share_settings
+from tests.reports import reported, request_report
 
 Confirm = Callable[[Callable[[], None]], None]
 LABEL = "apiVersion: v1alpha1\nkind: KubeNodeConfig\nlabels: { %s }"
@@ -37,9 +38,10 @@ def confirm(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Confirm:
 
     def preview(program: Callable[[], None]) -> None:
         with monkeypatch.context() as during_preview:
-            during_preview.setenv(INPUTS_REPORT, str(tmp_path / "report"))
+            request_report(tmp_path, during_preview)
             program()
-        monkeypatch.setenv(CONFIRMED_INPUTS, (tmp_path / "report").read_text())
+            inputs = reported().inputs
+        monkeypatch.setenv(CONFIRMED_INPUTS, "\n".join(inputs))
 
     return preview
 

@@ -8,11 +8,12 @@ import pulumi
 import pytest
 from talos_stacks.components.recovery import Recovery
 
-from talos_stacks.internal_variables import CONFIRMED_INPUTS, INPUTS_REPORT
+from talos_stacks.internal_variables import CONFIRMED_INPUTS
 from talos_stacks.lifecycle.snapshots.storage import SnapshotStorage
 from talos_stacks.machinery import generate_secrets
 from talos_stacks.migration.secrets_source import SecretsSource
 from tests.lifecycle.snapshots.files import snapshot, trust_record
+from tests.reports import reported, request_report
 
 
 @pytest.fixture(scope="module")
@@ -48,9 +49,10 @@ async def test_secrets_that_cannot_be_the_snapshots_are_reported(warnings_for, b
 
 async def test_update_rejects_another_snapshot_than_its_preview_read(warnings_for, tmp_path, monkeypatch):
     with monkeypatch.context() as preview:
-        preview.setenv(INPUTS_REPORT, str(tmp_path / "report"))
+        request_report(tmp_path, preview)
         await warnings_for(None)
-    monkeypatch.setenv(CONFIRMED_INPUTS, (tmp_path / "report").read_text())
+        inputs = reported().inputs
+    monkeypatch.setenv(CONFIRMED_INPUTS, "\n".join(inputs))
     await warnings_for(None)
     (tmp_path / "old.db").write_bytes(snapshot())
     with pytest.raises(pulumi.RunError, match=r"the snapshot in bootstrap\.recoverFrom differs"):

@@ -10,6 +10,7 @@ import pytest
 
 from talos_stacks.clients.talos import Client, Code, Credentials, TalosError
 from talos_stacks.deployed import catch_up as module
+from talos_stacks.deployed.found_work import found_work, with_config, with_found_work
 from talos_stacks.deployed.state import Ahead
 from talos_stacks.deployed.update_record import UpdateRecord
 from talos_stacks.health.try_mode import mark_as_tried
@@ -17,6 +18,7 @@ from talos_stacks.lifecycle.address_move.locate import Location
 from talos_stacks.lifecycle.node.annotations import CORDON
 from talos_stacks.lifecycle.node.early_config import MARK
 from talos_stacks.machinery import client_certificate, generate_secrets
+from talos_stacks.program_report import ProgramReport, send
 from talos_stacks.pulumi_state import SIGNATURE_KEY, StateIndex, tokens
 from talos_stacks.pulumi_state.begun_update import (
     BEGUN,
@@ -30,6 +32,7 @@ from talos_stacks.pulumi_state.begun_update import (
 )
 from tests.advice.reading import named_in
 from tests.components.changes.support import deployed_resources, lab_plan, read_state
+from tests.reports import reported, request_report
 from tests.versions import CONTRACT, KUBERNETES, NEXT_KUBERNETES_PATCH, NEXT_TALOS_PATCH, TALOS
 
 PLAN = lab_plan()
@@ -112,6 +115,41 @@ def catch_up(monkeypatch):
         return asyncio.run(module.catch_up(state, topology, CREDENTIALS, report))
 
     return run
+
+
+def through_report(caught_up, tmp_path, monkeypatch):
+    """Return the state that a command gets for the program's result."""
+    state = replace(STATE, begun=caught_up.begun)
+    request_report(tmp_path, monkeypatch)
+    send(ProgramReport(found=found_work(state, caught_up)))
+    assert "machine:" not in (tmp_path / "report").read_text()
+    return with_found_work(state, reported().found)
+
+
+UPGRADED = with_setting(TARGET, BY_HAND).replace(KUBERNETES, NEXT_KUBERNETES_PATCH)
+
+
+@pytest.mark.parametrize(
+    ("answers", "targets", "version"),
+    [
+        ({}, CONFIG_ONLY, TALOS),
+        ({OLD: (TARGET, TARGET)}, CONFIG_ONLY, NEXT_TALOS_PATCH),
+        ({OLD: (MARK + TARGET, MARK + TARGET)}, CONFIG_ONLY, TALOS),
+        ({OLD: (APPLIED, TARGET)}, CONFIG_ONLY, TALOS),
+        ({OLD: (UPGRADED, UPGRADED)}, CONFIG_ONLY, TALOS),
+        ({NEW: (MOVED, MOVED)}, Targets([MOVED], [NEW]), TALOS),
+    ],
+    ids=["silent", "upgraded", "marked", "staged", "other images", "moved"],
+)
+def test_command_gets_what_the_program_has_found(catch_up, answers, targets, version, tmp_path, monkeypatch):
+    caught_up = catch_up(answers, targets, version=version)
+    assert caught_up.ahead != Ahead() and through_report(caught_up, tmp_path, monkeypatch) == caught_up
+
+
+def test_config_that_is_not_stored_is_reported_as_the_closest_target(tmp_path, monkeypatch):
+    state = replace(STATE, begun=BegunUpdate({WORKER: CONFIG_ONLY}, is_unfinished=True))
+    caught_up = with_config(state, WORKER, with_setting(TARGET, "install: {wipe: true}"))
+    assert through_report(caught_up, tmp_path, monkeypatch).nodes[WORKER].text == MARK + TARGET
 
 
 @pytest.mark.parametrize(

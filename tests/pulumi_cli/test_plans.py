@@ -4,45 +4,73 @@ import json
 
 import pytest
 
-from talos_stacks.internal_variables import ONLY_STATE
+from talos_stacks.internal_variables import UNREACHABLE_VMS
 from talos_stacks.pulumi_cli.migrations import migrate
-from talos_stacks.pulumi_cli.plans import pulumi_arguments
+from talos_stacks.pulumi_cli.plans import pulumi_command
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack
-from talos_stacks.topology.state_check import RESULT_PREFIX
+from talos_stacks.pulumi_state import tokens
+from tests.reports import fake_report
 
 PLAN, APPLY = ([command, "--stack", "prod", "plan.json"] for command in ("plan", "apply"))
 COMMON = ["--stack", "prod", "--non-interactive"]
-UPDATE = {"op": "update", "urn": "worker", "diffReasons": ["configuration"]}
+UPDATE = {"op": "update", "urn": "urn:pulumi:prod::p::t::worker", "diffReasons": ["configuration"]}
+VM = f"urn:pulumi:prod::p::{tokens.PROXMOX_VM}::w1"
+FAILED = {"urn": VM, "initErrors": [f"updating {VM}: no such datastore"]}
 
 
 @pytest.fixture
 def pulumi(tmp_path, monkeypatch):
-    """A project whose pulumi prints the file `check` for the state check, and `preview` otherwise."""
+    """A project whose pulumi prints the file that is named like its command. `dead-host` fails a whole refresh."""
     monkeypatch.chdir(tmp_path)
     (tmp_path / "patches").mkdir()
-    for name in ("Pulumi.yaml", "Pulumi.prod.yaml", "patches/own.yaml"):
+    for name in ("Pulumi.yaml", "Pulumi.prod.yaml", "patches/own.yaml", "refresh"):
         (tmp_path / name).touch()
-    (tmp_path / "check").write_text(f"error: {RESULT_PREFIX}renews a client certificate\n")
+    (tmp_path / "stack").write_text("{}")
     (tmp_path / "preview").write_text(json.dumps({"steps": [UPDATE]}))
     script = tmp_path / "pulumi"
-    script.write_text(f'#!/bin/sh\n[ -z "${ONLY_STATE}" ] && exec cat preview\ncat check\nexit 1\n')
+    script.write_text(
+        f"""#!/bin/sh
+echo "$@" >> arguments
+case "$*" in *--exclude*) ;; *--refresh*) [ -e dead-host ] && cat dead-host && exit 1 ;; esac
+{fake_report(tmp_path, unplannable=["renews a client certificate"])}
+cat "$1"
+"""
+    )
     script.chmod(0o755)
     return script
 
 
+def pulumi_arguments(pulumi, arguments):
+    return pulumi_command(pulumi, arguments).arguments
+
+
 def test_without_migration_pulumi_saves_the_plan(pulumi, tmp_path):
     pulumi_arguments(pulumi, PLAN)
-    (tmp_path / "check").write_text("error: no state migration is due\n")
+    fake_report(tmp_path)
     assert pulumi_arguments(pulumi, PLAN) == ["preview", "--save-plan", "plan.json", *COMMON]
     assert pulumi_arguments(pulumi, APPLY) == ["up", "--yes", "--skip-preview", "--plan", "plan.json", *COMMON]
 
 
 def test_plan_and_apply_refresh_after_a_failed_update(pulumi, tmp_path):
-    failed = {"initErrors": ["updating urn:pulumi:prod::p::t::vm: no such flavor"]}
-    (tmp_path / "preview").write_text(json.dumps({"deployment": {"resources": [failed]}}))
-    (tmp_path / "check").write_text("error: no state migration is due\n")
+    (tmp_path / "stack").write_text(json.dumps({"deployment": {"resources": [FAILED]}}))
+    fake_report(tmp_path)
     assert pulumi_arguments(pulumi, PLAN) == ["preview", "--save-plan", "plan.json", "--refresh", *COMMON]
     assert "--refresh" in pulumi_arguments(pulumi, APPLY)
+
+
+def test_plan_and_apply_refresh_around_a_dead_host_and_only_apply_writes(pulumi, tmp_path):
+    (tmp_path / "stack").write_text(json.dumps({"deployment": {"resources": [FAILED]}}))
+    error = {"severity": "error", "urn": VM, "message": "received an HTTP 595 response"}
+    (tmp_path / "dead-host").write_text(json.dumps({"diagnostics": [error]}))
+    fake_report(tmp_path)
+    assert pulumi_arguments(pulumi, PLAN) == ["preview", "--refresh", "--exclude", VM, *COMMON]
+    assert "refresh --yes" not in (tmp_path / "arguments").read_text()
+    update = pulumi_command(pulumi, APPLY)
+    assert (update.arguments, update.environment) == (
+        ["up", "--yes", "--skip-preview", *COMMON],
+        {UNREACHABLE_VMS: "w1"},
+    )
+    assert f"refresh --yes --skip-preview --exclude {VM} " in (tmp_path / "arguments").read_text()
 
 
 def test_with_migration_apply_runs_without_pulumi_plan(pulumi):
@@ -53,8 +81,8 @@ def test_with_migration_apply_runs_without_pulumi_plan(pulumi):
 @pytest.mark.parametrize(
     ("file", "text", "reason"),
     [
-        ("preview", json.dumps({"steps": [UPDATE, {"op": "delete", "urn": "vm"}]}), "not planned: delete vm"),
-        ("preview", "{}", "no longer planned: update worker configuration"),
+        ("preview", json.dumps({"steps": [UPDATE, {"op": "delete", "urn": VM}]}), f"not planned: delete {VM}"),
+        ("preview", "{}", f"no longer planned: update {UPDATE['urn']} configuration"),
         ("Pulumi.prod.yaml", "config: {}", "the stack file or a file in patches/ differs"),
         ("patches/own.yaml", "machine: {}", "the stack file or a file in patches/ differs"),
     ],
@@ -67,6 +95,7 @@ def test_change_after_the_plan_is_rejected(pulumi, tmp_path, file, text, reason)
 
 
 def test_migration_that_pulumi_rejects_is_an_error(pulumi, tmp_path):
-    (tmp_path / "check").write_text("error: the snapshot has 1 pending operation(s)\n")
+    fake_report(tmp_path)
+    (tmp_path / "up").write_text("error: the snapshot has 1 pending operation(s)\n")
     with pytest.raises(PulumiError, match="pending operation"):
         migrate(PulumiStack(pulumi, "prod"))

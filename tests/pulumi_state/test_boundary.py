@@ -13,7 +13,7 @@ ENTRY_KEYS = {
 OTHER_FORMATS = (
     "talos_stacks/cli/commands/preview/",  # the steps of a preview
     "talos_stacks/cli/output/progress/rows.py",  # the engine's events
-    "talos_stacks/pulumi_cli/plans.py",
+    "talos_stacks/pulumi_cli/preview.py",
     "talos_stacks/lifecycle/provider/",  # the properties in a provider's request
 )
 

@@ -11,11 +11,11 @@ import pulumi
 
 from talos_stacks.clients.proxmox import Client
 from talos_stacks.findings import Finding, Path, did_you_mean, join_names
-from talos_stacks.lifecycle.rollout.steps import PLAN_NOTE
 from talos_stacks.pulumi_state import StateIndex
 from talos_stacks.pulumi_state.vm_migrations import MIGRATE, VmMigration, requested_migrations
 from talos_stacks.topology import ProxmoxNode
 
+from ...plan_notes import PlanNote, log_note
 from ..base import PlatformArgs
 from .deployed import DeployedVm
 from .host_record import HostRecord
@@ -143,7 +143,7 @@ class Migrations:
         if reasons:
             pulumi.log.info(f"the VM of {node.name} migrates offline to {target}, because {', and '.join(reasons)}")
         else:
-            pulumi.log.info(f"{PLAN_NOTE}the VM of {node.name} migrates live to {target}, unless a change restarts it")
+            log_note(PlanNote(f"the VM of {node.name} migrates live to {target}, unless a change restarts it"))
 
     def _postpone(self, node: ProxmoxNode, when: str) -> None:
         target = self._settings.host_of(node)

@@ -6,6 +6,7 @@ import pulumi
 import pulumi_proxmoxve as proxmoxve
 from pulumi_proxmoxve import download
 
+from talos_stacks.program_report import ProgramReport, send
 from talos_stacks.pulumi_state import StateIndex, tokens
 from talos_stacks.pulumi_state.host_outage import STALE_VMS
 from talos_stacks.topology import Node
@@ -44,6 +45,7 @@ class Platform(pulumi.ComponentResource):
         self.preflight = Preflight(args.topology, self.deployed, self.provider, queries, has_pool=bool(deployed_pool))
         self.migrations = migrations = Migrations(args, self.deployed, queries)
         run_blocking(migrations.plan())
+        send(ProgramReport(migrations=migrations.planned))
         self.preflight.check(migrations.planned, migrations.errors, args.replaced)
         self.unread_tpms = run_blocking(find_unread_tpms(args.topology, self.deployed, queries))
         self.raw_pci = run_blocking(find_raw_pci(args.topology, self.deployed, queries))

@@ -2,9 +2,6 @@
 
 import argparse
 import contextlib
-import json
-import os
-import re
 from collections.abc import Iterator
 
 from talos_stacks.cli.deployed import backend, pulumi, state
@@ -21,17 +18,15 @@ from talos_stacks.clients.talos import Credentials
 from talos_stacks.deployed.roster import recorded_roster
 from talos_stacks.deployed.state import DeployedState
 from talos_stacks.findings import WARNING_PREFIX, join_names
-from talos_stacks.internal_variables import CHECK_DELETION, DEPLOYED_ROSTER, DESTROY, REPORT_OUTAGE
+from talos_stacks.internal_variables import CHECK_DELETION, DEPLOYED_ROSTER, DESTROY
 from talos_stacks.lifecycle.node.direct_route import describe_missing_route, without_direct_route
 from talos_stacks.machine_identity import MachineIdentity, Roster
 from talos_stacks.project.release import describe_newer_state
-from talos_stacks.pulumi_cli.shims import with_language_host
-from talos_stacks.pulumi_cli.stack import PulumiStack, combined_output
+from talos_stacks.pulumi_cli.preview import run_program
 from talos_stacks.pulumi_state import StateIndex, tokens
 from talos_stacks.pulumi_state.host_outage import HostOutage, stale_vms
 from talos_stacks.pulumi_state.release import stored_releases
 from talos_stacks.topology import Topology
-from talos_stacks.topology.state_check import DELETION_PREFIX
 
 _ABOUT = """Destroy a cluster. This resets every reachable node, without draining it or checking etcd quorum. It
 then deletes the platform's resources, such as VMs, and removes the secrets from the state. Bare-metal
@@ -161,15 +156,13 @@ def _require_deletable(stack: StackFile) -> HostOutage:
 
     Only the program knows the platforms. If it fails for another reason, the cluster can still be destroyed.
     """
-    target = PulumiStack(pulumi.pulumi_executable(), stack.name, stack.folder)
-    environment = with_language_host(os.environ | {CHECK_DELETION: "yes", REPORT_OUTAGE: "yes"}, target.executable)
-    output = combined_output(target.run("preview", environment=environment))
-    result = re.search(rf"{DELETION_PREFIX}(\[.*\])", output)
-    if result is None:
+    with pulumi.as_cli_error():
+        _, report = run_program(pulumi.pulumi_stack(stack), ["preview"], {CHECK_DELETION: "yes"})
+    if report.deletion_obstacles is None:
         print_progress("==> the preview fails, so the machines were not checked for locks and protection")
-    elif obstacles := json.loads(result[1]):
+    elif obstacles := report.deletion_obstacles:
         raise CliError("\n  ".join(["nothing was destroyed, because these machines cannot be deleted:", *obstacles]))
-    return HostOutage.find(output)
+    return report.outage
 
 
 def _describe_effects(stack: StackFile, resources: StateIndex, deployed: DeployedState) -> Iterator[str]:

@@ -54,7 +54,9 @@ def run(stack: StackFile, *arguments: str, environment: Mapping[str, str] = _NO_
 def migrate_state(stack: StackFile) -> None:
     """Run any state migration that is due, as Pulumi rejects one in a run with --replace. Raises CliError."""
     target = pulumi_stack(stack)
-    if migrations.pending_changes(target):
+    with as_cli_error():
+        is_due = bool(migrations.pending_changes(target))
+    if is_due:
         print_progress("==> running the state migrations first; no node is changed")
         try:
             migrations.migrate(target)

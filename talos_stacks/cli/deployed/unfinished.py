@@ -1,14 +1,14 @@
-"""Let a command see what an unfinished update has left on the nodes."""
+"""Query the nodes of an unfinished update where no program runs. A preview has the answer in its report."""
 
 import contextlib
-from dataclasses import replace
 
 from talos_stacks.cli.deployed import state
 from talos_stacks.cli.deployed.cluster_context import run_async
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.output.terminal import print_progress
 from talos_stacks.cli.project.stackfile import StackFile
-from talos_stacks.deployed.state import Ahead, DeployedState
+from talos_stacks.deployed.found_work import with_closed_ports
+from talos_stacks.deployed.state import DeployedState
 from talos_stacks.health.polling import Report
 from talos_stacks.lifecycle.node.routes import use_routes
 from talos_stacks.topology import Topology, TopologyError, load
@@ -18,9 +18,8 @@ def with_unfinished_work(deployed: DeployedState, topology: Topology, report: Re
     """Return the state with what that update has done. With ``report``, wait for its nodes. Raises CliError."""
     if not deployed.begun.targets:
         return deployed
-    if topology.platform.port_forward_mode == "during-up":  # The ports are closed.
-        unchecked = {node.name for node in topology.nodes if node.name in deployed.begun.targets and not node.hold}
-        return replace(deployed, ahead=Ahead(unchecked=unchecked))
+    if topology.platform.port_forward_mode == "during-up":
+        return with_closed_ports(deployed, topology)
     from talos_stacks.deployed.catch_up import catch_up  # slow to import
 
     use_routes(topology)

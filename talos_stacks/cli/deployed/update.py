@@ -7,7 +7,7 @@ import sys
 import threading
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import IO
 
@@ -16,6 +16,7 @@ from talos_stacks.cli.output.progress.rows import Row
 from talos_stacks.internal_variables import RELAYS_MESSAGES
 from talos_stacks.lifecycle.rollout.steps import RolloutPlan
 from talos_stacks.private_keys import redact_keys
+from talos_stacks.program_report import ProgramReport, ReportError, ReportFile, report_file
 from talos_stacks.pulumi_cli.entrypoint import INTERRUPTED
 from talos_stacks.pulumi_cli.processes import forward_signals_to
 
@@ -27,12 +28,13 @@ _ABANDONING = "Stopping at once; the next update will recover the stack."
 
 @dataclass(frozen=True)
 class UpdateResult:
-    """The exit code of an update, why it failed, its warnings, and how far each node got."""
+    """The exit code of an update, why it failed, its warnings, how far each node got, and the program's report."""
 
     code: int
     cause: str = ""
     warnings: tuple[str, ...] = ()
     rows: tuple[Row, ...] = ()
+    report: ProgramReport = field(default_factory=ProgramReport)
 
 
 def run_update(
@@ -58,6 +60,7 @@ def run_update(
     with (
         log.open("ab", buffering=0) as log_file,
         _event_file(log.with_suffix(f".{os.getpid()}.events")) as events,
+        report_file() as file,
         progress.follow(events, title, verbose=verbose, brief=brief, plan=plan) as view,
     ):
         view.known_warnings = known_warnings
@@ -68,6 +71,7 @@ def run_update(
             cwd=folder,
             env={
                 **environment,
+                **file.environment,
                 RELAYS_MESSAGES: "yes",
                 "PULUMI_DEBUG_COMMANDS": "true",  # enables --event-log
             },
@@ -98,12 +102,22 @@ def run_update(
             stderr_reader.start()
             copy(process.stdout, view.display_line)
             stderr_reader.join()
-    if interrupts:
-        return UpdateResult(INTERRUPTED, "interrupted", view.warnings, view.rows)
-    if (code := process.returncode) < 0:
-        return UpdateResult(128 - code, f"Pulumi was killed by {signal.Signals(-code).name}", view.warnings, view.rows)
+        report = _read_report(file, has_failed=bool(process.returncode))
+    code = process.returncode
     cause = "\n".join(view.errors) or f"Pulumi exited with {code}"
-    return UpdateResult(code, cause if code else "", view.warnings, view.rows)
+    if interrupts:
+        code, cause = INTERRUPTED, "interrupted"
+    elif code < 0:
+        code, cause = 128 - code, f"Pulumi was killed by {signal.Signals(-code).name}"
+    return UpdateResult(code, cause if code else "", view.warnings, view.rows, report)
+
+
+def _read_report(file: ReportFile, *, has_failed: bool) -> ProgramReport:
+    """Return the report. Without a preview, the program of another release has not been rejected in time."""
+    try:
+        return file.read(has_failed=has_failed)
+    except ReportError as error:
+        return ProgramReport(unverified=[f"the nodes are not known to run their configs, because {error}"])
 
 
 @contextmanager

@@ -34,6 +34,7 @@ from talos_stacks.health.workload.spec import is_skipped
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.annotations import ANNOTATION, CORDON, TALOSCTL_CORDON, Marker, marker_in
 from talos_stacks.lifecycle.node.spec import NodeRef, Task
+from talos_stacks.program_report import ProgramReport, send
 
 T = TypeVar("T")
 
@@ -198,6 +199,7 @@ class MachineNode:
 
         client, node = await self._with_retries(cordon)
         if node.unschedulable and TALOSCTL_CORDON in node.annotations and CORDON not in node.annotations:
+            send(ProgramReport(deviating=[self._task.machine.name]))
             warn(
                 self._wait_options.report,
                 f"{node.name}: talosctl has cordoned it, so it stays cordoned; if that command is no longer running,"

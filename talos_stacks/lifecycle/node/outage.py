@@ -39,6 +39,7 @@ from talos_stacks.lifecycle.node.etcd_member import EtcdMembership
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode
 from talos_stacks.lifecycle.node.quorum_lock import quorum_lock
 from talos_stacks.lifecycle.node.spec import Outage, PriorState, Task
+from talos_stacks.program_report import ProgramReport, send
 
 Action = Callable[[], Awaitable[None]]
 UNFINISHED_UPGRADE = "a Talos upgrade is unfinished; run `talos-stacks up --refresh` first"
@@ -190,6 +191,7 @@ class NodeOutage:
             await self.node.require_other_replicas(before_drain=not obstacle)
         if obstacle:
             skipped = "a drain and without the health checks" if self._task.health_checks else "a drain"
+            send(ProgramReport(deviating=[self._machine.name]))
             self._warn(f"goes down without {skipped}, because {obstacle}")
             return
         await self.node.drain()

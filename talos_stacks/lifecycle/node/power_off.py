@@ -9,6 +9,7 @@ from talos_stacks.lifecycle.node.kubernetes_node import MachineNode
 from talos_stacks.lifecycle.node.outage import Disruption, NodeOutage
 from talos_stacks.lifecycle.node.reboot import NodeReboot, PowerProbe
 from talos_stacks.lifecycle.node.spec import Outage, PriorState
+from talos_stacks.program_report import ProgramReport, send
 
 
 async def prepare_power_off(
@@ -34,6 +35,7 @@ async def prepare_power_off(
     async with wait_options.client_pool(credentials) as client_pool:
         outage = NodeOutage(task, client_pool, wait_options, holds_quorum_lock=holds_quorum_lock)
         if not responds and await _is_down(outage.node, is_running):
+            send(ProgramReport(deviating=[task.machine.name]))
             warn(report, f"{name}: does not respond, so its machine is changed without a drain")
             return PriorState()
         report(f"{name}: its machine is powered off for this change; draining it first")

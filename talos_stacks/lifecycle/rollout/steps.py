@@ -6,13 +6,6 @@ from enum import StrEnum
 
 from talos_stacks.lifecycle.rollout.order import Batch, RolloutOrder
 
-PLAN_NOTE = "plan: "
-"""The prefix of the program's notes that repeat the plan, for users of plain Pulumi."""
-GROWTH_NOTE = f"{PLAN_NOTE}a larger disk needs a reboot of "
-"""Precedes the names of those nodes in a note of the program, which alone knows the disks of each platform."""
-NOT_VERIFIED = "not verified: "
-"""The prefix of the warnings with which an update names each node that is not known to run its config."""
-
 
 class StepKind(StrEnum):
     """What a step does. The values appear in JSON."""

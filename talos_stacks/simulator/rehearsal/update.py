@@ -52,8 +52,8 @@ def _preview_plan(run: Run, stack: StackFile) -> Promise | None:
 
 
 def _check_plan(run: Run, plan: Promise, start: int, result: UpdateResult, *, resumes: bool) -> UpdateResult:
-    """Add the differences to the result. A warning about a node explains one, such as a skipped drain."""
-    warned = {warning.partition(" ")[0].removesuffix(":") for warning in result.warnings}
+    """Add the differences to the result. The update may have explained some, such as a skipped drain."""
+    warned = result.report.deviating
     entries, is_finished = journal.read(run.journal), not (result.code or resumes)
     if differences := "; ".join(broken_promises(plan, entries, start, is_finished=is_finished, excused=warned)):
         cause = f"{result.cause}\nthe update did not keep its plan: {differences}".lstrip()

@@ -13,7 +13,6 @@ from talos_stacks.pulumi_state import tokens
 from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
 from talos_stacks.simulator.fake_providers.proxmoxve.vm import Vm
 from talos_stacks.simulator.fake_providers.resource import ProviderError
-from talos_stacks.topology.state_check import DELETION_PREFIX
 from tests.components.mocked import requests
 from tests.components.platforms import proxmox as support
 from tests.components.platforms.deployment import Deployment
@@ -22,6 +21,7 @@ from tests.components.platforms.plugin import StepError
 from tests.components.platforms.proxmox import AGENT, CSI_DISK, REPLACE, UPDATE, VOLUMES, WORKER, cluster, worker_vm
 from tests.components.platforms.sites import SECRETS, Site
 from tests.e2e.support.small import small_cluster
+from tests.reports import reported, request_report
 
 deployed = support.deployed
 stack = support.stack
@@ -410,13 +410,16 @@ def test_what_proxmox_would_reject_stops_before_any_step(stack, setting, worker,
     assert stack.site.path.read_text() == before
 
 
-def test_protected_vm_can_be_resized_but_not_destroyed(stack, monkeypatch):
+def test_protected_vm_can_be_resized_but_not_destroyed(stack, tmp_path, monkeypatch):
     with worker_vm(stack) as vm:
         vm["has"]["protection"] = True
     assert stack.up(cluster(cores=4)) == [UPDATE]
     monkeypatch.setenv(CHECK_DELETION, "yes")
-    with pytest.raises(pulumi.RunError, match=rf'{DELETION_PREFIX}\["small-worker has a protected VM[^"]*"\]'):
+    request_report(tmp_path, monkeypatch)
+    with pytest.raises(pulumi.RunError, match="stopped after the deletion check"):
         stack.preview(cluster(cores=4))
+    (obstacle,) = reported().deletion_obstacles
+    assert obstacle.startswith("small-worker has a protected VM")
 
 
 def test_names_that_the_host_lacks_are_reported_at_once(stack, describe_site):

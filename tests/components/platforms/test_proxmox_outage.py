@@ -9,7 +9,7 @@ from typing import Any
 import pulumi
 import pytest
 
-from talos_stacks.internal_variables import CHECK_DELETION, REPORT_OUTAGE, UNREACHABLE_VMS
+from talos_stacks.internal_variables import CHECK_DELETION, UNREACHABLE_VMS
 from talos_stacks.pulumi_state import StateIndex
 from talos_stacks.pulumi_state.host_outage import HostOutage, mark, marked_vms, unmark
 from talos_stacks.simulator.fake_providers.proxmoxve import hosts
@@ -21,6 +21,7 @@ from tests.components.platforms.plugin import StepError
 from tests.components.platforms.proxmox_shell import follow
 from tests.components.platforms.sites import Site
 from tests.e2e.support.small import small_cluster
+from tests.reports import reported, request_report
 from tests.versions import NEXT_TALOS_PATCH, TALOS
 
 WORKER = "small-worker"
@@ -51,11 +52,11 @@ def stack(deployed: Deployment, tmp_path: Path) -> Deployment:
 
 
 @pytest.fixture
-def log(monkeypatch: pytest.MonkeyPatch) -> list[str]:
+def log(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> list[str]:
     lines: list[str] = []
     for level in ("info", "warn"):
         monkeypatch.setattr(pulumi.log, level, lambda line, *_, **__: lines.append(line))
-    monkeypatch.setenv(REPORT_OUTAGE, "yes")
+    request_report(tmp_path, monkeypatch)
     return lines
 
 
@@ -67,7 +68,7 @@ def confirm(stack: Deployment, topology: Any, log: list[str]) -> HostOutage:
     """Do what `talos-stacks up` does before its update."""
     log.clear()
     stack.preview(topology)
-    outage = HostOutage.find("\n".join(log))
+    outage = reported().outage
     mark({"resources": list(stack.state.values())}, outage)
     return outage
 
@@ -155,12 +156,12 @@ def test_stale_vm_is_stopped_once_and_reported_until_it_is_gone(stack: Deploymen
     assert "sed -i" in run(stack.preview)
     bring_back(stack)
     assert "The update stops it first" in run(stack.preview) and vms(stack)["121"]["running"]
-    assert HostOutage.find("\n".join(log)).stopping == {"121": WORKER}
+    assert reported().outage.stopping == {"121": WORKER}
     output = run(stack.up)
     assert "`qm stop 121; qm destroy 121 --purge`" in output and "1121" not in output
     assert {number for number, vm in vms(stack).items() if vm["running"]} == {"111", "1121"}
     assert "Do not start it" in run(stack.preview)
-    assert not HostOutage.find("\n".join(log)).stopping
+    assert not reported().outage.stopping
     with Store(stack.site.path).transaction() as proxmox:
         proxmox["vms"]["121"]["name"] = "another-guest"
     assert "qm destroy" not in run(stack.preview)
@@ -193,7 +194,7 @@ def test_advice_deletes_what_a_destroy_has_given_up(stack: Deployment, log: list
     monkeypatch.setenv(CHECK_DELETION, "yes")
     with contextlib.suppress(pulumi.RunError):  # The check ends the program.
         stack.preview(cluster())
-    outage = HostOutage.find("\n".join(log))
+    outage = reported().outage
     mark({"resources": list(stack.state.values())}, outage)
     stack.destroy()
     bring_back(stack)
@@ -242,7 +243,7 @@ def test_vm_that_ha_has_recovered_is_not_given_up(stack: Deployment, log: list[s
     log.clear()
     stack.refresh()
     assert stack.up(cluster()) == []
-    assert HostOutage.find("\n".join(log)) == HostOutage(offline=["pve2"], urns=[], cautions=[])
+    assert reported().outage == HostOutage(offline=["pve2"], urns=[], cautions=[])
 
 
 def test_host_that_a_refresh_could_not_reach_counts_as_offline(

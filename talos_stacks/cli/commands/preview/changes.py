@@ -4,29 +4,28 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Self
 
-from talos_stacks.cli.commands.preview.pulumi_preview import PulumiPreview, Step, run_preview
+from talos_stacks.cli.commands.preview.pulumi_preview import PulumiPreview, Step, preview_update
 from talos_stacks.cli.commands.preview.rollout import plan_of, step_kinds
 from talos_stacks.cli.commands.render import origins_table
 from talos_stacks.cli.configs.compare import ComparableConfig, running_and_rendered
 from talos_stacks.cli.configs.difference import cause_finder, format_change
 from talos_stacks.cli.configs.rendered_configs import PreparedStack, prepare
-from talos_stacks.cli.deployed import backend, running_configs
+from talos_stacks.cli.deployed import running_configs
 from talos_stacks.cli.deployed.cluster_context import accepted_credentials, load_topology
-from talos_stacks.cli.deployed.offline_hosts import exclusion_flags, unreachable_environment
 from talos_stacks.cli.deployed.state import read as read_state
-from talos_stacks.cli.deployed.unfinished import with_unfinished_work
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.stackfile import StackFile
+from talos_stacks.deployed.found_work import with_found_work
 from talos_stacks.deployed.pending import PendingChanges
 from talos_stacks.deployed.state import DeployedState
-from talos_stacks.findings import join_names
 from talos_stacks.health.reconfigure import reconfigure_hint
 from talos_stacks.lifecycle.node.routes import routes_during_moves, use_routes
 from talos_stacks.lifecycle.rollout.steps import RolloutPlan, StepKind
 from talos_stacks.machineconfig.impact import IMAGES, Effect, Impact, effects, with_apply_mode
 from talos_stacks.machineconfig.manual_edits import manual_edits
 from talos_stacks.machineconfig.renames import compare_for_display, find_renames
-from talos_stacks.pulumi_state import StateIndex, tokens
+from talos_stacks.program_report import ProgramReport
+from talos_stacks.pulumi_state import tokens
 from talos_stacks.pulumi_state.vm_migrations import VmMigration
 from talos_stacks.topology import Node
 
@@ -92,6 +91,7 @@ class Preview:
     """Whether the last update did not finish."""
     is_incomplete: bool = False
     """Whether nodes that it may have changed could not be queried, so that the update may take further steps."""
+    report: ProgramReport = field(default_factory=ProgramReport, repr=False)
 
     @classmethod
     def of(cls, stack: str, digest: PulumiPreview) -> Self:
@@ -119,6 +119,7 @@ class Preview:
             resources=tuple(step for step in digest.steps if step.package not in tokens.NODE_PACKAGES),
             changes_own_manifests=any(map(_changes_own_manifests, digest.steps)),
             notes=digest.notes,
+            report=digest.report,
             talos_access=tuple(
                 row for step in digest.steps if step.kind == _TALOS_ACCESS for row in _access_rows(step)
             ),
@@ -140,12 +141,12 @@ class Preview:
     @property
     def migrations(self) -> dict[str, VmMigration]:
         """The VMs that migrate to another host, in rollout order. Any change that stops a VM makes that offline."""
-        updates = {step.name: step for step in self.resources if step.is_machine_update}
+        updated = {step.name for step in self.resources if step.is_machine_update}  # A partial update has only some.
         migrations = {}
         for name, steps in self.rollout.steps.items():
-            if name in updates and (migration := VmMigration.of(updates[name].old, updates[name].new)):
+            if name in updated and name in self.report.migrations:
                 is_stopped = any(step.kind is StepKind.MACHINE and step.reboots for step in steps)
-                migrations[name] = replace(migration, is_live=not is_stopped)
+                migrations[name] = replace(self.report.migrations[name], is_live=not is_stopped)
         return migrations
 
     @property
@@ -174,26 +175,12 @@ class Preview:
 def preview_stack(stack: StackFile, *, refresh: bool) -> Preview:
     """Run a preview and summarize it. It refreshes the state where ``up`` will. Raises CliError."""
     if refresh:
-        return summarize(stack, _run_refreshing_preview(stack), query_nodes=True)
-    digest = run_preview(stack)
+        return summarize(stack, preview_update(stack, "--refresh"), query_nodes=True)
+    digest = preview_update(stack)
     summary = summarize(stack, digest)
-    if summary.is_resumed or digest.may_need_refresh:
-        return summarize(stack, _run_refreshing_preview(stack))
+    if summary.is_resumed and "--refresh" not in digest.options:
+        return summarize(stack, preview_update(stack, "--refresh"))
     return summary
-
-
-def _run_refreshing_preview(stack: StackFile) -> PulumiPreview:
-    """Leave out the VMs on hosts that are down. An excluded VM cannot be given up, so then nothing is refreshed."""
-    digest = run_preview(stack, "--refresh")
-    if not digest.unreachable:
-        return digest
-    environment = unreachable_environment(digest.unreachable)
-    flags = exclusion_flags(StateIndex(backend.resources(stack)), digest.unreachable)
-    digest = run_preview(stack, "--refresh", *flags, environment=environment)
-    if not (digest.errors or digest.outage.urns):
-        return replace(digest, is_partial=False)
-    digest = run_preview(stack, environment=environment)
-    return replace(digest, warnings=(*digest.warnings, "the state was not refreshed, because a host is offline"))
 
 
 def summarize(
@@ -239,9 +226,10 @@ def build_preview(
         return summary
     prepared = prepare(stack, state)
     topology = prepared.plan.topology.holding(digest.outage.held)
-    state = with_unfinished_work(state, topology)
+    state = _with_found_work(stack, state, digest)
     moved_back = {name: (state.addresses[name], str(topology.node(name).address)) for name in state.ahead.addresses}
-    summary = _with_unchecked_nodes(replace(summary, moving={**summary.moving, **moved_back}), state)
+    is_incomplete = state.begun.is_unfinished and bool(state.ahead.unchecked)
+    summary = replace(summary, moving={**summary.moving, **moved_back}, is_incomplete=is_incomplete)
     nodes = [node for node in topology.nodes if node.name in state.configurations and not node.hold]
     reapplied = {step.name for step in digest.steps if step.kind == _APPLY and step.op == "update"}
     planned = {
@@ -268,14 +256,11 @@ def build_preview(
     return replace(summary, rollout=plan_of(digest, pending, running))
 
 
-def _with_unchecked_nodes(summary: Preview, state: DeployedState) -> Preview:
-    if not (state.begun.is_unfinished and state.ahead.unchecked):
-        return summary
-    warning = (
-        f"{join_names(sorted(state.ahead.unchecked))}: cannot be queried for what the unfinished update has changed;"
-        " `up` undoes whatever the files no longer ask for, which may need a drain and a reboot"
-    )
-    return replace(summary, warnings=(*summary.warnings, warning), is_incomplete=True)
+def _with_found_work(stack: StackFile, state: DeployedState, digest: PulumiPreview) -> DeployedState:
+    try:
+        return with_found_work(state, digest.report.found)
+    except KeyError:
+        raise CliError(f"the state of {stack.name} has changed during the preview; run this command again") from None
 
 
 def _with_manual_edits(

@@ -7,7 +7,7 @@ import re
 from collections.abc import Iterable, Iterator, Sequence
 
 from talos_stacks.cli.commands.preview.changes import Preview, ValueChange
-from talos_stacks.cli.commands.preview.text import format_nodes, headline, other_notes, sections
+from talos_stacks.cli.commands.preview.text import format_nodes, headline, sections
 from talos_stacks.findings import plural
 
 _Sections = Iterable[tuple[str, Sequence[str | ValueChange]]]
@@ -69,7 +69,7 @@ def _body(preview: Preview, content: _Sections) -> Iterator[tuple[Sequence[str],
         items = [f"   - {_code(row)}" for row in rows if isinstance(row, str)]
         table = [*_table(changes), *([""] if items else ())] if changes else []
         yield [f"{number}. **{title}**", "", *table, *items, ""], ""
-    yield _messages("note", other_notes(preview)), ""
+    yield _messages("note", preview.notes), ""
 
 
 def _messages(severity: str, messages: Sequence[str]) -> Sequence[str]:

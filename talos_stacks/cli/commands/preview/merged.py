@@ -4,7 +4,6 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
-from talos_stacks.lifecycle.rollout.steps import PLAN_NOTE
 from talos_stacks.machineconfig.impact import Impact
 from talos_stacks.pulumi_cli.hints import address_hints_to
 from talos_stacks.pulumi_state.vm_migrations import VmMigration
@@ -60,12 +59,11 @@ def merge_changes(previews: Iterable[Json]) -> list[SharedChange]:
 
 
 def merge_messages(previews: Sequence[Json], key: str) -> tuple[str, ...]:
-    """Return the distinct errors, warnings or notes, each after its stacks. Notes that repeat a plan are left out."""
+    """Return the distinct errors, warnings or notes, each after its stacks."""
     stacks: dict[str, list[str]] = {}
     for preview in previews:
         for message in preview[key]:
-            if not message.startswith(PLAN_NOTE):
-                stacks.setdefault(message, []).append(preview["stack"])
+            stacks.setdefault(message, []).append(preview["stack"])
     merged = []
     for message, names in stacks.items():
         stack = names[0] if len(names) == 1 else "NAME"

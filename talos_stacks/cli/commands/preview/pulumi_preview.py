@@ -1,144 +1,33 @@
-"""Run ``pulumi preview --json`` and parse its steps and diagnostics."""
+"""Run previews for a stack file. Every function raises CliError."""
 
-import os
-import re
-from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import dataclass, field
-from typing import Any
+from collections.abc import Mapping
 
 from talos_stacks.cli.deployed.backend import pulumi_executable
-from talos_stacks.cli.deployed.offline_hosts import NO_ROUTE, next_steps
-from talos_stacks.cli.errors import CliError
+from talos_stacks.cli.deployed.pulumi import as_cli_error
+from talos_stacks.cli.output.terminal import print_result
 from talos_stacks.cli.project.stackfile import StackFile
-from talos_stacks.internal_variables import REPORT_OUTAGE
-from talos_stacks.progress import EventKind
-from talos_stacks.pulumi_cli.flags import selects_resources
-from talos_stacks.pulumi_cli.shims import with_language_host
-from talos_stacks.pulumi_cli.stack import PulumiStack, parse_json
-from talos_stacks.pulumi_state import StateResource, tokens, urn_name, urn_type
-from talos_stacks.pulumi_state.host_outage import REPORT_PREFIX, HostOutage
-
-_NO_CHANGE_OPS = frozenset({"same", "read", "refresh"})
-_EXIT_CODE_ERROR = re.compile(r"program exited with non-zero exit code: 1$", re.I)
-"""The error that the language host adds after the program has reported its own."""
-_COLOR_CODE = re.compile(r"<\{%[^%]*%\}>|\x1b\[[0-9;]*m")
-_CLI_DIAGNOSTIC = re.compile(r"^(warning|error): .*?(?=^(?:warning|error): |\Z)", re.M | re.S)
-_STACK_TYPE = tokens.STACK
-_MACHINES = frozenset((token.partition(":")[0], token.rpartition(":")[2]) for token in tokens.MACHINES)
-
-
-@dataclass(frozen=True)
-class Step:
-    """A planned operation on one resource. Pulumi masks the secrets in it."""
-
-    op: str
-    package: str
-    kind: str
-    name: str
-    diff_reasons: tuple[str, ...]
-    """The properties that differ."""
-    old: Mapping[str, Any] = field(repr=False)
-    """The inputs and outputs in the state, or those that a refresh observed."""
-    new: Mapping[str, Any] = field(repr=False)
-    """The desired inputs."""
-    old_inputs: Mapping[str, Any] = field(default_factory=dict, repr=False)
-    resource: StateResource | None = field(default=None, repr=False)
-    """The resource in the state, unless the step creates it."""
-
-    @property
-    def is_machine_update(self) -> bool:
-        """Whether the step changes a node's VM in place."""
-        return self.op == "update" and (self.package, self.kind) in _MACHINES
-
-
-@dataclass(frozen=True)
-class PulumiPreview:
-    """The steps of a preview that change something, and its diagnostics without their severity prefix."""
-
-    steps: tuple[Step, ...]
-    warnings: tuple[str, ...]
-    errors: tuple[str, ...]
-    notes: tuple[str, ...] = ()
-    """Informational messages, and what the program and the providers have printed."""
-    inputs: str = field(default="", repr=False)
-    """The digests of what the program has read, if the preview is that of an update."""
-    is_partial: bool = False
-    """Whether Pulumi was told to leave some resources alone."""
-    outage: HostOutage = field(default_factory=HostOutage)
-    """What the update does about offline hosts."""
-    unreachable: tuple[str, ...] = ()
-    """The URNs of the resources that failed because their hosts are down."""
-
-    @property
-    def may_need_refresh(self) -> bool:
-        """Whether the preview has failed while a VM is on another host than the state says."""
-        return bool(self.errors and self.outage.migrated)
+from talos_stacks.pulumi_cli import preview, update_preview
+from talos_stacks.pulumi_cli.preview import PulumiPreview as PulumiPreview
+from talos_stacks.pulumi_cli.preview import Step as Step
+from talos_stacks.pulumi_cli.stack import PulumiStack
 
 
 def run_preview(stack: StackFile, *options: str, environment: Mapping[str, str] | None = None) -> PulumiPreview:
-    """Run a preview with additional Pulumi options and variables. Raises CliError if Pulumi prints no JSON."""
-    pulumi = PulumiStack(pulumi_executable(), stack.name, stack.folder)
-    variables = with_language_host({**os.environ, **(environment or {}), REPORT_OUTAGE: "yes"}, pulumi.executable)
-    result = pulumi.run("preview", "--json", *options, environment=variables)
-    try:
-        preview = parse_json(result.stdout)
-    except ValueError:
-        lines = result.stderr.strip().splitlines() or ["no error message"]
-        raise CliError("\n".join([f"`pulumi preview` exited with code {result.returncode}", *lines[-5:]])) from None
-    # A resource that drifted has two steps: the refresh, then the fix. Keep the last.
-    steps = {step["urn"]: step for step in preview.get("steps") or ()}.values()
-    diagnostics = [*(preview.get("diagnostics") or ()), *_cli_diagnostics(result.stderr)]
-    errors = _messages(diagnostics, "error")
-    if result.returncode and not errors:
-        errors = (f"`pulumi preview` exited with code {result.returncode}",)
-    notes = _messages(diagnostics, "info", "info#err")
-    outage = HostOutage.find("\n".join(notes))
-    failed = [entry for entry in diagnostics if entry["severity"] == "error" and NO_ROUTE in entry["message"]]
-    errors = (*errors, *next_steps(*errors))
-    return PulumiPreview(
-        tuple(_parse_step(step) for step in steps if step["op"] not in _NO_CHANGE_OPS),
-        (*_messages(diagnostics, "warning"), *outage.cautions),
-        tuple(message for message in errors if not _EXIT_CODE_ERROR.search(message)) or errors,
-        tuple(note for note in notes if REPORT_PREFIX not in note),
-        is_partial=selects_resources(options, variables),
-        outage=outage,
-        unreachable=tuple({entry["urn"] for entry in failed if urn_type(entry.get("urn") or "::") in tokens.MACHINES}),
-    )
+    """Run one preview with exactly these additional Pulumi options and variables."""
+    with as_cli_error():
+        return preview.run_preview(_target(stack), options, environment or {})
 
 
-def _cli_diagnostics(stderr: str) -> Iterator[Mapping[str, str]]:
-    """Yield the warnings and errors that the Pulumi CLI prints itself, which are not part of the JSON."""
-    for match in _CLI_DIAGNOSTIC.finditer(_COLOR_CODE.sub("", stderr)):
-        yield {"severity": match[1], "message": match[0]}
+def preview_update(
+    stack: StackFile, *options: str, environment: Mapping[str, str] | None = None, may_write: bool = False
+) -> PulumiPreview:
+    """Preview an update with the refresh that it needs. With ``may_write``, each refresh is announced."""
+    announce = print_result if may_write else None
+    with as_cli_error():
+        return update_preview.preview_update(
+            _target(stack), options, environment or {}, may_write=may_write, announce=announce
+        )
 
 
-def _messages(diagnostics: Iterable[Mapping[str, str]], *severities: str) -> tuple[str, ...]:
-    """Return the distinct messages of some severities."""
-    messages = (_message(entry) for entry in diagnostics if entry["severity"] in severities)
-    return tuple(dict.fromkeys(filter(None, messages)))
-
-
-def _message(diagnostic: Mapping[str, str]) -> str:
-    """Return a message without Pulumi's severity prefix, after the resource that Pulumi lists it under."""
-    message = _COLOR_CODE.sub("", diagnostic["message"]).strip().removeprefix(f"{diagnostic['severity']}: ")
-    message = message.removeprefix(EventKind.NOTICE.value)
-    urn = diagnostic.get("urn")
-    if not message or not urn or urn_type(urn) == _STACK_TYPE or urn_name(urn) in message:
-        return message
-    return f"{urn_type(urn).rpartition(':')[2]} {urn_name(urn)}: {message}"
-
-
-def _parse_step(step: Mapping[str, Any]) -> Step:
-    type_token = urn_type(step["urn"])
-    old, new = (step.get(side) or {} for side in ("oldState", "newState"))
-    return Step(
-        op=step["op"],
-        package=type_token.partition(":")[0],
-        kind=type_token.rpartition(":")[2],
-        name=urn_name(step["urn"]),
-        diff_reasons=tuple(step.get("diffReasons") or ()),
-        old={**(old.get("inputs") or {}), **(old.get("outputs") or {})},
-        new=new.get("inputs") or {},
-        old_inputs=old.get("inputs") or {},
-        resource=StateResource.of({"urn": step["urn"], "type": type_token, **old}) if old else None,
-    )
+def _target(stack: StackFile) -> PulumiStack:
+    return PulumiStack(pulumi_executable(), stack.name, stack.folder)

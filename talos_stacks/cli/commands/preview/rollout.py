@@ -7,7 +7,7 @@ from talos_stacks.cli.commands.preview.pulumi_preview import PulumiPreview, Step
 from talos_stacks.deployed.pending import PendingChanges
 from talos_stacks.deployed.planning import UpdateFacts, plan_changes
 from talos_stacks.deployed.state import DeployedState, InstalledTalos
-from talos_stacks.lifecycle.rollout.steps import GROWTH_NOTE, RolloutPlan, StepKind
+from talos_stacks.lifecycle.rollout.steps import RolloutPlan, StepKind
 from talos_stacks.pulumi_state.inputs import reboot_causes
 from talos_stacks.topology import Topology
 from talos_stacks.topology.platforms import PLATFORMS
@@ -32,7 +32,7 @@ def plan_of(digest: PulumiPreview, pending: PendingChanges, running: Mapping[str
         is_partial=digest.is_partial,
         selected=_selected_steps(digest, pending.topology) | moves_back,
         running_configs=running or {},
-        growing=_growing_nodes(digest.notes),
+        growing=set(digest.report.growing),
     )
     state = replace(pending.state, reset_nodes=frozenset())  # A reset node has a step, unless it is back.
     for step in digest.steps:
@@ -62,11 +62,6 @@ def _selected_steps(digest: PulumiPreview, topology: Topology) -> set[tuple[str,
     if not digest.is_partial:  # No refresh reads a config.
         selected.update((name, StepKind.CONFIG) for name in names)
     return selected
-
-
-def _growing_nodes(notes: Iterable[str]) -> set[str]:
-    note = next((note for note in notes if note.startswith(GROWTH_NOTE)), "")
-    return set(note.removeprefix(GROWTH_NOTE).replace(",", " ").split())
 
 
 def _machine_changes(steps: Iterable[Step], topology: Topology) -> dict[str, bool]:

@@ -10,7 +10,7 @@ from talos_stacks.clients.talos.errors import NO_ENDPOINT
 from talos_stacks.findings import join_names
 from talos_stacks.lifecycle.rollout.dead_nodes import describe_choices
 from talos_stacks.lifecycle.rollout.order import Batch
-from talos_stacks.lifecycle.rollout.steps import PLAN_NOTE, RolloutPlan, StepKind
+from talos_stacks.lifecycle.rollout.steps import RolloutPlan, StepKind
 from talos_stacks.machineconfig.impact import IMAGES, Impact
 
 _WITH_SCHEMATIC = re.compile(r"(v\S+) \((.+)\)")
@@ -34,7 +34,7 @@ def lines(preview: Preview) -> Iterator[str]:
         yield from (f"   {_format_config_change(row) if isinstance(row, ValueChange) else row}" for row in rows)
     for warning in preview.warnings:
         yield f"{colorize('warning:', 'yellow')} {warning}"
-    for note in other_notes(preview):
+    for note in preview.notes:
         yield f"{colorize('note:', 'bold')} {note}"
     if preview.errors:
         # Scripts look for a line that starts with this word, which is also the key of the errors in the JSON.
@@ -71,11 +71,6 @@ def disruptions(plan: RolloutPlan) -> Iterator[tuple[str, str]]:
         yield "No drain", "rollout.drain.timeout is 0"
     if control_planes := plan.order.needed_for_api(plan.rebooted):
         yield "The Kubernetes API is unavailable", f"during the reboot of {join_names(control_planes)}"
-
-
-def other_notes(preview: Preview) -> list[str]:
-    """Return the notes, without those in which the program tells the plan to users of plain Pulumi."""
-    return [note for note in preview.notes if not note.startswith(PLAN_NOTE)]
 
 
 def sections(preview: Preview) -> Iterator[tuple[str, Sequence[str | ValueChange]]]:

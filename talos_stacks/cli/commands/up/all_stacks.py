@@ -147,7 +147,8 @@ class _ProjectRollout:
         require_unchanged(plan)
         if plan.has_steps and self._options.plans:
             with as_cli_error():
-                flags = enforcing_options(pulumi_stack(plan.request.stack), self._saved_plan(name), plan.flags)
+                target = pulumi_stack(plan.request.stack)
+                flags = enforcing_options(target, self._saved_plan(name), plan.preview_flags, plan.environment)
             plan = replace(plan, flags=[*plan.flags, *flags], request=replace(plan.request, flags=flags))
         self._started.append(name)
         return apply_update(plan, lambda: self._unverified.append(name))

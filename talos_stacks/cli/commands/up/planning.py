@@ -2,28 +2,27 @@
 
 import re
 import sys
-import tempfile
 from collections.abc import Mapping, Sequence
-from contextlib import nullcontext
+from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass, field, replace
 
 from talos_stacks.cli.commands.preview import text
 from talos_stacks.cli.commands.preview.changes import Preview, summarize
-from talos_stacks.cli.commands.preview.pulumi_preview import PulumiPreview, run_preview
+from talos_stacks.cli.commands.preview.pulumi_preview import PulumiPreview, preview_update, run_preview
 from talos_stacks.cli.commands.up.erasures import Erasure, find_erasures
 from talos_stacks.cli.commands.up.fingerprint import Fingerprint, changed_error
 from talos_stacks.cli.commands.up.preparation import open_stack
 from talos_stacks.cli.commands.up.renaming import follow_new_name
-from talos_stacks.cli.deployed.offline_hosts import refresh_without, revoke_unused_consent, unreachable_environment
+from talos_stacks.cli.deployed import backend
+from talos_stacks.cli.deployed.offline_hosts import revoke_unused_consent
 from talos_stacks.cli.deployed.pulumi import reaching_reset_nodes
 from talos_stacks.cli.deployed.unfinished import wait_for_unfinished_nodes
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.output.terminal import colorize, print_result
 from talos_stacks.cli.project.all_stacks import conflicts_with_other_stacks
 from talos_stacks.cli.project.stackfile import StackFile, read
-from talos_stacks.findings import join_names
-from talos_stacks.internal_variables import CONFIRMED_ERASURES, CONFIRMED_INPUTS, INPUTS_REPORT, REVERT_EDITS
-from talos_stacks.pulumi_state import StateIndex, tokens, urn_name
+from talos_stacks.internal_variables import CONFIRMED_ERASURES, CONFIRMED_INPUTS, REVERT_EDITS
+from talos_stacks.pulumi_state import StateIndex, tokens
 from talos_stacks.pulumi_state.begun_update import has_unfinished_update, needs_refresh
 
 _NOT_IN_PREVIEW = {"--continue-on-error", "--strict", "--suppress-outputs"}
@@ -80,14 +79,19 @@ class PlannedUpdate:
             return True
         return bool(self.preview.steps or self.erasures or self.preview.outage.stopping)
 
+    @property
+    def preview_flags(self) -> list[str]:
+        """The options that Pulumi accepts for a preview too."""
+        return [flag for flag in self.flags if flag not in _NOT_IN_PREVIEW]
+
+    def open_ports(self) -> AbstractContextManager[object]:
+        """Return the context in which the refresh of a preview reaches all nodes."""
+        return reaching_reset_nodes(self.request.stack) if "--refresh" in self.flags else nullcontext()
+
     def run_preview(self) -> PulumiPreview:
-        """Run the program for a preview of this update."""
-        flags = [flag for flag in self.flags if flag not in _NOT_IN_PREVIEW]
-        ports = reaching_reset_nodes(self.request.stack) if "--refresh" in flags else nullcontext()
-        with ports, tempfile.NamedTemporaryFile("r", encoding="utf-8") as report:
-            environment = {**self.environment, INPUTS_REPORT: report.name}
-            preview = run_preview(self.request.stack, *flags, environment=environment)
-            return replace(preview, inputs="\n".join(sorted(set(report.read().splitlines()))))
+        """Run the program for a preview of exactly this update."""
+        with self.open_ports():
+            return run_preview(self.request.stack, *self.preview_flags, environment=self.environment)
 
     @property
     def update_environment(self) -> dict[str, str]:
@@ -123,20 +127,12 @@ def plan_update(request: UpdateRequest, state: StateIndex | None = None) -> Plan
         plan = replace(plan, fingerprint=Fingerprint.of(stack, state))
     stack = read(stack.name, stack.folder)  # the request is older than the fingerprint
     plan = replace(plan, request=replace(request, stack=stack))
-    preview = None
-    try:
-        preview = plan.run_preview()
-        if preview.unreachable and "--refresh" in flags:
-            plan, state = _refresh_reachable(plan, state, preview.unreachable)
-            preview = plan.run_preview()
-        changes = _summarize(plan, preview)
-    except CliError as error:
-        if follow_new_name(stack, state, str(error), yes=request.yes):
-            return plan_update(request)
-        if preview and preview.may_need_refresh and "--refresh" not in flags:
-            print_result("==> a VM has migrated outside Pulumi, so this update refreshes the state")
-            return plan_update(replace(request, flags=[*request.flags, "--refresh"]), state)
-        raise
+    with plan.open_ports():
+        preview = preview_update(stack, *plan.preview_flags, environment=plan.environment, may_write=True)
+    if follow_new_name(stack, state, preview.report.renamed_to, yes=request.yes):
+        return plan_update(request)
+    plan, state = _as_previewed(plan, state, preview)
+    changes = _summarize(plan, preview)
     if request.refresh and changes.edits(overwritten=False):
         # Only now is it known which nodes need their config again, and the program must check those steps too.
         edited = sorted({name for edit in changes.edited for name in edit.machines})
@@ -167,14 +163,16 @@ def plan_again(confirmed: PlannedUpdate) -> PlannedUpdate:
     return plan
 
 
-def _refresh_reachable(plan: PlannedUpdate, state: StateIndex, urns: Sequence[str]) -> tuple[PlannedUpdate, StateIndex]:
-    """Refresh all but the VMs on hosts that are down. Return the plan, which refreshes no more, and the new state."""
-    stack = plan.request.stack
-    print_result(f"==> the host of {join_names(sorted(map(urn_name, urns)))} is down; refreshing the rest of the state")
-    state = refresh_without(stack, state, urns)
+def _as_previewed(plan: PlannedUpdate, state: StateIndex, preview: PulumiPreview) -> tuple[PlannedUpdate, StateIndex]:
+    """Return the plan with the options and variables that the preview has needed, and the state that it has left."""
     flags = [flag for flag in plan.flags if flag != "--refresh"]
-    environment = {**plan.environment, **unreachable_environment(urns)}
-    return replace(plan, flags=flags, environment=environment, fingerprint=Fingerprint.of(stack, state)), state
+    if "--refresh" in preview.options:
+        flags.append("--refresh")
+    fingerprint = plan.fingerprint
+    if preview.has_saved_state:
+        state = StateIndex(backend.resources(plan.request.stack))
+        fingerprint = replace(Fingerprint.of(plan.request.stack, state), stack_files=fingerprint.stack_files)
+    return replace(plan, flags=flags, environment=preview.environment, fingerprint=fingerprint), state
 
 
 def _summarize(plan: PlannedUpdate, preview: PulumiPreview) -> Preview:

@@ -88,7 +88,7 @@ def apply_update(plan: PlannedUpdate, on_unverified: Callable[[], object] = lamb
             require_dead_holders(target, holders_in_error(result.cause), force=False)
             recover_dead_update(target, yes=request.yes)
         return _confirm_and_apply(lambda: plan_again(plan))
-    if summary.unverified(result):
+    if result.report.unverified:
         on_unverified()
     if plan.has_steps or result.code:
         held = list(plan.changes.rollout.held) if plan.changes else []

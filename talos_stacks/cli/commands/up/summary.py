@@ -3,14 +3,13 @@
 from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 
-from talos_stacks.cli.deployed.offline_hosts import next_steps
 from talos_stacks.cli.deployed.update import UpdateResult
 from talos_stacks.cli.output.html_report import format_seconds
 from talos_stacks.cli.output.terminal import colorize, printable
 from talos_stacks.cli.output.wrapping import wrap
 from talos_stacks.findings import join_names
-from talos_stacks.lifecycle.rollout.steps import NOT_VERIFIED
 from talos_stacks.pulumi_cli.entrypoint import INTERRUPTED
+from talos_stacks.pulumi_cli.offline_hosts import next_steps
 
 _TITLE_WIDTH = 14
 
@@ -28,7 +27,7 @@ def lines(
         waiting = [row for row in result.rows if not row.unfinished and not row.current]
         yield from _grouped("queued", ((step, row.name) for row in waiting for step in row.queued))
     yield from _grouped("held", (("not changed", name) for name in held))
-    for index, problem in enumerate(unverified(result)):
+    for index, problem in enumerate(result.report.unverified):
         yield wrap(printable(f"  {'' if index else 'not verified':{_TITLE_WIDTH}}{problem}"), hanging=_TITLE_WIDTH + 2)
     yield f"  {'log':{_TITLE_WIDTH}}{log}"
     if result.code == INTERRUPTED:
@@ -41,14 +40,9 @@ def lines(
 
 def without_changes(stack: str, result: UpdateResult) -> str:
     """Return the conclusion of a successful update that had no steps."""
-    if problems := unverified(result):
+    if problems := result.report.unverified:
         return wrap(printable(f"{stack} has nothing to apply, but {'; '.join(problems)}."))
     return f"{stack} is up to date."
-
-
-def unverified(result: UpdateResult) -> list[str]:
-    """Return why the update could not verify some nodes."""
-    return [warning.removeprefix(NOT_VERIFIED) for warning in result.warnings if warning.startswith(NOT_VERIFIED)]
 
 
 def _with_command(text: str, command: str) -> str:

@@ -1,0 +1,93 @@
+"""Put what an unfinished update has left on a node into the state, and pass that from the program to the command."""
+
+import hashlib
+from dataclasses import replace
+
+from talos_stacks.deployed.state import Ahead, DeployedState, InstalledTalos
+from talos_stacks.lifecycle.node.early_config import MARK
+from talos_stacks.machineconfig.config_images import kubernetes_images, with_kubernetes_images
+from talos_stacks.program_report.model import FoundConfig, FoundTalos, FoundWork
+from talos_stacks.topology import Topology
+
+
+def with_closed_ports(state: DeployedState, topology: Topology) -> DeployedState:
+    """Return the state of a stack whose nodes cannot be queried, because its ports open only during an update."""
+    unchecked = {node.name for node in topology.nodes if node.name in state.begun.targets and not node.hold}
+    return replace(state, ahead=Ahead(unchecked=unchecked))
+
+
+def with_address(state: DeployedState, name: str, address: str) -> DeployedState:
+    """Return the state with a node at another address than Pulumi has stored."""
+    return replace(
+        state,
+        nodes={**state.nodes, name: replace(state.nodes[name], address=address)},
+        member_addresses={**state.member_addresses, name: address},
+        ahead=replace(state.ahead, addresses={**state.ahead.addresses, name: state.addresses[name]}),
+    )
+
+
+def with_talos(state: DeployedState, name: str, talos: InstalledTalos) -> DeployedState:
+    """Return the state with the Talos that a node runs."""
+    ahead = replace(state.ahead, releases=state.ahead.releases | {name})
+    return replace(state, releases={**state.releases, name: talos}, ahead=ahead)
+
+
+def with_config(state: DeployedState, name: str, text: str) -> DeployedState:
+    """Return the state with the machine config that a node has."""
+    applied = state.nodes[name]
+    ahead = replace(state.ahead, configs=state.ahead.configs | {name})
+    kubernetes = state.kubernetes
+    if (images := kubernetes_images(text)) != kubernetes_images(applied.text) and images != kubernetes.get(name):
+        kubernetes = {**kubernetes, name: images}
+        ahead = replace(ahead, has_kubernetes=True)
+    return replace(state, nodes={**state.nodes, name: replace(applied, text=text)}, kubernetes=kubernetes, ahead=ahead)
+
+
+def found_work(stored: DeployedState, caught_up: DeployedState) -> FoundWork:
+    """Return the difference between a state and the result of ``catch_up``, without the text of any config."""
+    ahead = caught_up.ahead
+    return FoundWork(
+        addresses={name: caught_up.addresses[name] for name in ahead.addresses},
+        talos={name: FoundTalos(*caught_up.releases[name]) for name in ahead.releases},
+        configs={name: _refer_to(caught_up.nodes[name].text, _stored_configs(stored, name)) for name in ahead.configs},
+        unchecked=sorted(ahead.unchecked),
+    )
+
+
+def with_found_work(state: DeployedState, found: FoundWork) -> DeployedState:
+    """Return the state that the program has planned with. Raises KeyError if the program had another state."""
+    state = replace(state, ahead=Ahead(unchecked=frozenset(found.unchecked)))
+    for name, address in found.addresses.items():
+        state = with_address(state, name, address)
+    for name, talos in found.talos.items():
+        state = with_talos(state, name, InstalledTalos(talos.version, talos.schematic))
+    for name, config in found.configs.items():
+        state = with_config(state, name, _text_of(config, _stored_configs(state, name)))
+    return state
+
+
+def _stored_configs(state: DeployedState, name: str) -> dict[str, str]:
+    """Return a node's applied config and its targets, by digest."""
+    texts = (state.nodes[name].text, *state.begun.targets[name].configs)
+    return {hashlib.sha256(text.encode()).hexdigest(): text for text in texts}
+
+
+def _refer_to(text: str, stored: dict[str, str]) -> FoundConfig:
+    images = kubernetes_images(text)
+    for digest in stored:
+        for is_marked in (False, True):
+            config = FoundConfig(digest, images, is_marked)
+            if _text_of(config, stored) == text:
+                return config
+    # The node has a target with edits under `machine.install`, which cost no drain and no reboot. The closest stored
+    # config has the same effects, and the mark keeps the step that applies it.
+    lines = set(text.splitlines())
+    closest = min(stored, key=lambda digest: len(lines.symmetric_difference(stored[digest].splitlines())))
+    return FoundConfig(closest, images, is_marked=True)
+
+
+def _text_of(config: FoundConfig, stored: dict[str, str]) -> str:
+    text = stored[config.digest]
+    if kubernetes_images(text) != config.images:
+        text = with_kubernetes_images(text, config.images)
+    return MARK + text if config.is_marked else text

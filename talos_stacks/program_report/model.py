@@ -1,0 +1,66 @@
+"""What one run of the program reports. The report has no secret, so it names a machine config by its digest."""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+
+from talos_stacks.pulumi_state.host_outage import HostOutage
+from talos_stacks.pulumi_state.vm_migrations import VmMigration
+
+VERSION = 1
+"""Increment this for any change of a class in the report. A command rejects the report of any other version."""
+
+
+@dataclass(frozen=True)
+class FoundTalos:
+    """The Talos that a node runs."""
+
+    version: str
+    schematic: str
+
+
+@dataclass(frozen=True)
+class FoundConfig:
+    """The machine config that a node has, in terms of one that the state stores."""
+
+    digest: str
+    """The SHA-256 of the applied config, or of a target of the unfinished update."""
+    images: Mapping[str, str]
+    """The image of each Kubernetes component, which an upgrade changes apart from the rest."""
+    is_marked: bool = False
+    """Whether the node needs its config again, even if the files ask for the same one."""
+
+
+@dataclass(frozen=True)
+class FoundWork:
+    """What an unfinished update has done to the nodes beyond the state, by node name."""
+
+    addresses: Mapping[str, str] = field(default_factory=dict)
+    talos: Mapping[str, FoundTalos] = field(default_factory=dict)
+    configs: Mapping[str, FoundConfig] = field(default_factory=dict)
+    unchecked: Sequence[str] = ()
+    """The nodes that could not be queried."""
+
+
+@dataclass(frozen=True)
+class ProgramReport:
+    """The results of a preview or an update. A program that fails has reported only what it knew by then."""
+
+    inputs: Sequence[str] = ()
+    """A name and a digest for each input that the program has read, joined by an equals sign."""
+    renamed_to: str = ""
+    """The name that the ``Cluster`` component needs in the state before the program can continue."""
+    unplannable: Sequence[str] = ()
+    """What the next update does that Pulumi's update plan cannot hold, such as "renews a client certificate"."""
+    outage: HostOutage = field(default_factory=HostOutage)
+    """What the update does about offline hosts."""
+    deletion_obstacles: Sequence[str] | None = None
+    """Why the platform would not delete the machines. None unless the program has checked all of them."""
+    found: FoundWork = field(default_factory=FoundWork)
+    growing: Sequence[str] = ()
+    """The nodes that need a reboot to fill a larger disk."""
+    migrations: Mapping[str, VmMigration] = field(default_factory=dict)
+    """The VMs that migrate to another host, by node name."""
+    unverified: Sequence[str] = ()
+    """Why nodes are not known to run their configs at the end of an update."""
+    deviating: Sequence[str] = ()
+    """The nodes whose drains or reboots may differ from the plan. A warning has told the user why."""

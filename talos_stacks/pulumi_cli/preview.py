@@ -1,0 +1,168 @@
+"""Run ``pulumi preview --json`` and read its steps, its diagnostics and the program's report."""
+
+import os
+import re
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Any
+
+from talos_stacks.program_report import ProgramReport, ReportError, report_file
+from talos_stacks.progress import EventKind
+from talos_stacks.pulumi_cli.flags import selects_resources
+from talos_stacks.pulumi_cli.offline_hosts import NO_ROUTE, next_steps
+from talos_stacks.pulumi_cli.shims import with_language_host
+from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack, Result, parse_json
+from talos_stacks.pulumi_state import StateResource, tokens, urn_name, urn_type
+from talos_stacks.pulumi_state.host_outage import HostOutage
+
+_NO_CHANGE_OPS = frozenset({"same", "read", "refresh"})
+_EXIT_CODE_ERROR = re.compile(r"program exited with non-zero exit code: 1$", re.I)
+"""The error that the language host adds after the program has reported its own."""
+_COLOR_CODE = re.compile(r"<\{%[^%]*%\}>|\x1b\[[0-9;]*m")
+_CLI_DIAGNOSTIC = re.compile(r"^(warning|error): .*?(?=^(?:warning|error): |\Z)", re.M | re.S)
+_STACK_TYPE = tokens.STACK
+_MACHINES = frozenset((token.partition(":")[0], token.rpartition(":")[2]) for token in tokens.MACHINES)
+
+
+@dataclass(frozen=True)
+class Step:
+    """A planned operation on one resource. Pulumi masks the secrets in it."""
+
+    op: str
+    package: str
+    kind: str
+    name: str
+    diff_reasons: tuple[str, ...]
+    """The properties that differ."""
+    old: Mapping[str, Any] = field(repr=False)
+    """The inputs and outputs in the state, or those that a refresh observed."""
+    new: Mapping[str, Any] = field(repr=False)
+    """The desired inputs."""
+    old_inputs: Mapping[str, Any] = field(default_factory=dict, repr=False)
+    resource: StateResource | None = field(default=None, repr=False)
+    """The resource in the state, unless the step creates it."""
+    urn: str = field(default="", repr=False)
+
+    @property
+    def is_machine_update(self) -> bool:
+        """Whether the step changes a node's VM in place."""
+        return self.op == "update" and (self.package, self.kind) in _MACHINES
+
+
+@dataclass(frozen=True)
+class PulumiPreview:
+    """The steps of a preview that change something, and its diagnostics without their severity prefix."""
+
+    steps: tuple[Step, ...]
+    warnings: tuple[str, ...]
+    errors: tuple[str, ...]
+    notes: tuple[str, ...] = ()
+    """Informational messages, and what the program and the providers have printed."""
+    report: ProgramReport = field(default_factory=ProgramReport, repr=False)
+    is_partial: bool = False
+    """Whether Pulumi was told to leave some resources alone."""
+    unreachable: tuple[str, ...] = ()
+    """The URNs of the resources that failed because their hosts are down."""
+    options: Sequence[str] = ()
+    """The additional options with which Pulumi has run."""
+    environment: Mapping[str, str] = field(default_factory=dict, repr=False)
+    """The additional variables with which Pulumi has run."""
+    has_saved_state: bool = False
+    """Whether a refresh has saved the state for this preview."""
+
+    @property
+    def inputs(self) -> str:
+        """The digests of what the program has read, one on each line."""
+        return "\n".join(sorted(set(self.report.inputs)))
+
+    @property
+    def outage(self) -> HostOutage:
+        """What the update does about offline hosts."""
+        return self.report.outage
+
+    @property
+    def may_need_refresh(self) -> bool:
+        """Whether the preview has failed while a VM is on another host than the state says."""
+        return bool(self.errors and self.outage.migrated)
+
+
+def run_preview(stack: PulumiStack, options: Sequence[str], environment: Mapping[str, str]) -> PulumiPreview:
+    """Run one preview with additional options and variables. Raises PulumiError without JSON or without a report."""
+    result, report = run_program(stack, ["preview", "--json", *options], environment)
+    try:
+        preview = parse_json(result.stdout)
+    except ValueError:
+        lines = result.stderr.strip().splitlines() or ["no error message"]
+        raise PulumiError("\n".join([f"`pulumi preview` exited with code {result.returncode}", *lines[-5:]])) from None
+    # A resource that drifted has two steps: the refresh, then the fix. Keep the last.
+    steps = {step["urn"]: step for step in preview.get("steps") or ()}.values()
+    diagnostics = [*(preview.get("diagnostics") or ()), *_cli_diagnostics(result.stderr)]
+    errors = _messages(diagnostics, "error")
+    if result.returncode and not errors:
+        errors = (f"`pulumi preview` exited with code {result.returncode}",)
+    # The platform's provider reports this during a refresh, before the program starts. Its error has only text.
+    failed = [entry for entry in diagnostics if entry["severity"] == "error" and NO_ROUTE in entry["message"]]
+    errors = (*errors, *next_steps(*errors))
+    return PulumiPreview(
+        tuple(_parse_step(step) for step in steps if step["op"] not in _NO_CHANGE_OPS),
+        (*_messages(diagnostics, "warning"), *report.outage.cautions),
+        tuple(message for message in errors if not _EXIT_CODE_ERROR.search(message)) or errors,
+        _messages(diagnostics, "info", "info#err"),
+        is_partial=selects_resources(options, {**os.environ, **environment}),
+        report=report,
+        unreachable=tuple({entry["urn"] for entry in failed if urn_type(entry.get("urn") or "::") in tokens.MACHINES}),
+        options=options,
+        environment=environment,
+    )
+
+
+def run_program(
+    stack: PulumiStack, arguments: Sequence[str], environment: Mapping[str, str]
+) -> tuple[Result, ProgramReport]:
+    """Run a Pulumi command that starts the program. Raises PulumiError if the report is missing or unreadable."""
+    with report_file() as file:
+        variables = with_language_host({**os.environ, **environment, **file.environment}, stack.executable)
+        result = stack.run(*arguments, environment=variables)
+        try:
+            return result, file.read(has_failed=bool(result.returncode))
+        except ReportError as error:
+            raise PulumiError(str(error)) from None
+
+
+def _cli_diagnostics(stderr: str) -> Iterator[Mapping[str, str]]:
+    """Yield the warnings and errors that the Pulumi CLI prints itself, which are not part of the JSON."""
+    for match in _CLI_DIAGNOSTIC.finditer(_COLOR_CODE.sub("", stderr)):
+        yield {"severity": match[1], "message": match[0]}
+
+
+def _messages(diagnostics: Iterable[Mapping[str, str]], *severities: str) -> tuple[str, ...]:
+    """Return the distinct messages of some severities."""
+    messages = (_message(entry) for entry in diagnostics if entry["severity"] in severities)
+    return tuple(dict.fromkeys(filter(None, messages)))
+
+
+def _message(diagnostic: Mapping[str, str]) -> str:
+    """Return a message without Pulumi's severity prefix, after the resource that Pulumi lists it under."""
+    message = _COLOR_CODE.sub("", diagnostic["message"]).strip().removeprefix(f"{diagnostic['severity']}: ")
+    message = message.removeprefix(EventKind.NOTICE.value)
+    urn = diagnostic.get("urn")
+    if not message or not urn or urn_type(urn) == _STACK_TYPE or urn_name(urn) in message:
+        return message
+    return f"{urn_type(urn).rpartition(':')[2]} {urn_name(urn)}: {message}"
+
+
+def _parse_step(step: Mapping[str, Any]) -> Step:
+    type_token = urn_type(step["urn"])
+    old, new = (step.get(side) or {} for side in ("oldState", "newState"))
+    return Step(
+        op=step["op"],
+        package=type_token.partition(":")[0],
+        kind=type_token.rpartition(":")[2],
+        name=urn_name(step["urn"]),
+        diff_reasons=tuple(step.get("diffReasons") or ()),
+        old={**(old.get("inputs") or {}), **(old.get("outputs") or {})},
+        new=new.get("inputs") or {},
+        old_inputs=old.get("inputs") or {},
+        resource=StateResource.of({"urn": step["urn"], "type": type_token, **old}) if old else None,
+        urn=step["urn"],
+    )
