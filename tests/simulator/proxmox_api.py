@@ -10,9 +10,9 @@ from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
 from talos_stacks.simulator.machine.http import Request
 
 
-def proxmox_api(state_file, cluster):
+def proxmox_api(state_file, cluster, machines=None):
     """Return a context manager that sends the requests of every Proxmox VE client to the simulator's API."""
-    api = Api(Store(state_file), lambda: cluster)
+    api = Api(Store(state_file), lambda: cluster, machines)
 
     async def send(client, method, path, **options):
         request = client._http.build_request(method, path, **options)

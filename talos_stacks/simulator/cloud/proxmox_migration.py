@@ -5,17 +5,26 @@ from typing import Any
 
 from talos_stacks.simulator.fake_providers.proxmoxve import site, vm_migration
 from talos_stacks.simulator.fake_providers.resource import get
+from talos_stacks.simulator.fake_providers.store import State
 
 
 def preconditions(vm: Mapping[str, Any], target: str, *, running: bool) -> dict[str, Any]:
     """Return what ``migrate_vm_precondition`` in PVE/API2/Qemu.pm reports, for one target."""
+    snapshots = {"referenced_in_snapshot": dict.fromkeys(vm.get("snapshots", ()), 1)}
+    unused = {volume for drive, volume in vm_migration.volumes(vm).items() if drive.startswith("unused")}
     disks = []
     for volume in vm_migration.local_volumes(vm):
-        is_cdrom = volume.endswith("-cloudinit")
-        disk: dict[str, Any] = {"volid": volume, "cdrom": int(is_cdrom)}
-        if vm.get("snapshots") and not is_cdrom:
-            disk["referenced_in_snapshot"] = dict.fromkeys(vm["snapshots"], 1)
-        disks.append(disk)
+        disk: dict[str, Any] = {
+            "volid": volume,
+            "cdrom": int(volume.endswith("-cloudinit")),
+            "is_attached": int(volume not in unused),
+            "is_unused": int(volume in unused),
+            "replicate": int(vm_migration.may_replicate(vm, volume)),
+        }
+        disks.append(disk | snapshots if vm_migration.is_in_snapshots(vm, volume) else disk)
+    for iso, is_attached in vm_migration.local_isos(vm).items():
+        disk = {"volid": iso, "cdrom": 1, "is_attached": int(is_attached), "is_unused": 0, "replicate": 1}
+        disks.append(disk | snapshots if iso in vm.get("snapshotIsos", ()) and vm.get("snapshots") else disk)
     devices = get(vm["has"], "hostpcis", default=[])
     mapped = {device["device"]: {"name": device["mapping"]} for device in devices if device.get("mapping")}
     missing = vm_migration.missing_mappings(vm, target)
@@ -28,14 +37,15 @@ def preconditions(vm: Mapping[str, Any], target: str, *, running: bool) -> dict[
     }
 
 
-def datastores(host: str) -> list[dict[str, Any]]:
-    """Return the status of a host's datastores."""
-    return [
-        {"storage": name, "type": site.datastore_type(name), "content": ",".join(sorted(store.content)), "active": 1}
-        for name, store in site.datastores_of(host).items()
-    ]
+def replication_jobs(state: State) -> list[dict[str, Any]]:
+    """Return a job for each host in a VM's ``replication``."""
+    jobs = []
+    for number, vm in state["vms"].items():
+        jobs += [{"guest": int(number), "target": host} for host in vm.get("replication", ())]
+    return jobs
 
 
 def permissions(path: str) -> dict[str, dict[str, int]]:
-    """Return which of the privileges for a migration the token has."""
-    return {path: {name: 1 for name in ("Sys.Audit", "Sys.Console", "VM.Migrate") if not site.lacks_privilege(name)}}
+    """Return which of the privileges for a migration and for tags the token has."""
+    names = ("Sys.Audit", "Sys.Console", "Sys.Modify", "VM.Migrate")
+    return {path: {name: 1 for name in names if not site.lacks_privilege(name)}}

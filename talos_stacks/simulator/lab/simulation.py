@@ -138,7 +138,7 @@ async def _run_simulator(run: Run, stack: StackFile, upcoming: StackFile, settin
         if stack.platform == "proxmox":
             from talos_stacks.simulator.cloud import proxmox
 
-            await proxmox.serve(run, certificate, stack, upcoming, machines=simulator.machines)
+            await proxmox.serve(run, certificate, stack, upcoming)
         for hardware in stack.hardware(upcoming):
             await simulator.add_bare_metal(hardware)
         run.save(ready=True)

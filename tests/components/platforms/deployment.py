@@ -73,7 +73,7 @@ class Deployment:
         engine = Engine(self.site, self.plugin, state, preview=preview, replace=replace)
         with (
             patch.dict(os.environ, PULUMI_OPTION_REPLACE=",".join(replace)),
-            proxmox_api(self.site.path, cluster),
+            proxmox_api(self.site.path, cluster, self.site.machines),
             patch.object(PreviousState, "resources", list(self.state.values())),
             patch.object(_CallbackServicer, "register_resource_hook", lambda _, hook: engine.add_hook(hook)),
         ):

@@ -9,6 +9,7 @@ import yaml
 from talos_stacks.components.nodes.proxmox.networks import rewires
 
 from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
+from talos_stacks.simulator.fake_providers.proxmoxve.volumes import with_pending
 from talos_stacks.topology import load
 from tests.components.platforms.deployment import Deployment
 from tests.components.platforms.engine import Step
@@ -85,7 +86,7 @@ def test_serial_number_keeps_the_uuid_and_stays_with_the_cache_mode_without_its_
     assert stack.preview(cluster(smbiosSerial=True, diskCache="writeback")) == stack.up(cluster()) == []
     with worker_vm(stack) as vm:
         assert vm["has"]["smbios"] == {"family": "mine", "serial": "h=small-worker;i=121", "uuid": vm["uuid"]}
-        assert [disk["cache"] for disk in vm["has"]["disks"]] == ["writeback", "unsafe"]
+        assert [disk["cache"] for disk in with_pending(vm)["disks"]] == ["writeback", "unsafe"]
     assert stack.up(cluster(smbiosSerial=False)) == [UPDATE]
     with worker_vm(stack) as vm:
         assert (vm["has"]["smbios"].get("serial") or None, vm["has"]["smbios"]["uuid"]) == (None, vm["uuid"])

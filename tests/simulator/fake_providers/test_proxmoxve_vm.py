@@ -197,3 +197,39 @@ async def test_vm_is_imported_by_host_and_vmid(proxmox: Plugin, factory: str) ->
     assert "importFrom" not in imported["disks"][0] and not imported.get("stopOnDestroy")
     assert "expected node/id" in await error_of(proxmox.read(VM, "122", {}))
     assert "VM 123 does not exist" in await error_of(proxmox.read(VM, "pve/123", {}))
+
+
+def with_disk(**options):
+    return machine(disks=[machine()["disks"][0] | options])
+
+
+async def test_refresh_reads_the_name_and_disks_of_another_guest(proxmox, factory, tmp_path):
+    await download_image(proxmox, factory)
+    resource_id, state = await proxmox.create(VM, machine(smbios={"serial": "ours"}))
+    with Store(tmp_path / "proxmox.json").transaction() as stored:
+        stored["vms"][resource_id] |= {"name": "database", "uuid": "another"}
+        stored["vms"][resource_id]["has"]["disks"][0]["interface"] = "virtio0"
+    refreshed = decode((await proxmox.read(VM, resource_id, state)).properties)
+    assert (refreshed["name"], refreshed["smbios"]["uuid"]) == ("database", "another")
+    assert not refreshed["disks"][0].get("importFrom")
+
+
+@pytest.mark.parametrize(("option", "is_pending"), [({"cache": "writeback"}, True), ({"aio": "native"}, False)])
+async def test_disk_option_stays_pending_unless_it_restarts_the_vm(
+    proxmox, machines, factory, tmp_path, option, is_pending
+):
+    await download_image(proxmox, factory)
+    await proxmox.update(VM, *await proxmox.create(VM, machine()), with_disk(**option))
+    vm = Store(tmp_path / "proxmox.json").read()["vms"]["122"]
+    assert bool(vm.get("pending")) == (machines.calls[1:] == []) == is_pending
+    assert (option.items() <= vm["has"]["disks"][0].items()) != is_pending
+
+
+async def test_move_of_a_disk_with_a_snapshot_leaves_the_vm_off(proxmox, machines, factory, tmp_path):
+    await download_image(proxmox, factory)
+    resource_id, state = await proxmox.create(VM, machine())
+    with Store(tmp_path / "proxmox.json").transaction() as stored:
+        stored["vms"][resource_id]["snapshots"] = ["before"]
+    error = await error_of(proxmox.update(VM, resource_id, state, with_disk(datastoreId="local-zfs")))
+    assert "you can't move a disk with snapshots and delete the source" in error
+    assert machines.calls[1:] == [("power", machines.hardware["uuid"], "off")]

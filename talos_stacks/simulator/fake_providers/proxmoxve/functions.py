@@ -62,7 +62,8 @@ def _datastores(session: Session, arguments: Properties) -> Properties:
                 "nodeName": host,
                 "contentTypes": sorted(store.content),
                 "shared": store.shared,
-                "active": True,
+                "active": store.is_enabled_on(host),
+                "enabled": store.is_enabled_on(host),
             }
             for name, store in site.datastores_of(host).items()
         ],

@@ -46,7 +46,8 @@ def names(state: State, cluster: Mapping[str, Any]) -> list[str]:
 async def take_down(store: Store, machines: SimulatorClient, host: str, *, cuts_power: bool = True) -> list[str]:
     """Make a host unreachable, and return the names of the VMs that lose power."""
     with store.transaction() as state:
-        state["hosts"][host] = {"offline": True}
+        running = [number for number, vm in state["vms"].items() if vm["node"] == host and vm["running"]]
+        state["hosts"][host] = {"offline": True, "lastRunning": running}
         stopped = [vm for vm in state["vms"].values() if cuts_power and vm["node"] == host and vm["running"]]
         for vm in stopped:
             vm["running"] = False

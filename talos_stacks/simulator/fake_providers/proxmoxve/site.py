@@ -36,20 +36,29 @@ class Datastore:
     content: frozenset[str]
     hosts: frozenset[str] | None
     shared: bool
+    is_disabled: bool = False
+    has_volume_chains: bool = False
+    """The option ``snapshot-as-volume-chain``."""
+
+    def is_enabled_on(self, host: str) -> bool:
+        """Return whether a host can use the datastore."""
+        return not self.is_disabled and (self.hosts is None or host in self.hosts)
 
 
 def storage_scope(node: str, datastore: str) -> str:
     """Return where a datastore's files are visible: on this host, or on all hosts."""
-    storage = _datastore(datastore)
+    storage = find_datastore(datastore)
     return "all hosts" if storage and storage.shared else node
 
 
 def check_datastore(node: str, datastore: str, content: str, subject: str) -> None:
     """Raise Proxmox VE's error for a missing host or datastore, or an unsupported content type for ``subject``."""
     _check_host(node, subject)
-    storage, reason = _datastore(datastore), ""
+    storage, reason = find_datastore(datastore), ""
     if storage is None:
         reason = f"storage '{datastore}' does not exist"
+    elif storage.is_disabled:
+        reason = f"storage '{datastore}' is disabled"
     elif storage.hosts is not None and node not in storage.hosts:
         reason = f"storage '{datastore}' is not available on node '{node}', but on {', '.join(sorted(storage.hosts))}"
     elif content not in storage.content:
@@ -60,7 +69,7 @@ def check_datastore(node: str, datastore: str, content: str, subject: str) -> No
 
 def holds_files(datastore: str) -> bool:
     """Return whether a datastore is a file system, and not block storage."""
-    storage = _datastore(datastore)
+    storage = find_datastore(datastore)
     return storage is not None and not storage.content.isdisjoint(_FILES)
 
 
@@ -113,11 +122,20 @@ def cpu_of(node: str) -> str:
 
 def lacks_privilege(name: str) -> bool:
     """Return whether the token lacks a privilege. By default, it has the role of the guide."""
+    if name == "Sys.Modify":
+        return name not in _read_description().get("extraPrivileges", ())
     return name in _read_description().get("missingPrivileges", ["Sys.Console"])
 
 
+def datacenter_options() -> Mapping[str, Any]:
+    """Return the options of datacenter.cfg, in the format of ``GET /cluster/options``."""
+    return _read_description().get("options") or {}
+
+
 def datastore_type(name: str) -> str:
-    """Return the storage type that a datastore's name implies."""
+    """Return the storage type that a datastore's name implies, unless the site description has one."""
+    if described := (_read_description().get("datastores") or {}).get(name, {}).get("type"):
+        return str(described)
     if "zfs" in name:
         return "zfspool"
     return "dir" if holds_files(name) else "lvmthin"
@@ -135,13 +153,16 @@ def containers() -> Mapping[int, str]:
 
 
 def datastores_of(node: str) -> Mapping[str, Datastore]:
-    """Return a host's datastores. By default, they are the installer's and those that the lab's stack file names."""
+    """Return the datastores that a host lists, which include those that it cannot use.
+
+    By default, they are the installer's and those that the lab's stack file names.
+    """
     _check_host(node, "listing datastores")
     names = _read_description().get("datastores") or sorted(
         {*_LOCAL_DATASTORES, *_values_of("datastore", _lab_cluster())}
     )
-    stores = {name: _datastore(name) for name in names}
-    return {name: store for name, store in stores.items() if store and node in (store.hosts or (node,))}
+    stores = {name: find_datastore(name) for name in names}
+    return {name: store for name, store in stores.items() if store}
 
 
 def _check_host(node: str, subject: str) -> None:
@@ -151,7 +172,7 @@ def _check_host(node: str, subject: str) -> None:
         raise ProviderError(f"received an HTTP 500 response - Reason: {subject}: {reason}")
 
 
-def _datastore(name: str) -> Datastore | None:
+def find_datastore(name: str) -> Datastore | None:
     """Return a datastore, or None if the site description lists datastores but not this one."""
     described = _read_description().get("datastores")
     if described is not None:
@@ -159,7 +180,13 @@ def _datastore(name: str) -> Datastore | None:
             return None
         entry = described[name]
         hosts = entry.get("hosts")
-        return Datastore(frozenset(entry["content"]), frozenset(hosts) if hosts else None, bool(entry.get("shared")))
+        return Datastore(
+            frozenset(entry["content"]),
+            frozenset(hosts) if hosts else None,
+            bool(entry.get("shared")),
+            is_disabled=bool(entry.get("disable")),
+            has_volume_chains=bool(entry.get("snapshot-as-volume-chain")),
+        )
     words = set(re.split(r"[^a-z]+", name.lower()))
     content = {*_FILES, _DISKS}
     if words & _BLOCK_TYPES:

@@ -1,9 +1,9 @@
 """The state file of the fake Proxmox VE."""
 
-import time
 from pathlib import Path
 
 from talos_stacks.simulator.fake_providers import store
+from talos_stacks.simulator.fake_providers.proxmoxve import tasks
 
 
 class Store(store.Store):
@@ -14,10 +14,8 @@ class Store(store.Store):
         super().__init__("proxmox", ("vms", "files", "pools", "pci", "hosts"), path)
 
     def read(self) -> store.State:
-        """Return the current state. A migration is a task of Proxmox VE, and ends even if nobody waits for it."""
+        """Return the current state. A task of Proxmox VE ends even if nobody waits for it."""
         state = super().read()
         for vm in state["vms"].values():
-            if "migration" in vm and vm["migration"]["ends"] <= time.time():
-                vm["node"] = vm.pop("migration")["target"]
-                del vm["lock"]
+            tasks.settle(vm)
         return state

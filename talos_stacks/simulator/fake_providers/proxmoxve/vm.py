@@ -6,13 +6,17 @@ from typing import Any
 from talos_stacks.simulator.fake_providers.difference import changed_properties
 from talos_stacks.simulator.fake_providers.machines import SimulatorClient
 from talos_stacks.simulator.fake_providers.proxmoxve import (
+    power,
     site,
+    tags,
+    tasks,
     vm_changes,
     vm_defaults,
     vm_disks,
     vm_migration,
     vm_rules,
     vm_state,
+    volumes,
 )
 from talos_stacks.simulator.fake_providers.proxmoxve.hosts import drop_predecessors
 from talos_stacks.simulator.fake_providers.proxmoxve.machines import (
@@ -22,12 +26,14 @@ from talos_stacks.simulator.fake_providers.proxmoxve.machines import (
     static_address,
 )
 from talos_stacks.simulator.fake_providers.proxmoxve.session import Session
+from talos_stacks.simulator.fake_providers.proxmoxve.vm_update import VmUpdate
 from talos_stacks.simulator.fake_providers.resource import PartialCreateError, ProviderError, Resource, get, warn
 from talos_stacks.simulator.fake_providers.schema import Failure, ResourceSchema
 from talos_stacks.simulator.fake_providers.terraform import with_stored_zeros
 from talos_stacks.simulator.fake_providers.values import UNKNOWN, Properties
 
 _COMPUTED = ("vmId", "name", "macAddresses", "ipv4Addresses", "ipv6Addresses", "networkInterfaceNames")
+_NOT_REFRESHED = ("vmId", "disks", *vm_state.NO_AGENT_DATA, "macAddresses")
 _NETWORK_INPUTS = ("networkDevices", "started")
 """The inputs whose change makes the guest agent's data unknown (``CustomizeDiff`` in network/schema.go)."""
 _ROOT_ONLY = {"kvmArguments": "args", "hookScriptFileId": "hookscript"}
@@ -80,10 +86,13 @@ class Vm(Resource):
             number = vm_state.allocate_vmid(planned, state)
             vm = vm_state.with_computed({**planned, "vmId": number})
             if "disks" in vm:
-                vm["disks"], _ = vm_disks.attach(vm, [], [])
+                vm["disks"] = vm_disks.create(vm)
             image = vm_state.boot_image(vm, state)
             vm_state.check_references(vm, state)
-            state["vms"][str(number)] = {**vm_state.store_entry(vm), "running": False, "image": image}
+            if self._session.uses_token:
+                tags.check(state, (), vm.get("tags") or ())
+            entry = vm_state.store_entry(vm)
+            state["vms"][str(number)] = {**entry, "createdAs": entry["uuid"], "running": False, "image": image}
         try:
             if vm["started"] and not vm.get("template"):
                 self._claim_host_resources(vm)
@@ -126,7 +135,7 @@ class Vm(Resource):
             return None
         self._session.reach(stored["node"])
         reported = vm_state.reported(stored, state, running=await is_running(stored, self._machines))
-        configuration = {name: value for name, value in reported.items() if name not in (*_COMPUTED, "disks")}
+        configuration = {name: value for name, value in reported.items() if name not in _NOT_REFRESHED}
         disks = {"disks": vm_disks.read(state, reported["disks"])} if "disks" in state else {}
         return {**state, **configuration, **disks}
 
@@ -140,7 +149,8 @@ class Vm(Resource):
         if stored is None:
             raise ProviderError(f"VM {number} does not exist")
         self._session.reach(stored["node"])
-        return number, vm_state.reported(stored, {}, running=await is_running(stored, self._machines))
+        reported = vm_state.reported(stored, {}, running=await is_running(stored, self._machines))
+        return number, {**reported, "disks": vm_disks.imported(reported["disks"])}
 
     async def update(self, resource_id: str, state: Properties, planned: Properties, inputs: Properties) -> Properties:
         """Update the VM, and reboot it if the real provider would. A VM that then fails to start stays off."""
@@ -157,34 +167,31 @@ class Vm(Resource):
             raise ProviderError(f"VM {resource_id} does not exist")
         vm_changes.check_host(resource_id, stored["node"], vm["nodeName"])
         vm_state.check_references(vm, before)
-        vm_changes.check_unlocked(stored)
+        if self._session.uses_token and "tags" in changed_properties(state, vm):
+            tags.check(before, stored["has"].get("tags") or (), vm.get("tags") or ())
         stored["running"] = await is_running(stored, self._machines)
-        attached, unused = stored["has"]["disks"], stored.get("unused", [])
-        if "disks" in changed_properties(state, planned):
-            attached, unused = vm_disks.attach(vm, attached, unused)
-            vm_changes.check_protection(stored, attached)
-            vm["disks"] = attached
-        try:
-            if vm["started"]:
-                self._claim_host_resources(vm)
-        except ProviderError:
-            self._mark_stopped(resource_id)
-            if stored["machine"]:
-                await self._machines.power(stored["uuid"], "off")
-            raise
+        changes_disks, failure = "disks" in changed_properties(state, planned), None
         with self._session.store.transaction() as store:
-            fixed = {name: stored[name] for name in ("uuid", "machine")}
-            sent = {name: vm.get(name) for name in (*changed_properties(state, vm), "nodeName", "started")}
-            entry = vm_state.store_entry({**stored["has"], **sent, "disks": attached})
-            store["vms"][resource_id] = {**stored, **entry, **fixed, "unused": unused}
-        if attached and sent.keys() & {"disks", "scsiHardware"}:
-            await self._machines.set_disks(stored["uuid"], describe_disks(attached, vm["scsiHardware"]))
-        if static_address(vm) not in ("", static_address(state)):
-            await self._machines.set_address(stored["uuid"], static_address(vm))
-        if stored["machine"] and vm_state.is_cut_off(vm) != vm_state.is_cut_off(stored["has"]):
-            await self._machines.set_connected(stored["uuid"], is_connected=not vm_state.is_cut_off(vm))
-        await self._apply_power_state(state, vm, stored)
-        return {**vm, "disks": vm_disks.read(vm, attached)} if vm.get("disks") else vm  # ``vmUpdate`` ends with a read
+            updated = store["vms"][resource_id]
+            updated["running"] = stored["running"]
+            update = VmUpdate(store, resource_id, state, vm)
+            update.write_configuration(changes_disks=changes_disks)
+            try:
+                update.finish(changes_disks=changes_disks)
+            except ProviderError as error:
+                failure = error
+        await self._update_machine(stored, updated, has_stopped=update.has_stopped)
+        if failure:
+            raise failure
+        if stored["running"] and not update.has_stopped and update.reboot_reasons:
+            await warn(f"VM {vm['name']}: a reboot is required to apply {', '.join(update.reboot_reasons)}")
+        if not stored["machine"] and vm["started"]:
+            await self._boot(vm, stored.get("image"))
+        elif stored["machine"] and stored.get("image") and "agent" in changed_properties(state, vm):
+            await _wait_for_agent(vm, stored["image"])
+        if not vm.get("disks"):
+            return vm
+        return {**vm, "disks": vm_disks.read(vm, volumes.with_pending(updated)["disks"])}  # ``vmUpdate`` ends so
 
     async def _migrate(self, resource_id: str, state: Properties, planned: Properties) -> None:
         """Migrate the VM before any other change, as ``vmUpdate`` does. HA migrates a VM that it manages."""
@@ -195,25 +202,27 @@ class Vm(Resource):
             if self._session.uses_token and site.lacks_privilege(privilege):
                 reason = f"Permission check failed ({path}, {privilege})"
                 raise ProviderError(f"received an HTTP 403 response - Reason: {reason}")
+        if power.ha_state(stored) == "ignored" and await is_running(stored, self._machines):
+            raise ProviderError(f"failed to initiate HA migration: service 'vm:{resource_id}' is not HA managed")
         target = planned["nodeName"]
         self._session.reach(target)
         await vm_migration.migrate(self._session.store, self._machines, resource_id, target, planned["timeoutMigrate"])
 
-    async def _apply_power_state(self, state: Properties, vm: Properties, stored: dict[str, Any]) -> None:
-        """Power the machine on or off, or reboot it, as the update requires."""
-        changed = changed_properties(state, vm)
-        reboot = vm_changes.needs_reboot(state, vm, changed)
-        if not stored["machine"]:
-            if vm["started"]:
-                await self._boot(vm, stored.get("image"))
-        elif stored["running"] != vm["started"]:
-            await self._machines.power(stored["uuid"], "on" if vm["started"] else "off")
-        elif stored["running"] and reboot and vm["rebootAfterUpdate"]:
-            await self._machines.power(stored["uuid"], "cycle")
-        elif stored["running"] and reboot:
-            await warn(f"VM {vm['name']}: a reboot is required to apply {', '.join(reboot)}")
-        if "agent" in changed and stored["machine"] and stored.get("image"):
-            await _wait_for_agent(vm, stored["image"])
+    async def _update_machine(self, before: dict[str, Any], after: dict[str, Any], *, has_stopped: bool) -> None:
+        """Give the VM's machine the devices and the power state that an update has left in the state file."""
+        uuid, old, new = before["uuid"], before["has"], after["has"]
+        if new["disks"] and any(old.get(name) != new.get(name) for name in ("disks", "scsiHardware")):
+            await self._machines.set_disks(uuid, describe_disks(new["disks"], new["scsiHardware"]))
+        if static_address(new) not in ("", static_address(old)):
+            await self._machines.set_address(uuid, static_address(new))
+        if not before["machine"]:
+            return
+        if vm_state.is_cut_off(new) != vm_state.is_cut_off(old):
+            await self._machines.set_connected(uuid, is_connected=not vm_state.is_cut_off(new))
+        if before["running"] != after["running"]:
+            await self._machines.power(uuid, "on" if after["running"] else "off")
+        elif has_stopped:
+            await self._machines.power(uuid, "cycle")
 
     async def delete(self, resource_id: str, state: Properties) -> None:
         """Delete the VM and its machine, unless the VM is protected.
@@ -224,7 +233,8 @@ class Vm(Resource):
         self._session.reach(state["nodeName"])
         stored = self._session.store.read()["vms"].get(resource_id, {})
         vm_changes.check_host(resource_id, stored.get("node"), state["nodeName"])
-        vm_changes.check_unlocked(stored)
+        tasks.check_unlocked(stored)
+        tasks.check_idle(stored)
         shuts_down = stored["running"] and get(state, "agent", "enabled") and not state.get("stopOnDestroy")
         if shuts_down and stored.get("hung"):
             self._mark_stopped(resource_id)

@@ -4,9 +4,7 @@ As in ``vmUpdate`` of the real provider, network devices, names and tags change 
 grown live. Any change to the memory, the CPU or the guest agent's settings powers the VM off.
 """
 
-from collections.abc import Mapping
-from typing import Any
-
+from talos_stacks.simulator.fake_providers.proxmoxve.errors import ApiError
 from talos_stacks.simulator.fake_providers.resource import ProviderError, get
 from talos_stacks.simulator.fake_providers.values import Properties, Value
 
@@ -17,8 +15,6 @@ _LIVE = frozenset(
     | {"ipv6Addresses", "networkInterfaceNames", "timeoutClone", "timeoutCreate", "timeoutMigrate", "timeoutMoveDisk"}
     | {"timeoutReboot", "timeoutShutdownVm", "timeoutStartVm", "timeoutStopVm"}
 )
-#: The disk properties that the provider changes without a reboot. ``importFrom`` only matters at creation.
-_LIVE_DISK = frozenset({"size", "importFrom", "pathInDatastore", "serial", "speed", "cache"})
 _CLOUD_INIT_FILES = ("vendorDataFileId", "userDataFileId", "networkDataFileId", "metaDataFileId", "type")
 
 
@@ -39,12 +35,9 @@ def replacements(state: Properties, planned: Properties, changed: list[str]) -> 
     return [name for name in changed if name in names]
 
 
-def needs_reboot(state: Properties, planned: Properties, changed: list[str]) -> list[str]:
-    """Return the changed properties that take effect only after a reboot."""
-    names = [name for name in changed if name not in _LIVE and name != "disks"]
-    if "disks" in changed and _disks_need_reboot(state, planned):
-        names.append("disks")
-    return sorted(names)
+def needs_reboot(changed: list[str]) -> list[str]:
+    """Return the changed properties that take effect only after a reboot. ``vm_disks`` decides for the disks."""
+    return sorted(name for name in changed if name not in _LIVE and name != "disks")
 
 
 def check_update(state: Properties, planned: Properties) -> None:
@@ -58,35 +51,11 @@ def check_update(state: Properties, planned: Properties) -> None:
             raise ProviderError(f"disk resize failed: {interface} cannot shrink from {old} to {new} GiB")
 
 
-def check_unlocked(stored: Mapping[str, Any]) -> None:
-    """Raise Proxmox VE's error if a task such as a backup has locked a VM in the state file."""
-    if lock := stored.get("lock"):
-        raise ProviderError(f"received an HTTP 500 response - Reason: VM is locked ({lock})")
-
-
-def check_protection(stored: Mapping[str, Any], disks: list[Properties]) -> None:
-    """Raise Proxmox VE's error if a protected VM in the state file would be left with only these disks."""
-    for interface in _disks(stored["has"]).keys() - _disks({"disks": disks}).keys():
-        if stored["has"].get("protection"):
-            reason = f"can't remove drive '{interface}' - protection mode enabled"
-            raise ProviderError(f"received an HTTP 500 response - Reason: {reason}")
-
-
 def check_host(resource_id: str, host: str | None, state_host: str) -> None:
     """Raise Proxmox VE's error if the VM is gone, or has moved to another host than the one in the Pulumi state."""
     if host != state_host:
         file = f"nodes/{state_host}/qemu-server/{resource_id}.conf"
-        raise ProviderError(f"received an HTTP 500 response - Reason: Configuration file '{file}' does not exist")
-
-
-def _disks_need_reboot(state: Properties, planned: Properties) -> bool:
-    before, after = _disks(state), _disks(planned)
-    kept = before.keys() & after.keys()
-    return any(_without_live_keys(before[name]) != _without_live_keys(after[name]) for name in kept)
-
-
-def _without_live_keys(disk: Properties) -> Properties:
-    return {key: value for key, value in disk.items() if key not in _LIVE_DISK}
+        raise ApiError(f"Configuration file '{file}' does not exist")
 
 
 def _disks(properties: Properties) -> dict[str, Properties]:

@@ -1,6 +1,6 @@
 """Migrate a VM of the state file, as ``migrate_vm`` and PVE/QemuMigrate.pm in qemu-server 9.2.6 do.
 
-A VM's entry can have ``snapshots``, a list of names, and ``ha: true``.
+A VM's entry can have ``snapshots``, a list of names, and ``replication``, a list of hosts.
 """
 
 import asyncio
@@ -10,9 +10,10 @@ from collections.abc import Collection, Iterator, Mapping
 from typing import Any
 
 from talos_stacks.simulator.fake_providers.machines import SimulatorClient
-from talos_stacks.simulator.fake_providers.proxmoxve import site, vm_changes, vm_state
+from talos_stacks.simulator.fake_providers.proxmoxve import site, tasks, vm_state
 from talos_stacks.simulator.fake_providers.proxmoxve.machines import is_running
 from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
+from talos_stacks.simulator.fake_providers.proxmoxve.volumes import unused, volume_id
 from talos_stacks.simulator.fake_providers.resource import ProviderError, get
 from talos_stacks.simulator.settings import speed
 
@@ -26,10 +27,9 @@ Entry = Mapping[str, Any]
 
 def volumes(vm: Entry) -> dict[str, str]:
     """Return the volume of each drive. A disk without a datastore is a device of the host."""
-    has, found = vm["has"], {}
-    for disk in has["disks"]:
-        datastore, path = disk.get("datastoreId"), disk.get("pathInDatastore")
-        found[disk["interface"]] = f"{datastore}:{path}" if datastore else str(path)
+    has = vm["has"]
+    found = {disk["interface"]: volume_id(disk) for disk in has["disks"]}
+    found |= {f"unused{number}": volume_id(disk) for number, disk in enumerate(unused(vm).values())}
     for name, (drive, suffix) in _SMALL_DISKS.items():
         if has.get(name):
             found[drive] = f"{has[name]['datastoreId']}:vm-{has['vmId']}-{suffix}"
@@ -41,6 +41,25 @@ def volumes(vm: Entry) -> dict[str, str]:
 def local_volumes(vm: Entry) -> list[str]:
     """Return the volumes that only the VM's host has."""
     return [volume for volume in volumes(vm).values() if site.storage_scope("", volume.partition(":")[0]) == ""]
+
+
+def local_isos(vm: Entry) -> dict[str, bool]:
+    """Return whether each ISO on a local datastore is attached. ``snapshotIsos`` has those that only snapshots have."""
+    isos = dict.fromkeys(vm.get("snapshotIsos", ()) if vm.get("snapshots") else (), False)
+    if ":" in (inserted := get(vm["has"], "cdrom", "fileId") or ""):
+        isos[inserted] = True
+    return {iso: is_attached for iso, is_attached in isos.items() if not site.storage_scope("", iso.partition(":")[0])}
+
+
+def is_in_snapshots(vm: Entry, volume: str) -> bool:
+    """Return whether a volume is part of the VM's snapshots. Here, all are but unused and cloud-init drives."""
+    is_unused = volume in map(volume_id, unused(vm).values())
+    return bool(vm.get("snapshots")) and not is_unused and not volume.endswith("-cloudinit")
+
+
+def may_replicate(vm: Entry, volume: str) -> bool:
+    """Return False for a disk with ``replicate=0``."""
+    return all(disk.get("replicate", True) for disk in vm["has"]["disks"] if volume_id(disk) == volume)
 
 
 def missing_mappings(vm: Entry, target: str) -> list[str]:
@@ -57,7 +76,8 @@ async def migrate(store: Store, machines: SimulatorClient, number: str, target: 
     """Migrate a VM, live if it runs. Raises ProviderError. The task goes on if this process ends or gives up."""
     vm = store.read()["vms"][number]
     vm["running"] = await is_running(vm, machines)
-    vm_changes.check_unlocked(vm)
+    tasks.check_unlocked(vm)
+    tasks.check_idle(vm)
     for problem in _problems(vm, target):
         raise ProviderError(f"VM migrate: migration aborted: {problem}")
     seconds = _SECONDS + _SECONDS_PER_LOCAL_DISK * len(local_volumes(vm))
@@ -103,12 +123,20 @@ def _problems(vm: Entry, target: str) -> Iterator[str]:
         yield f"can't migrate to '{target}': missing mapped devices {', '.join(missing)}"
     if devices and vm["running"]:
         yield f"can't live migrate running VM which uses following mapped devices: {devices[0]['device']}"
-    for volume in local_volumes(vm):
-        if problem := _volume_problem(vm, volume):
-            yield f"can't migrate local disk '{volume}': {problem}"
+    yield from _storage_problems(vm, target)
     for device in get(has, "networkDevices", default=[]):
         if vm["running"] and not site.has_bridge(target, device["bridge"]):
             yield f"bridge '{device['bridge']}' does not exist"
+
+
+def _storage_problems(vm: Entry, target: str) -> Iterator[str]:
+    if vm["running"] and vm.get("replication") and target not in vm["replication"]:
+        yield "Cannot live-migrate replicated VM to node that is not a replication target"
+    for iso in local_isos(vm):
+        yield f"can't migrate local disk '{iso}': local cdrom image"
+    for volume in local_volumes(vm):
+        if problem := _volume_problem(vm, volume):
+            yield f"can't migrate local disk '{volume}': {problem}"
 
 
 def _volume_problem(vm: Entry, volume: str) -> str:
@@ -116,8 +144,12 @@ def _volume_problem(vm: Entry, volume: str) -> str:
         return "local file/device"
     if (owner := re.search(r"vm-(\d+)-", volume)) and int(owner[1]) != vm["has"]["vmId"]:
         return f"owned by other VM (owner = VM {owner[1]})"
-    if not vm.get("snapshots") or volume.endswith("-cloudinit"):
+    if not is_in_snapshots(vm, volume):
         return ""
-    if vm["running"]:
+    name = volume.partition(":")[0]
+    kind, datastore = site.datastore_type(name), site.find_datastore(name)
+    is_replicated = vm.get("replication") and kind == "zfspool" and may_replicate(vm, volume)
+    if vm["running"] and not is_replicated:
         return "online storage migration not possible if non-replicated snapshot exists"
-    return "" if site.datastore_type(volume.partition(":")[0]) == "zfspool" else "non-migratable snapshot exists"
+    is_plain_qcow2 = volume.endswith(".qcow2") and not (datastore and datastore.has_volume_chains)
+    return "" if kind == "zfspool" or is_plain_qcow2 else "non-migratable snapshot exists"

@@ -7,7 +7,7 @@ from collections import Counter
 from collections.abc import Mapping
 from typing import Any
 
-from talos_stacks.simulator.fake_providers.proxmoxve import site
+from talos_stacks.simulator.fake_providers.proxmoxve import site, volumes
 from talos_stacks.simulator.fake_providers.resource import ProviderError, get
 from talos_stacks.simulator.fake_providers.store import State
 from talos_stacks.simulator.fake_providers.values import UNKNOWN, Properties
@@ -50,14 +50,19 @@ def check_references(vm: Properties, state: State) -> None:
         site.check_disk(node, disk.get("datastoreId", _DATASTORE), subject)
 
 
+def check_bridges(vm: Properties) -> None:
+    """Raise ProviderError if the host lacks a bridge of the VM."""
+    for device in get(vm, "networkDevices", default=[]):
+        if not site.has_bridge(vm["nodeName"], device["bridge"]):
+            raise ProviderError(f"VM start: bridge '{device['bridge']}' does not exist")
+
+
 def check_start(vm: Properties, state: State) -> None:
     """Raise ProviderError if the host lacks a bridge, memory or a PCI device, as ``vm_start_nolock`` does."""
     node, number = vm["nodeName"], str(vm["vmId"])
     others = [entry for other, entry in state["vms"].items() if other != number and entry["node"] == node]
     others = [entry for entry in others if entry["running"]]
-    for device in get(vm, "networkDevices", default=[]):  # an update of a running VM fails alike, in ``tap_plug``
-        if not site.has_bridge(node, device["bridge"]):
-            raise ProviderError(f"VM start: bridge '{device['bridge']}' does not exist")
+    check_bridges(vm)
     memory = sum(get(each, "memory", "dedicated", default=512) for each in (vm, *(entry["has"] for entry in others)))
     if memory > (site.memory_of(node) or memory):
         raise ProviderError(f"VM start: start failed: QEMU exited with code 1: {node} cannot allocate the memory")
@@ -171,7 +176,14 @@ def smbios_option(stored: Mapping[str, Any]) -> str:
     block = stored["has"].get("smbios") or {}
     texts = {name: text for name, text in block.items() if text and name != "uuid"}
     encoded = [f"{name}={base64.b64encode(text.encode()).decode()}" for name, text in texts.items()]
-    return ",".join([*(["base64=1"] if encoded else []), *encoded, f"uuid={block.get('uuid') or stored['uuid']}"])
+    return ",".join([*(["base64=1"] if encoded else []), *encoded, f"uuid={_smbios_uuid(stored)}"])
+
+
+def _smbios_uuid(stored: Mapping[str, Any]) -> str:
+    """An update can write another UUID than the machine's. A test that changes ``uuid`` means another guest."""
+    is_same_guest = stored["uuid"] == stored.get("createdAs", stored["uuid"])
+    written = get(stored["has"], "smbios", "uuid")
+    return str(written if written and is_same_guest else stored["uuid"])
 
 
 def store_entry(vm: Properties) -> dict[str, Any]:
@@ -184,7 +196,10 @@ def store_entry(vm: Properties) -> dict[str, Any]:
 
 def reported(stored: Mapping[str, Any], state: Properties, *, running: bool) -> Properties:
     """Return what ``vmReadCustom`` reads. It leaves out some devices unless ``state`` has them, as in an import."""
-    has = stored["has"]
+    has = volumes.with_pending(stored)  # The provider does not ask for the current configuration.
+    smbios = {**(has.get("smbios") or {}), "uuid": _smbios_uuid(stored)}
+    has_smbios_text = any(text for name, text in smbios.items() if name != "uuid")
+    has |= {"name": stored["name"], "smbios": smbios if state.get("smbios") or has_smbios_text else None}
     is_hidden = {
         "cdrom": True,
         "tpmState": has.get("tpmState") == {"datastoreId": _DATASTORE, "version": "v2.0"},
