@@ -51,6 +51,7 @@ from .nodes.disks import check_disk_sizes, describe_unfilled_disks, growing_volu
 from .nodes.erasures import ErasureGuard
 from .nodes.held import HeldMachine
 from .nodes.imports import ResourceImporter, prepend_hook
+from .nodes.machine_reports import MachineReports
 from .nodes.obstacles import ObstacleCheck
 from .nodes.reboots import RebootWarnings
 from .nodes.replacements import ReplacementGuard, requested_replacements
@@ -364,8 +365,12 @@ class SharedResources:
     @cached_property
     def credentials(self) -> pulumi.Output[Credentials]:
         """The os:admin credentials, for the machines of this stack only."""
-        roster = self.roster.for_updates()
-        return self.secrets.credentials.apply(lambda credentials: replace(credentials, roster=roster))
+        return _for_roster(self.secrets, self.roster)
+
+
+def _for_roster(secrets: MachineSecrets | SecretsRotation, roster: Roster) -> pulumi.Output[Credentials]:
+    expected = roster.for_updates()
+    return secrets.credentials.apply(lambda credentials: replace(credentials, roster=expected))
 
 
 async def create_shared(
@@ -425,12 +430,15 @@ async def create_shared(
         ),
         pulumi.ResourceOptions(parent=cluster, transformations=[guard.transform, failed_creates, erasures.transform]),
     )
+    credentials = _for_roster(secrets, change.roster)
+    await module.identify(platform, MachineReports(topology, previous.machines, previous.deployed, credentials))
     obstacles = ObstacleCheck(module, platform)
     # Stop if the platform would keep a machine whose node this update resets. A command can ask about all.
     if os.environ.get(CHECK_DELETION):
         send(ProgramReport(deletion_obstacles=await obstacles.to_deletion(previous.machines)))
         raise pulumi.RunError("stopped after the deletion check")
-    deleted = previous.machines.keys() & {node.name for node in topology.retiring}
+    deleted = previous.machines.keys() - {node.name for node in topology.nodes}
+    deleted |= {name for name, machine in previous.machines.items() if machine.creation_error}
     obstacles.rejections.raise_for(await obstacles.to_deletion(deleted | guard.requested))
     return SharedResources(
         provider,

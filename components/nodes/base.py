@@ -15,6 +15,7 @@ from talos_stacks.topology import Node as NodeModel
 from talos_stacks.topology import Topology
 
 from .imports import ResourceImporter
+from .machine_reports import MachineReports
 
 
 @dataclass(frozen=True)
@@ -165,7 +166,7 @@ def machine_timeouts(topology: Topology) -> pulumi.CustomTimeouts:
 class NodeComponent(pulumi.ComponentResource):
     """The base class of each platform's ``Node``, which provisions one machine without configuring it.
 
-    It calls ``register_outputs`` only for a VM that migrates, because each call makes Pulumi write the whole state.
+    It calls ``register_outputs`` only if it has something new to store, because Pulumi then writes the whole state.
     """
 
     provisioned: ProvisionedNode
@@ -259,6 +260,11 @@ class PlatformModule(ABC):
     def kubernetes_secrets(platform: Any, /) -> SecretInputs:
         """Return the Secrets that pass what the ``Platform`` component has created to workloads in the cluster."""
         return {}
+
+    @staticmethod
+    async def identify(platform: Any, reports: MachineReports, /) -> None:
+        """Compare machines with what their nodes report. Raises ``pulumi.RunError`` if an import has a wrong one."""
+        return
 
     @staticmethod
     async def is_running(platform: Any, name: str, /) -> bool | None:

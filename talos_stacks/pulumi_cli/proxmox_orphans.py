@@ -2,18 +2,21 @@
 
 It would hold the node's VM ID, so that every later update fails. It is deleted only if it has the pending resource's
 host, ID, name, tags and pool, the stack has created that pool, and neither the state nor an import claims the ID.
-It holds no data, because a node is configured only after its VM is in the state.
+It must not have a UUID that the state knows, as the restored backup of an earlier VM would. It holds no data, because
+a node is configured only after its VM is in the state.
 """
 
 import asyncio
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from typing import Any
 
 from talos_stacks.clients.proxmox import Client, ProxmoxError, is_token
+from talos_stacks.clients.proxmox_vm import ObservedVm
 from talos_stacks.machinery.values import get
 from talos_stacks.project import PROJECT, is_simulated
 from talos_stacks.pulumi_cli.stack import PulumiStack
 from talos_stacks.pulumi_state import Resource, StateIndex, StateResource
+from talos_stacks.pulumi_state.vm_uuids import known_uuids
 
 _POLL_INTERVAL, _TIMEOUT = 1.0, 600.0  # seconds
 _IDENTITY = ("nodeName", "vmId", "name", "poolId", "tags")
@@ -34,8 +37,9 @@ def delete_orphan(stack: PulumiStack, resource: Resource) -> str:
     endpoint, token = provider.get("endpoint"), get(config, f"{PROJECT}:proxmoxApiToken", "value") or ""
     if not isinstance(endpoint, str) or not is_token(token):
         return ""
+    client = Client(endpoint, token, insecure=provider.get("insecure") == "true")
     try:
-        return asyncio.run(_delete(Client(endpoint, token, insecure=provider.get("insecure") == "true"), inputs))
+        return asyncio.run(_delete(client, inputs, known_uuids(resources)))
     except ProxmoxError as error:
         reason = str(error)
     except TimeoutError:
@@ -57,7 +61,7 @@ def _is_adopted(resource: StateResource, config: Mapping[str, Any]) -> bool:
     return any(get(node, "adopt") and (node.get("name") == name or node.get("vmId") == vm_id) for node in nodes)
 
 
-async def _delete(client: Client, inputs: Mapping[str, Any]) -> str:
+async def _delete(client: Client, inputs: Mapping[str, Any], older_uuids: Collection[str]) -> str:
     """Stop and delete the VM if it is the orphan. The calls are those of PVE/API2/Qemu.pm in qemu-server."""
     host, vm_id = inputs["nodeName"], int(inputs["vmId"])
     path = f"/nodes/{host}/qemu/{vm_id}"
@@ -68,7 +72,8 @@ async def _delete(client: Client, inputs: Mapping[str, Any]) -> str:
         if not guest:
             return "it does not exist in Proxmox VE"
         is_in_place = (guest["type"], guest["node"], guest.get("pool")) == ("qemu", host, inputs["poolId"])
-        if not is_in_place or not _is_as_created(await client.vm_config(host, vm_id), inputs):
+        vm = ObservedVm(vm_id, host, await client.vm_config(host, vm_id)) if is_in_place else None
+        if vm is None or vm.uuid in older_uuids or not _is_as_created(vm.config, inputs):
             return f"guest {vm_id} in Proxmox VE is not the VM that the update asked for, and was not deleted"
         # Stopping a stopped VM does nothing, and the listed status may be out of date.
         await client.run_task(host, "POST", f"{path}/status/stop", _POLL_INTERVAL)

@@ -14,6 +14,8 @@ import pulumi
 from pulumi.runtime import mocks, settings
 from pulumi.runtime.proto import resource_pb2
 from pulumi.runtime.stack import run_pulumi_func
+from talos_stacks.components.nodes import machine_reports
+from talos_stacks.components.nodes.machine_reports import MachineReport
 from talos_stacks.components.stack import assemble
 
 from talos_stacks.clients.openstack import CloudError, Session
@@ -84,6 +86,11 @@ def _run_stack(
     )
 
 
+def adopted_server(node: Any) -> MachineReport:
+    """Return the report of a node that runs on the server in its `adopt`."""
+    return MachineReport(instance_id=str(getattr(node.adopt, "id", node.adopt)))
+
+
 def run_program(
     program: Callable[[], Any],
     *,
@@ -94,8 +101,12 @@ def run_program(
     stack: str = "lab",
     preview: bool = False,
     engine: Callable[["Mocks"], "RecordingMonitor"] | None = None,
+    talos: Callable[[Any], MachineReport] = adopted_server,
 ) -> "Mocks":
-    """Run any program. The keys of ``config`` and ``secrets`` include their namespace."""
+    """Run any program. The keys of ``config`` and ``secrets`` include their namespace.
+
+    ``talos`` returns what a node reports about its machine.
+    """
     monitor = Mocks(outputs)
     values = {key: json.dumps(value) for key, value in (config or {}).items()} | dict(secrets or {})
     before = settings.SETTINGS
@@ -117,6 +128,7 @@ def run_program(
             patch("talos_stacks.clients.scaleway.client.API", "nowhere:"),  # never contact the real API
             patch.object(Session, "log_in", AsyncMock(side_effect=CloudError("OpenStack is not mocked"))),
             patch.object(HealthProbe, "etcd_exists", AsyncMock(return_value=None)),  # no control plane responds
+            patch.object(machine_reports, "query_machine", AsyncMock(side_effect=lambda node, *_, **__: talos(node))),
             patch.object(HealthProbe, "leases", AsyncMock()),
             patch("talos_stacks.lifecycle.node.local_routes.source_address", lambda node: node),  # as in the lab
         ):

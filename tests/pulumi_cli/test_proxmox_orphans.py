@@ -9,6 +9,8 @@ import pytest
 from talos_stacks.pulumi_cli import proxmox_orphans
 from talos_stacks.pulumi_cli.recover import clean_up_operation
 from talos_stacks.pulumi_cli.stack import PulumiStack
+from talos_stacks.pulumi_state import StateIndex, tokens
+from talos_stacks.pulumi_state.vm_uuids import VM_IDENTITY
 from tests.cli.doctor_platforms.support import deployed_state
 from tests.components.platforms.sites import SECRETS
 from tests.e2e.support.small import small_cluster
@@ -127,6 +129,13 @@ def test_orphan_of_a_replacement_has_the_old_id(stack):
 )
 def test_guest_that_differs_in_anything_is_left_running(api, stack, part, difference):
     getattr(api, part).update(difference)
+    assert stack.outcome().endswith("and was not deleted")
+    assert set(api.requests) == {"GET"}
+
+
+def test_restored_backup_of_the_replaced_vm_is_left_running(api, stack):
+    record = StateIndex(stack.resources).recorded(tokens.PROXMOX_NODE)[WORKER].output(VM_IDENTITY)
+    api.config["smbios1"] = f"uuid={record['uuid']}"
     assert stack.outcome().endswith("and was not deleted")
     assert set(api.requests) == {"GET"}
 

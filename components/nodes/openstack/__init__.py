@@ -6,6 +6,7 @@ from talos_stacks.topology.platforms.openstack import PLATFORM
 
 from ..base import PlatformMessages, PlatformModule
 from .changes import check_changes, replaced_nodes
+from .identity import identify
 from .node import Node
 from .platform import Platform
 from .provider import cloud, environment, lifecycle_secrets
@@ -31,6 +32,7 @@ class OpenStack(PlatformModule):
     cloud = staticmethod(cloud)
     check_changes = staticmethod(check_changes)
     replaced_nodes = staticmethod(replaced_nodes)
+    identify = staticmethod(identify)
     is_running = staticmethod(Platform.is_running)
     obstacles = staticmethod(Platform.obstacles)
 

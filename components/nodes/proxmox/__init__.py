@@ -34,6 +34,7 @@ class Proxmox(PlatformModule):
     check_changes = staticmethod(check_changes)
     replaced_nodes = staticmethod(replaced_nodes)
     find_outage = staticmethod(find_outage)
+    identify = staticmethod(Platform.identify)
     is_running = staticmethod(Platform.is_running)
     unconfirmed_change = staticmethod(Platform.unconfirmed_change)
     obstacles = staticmethod(Platform.obstacles)

@@ -1,9 +1,10 @@
 """The VMs in the Pulumi state."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
+from talos_stacks.deployed.vm_identity import VmIdentity
 from talos_stacks.machinery.values import get
 from talos_stacks.pulumi_state import Resource, StateIndex
 from talos_stacks.topology import ProxmoxNode, Topology
@@ -22,8 +23,12 @@ class DeployedVm:
     """The firmware that the stack file had, which a refresh does not overwrite. None for an imported or older VM."""
     uuid: str = ""
     """The recorded SMBIOS UUID, which a refresh does not overwrite. It is empty until an update has learned it."""
-    pool: str | None = None
-    """The stack's resource pool."""
+    pools: Collection[str] = ()
+    """The stack's pool. There are two while it is renamed."""
+    is_confirmed: bool = False
+    """Whether the node has reported ``uuid`` in this update, so that the VM's name and pool do not matter."""
+    contradiction: str = ""
+    """Why the reports of the nodes in this update show that the state has the wrong VM, with the fix."""
 
     @property
     def vm_id(self) -> int:
@@ -76,12 +81,12 @@ class DeployedVm:
 def deployed_vms(state: Sequence[Resource]) -> dict[str, DeployedVm]:
     """Return the VMs by node name, without those that a failed replacement has already deleted."""
     index = StateIndex(state)
-    pool = index.outputs("PoolLegacy").get("poolId")
-    return {
-        name: DeployedVm(vm.inputs, vm.outputs, vm.replacement_trigger, pool=pool)
-        for name, vm in index.existing("VmLegacy").items()
-        if vm.outputs
-    }
+    vms = {}
+    for name, vm in index.existing("VmLegacy").items():
+        if vm.outputs:
+            identity = VmIdentity.of(vm, index)
+            vms[name] = DeployedVm(vm.inputs, vm.outputs, vm.replacement_trigger, identity.uuid, identity.pools)
+    return vms
 
 
 def replaced_nodes(topology: Topology, state: Sequence[Resource]) -> list[str]:

@@ -122,6 +122,9 @@ class Node(NodeComponent):
                 depends_on=args.providers,
             ),
         )
+        outputs = platform.identities.outputs(name, vm.vm_id, settings.pool_of(args.topology.name))
         if migration:
-            self.register_outputs(platform.migrations.record.node_outputs(name, vm.node_name))
+            outputs |= platform.migrations.record.node_outputs(name, vm.node_name)
+        if outputs:
+            self.register_outputs({**platform.identities.stored_outputs(name), **outputs})
         self.provisioned = ProvisionedNode(name, str(node.address), resources=(vm,), component=self)

@@ -14,9 +14,11 @@ from talos_stacks.topology import Node
 from ...lost_state import is_rebuilding
 from ...sdk_patches import run_blocking
 from ..base import PlatformArgs
+from ..machine_reports import MachineReports
 from .deployed import deployed_vms
 from .drive_moves import DRIVE_MOVES, find_drive_moves
 from .host_record import unknown_in_preview
+from .identity import Identities
 from .ignored import find_unread_tpms
 from .images import Images
 from .migrations import Migrations
@@ -41,7 +43,8 @@ class Platform(pulumi.ComponentResource):
         self._outage = args.outage
         self.deployed = deployed_vms(args.state)
         deployed_pool = StateIndex(args.state).outputs("PoolLegacy").get("poolId")
-        self._queries = queries = Queries(settings, args.config, self.deployed, self.provider, deployed_pool)
+        self._queries = queries = Queries(settings, args.config, self.deployed, self.provider)
+        self.identities = Identities(args, self.deployed, queries.observations)
         self.preflight = Preflight(args.topology, self.deployed, self.provider, queries, has_pool=bool(deployed_pool))
         self.migrations = migrations = Migrations(args, self.deployed, queries)
         run_blocking(migrations.plan())
@@ -71,6 +74,10 @@ class Platform(pulumi.ComponentResource):
         images = [image.id for image in self._images.files.values()]
         records = unknown_in_preview({STALE_VMS: dict(args.outage.stale_vms), DRIVE_MOVES: self.drive_moves})
         self.register_outputs({"images": images, **migrations.record.platform_outputs(), **records})
+
+    async def identify(self, reports: MachineReports) -> None:
+        """Compare the VMs with what their nodes report. Raises ``pulumi.RunError`` if an import has a wrong one."""
+        await self.identities.learn(reports)
 
     async def is_running(self, name: str) -> bool | None:
         """Return whether a node's VM runs, or None if Proxmox VE does not answer."""

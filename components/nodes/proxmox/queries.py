@@ -13,6 +13,7 @@ from ..inputs import changed_inputs
 from .deployed import DeployedVm
 from .disk_tags import has_disk_tags, owned_disks
 from .drives import drives_in
+from .identity import identity_problem
 from .observations import Observations
 from .provider import API_TOKEN
 
@@ -28,11 +29,8 @@ class Queries:
         config: pulumi.Config,
         vms: Mapping[str, DeployedVm],
         provider: pulumi.ProviderResource,
-        pool: str | None = None,
     ) -> None:
-        """``pool`` is the one in the state."""
         self._settings, self._config, self._vms, self._provider = settings, config, vms, provider
-        self._pool = pool
         self.observations = Observations(partial(open_client, settings, config))
 
     async def is_online(self, host: str) -> bool | None:
@@ -62,12 +60,8 @@ class Queries:
                 return [
                     f"has no VM {vm.vm_id} that the token can see; if it was deleted, run `talos-stacks pulumi refresh`"
                 ]
-            if self._is_another_guest(name, guest):
-                return [
-                    f"has the VM ID {vm.vm_id}, but that guest is named {guest['name']} and is not in the stack's pool;"
-                    f" if it is the node's VM, run `qm set {vm.vm_id} --name {name}`; if it has only got the ID of a"
-                    " deleted VM, give it another ID, and run `talos-stacks pulumi refresh`"
-                ]
+            if problem := identity_problem(name, vm, await self.observations.now(vm.vm_id)):
+                return [problem]
             if guest["node"] != vm.host:
                 return [
                     f"has its VM on {guest['node']}, but the state says {vm.host}; run `talos-stacks pulumi refresh`"
@@ -94,12 +88,6 @@ class Queries:
             f" volume; to keep them attached, set {API_TOKEN} to an API token"
         )
         return []
-
-    def _is_another_guest(self, name: str, guest: Mapping[str, Any]) -> bool:
-        """Proxmox VE gives the ID of a deleted VM to the next guest, and the provider knows a VM only by its ID."""
-        vm = self._vms[name]
-        awaits_its_name = vm.is_imported and vm.outputs.get("name") != name
-        return not awaits_its_name and guest.get("name") not in (None, name) and guest.get("pool") != self._pool
 
     async def has_tpm(self, node: ProxmoxNode) -> bool | None:
         """Return whether the VM with a node's ID has a TPM, or None if that is unknown."""

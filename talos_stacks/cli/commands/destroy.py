@@ -8,6 +8,7 @@ from talos_stacks.cli.deployed import backend, pulumi, state
 from talos_stacks.cli.deployed.cluster_context import load_topology, run_async
 from talos_stacks.cli.deployed.leftovers import describe_leftovers
 from talos_stacks.cli.deployed.offline_hosts import give_up, revoke_unused_consent
+from talos_stacks.cli.deployed.vm_guests import find_guests, proxmox_vms
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, selected_stack
 from talos_stacks.cli.output.confirm import add_yes_option, confirm
@@ -31,7 +32,8 @@ from talos_stacks.topology import Topology
 _ABOUT = """Destroy a cluster. This resets every reachable node, without draining it or checking etcd quorum. It
 then deletes the platform's resources, such as VMs, and removes the secrets from the state. Bare-metal
 nodes return to maintenance mode, or power off if the stack file says so. Unreachable nodes, and machines
-that are not the nodes in the state, are listed and left as they are.
+that are not the nodes in the state, are listed and left as they are. On Proxmox VE, nothing is destroyed
+if another guest has the ID of a node's VM, or if that cannot be checked.
 
 The data cannot be recovered, so save an etcd snapshot and a talosconfig first. Without --yes, you must
 type the stack's name. Plain `pulumi destroy` is rejected. After a failure or an interruption, run the
@@ -56,6 +58,11 @@ def add(parsers: Parsers) -> None:
     summary = "destroy a cluster or a foundation"
     parser = add_command(parsers, "destroy", run, summary=summary, about=_ABOUT, epilog=_EPILOG)
     add_stack_option(parser, SINGLE_STACK)
+    parser.add_argument(
+        "--delete-unchecked-vms",
+        action="store_true",
+        help="delete a Proxmox VE VM by its ID alone if it cannot be read, although it may be another guest",
+    )
     add_yes_option(parser)
 
 
@@ -83,9 +90,12 @@ def run(options: argparse.Namespace) -> int:
         _require_direct_routes(stack, topology, deployed, exported)
     if deployed.has_imported_secrets:  # Two stacks can then manage the same machines.
         effects += [f"{WARNING_PREFIX}{finding}" for finding in conflicts_with_other_stacks(stack)]
+    effects += _require_own_vms(resources, outage, may_be_unchecked=options.delete_unchecked_vms)
     confirm(options, "\n".join(effects), stack.name)
     if tuple(StateIndex(backend.decrypted_resources(stack))) != tuple(resources):
         raise CliError(f"nothing was destroyed, because the state of {stack.name} has changed; run this command again")
+    if not options.yes:  # the question may have waited for hours
+        _require_own_vms(resources, outage, may_be_unchecked=options.delete_unchecked_vms)
     revoke_unused_consent(stack, resources)
     give_up(stack, outage)
     if protected := state.protected_urns(resources):
@@ -124,6 +134,29 @@ def _require_own_cluster(
             " unfinished, so they may belong to another stack. To forget the stack and keep everything on the platform,"
             f" run `talos-stacks pulumi stack rm {stack.name} --force --preserve-config`"
         )
+
+
+def _require_own_vms(resources: StateIndex, outage: HostOutage, *, may_be_unchecked: bool) -> list[str]:
+    """Raise CliError if Pulumi could delete a guest that is not the stack's. Return a warning for each unchecked VM.
+
+    The program checks this too, but only if it accepts the stack file.
+    """
+    errors, unchecked = [], []
+    for found in find_guests(proxmox_vms(resources, without=outage.urns), resources):
+        identity = found.identity
+        if found.error:
+            unchecked.append(f"guest {identity.vm_id} may not be the VM of {identity.node}: {found.error}")
+        elif found.guest and (problem := identity.problem(found.guest)):
+            errors.append(f"{identity.node} {problem}")
+    if unchecked and not may_be_unchecked:
+        errors += unchecked
+        errors.append(
+            "remove that cause. A VM on an offline host is given up only if the preview accepts the stack file. If you"
+            " have checked these guests yourself, add --delete-unchecked-vms"
+        )
+    if errors:
+        raise CliError("\n  ".join(["nothing was destroyed, because these machines cannot be deleted:", *errors]))
+    return [f"{WARNING_PREFIX}{line}" for line in unchecked]
 
 
 def _expected_machines(resources: StateIndex, deployed: DeployedState) -> Roster:

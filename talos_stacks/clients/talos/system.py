@@ -68,6 +68,11 @@ async def read_identity(client: Client) -> tuple[str, str]:
     return board.uuid, board.serial_number.strip()
 
 
+async def read_instance_id(client: Client) -> str:
+    """Return the machine's ID in its cloud's metadata, or an empty string. Raises TalosError."""
+    return (await _read_single(client, "runtime", "PlatformMetadatas", specs.PlatformMetadataSpec)).instance_id
+
+
 async def read_security_state(client: Client) -> specs.SecurityStateSpec:
     """Return how the machine has booted. Secure Boot counts as off in the firmware's setup mode. Raises TalosError."""
     return await _read_single(client, "runtime", "SecurityStates", specs.SecurityStateSpec)

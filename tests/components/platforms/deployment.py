@@ -10,11 +10,13 @@ from unittest.mock import patch
 
 import pulumi
 from pulumi.runtime._callbacks import _CallbackServicer
+from talos_stacks.components.nodes.machine_reports import MachineReport
 from talos_stacks.components.state.disk_gaps import remove_disk_gaps
 from talos_stacks.components.state.previous import PreviousState
 
 from talos_stacks.pulumi_state import resource_kind, resource_name
-from tests.components.mocked import run_program, standard_program
+from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
+from tests.components.mocked import adopted_server, run_program, standard_program
 from tests.components.platforms.engine import Engine, Resource, Step
 from tests.components.platforms.plugin import LocalPlugin
 from tests.components.platforms.sites import SECRETS, Site
@@ -32,6 +34,8 @@ class Deployment:
         self.state: dict[str, Resource] = {}
         self.secrets = dict(SECRETS)
         self.plugin = LocalPlugin(site.provider())
+        self.reports: dict[str, MachineReport] = {}
+        """What nodes report instead of the machine that they should run on, by name."""
 
     def copy(self, folder: Path) -> "Deployment":
         """Return an independent copy of the stack and its site, which is cheaper than another first update."""
@@ -62,6 +66,15 @@ class Deployment:
         """Return a resource in the state by its kind, such as ``Server``, and its name."""
         return next(item for item in self.state.values() if (resource_kind(item), resource_name(item)) == (kind, name))
 
+    def _report(self, node: Any) -> MachineReport:
+        """On Proxmox VE, a node runs on the VM whose ID is the last part of its address."""
+        if node.name in self.reports:
+            return self.reports[node.name]
+        if self.site.kind != "proxmox":
+            return adopted_server(node)
+        vm = Store(self.site.path).read()["vms"].get(str(node.address.packed[-1]))
+        return MachineReport(vm["uuid"]) if vm else MachineReport(error="no response")
+
     def _configured_engine(self) -> Engine:
         engine = Engine(self.site, self.plugin, self.state, preview=False)
         engine.configure_from_state()
@@ -84,6 +97,7 @@ class Deployment:
                 stack=self.name,
                 preview=preview,
                 engine=engine.monitor,
+                talos=self._report,
             )
         engine.delete_obsolete()
         return engine.steps

@@ -11,6 +11,7 @@ import inspect
 import re
 import threading
 from collections.abc import Collection
+from datetime import UTC, datetime
 from typing import Any, NamedTuple
 
 import pulumi
@@ -135,6 +136,7 @@ class Engine:
             "type": request.type,
             "id": mocked.id,
             "parent": request.parent,
+            "created": datetime.now(UTC).isoformat(),
             "inputs": decode(request.object),
             "outputs": decode(mocked.object),
             "retainOnDelete": request.retainOnDelete,
@@ -169,6 +171,7 @@ class Engine:
             self.steps += [] if new["urn"] in self._replaced else [_step("create", new)]
             self._create(request, new, None)
             return
+        new["created"] = old.get("created", "")
         new["inputs"] = self._check(new, _ignoring(request.ignoreChanges, old["inputs"], declared), old)
         diff = self._diff(old, new["inputs"], request.ignoreChanges)
         changed = {*diff.diffs, *(["#initerror"] if old.get("initErrors") else [])}
@@ -202,7 +205,7 @@ class Engine:
         )
 
     def _create(self, request: Request, new: Resource, old: Resource | None) -> None:
-        new["inputs"] = self._check(new, new["inputs"])
+        new["inputs"], new["created"] = self._check(new, new["inputs"]), datetime.now(UTC).isoformat()
         self._run_hooks(request.hooks.before_create, new, None)
         create = proto.CreateRequest(urn=new["urn"], properties=encode(new["inputs"]), preview=self._is_preview)
         created = self._apply("Create", create, new, old)

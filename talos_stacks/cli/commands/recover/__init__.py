@@ -17,7 +17,10 @@ from talos_stacks.pulumi_cli.stack import PulumiStack
 _ABOUT = f"""{recover.ABOUT}
 
 If no backup is left, --talosconfig rebuilds the state: it reads the machine secrets from a control plane,
-and imports the nodes and their VMs. This changes no node, and stops if one differs from your files."""
+and imports the nodes and their VMs. This changes no node, and stops if one differs from your files.
+
+On Proxmox VE, a guest that has a VM's ID but not its UUID is never changed. --forget-vm removes the VM
+from the state, and --accept-vm records the new UUID. Both change only the state."""
 _EPILOG = """examples:
   talos-stacks recover --stack homelab
   talos-stacks recover --stack homelab --restore yes
@@ -33,6 +36,9 @@ def add(parsers: Parsers) -> None:
     parser.add_argument(
         "--talosconfig", type=Path, metavar="FILE", help="rebuild a lost state with these os:admin credentials"
     )
+    vm = parser.add_mutually_exclusive_group()
+    vm.add_argument("--forget-vm", metavar="NODE", help="remove a VM from the state, because another guest has its ID")
+    vm.add_argument("--accept-vm", metavar="NODE", help="record the new UUID of a VM that is still the node's own")
     add_yes_option(parser)
 
 
@@ -41,6 +47,14 @@ def run(options: argparse.Namespace) -> int:
     stack, executable = selected_stack_ref(options), pulumi_executable()
     os.environ |= with_language_host(os.environ, executable)
     target = PulumiStack(executable, qualify(stack.name), stack.folder)
+    if options.forget_vm is not None or options.accept_vm is not None:
+        if options.restore or options.talosconfig:
+            raise CliError("--forget-vm and --accept-vm need a complete state; first restore or rebuild it")
+        from talos_stacks.cli.commands.recover.vms import accept_vm, forget_vm  # slow to import
+
+        if options.forget_vm is not None:
+            return forget_vm(stack, target, options.forget_vm)
+        return accept_vm(stack, target, options.accept_vm)
     if options.talosconfig is None:
         return recover.run(target, options.force, options.restore, lambda: uncordon(target))
     if options.restore:

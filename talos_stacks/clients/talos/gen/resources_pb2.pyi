@@ -1133,6 +1133,30 @@ class SystemInformationSpec(_message.Message):
 Global___SystemInformationSpec: _TypeAlias = SystemInformationSpec  # noqa: Y015
 
 @_typing.final
+class PlatformMetadataSpec(_message.Message):
+    """runtime: PlatformMetadatas.talos.dev, id "platformmetadata", from the metadata service or the config drive."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    PLATFORM_FIELD_NUMBER: _builtins.int
+    INSTANCE_ID_FIELD_NUMBER: _builtins.int
+    platform: _builtins.str
+    instance_id: _builtins.str
+    def __init__(
+        self,
+        *,
+        platform: _builtins.str = ...,
+        instance_id: _builtins.str = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["instance_id", b"instance_id", "platform", b"platform"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___PlatformMetadataSpec: _TypeAlias = PlatformMetadataSpec  # noqa: Y015
+
+@_typing.final
 class ProcessorSpec(_message.Message):
     """hardware: Processors.hardware.talos.dev, by socket, from SMBIOS. An empty socket has no values."""
 

@@ -14,6 +14,13 @@ def _information(session: ResourceContext) -> Iterator[Item]:
     yield Item.of("systeminformation", spec)
 
 
+def _platform_metadata(session: ResourceContext) -> Iterator[Item]:
+    """The fake clouds create each machine with the ID of its server."""
+    hardware = session.hardware
+    instance_id = hardware.uuid if hardware.platform in ("openstack", "scaleway") else ""
+    yield Item.of("platformmetadata", specs.PlatformMetadataSpec(platform=hardware.platform, instance_id=instance_id))
+
+
 def _processors(_: ResourceContext) -> Iterator[Item]:
     yield Item.of("CPU-0", specs.ProcessorSpec(product_name="Simulated CPU", core_count=_CORES))
 
@@ -34,6 +41,7 @@ def _security_state(session: ResourceContext) -> Iterator[Item]:
 
 SYSTEM = (
     ResourceType("SystemInformations.hardware.talos.dev", "hardware", (), _information),
+    ResourceType("PlatformMetadatas.talos.dev", "runtime", (), _platform_metadata),
     ResourceType("Processors.hardware.talos.dev", "hardware", (), _processors),
     ResourceType("CPUStats.perf.talos.dev", "perf", (), _cpu_stats),
     ResourceType("MemoryStats.perf.talos.dev", "perf", (), _memory_stats),

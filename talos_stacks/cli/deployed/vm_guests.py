@@ -1,0 +1,53 @@
+"""Read the guests that have the IDs of a state's VMs. This needs no stack file, and goes where the provider would."""
+
+import asyncio
+from collections.abc import Collection, Sequence
+from dataclasses import dataclass
+
+from talos_stacks.clients.proxmox import Client, ProxmoxError, is_token
+from talos_stacks.clients.proxmox_vm import observe_vm
+from talos_stacks.deployed.vm_identity import Guest, VmIdentity
+from talos_stacks.pulumi_state import StateIndex, StateResource, reveal, tokens
+
+_CONCURRENCY = 10
+
+
+@dataclass(frozen=True)
+class FoundGuest:
+    """The guest with a VM's ID. ``guest`` is None if there is none, or if ``error`` says why it could not be read."""
+
+    identity: VmIdentity
+    guest: Guest | None = None
+    error: str = ""
+
+
+def proxmox_vms(state: StateIndex, without: Collection[str] = ()) -> list[StateResource]:
+    """Return the nodes' VMs that a deletion would reach, except for those with these URNs."""
+    vms = (item for item in state if item.type == tokens.PROXMOX_VM and item.is_machine)
+    return [vm for vm in vms if not vm.is_pending_replacement and vm.urn not in without]
+
+
+def find_guests(vms: Sequence[StateResource], state: StateIndex) -> list[FoundGuest]:
+    """Return the guest of each VM. The state must be decrypted, because it has the provider's API token."""
+
+    async def find_all() -> list[FoundGuest]:
+        slots = asyncio.Semaphore(_CONCURRENCY)
+        return await asyncio.gather(*(_find(vm, state, slots) for vm in vms))
+
+    return asyncio.run(find_all())
+
+
+async def _find(vm: StateResource, state: StateIndex, slots: asyncio.Semaphore) -> FoundGuest:
+    identity, provider = VmIdentity.of(vm, state), reveal(state.provider_inputs(vm))
+    endpoint, token = provider.get("endpoint"), provider.get("apiToken")
+    if not isinstance(endpoint, str) or not isinstance(token, str) or not is_token(token):
+        return FoundGuest(identity, error="its provider has no endpoint and API token in the state")
+    try:
+        async with slots, Client(endpoint, token, insecure=provider.get("insecure") in ("true", True)) as client:
+            entry = await client.find_guest(identity.vm_id)
+            if entry is None:
+                return FoundGuest(identity)
+            observed = await observe_vm(client, entry["node"], identity.vm_id) if entry["type"] == "qemu" else None
+    except ProxmoxError as error:
+        return FoundGuest(identity, error=str(error))
+    return FoundGuest(identity, Guest.of(entry, observed))

@@ -1,0 +1,195 @@
+"""A VM proves that it is its node's, at an import and before it is changed or deleted."""
+
+import copy
+
+import pulumi
+import pytest
+from talos_stacks.components.nodes.machine_reports import MachineReport
+
+from talos_stacks.pulumi_state import StateIndex, tokens
+from talos_stacks.pulumi_state.vm_uuids import VM_IDENTITY, recorded_uuid
+from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
+from tests.components.mocked import run_program, standard_program
+from tests.components.platforms.deployment import Deployment
+from tests.components.platforms.proxmox import REPLACE, UPDATE, WORKER, cluster, deployed, stack, worker_vm
+from tests.components.platforms.sites import SECRETS
+from tests.e2e.support.small import small_cluster
+
+__all__ = ["deployed", "stack"]
+
+OTHER = "0c1f7a52-6e3b-4d98-a2c4-5b8e9d0f1a23"
+SERVER = "7b2e4c91-3a5d-4f60-8e17-c9d0a1b2e3f4"
+CONTROL_PLANE = "small-controlplane"
+SILENT = MachineReport(error="no response")
+
+
+def recorded(stack, name=WORKER):
+    state = StateIndex(stack.state.values())
+    return recorded_uuid(state.machines[name], state)
+
+
+def actual(stack, vm_id="121"):
+    return Store(stack.site.path).read()["vms"][vm_id]["uuid"]
+
+
+def as_earlier_release(stack):
+    for resource in stack.state.values():
+        if resource["type"] == tokens.PROXMOX_NODE:
+            resource["outputs"] = {}
+
+
+def rename(vm, name, pool):
+    vm.update(name=name, pool=pool)
+    vm["has"].update(name=name, poolId=pool)
+
+
+def require_untouched(stack, topology, error, run=Deployment.up):
+    before = Store(stack.site.path).read()["vms"]
+    with pytest.raises(pulumi.RunError, match=error):
+        run(stack, topology)
+    assert Store(stack.site.path).read()["vms"] == before
+
+
+def without_vms(stack):
+    stack.state = {urn: item for urn, item in stack.state.items() if tokens.PROXMOX_NODE not in urn}
+
+
+def adopting(control_plane=111, worker=121):
+    topology = cluster(adopt=True, vmId=worker)
+    topology["nodes"][0] |= {"adopt": True, "vmId": control_plane}
+    return topology
+
+
+def test_new_vm_gets_a_record_that_later_updates_do_not_write_again(stack):
+    assert recorded(stack) == actual(stack) != recorded(stack, CONTROL_PLANE)
+    record = stack.resource("Node", WORKER)["outputs"]
+    stack.up(cluster(cores=4))
+    assert stack.resource("Node", WORKER)["outputs"] is record
+
+
+@pytest.mark.parametrize("worker", [{"retire": True}, {"cores": 4}, {"bios": "seabios"}])
+def test_guest_with_another_uuid_is_left_alone_also_after_a_refresh(stack, worker):
+    with worker_vm(stack) as vm:
+        vm["uuid"] = OTHER
+    stack.refresh()
+    require_untouched(stack, cluster(**worker), f"that guest has the UUID {OTHER} instead of {recorded(stack)}")
+
+
+@pytest.mark.parametrize("has_record", [True, False])
+def test_guest_that_a_refresh_makes_look_like_an_import_is_left_alone(stack, has_record):
+    if not has_record:
+        as_earlier_release(stack)
+        stack.reports[WORKER] = SILENT
+    with worker_vm(stack) as vm:
+        rename(vm, "database", None)
+    resource = stack.resource("VmLegacy", WORKER)
+    resource["outputs"]["name"] = "database"
+    del resource["inputs"]["disks"][0]["importFrom"]
+    require_untouched(stack, cluster(retire=True), "that guest is named database and is not in the stack's pool")
+
+
+def test_record_of_a_replaced_vm_does_not_describe_its_successor(stack):
+    old = {**stack.resource("Node", WORKER)["outputs"][VM_IDENTITY], "uuid": OTHER}
+    assert stack.up(cluster(bios="seabios")) == [REPLACE]
+    assert recorded(stack) == actual(stack)
+    stack.resource("Node", WORKER)["outputs"] = {VM_IDENTITY: old}  # as if the update had been killed
+    stack.reports[WORKER] = SILENT
+    assert stack.up(cluster(bios="seabios", cores=4)) == [UPDATE]
+    assert recorded(stack) == actual(stack)
+
+
+def test_earlier_state_learns_the_uuids_without_a_step(stack):
+    as_earlier_release(stack)
+    stack.reports[CONTROL_PLANE] = SILENT  # its name and its pool are the evidence
+    with worker_vm(stack) as vm:
+        vm["pool"] = None  # its node is the evidence
+    assert stack.preview(cluster()) == stack.up(cluster()) == []
+    assert (recorded(stack), recorded(stack, CONTROL_PLANE)) == (actual(stack), actual(stack, "111"))
+
+
+@pytest.mark.parametrize(("name", "pool"), [("database", "small"), (WORKER, "theirs")])
+def test_earlier_state_learns_nothing_from_another_guest(stack, name, pool):
+    as_earlier_release(stack)
+    stack.reports[WORKER] = SILENT
+    with worker_vm(stack) as vm:
+        rename(vm, name, pool)
+    stack.up(cluster())
+    assert recorded(stack) == ""
+    require_untouched(stack, cluster(retire=True), "the state has no UUID to compare")
+
+
+def test_vms_that_an_earlier_import_has_swapped_are_left_alone(stack):
+    as_earlier_release(stack)
+    stack.reports = {CONTROL_PLANE: MachineReport(actual(stack)), WORKER: SILENT}
+    stack.up(cluster())
+    assert (recorded(stack), recorded(stack, CONTROL_PLANE)) == ("", "")
+    require_untouched(stack, cluster(retire=True), f"but {CONTROL_PLANE} reports the UUID of that guest")
+
+
+def test_import_renames_and_records_the_vm_that_its_node_reports(stack):
+    without_vms(stack)
+    with worker_vm(stack) as vm:
+        rename(vm, "talos-2", None)
+    stack.up(adopting())
+    assert recorded(stack) == actual(stack)
+    assert Store(stack.site.path).read()["vms"]["121"]["name"] == WORKER
+
+
+def test_rejected_import_resumes_although_its_vm_has_the_old_name(stack):
+    without_vms(stack)
+    with worker_vm(stack) as vm:
+        rename(vm, "talos-2", None)
+    wrong = adopting()
+    wrong["nodes"][1]["cores"] = 7
+    with pytest.raises(pulumi.RunError, match="7 does not match"):
+        stack.up(wrong)
+    stack.resource("VmLegacy", WORKER)["protect"] = True  # the test's engine does not store it
+    assert UPDATE in stack.preview(adopting())
+    assert UPDATE in stack.up(adopting())
+    assert recorded(stack) == actual(stack)
+
+
+def test_import_rejects_the_vm_of_another_node_in_the_preview(stack):
+    without_vms(stack)
+    error = rf"nodes\[1\].vmId: 111 is named {CONTROL_PLANE}, which is another node"
+    require_untouched(stack, adopting(121, 111), error, Deployment.preview)
+
+
+@pytest.mark.parametrize(
+    ("report", "error"),
+    [(MachineReport(OTHER), f"Talos at 10.30.0.121 reports {OTHER}"), (SILENT, "does not say which VM it runs in")],
+)
+def test_import_rejects_a_vm_that_its_node_does_not_report(stack, report, error):
+    without_vms(stack)
+    with worker_vm(stack) as vm:
+        rename(vm, "talos-2", None)
+    stack.reports[WORKER] = report
+    require_untouched(stack, adopting(), error)
+    assert not StateIndex(stack.state.values()).machines
+
+
+@pytest.mark.parametrize("kind", ["openstack", "scaleway"])
+@pytest.mark.parametrize(
+    ("report", "error"),
+    [
+        (MachineReport(instance_id=OTHER), f"{SERVER} is not the server of {WORKER}, because .* runs on {OTHER}"),
+        (MachineReport(OTHER), "has no ID from the cloud's metadata"),
+        (SILENT, "does not say which VM it runs in"),
+    ],
+)
+def test_import_rejects_a_server_that_its_node_does_not_report(kind, report, error):
+    topology = copy.deepcopy(small_cluster(kind))
+    if kind == "openstack":
+        topology["nodes"][1] |= {"adopt": SERVER, "port": OTHER}
+    else:
+        topology["nodes"][1]["adopt"] = {"id": SERVER, "privateNic": OTHER, "address": OTHER}
+        topology["platform"] |= {"privateNetwork": OTHER, "gateway": {"address": "203.0.113.10", "id": OTHER}}
+    secrets = {f"talos-stacks:{key}": value for key, value in SECRETS.items()}
+    with pytest.raises(pulumi.RunError, match=error):
+        run_program(
+            standard_program,
+            config={"talos-stacks:cluster": topology},
+            secrets=secrets,
+            stack="small",
+            talos=lambda node: report,
+        )
