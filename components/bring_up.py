@@ -245,6 +245,9 @@ class _Children:
         control_planes = [*self._control_planes, *args.leaving]
         options = self._lifecycle_options(
             replace_with=[membership],
+            # An interrupted update must not leave the old entry beside the new one, and must leave the node's
+            # ConfigurationApply marked as deleted. `talos_stacks.pulumi_state.leftovers` explains why.
+            delete_before_replace=True,
             ignore_changes=["version", "schematic", "image"] if node.hold else None,
             depends_on=self._order.release_dependencies(node, *provisioned.dependencies, membership),
             hooks=_merge_hooks(
@@ -293,6 +296,7 @@ class _Children:
             timeouts=timeouts,
             opts=self._talos_options(
                 replace_with=[membership, *release],
+                delete_before_replace=True,  # like the Release
                 depends_on=self._order.apply_dependencies(node, *provisioned.dependencies, membership, *release),
                 hooks=self._apply_hooks,
                 ignore_changes=ignored,

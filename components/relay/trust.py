@@ -27,7 +27,7 @@ class NodeTrust:
     def __init__(self, topology: Topology, state: DeployedState) -> None:
         self._topology = topology
         self._state = state
-        self.replaced = set(state.replaced_nodes)
+        self.replaced = set(state.replaced_nodes - state.rejoining_nodes)
         """The nodes whose Membership is replaced: the old machine has left the cluster. It grows during an update."""
         # By address, because a renamed node keeps its machine. So does a node that moves.
         self._configured = {applied.address for applied in state.nodes.values() if applied.resource.exists}

@@ -8,12 +8,15 @@ from importlib import import_module
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from talos_stacks.findings import join_names
 from talos_stacks.pulumi_cli.hints import address_hints
 from talos_stacks.pulumi_cli.lock_holders import LockHolder, holders_in_error, holders_in_files, require_dead_holders
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack, combined_output, project_name
 from talos_stacks.pulumi_cli.stack_errors import CORRUPT_STATE, LOCKED, NO_STACK, explain_error
+from talos_stacks.pulumi_cli.state_copy import save_copy
 from talos_stacks.pulumi_cli.statefiles import SCHEME, StateFiles
 from talos_stacks.pulumi_state import Resource, StateIndex, StateResource, tokens
+from talos_stacks.pulumi_state.leftovers import Leftovers
 
 if TYPE_CHECKING:
     from talos_stacks.pulumi_cli.state_backups import StateBackup
@@ -24,6 +27,8 @@ Removes the stale lock, clears pending operations and closes gateway ports that 
 from the state. A VM that the update created but did not record is deleted. Aborts if the lock is, or may be,
 held by a running update. In CI, removing a lock always needs --force. Then uncordons the healthy nodes that an
 interrupted update or command left cordoned.
+
+If a replacement has left outdated or duplicate entries, copies the state to .engine/states/ and repairs them.
 
 If the state is corrupt or missing, lists the backups that Pulumi kept; --restore restores one."""
 NodeRecovery = Callable[[PulumiStack], list[str]]
@@ -64,13 +69,17 @@ def recover(stack: PulumiStack, force: bool, restore: str = "") -> list[str]:
         stack.reject_newer_state()
         actions += _restore_backup(stack, url, _list_backups(stack, url), restore, force)
     try:
-        deployment, holders = _export_and_clear(stack)
+        deployment = _export(stack)
+        if Leftovers(deployment).is_state_invalid:  # Pulumi would clear nothing in it
+            actions += _repair(stack, deployment, force)
+        holders = _clear_pending(stack, deployment)
     except PulumiError as error:
         if not (CORRUPT_STATE.search(str(error)) or NO_STACK.search(str(error))):
             raise
         stack.reject_other_organization()
         actions += _restore_backup(stack, url, _list_backups(stack, url), restore, force)
-        deployment, holders = _export_and_clear(stack)
+        deployment = _export(stack)
+        holders = _clear_pending(stack, deployment)
     if not StateIndex.of_deployment(deployment):
         actions += _describe_empty_state(stack, url)
     if holders is not None:
@@ -80,15 +89,31 @@ def recover(stack: PulumiStack, force: bool, restore: str = "") -> list[str]:
         deployment = stack.deployment()  # the interrupted update may have written again since the first export
         if _clear_pending(stack, deployment) is not None:
             raise _new_update_error(stack)
-    pending = deployment.get("pending_operations") or []
-    return actions + [line for operation in pending for line in clean_up_operation(stack, operation)]
+    for operation in deployment.get("pending_operations") or []:
+        actions += clean_up_operation(stack, operation)
+    if Leftovers(deployment):  # Only now is it known that no update runs.
+        actions += _repair(stack, stack.deployment(), force=False)
+    return actions
 
 
-def _export_and_clear(stack: PulumiStack) -> tuple[dict[str, Any], list[LockHolder] | None]:
-    """Return the state before clearing its pending operations, and the result of ``_clear_pending``."""
+def _export(stack: PulumiStack) -> dict[str, Any]:
+    """Return the state. Raises PulumiError if it cannot be read, or if a newer release has written it."""
     deployment = stack.deployment()
     stack.reject_newer_state(deployment)
-    return deployment, _clear_pending(stack, deployment)
+    return deployment
+
+
+def _repair(stack: PulumiStack, deployment: dict[str, Any], force: bool) -> list[str]:
+    """Repair what an interrupted replacement has left, if anything. Return one line per action. Raises PulumiError."""
+    leftovers = Leftovers(deployment)
+    if not leftovers:
+        return []
+    copy = save_copy(stack, deployment)
+    return [
+        *replace_state(stack, leftovers.repaired(), force),
+        f"repaired what the interrupted replacement of {join_names(leftovers.nodes)} has left in the state;"
+        f" the state before that is in {copy}",
+    ]
 
 
 def _clear_pending(stack: PulumiStack, deployment: dict[str, Any]) -> list[LockHolder] | None:

@@ -81,10 +81,11 @@ def is_cloud(url: str) -> bool:
 
 def project_name(folder: Path | None) -> str:
     """Return the name in the nearest Pulumi.yaml at or above a folder. A user's own program can have any name."""
-    return _top_level_value(_project_folder(folder) / "Pulumi.yaml", "name") or PROJECT
+    return _top_level_value(project_folder(folder) / "Pulumi.yaml", "name") or PROJECT
 
 
-def _project_folder(folder: Path | None) -> Path:
+def project_folder(folder: Path | None) -> Path:
+    """Return the nearest folder with a Pulumi.yaml at or above a folder, or else that folder."""
     start = (folder or Path()).absolute()
     return next((parent for parent in (start, *start.parents) if (parent / "Pulumi.yaml").is_file()), start)
 
@@ -128,7 +129,7 @@ class PulumiStack:
 
     def setting(self, key: str) -> str:
         """Return a top-level value of the stack file, or "" if it has none."""
-        return _top_level_value(_project_folder(self.folder) / f"Pulumi.{self.short_name}.yaml", key)
+        return _top_level_value(project_folder(self.folder) / f"Pulumi.{self.short_name}.yaml", key)
 
     def creation_options(self) -> list[str]:
         """Return the options for creating the stack. Without them, Pulumi deletes the stack file's encrypted key."""

@@ -12,6 +12,8 @@ from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack
 
 NOT_LOGGED_IN = re.compile("(?<!using access token from )PULUMI_ACCESS_TOKEN|not logged in|must be logged in", re.I)
 CORRUPT_STATE = re.compile("failed to load checkpoint|snapshot integrity", re.I)
+DUPLICATE_ENTRY = re.compile(r"duplicate resource \S+\$talos(-lifecycle)?:\S+ \(not marked for deletion\)")
+"""What Pulumi reports for the leftovers of a node's replacement, when it loads a state or is about to write one."""
 WRONG_PASSPHRASE = re.compile("incorrect passphrase", re.I)
 NO_PASSPHRASE = re.compile("passphrase must be set|passphrase.*not.*set", re.I)
 LOCKED = re.compile("currently locked by|another update is currently in progress", re.I)
@@ -54,6 +56,8 @@ def explain_error(output: str, stack: str) -> str:
             f" If its state was lost, `talos-stacks recover --stack {stack}` lists the backups. Only if the cluster"
             f" is new, create the stack with `talos-stacks pulumi stack init {stack}`"
         )
+    if DUPLICATE_ENTRY.search(output):
+        return f"the state of {stack} has a duplicate entry; `talos-stacks recover --stack {stack}` repairs it"
     if CORRUPT_STATE.search(output):
         return f"the state of {stack} cannot be read; `talos-stacks recover --stack {stack}` lists its backups"
     return ""

@@ -29,6 +29,8 @@ class DeployedCluster:
     """The nodes with a Membership, which are drained and reset when they are removed."""
     replaced_nodes: Set[str] = frozenset()
     """The nodes whose old machine has left the cluster in a replacement that then failed or was interrupted."""
+    rejoining_nodes: Set[str] = frozenset()
+    """Those of ``replaced_nodes`` whose new machine has a Membership. It may have got its config, unrecorded."""
     reset_nodes: Set[str] = frozenset()
     """The nodes that a refresh found reset or reverted to kubeadm. They rejoin as new machines."""
     machines: Set[str] = frozenset()
@@ -59,10 +61,13 @@ class DeployedCluster:
         machines = (platform or state).machines
         memberships, facts = state.recorded(tokens.MEMBERSHIP), state.outputs(tokens.BRING_UP)
         bootstrap = state.only(tokens.BOOTSTRAP)
+        left = frozenset(name for name, item in memberships.items() if item.is_pending_replacement)
+        rejoining = _rejoining_nodes(state)
         return cls(
             applied_nodes=frozenset(state.recorded(tokens.CONFIGURATION_APPLY)),
             memberships=frozenset(memberships),
-            replaced_nodes=frozenset(name for name, item in memberships.items() if item.is_pending_replacement),
+            replaced_nodes=left | rejoining,
+            rejoining_nodes=rejoining,
             reset_nodes=frozenset(name for name, item in memberships.items() if item.outputs.get("stage")),
             machines=frozenset(machines),
             protected_machines=frozenset(name for name, machine in machines.items() if machine.is_protected),
@@ -75,3 +80,13 @@ class DeployedCluster:
             architecture=facts.get("architecture", ""),
             written_by=stored_releases(platform or state),
         )
+
+
+def _rejoining_nodes(state: StateIndex) -> frozenset[str]:
+    """Pulumi may also delete a ConfigurationApply before the old Membership, whose node is then still a member."""
+    applies = state.recorded(tokens.CONFIGURATION_APPLY)
+    names = set()
+    for name, membership in state.existing(tokens.MEMBERSHIP).items():
+        if name in applies and applies[name].is_pending_replacement and applies[name].is_older_than(membership):
+            names.add(name)
+    return frozenset(names)

@@ -3,6 +3,7 @@
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field
+from datetime import datetime
 from typing import Any
 
 from talos_stacks.pulumi_state import tokens
@@ -136,6 +137,12 @@ class StateResource:
     def output(self, name: str) -> Any:
         """Return an output with its secrets revealed, or None."""
         return reveal(self.outputs.get(name))
+
+    def is_older_than(self, other: "StateResource") -> bool:
+        """Return whether the state says that Pulumi created this resource before another."""
+        if not self.created or not other.created:
+            return False
+        return datetime.fromisoformat(self.created) < datetime.fromisoformat(other.created)
 
     def is_within(self, component: str) -> bool:
         """Return whether this is a component with that type token, or one of its descendants."""

@@ -195,6 +195,11 @@ def test_replaced_machine_gets_its_config_again(resources: Requests, topology: T
         assert {*vms, membership} <= urn_suffixes(request.dependencies)
 
 
+def test_interrupted_replacement_leaves_no_old_entry_beside_the_new_one(resources: Requests) -> None:
+    for kind in ("Membership", "Release", "ConfigurationApply"):
+        assert {request.deleteBeforeReplace for request in of_kind(resources, kind).values()} == {True}
+
+
 def test_node_leaves_cluster_before_machine_is_deleted(resources: Requests, topology: Topology) -> None:
     for name, request in of_kind(resources, "Membership").items():
         vms = machine_of(resources, topology, name)

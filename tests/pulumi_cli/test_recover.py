@@ -18,8 +18,10 @@ from talos_stacks.pulumi_cli import lock_holders, state_store, statefiles
 from talos_stacks.pulumi_cli.processes import User, current_user
 from talos_stacks.pulumi_cli.recover import clean_up_operation, recover
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack
+from talos_stacks.pulumi_cli.stack_errors import explain_error
 from talos_stacks.pulumi_cli.state_backups import newest_backups
 from tests.lifecycle.snapshots.files import bucket
+from tests.pulumi_state.replacement import membership, release
 from tests.serving import serve_in_thread
 
 ROOT = {"urn": "urn:pulumi:trial::own::pulumi:pulumi:Stack::own-trial", "type": "pulumi:pulumi:Stack", "custom": False}
@@ -68,7 +70,7 @@ def write_backup(stack):
 
 def write_lock(stack, **changes):
     file = stack.folder / "state/.pulumi/locks/organization/own/trial/one.json"
-    file.parent.mkdir(parents=True)
+    file.parent.mkdir(parents=True, exist_ok=True)
     holder = {"pid": UNUSED_PID, "username": current_user().name, "hostname": socket.gethostname()}
     file.write_text(json.dumps(holder | {"timestamp": "2026-12-01T00:00:00Z"} | changes))
     return file
@@ -141,6 +143,41 @@ def test_damaged_state_is_restored_only_when_its_lock_holder_is_dead(stack, monk
     monkeypatch.delenv("CI")
     removed, restored = recover(stack, force=False, restore="yes")
     assert removed.startswith("lock removed") and restored.startswith("restored the state") and not lock.exists()
+
+
+def write_state(stack, *resources):
+    stack.create()
+    file = stack.folder / STATE
+    state = json.loads(file.read_text())
+    state["checkpoint"]["latest"]["resources"] = [ROOT, *({**entry, "custom": False} for entry in resources)]
+    file.write_text(json.dumps(state))
+
+
+@pytest.mark.parametrize("marks", [{"delete": True}, {}], ids=["superseded", "invalid"])
+def test_duplicate_entry_is_removed_after_a_copy_once_no_update_runs(stack, monkeypatch, marks):
+    write_state(stack, membership(11), release(12), release(3, **marks))
+    if not marks:
+        assert "recover --stack trial` repairs it" in explain_error(stack.run("refresh", "--yes").stderr, "trial")
+    write_lock(stack)
+    monkeypatch.setenv("CI", "true")
+    with pytest.raises(PulumiError, match="cannot check whether that update is still running"):
+        recover(stack, force=False)
+    assert len(stack.deployment()["resources"]) == 4
+
+    removed, repaired = recover(stack, force=True)
+    assert removed.startswith("lock removed") and "the interrupted replacement of w-1" in repaired
+    assert [entry["created"][14:16] for entry in stack.deployment()["resources"][1:]] == ["11", "12"]
+    assert recover(stack, force=False) == []
+    copy = Path(repaired.rpartition(" is in ")[2])
+    assert len(json.loads(copy.read_text())["deployment"]["resources"]) == 4 and copy.stat().st_mode & 0o777 == 0o600
+
+
+def test_state_is_not_repaired_without_a_copy(stack):
+    write_state(stack, release(12), release(3))
+    (stack.folder / ".engine").write_text("")
+    with pytest.raises(PulumiError, match="was not changed, because no copy of it can be written"):
+        recover(stack, force=False)
+    assert len(stack.deployment()["resources"]) == 3
 
 
 @pytest.mark.parametrize(

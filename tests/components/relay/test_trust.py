@@ -56,3 +56,11 @@ async def test_cluster_tells_whether_an_interrupted_update_configured_the_node(n
     query = "talos_stacks.lifecycle.talos_upgrade.interrupted.nodes_by_address"
     monkeypatch.setattr(query, AsyncMock(return_value=nodes))
     assert await is_allowed(DeployedState(memberships={NODE.name}, is_bootstrapped=True)) is expected
+
+
+async def test_node_that_has_rejoined_unrecorded_is_verified(monkeypatch):
+    nodes = {str(NODE.address): SimpleNamespace(is_foreign=False)}
+    query = "talos_stacks.lifecycle.talos_upgrade.interrupted.nodes_by_address"
+    monkeypatch.setattr(query, AsyncMock(return_value=nodes))
+    names = dict.fromkeys(("memberships", "replaced_nodes", "rejoining_nodes"), frozenset({NODE.name}))
+    assert not await is_allowed(DeployedState(applied(pendingReplacement=True), is_bootstrapped=True, **names))

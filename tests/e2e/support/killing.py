@@ -11,8 +11,8 @@ import signal
 import subprocess
 import sys
 import time
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager, suppress
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import AbstractContextManager, contextmanager, suppress
 from dataclasses import dataclass
 from functools import lru_cache
 from pathlib import Path
@@ -75,11 +75,25 @@ def kill_when(rehearsal: Rehearsal, is_reached: Callable[[Progress], bool]) -> P
     return read_progress(rehearsal)
 
 
-@contextmanager
-def background_up(rehearsal: Rehearsal, *options: str) -> Iterator["subprocess.Popen[bytes]"]:
+def kill_command_when(rehearsal: Rehearsal, arguments: Sequence[str], is_reached: Callable[[Progress], bool]) -> None:
+    """Run ``talos-stacks ARGUMENTS --yes``, and kill its ``pulumi up`` as soon as ``is_reached``."""
+    command = [sys.executable, "-m", "talos_stacks.cli", *arguments, "--yes", "--project", str(rehearsal.project)]
+    with _in_background(rehearsal, *command, "--stack", rehearsal.stack) as process:
+        progress = kill_engine_when(rehearsal, process, lock_holder(rehearsal, process, "up"), is_reached)
+        assert progress is not None, f"the command ended before the kill:\n{up_log(rehearsal).read_text()}"
+        assert process.wait(LONGEST_RUN) == 1
+    eventually(lambda: not orphaned_processes(rehearsal), what="the exit of the killed update's processes")
+
+
+def background_up(rehearsal: Rehearsal, *options: str) -> AbstractContextManager["subprocess.Popen[bytes]"]:
     """Start ``pulumi up`` in a new process group, and kill that group when the block ends."""
+    return _in_background(rehearsal, *rehearsal.engine, *UP, *options)
+
+
+@contextmanager
+def _in_background(rehearsal: Rehearsal, *command: str) -> Iterator["subprocess.Popen[bytes]"]:
     with up_log(rehearsal).open("ab") as log:
-        process = rehearsal.spawn(*rehearsal.engine, *UP, *options, stdout=log, stderr=log, start_new_session=True)
+        process = rehearsal.spawn(*command, stdout=log, stderr=log, start_new_session=True)
     try:
         yield process
     finally:
@@ -123,16 +137,19 @@ def _fingerprint(state_file: Path, journal_file: Path) -> tuple[int, ...]:
     return (state.st_ino, state.st_mtime_ns, state.st_size, journal.st_size)
 
 
-def lock_holder(rehearsal: Rehearsal, process: "subprocess.Popen[bytes]") -> int:
-    """Wait until Pulumi holds the stack's lock, and return its process ID."""
+def lock_holder(rehearsal: Rehearsal, process: "subprocess.Popen[bytes]", command: str = "") -> int:
+    """Wait until Pulumi holds the stack's lock, for ``command`` if one is given, and return its process ID."""
 
     def holder() -> int | None:
         assert process.poll() is None, f"Pulumi exited before it locked the stack:\n{up_log(rehearsal).read_text()}"
         with suppress(OSError, ValueError):  # The lock file is missing or still empty.
-            return next((int(json.loads(lock.read_text())["pid"]) for lock in locks(rehearsal)), None)
+            for lock in locks(rehearsal):
+                pid = int(json.loads(lock.read_text())["pid"])
+                if not command or command in Path(f"/proc/{pid}/cmdline").read_text().split("\0"):
+                    return pid
         return None
 
-    pid = eventually(holder, what="the stack's lock")
+    pid = eventually(holder, what="the stack's lock", within=LONGEST_RUN)
     assert pid is not None
     assert Path(f"/proc/{pid}/exe").readlink().name == "pulumi"
     return pid

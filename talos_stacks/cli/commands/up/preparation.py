@@ -17,6 +17,7 @@ from talos_stacks.pulumi_cli.shims import with_language_host
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack, is_cloud
 from talos_stacks.pulumi_cli.stack_errors import NO_STACK, explain_error
 from talos_stacks.pulumi_state import StateIndex
+from talos_stacks.pulumi_state.leftovers import Leftovers
 
 _PASSPHRASE = "PULUMI_CONFIG_PASSPHRASE"  # noqa: S105 - the name of a variable
 
@@ -43,7 +44,7 @@ def prepare(stack: StackFile, target: PulumiStack, *, yes: bool, may_create: boo
             raise CliError(backend.explain_failure(stack, str(error))) from None
         _create(stack, target, yes=yes)
         deployment = {}
-    if deployment is None or deployment.get("pending_operations"):
+    if deployment is None or deployment.get("pending_operations") or Leftovers(deployment):
         recover_dead_update(target, yes=yes)
         deployment = target.deployment()
     target.reject_newer_state(deployment)

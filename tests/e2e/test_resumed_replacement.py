@@ -1,0 +1,133 @@
+"""A replacement is killed after each of its steps, and `talos-stacks up` resumes it."""
+
+import json
+
+import pytest
+
+from talos_stacks.pulumi_state import StateIndex, tokens
+from tests.e2e.support.killing import checkpoint, kill_command_when, read_progress, state_file
+from tests.e2e.support.small import small_cluster
+
+pytestmark = pytest.mark.stack
+
+WORKER = "small-worker"
+VMS = {"proxmox": "VmLegacy", "openstack": "Instance", "scaleway": "Server"}
+REPLACING_KEYS = {"proxmox": ("vmId", [221, 222, 223]), "openstack": ("bootVolume", [{"size": 40}, None, None])}
+"""A key of the node, and a value for each replacement in a test. Other platforms use `talos-stacks replace`."""
+
+
+class Replacement:
+    """One replacement of the worker. A step counts as done from the moment that it ends, so none can be missed."""
+
+    def __init__(self, rehearsal, value=None):
+        self.rehearsal = rehearsal
+        self.kind = rehearsal.topology["platform"]["kind"]
+        self.vm = VMS.get(self.kind)
+        self.old = StateIndex.of_deployment(checkpoint(rehearsal))
+        self.since = len(rehearsal.journal())
+        self.entry = dict(rehearsal.node(WORKER))
+        if self.kind in REPLACING_KEYS:
+            key = REPLACING_KEYS[self.kind][0]
+            self._write({name: it for name, it in {**self.entry, key: value}.items() if it is not None})
+
+    def revert(self):
+        self._write(self.entry)
+
+    def _write(self, entry):
+        self.rehearsal.topology["nodes"][-1] = entry
+        self.rehearsal.write()
+
+    def is_done(self, step, progress):
+        action, subject = step.split()
+        if action == "event":
+            return WORKER in self.rehearsal.machines_with(subject, self.since)
+        kind = self.vm if subject == "VM" else subject
+        current = StateIndex.of_deployment(checkpoint(self.rehearsal)).existing(kind).get(WORKER)
+        is_created = current is not None and self.old.existing(kind)[WORKER].is_older_than(current)
+        if action == "deleted":
+            return is_created or current is None
+        if action == "creating":
+            return is_created or (current is None and f"{kind} {WORKER}" in progress.pending)
+        return is_created
+
+    def kill_after(self, step):
+        """Begin or resume the replacement. Until the old machine is gone, only `replace` knows of the request."""
+        progress = read_progress(self.rehearsal)
+        if self.is_done(step, progress):
+            return
+        has_lost_machine = self.is_done("deleted VM" if self.vm else "deleted Membership", progress)
+        command = ["up"] if self.kind in REPLACING_KEYS or has_lost_machine else ["replace", WORKER]
+        kill_command_when(self.rehearsal, command, lambda progress: self.is_done(step, progress))
+
+    def finish(self):
+        """Run `up`, and assert that it leaves a configured node, a healthy cluster and nothing to do."""
+        output = self.rehearsal.cli("up", "--yes")
+        assert "not verified" not in output
+        machines = self.rehearsal.machines()
+        assert {name: machine["stage"] for name, machine in machines.items()} == dict.fromkeys(machines, "running")
+        assert len(machines) == len(self.rehearsal.topology["nodes"]) and machines[WORKER]["joined"]
+        assert set(self.rehearsal.machines_with("reset", self.since)) == {WORKER}
+        assert all(resource.exists for resource in StateIndex.of_deployment(checkpoint(self.rehearsal)))
+        assert self.rehearsal.steps() == {} and self.rehearsal.journal("violation") == []
+        return output
+
+
+@pytest.fixture
+def deploy(rehearsal, monkeypatch):
+    monkeypatch.setenv("CI", "")  # in CI, no lock is known to be stale
+
+    def deploy(kind):
+        rehearsal.topology = small_cluster(kind)
+        rehearsal.save()
+        rehearsal.start()
+        rehearsal.up()
+        return rehearsal
+
+    return deploy
+
+
+def damage_like_release_0_7(replacement):
+    """Write what `up --skip-preview` has left there: the old Release is a second current entry."""
+    file = state_file(replacement.rehearsal)
+    state = json.loads(file.read_text())
+    entries = state["checkpoint"]["latest"]["resources"]
+    old = replacement.old.existing(tokens.RELEASE)[WORKER]
+    position = next(position for position, entry in enumerate(entries) if entry["urn"] == old.urn)
+    entries.insert(position + 1, {**entries[position], "created": old.created})
+    for entry in entries:
+        entry.pop("pendingReplacement", None)
+    file.write_text(json.dumps(state))
+
+
+def test_new_vm_that_waits_for_its_config_gets_it_in_the_next_update(deploy):
+    replacement = Replacement(deploy("proxmox"), 221)
+    replacement.kill_after("created Release")
+    assert not any(entry.get("delete") for entry in checkpoint(replacement.rehearsal)["resources"])
+    replacement.finish()
+
+
+@pytest.mark.exhaustive
+@pytest.mark.parametrize("kind", ["bare-metal", *VMS])
+def test_replacement_resumes_after_each_step_and_after_a_revert(deploy, kind):
+    cluster = deploy(kind)
+    first, second, third = REPLACING_KEYS.get(kind, ("", [None] * 3))[1]
+    vm_steps = ["deleted VM", "creating VM", "created VM"] if kind in VMS else []
+
+    replacement = Replacement(cluster, first)
+    for step in ["event reset", "deleted Membership", *vm_steps, "created Membership", "deleted Release"]:
+        replacement.kill_after(step)
+    for step in ["created Release", "event configuration", "created ConfigurationApply"]:
+        replacement.kill_after(step)
+    replacement.finish()
+    assert replacement.is_done("created VM" if kind in VMS else "created Membership", read_progress(cluster))
+
+    replacement = Replacement(cluster, second)
+    replacement.kill_after("event reset")
+    replacement.revert()
+    replacement.finish()
+
+    replacement = Replacement(cluster, third)
+    replacement.kill_after("created Release")
+    replacement.revert()
+    damage_like_release_0_7(replacement)
+    assert f"repaired what the interrupted replacement of {WORKER} has left" in replacement.finish()
