@@ -89,6 +89,7 @@ nav:
       - reference/templates.md
       - reference/import.md
       - reference/lab.md
+      - reference/proxmox-checks.md
       - reference/versions.md
       - reference/limits.md
       - reference/performance.md

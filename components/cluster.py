@@ -618,6 +618,7 @@ def _power_behavior(module: PlatformModule, shared: SharedResources) -> PowerBeh
         shared.obstacles.check_update,
         rewires=module.rewires,
         confirm_update=shared.obstacles.confirm_update,
+        is_kept_running=shared.obstacles.is_kept_running,
     )
 
 

@@ -272,6 +272,14 @@ class PlatformModule(ABC):
         return None
 
     @staticmethod
+    async def is_kept_running(platform: Any, name: str, /) -> bool:
+        """Ask the ``Platform`` component whether it would start a node's machine again after Talos has shut down.
+
+        Talos then is not shut down, and the component stops the machine in a hook of its own.
+        """
+        return False
+
+    @staticmethod
     async def unconfirmed_change(platform: Any, name: str, /) -> str:
         """Ask the ``Platform`` component for a change that the provider has made, and the machine does not show."""
         return ""
@@ -280,7 +288,7 @@ class PlatformModule(ABC):
     async def obstacles(platform: Any, name: str, update: pulumi.ResourceHookArgs | None, /) -> Sequence[str]:
         """Ask the ``Platform`` component why a machine's update would fail, or its deletion if ``update`` is None.
 
-        Each reason continues a sentence that starts with the node's name, and ends with the fix. If the platform does
-        not answer, log a warning and return none.
+        Each reason continues a sentence that starts with the node's name, and ends with the fix. A check that could not
+        run has not passed, so a platform that does not answer is a reason too.
         """
         return ()

@@ -18,14 +18,21 @@ def with_direct_change(
         try:
             await change()
         except pulumi.RunError as error:
-            # Pulumi calls error hooks only for a provider's failure, and the gates hold a rollout slot by now.
-            failure = pulumi.ErrorHookArgs(
-                args.urn, args.id, args.name, args.type, failed_operation="update", errors=[str(error)]
-            )
-            for hook in gates.on_error or ():
-                if inspect.isawaitable(result := hook(failure)):
-                    await result
+            await run_error_hooks(args, error, gates)
             raise
 
     hook = pulumi.ResourceHook(f"change the disks of {name}", run)
     return pulumi.ResourceHookBinding.merge(gates, pulumi.ResourceHookBinding(before_update=[hook]))
+
+
+async def run_error_hooks(args: pulumi.ResourceHookArgs, error: Exception, hooks: pulumi.ResourceHookBinding) -> None:
+    """Report that a hook after the gates has failed.
+
+    Pulumi calls error hooks only for a provider's failure, and the gates hold a rollout slot by now.
+    """
+    failure = pulumi.ErrorHookArgs(
+        args.urn, args.id, args.name, args.type, failed_operation="update", errors=[str(error)]
+    )
+    for hook in hooks.on_error or ():
+        if inspect.isawaitable(result := hook(failure)):
+            await result

@@ -32,6 +32,10 @@ class ObstacleCheck:
         """Return whether the platform reports a node's machine as running, or None if that is unknown."""
         return await self._module.is_running(self._platform, name)
 
+    async def is_kept_running(self, name: str) -> bool:
+        """Return whether the platform would start a node's machine again after Talos has shut down."""
+        return await self._module.is_kept_running(self._platform, name)
+
     async def confirm_update(self, name: str) -> None:
         """Raise ``pulumi.RunError`` if the platform does not show what the provider has done to a node's machine."""
         if problem := await self._module.unconfirmed_change(self._platform, name):

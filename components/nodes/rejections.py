@@ -5,6 +5,14 @@ from collections.abc import Iterable
 import pulumi
 
 
+def unreadable_machine(error: object) -> str:
+    """Return the obstacle for a machine that could not be checked. It continues a sentence after the node's name."""
+    return (
+        f"has a VM that could not be read ({error}); run the same command again once the platform answers and the"
+        " credential may read the VM, or set `hold: true` to continue without the node"
+    )
+
+
 class Rejections:
     """The errors that hooks have found, under one summary."""
 

@@ -46,6 +46,8 @@ class PowerBehavior:
     """Returns whether an update attaches the machine to another network. Its node then changes alone."""
     confirm_update: Callable[[str], Awaitable[None]] | None = None
     """Raises ``pulumi.RunError`` if the platform does not show the update of a node's machine."""
+    is_kept_running: Callable[[str], Awaitable[bool]] | None = None
+    """Returns whether the platform would start a node's machine again after Talos has shut down, as HA does."""
 
 
 class MachineHooks(NodeHooks):
@@ -205,11 +207,14 @@ class MachineHooks(NodeHooks):
         is_running = partial(self._power.is_running, node.name) if self._power.is_running else None
         if self._power.starts_stopped_machines and is_running and await is_running() is None:
             raise pulumi.RunError(f"{node.name}: not drained, because the platform does not report its power state")
+        shut_down = self._power.starts_stopped_machines
+        if self._power.is_kept_running and await self._power.is_kept_running(node.name):
+            shut_down = False
         operation.prior = await prepare_power_off(
             Outage(**outage_fields(self._topology, node, self._control_planes)),
             await self._credentials(),
             self._wait_options.report,
-            shut_down=self._power.starts_stopped_machines,
+            shut_down=shut_down,
             is_running=is_running,
             holds_quorum_lock=operation.holds_quorum_lock,
         )

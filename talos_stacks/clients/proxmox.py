@@ -2,7 +2,8 @@
 
 import asyncio
 import re
-from collections.abc import Mapping
+import time
+from collections.abc import Collection, Mapping
 from http import HTTPStatus
 from typing import Any
 from urllib.parse import quote, urljoin
@@ -14,7 +15,10 @@ from talos_stacks.clients.json_api import JsonClient, provider_verification
 _TIMEOUT = 20.0  # seconds, for each request
 NO_ROUTE = 595
 """The status of a request that Proxmox VE cannot pass on to its host. The response has no body."""
-_MAX_MESSAGE = 200  # characters
+_MAX_MESSAGE = 400  # characters
+_TASK_LIMIT = 6 * 3600.0  # seconds, enough to copy some TiB
+_POLL_ATTEMPTS = 10
+"""How often a task's status is requested in a row without an answer. The task goes on meanwhile."""
 _TASK_SUCCESS = re.compile(r"OK|WARNINGS: \d+")
 _TOKEN = re.compile(r"\S+@\S+!\S+=[a-zA-Z0-9-]+")
 """The format that the Proxmox VE provider accepts."""
@@ -25,7 +29,19 @@ class ProxmoxError(Exception):
 
     def __init__(self, status: int | None, message: str) -> None:
         self.status = status
-        super().__init__(f"Proxmox VE: {' '.join(message.split())[:_MAX_MESSAGE]}")
+        super().__init__(f"Proxmox VE: {_shorten(' '.join(message.split()))}")
+
+    @property
+    def is_unanswered(self) -> bool:
+        """Whether the host gave no answer. Just after a host has died, a request hangs instead of returning 595."""
+        return self.status in (None, NO_ROUTE)
+
+
+def _shorten(message: str) -> str:
+    """Drop the middle of a long message. A failed command comes first in it, and the reason last."""
+    if len(message) <= _MAX_MESSAGE:
+        return message
+    return f"{message[: _MAX_MESSAGE // 4]} ... {message[-_MAX_MESSAGE * 3 // 4 :]}"
 
 
 def is_token(text: str) -> bool:
@@ -92,6 +108,20 @@ class Client(JsonClient):
         """Return the IDs of the files and disks on a datastore."""
         return {entry["volid"] for entry in await self.get(f"/nodes/{host}/storage/{datastore}/content")}
 
+    async def rejected_tags(self, tags: Collection[str]) -> list[str]:
+        """Return the tags that the token may neither add to a VM nor remove from it.
+
+        This is the rule of ``assert_tag_permissions`` in PVE/GuestHelpers.pm. Proxmox VE shows the setting only to a
+        token with ``Sys.Audit`` on ``/``.
+        """
+        options = await self.get("/cluster/options")
+        rejected = set(tags) & set(options.get("registered-tags") or ())
+        if (options.get("user-tag-access") or {}).get("user-allow", "free") != "free":
+            rejected |= set(tags) - set(options.get("allowed-tags") or ())
+        if not rejected or "Sys.Modify" in await self.privileges("/"):
+            return []
+        return sorted(rejected)
+
     async def stop_permanently(self, host: str, vm_id: int, poll_interval: float) -> None:
         """Cut a VM's power, and then keep it from starting at boot."""
         path = f"/nodes/{host}/qemu/{vm_id}"
@@ -102,13 +132,30 @@ class Client(JsonClient):
         self, host: str, method: str, url_path: str, poll_interval: float, parameters: Mapping[str, str] | None = None
     ) -> None:
         """Send a request that starts a task on a host, and wait until the task has succeeded."""
-        task = quote((await self._request_json(method, url_path, params=parameters))["data"], safe="")
-        while (status := await self.get(f"/nodes/{host}/tasks/{task}/status"))["status"] == "running":
+        task = (await self._request_json(method, url_path, params=parameters))["data"]
+        deadline = time.monotonic() + _TASK_LIMIT
+        while (status := await self._task_status(host, task, poll_interval))["status"] == "running":
+            if time.monotonic() > deadline:
+                raise ProxmoxError(HTTPStatus.OK, f"the task {task} still runs after {_TASK_LIMIT / 3600:g} hours")
             await asyncio.sleep(poll_interval)
         if not _TASK_SUCCESS.fullmatch(status["exitstatus"]):
-            raise ProxmoxError(HTTPStatus.OK, status["exitstatus"])
+            raise ProxmoxError(HTTPStatus.OK, f"{status['exitstatus']} (task {task})")
+
+    async def _task_status(self, host: str, task: str, poll_interval: float) -> Any:
+        attempts = 0
+        while True:
+            try:
+                return await self.get(f"/nodes/{host}/tasks/{quote(task, safe='')}/status")
+            except ProxmoxError as error:
+                attempts += 1
+                if attempts == _POLL_ATTEMPTS:
+                    reason = str(error).removeprefix("Proxmox VE: ")
+                    raise ProxmoxError(error.status, f"the task {task} may still run: {reason}") from None
+            await asyncio.sleep(poll_interval)
 
     def _error(self, status: int | None, message: str, body: Mapping[str, Any]) -> ProxmoxError:
         if status == NO_ROUTE:
             message = f"a host does not answer ({message}); try again once it is back, or is listed as offline"
+        if isinstance(errors := body.get("errors"), dict):
+            message = " ".join([message, *(f"{name}: {reason}" for name, reason in errors.items())])
         return ProxmoxError(status, message)

@@ -50,6 +50,15 @@ class Drive:
         """The serial number, or an empty string."""
         return self.options.get("serial", "")
 
+    @property
+    def text(self) -> str:
+        """The value in a VM's configuration."""
+        return ",".join([self.volume, *(f"{name}={value}" for name, value in self.options.items())])
+
+    def with_options(self, **options: str | None) -> "Drive":
+        """Return the drive with other options. None keeps an option as it is."""
+        return Drive(self.volume, {**self.options, **{name: value for name, value in options.items() if value}})
+
     def belongs_to(self, vm_id: int) -> bool:
         """Return whether Proxmox VE deletes the volume with this VM. A CSI driver names its volumes after another."""
         return bool(self.datastore) and re.search(rf"[:/]vm-{vm_id}-", self.volume) is not None
@@ -105,6 +114,32 @@ class ObservedVm:
     def is_protected(self) -> bool:
         """Whether Proxmox VE rejects the deletion of the VM and of its disks."""
         return bool(int(self.config.get("protection", 0)))
+
+    @property
+    def is_ha_managed(self) -> bool:
+        """Whether HA decides if the VM runs. It then starts the VM again within seconds after its guest's shutdown."""
+        return self.ha_state not in (None, "ignored")
+
+    @property
+    def cores(self) -> int:
+        """The cores of each socket."""
+        return int(self.config.get("cores", 1))
+
+    @property
+    def memory(self) -> int:
+        """The memory in MiB."""
+        return int(str(self.config.get("memory", 512)).removeprefix("current="))
+
+    @property
+    def tags(self) -> set[str]:
+        """The tags."""
+        return set(re.findall(r"[^;, ]+", str(self.config.get("tags", ""))))
+
+    @property
+    def replaced_drives(self) -> dict[str, Drive]:
+        """The attached disks that a pending change detaches at the next start, or replaces with another volume."""
+        after = {interface: drive.volume for interface, drive in drives_in(self.next_config).items()}
+        return {interface: drive for interface, drive in self.drives.items() if after.get(interface) != drive.volume}
 
     @property
     def drives(self) -> dict[str, Drive]:

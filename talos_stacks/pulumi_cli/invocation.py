@@ -68,6 +68,12 @@ def is_partial_update(stack: str) -> bool:
     return bool(option_values(*SELECTING_FLAGS, stack=stack))
 
 
+def is_refreshing(stack: str) -> bool:
+    """Return whether Pulumi was told to refresh the state before it runs the program."""
+    flags = {"-r", "--refresh", "--refresh=true"}
+    return any(flags.intersection(command.arguments) for command in invocations(stack))
+
+
 def _is_inline(command: Invocation, stack: str | None) -> bool:
     stacks = [name.rpartition("/")[2] for name in command.values(*STACK_FLAGS)]
     return any(command.values("--client")) and (stack is None or stack in stacks)

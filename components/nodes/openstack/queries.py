@@ -11,6 +11,7 @@ from talos_stacks.topology import Topology
 
 from ...messages import removal_suffix
 from ..inputs import changed_inputs
+from ..rejections import unreadable_machine
 from .deployed import DeployedResources
 from .provider import SECRET, open_session
 
@@ -29,7 +30,7 @@ class Queries:
         self._topology, self._config, self._resources = topology, config, resources
         self._lock = asyncio.Lock()
         self._session: Session | None = None
-        self._login_error: str | None = None
+        self._login_error: Exception | None = None
 
     async def is_running(self, name: str) -> bool | None:
         """Return whether a node's server runs, or None if Nova does not answer."""
@@ -60,7 +61,12 @@ class Queries:
                 reasons += await _resize_obstacles(session, self._topology, name, server, changes["flavorName"])
             return reasons
 
-        return await self._ask(f"whether Nova would change the server of {name}", query) or []
+        from talos_stacks.clients.openstack import CloudError  # most previews do not need httpx
+
+        try:
+            return await self._require(f"whether Nova would change the server of {name}", query) or []
+        except CloudError as error:
+            return [unreadable_machine(error)]
 
     async def extend_boot_volume(self, name: str, size: int) -> None:
         """Extend the boot volume of a node's server. Raises ``pulumi.RunError``."""
@@ -109,21 +115,29 @@ class Queries:
         """Run a query. If that is not possible, warn that ``subject`` was not checked, and return None."""
         from talos_stacks.clients.openstack import CloudError  # most previews do not need httpx
 
+        try:
+            return await self._require(subject, query)
+        except CloudError as error:
+            pulumi.log.warn(f"could not check {subject}: {error}")
+            return None
+
+    async def _require(self, subject: str, query: Callable[["Session"], Awaitable[T]]) -> T | None:
+        """Run a query that a step depends on. Raises CloudError. Only without a credential, warn and return None."""
+        from talos_stacks.clients.openstack import CloudError  # most previews do not need httpx
+
         async with self._lock:  # Repeating a rejected login can lock the account.
             self._session = self._session or await open_session(self._topology, self._config)
             if self._session is None:
-                reason = f"{SECRET} is not set"
-            elif self._login_error is not None:
-                reason = self._login_error
-            else:
-                try:
-                    return await query(self._session)
-                except CloudError as error:
-                    reason = str(error)
-                    if error.status == HTTPStatus.UNAUTHORIZED:
-                        self._login_error = reason
-        pulumi.log.warn(f"could not check {subject}: {reason}")
-        return None
+                pulumi.log.warn(f"could not check {subject}: {SECRET} is not set")
+                return None
+            if self._login_error is not None:
+                raise self._login_error
+            try:
+                return await query(self._session)
+            except CloudError as error:
+                if error.status == HTTPStatus.UNAUTHORIZED:
+                    self._login_error = error
+                raise
 
 
 def _status_obstacles(server: Mapping[str, Any], stored: str) -> Iterator[str]:

@@ -67,7 +67,7 @@ class DeployedVm:
         return self.devices("disks")[0].get("datastoreId") != datastore
 
     def devices(self, name: str) -> list[Mapping[str, Any]]:
-        """Return a list such as ``disks``. A disk that was removed in Proxmox VE leaves an empty item."""
+        """Return a list such as ``disks``. A device that was removed in Proxmox VE may leave an empty item."""
         if name == "disks":
             return owned_disks(self.outputs)
         return [device or {} for device in self.outputs.get(name) or ()]

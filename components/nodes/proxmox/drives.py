@@ -1,14 +1,15 @@
-"""Read the disks in a VM's configuration, and change single ones through the API of qemu-server."""
+"""Change single disks of a VM through the API of qemu-server."""
 
 from collections.abc import Collection, Mapping, Sequence
+from http import HTTPStatus
 
-from talos_stacks.clients.proxmox import Client
+from talos_stacks.clients.proxmox import Client, ProxmoxError
 from talos_stacks.clients.proxmox_vm import Drive as Drive  # a released name
+from talos_stacks.clients.proxmox_vm import ObservedVm, observe_vm
 from talos_stacks.clients.proxmox_vm import drives_in as drives_in  # a released name
 
 from .disk_tags import WantedDisk
-
-_POLL_INTERVAL = 1.0  # seconds
+from .observations import POLL_INTERVAL
 
 
 def taken_slots(
@@ -25,8 +26,18 @@ def taken_slots(
     return list(filter(is_taken, wanted[1:]))
 
 
+def data_drive(disk: WantedDisk, volume: str) -> Drive:
+    """Return a data disk with the options that the stack gives it. A volume such as ``local-lvm:32`` is allocated."""
+    return Drive(volume, {}).with_options(discard="on", iothread="1", serial=disk.serial, ssd="1", cache=disk.cache)
+
+
 class DriveChanges:
-    """Gives one VM the wanted disks. No request names any other disk. Methods raise ProxmoxError."""
+    """Gives one VM the wanted disks. No request names any other disk. Methods raise ProxmoxError.
+
+    Proxmox VE keeps a change to the options of a running VM's disk as a pending entry, which names the volume and its
+    size. Neither a move nor a resize updates that entry, and the next start applies it. After a move, the VM would then
+    point at the deleted source.
+    """
 
     def __init__(self, client: Client, host: str, vm_id: int) -> None:
         self._client = client
@@ -35,7 +46,7 @@ class DriveChanges:
 
     async def read(self) -> dict[str, Drive]:
         """Return the disks that the VM has now."""
-        return drives_in(await self._client.vm_config(self._host, self._vm_id))
+        return (await self._observe()).drives
 
     async def detach(self, interface: str) -> None:
         """Detach a disk of the VM's own, which stays as an unused disk."""
@@ -43,24 +54,71 @@ class DriveChanges:
         if drive and drive.belongs_to(self._vm_id):
             await self._run("POST", "config", {"delete": interface})
 
-    async def apply(self, disk: WantedDisk, *, only_grow: bool = False) -> None:
-        """Create a disk, or change its size and, unless ``only_grow`` is set, its cache mode and datastore."""
-        drive = (await self.read()).get(disk.interface)
-        if drive is None:
-            options = {"discard": "on", "iothread": "1", "serial": disk.serial, "ssd": "1", "cache": disk.cache}
-            await self._configure(disk.interface, f"{disk.datastore}:{disk.size}", options)
-            return
-        if not only_grow and disk.cache and disk.cache != drive.cache:
-            await self._configure(disk.interface, drive.volume, {**drive.options, "cache": disk.cache})
-        if not only_grow and disk.datastore != drive.datastore:
-            await self._run("POST", "move_disk", {"disk": disk.interface, "storage": disk.datastore, "delete": "1"})
-        if disk.size > drive.size:
-            await self._run("PUT", "resize", {"disk": disk.interface, "size": f"{disk.size}G"})
+    async def apply(self, disk: WantedDisk, *, only_grow: bool = False, volume: str = "") -> None:
+        """Create a disk, or change its size and, unless ``only_grow`` is set, its cache mode and datastore.
 
-    async def _configure(self, interface: str, volume: str, options: Mapping[str, str | None]) -> None:
-        settings = (f"{name}={value}" for name, value in options.items() if value)
-        await self._run("POST", "config", {interface: ",".join([volume, *settings])})
+        ``volume`` is an unused disk of the VM, which is attached instead of a new one.
+        """
+        vm = await self._observe()
+        if disk.interface not in vm.drives:
+            vm = await self._configure(disk.interface, data_drive(disk, volume or f"{disk.datastore}:{disk.size}"))
+        if not only_grow:
+            vm = await self._set_cache(disk, vm)
+            vm = await self._move(disk, vm)
+        await self._grow(disk, vm)
+
+    async def _set_cache(self, disk: WantedDisk, vm: ObservedVm) -> ObservedVm:
+        drive = _next_drive(vm, disk.interface)
+        if disk.cache is None or disk.cache == drive.cache:
+            return vm
+        _require_stopped(vm, disk.interface)
+        return await self._configure(disk.interface, drive.with_options(cache=disk.cache))
+
+    async def _move(self, disk: WantedDisk, vm: ObservedVm) -> ObservedVm:
+        drive = _next_drive(vm, disk.interface)
+        if disk.datastore == drive.datastore:
+            return vm
+        _require_stopped(vm, disk.interface)
+        if disk.interface in vm.pending:  # Any write to the configuration of a stopped VM applies what is pending.
+            vm = await self._configure(disk.interface, drive)
+        if disk.interface in vm.pending:
+            raise _refusal(f"{disk.interface} of VM {vm.vm_id} has a pending change that could not be applied")
+        parameters = {"disk": disk.interface, "storage": disk.datastore, "delete": "1"}
+        if digest := vm.config.get("digest"):  # Proxmox VE then rejects the move if the VM has changed since.
+            parameters["digest"] = digest
+        await self._run("POST", "move_disk", parameters)
+        return await self._observe()
+
+    async def _grow(self, disk: WantedDisk, vm: ObservedVm) -> None:
+        pending = _next_drive(vm, disk.interface)
+        if disk.size > vm.drives[disk.interface].size:
+            await self._run("PUT", "resize", {"disk": disk.interface, "size": f"{disk.size}G"})
+        if disk.interface in vm.pending and disk.size > pending.size:
+            await self._configure(disk.interface, pending.with_options(size=f"{disk.size}G"))
+
+    async def _observe(self) -> ObservedVm:
+        return await observe_vm(self._client, self._host, self._vm_id)
+
+    async def _configure(self, interface: str, drive: Drive) -> ObservedVm:
+        await self._run("POST", "config", {interface: drive.text})
+        return await self._observe()
 
     async def _run(self, method: str, endpoint: str, parameters: Mapping[str, str]) -> None:
         path = f"/nodes/{self._host}/qemu/{self._vm_id}/{endpoint}"
-        await self._client.run_task(self._host, method, path, _POLL_INTERVAL, parameters)
+        await self._client.run_task(self._host, method, path, POLL_INTERVAL, parameters)
+
+
+def _next_drive(vm: ObservedVm, interface: str) -> Drive:
+    """Return an attached disk with its pending options."""
+    if interface not in vm.drives or interface in vm.replaced_drives:
+        raise _refusal(f"a pending change of VM {vm.vm_id} attaches or detaches {interface}")
+    return drives_in(vm.next_config)[interface]
+
+
+def _require_stopped(vm: ObservedVm, interface: str) -> None:
+    if vm.is_running:
+        raise _refusal(f"VM {vm.vm_id} has started again, and {interface} changes only while it is off")
+
+
+def _refusal(message: str) -> ProxmoxError:
+    return ProxmoxError(HTTPStatus.CONFLICT, message)

@@ -67,7 +67,7 @@ class Node(NodeComponent):
         if not migration:
             ignored += MIGRATION_INPUTS
         args.importer.reject(platform.shared_vms.differences.get(name, ()))
-        gates = platform.shared_vms.hooks(node, gates)
+        gates = platform.updates.hooks(name, gates)
         tags = {"talos", args.topology.name, node.role}
         if shared := platform.shared_vms.shared.get(name):
             ignored = ["disks", *(path for path in ignored if not path.startswith("disks["))]

@@ -11,6 +11,10 @@ from talos_stacks.clients.proxmox_vm import ObservedVm, observe_vm
 from talos_stacks.once import Once
 
 _CONCURRENCY = 10
+_BRIEF_TASKS = frozenset({"hastart", "hastop", "qmconfig", "qmstart", "qmstop", "resize"})
+"""The tasks that take seconds, such as the one with which a CSI driver attaches a volume."""
+_SETTLE_POLLS = 30
+POLL_INTERVAL = 1.0  # seconds
 
 
 @dataclass(frozen=True)
@@ -27,6 +31,8 @@ class Observation:
     error: str = ""
     has_token: bool = True
     """False if the program passes its own provider and has no API token, so that nothing can be read."""
+    is_unanswered: bool = False
+    """Whether the error is that a host did not answer."""
 
     @property
     def is_missing(self) -> bool:
@@ -47,7 +53,16 @@ class Observations:
         return await self._first.setdefault(vm_id, Once(partial(self.now, vm_id)))()
 
     async def now(self, vm_id: int) -> Observation:
-        """Read a VM again."""
+        """Read a VM again. If it has only tasks that take seconds, wait for their end."""
+        for _ in range(_SETTLE_POLLS):
+            observation = await self._read(vm_id)
+            kinds = {task.kind for task in observation.vm.tasks} if observation.vm else set()
+            if not kinds or kinds - _BRIEF_TASKS:
+                break
+            await asyncio.sleep(POLL_INTERVAL)
+        return observation
+
+    async def _read(self, vm_id: int) -> Observation:
         client = await self._open_client()
         if client is None:
             return Observation(has_token=False)
@@ -59,4 +74,4 @@ class Observations:
                     return Observation(guest)
                 return Observation(guest, await observe_vm(client, guest["node"], vm_id))
             except ProxmoxError as error:
-                return Observation(guest, error=str(error))
+                return Observation(guest, error=str(error), is_unanswered=error.is_unanswered)

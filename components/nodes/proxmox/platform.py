@@ -16,6 +16,7 @@ from ...sdk_patches import run_blocking
 from ..base import PlatformArgs
 from ..machine_reports import MachineReports
 from .deployed import deployed_vms
+from .detached import DETACHED_DISKS
 from .drive_moves import DRIVE_MOVES, find_drive_moves
 from .host_record import unknown_in_preview
 from .identity import Identities
@@ -28,6 +29,7 @@ from .queries import Queries
 from .raw_pci import find_raw_pci
 from .shared_vms import SharedVms
 from .smbios import find_smbios
+from .updates import VmUpdates
 
 
 class Platform(pulumi.ComponentResource):
@@ -42,20 +44,22 @@ class Platform(pulumi.ComponentResource):
         self.provider = provider(name, settings, args.config, self)
         self._outage = args.outage
         self.deployed = deployed_vms(args.state)
-        deployed_pool = StateIndex(args.state).outputs("PoolLegacy").get("poolId")
+        has_pool = bool(StateIndex(args.state).outputs("PoolLegacy"))
         self._queries = queries = Queries(settings, args.config, self.deployed, self.provider)
         self.identities = Identities(args, self.deployed, queries.observations)
-        self.preflight = Preflight(args.topology, self.deployed, self.provider, queries, has_pool=bool(deployed_pool))
+        self.preflight = Preflight(args.topology, self.deployed, self.provider, queries, has_pool=has_pool)
         self.migrations = migrations = Migrations(args, self.deployed, queries)
         run_blocking(migrations.plan())
         send(ProgramReport(migrations=migrations.planned))
-        self.preflight.check(migrations.planned, migrations.errors, args.replaced)
+        self.shared_vms = shared_vms = SharedVms(args.topology, self.deployed, queries, args.state)
+        run_blocking(shared_vms.find(args.replaced))
+        errors = [*migrations.errors, *shared_vms.errors]
+        self.preflight.check(migrations.planned, errors, args.replaced, shared_vms.shared)
+        self.updates = VmUpdates(self.deployed, queries, shared_vms, args.moving)
         self.unread_tpms = run_blocking(find_unread_tpms(args.topology, self.deployed, queries))
         self.raw_pci = run_blocking(find_raw_pci(args.topology, self.deployed, queries))
         self.smbios = run_blocking(find_smbios(args.topology, self.deployed, queries))
         self.drive_moves = find_drive_moves(args.topology, self.deployed, args.state)
-        self.shared_vms = SharedVms(args.topology, self.deployed, queries)
-        run_blocking(self.shared_vms.find())
         pool = settings.pool_of(args.topology.name)
         is_imported = is_rebuilding(args.config) and not StateIndex(args.state).only("PoolLegacy")
         self.pool = proxmoxve.PoolLegacy(
@@ -72,7 +76,13 @@ class Platform(pulumi.ComponentResource):
         for line in describe_migrated_vms(args, {*migrations.planned, *migrations.postponed, *args.replaced}):
             pulumi.log.info(line)
         images = [image.id for image in self._images.files.values()]
-        records = unknown_in_preview({STALE_VMS: dict(args.outage.stale_vms), DRIVE_MOVES: self.drive_moves})
+        records = unknown_in_preview(
+            {
+                STALE_VMS: dict(args.outage.stale_vms),
+                DRIVE_MOVES: self.drive_moves,
+                DETACHED_DISKS: shared_vms.detached.owners,
+            }
+        )
         self.register_outputs({"images": images, **migrations.record.platform_outputs(), **records})
 
     async def identify(self, reports: MachineReports) -> None:
@@ -86,21 +96,19 @@ class Platform(pulumi.ComponentResource):
             return await self._queries.is_running(name, migration.target)
         return is_running
 
+    async def is_kept_running(self, name: str) -> bool:
+        """Return whether HA would start a node's VM again after its guest's shutdown."""
+        return self.updates.is_kept_running(name)
+
     async def unconfirmed_change(self, name: str) -> str:
-        """Describe a migrated VM that Proxmox VE does not report as running on its new host."""
-        migration = self.migrations.planned.get(name)
-        if migration is None or await self._queries.is_running(name, migration.target):
-            return ""
-        return (
-            f"Proxmox VE does not report its VM as running on {migration.target} after the migration; look at the VM's"
-            " tasks there, and run `talos-stacks up --refresh`"
-        )
+        """Describe what a VM does not show of its update."""
+        return await self.updates.unconfirmed_change(name)
 
     async def obstacles(self, name: str, update: pulumi.ResourceHookArgs | None) -> Sequence[str]:
         """Return why Proxmox VE would reject an update of a node's VM, or its deletion if ``update`` is None."""
         if name in self._outage.given_up:
             return []
-        return await self._queries.obstacles(name, update)
+        return await self.updates.obstacles(name, update)
 
     def image(self, node: Node) -> download.File:
         """Return a node's boot image."""

@@ -16,12 +16,11 @@ from .provider import vm_of
 
 
 def volume_order(node: ProxmoxNode, deployed: DeployedVm | None) -> list[str]:
-    """Return the volume names in the order of the state. New volumes fill its empty positions, then follow by slot."""
+    """Return the volume names in the order of the state. New volumes follow by slot."""
     names = {interface_of(disk): name for name, disk in sorted(node.extra_disks.items(), key=lambda item: item[1].slot)}
     interfaces = [disk.get("interface") for disk in _data_disks(deployed)]
-    new = (name for interface, name in names.items() if interface not in interfaces)
-    in_place = [names.get(interface) if interface else next(new, None) for interface in interfaces]
-    return [*filter(None, in_place), *new]
+    kept = [names[interface] for interface in interfaces if interface in names]
+    return [*kept, *(name for name in names.values() if name not in kept)]
 
 
 def check_changes(topology: Topology, state: Sequence[Mapping[str, Any]]) -> Iterator[Finding]:
@@ -54,7 +53,7 @@ def _check_volumes(node: ProxmoxNode, deployed: DeployedVm, location: Path) -> I
             message = f"is the slot of the volume {owner} on {node.name}, so {name} would get that disk and its data"
             hint = f"restore the name {owner}; for an empty disk, remove {owner} in one update and add {name} later"
             yield Finding.at((*path, "slot"), volume.slot, message, hint)
-        elif interface not in serials and position < len(disks) and disks[position].get("interface"):
+        elif interface not in serials and position < len(disks):
             message = f"cannot be added to {node.name} while removing {removed}: it would get an existing disk"
             yield Finding.at(path, NOTHING, message, "add and remove volumes in separate updates")
 

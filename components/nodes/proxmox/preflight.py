@@ -2,7 +2,7 @@
 
 from collections.abc import Awaitable, Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from functools import cache
+from functools import cache, partial
 from itertools import chain
 from typing import Any, TypeVar
 
@@ -10,7 +10,7 @@ import pulumi
 import pulumi_proxmoxve as proxmoxve
 
 from talos_stacks.clients.proxmox import Client
-from talos_stacks.findings import Finding, Path
+from talos_stacks.findings import NOTHING, Finding, Path
 from talos_stacks.topology import ProxmoxNode, Topology
 from talos_stacks.topology.platforms.proxmox.node import key_of
 
@@ -19,6 +19,7 @@ from .deployed import DeployedVm
 from .keys import key_path
 from .provider import settings_of, vm_of
 from .queries import Queries
+from .shared_vms import SharedVm
 from .stale import removal_command
 
 T = TypeVar("T")
@@ -51,44 +52,56 @@ class Preflight:
         self._mappings = cache(self._list_mappings)
 
     def check(
-        self, migrating: Collection[str] = (), known_errors: Sequence[Finding] = (), requested: Collection[str] = ()
+        self,
+        migrating: Collection[str] = (),
+        known_errors: Sequence[Finding] = (),
+        requested: Collection[str] = (),
+        shared: Mapping[str, SharedVm] | None = None,
     ) -> None:
         """Raise ``pulumi.RunError`` if a VM cannot be created or changed. Only new names and hosts cause a query.
 
-        ``requested`` names the nodes that are replaced, also without a change of the stack file.
+        ``requested`` names the nodes that are replaced, also without a change of the stack file. ``shared`` has the VMs
+        whose disks change without the provider.
         """
-        nodes = [vm_of(node) for node in self._topology.nodes]
+        nodes = [vm_of(node) for node in self._topology.nodes if not node.hold]
         new = [node for node in nodes if node.name not in self._vms and not node.adopt]
         existing = [node for node in nodes if node.name in self._vms]
         replaced = [node for node in existing if node.name in requested or self._vms[node.name].is_replaced_by(node)]
-        kept = [node for node in existing if node not in replaced]
-        _reject([*known_errors, *self._find_errors([*new, *replaced], replaced, kept, migrating)])
+        errors = list(known_errors)
+        if new or replaced:
+            errors += self._run_check(replaced, partial(self._check_ids, [*new, *replaced]))
+        for node in new:
+            errors += self._run_check((), partial(self._check_new_names, node))
+        for node in existing:
+            check = partial(self._check_names, node, None)
+            if node not in replaced:
+                plan = (shared or {}).get(node.name)
+                check = partial(self._check_names, node, self._vms[node.name], plan, migrates=node.name in migrating)
+            errors += self._run_check([node], check)
+        _reject(errors)
 
-    def _find_errors(
-        self,
-        created: list[ProxmoxNode],
-        replaced: list[ProxmoxNode],
-        kept: list[ProxmoxNode],
-        migrating: Collection[str] = (),
-    ) -> list[Finding]:
+    def _run_check(self, at_risk: Sequence[ProxmoxNode], check: Callable[[], list[Finding]]) -> list[Finding]:
+        """Run a check. If Proxmox VE does not answer, reject the nodes that the update would stop or delete.
+
+        A new VM is not at risk, because nothing is lost if its creation fails.
+        """
         try:
-            errors = self._check_ids(created) if created else []
-            for node in (*replaced, *filter(self._has_own_place, created)):
-                errors += self._check_names(node, None)
-            for node in kept:
-                errors += self._check_names(node, self._vms[node.name], migrates=node.name in migrating)
+            return check()
         except QueryError as error:
-            if replaced:
-                names = ", ".join(node.name for node in replaced)
-                raise pulumi.RunError(f"cannot check that {names} can be created again: {error}") from None
-            pulumi.log.info(f"could not check the VM IDs and datastores: {error}")
-            return []
-        return errors
+            if not at_risk:
+                pulumi.log.info(f"could not check the VM IDs and datastores: {error}")
+            hint = "run the same command again once Proxmox VE answers, or set `hold: true` to continue without it"
+            return [
+                Finding.at(self._topology.place_of(node), NOTHING, f"cannot check {node.name}: {error}", hint)
+                for node in at_risk
+            ]
 
-    def _has_own_place(self, node: ProxmoxNode) -> bool:
-        """Return whether a new VM names its own datastore or bridge, on a host whose datastores the token can see."""
+    def _check_new_names(self, node: ProxmoxNode) -> list[Finding]:
+        """Check a new VM that names its own datastore or bridge, on a host whose datastores the token can see."""
         names_one = node.datastore or node.bridge or (node.ephemeral and node.ephemeral.datastore)
-        return bool(names_one and self._datastores(self._settings.host_of(node)))
+        if names_one and self._datastores(self._settings.host_of(node)):
+            return self._check_names(node, None)
+        return []
 
     def _check_ids(self, nodes: list[ProxmoxNode]) -> list[Finding]:
         """Report the IDs that are taken. VMs and containers share the IDs of the whole Proxmox cluster."""
@@ -122,7 +135,9 @@ class Preflight:
             " otherwise, use a free vmId"
         )
 
-    def _check_names(self, node: ProxmoxNode, vm: DeployedVm | None, *, migrates: bool = False) -> list[Finding]:
+    def _check_names(
+        self, node: ProxmoxNode, vm: DeployedVm | None, shared: SharedVm | None = None, *, migrates: bool = False
+    ) -> list[Finding]:
         """Check the names that a VM does not use yet, or all of them for a new VM.
 
         The rules of a migration cover the datastores and mappings that the VM has. Its bridges may change on the way.
@@ -147,8 +162,12 @@ class Preflight:
         mappings: dict[Path, str | None] = {
             (*location, "pci", n, "mapping"): pci.mapping for n, pci in enumerate(node.pci)
         }
+        new_datastores = unused(datastores, "disks", "datastoreId")
+        if shared:  # The state lacks the datastore of a disk that only a tag records.
+            changing = {disk.datastore for disk in shared.wanted if disk.interface in shared.restarting}
+            new_datastores = {path: name for path, name in new_datastores.items() if name in changing}
         checks = (
-            (unused(datastores, "disks", "datastoreId"), self._datastores, f"cannot hold the disks of {node.name}"),
+            (new_datastores, self._datastores, f"cannot hold the disks of {node.name}"),
             (unused(bridges, "networkDevices", "bridge"), self._bridges, "is not a bridge"),
             (unused(mappings, "hostpcis", "mapping"), self._mappings, "is not a PCI mapping with a device"),
         )
@@ -158,9 +177,18 @@ class Preflight:
                 hint = f"use {' or '.join(usable)}, or another host" if usable else "create it, or use another host"
                 missing = ((path, name) for path, name in wanted.items() if name not in usable)
                 errors += [Finding.at(path, name, f"{problem} on {host}", hint) for path, name in missing]
+        if vm and shared and migrates and not errors:
+            errors += self._check_source_host(node, vm.host, new_datastores)
         return errors
 
-    def _list_datastores(self, host: str) -> Collection[str] | None:
+    def _check_source_host(self, node: ProxmoxNode, source: str, datastores: Mapping[Path, str]) -> list[Finding]:
+        """Disks that bypass the provider change before the migration, so the old host needs their datastores too."""
+        usable = self._datastores(source) if datastores else ()
+        problem = f"is not on {source}, where the disks of {node.name} would change before it migrates"
+        hint = "change `host` in one update, and the datastore or the volumes in the next"
+        return [Finding.at(path, name, problem, hint) for path, name in datastores.items() if name not in usable]
+
+    def _list_datastores(self, host: str) -> Collection[str]:
         with _querying(f"the datastores of {host}"):
             stores = proxmoxve.get_datastores(node_name=host, opts=self._options).datastores or ()
         return [store.id for store in stores if store.active is not False and "images" in store.content_types]
@@ -173,7 +201,10 @@ class Preflight:
         return None if hosts is None else [name for name in hosts if host in hosts[name]]
 
     def _ask(self, subject: str, query: Callable[[Client], Awaitable[T]]) -> T | None:
-        return run_blocking(self._queries.ask(subject, query)) if self._queries else None
+        if self._queries is None:
+            return None
+        with _querying(subject):
+            return run_blocking(self._queries.require(subject, query))
 
 
 def _reject(errors: Sequence[Finding]) -> None:

@@ -3,7 +3,6 @@
 import re
 from collections.abc import Mapping
 
-from talos_stacks.clients.proxmox import Client
 from talos_stacks.topology import ProxmoxNode, Topology
 
 from .deployed import DeployedVm
@@ -28,10 +27,6 @@ async def find_raw_pci(topology: Topology, vms: Mapping[str, DeployedVm], querie
 
 async def _query(node: ProxmoxNode, queries: Queries) -> list[bool]:
     """Return whether each PCI device of a VM to import has a mapping."""
-
-    async def query(client: Client) -> list[bool]:
-        guest = await client.find_guest(node.vm_id)
-        config = await client.vm_config(guest["node"], node.vm_id) if guest else {}
-        return ["mapping=" in value for key, value in config.items() if re.fullmatch(r"hostpci\d+", key)]
-
-    return await queries.ask(f"the PCI devices of {node.name}", query) or []
+    vm = (await queries.observations.first(node.vm_id)).vm
+    config = vm.next_config if vm else {}
+    return ["mapping=" in value for key, value in config.items() if re.fullmatch(r"hostpci\d+", key)]

@@ -6,27 +6,29 @@ So Pulumi ignores that list, a hook changes single disks, and the VM's tags reco
 """
 
 import asyncio
-from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
-from functools import partial
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
 from typing import Any
 
 import pulumi
 
 from talos_stacks.clients.proxmox import Client, ProxmoxError
-from talos_stacks.findings import Finding, Path
+from talos_stacks.clients.proxmox_vm import Drive, ObservedVm
+from talos_stacks.findings import NOTHING, Finding, Path
+from talos_stacks.pulumi_cli.invocation import is_refreshing
+from talos_stacks.pulumi_state import Resource, StateIndex
+from talos_stacks.pulumi_state.begun_update import needs_refresh
 from talos_stacks.pulumi_state.inputs import DISK_REVISION, disk_revision
 from talos_stacks.topology import ProxmoxNode, Topology
 from talos_stacks.topology.platforms.proxmox.node import EPHEMERAL, interface_of, key_of, serial_of
 
-from ..direct import with_direct_change
 from .deployed import DeployedVm
+from .detached import DetachedDisks
 from .disk_tags import WantedDisk, has_disk_tags
-from .drives import Drive, DriveChanges, drives_in, taken_slots
+from .drives import DriveChanges, taken_slots
+from .identity import identity_problem
 from .provider import settings_of, vm_of
-from .queries import Queries
-
-_CONCURRENCY = 10
+from .queries import Queries, warn_without_token
 
 
 @dataclass(frozen=True)
@@ -37,6 +39,10 @@ class SharedVm:
     revision: int
     """Counts the changes that need a restart."""
     is_changed: bool = False
+    restarting: Collection[str] = ()
+    """The interfaces of the disks that are added, or get another datastore or cache mode."""
+    restored: Mapping[str, str] = field(default_factory=dict)
+    """The volume IDs of the unused disks that are attached again, by interface."""
 
     @property
     def tags(self) -> list[str]:
@@ -46,41 +52,115 @@ class SharedVm:
 
 
 class SharedVms:
-    """Decides which VMs are shared. It queries Proxmox VE only for an import, or if a disk changes."""
+    """Decides which VMs are shared. It reads those that are or may be, and all of them if a disk changes."""
 
-    def __init__(self, topology: Topology, vms: Mapping[str, DeployedVm], queries: Queries) -> None:
+    def __init__(
+        self, topology: Topology, vms: Mapping[str, DeployedVm], queries: Queries, state: Sequence[Resource] = ()
+    ) -> None:
         self._topology = topology
         self._vms = vms
         self._queries = queries
-        self._slots = asyncio.Semaphore(_CONCURRENCY)
+        self._state = state
+        nodes = map(vm_of, topology.nodes)
+        self._kept = [node for node in nodes if node.name in vms and not vms[node.name].is_replaced_by(node)]
+        self.detached = DetachedDisks(state, {node.name for node in self._kept})
         self.shared: dict[str, SharedVm] = {}
         self.differences: dict[str, list[Finding]] = {}
         """How the disks of each VM with ``adopt`` differ from the stack file."""
+        self.errors: list[Finding] = []
 
-    async def find(self) -> None:
-        """Fill ``shared`` and ``differences``. Raises ``pulumi.RunError`` for a volume whose slot is taken."""
-        nodes = [node for node in map(vm_of, self._topology.nodes) if not node.hold]
-        kept = [node for node in nodes if node.name in self._vms and not self._vms[node.name].is_replaced_by(node)]
+    async def find(self, replaced: Collection[str] = ()) -> None:
+        """Fill ``shared``, ``differences`` and ``errors``. ``replaced`` names the nodes that get a new VM."""
+        kept = [node for node in self._kept if not node.hold and node.name not in replaced]
         plans = {node.name: self._compare(node) for node in kept}
         self.shared = {name: plan for name, plan in plans.items() if has_disk_tags(self._vms[name].outputs)}
-        if changed := [node for node in kept if plans[node.name].is_changed and not node.adopt]:
-            configs = await asyncio.gather(*map(self._read_config, kept))
-            drives = {node.name: drives_in(config) for node, config in zip(kept, configs, strict=True) if config}
-            # The drain of one node may move a CSI volume to any other.
-            has_other_disks = any(drives[name].keys() - self._owned(name) for name in drives)
-            for name in drives.keys() & {node.name for node in changed}:
-                # The provider restarts a VM without a drain if it finds a disk without the option aio.
-                if has_other_disks or self._vms[name].is_imported:
-                    self.shared[name] = plans[name]
-            if errors := [error for node in changed for error in self._check_slots(node, drives.get(node.name, {}))]:
-                raise pulumi.RunError("\n  ".join(["no VM was changed:", *map(str, errors)]))
-        await asyncio.gather(*(self._adopt(node) for node in nodes if node.adopt))
+        managed = [node for node in kept if not node.adopt]
+        changed = {node.name for node in managed if plans[node.name].is_changed}
+        observed = await self._observe(kept if changed else [node for node in managed if node.name in self.shared])
+        # The drain of one node may move a CSI volume to any other, and a VM that cannot be read may have one.
+        has_other_disks = any(vm is None or vm.drives.keys() - self._owned(name) for name, vm in observed.items())
+        for node in managed:
+            vm = observed.get(node.name)
+            if vm and (node.name in changed or node.name in self.shared):
+                self._plan_disks(node, vm, has_other_disks=has_other_disks)
+            elif node.name in changed and node.name in observed:
+                message = f"the disks of {node.name} cannot change, because they could not be read"
+                hint = "run the same command again once Proxmox VE answers, or set `hold: true` to continue without it"
+                self.errors.append(Finding.at(self._topology.place_of(node), NOTHING, message, hint))
+        adopted = [node for node in map(vm_of, self._topology.nodes) if node.adopt and not node.hold]
+        await asyncio.gather(*map(self._adopt, adopted))
 
-    def hooks(self, node: ProxmoxNode, gates: pulumi.ResourceHookBinding) -> pulumi.ResourceHookBinding:
-        """Return a VM's hooks, with the one that changes its disks if that is needed."""
-        if node.name not in self.shared or not self.shared[node.name].is_changed or node.adopt:
-            return gates
-        return with_direct_change(node.name, partial(self._change, node), gates)
+    async def change(self, name: str) -> None:
+        """Give a shared VM its disks, skipping what an interrupted run has done. Raises ``pulumi.RunError``."""
+        plan, node = self.shared.get(name), vm_of(self._topology.node(name))
+        if plan is None or not plan.is_changed or node.adopt:
+            return
+        vm = self._vms[name]
+
+        async def change(client: Client) -> bool:
+            changes = DriveChanges(client, vm.host, vm.vm_id)
+            if errors := list(self._check_slots(node, plan, await changes.read())):
+                raise pulumi.RunError("\n".join(map(str, errors)))
+            for disk in plan.wanted:
+                # The plan has no drain for a difference that the state lacks, such as a disk moved by hand.
+                only_grow = disk.interface not in plan.restarting
+                await changes.apply(disk, only_grow=only_grow, volume=plan.restored.get(disk.interface, ""))
+            # This comes last, so that the VM still has all its disks if another step fails.
+            for interface in sorted(self._owned(name).keys() - {disk.interface for disk in plan.wanted}):
+                await changes.detach(interface)
+            return True
+
+        try:
+            is_done = await self._queries.require(f"the disks of {name}", change)
+        except ProxmoxError as error:
+            raise pulumi.RunError(f"{name}: its disks could not be changed: {error}") from None
+        if not is_done:
+            raise pulumi.RunError(f"{name}: its disks can be changed only with an API token in proxmoxApiToken")
+
+    async def _observe(self, nodes: Sequence[ProxmoxNode]) -> dict[str, ObservedVm | None]:
+        """Return the nodes' VMs, with None for one that cannot be read. Other guests with their IDs are left out."""
+        first = self._queries.observations.first
+        observations = await asyncio.gather(*(first(self._vms[node.name].vm_id) for node in nodes))
+        observed: dict[str, ObservedVm | None] = {}
+        for node, observation in zip(nodes, observations, strict=True):
+            deployed = self._vms[node.name]
+            if deployed.uuid and identity_problem(node.name, deployed, observation):
+                continue
+            if observation.error:
+                pulumi.log.warn(f"could not check the disks of {node.name}: {observation.error}")
+                observed[node.name] = None
+            elif observation.vm:
+                observed[node.name] = observation.vm
+        return observed
+
+    def _plan_disks(self, node: ProxmoxNode, vm: ObservedVm, *, has_other_disks: bool) -> None:
+        """Decide how the disks of a VM change, now that it is known which ones it has."""
+        name, plan = node.name, self._compare(node, vm)
+        self.detached.update(name, vm, self._owned(name), plan.wanted)
+        self.errors += self._check_slots(node, plan, vm.drives)
+        missing = [disk for disk in plan.wanted if disk.interface not in vm.drives]
+        restored = {disk.interface: volume for disk in missing if (volume := self._find_old_volume(node, vm, disk))}
+        # The provider restarts a VM without a drain if it finds a disk without the option aio, as on an imported VM.
+        needs_direct_change = has_other_disks or self._vms[name].is_imported
+        is_state_outdated = any(disk.interface in self._owned(name) for disk in missing)
+        if name in self.shared or needs_direct_change or restored or is_state_outdated:
+            self.shared[name] = replace(plan, restored=restored)
+
+    def _find_old_volume(self, node: ProxmoxNode, vm: ObservedVm, disk: WantedDisk) -> str:
+        """Return the unused disk that a volume without a disk gets back, if any. Report what happens otherwise."""
+        path = (*self._topology.place_of(node), *disk.key)
+        if not disk.key:
+            message = f"the VM of {node.name} has lost its system disk {disk.interface}"
+            hint = f"attach that disk again in Proxmox VE, or run `talos-stacks replace {node.name}`"
+            self.errors.append(Finding.at(path, NOTHING, message, hint))
+        elif volume := self.detached.old_volume(node.name, vm, disk):
+            pulumi.log.warn(f"{node.name}: {disk.key[-1]} gets its unused disk {volume} back, with the data on it")
+            return volume
+        elif doubt := self.detached.describe_doubt(node.name, vm, disk):
+            self.errors.append(Finding.at(path, NOTHING, *doubt))
+        elif disk.interface in self._owned(node.name):
+            pulumi.log.warn(f"{node.name}: the disk of {disk.key[-1]} is gone, so it gets a new, empty one")
+        return ""
 
     def _wanted(self, node: ProxmoxNode, system_interface: str) -> list[WantedDisk]:
         settings = settings_of(self._topology)
@@ -94,30 +174,60 @@ class SharedVms:
     def _owned(self, name: str) -> dict[str, Mapping[str, Any]]:
         return {disk["interface"]: disk for disk in self._vms[name].devices("disks") if disk.get("interface")}
 
-    def _compare(self, node: ProxmoxNode) -> SharedVm:
-        """Compare a node's disks with the state."""
+    def _compare(self, node: ProxmoxNode, vm: ObservedVm | None = None) -> SharedVm:
+        """Compare a node's disks with the state, and with its VM if that has been read."""
         owned = self._owned(node.name)
-        declared = self._wanted(node, next(iter(owned), "scsi0"))
+        declared = self._wanted(node, self._vms[node.name].devices("disks")[0].get("interface") or "scsi0")
         wanted = [disk.keeping_cache(owned.get(disk.interface, {}).get("digest")) for disk in declared]
+        restarting = {disk.interface for disk in wanted if _needs_restart(disk, owned.get(disk.interface))}
+        if vm:
+            restarting.update(disk.interface for disk in wanted if self._has_drifted(disk, vm))
         revision = disk_revision(self._vms[node.name].outputs)
-        has_same_disks = owned.keys() == {disk.interface for disk in wanted}
-        if not has_same_disks or any(_needs_restart(disk, owned[disk.interface]) for disk in wanted):
-            return SharedVm(wanted, revision + 1, is_changed=True)
+        if restarting or owned.keys() - {disk.interface for disk in wanted}:
+            return SharedVm(wanted, revision + 1, is_changed=True, restarting=restarting)
         return SharedVm(wanted, revision, any(disk.size > (owned[disk.interface].get("size") or 0) for disk in wanted))
 
-    def _check_slots(self, node: ProxmoxNode, drives: Mapping[str, Drive]) -> Iterator[Finding]:
-        wanted = self._compare(node).wanted
-        for disk in taken_slots(wanted, self._owned(node.name), drives, self._vms[node.name].vm_id):
+    def _has_drifted(self, disk: WantedDisk, vm: ObservedVm) -> bool:
+        """Return whether a disk is missing, or differs in a way that this update reverts.
+
+        The provider's refresh does not read a disk that only a tag records, so this comparison takes its place.
+        """
+        drive = vm.drives.get(disk.interface)
+        if drive is None:
+            return True
+        if drive.datastore == disk.datastore and disk.cache in (None, drive.cache):
+            return False
+        return needs_refresh(StateIndex(self._state)) or is_refreshing(pulumi.get_stack())
+
+    def _check_slots(self, node: ProxmoxNode, plan: SharedVm, drives: Mapping[str, Drive]) -> Iterator[Finding]:
+        vm_id = self._vms[node.name].vm_id
+        for disk in taken_slots(plan.wanted, self._owned(node.name), drives, vm_id):
+            drive = drives[disk.interface]
+            if self.detached.is_of(node.name, drive.volume, disk):  # Its owner has attached it again.
+                continue
             path = (*self._topology.place_of(node), *disk.key, "slot")
-            message = f"is taken: {node.name} has the disk {drives[disk.interface].volume} at {disk.interface}"
-            yield Finding.at(path, int(disk.interface.removeprefix("scsi")), message, "use a free slot")
+            message = f"is taken: {node.name} has the disk {drive.volume} at {disk.interface}"
+            hint = "use a free slot"
+            if drive.belongs_to(vm_id) and not drive.serial:
+                command = f"qm set {vm_id} --{disk.interface} {drive.with_options(serial=disk.serial).text}"
+                hint = f"if that disk has the data of {disk.key[-1]}, run `{command}`; otherwise use a free slot"
+            yield Finding.at(path, int(disk.interface.removeprefix("scsi")), message, hint)
 
     async def _adopt(self, node: ProxmoxNode) -> None:
         """Compare the disks of a VM with ``adopt``. The provider's list serves if it has exactly the wanted ones."""
-        config = await self._read_config(node)
-        if not config:
+        vm_id = self._vms[node.name].vm_id if node.name in self._vms else node.vm_id
+        observation = await self._queries.observations.first(vm_id)
+        if not observation.has_token:
+            warn_without_token(f"the disks of {node.name}")
+        elif observation.error and node.name in self._vms:
+            pulumi.log.warn(f"could not check the disks of {node.name}: {observation.error}")
+        elif observation.error:
+            path = (*self._topology.place_of(node), "vmId")
+            message = f"cannot be imported, because the VM could not be read ({observation.error})"
+            self.errors.append(Finding.at(path, vm_id, message, "run the same command again once Proxmox VE answers"))
+        if observation.vm is None:
             return
-        drives = drives_in(config)
+        config, drives = observation.vm.config, observation.vm.drives
         listed = {interface_of(disk) for disk in node.extra_disks.values()}
         boot_order = str(config.get("boot", "")).removeprefix("order=").split(";")
         candidates = (name for name in (*boot_order, "scsi0", *drives) if name in drives and name not in listed)
@@ -139,41 +249,10 @@ class SharedVms:
             if drive and is_shared:
                 differences += _setting_differences(node.name, location, disk, drive)
 
-    async def _read_config(self, node: ProxmoxNode) -> Mapping[str, Any] | None:
-        vm_id = self._vms[node.name].vm_id if node.name in self._vms else node.vm_id
 
-        async def query(client: Client) -> Mapping[str, Any] | None:
-            guest = await client.find_guest(vm_id)
-            return await client.vm_config(guest["node"], vm_id) if guest else None
-
-        async with self._slots:
-            return await self._queries.ask(f"the disks of {node.name}", query)
-
-    async def _change(self, node: ProxmoxNode) -> None:
-        vm = self._vms[node.name]
-        wanted = self.shared[node.name].wanted
-        owned = self._owned(node.name)
-
-        async def change(client: Client) -> bool:
-            changes = DriveChanges(client, vm.host, vm.vm_id)
-            try:
-                if errors := list(self._check_slots(node, await changes.read())):
-                    raise pulumi.RunError("\n".join(map(str, errors)))
-                for interface in sorted(owned.keys() - {disk.interface for disk in wanted}):
-                    await changes.detach(interface)
-                for disk in wanted:
-                    # The plan has no drain for a difference that the state lacks, such as a disk moved by hand.
-                    only_grow = disk.interface in owned and not _needs_restart(disk, owned[disk.interface])
-                    await changes.apply(disk, only_grow=only_grow)
-            except ProxmoxError as error:
-                raise pulumi.RunError(f"{node.name}: its disks could not be changed: {error}") from None
-            return True
-
-        if not await self._queries.ask(f"the disks of {node.name}", change):
-            raise pulumi.RunError(f"{node.name}: its disks can be changed only with an API token in proxmoxApiToken")
-
-
-def _needs_restart(disk: WantedDisk, stored: Mapping[str, Any]) -> bool:
+def _needs_restart(disk: WantedDisk, stored: Mapping[str, Any] | None) -> bool:
+    if stored is None:
+        return True
     if "datastoreId" not in stored:  # Only its tag records the disk.
         return stored.get("digest") != disk.digest
     return stored["datastoreId"] != disk.datastore or disk.cache not in (None, stored.get("cache") or "none")

@@ -5,14 +5,12 @@ the UUID only if the VM has another field. Talos derives the disk key ``nodeID``
 driver identify the node by it.
 """
 
-import base64
 from collections.abc import Mapping
 from dataclasses import dataclass
 
 import pulumi
 import pulumi_proxmoxve as proxmoxve
 
-from talos_stacks.clients.proxmox import Client
 from talos_stacks.topology import ProxmoxNode, Topology
 from talos_stacks.topology.platforms.proxmox.node import smbios_serial
 
@@ -20,8 +18,8 @@ from .deployed import DeployedVm
 from .provider import settings_of, vm_of
 from .queries import Queries
 
-_TEXT_FIELDS = ("family", "manufacturer", "product", "version")
-"""The other fields that the provider writes. It never writes the SKU."""
+_WRITTEN_FIELDS = ("family", "manufacturer", "product", "serial", "uuid", "version")
+"""The fields that the provider writes. It never writes the SKU."""
 
 
 @dataclass(frozen=True)
@@ -62,26 +60,12 @@ def _serial_of(vm: DeployedVm) -> str:
 
 
 async def _read_fields(node: ProxmoxNode, vm_id: int, queries: Queries) -> dict[str, str]:
-    async def query(client: Client) -> dict[str, str]:
-        guest = await client.find_guest(vm_id)
-        config = await client.vm_config(guest["node"], vm_id) if guest else {}
-        return _parse(config.get("smbios1", ""))
-
-    fields = await queries.ask(f"the SMBIOS UUID of {node.name}", query)
-    if not fields or "uuid" not in fields:
+    observation = await queries.observations.first(vm_id)
+    if observation.error:
+        raise pulumi.RunError(f"smbiosSerial: cannot be applied to {node.name}: {observation.error}")
+    if observation.vm is None or not observation.vm.uuid:
         raise pulumi.RunError(
             f"smbiosSerial: cannot be applied to {node.name}, because the UUID of VM {vm_id} is unknown and must not"
             f" change; make sure that the token can read `smbios1` in `qm config {vm_id}`, or remove the key"
         )
-    return fields
-
-
-def _parse(option: str) -> dict[str, str]:
-    """Parse the option ``smbios1``. With ``base64=1``, every field but the UUID is encoded."""
-    values = dict(item.partition("=")[::2] for item in option.split(","))
-    fields = {name: values[name] for name in (*_TEXT_FIELDS, "serial") if name in values}
-    if values.get("base64") == "1":
-        fields = {name: base64.b64decode(value).decode(errors="replace") for name, value in fields.items()}
-    if "uuid" in values:
-        fields["uuid"] = values["uuid"]
-    return fields
+    return {name: value for name, value in observation.vm.smbios.items() if name in _WRITTEN_FIELDS}

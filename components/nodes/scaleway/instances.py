@@ -1,7 +1,6 @@
 """Ask Scaleway about the cluster's Instances, whose current settings the Pulumi state may not have."""
 
 from collections.abc import Awaitable, Callable, Iterator, Sequence
-from functools import partial
 from typing import TypeVar
 
 import pulumi
@@ -11,6 +10,7 @@ from talos_stacks.clients.scaleway.instances import Server, attach_volume, get_s
 from talos_stacks.pulumi_state.inputs import disk_revision
 from talos_stacks.topology import ScalewayNode, Topology
 
+from ..rejections import unreadable_machine
 from .attachments import names_by_id, plan_attachments
 from .deployed import Deployed
 from .provider import LOOKUP_TIMEOUT, instance_of, settings_of
@@ -95,7 +95,10 @@ class Instances:
 
     async def obstacles(self, name: str, *, is_deleted: bool) -> list[str]:
         """Return why an Instance cannot be deleted, or cannot get the changes in the stack file."""
-        server = await self._get(name)
+        try:
+            server = await self._read(name)
+        except ScalewayError as error:
+            return [unreadable_machine(error)]
         return list(self._obstacles(name, server, is_deleted)) if server else []
 
     def _obstacles(self, name: str, server: Server, is_deleted: bool) -> Iterator[str]:
@@ -117,7 +120,15 @@ class Instances:
             )
 
     async def _get(self, name: str) -> Server | None:
+        try:
+            return await self._read(name)
+        except ScalewayError as error:
+            pulumi.log.info(f"could not check the Instance of {name}: {error}")
+            return None
+
+    async def _read(self, name: str) -> Server | None:
         if not self._ids.get(name):
             return None
         zone, _, server_id = self._ids[name].partition("/")
-        return await query(self._key, f"Instance of {name}", partial(get_server, zone=zone, server_id=server_id))
+        async with Client(str(await self._key.future()), timeout=LOOKUP_TIMEOUT) as client:
+            return await get_server(client, zone, server_id)

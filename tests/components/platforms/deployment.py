@@ -89,6 +89,7 @@ class Deployment:
             proxmox_api(self.site.path, cluster, self.site.machines),
             patch.object(PreviousState, "resources", list(self.state.values())),
             patch.object(_CallbackServicer, "register_resource_hook", lambda _, hook: engine.add_hook(hook)),
+            patch.object(_CallbackServicer, "register_error_hook", lambda _, hook: engine.add_hook(hook)),
         ):
             run_program(
                 standard_program,

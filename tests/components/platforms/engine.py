@@ -222,7 +222,11 @@ class Engine:
         values = {"olds": encode(old["outputs"]), "old_inputs": encode(old["inputs"]), "news": encode(new["inputs"])}
         update = proto.UpdateRequest(id=old["id"], urn=new["urn"], preview=self._is_preview, **values)
         update.ignoreChanges.extend(request.ignoreChanges)
-        new["outputs"] = decode(self._apply("Update", update, new | {"inputs": old["inputs"]}, old).properties)
+        try:
+            new["outputs"] = decode(self._apply("Update", update, new | {"inputs": old["inputs"]}, old).properties)
+        except StepError as error:
+            self._run_error_hooks(request.hooks.on_error, new, error)
+            raise
         self._save(new, old)
         self._run_hooks(request.hooks.after_update, new, old)
 
@@ -266,6 +270,12 @@ class Engine:
         for hook, loop in (self._hooks[name] for name in names if name in self._hooks):
             if not self._is_preview or (hook.opts and hook.opts.on_dry_run):
                 asyncio.run_coroutine_threadsafe(_call_hook(hook, new, old), loop).result()
+
+    def _run_error_hooks(self, names: Any, new: Resource, error: StepError) -> None:
+        identity = (new["urn"], str(new["id"]), resource_name(new), new["type"])
+        failure = pulumi.ErrorHookArgs(*identity, failed_operation="update", errors=[str(error)])
+        for hook, loop in (self._hooks[name] for name in names if name in self._hooks):
+            asyncio.run_coroutine_threadsafe(hook(failure), loop).result()
 
 
 async def _call_hook(hook: pulumi.ResourceHook, new: Resource, old: Resource | None) -> None:

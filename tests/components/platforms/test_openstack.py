@@ -264,13 +264,12 @@ def test_only_an_idle_running_server_is_resized(stack: Deployment, status: str, 
         stack.up(cluster(flavor="m1.xlarge"))
 
 
-def test_rejected_login_is_not_repeated_and_blocks_nothing(
-    stack: Deployment, warnings: list[str], monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_rejected_login_is_not_repeated_and_stops_the_change(stack, monkeypatch):
     monkeypatch.setattr(Session, "call", call := AsyncMock(side_effect=CloudError("OpenStack failed to log in", 401)))
     larger = cluster(lambda raw: raw["nodes"][0].update(flavor="m1.xlarge"), flavor="m1.xlarge")
-    assert [step.operation for step in stack.preview(larger)] == ["update", "update"] and call.await_count == 1
-    assert "could not check whether Nova would change the server of small-worker: OpenStack failed" in str(warnings)
+    with pytest.raises(pulumi.RunError, match=r"small-worker has a VM that could not be read \(OpenStack failed"):
+        stack.preview(larger)
+    assert call.await_count == 1
 
 
 @pytest.mark.parametrize(("kind", "name"), [("Image", ""), ("ServerGroup", "worker"), ("Port", WORKER)])

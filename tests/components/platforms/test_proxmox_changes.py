@@ -7,7 +7,6 @@ from unittest.mock import AsyncMock
 import pulumi
 import pytest
 
-from talos_stacks.clients.proxmox import Client, ProxmoxError
 from talos_stacks.internal_variables import CHECK_DELETION
 from talos_stacks.pulumi_state import tokens
 from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
@@ -80,14 +79,14 @@ def test_device_cannot_take_over_another_device(stack: Deployment, worker: dict[
     assert [error for error in errors if error not in str(caught.value)] == []
 
 
-def test_disk_removed_in_proxmox_is_created_again_empty(stack: Deployment) -> None:
+def test_disk_deleted_in_proxmox_is_created_again_empty(stack: Deployment) -> None:
     with worker_vm(stack) as vm:
-        vm["unused"] = [vm["has"]["disks"].pop(1)["pathInDatastore"]]
+        del vm["has"]["disks"][1]
     stack.refresh()
     assert stack.up(cluster()) == [UPDATE]
     with worker_vm(stack) as vm:
         paths = {disk["serial"]: disk["pathInDatastore"] for disk in vm["has"]["disks"][1:]}
-    assert paths == {"data": "vm-121-disk-3", "logs": "vm-121-disk-2"}
+    assert paths == {"data": "vm-121-disk-1", "logs": "vm-121-disk-2"}
 
 
 def test_drift_of_attributes_that_force_replacement_replaces_nothing(stack: Deployment) -> None:
@@ -302,12 +301,11 @@ def test_disk_that_a_drain_detaches_is_not_attached_again(stack, monkeypatch):
         vm["has"]["disks"].append(CSI_DISK)
 
     async def drain(self, name, update):
-        if update:
-            with worker_vm(stack) as vm:
-                vm["has"]["disks"].remove(CSI_DISK)
+        with worker_vm(stack) as vm:
+            vm["has"]["disks"].remove(CSI_DISK)
         return []
 
-    monkeypatch.setattr("talos_stacks.components.nodes.proxmox.queries.Queries.obstacles", drain)
+    monkeypatch.setattr("talos_stacks.components.nodes.proxmox.updates.VmUpdates.obstacles", drain)
     assert stack.up(cluster(diskSize=64)) == [UPDATE]
     assert [size for _, size in attached(stack).values()] == [64, 100, 200]
 
@@ -345,13 +343,6 @@ def test_unfinished_import_detaches_no_disk(stack, is_first_update):
     stack.up(cluster(adopt=True, vmId=121, volumes=volumes))
     assert stack.up(cluster(volumes=volumes)) == []
     assert "scsi4" in attached(stack)
-
-
-def test_disks_that_cannot_be_read_do_not_change(stack, monkeypatch):
-    monkeypatch.setattr(Client, "vm_config", AsyncMock(side_effect=ProxmoxError(500, "got timeout")))
-    with pytest.raises(pulumi.RunError, match="small-worker has a VM whose disks could not be read"):
-        stack.up(cluster(diskSize=64))
-    assert stack.preview(cluster(cores=4)) == [UPDATE]
 
 
 def test_disks_change_with_a_warning_without_an_api_token(stack, monkeypatch):

@@ -7,13 +7,12 @@ from talos_stacks.components.state.disk_gaps import remove_disk_gaps
 from talos_stacks.pulumi_state import tokens
 
 
-def migrate(tags):
-    values = {"tags": tags, "disks": [{"interface": "scsi0"}, {"interface": ""}, None]}
-    vm = {"type": tokens.PROXMOX_VM, "inputs": values, "outputs": values}
+def migrate(disks):
+    vm = {"type": tokens.PROXMOX_VM, "inputs": {"disks": disks}, "outputs": {"disks": disks}}
     return remove_disk_gaps(SimpleNamespace(old_state=[vm]))
 
 
-def test_gaps_are_removed_only_where_the_provider_changes_no_disk():
-    (vm,) = migrate(["disk.scsi0.32.1f3a"]).new_state
+def test_gaps_are_removed_except_for_that_of_the_system_disk():
+    (vm,) = migrate([{"interface": "scsi0"}, {"interface": ""}, None]).new_state
     assert vm["inputs"]["disks"] == vm["outputs"]["disks"] == [{"interface": "scsi0"}]
-    assert migrate(["talos"]) is None
+    assert migrate([{"interface": ""}, {"interface": "scsi1"}]) is None

@@ -135,6 +135,15 @@ async def test_node_is_drained_and_shut_down_then_uncordoned(cluster):
     assert await worker.leftovers() == []
 
 
+async def test_talos_is_not_shut_down_if_the_platform_would_start_the_machine_again(cluster):
+    worker = TalosUpgrade(cluster, "w1")
+    hooks = machine_hooks(cluster, shuts_down=True, is_kept_running=AsyncMock(return_value=True))
+    await hooks.before_update[-1](MACHINE_UPDATE)
+    assert (worker.count("power-off"), await worker.leftovers()) == (0, [CORDON, "unschedulable"])
+    await hooks.after_update[-1](MACHINE_UPDATE)
+    assert await worker.leftovers() == []
+
+
 async def test_change_that_the_platform_does_not_show_fails_and_uncordons(cluster):
     async def confirm_update(name):
         raise pulumi.RunError(f"{name} is not on its new host")
