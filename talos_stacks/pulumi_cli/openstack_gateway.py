@@ -1,23 +1,29 @@
 """The port forwards of an OpenStack stack. Only those to configured nodes may stay open after an update."""
 
 import asyncio
-from collections.abc import Collection
+import contextlib
+from collections.abc import Collection, Iterator
+from typing import Self, cast
 
 from talos_stacks.clients.openstack import Cloud, CloudError, Session, credential_auth, password_auth
 from talos_stacks.clients.openstack_forwards import FloatingIp
 from talos_stacks.clients.scaleway.gateway import PortForward
 from talos_stacks.clients.talos import Client, TalosError
+from talos_stacks.machineconfig.security_groups import security_group_rules
 from talos_stacks.ports import KUBERNETES_API_PORT, TALOS_API_PORT
+from talos_stacks.pulumi_cli.gateway import Gateway, PortForwardError, as_forwards
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack
 from talos_stacks.pulumi_state import StateIndex, tokens
-from talos_stacks.topology import OpenStackSettings
+from talos_stacks.topology import OpenStackSettings, Topology
+from talos_stacks.topology.node import PortForwardMode
 from talos_stacks.topology.platforms.openstack import PROVIDER
+from talos_stacks.topology.port_forwards import obsolete_ports
 
-EVERYONE = "0.0.0.0/0"
+_EVERYONE = "0.0.0.0/0"
 _PROBE_SECONDS = 5.0
 
 
-def floating_ip(settings: OpenStackSettings, secret: str) -> FloatingIp:
+def _floating_ip(settings: OpenStackSettings, secret: str) -> FloatingIp:
     """Return the client for ``platform.gateway``."""
     auth = credential_auth(settings.application_credential or "", secret)
     if user := settings.user:
@@ -26,28 +32,64 @@ def floating_ip(settings: OpenStackSettings, secret: str) -> FloatingIp:
     return FloatingIp(session, str(settings.gateway_addresses[0]))
 
 
-class OpenStackGateway:
+@contextlib.contextmanager
+def _translate_errors(settings: OpenStackSettings) -> Iterator[None]:
+    try:
+        yield
+    except CloudError as error:
+        message = f"platform.gateway.address: {settings.gateway_addresses[0]}: {error}"
+        raise PortForwardError(message, is_permanent=error.is_permanent) from error
+
+
+def _public_ports(topology: Topology) -> set[int | None]:
+    """Return the first port of each security group rule with which the stack file admits everyone."""
+    ports: set[int | None] = set()
+    for node in {node.machine_type: node for node in topology.nodes}.values():
+        rules = security_group_rules(topology, node, routes_pods=False)
+        ports.update(rule.ports[0] for rule in rules if rule.subnet == _EVERYONE)
+    return ports
+
+
+class OpenStackGateway(Gateway):
     """Opens and closes the forwards into one stack's subnet. Methods raise CloudError."""
 
-    def __init__(
-        self,
-        stack: PulumiStack,
-        settings: OpenStackSettings,
-        secret: str,
-        *,
-        public_ports: Collection[int | None] = (),
-        obsolete: Collection[PortForward] = (),
-    ) -> None:
-        """The stack file opens ``public_ports`` to the whole Internet, and no longer has the ``obsolete`` forwards."""
-        self.resetting: set[str] = set()
-        """The addresses of the nodes that may be rebooting into maintenance mode, where no probe finds them yet."""
+    secret_name = "openstackSecret"  # noqa: S105 - the name of a config key
+    audience = "THE NETWORKS IN firewall.talosApi"
+    closed_message = "closed the port forwards of {stack} that only an update needs"
+
+    def __init__(self, stack: PulumiStack, topology: Topology, secret: str) -> None:
+        super().__init__()
         self._stack = stack
-        self._restricted_ports = {TALOS_API_PORT, KUBERNETES_API_PORT} - set(public_ports)
-        self._obsolete = set(obsolete)
+        self._restricted_ports = {TALOS_API_PORT, KUBERNETES_API_PORT} - _public_ports(topology)
+        self._obsolete = set(as_forwards(obsolete_ports(topology)))
         self._kept: set[PortForward] = set()
-        self._settings = settings
-        self._floating_ip = floating_ip(settings, secret)
+        self._settings = settings = cast(OpenStackSettings, topology.platform)
+        self._floating_ip = _floating_ip(settings, secret)
         self._subnet = settings.network.subnet if settings.network else ""
+
+    @classmethod
+    def has_unmanaged_forwards(cls, topology: Topology, modes: Collection[PortForwardMode]) -> bool:
+        """Return whether the stack has a gateway. Pulumi manages its forwards in no mode."""
+        return cast(OpenStackSettings, topology.platform).gateway is not None
+
+    @classmethod
+    def of(cls, stack: PulumiStack, topology: Topology, secret: str) -> Self:
+        """Return the gateway, which keeps its token between calls."""
+        return cls(stack, topology, secret)
+
+    @classmethod
+    async def open_since(cls, topology: Topology, secret: str) -> dict[str, str]:
+        """Return the addresses with a forward to the Talos API, without times. Raises PortForwardError."""
+        settings = cast(OpenStackSettings, topology.platform)
+        if settings.gateway is None:
+            return {}
+        with _translate_errors(settings):
+            forwards = await _floating_ip(settings, secret).rules()
+        return {forward.address: "" for forward in forwards if forward.private == TALOS_API_PORT}
+
+    def translate_errors(self) -> contextlib.AbstractContextManager[None]:
+        """Raise a CloudError of the block as PortForwardError."""
+        return _translate_errors(self._settings)
 
     async def open(self, forwards: Collection[PortForward]) -> str:
         """Create the missing forwards. Return why one was rejected, or an empty string."""
@@ -84,7 +126,7 @@ class OpenStackGateway:
         if not self._restricted_ports:
             return ""
         for rule in (await self._read_state()).of_package(PROVIDER.package).existing("SecGroupRule").values():
-            if rule.input("portRangeMin") in self._restricted_ports and rule.input("remoteIpPrefix") == EVERYONE:
+            if rule.input("portRangeMin") in self._restricted_ports and rule.input("remoteIpPrefix") == _EVERYONE:
                 return str(rule.id)
         self._restricted_ports = set()  # No update of this stack file adds such a rule.
         return ""

@@ -90,8 +90,8 @@ def gateway(
     config = {"talos-stacks:cluster": {"objectValue": raw}, "talos-stacks:openstackSecret": {"value": "secret"}}
     stack = Mock(deployment=lambda: {"resources": resources}, config=lambda *_: config)
     forwards = port_forwards._load_forwards(stack, ())
-    assert forwards and forwards.openstack
-    return forwards.openstack
+    assert forwards and isinstance(forwards.gateway, OpenStackGateway)
+    return forwards.gateway
 
 
 @pytest.mark.parametrize(

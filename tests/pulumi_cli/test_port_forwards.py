@@ -3,14 +3,18 @@
 import sys
 from collections.abc import AsyncIterator, Collection
 from contextlib import asynccontextmanager
+from http import HTTPStatus
 from pathlib import Path
 
 import pytest
 
+from talos_stacks.clients.scaleway import ScalewayError
 from talos_stacks.clients.scaleway.gateway import PortForward
 from talos_stacks.pulumi_cli import port_forwards
-from talos_stacks.pulumi_cli.port_forwards import PortForwardError, PortForwards
-from talos_stacks.topology import ScalewaySettings, load
+from talos_stacks.pulumi_cli.gateway import PortForwardError
+from talos_stacks.pulumi_cli.port_forwards import PortForwards
+from talos_stacks.pulumi_cli.scaleway_gateway import ScalewayGateway
+from talos_stacks.topology import load
 from tests.topology.stacks import valid
 
 PORTS = frozenset({PortForward(50011, "172.16.20.11", 50000)})
@@ -36,7 +40,7 @@ class FakeGateway:
     def _fail(self, call: str) -> None:
         if call in self.failing:
             self.failing.remove(call)
-            raise PortForwardError("out of reach")
+            raise ScalewayError(HTTPStatus.SERVICE_UNAVAILABLE, "out of reach")
 
 
 def forwards_for(gateway: FakeGateway, monkeypatch: pytest.MonkeyPatch) -> PortForwards:
@@ -44,11 +48,9 @@ def forwards_for(gateway: FakeGateway, monkeypatch: pytest.MonkeyPatch) -> PortF
     async def connect(*_: object) -> AsyncIterator[FakeGateway]:
         yield gateway
 
-    monkeypatch.setattr(port_forwards, "_gateway", connect)
+    monkeypatch.setattr(ScalewayGateway, "_connect", connect)
     monkeypatch.setattr(port_forwards, "_POLL_SECONDS", 0.01)
-    settings = load(valid("scaleway")).platform
-    assert isinstance(settings, ScalewaySettings)
-    return PortForwards("demo", settings, PORTS, "key")
+    return PortForwards("demo", ScalewayGateway(load(valid("scaleway")), "key"), PORTS)
 
 
 async def run(forwards: PortForwards, program: str = "", folder: Path | None = None) -> int:

@@ -5,6 +5,7 @@ from dataclasses import dataclass, field
 
 from talos_stacks.health.node_status import NodeReport
 from talos_stacks.pulumi_cli import port_forwards
+from talos_stacks.pulumi_cli.gateway import PortForwardError
 from talos_stacks.topology import Topology
 
 
@@ -20,7 +21,7 @@ async def query_open_ports(topology: Topology, secrets: Mapping[str, str]) -> Op
     """Query the gateway with the cloud credentials in ``secrets``."""
     try:
         return OpenPorts(await port_forwards.open_since(topology, secrets))
-    except port_forwards.PortForwardError as error:
+    except PortForwardError as error:
         return OpenPorts(error=str(error))
 
 

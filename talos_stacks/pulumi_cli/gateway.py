@@ -1,0 +1,71 @@
+"""What ``port_forwards`` needs from the gateway of any platform."""
+
+from abc import ABC, abstractmethod
+from collections.abc import Collection, Iterable
+from contextlib import AbstractContextManager
+from typing import ClassVar, Self
+
+from talos_stacks.clients.scaleway.gateway import PortForward
+from talos_stacks.pulumi_cli.stack import PulumiStack
+from talos_stacks.topology import Topology
+from talos_stacks.topology.node import PortForwardMode
+from talos_stacks.topology.port_forwards import GatewayPort
+
+
+class PortForwardError(Exception):
+    """The ports cannot be opened, or may still be open. The message includes the fix."""
+
+    def __init__(self, message: str, *, is_permanent: bool = False) -> None:
+        """An error ``is_permanent`` if another call would fail too, as after a rejected login."""
+        super().__init__(message)
+        self.is_permanent = is_permanent
+
+
+class Gateway(ABC):
+    """The gateway of one stack. Call its asynchronous instance methods inside ``translate_errors``."""
+
+    secret_name: ClassVar[str]
+    """The key of the platform's credential in the stack config."""
+    audience: ClassVar[str]
+    """Who can reach an open port, for a warning."""
+    closed_message: ClassVar[str]
+    """Says that the leftover ports of ``{stack}`` were closed."""
+
+    def __init__(self) -> None:
+        self.resetting: set[str] = set()
+        """The addresses of the nodes that may be rebooting into maintenance mode, where no probe finds them yet."""
+
+    @classmethod
+    @abstractmethod
+    def has_unmanaged_forwards(cls, topology: Topology, modes: Collection[PortForwardMode]) -> bool:
+        """Return whether a command that acts in these ``modes`` must open or close the stack's forwards."""
+
+    @classmethod
+    @abstractmethod
+    def of(cls, stack: PulumiStack, topology: Topology, secret: str) -> Self:
+        """Return the gateway of a stack."""
+
+    @classmethod
+    @abstractmethod
+    async def open_since(cls, topology: Topology, secret: str) -> dict[str, str]:
+        """Return, by address, the time since which a node is exposed, or "" if unknown. Raises PortForwardError."""
+
+    @abstractmethod
+    def translate_errors(self) -> AbstractContextManager[None]:
+        """Raise the platform's errors in the block as PortForwardError."""
+
+    @abstractmethod
+    async def open(self, forwards: Collection[PortForward]) -> str:
+        """Create the missing forwards. Return why one was rejected, or an empty string."""
+
+    @abstractmethod
+    async def close(self, forwards: Collection[PortForward]) -> int:
+        """Delete those of the forwards that must not outlast an update, and return how many existed."""
+
+    async def keep_existing(self) -> None:  # noqa: B027 - by default, no forward is meant to stay open
+        """Let ``close`` leave the forwards that exist now and are meant to stay open. A lost state knows no node."""
+
+
+def as_forwards(ports: Iterable[GatewayPort]) -> frozenset[PortForward]:
+    """Convert the ports of a topology for the platforms' clients."""
+    return frozenset(PortForward(port.public_port, str(port.address), port.port) for port in ports)
