@@ -118,7 +118,7 @@ class ConfigHooks(NodeHooks):
         if applied is None or not peers:
             return
         effects = effects_of_texts(applied.text, config, self._topology.talos_of(node).minor)
-        restarts = any(effect.impact.may_restart for effect in effects)
+        restarts = any(effect.can_restart_api_server for effect in effects)
         cuts_off = can_break_connections(parse_documents(applied.text), parse_documents(config))
         if restarts or cuts_off or is_revert_requested(node.name):
             async with self._wait_options.client_pool(await self._credentials()) as client_pool:

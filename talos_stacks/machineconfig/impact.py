@@ -14,6 +14,7 @@ from talos_stacks.machineconfig.impact_table import impact_of, is_accepted_live
 from talos_stacks.machineconfig.paths import MAIN, ConfigPath, Documents, as_v1alpha1, is_within, kind_of
 from talos_stacks.machinery.go_formats import parse_byte_size
 from talos_stacks.machinery.values import get
+from talos_stacks.releases.compatibility import NEWEST_TALOS
 from talos_stacks.releases.talos_features import restarts_containerd_for_credentials, uses_documents
 from talos_stacks.releases.versions import Contract, ImageRef
 
@@ -25,6 +26,9 @@ IMAGES = (
     *(("cluster", part, "image") for part in ("apiServer", "controllerManager", "scheduler", "proxy")),
 )
 """The settings with the images of the Kubernetes components."""
+_SPARING_THE_API_SERVER = (("machine", "kubelet", "image"), ("cluster", "controllerManager", "image"))
+"""The images whose change restarts only their own component. Up to Talos v1.14.0-rc.1, a new scheduler image restarts
+the API server too (render_config_static_pods.go)."""
 NO_KEXEC = ("machine", "sysctls", "kernel.kexec_load_disabled")
 """The sysctl that disables kexec. The kernel rejects every attempt to reset it, and Talos keeps trying."""
 _REGISTRIES = ("machine", "registries", "config")
@@ -52,6 +56,11 @@ class Effect:
     def subject(self) -> str:
         """What changes, as messages show it."""
         return f"{self.location} {self.event}".rstrip() if self.location else FORMAT
+
+    @property
+    def can_restart_api_server(self) -> bool:
+        """Whether a control plane's API server may restart while the node stays up, and so keeps the VIP."""
+        return self.impact.may_restart and not self.changes_only(*_SPARING_THE_API_SERVER)
 
     def changes_only(self, *settings: Path) -> bool:
         """Return whether the change is within one of these settings, and not that of a whole document."""
@@ -164,6 +173,12 @@ def _is_stored_without_reboot(effect: Effect, minor: int) -> bool:
     if effect.location is None or effect.location.title != MAIN:
         return True
     return is_accepted_live(effect.location.keys, minor)
+
+
+def effect_of_image(section: Path) -> Effect:
+    """Return the effect of a new image for the Kubernetes component in a section. It is the same on every Talos."""
+    setting = (*section, "image")
+    return Effect(ConfigPath(MAIN, setting), impact_of(setting, NEWEST_TALOS.minor), setting=setting)
 
 
 def effects_of_texts(old_text: str, new_text: str, minor: int) -> tuple[Effect, ...]:

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from talos_stacks.clients.kubernetes import nodes
-from talos_stacks.clients.talos.kubernetes_images import API_SERVER, KUBELET, PROXY, SCHEDULER, Component, tag
+from talos_stacks.clients.talos.kubernetes_images import KUBELET, PROXY, Component, tag
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.health import vip
 from talos_stacks.health.conditions import KUBELET as KUBELET_HEALTHY
@@ -14,6 +14,7 @@ from talos_stacks.lifecycle.kubernetes_upgrade.spec import NodeImages
 from talos_stacks.lifecycle.node.kubernetes_node import ready_api
 from talos_stacks.lifecycle.node.lease_gate import LeaseGate
 from talos_stacks.lifecycle.node.spec import NodeRef
+from talos_stacks.machineconfig.impact import effect_of_image
 from talos_stacks.releases.versions import KUBELET_VARIANTS, read_version
 
 
@@ -35,11 +36,8 @@ class Gates:
             await wait(checks, self._client_pool.credentials, wait_options=self._wait_options)
 
     async def hand_off_vip(self, member: NodeImages, component: Component) -> None:
-        """Move the VIP to another control plane if this step can restart the API server.
-
-        Up to Talos v1.14.0-rc.1, a new scheduler image does so too (render_config_static_pods.go).
-        """
-        if (peers := self._peers(member)) and component in (API_SERVER, SCHEDULER):
+        """Move the VIP to another control plane if this step can restart the API server."""
+        if (peers := self._peers(member)) and effect_of_image(component.path).can_restart_api_server:
             await vip.hand_off(self._client_pool, member.machine, self._wait_options, peers)
 
     async def unmet(self, member: NodeImages, component: Component, image: str) -> Unmet | None:
