@@ -6,10 +6,10 @@ from talos_stacks.clients.talos import Client
 from talos_stacks.clients.talos.hardware import read_hardware
 from talos_stacks.lifecycle.inspection.disks import disk_faults
 from talos_stacks.simulator.machine.devices import Disk
+from tests.documents import document
 from tests.lifecycle.inspection.support import GIB, config
 from tests.simulator.machine.devices import volume
 from tests.simulator.machine.lab import until
-from tests.simulator.machine.patches import document
 
 DISKS = tuple(Disk(f"/dev/sd{letter}", size=20 * GIB, serial=letter.upper()) for letter in "abc")
 SECOND = 'disk.serial == "B"'

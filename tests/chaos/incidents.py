@@ -8,7 +8,7 @@ import yaml
 from tests.chaos.cluster import Cluster
 from tests.chaos.operations import Action, add_node_with_role, names_with_role
 from tests.chaos.workload import change_daemon_set
-from tests.simulator.machine.patches import document
+from tests.documents import document
 
 
 def cut_off_workers(cluster: Cluster, random: Random) -> str:

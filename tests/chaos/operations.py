@@ -12,8 +12,8 @@ from talos_stacks.releases.compatibility import NEWEST_TALOS, SUPPORT
 from talos_stacks.releases.versions import read_version
 from talos_stacks.simulator import control
 from tests.chaos.cluster import Cluster
+from tests.documents import document
 from tests.e2e.support.rehearsal import Json
-from tests.simulator.machine.patches import document
 from tests.waiting import eventually
 
 Action = Callable[[Cluster, Random], str]

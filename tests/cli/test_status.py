@@ -24,9 +24,9 @@ from tests.cli.machines import Commands
 from tests.cli.states import with_configs
 from tests.cli.support import ROOT
 from tests.compatibility.pins import assert_pinned_keys
+from tests.documents import document
 from tests.lifecycle.kubernetes_upgrade.support import MACHINES, api
 from tests.simulator.machine.lab import Lab, bring_up, etcd, running, until
-from tests.simulator.machine.patches import document
 from tests.simulator.machine.support import SYSCTL
 from tests.versions import CONTRACT, KUBERNETES, NEXT_KUBERNETES_PATCH, NEXT_TALOS_PATCH, TALOS
 

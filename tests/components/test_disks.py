@@ -13,9 +13,9 @@ from talos_stacks.components.nodes.disks import check_disk_sizes, describe_unfil
 from talos_stacks.topology import load
 from tests.components.imported import SECRETS
 from tests.components.mocked import requests
+from tests.documents import document
 from tests.e2e.support.small import small_cluster
 from tests.lifecycle.inspection.support import GIB, config
-from tests.simulator.machine.patches import document
 
 SIZES: dict[str, dict[str, Callable[[int], dict[str, Any]]]] = {
     "bare-metal": {},

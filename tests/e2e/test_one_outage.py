@@ -5,9 +5,10 @@ import json
 import pytest
 
 from talos_stacks.simulator.rehearsal.replay import History
+from tests.documents import document
 from tests.e2e.support.patches import inline_manifest
 from tests.e2e.support.rehearsal import Rehearsal, next_patch
-from tests.simulator.machine.patches import document, joined
+from tests.simulator.machine.patches import joined
 from tests.versions import NEXT_KUBERNETES_PATCH, NEXT_TALOS_PATCH
 
 pytestmark = [pytest.mark.stack, pytest.mark.exhaustive]

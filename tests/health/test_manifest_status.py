@@ -13,8 +13,8 @@ from talos_stacks.health.polling import WaitOptions
 from talos_stacks.lifecycle.manifests.desired import read_desired_manifests
 from talos_stacks.lifecycle.manifests.spec import Manifests
 from talos_stacks.lifecycle.node.spec import NodeRef
+from tests.documents import document
 from tests.simulator.machine.lab import running, until
-from tests.simulator.machine.patches import document
 
 WAIT_OPTIONS = WaitOptions(timeout=30)
 URL = "cluster: {extraManifests: ['https://m.example/a.yaml?t=hunter2']}"

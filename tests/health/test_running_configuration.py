@@ -15,8 +15,8 @@ from talos_stacks.machinery.pki import new_token
 from talos_stacks.simulator.machine import durations
 from talos_stacks.simulator.machine.mini_apiserver import server as kubeapi
 from tests.clients.talos.polls import WAIT_OPTIONS, Node
+from tests.documents import document
 from tests.simulator.machine.lab import until
-from tests.simulator.machine.patches import document
 from tests.simulator.machine.support import SYSCTL
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module"), pytest.mark.usefixtures("no_violation")]

@@ -12,8 +12,8 @@ from talos_stacks.lifecycle.kubernetes_upgrade.gates import Gates
 from talos_stacks.lifecycle.kubernetes_upgrade.spec import NodeImages
 from talos_stacks.lifecycle.node.spec import NodeRef
 from tests.clients.talos.polls import WAIT_OPTIONS, Node
+from tests.documents import document
 from tests.simulator.machine.lab import etcd, running
-from tests.simulator.machine.patches import document
 from tests.simulator.machine.support import SYSCTL
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")

@@ -21,8 +21,8 @@ from talos_stacks.machineconfig.generation import generate_args
 from talos_stacks.machineconfig.schematic import installed_schematic
 from talos_stacks.machinery import generate_configuration
 from tests.checkout import ROOT
+from tests.documents import document
 from tests.simulator.machine.lab import Mode, has_booted, until
-from tests.simulator.machine.patches import document
 from tests.simulator.machine.support import SYSCTL
 from tests.versions import DEFAULT, NEXT_TALOS_PATCH, TALOS
 

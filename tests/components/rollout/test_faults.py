@@ -19,9 +19,9 @@ from talos_stacks.lifecycle.node.spec import Outage
 from talos_stacks.lifecycle.node.task_inputs import outage_fields
 from talos_stacks.lifecycle.rollout.outcome import OutcomeCheck
 from tests.components.rollout.paths import PATHS, TAKE_A_NODE_DOWN, WRITE_A_CONFIG, Cluster, Update
+from tests.documents import document
 from tests.simulator.machine.devices import volume, volume_status
 from tests.simulator.machine.lab import cancel_when, etcd, running, until
-from tests.simulator.machine.patches import document
 from tests.versions import KUBERNETES, NEXT_KUBERNETES_PATCH
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")

@@ -15,9 +15,10 @@ from talos_stacks.health import installation
 from talos_stacks.health.polling import WaitOptions
 from talos_stacks.lifecycle.rollout.health import HealthProbe
 from tests.components.rollout.support import lab_topology
+from tests.documents import document
 from tests.simulator.machine.devices import configure, install, volume, volume_status
 from tests.simulator.machine.lab import until
-from tests.simulator.machine.patches import document, install_on, joined
+from tests.simulator.machine.patches import install_on, joined
 from tests.versions import CONTRACT, CONTRACT_1_13, DEFAULT
 
 OCTETS = {"a": 11, "b": 12, "c": 13}

@@ -24,8 +24,9 @@ from talos_stacks.lifecycle.rollout.steps import StepKind
 from talos_stacks.lifecycle.rotation.apply import ConfigUpdater
 from tests.advice.following import follow
 from tests.components.rollout.support import lab_topology
+from tests.documents import document
 from tests.simulator.machine.lab import etcd, running, until
-from tests.simulator.machine.patches import NO_CNI, document
+from tests.simulator.machine.patches import NO_CNI
 from tests.simulator.machine.support import SYSCTL, dead_route
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module")]

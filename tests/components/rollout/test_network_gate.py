@@ -12,8 +12,9 @@ from talos_stacks.clients.talos import Client, NotReady
 from talos_stacks.health.polling import Backoff, WaitOptions
 from talos_stacks.lifecycle.rollout.health import HealthProbe
 from tests.components.rollout.support import CONTROL_PLANES, lab_topology
+from tests.documents import document
 from tests.simulator.machine.lab import cancel_when, etcd, running, until
-from tests.simulator.machine.patches import document, route
+from tests.simulator.machine.patches import route
 from tests.simulator.machine.support import SYSCTL
 from tests.versions import CONTRACT_1_13, DEFAULT
 

@@ -10,8 +10,8 @@ from talos_stacks.components.rollout.upgrade_config import prepare_upgrade, with
 from talos_stacks.health.polling import WaitOptions
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.machinery import GenerateArgs, generate_configuration, generate_secrets, parse_configuration
+from tests.documents import document
 from tests.simulator.machine.lab import Mode, running
-from tests.simulator.machine.patches import document
 from tests.simulator.machine.support import installed
 from tests.versions import CONTRACT, CONTRACT_1_13
 

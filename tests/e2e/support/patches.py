@@ -1,6 +1,6 @@
 """Patches that several tests apply, as the documents of a new cluster's contract."""
 
-from tests.simulator.machine.patches import document
+from tests.documents import document
 
 
 def node_label(name: str, value: str) -> str:

@@ -6,9 +6,9 @@ import pytest
 
 from talos_stacks.clients.talos.gen.resources_pb2 import DiscoveredVolumeSpec as Content
 from talos_stacks.lifecycle.inspection.disks import disk_faults
+from tests.documents import document
 from tests.lifecycle.inspection.support import BY_PATH, GIB, SCSI, config, hardware, problems
 from tests.simulator.machine.devices import volume
-from tests.simulator.machine.patches import document
 
 NVME = 'disk.serial == "NVME1"'
 SYSTEM = {"disk": "/dev/vda"}

@@ -13,10 +13,10 @@ from talos_stacks.lifecycle.inspection import fit
 from talos_stacks.lifecycle.inspection.disk_contents import DISK_DATA, data_fault
 from talos_stacks.lifecycle.inspection.links import carrier_faults
 from talos_stacks.topology import load
+from tests.documents import document
 from tests.e2e.support.small import small_cluster
 from tests.lifecycle.inspection.support import GIB, config, hardware, interfaces, ports, problems
 from tests.simulator.machine.devices import ENCRYPTION, volume
-from tests.simulator.machine.patches import document
 
 MAIN = "version: v1alpha1\nmachine: {type: worker, install: {disk: /dev/vda}}"
 ADDRESS = {"addresses": ["10.0.0.2/24"]}

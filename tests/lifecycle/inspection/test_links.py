@@ -5,8 +5,8 @@ import pytest
 from talos_stacks.clients.talos.hardware import Link
 from talos_stacks.lifecycle.inspection.links import link_faults, port_faults
 from talos_stacks.machineconfig.link_settings import link_settings
+from tests.documents import document
 from tests.lifecycle.inspection.support import config, interfaces, ports, problems
-from tests.simulator.machine.patches import document
 
 VLAN = {"vlanId": 7, "addresses": ["10.0.0.2/24"], "routes": [{"network": "0.0.0.0/0", "gateway": "10.0.0.1"}]}
 

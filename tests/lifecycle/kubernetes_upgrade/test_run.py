@@ -22,10 +22,10 @@ from talos_stacks.lifecycle.provider import refresh
 from talos_stacks.lifecycle.rollout.order import Group, RolloutOrder
 from talos_stacks.lifecycle.rotation.apply import ConfigUpdater
 from talos_stacks.releases.compatibility import DEFAULT_KUBERNETES
+from tests.documents import document
 from tests.lifecycle.kubernetes_upgrade.support import MACHINES, PLANES, KubernetesUpgrade, api
 from tests.lifecycle.stuck import stuck_on
 from tests.simulator.machine.lab import Lab, cancel_when, until
-from tests.simulator.machine.patches import document
 from tests.simulator.machine.support import SYSCTL
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module"), pytest.mark.usefixtures("no_violation")]

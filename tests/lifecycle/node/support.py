@@ -1,7 +1,7 @@
 """Change a machine config and observe it on the node."""
 
+from tests.documents import document
 from tests.lifecycle.talos_upgrade.support import TalosUpgrade
-from tests.simulator.machine.patches import document
 
 
 def changed(upgrade: TalosUpgrade, value: str) -> str:

@@ -19,9 +19,9 @@ from talos_stacks.lifecycle.node.spec import NodeRef, Outage
 from talos_stacks.machinery import parse_configuration
 from talos_stacks.simulator.machine.devices import GIB, Disk
 from tests.components.rollout.support import lab_topology
+from tests.documents import document
 from tests.simulator.machine.devices import configure, restart, volume_status
 from tests.simulator.machine.lab import running
-from tests.simulator.machine.patches import document
 
 PROVISIONING = {"diskSelector": {"match": "disk.serial == 'D'"}, "minSize": "1GiB", "grow": True}
 

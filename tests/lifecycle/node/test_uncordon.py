@@ -17,11 +17,12 @@ from talos_stacks.lifecycle.node.annotations import ANNOTATION, CORDON, TALOSCTL
 from talos_stacks.simulator.machine import drain
 from talos_stacks.simulator.machine.services import kubelet
 from tests.components.rollout.support import lab_topology
+from tests.documents import document
 from tests.lifecycle.kubernetes_upgrade.support import api
 from tests.lifecycle.node.support import changed
 from tests.lifecycle.talos_upgrade.support import PLANES, TalosUpgrade
 from tests.simulator.machine.lab import Lab, until
-from tests.simulator.machine.patches import SCHEMATIC, document
+from tests.simulator.machine.patches import SCHEMATIC
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 

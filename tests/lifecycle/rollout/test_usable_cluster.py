@@ -15,8 +15,9 @@ from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.rollout.usable_cluster import wait_until_usable, warn_unless_usable
 from tests.checkout import ROOT
 from tests.components.rollout.support import lab_topology
+from tests.documents import document
 from tests.simulator.machine.lab import etcd, running, until
-from tests.simulator.machine.patches import NO_CNI, document
+from tests.simulator.machine.patches import NO_CNI
 
 SCALEWAY = ROOT / "patches/manifests/scaleway"
 CONTROLLER = yaml.safe_load((SCALEWAY / "controller.yaml").read_text())

@@ -6,8 +6,8 @@ from typing import Any
 from talos_stacks.clients.talos.gen.cosi_pb2 import ListRequest
 from talos_stacks.clients.talos.gen.resources_pb2 import VolumeStatusSpec
 from talos_stacks.simulator.machine import Machine
+from tests.documents import document
 from tests.simulator.machine.lab import Lab, insecure, until
-from tests.simulator.machine.patches import document
 
 ENCRYPTION = {"provider": "luks2", "keys": [{"slot": 2, "nodeID": {}}]}
 

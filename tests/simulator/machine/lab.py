@@ -40,7 +40,8 @@ from talos_stacks.simulator.machine.api.dispatch import METHODS
 from talos_stacks.simulator.machine.pki import CertKeyPair, client_context
 from talos_stacks.simulator.tools import ETCD, ETCDUTL
 from talos_stacks.simulator.tools.kubernetes import ensure_programs
-from tests.simulator.machine.patches import document, install_on, installer
+from tests.documents import document
+from tests.simulator.machine.patches import install_on, installer
 from tests.versions import CONTRACT, DEFAULT, INSTALLED_KUBERNETES
 
 SPEED = 200.0  # simulated seconds per real second

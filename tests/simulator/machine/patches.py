@@ -2,15 +2,11 @@
 
 import json
 
+from tests.documents import document
 from tests.versions import TALOS
 
 SCHEMATIC = "376567988ad370138ad8b2698212367b8edcb69b5fd68c80be1f2ec7d603b4ba"
 """The schematic without extensions."""
-
-
-def document(kind: str, **fields: object) -> str:
-    """Return a patch with one typed document."""
-    return json.dumps({"apiVersion": "v1alpha1", "kind": kind, **fields})
 
 
 def deletion(kind: str, **name: str) -> str:

@@ -13,8 +13,9 @@ from talos_stacks.machinery.pki import CLIENT_AUTH
 from talos_stacks.simulator.machine import Machine
 from talos_stacks.simulator.machine.http import Response, send_request
 from talos_stacks.simulator.machine.pki import CertificateAuthority, client_context
+from tests.documents import document
 from tests.simulator.machine.lab import Lab, until
-from tests.simulator.machine.patches import document, installer, route
+from tests.simulator.machine.patches import installer, route
 from tests.versions import NEXT_TALOS_PATCH
 
 SYSCTL = document("SysctlConfig", params={"net.core.somaxconn": "65535"})

@@ -14,8 +14,8 @@ from talos_stacks.clients.talos.gen.cosi_pb2 import GetRequest
 from talos_stacks.clients.talos.gen.machine_pb2 import ApplyConfigurationRequest, UpgradeRequest
 from talos_stacks.simulator.machine import Machine
 from talos_stacks.simulator.machine.configuration import needs_reboot, validate_config
+from tests.documents import document
 from tests.simulator.machine.lab import Lab, Mode, until
-from tests.simulator.machine.patches import document
 from tests.simulator.machine.support import FILE, SYSCTL, start_machine, start_machine_with_version
 from tests.versions import CONTRACT_1_13, KUBERNETES, NEXT_KUBERNETES_PATCH
 

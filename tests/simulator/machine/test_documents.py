@@ -12,8 +12,9 @@ from talos_stacks.simulator.machine.controllers.node_apply import CONTROL_PLANE,
 from talos_stacks.simulator.machine.kubernetes import arguments, audit
 from talos_stacks.simulator.machine.kubernetes.files import ComponentFiles
 from talos_stacks.simulator.machine.resources.kubernetes import KUBELET_INPUTS, ROOT_SECRETS, versions
+from tests.documents import document
 from tests.simulator.machine.lab import etcd, running, until
-from tests.simulator.machine.patches import NO_CNI, deletion, document, joined
+from tests.simulator.machine.patches import NO_CNI, deletion, joined
 from tests.simulator.machine.support import kubernetes
 from tests.versions import CONTRACT_1_13, DEFAULT
 

@@ -40,9 +40,10 @@ from tests.advice.following import commands_in, follow
 from tests.checkout import ROOT
 from tests.cli.machines import member
 from tests.clients.kubernetes.static_pods import StaticPod, static_pods
+from tests.documents import document
 from tests.lifecycle.talos_upgrade.support import TalosUpgrade
 from tests.simulator.machine.lab import Lab, etcd, running, until
-from tests.simulator.machine.patches import deletion, document
+from tests.simulator.machine.patches import deletion
 from tests.simulator.machine.support import dead_route
 
 pytestmark = [pytest.mark.needs("kubernetes"), pytest.mark.asyncio(loop_scope="module")]

@@ -4,8 +4,9 @@ import pytest
 
 from talos_stacks.simulator.machine.services import kubelet
 from talos_stacks.simulator.machine.services.status import unmet_conditions
+from tests.documents import document
 from tests.simulator.machine.lab import Lab, until
-from tests.simulator.machine.patches import deletion, document
+from tests.simulator.machine.patches import deletion
 from tests.simulator.machine.support import dead_route, kubernetes
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module")]

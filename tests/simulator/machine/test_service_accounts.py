@@ -12,8 +12,8 @@ from talos_stacks.clients.talos import Client as TalosClient
 from talos_stacks.clients.talos import Code, Credentials, TalosError
 from talos_stacks.machinery.pki import CLIENT_AUTH
 from talos_stacks.simulator.machine.pki import client_context
+from tests.documents import document
 from tests.simulator.machine.lab import until
-from tests.simulator.machine.patches import document
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 NAMESPACE = "/api/v1/namespaces/people"
