@@ -413,7 +413,7 @@ class _Children:
         _, fetched = self._deployed.kubeconfig or ("", "")
         if not fetched:
             return kubeconfig
-        endpoint = parse_shared(config).endpoint
+        endpoint = parse_shared(config, lenient=True).endpoint
         return kubeconfig if endpoint == fetched else with_server(kubeconfig, endpoint)
 
     async def _wait_until_usable(self, credentials: Credentials, wait_options: WaitOptions) -> None:

@@ -6,6 +6,7 @@ from talos_stacks.deployed.pending import ContractChange
 from talos_stacks.deployed.state import AppliedConfig
 from talos_stacks.findings import Finding
 from talos_stacks.machineconfig.contracts.meaning import format_for, format_of
+from talos_stacks.machineconfig.paths import values_by_title
 from talos_stacks.releases.versions import Contract, image_version, parse_tag
 from talos_stacks.topology.contract_raise import proven_since
 
@@ -63,10 +64,7 @@ def _proven_raise(change: StackChange) -> ContractChange | None:
 
 def _is_unfinished(change: StackChange, old: Contract, new: Contract) -> bool:
     """Return whether a node's config still has the format of ``new``. The state names ``old`` from the start."""
-    formats = (
-        format_of({document.title: document.values for document in applied.configuration.documents})
-        for applied in change.state.nodes.values()
-    )
+    formats = (format_of(values_by_title(applied.configuration)) for applied in change.state.nodes.values())
     wanted, current = format_for(new), format_for(old)
     return wanted != current and wanted in formats
 

@@ -31,7 +31,7 @@ async def prepare_upgrade(
     ``applied`` is the config in the state, and ``arguments`` are the new image's kernel arguments. Raises NotReady and
     TalosError.
     """
-    new, old = parse_shared(desired), parse_shared(applied)
+    new, old = parse_shared(desired), parse_shared(applied, lenient=True)
     if not (arguments or _has_upgrade_settings(new) or _has_upgrade_settings(old)):
         return
     await Amendment(

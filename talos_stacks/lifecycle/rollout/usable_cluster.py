@@ -113,7 +113,8 @@ class _NodeGate:
         """Return whether a node's config lets its kubelet register."""
         if node.name not in self._registers:
             text = await (await self._client_pool.client(node)).machine_configuration()
-            self._registers[node.name] = not parse_shared(text).find("machine", "kubelet", "skipNodeRegistration")
+            config = parse_shared(text, lenient=True)
+            self._registers[node.name] = not config.find("machine", "kubelet", "skipNodeRegistration")
         return self._registers[node.name]
 
 

@@ -11,7 +11,7 @@ from talos_stacks.machineconfig.checks.typed import struct_of, without_deletions
 from talos_stacks.machineconfig.documents import Entry, parse
 from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.model import Patch
-from talos_stacks.machineconfig.paths import MAIN, Path, format_config_path, leaves, value_at
+from talos_stacks.machineconfig.paths import MAIN, Path, format_config_path, leaves, value_at, values_by_title
 from talos_stacks.machinery import ConfigError
 from talos_stacks.machinery.contract import DEFAULT_RELEASE
 from talos_stacks.machinery.decode import DecodeState, decode
@@ -45,7 +45,7 @@ _MAY_HAVE_EMPTY_VALUE = re.compile(
 def check_empty_values(final: FinalConfig) -> Iterator[Finding]:
     """Reject an empty or zero value that is meant to unset an earlier value, because Talos's merge ignores it."""
     order = {patch.source: index for index, patch in enumerate(final.patches)}
-    values = {document.title: document.values for document in final.configuration.documents}
+    values = values_by_title(final.configuration)
     for patch in final.patches:
         for title, entry, steps in _ignored_values(patch.text):
             path = _resolve_path(values.get(title), steps)

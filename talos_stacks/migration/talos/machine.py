@@ -9,7 +9,7 @@ from typing import Any
 
 from talos_stacks.findings import Finding, Location, join_names, show
 from talos_stacks.machineconfig.link_settings import LinkSettings, link_settings
-from talos_stacks.machineconfig.paths import format_config_path, locate_field
+from talos_stacks.machineconfig.paths import format_config_path, locate_field, values_by_title
 from talos_stacks.machineconfig.schematic import FactoryInstaller, Schematic
 from talos_stacks.machinery import ConfigError, Configuration
 from talos_stacks.machinery.generate import check_cluster_endpoint
@@ -193,8 +193,7 @@ class Machine:
 
     def path_of(self, *field: str) -> str:
         """Return where this machine's config has a v1alpha1 field, for a message."""
-        documents = {document.title: document.values for document in self.configuration.documents}
-        return str(format_config_path(*locate_field(field, documents)))
+        return str(format_config_path(*locate_field(field, values_by_title(self.configuration))))
 
     def _cluster_errors(self) -> Iterator[Finding]:
         """Yield an error for each invalid value that the stack file takes from a control plane's config."""
