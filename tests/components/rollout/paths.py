@@ -6,6 +6,7 @@ from types import SimpleNamespace
 from unittest.mock import AsyncMock
 
 import pulumi
+from talos_stacks.components.nodes.base import ProvisionedNode
 from talos_stacks.components.resources.node import talos_installation
 from talos_stacks.components.rollout.address_moves import AddressMoves
 from talos_stacks.components.rollout.hooks import Rollout
@@ -20,6 +21,8 @@ from talos_stacks.machineconfig import make_plan
 from talos_stacks.machineconfig.generation import generate_args
 from talos_stacks.machineconfig.schematic import installed_schematic
 from talos_stacks.machinery import generate_configuration
+from talos_stacks.pulumi_state.inputs import reboot_causes
+from talos_stacks.topology.platforms import PLATFORMS
 from tests.checkout import ROOT
 from tests.documents import document
 from tests.simulator.machine.lab import Mode, has_booted, until
@@ -159,7 +162,7 @@ def _last_octet(address):
 class Update:
     """Calls the hooks of one update around a fake provider."""
 
-    def __init__(self, cluster, name, *patches, version=None, power=None):
+    def __init__(self, cluster, name, *patches, version=None, power=None, growing=None):
         self._cluster = cluster
         self._name = name
         machine = cluster.lab.named(name)
@@ -167,7 +170,9 @@ class Update:
         nodes = self._topology.nodes
         self._schematics = {node.name: installed_schematic(self._topology.image_of(node)) for node in nodes}
         credentials = pulumi.Output.from_input(cluster.lab.credentials())
-        self.rollout = Rollout(self._topology, self._schematics, credentials, state=cluster.state, power=power)
+        self.rollout = Rollout(
+            self._topology, self._schematics, credentials, state=cluster.state, power=power, growing=growing
+        )
         self.rollout.registry.configs |= {name: pulumi.Output.from_input(it) for name, it in self._configs.items()}
 
     async def step(self, hooks, provider):
@@ -209,14 +214,38 @@ async def share_drain(cluster, name):
     await update.apply_config()
 
 
+async def is_running(cluster, name):
+    return cluster.lab.named(name).describe()["stage"] != "off"
+
+
 async def change_machine(cluster, name):
+    update = Update(cluster, name, power=PowerBehavior(lambda _: True, True, partial(is_running, cluster)))
+    await update.step(update.rollout.machine_gates, cluster.lab.named(name).power_on)
+
+
+async def migrate_offline(cluster, name):
+    """Only the VM's inputs tell the gates that this migration needs it off."""
+    old, new = {"nodeName": "pve1"}, {"nodeName": "pve2", "migrate": True, "reboot": True}
+
+    async def migrate():
+        assert not await is_running(cluster, name), "the provider would migrate a running VM live"
+        await cluster.lab.named(name).power_on()
+
+    causes = reboot_causes(old, new, PLATFORMS["proxmox"].reboots)
+    update = Update(cluster, name, power=PowerBehavior(lambda _: bool(causes), True, partial(is_running, cluster)))
+    await update.step(update.rollout.machine_gates, migrate)
+
+
+async def grow_without_update(cluster, name):
+    """The platform has resized the system disk, and no resource of the machine has a step left."""
     machine = cluster.lab.named(name)
-
-    async def is_running(_):
-        return machine.describe()["stage"] != "off"
-
-    update = Update(cluster, name, power=PowerBehavior(lambda _: True, True, is_running))
-    await update.step(update.rollout.machine_gates, machine.power_on)
+    system, *others = machine.hardware.disks
+    size = system.size + (1 << 30)
+    machine.set_disks([replace(system, size=size), *others])
+    topology, _ = cluster.render()
+    rollout = Update(cluster, name, growing={name: {"EPHEMERAL": size}}).rollout
+    rollout.registry.machines[name] = ProvisionedNode(name, machine.session.address, resources=())
+    await rollout.grow_volumes(topology.node(name))
 
 
 async def move(cluster, name):
@@ -237,6 +266,8 @@ PATHS = {
     "upgrade": upgrade,
     "shared drain": share_drain,
     "VM change": change_machine,
+    "offline migration": migrate_offline,
+    "growth": grow_without_update,
     "move": move,
     "reboot": reboot,
 }

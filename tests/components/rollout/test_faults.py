@@ -98,6 +98,8 @@ FAULT_IN_EVERY_RUN = {
     "upgrade": "control plane down",
     "shared drain": "image drift",
     "VM change": "health check",
+    "offline migration": "control plane down",
+    "growth": "health check",
     "move": "worker down",
     "reboot": "unverified node",
 }
@@ -194,6 +196,16 @@ async def test_upgrade_and_config_share_one_drain_and_one_reboot(cluster):
     worker, changes = cluster.lab.named("w1"), cluster.changes_of("w1")
     assert worker.version == version and worker.session.text != cluster.state.nodes["w1"].text
     assert (changes.count("node-cordoned"), changes.count("reboot")) == (1, 1)
+
+
+@pytest.mark.exhaustive
+async def test_growth_drains_and_reboots_once_and_fills_the_disk(cluster):
+    worker = cluster.lab.named("w1")
+    before = (await volume_status(worker, "EPHEMERAL")).size
+    await PATHS["growth"](cluster, "w1")
+    assert cluster.changes_of("w1") == ["node-cordoned", "reboot"]
+    assert (await volume_status(worker, "EPHEMERAL")).size > before
+    assert cluster.events("node-cordoned", "node-uncordoned")[-1] == ("w1", "node-uncordoned")
 
 
 async def test_last_check_names_a_dead_node_and_fails_only_for_one_that_an_update_took_down(cluster):
