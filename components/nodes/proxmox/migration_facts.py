@@ -1,30 +1,35 @@
 """Ask Proxmox VE for what decides a migration. Every function raises ProxmoxError."""
 
-from collections.abc import Mapping
 from http import HTTPStatus
-from typing import Any
 
 from talos_stacks.clients.proxmox import Client, ProxmoxError
+from talos_stacks.clients.proxmox_vm import ObservedVm
 
-from .migration_rules import HostFacts, MigrationFacts
+from .migration_rules import HostFacts, Json, MigrationFacts
 
 
-async def read_facts(client: Client, node: str, guest: Mapping[str, Any], target: str) -> MigrationFacts:
-    """Return the facts about an unlocked VM, given its entry in the cluster's resources. This needs VM.Migrate."""
-    source, vm_id = guest["node"], guest["vmid"]
-    path = f"/nodes/{source}/qemu/{vm_id}"
+async def read_facts(client: Client, node: str, vm: ObservedVm, ha_state: str | None, target: str) -> MigrationFacts:
+    """Return the facts about an unlocked VM and both hosts. This needs VM.Migrate."""
     jobs = await client.get("/cluster/replication")
+    preconditions = await client.get(f"/nodes/{vm.host}/qemu/{vm.vm_id}/migrate", target=target)
     return MigrationFacts(
         node,
-        vm_id,
-        config=await client.get(f"{path}/config", current=1),
-        preconditions=await client.get(f"{path}/migrate", target=target),
-        source=await _read_host(client, source),
+        vm,
+        preconditions,
+        source=await _read_host(client, vm.host),
         target=await _read_host(client, target),
-        is_ha_managed=bool(guest.get("hastate")),
+        ha_state=ha_state,
         may_command_ha="Sys.Console" in await client.privileges("/"),
-        replication_targets=[job["target"] for job in jobs if int(job["guest"]) == vm_id],
+        replication_targets=[job["target"] for job in jobs if int(job["guest"]) == vm.vm_id],
+        chained_datastores=await _read_chained_datastores(client, preconditions["local_disks"]),
     )
+
+
+async def _read_chained_datastores(client: Client, disks: list[Json]) -> list[str]:
+    """A host's list of datastores lacks this option. Reading it needs Datastore.Allocate, so ask only if it matters."""
+    volumes = [disk["volid"] for disk in disks if disk.get("referenced_in_snapshot") and not disk.get("cdrom")]
+    names = sorted({volume.partition(":")[0] for volume in volumes if volume.endswith(".qcow2")})
+    return [name for name in names if (await client.get(f"/storage/{name}")).get("snapshot-as-volume-chain")]
 
 
 async def _read_host(client: Client, host: str) -> HostFacts:

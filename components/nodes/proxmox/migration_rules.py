@@ -10,6 +10,7 @@ from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any
 
+from talos_stacks.clients.proxmox_vm import ObservedVm
 from talos_stacks.findings import join_names
 
 Json = Mapping[str, Any]
@@ -39,22 +40,24 @@ class MigrationFacts:
     """What Proxmox VE reports about a VM, its host and the target."""
 
     node: str
-    vm_id: int
-    config: Json
+    vm: ObservedVm
     preconditions: Json
     """The answer to ``GET /nodes/{node}/qemu/{vmid}/migrate``."""
     source: HostFacts
     target: HostFacts
-    is_ha_managed: bool
+    ha_state: str | None
+    """The state of the VM's HA resource, which may be ``ignored``. None if it has none."""
     may_command_ha: bool
     """Whether the token has Sys.Console on ``/``, which the HA manager's API requires."""
     replication_targets: Collection[str]
+    chained_datastores: Collection[str]
+    """The datastores of the VM's snapshots that have the option ``snapshot-as-volume-chain``."""
 
 
 def reasons_to_stop(facts: MigrationFacts) -> list[str]:
     """Return why a VM cannot migrate live. Each reason continues "because"."""
     preconditions, target = facts.preconditions, facts.target
-    if not preconditions["running"]:
+    if not facts.vm.is_running:
         return ["it is stopped"]
     reasons = []
     mapped = _mapped_devices(facts)
@@ -62,14 +65,14 @@ def reasons_to_stop(facts: MigrationFacts) -> list[str]:
     devices.update(name for name in preconditions["local_resources"] if name in _ONLY_WHILE_RUNNING)
     if devices:
         reasons.append(f"it uses {join_names(sorted(devices))}")
-    cpu = _cpu_type(facts.config)
+    cpu = _cpu_type(facts.vm.config)
     if cpu in _HOST_CPUS and (facts.source.cpu is None or facts.source.cpu != target.cpu):
         reasons.append(f"its CPU type is {cpu}, and the two hosts are not known to have the same CPU")
     if facts.replication_targets and target.name not in facts.replication_targets:
         reasons.append(f"it is replicated, but not to {target.name}")
-    elif not facts.replication_targets and any(map(_snapshots, preconditions["local_disks"])):
+    elif any(_has_unreplicated_snapshot(facts, disk) for disk in preconditions["local_disks"]):
         reasons.append("it has a snapshot on a local datastore")
-    if missing := _bridges(facts.config) - set(target.bridges):
+    if missing := _bridges(facts.vm.config) - set(target.bridges):
         reasons.append(f"{target.name} lacks its current bridge {join_names(sorted(missing))}")
     return reasons
 
@@ -81,28 +84,51 @@ def obstacles(facts: MigrationFacts) -> Iterator[tuple[str, str]]:
         if obstacle := _disk_obstacle(facts, disk):
             yield obstacle
     yield from _device_obstacles(facts)
-    if facts.is_ha_managed:
+    if facts.ha_state:
         yield from _ha_obstacles(facts)
 
 
 def _datastore_obstacles(facts: MigrationFacts) -> Iterator[tuple[str, str]]:
     source, target = facts.source, facts.target
     usable = _usable_datastores(target)
-    missing = (_datastores(facts.config) & source.datastores.keys()) - usable
+    missing = (_datastores(facts.vm.config) & source.datastores.keys()) - usable
     missing.update(_target_objections(facts).get("unavailable_storages") or ())
     if not missing:
         return
+    first = "delete its snapshots, which keep its disks from moving, then " if facts.vm.snapshots else ""
     common = join_names(sorted(usable & _usable_datastores(source)), conjunction="or")
     hint = (
-        f"keep the VM on {source.name} while you move its disks to {common or 'a datastore that both hosts have'} (with"
-        " `datastore`, and with `qm disk move` for any that stays behind), and change the host in the next update; or"
-        f" set a datastore that {target.name} has, and erase the node and all its disks with"
-        f" `talos-stacks replace {facts.node}`"
+        f"{first}keep the VM on {source.name} while you move its disks to"
+        f" {common or 'a datastore that both hosts have'} (with `datastore`, and with `qm disk move` for any that stays"
+        f" behind), and change the host in the next update; or set a datastore that {target.name} has, and erase the"
+        f" node and all its disks with `talos-stacks replace {facts.node}`"
     )
     yield f"{target.name} lacks the datastore {join_names(sorted(missing))}, which a migration cannot change", hint
 
 
 def _disk_obstacle(facts: MigrationFacts, disk: Json) -> tuple[str, str] | None:
+    """Return why a local volume cannot migrate. It counts even if only a snapshot or a pending change has it."""
+    volume, snapshots = disk["volid"], sorted(_snapshots(disk))
+    commands = join_names([f"`qm delsnapshot {facts.vm.vm_id} {name}`" for name in snapshots])
+    deletion = f"with {commands}, after which you cannot roll back to it"
+    obstacle = _volume_obstacle(facts, disk)
+    if obstacle is None:
+        if _has_snapshot_data(disk) and not _can_copy_snapshots(facts, volume):
+            problem = f"Proxmox VE cannot copy its snapshot {join_names(snapshots)} from {volume.partition(':')[0]}"
+            return problem, f"delete it {deletion}"
+        return None
+    problem, hint = obstacle
+    is_in_use = disk.get("is_attached", True) or disk.get("is_unused")
+    if snapshots and is_in_use:
+        return problem, f"{hint}; also delete its snapshot {join_names(snapshots)} {deletion}"
+    if snapshots:
+        return f"{problem} in its snapshot {join_names(snapshots)}", f"delete that snapshot {deletion}"
+    if not is_in_use:
+        return f"{problem} in a pending change", "revert that change in Proxmox VE"
+    return obstacle
+
+
+def _volume_obstacle(facts: MigrationFacts, disk: Json) -> tuple[str, str] | None:
     volume: str = disk["volid"]
     if disk.get("cdrom"):
         if re.search(r"vm-\d+-cloudinit", volume):
@@ -111,17 +137,11 @@ def _disk_obstacle(facts: MigrationFacts, disk: Json) -> tuple[str, str] | None:
     if volume.startswith("/"):
         return f"it has the host's disk {volume}", "detach it, or give it `shared=1` if both hosts have that disk"
     owner = _OWNER.search(volume)
-    if owner and int(owner[1]) != facts.vm_id:
+    if owner and int(owner[1]) != facts.vm.vm_id:
         hint = "detach it; if a CSI driver attached it, drain the node first, and note that its pod cannot follow"
         return f"its local disk {volume} belongs to VM {owner[1]}", hint
     if _LINKED_CLONE.search(volume):
         return f"its disk {volume} is a linked clone", "move that disk to another datastore, which copies it"
-    if _snapshots(disk) and not disk.get("is_vmstate") and not _can_copy_snapshots(facts, volume):
-        datastore = volume.partition(":")[0]
-        names = join_names(sorted(_snapshots(disk)))
-        commands = join_names([f"`qm delsnapshot {facts.vm_id} {name}`" for name in sorted(_snapshots(disk))])
-        hint = f"delete it with {commands}, after which you cannot roll back to it"
-        return f"Proxmox VE cannot copy its snapshot {names} from {datastore}", hint
     return None
 
 
@@ -137,14 +157,17 @@ def _device_obstacles(facts: MigrationFacts) -> Iterator[tuple[str, str]]:
 
 
 def _ha_obstacles(facts: MigrationFacts) -> Iterator[tuple[str, str]]:
-    resource, target = f"vm:{facts.vm_id}", facts.target.name
+    resource, target = f"vm:{facts.vm.vm_id}", facts.target.name
     by_hand = f"run `ha-manager migrate {resource} {target}`, and then `talos-stacks up --refresh`"
-    if _target_objections(facts).get("blocking-ha-resources"):
+    removal = f"run `ha-manager remove {resource}`, and add it to HA again after the update"
+    if facts.ha_state == "ignored":
+        # The provider asks HA to migrate every VM that has an HA resource, and HA rejects that in this state.
+        yield "it has an HA resource in the state ignored", removal
+    elif _target_objections(facts).get("blocking-ha-resources"):
         yield f"an HA rule keeps it off {target}", "change that rule in Proxmox VE, or use another host"
     elif reasons := reasons_to_stop(facts):
         # HA starts a VM again whose guest has shut down.
-        hint = f"run `ha-manager remove {resource}`, and add it to HA again after the update"
-        yield f"HA manages it, and it must be off to migrate, because {reasons[0]}", hint
+        yield f"HA manages it, and it must be off to migrate, because {reasons[0]}", removal
     elif others := facts.preconditions.get("dependent-ha-resources"):
         yield f"HA would migrate {join_names(others)} with it", f"if you want that, {by_hand}"
     elif not facts.may_command_ha:
@@ -163,10 +186,27 @@ def _snapshots(disk: Json) -> Collection[str]:
     return disk.get("referenced_in_snapshot") or ()
 
 
+def _has_snapshot_data(disk: Json) -> bool:
+    """A cloud-init drive and a saved memory state belong to a snapshot, but have no snapshots themselves."""
+    return bool(_snapshots(disk)) and not disk.get("cdrom") and not disk.get("is_vmstate")
+
+
+def _has_unreplicated_snapshot(facts: MigrationFacts, disk: Json) -> bool:
+    """A replication job leaves out a disk with ``replicate=0``, and any that is not on ZFS."""
+    has_job = facts.target.name in facts.replication_targets
+    is_replicated = has_job and disk.get("replicate", True) and _datastore_type(facts, disk["volid"]) == "zfspool"
+    return _has_snapshot_data(disk) and not is_replicated
+
+
 def _can_copy_snapshots(facts: MigrationFacts, volume: str) -> bool:
-    kind = facts.source.datastores.get(volume.partition(":")[0], {}).get("type")
-    is_qcow2_file = volume.endswith(".qcow2") and kind != "lvm"  # on LVM, snapshots are a chain of volumes
-    return kind in ("zfspool", "btrfs") or is_qcow2_file
+    if volume.endswith(".qcow2"):
+        return volume.partition(":")[0] not in facts.chained_datastores
+    kind = _datastore_type(facts, volume)
+    return kind == "zfspool" or (kind == "btrfs" and volume.endswith(".raw"))
+
+
+def _datastore_type(facts: MigrationFacts, volume: str) -> str | None:
+    return facts.source.datastores.get(volume.partition(":")[0], {}).get("type")
 
 
 def _usable_datastores(host: HostFacts) -> set[str]:

@@ -5,11 +5,11 @@ other VM stays where HA or an operator has put it.
 """
 
 from collections.abc import Mapping
-from typing import Any
 
 import pulumi
 
 from talos_stacks.clients.proxmox import Client
+from talos_stacks.clients.proxmox_vm import ObservedVm
 from talos_stacks.findings import Finding, Path, did_you_mean, join_names
 from talos_stacks.pulumi_state import StateIndex
 from talos_stacks.pulumi_state.vm_migrations import MIGRATE, VmMigration, requested_migrations
@@ -21,6 +21,8 @@ from .deployed import DeployedVm
 from .host_record import HostRecord
 from .migration_facts import read_facts
 from .migration_rules import obstacles, reasons_to_stop
+from .observations import Observation
+from .obstacles import obstacles_to_start, ongoing_work, unusable_observation
 from .provider import settings_of, vm_of
 from .queries import Queries
 
@@ -28,6 +30,7 @@ MIGRATION_INPUTS = ("migrate", "nodeName", "reboot", "timeoutMigrate")
 """The inputs whose changes Pulumi ignores unless the VM migrates."""
 DEFAULT_MIGRATION_SECONDS = 1800
 """The provider's default."""
+_MIGRATION_TASKS = frozenset({"hamigrate", "qmigrate"})
 
 
 class Migrations:
@@ -69,28 +72,37 @@ class Migrations:
         return node.host is None and not self._is_due(node)
 
     async def _plan_node(self, node: ProxmoxNode) -> None:
+        observation = await self._queries.observations.first(self._vms[node.name].vm_id)
+        subject = f"whether the VM of {node.name} can migrate"
+
         async def query(client: Client) -> bool:
-            await self._decide(client, node)
+            await self._decide(client, node, observation)
             return True
 
-        if await self._queries.ask(f"whether the VM of {node.name} can migrate", query):
-            return
+        if observation.is_missing:
+            self._postpone(node, "once the token can see it")
+        elif observation.error and observation.guest is None:
+            pulumi.log.warn(f"could not check {subject}: {observation.error}")
+            self._leave_unchecked(node)
+        elif not await self._queries.ask(subject, query):
+            self._leave_unchecked(node)
+
+    def _leave_unchecked(self, node: ProxmoxNode) -> None:
         if node.hold or self._follows_default(node):
             self._postpone(node, "once Proxmox VE can be queried")
         else:
             self._reject(node, "Proxmox VE could not be queried", "remove the cause that the warning names")
 
-    async def _decide(self, client: Client, node: ProxmoxNode) -> None:
+    async def _decide(self, client: Client, node: ProxmoxNode, observation: Observation) -> None:
         vm, target = self._vms[node.name], self._settings.host_of(node)
-        guest = await client.find_guest(vm.vm_id)
-        if guest is None:
-            self._postpone(node, "once the token can see it")
-            return
+        guest = observation.guest or {}
         source = guest["node"]
         hosts = await client.hosts()
         # People also change the default to get the boot images from another host, while the usual one is down.
         has_left_default = source != self.record.previous_host(node.name) or not hosts.get(source)
-        if source == target or (self._follows_default(node) and has_left_default):
+        if source == target and self._is_due(node):
+            self._confirm_arrival(node, observation)
+        elif source == target or (self._follows_default(node) and has_left_default):
             self.record.accept(node.name, target)
         elif not hosts.get(source):
             self._postpone(node, f"once {source} is online")
@@ -101,17 +113,44 @@ class Migrations:
         elif source != vm.host:
             problem = f"it has its VM on {source}, but the state says {vm.host}"
             self._reject(node, problem, "run `talos-stacks pulumi refresh`")
-        elif problems := await self._first_obstacles(client, node, hosts):
+        elif observation.error and self._follows_default(node):
+            self._postpone(node, "once Proxmox VE can read it")
+        elif problem := unusable_observation(node.name, vm, observation):
+            self._reject(node, *_problem_and_hint(problem))
+        else:
+            assert observation.vm is not None  # noqa: S101 - a usable observation has one
+            problems = await self._first_obstacles(client, node, observation.vm, hosts)
             for problem, hint in problems:
                 self._reject(node, problem, hint)
+            if not problems:
+                # Only the cluster's resources show an HA resource in the state ``ignored``.
+                await self._choose_kind(client, node, observation.vm, observation.vm.ha_state or guest.get("hastate"))
+
+    def _confirm_arrival(self, node: ProxmoxNode, observation: Observation) -> None:
+        """Forget a migration whose VM is on the wanted host, unless the VM may be about to leave it.
+
+        A migration outlives an interrupted update, and Proxmox VE lists the VM on its old host until the end. After a
+        revert, that is the wanted host.
+        """
+        vm = observation.vm
+        if observation.error:
+            self._postpone(node, "once Proxmox VE can read it")
+        elif vm is None or not _is_migrating(vm):
+            self.record.accept(node.name, self._settings.host_of(node))
+        elif node.hold:
+            self._postpone(node, "once its running migration has ended")
         else:
-            await self._choose_kind(client, node, guest)
+            hint = (
+                "wait until it has ended, and run the same command again, which then brings the VM to that host; if no"
+                f" such task is running, run `qm unlock {vm.vm_id}`"
+            )
+            self._reject(node, "an earlier migration of its VM is still running", hint)
 
     async def _first_obstacles(
-        self, client: Client, node: ProxmoxNode, hosts: Mapping[str, bool]
+        self, client: Client, node: ProxmoxNode, vm: ObservedVm, hosts: Mapping[str, bool]
     ) -> list[tuple[str, str]]:
         """Return what must be fixed before Proxmox VE says whether it can migrate the VM."""
-        vm, target = self._vms[node.name], self._settings.host_of(node)
+        target = self._settings.host_of(node)
         problems = []
         if target not in hosts:
             problems.append(("there is no such host", f"use {join_names(sorted(hosts), conjunction='or')}"))
@@ -123,20 +162,20 @@ class Migrations:
                 command = f"pveum role modify TalosStacks --append 1 --privs {privilege}"
                 hint = f"run `{command}`, with the name of the token's role on that path"
                 problems.append((f"the token lacks {privilege} on {path}", hint))
-        if lock := (await client.vm_config(vm.host, vm.vm_id)).get("lock"):
-            hint = f"wait for that task, or run `qm unlock {vm.vm_id}` if none is running"
-            problems.append((f"its VM is locked ({lock})", hint))
+        problems += map(_problem_and_hint, ongoing_work(vm))
+        if vm.ha_state == "error":
+            problems += map(_problem_and_hint, obstacles_to_start(vm))
         if node.name in self._args.moving:
             problems.append(("its address changes too", "change the address and the host in two updates"))
         return problems
 
-    async def _choose_kind(self, client: Client, node: ProxmoxNode, guest: Mapping[str, Any]) -> None:
+    async def _choose_kind(self, client: Client, node: ProxmoxNode, vm: ObservedVm, ha_state: str | None) -> None:
         target = self._settings.host_of(node)
-        facts = await read_facts(client, node.name, guest, target)
+        facts = await read_facts(client, node.name, vm, ha_state, target)
         for problem, hint in obstacles(facts):
             self._reject(node, problem, hint)
         reasons = reasons_to_stop(facts)
-        self.planned[node.name] = VmMigration(guest["node"], target, is_live=not reasons)
+        self.planned[node.name] = VmMigration(vm.host, target, is_live=not reasons)
         self.record.begin(node.name, target)
         if self.errors:
             return
@@ -155,3 +194,14 @@ class Migrations:
         location: Path = (*self._args.topology.place_of(node), "host") if node.host else ("platform", "host")
         message = f"cannot take {node.name} by a migration: {problem}"
         self.errors.append(Finding.at(location, self._settings.host_of(node), message, hint))
+
+
+def _is_migrating(vm: ObservedVm) -> bool:
+    has_task = any(task.kind in _MIGRATION_TASKS for task in vm.tasks)
+    return has_task or vm.lock == "migrate" or vm.ha_state in ("migrate", "relocate")
+
+
+def _problem_and_hint(obstacle: str) -> tuple[str, str]:
+    """Split an obstacle to any change of a VM, which continues the node's name and ends with the fix."""
+    problem, _, hint = obstacle.partition("; ")
+    return f"it {problem}", hint

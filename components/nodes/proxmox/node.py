@@ -4,6 +4,7 @@ import pulumi
 import pulumi_proxmoxve as proxmoxve
 
 from talos_stacks.pulumi_state import tokens
+from talos_stacks.topology.platforms.proxmox.node import vm_tags
 
 from ..base import NodeArgs, NodeComponent, ProvisionedNode
 from . import devices
@@ -68,7 +69,7 @@ class Node(NodeComponent):
             ignored += MIGRATION_INPUTS
         args.importer.reject(platform.shared_vms.differences.get(name, ()))
         gates = platform.updates.hooks(name, gates)
-        tags = {"talos", args.topology.name, node.role}
+        tags = vm_tags(args.topology.name, node.role)
         if shared := platform.shared_vms.shared.get(name):
             ignored = ["disks", *(path for path in ignored if not path.startswith("disks["))]
             tags.update(shared.tags)

@@ -24,6 +24,7 @@ class Proxmox:
         self.local = {"storage": "local", "type": "dir", "content": "iso,backup,import", "active": 1, "avail": 50 * GIB}
         self.lvm = {"storage": "local-lvm", "type": "lvmthin", "content": "images", "active": 1, "avail": 500 * GIB}
         self.bridges = [{"iface": "vmbr0", "type": "bridge"}]
+        self.quorate, self.options = 1, {"allowed-tags": []}
 
     def __call__(self, request):
         assert request.headers["authorization"] == f"PVEAPIToken={SECRETS['proxmoxApiToken']}"
@@ -46,8 +47,9 @@ class Proxmox:
                 data = query["vmid"]
             case ["pools"]:
                 data = [{"poolid": pool} for pool in self.pools]
-            case ["cluster", "mapping", "pci"]:
-                data = self.mappings
+            case ["cluster", "mapping" | "options" | "status" as name, *_]:
+                status = [{"type": "cluster", "quorate": self.quorate}, {"type": "node", "name": "pve", "online": 1}]
+                data = {"mapping": self.mappings, "options": self.options, "status": status}[name]
             case _:
                 pytest.fail(f"unexpected request: {request.url}")
         return httpx.Response(200, json={"data": data})
@@ -101,7 +103,11 @@ def test_token_with_privilege_separation_is_explained(api, cluster):
     api.acl, api.host = {"/": set()}, {"node": "pve", "status": "online"}
     results = diagnose(api, cluster)
     assert "--privsep 0" in next(result.hint for result in results if result.name == "privileges")
-    assert problems(results, "notice") == ["not checked: the capacity of pve"]
+    assert problems(results, "notice") == [
+        "not checked: the capacity of pve",
+        "not checked: the quorum of the Proxmox cluster",
+        "not checked: the datacenter's tag options",
+    ]
 
 
 @pytest.mark.parametrize(
@@ -111,6 +117,24 @@ def test_token_with_privilege_separation_is_explained(api, cluster):
 def test_unusable_host_is_reported_only_once(api, cluster, host, message):
     api.host |= host
     assert problems(diagnose(api, cluster)) == [message]
+
+
+def test_cluster_without_quorum_fails_although_the_stacks_host_is_online(api, cluster):
+    api.quorate = 0
+    assert problems(diagnose(api, cluster)) == [
+        "the Proxmox cluster has no quorum, so no VM can be created, changed or started"
+    ]
+
+
+def test_restricted_tags_are_reported(api, cluster, tmp_path):
+    api.options = {"user-tag-access": {"user-allow": "existing"}, "allowed-tags": ["controlplane", "talos", "worker"]}
+    assert problems(diagnose(api, cluster)) == ["the token may not set the tag small"]
+    results = diagnose(api, cluster, deployed_state(cluster, tmp_path))
+    (notice,) = problems(results, "notice")
+    assert problems(results) == [] and notice.startswith("the token may not set new tags, so the disks")
+    api.acl["/"].add("Sys.Modify")
+    results = diagnose(api, cluster)
+    assert problems(results) == problems(results, "notice") == []
 
 
 def test_pci_mapping_needs_a_device_on_the_host(api, cluster):
@@ -142,7 +166,7 @@ def test_failed_query_leaves_the_other_checks_running(api, cluster):
         return httpx.Response(500, json={"message": "timeout\n"}) if "storage" in request.url.path else api(request)
 
     results = diagnose(respond, cluster)
-    assert problems(results, "notice") == ["not checked: Proxmox VE: timeout"] and len(problems(results, "good")) == 5
+    assert problems(results, "notice") == ["not checked: Proxmox VE: timeout"] and len(problems(results, "good")) == 7
 
 
 @pytest.mark.parametrize(

@@ -9,7 +9,7 @@ from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
 
 def follow(stack, message):
     """Run the commands in the order of the message."""
-    lines = re.findall(r"`((?:qm|pveum|sed) [^`]*)`", message)
+    lines = re.findall(r"`((?:ha-manager|qm|pveum|sed) [^`]*)`", message)
     assert lines, message
     with Store(stack.site.path).transaction() as proxmox:
         for line in lines:
@@ -28,6 +28,8 @@ def _run(proxmox, words):
             assert not vms.pop(number)["running"]
         case ["qm", "delsnapshot", number, name]:
             vms[number]["snapshots"].remove(name)
+        case ["ha-manager", "remove", resource]:
+            del vms[resource.removeprefix("vm:")]["ha"]
         case ["pveum", "pool", "delete", pool]:
             assert all(vm.get("pool") != pool for vm in vms.values())
             del proxmox["pools"][pool]

@@ -54,6 +54,14 @@ def test_snapshots_that_block_a_migration_are_deleted(stack):
     assert_migrated_with_its_disks(stack)
 
 
+def test_ha_resource_that_is_ignored_is_removed_before_the_migration(stack):
+    with worker_vm(stack) as vm:
+        vm["ha"] = "ignored"
+    follow(stack, error_of(stack, cluster(host="pve2")))
+    stack.up(cluster(host="pve2"))
+    assert_migrated_with_its_disks(stack)
+
+
 def test_disks_move_to_a_common_datastore_before_the_migration(stack, describe_site):
     describe_site(datastores=STORES)
     advice = re.search(r"keep the VM on (\w+) while you move its disks to (\w+)", error_of(stack, cluster(host="pve2")))

@@ -1,14 +1,23 @@
 """Migrations of VMs between the hosts of a fake Proxmox VE."""
 
+import asyncio
+
 import pulumi
 import pytest
+from talos_stacks.components.nodes.proxmox.migration_facts import read_facts
+from talos_stacks.components.nodes.proxmox.migration_rules import obstacles, reasons_to_stop
 
+from talos_stacks.clients.proxmox import Client
+from talos_stacks.clients.proxmox_vm import observe_vm
 from talos_stacks.pulumi_state import tokens
 from talos_stacks.pulumi_state.vm_migrations import MIGRATE
 from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
 from tests.components.platforms import proxmox as support
 from tests.components.platforms.plugin import StepError
 from tests.components.platforms.proxmox import CSI_DISK, REPLACE, UPDATE, WORKER, cluster, worker_vm
+from tests.components.platforms.proxmox_shell import follow
+from tests.simulator.fake_providers.proxmox import TOKEN
+from tests.simulator.proxmox_api import proxmox_api
 
 deployed = support.deployed
 stack = support.stack
@@ -97,6 +106,78 @@ def test_revert_undoes_an_unfinished_migration(stack, describe_site):
     assert hosts(stack) == ["pve", "pve"]
 
 
+def test_revert_while_the_migration_still_runs_brings_the_vm_back_afterward(stack, describe_site):
+    describe_site(memory={"pve2": 1})
+    with pytest.raises(StepError):
+        stack.up(cluster(host="pve2"))
+    with worker_vm(stack) as vm:
+        vm |= {"lock": "migrate", "migration": {"target": "pve2"}}
+    stack.refresh()
+    with pytest.raises(pulumi.RunError, match="an earlier migration of its VM is still running; wait"):
+        stack.up(cluster())
+    with worker_vm(stack) as vm:
+        vm["migration"]["ends"] = 0
+    stack.refresh()
+    assert hosts(stack) == ["pve", "pve2"]
+    stack.up(cluster())
+    assert hosts(stack) == ["pve", "pve"]
+
+
+def with_snapshot_on(stack, datastore, suffix="", **entry):
+    """Give the worker's VM a snapshot, and leave it only disks on one datastore."""
+    with worker_vm(stack) as vm:
+        vm |= {"snapshots": ["before"], **entry}
+        vm["has"] |= {"efiDisk": None, "tpmState": None}
+        for disk in vm["has"]["disks"]:
+            disk |= {"datastoreId": datastore, "pathInDatastore": disk["pathInDatastore"] + suffix}
+
+
+def plan_migration(stack):
+    """Return why the worker's VM cannot migrate to pve2, and why it cannot do so live."""
+
+    async def read():
+        async with Client("https://pve", TOKEN, insecure=True) as client:
+            return await read_facts(client, WORKER, await observe_vm(client, "pve", 121), None, "pve2")
+
+    with proxmox_api(stack.site.path, cluster()):
+        facts = asyncio.run(read())
+    return ["; ".join(obstacle) for obstacle in obstacles(facts)], reasons_to_stop(facts)
+
+
+def test_snapshots_that_are_volume_chains_cannot_migrate(stack, describe_site):
+    directory = {"type": "dir", "content": ["images"]}
+    stores = {"local-lvm": {"content": ["images"]}, "dir": directory}
+    with_snapshot_on(stack, "dir", ".qcow2")
+    describe_site(datastores=stores)
+    assert plan_migration(stack) == ([], ["it has a snapshot on a local datastore"])
+    describe_site(datastores=stores | {"dir": directory | {"snapshot-as-volume-chain": True}})
+    assert plan_migration(stack)[0][0].startswith("Proxmox VE cannot copy its snapshot before from dir; delete it")
+
+
+def test_migration_whose_check_cannot_run_does_not_start(stack, describe_site):
+    with_snapshot_on(stack, "local-lvm", ".qcow2")
+    describe_site(missingPrivileges=["Datastore.Allocate"])
+    with pytest.raises(pulumi.RunError, match="by a migration: Proxmox VE could not be queried"):
+        stack.up(cluster(host="pve2"))
+    assert (hosts(stack), stack.site.machines.calls) == (["pve", "pve"], [])
+
+
+def test_one_disk_that_is_not_replicated_makes_a_migration_with_a_snapshot_offline(stack):
+    with_snapshot_on(stack, "local-zfs", replication=["pve2"])
+    assert plan_migration(stack) == ([], [])
+    with worker_vm(stack) as vm:
+        vm["has"]["disks"][1]["replicate"] = False
+    assert plan_migration(stack) == ([], ["it has a snapshot on a local datastore"])
+
+
+def test_iso_that_only_a_snapshot_has_is_freed_by_deleting_that_snapshot(stack):
+    with_snapshot_on(stack, "local-zfs", snapshotIsos=["local:iso/talos.iso"])
+    (error,), _ = plan_migration(stack)
+    assert "local:iso/talos.iso in its snapshot before" in error and "eject" not in error
+    follow(stack, error)
+    assert plan_migration(stack) == ([], [])
+
+
 @pytest.mark.exhaustive
 def test_replacement_needs_no_migration(stack, describe_site):
     describe_site(missingPrivileges=["VM.Migrate"])
@@ -141,23 +222,25 @@ STORES = {
                 "no such host; use pve or pve3",
                 "lacks VM.Migrate on /vms/121; run `pveum role modify",
                 "lacks Sys.Audit on /;",
-                "locked (backup)",
+                "it has a locked VM (backup); wait",
             ],
         ),
         (
             {"datastores": STORES, "bridges": {"vmbr0": ["pve"]}},
             {"snapshots": ["before"]},
             [
-                "pve2 lacks the datastore local-lvm, which a migration cannot change; keep the VM on pve while you move"
-                " its disks to nfs",
+                "pve2 lacks the datastore local-lvm, which a migration cannot change; delete its snapshots, which keep"
+                " its disks from moving, then keep the VM on pve while you move its disks to nfs",
                 "cannot copy its snapshot before from local-lvm; delete it",
                 "platform.bridge: vmbr0 is not a bridge on pve2",
             ],
         ),
         ({}, {"ha": True}, ["token lacks Sys.Console on /", "local-lvm:vm-9999-pvc-1 belongs to VM 9999"]),
+        ({}, {"ha": "error"}, ["HA state error, which cannot start; run `ha-manager set vm:121 --state disabled`"]),
+        ({}, {"task": {"type": "qmmove"}}, ["it has a VM with the running task qmmove"]),
         ({}, {"node": "pve3"}, ["has its VM on pve3, but the state says pve"]),
     ],
-    ids=["host", "storage", "HA", "stale state"],
+    ids=["host", "storage", "HA", "HA error", "task", "stale state"],
 )
 def test_what_cannot_migrate_is_rejected_before_any_change(stack, describe_site, site, entry, errors):
     describe_site(**site)

@@ -1,4 +1,13 @@
-"""The state file of the fake Proxmox VE."""
+"""The state file of the fake Proxmox VE.
+
+A VM's entry has its current configuration in ``has``, in the provider's format. A test may set these keys beside it:
+
+- ``pending``: disks by interface, and other properties by name, that the next start applies
+- ``unused``: the names or IDs of detached volumes
+- ``snapshots``, ``lock``, ``replication`` (a list of hosts), and ``hung`` for a guest that ignores a shutdown
+- ``ha``: see ``power``
+- ``task``, ``migration`` and ``nextMove``: see ``tasks``
+"""
 
 from pathlib import Path
 

@@ -1,6 +1,7 @@
 """The long tasks of a VM in the state file: ``migration``, and ``task`` for any other.
 
 A task ends at the time ``ends``, or once clients have seen it run ``polls`` times. It needs no client to end.
+It fails if it has ``error``. ``nextMove`` holds these three keys for the task of the next move.
 """
 
 import math

@@ -154,6 +154,11 @@ def key_of(name: str) -> Path:
     return ("ephemeral",) if name == EPHEMERAL else ("volumes", name)
 
 
+def vm_tags(cluster: str, role: str) -> set[str]:
+    """Return the tags that every VM gets."""
+    return {"talos", cluster, role}
+
+
 def smbios_serial(name: str, vm_id: int) -> str:
     """Return the serial number that has a VM's name and ID, as NoCloud options.
 

@@ -1,4 +1,4 @@
-"""Check Proxmox VE: its version, and the hosts, datastores, bridges, IDs and PCI mappings of the VMs."""
+"""Check Proxmox VE: its version and quorum, and the VMs' hosts, datastores, bridges, IDs, tags and PCI mappings."""
 
 import asyncio
 import re
@@ -18,7 +18,10 @@ from talos_stacks.cli.commands.doctor.platforms.base import (
 from talos_stacks.cli.commands.doctor.platforms.proxmox_privileges import check_bridge_privilege, check_privileges
 from talos_stacks.cli.commands.doctor.results import Diagnosis
 from talos_stacks.clients.proxmox import Client, ProxmoxError, is_token
+from talos_stacks.findings import join_names
+from talos_stacks.pulumi_state.inputs import DISK_TAG
 from talos_stacks.topology import ProxmoxNode, ProxmoxSettings, Topology
+from talos_stacks.topology.platforms.proxmox.node import vm_tags
 from talos_stacks.topology.platforms.proxmox.settings import starts_with_letter
 
 _TOKEN = "proxmoxApiToken"  # noqa: S105 - the name of a config key
@@ -29,6 +32,8 @@ _TYPES_WITHOUT = {
     "images": {"cephfs", "esxi", "pbs"},
 }
 """The storage types that cannot hold a content type. ``pvesm set`` accepts it for them, and drops it."""
+_UNUSED_DISK_TAG = f"{DISK_TAG}scsi0.0.0000"
+"""Stands for the tags that record a change of disks. Each change needs one that nobody can know beforehand."""
 _GIB, _MIB = 2**30, 2**20
 
 
@@ -52,9 +57,11 @@ async def check(topology: Topology, access: Access) -> list[Diagnosis]:
             "proxmox": (_check_version(version), f"Proxmox VE {version.get('version')} at {settings.endpoint}"),
             "privileges": (check_privileges(client, settings, pool, site.nodes), "the token has all that are needed"),
             "hosts": (site.check_hosts(), "online, with enough cores and memory"),
+            "quorum": (_check_quorum(client), "the Proxmox cluster accepts changes"),
             "datastores": (site.check_datastores(), "they allow the content types, and have enough space"),
             "bridges": (site.check_bridges(), "they exist, and the token may use them"),
             "VM IDs": (site.check_ids(pool), "the VM IDs and the pool name are free or belong to this stack"),
+            "tags": (site.check_tags(topology.name), "the token may set them"),
         }
         if any(node.pci for node in site.nodes):
             checks["PCI mappings"] = (site.check_mappings(), "they have a device on each host that needs one")
@@ -80,6 +87,14 @@ async def _check_version(version: dict[str, Any]) -> AsyncIterator[PlatformProbl
         yield PlatformProblem(
             f"Proxmox VE {version['version']} cannot download disk images", "upgrade it to 8.4 or newer"
         )
+
+
+async def _check_quorum(client: Client) -> AsyncIterator[PlatformProblem]:
+    if "Sys.Audit" not in await client.privileges("/"):
+        yield PlatformProblem("not checked: the quorum of the Proxmox cluster", "grant Sys.Audit on /", "notice")
+    elif not await client.has_quorum():
+        message = "the Proxmox cluster has no quorum, so no VM can be created, changed or started"
+        yield PlatformProblem(message, "start its other hosts, and see `pvecm status`")
 
 
 class _Site:
@@ -184,6 +199,26 @@ class _Site:
                 yield PlatformProblem(
                     f"the name of the pool {pool} does not start with a letter", "set another platform.pool"
                 )
+
+    async def check_tags(self, cluster: str) -> AsyncIterator[PlatformProblem]:
+        """Check that the datacenter's options allow the tags that VMs still lack, and those for later disk changes."""
+        if "Sys.Audit" not in await self._client.privileges("/"):
+            yield PlatformProblem("not checked: the datacenter's tag options", "grant Sys.Audit on /", "notice")
+            return
+        needed = {_UNUSED_DISK_TAG}
+        for node in self.nodes:
+            needed |= vm_tags(cluster, node.role) - set(self._vms.get(node.name, {}).get("tags") or ())
+        rejected = set(await self._client.rejected_tags(needed))
+        hint = "set User Tag Access to free in Datacenter > Options, or grant Sys.Modify on /"
+        if names := sorted(rejected - {_UNUSED_DISK_TAG}):
+            yield PlatformProblem(
+                f"the token may not set the tag {join_names(names)}", f"remove any from Registered Tags, and {hint}"
+            )
+        if _UNUSED_DISK_TAG in rejected:
+            message = (
+                "the token may not set new tags, so the disks of an adopted VM or beside a CSI volume cannot change"
+            )
+            yield PlatformProblem(message, hint, "notice")
 
     async def check_mappings(self) -> AsyncIterator[PlatformProblem]:
         """Check that each PCI resource mapping has a device on the VM's host."""
