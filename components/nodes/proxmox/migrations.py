@@ -113,18 +113,24 @@ class Migrations:
         elif source != vm.host:
             problem = f"it has its VM on {source}, but the state says {vm.host}"
             self._reject(node, problem, "run `talos-stacks pulumi refresh`")
-        elif observation.error and self._follows_default(node):
-            self._postpone(node, "once Proxmox VE can read it")
-        elif problem := unusable_observation(node.name, vm, observation):
-            self._reject(node, *_problem_and_hint(problem))
         else:
-            assert observation.vm is not None  # noqa: S101 - a usable observation has one
-            problems = await self._first_obstacles(client, node, observation.vm, hosts)
+            await self._check(client, node, observation, hosts)
+
+    async def _check(
+        self, client: Client, node: ProxmoxNode, observation: Observation, hosts: Mapping[str, bool]
+    ) -> None:
+        """Plan a migration that is due in this update, or reject it."""
+        vm, guest = observation.vm, observation.guest or {}
+        if observation.error and self._follows_default(node):
+            self._postpone(node, "once Proxmox VE can read it")
+        elif (problem := unusable_observation(node.name, self._vms[node.name], observation)) or vm is None:
+            self._reject(node, *_problem_and_hint(problem))
+        elif problems := await self._first_obstacles(client, node, vm, hosts):
             for problem, hint in problems:
                 self._reject(node, problem, hint)
-            if not problems:
-                # Only the cluster's resources show an HA resource in the state ``ignored``.
-                await self._choose_kind(client, node, observation.vm, observation.vm.ha_state or guest.get("hastate"))
+        else:
+            # Only the cluster's resources show an HA resource in the state ``ignored``.
+            await self._choose_kind(client, node, vm, vm.ha_state or guest.get("hastate"))
 
     def _confirm_arrival(self, node: ProxmoxNode, observation: Observation) -> None:
         """Forget a migration whose VM is on the wanted host, unless the VM may be about to leave it.

@@ -91,8 +91,7 @@ class Vm(Resource):
             vm_state.check_references(vm, state)
             if self._session.uses_token:
                 tags.check(state, (), vm.get("tags") or ())
-            entry = vm_state.store_entry(vm)
-            state["vms"][str(number)] = {**entry, "createdAs": entry["uuid"], "running": False, "image": image}
+            state["vms"][str(number)] = vm_state.new_entry(vm, image)
         try:
             if vm["started"] and not vm.get("template"):
                 self._claim_host_resources(vm)
@@ -121,9 +120,10 @@ class Vm(Resource):
         else:
             await _wait_for_agent(vm, image)
             await drop_predecessors(self._session.store, self._machines, vm)
-            await self._machines.create(hardware(vm_state.machine_uuid(vm), vm, image))
+            uuid = self._session.store.read()["vms"][str(vm["vmId"])]["uuid"]
+            await self._machines.create(hardware(uuid, vm, image))
             if vm_state.is_cut_off(vm):
-                await self._machines.set_connected(vm_state.machine_uuid(vm), is_connected=False)
+                await self._machines.set_connected(uuid, is_connected=False)
             with self._session.store.transaction() as state:
                 state["vms"][str(vm["vmId"])]["machine"] = True
 

@@ -165,12 +165,6 @@ def _smbios(block: Properties) -> Properties:
     return block if has_uuid else {**block, "uuid": str(uuid.uuid4())}
 
 
-def machine_uuid(vm: Properties) -> str:
-    """Return the SMBIOS UUID. The default is derived from the VMID and the host."""
-    requested = get(vm, "smbios", "uuid")
-    return str(requested or uuid.uuid5(uuid.NAMESPACE_DNS, f"{vm['vmId']}.{vm['nodeName']}.proxmox.lab"))
-
-
 def smbios_option(stored: Mapping[str, Any]) -> str:
     """Return the option ``smbios1`` of a VM in the state file."""
     block = stored["has"].get("smbios") or {}
@@ -187,11 +181,16 @@ def _smbios_uuid(stored: Mapping[str, Any]) -> str:
 
 
 def store_entry(vm: Properties) -> dict[str, Any]:
-    """Return the VM's entry in the state file."""
+    """Return what the VM's entry in the state file takes from its properties."""
     mappings = [device["mapping"] for device in get(vm, "hostpcis", default=[]) if device.get("mapping")]
-    running = vm["started"] is True and vm.get("template") is not True
     summary = {"node": vm["nodeName"], "name": vm["name"], "pool": vm.get("poolId"), "mappings": mappings}
-    return {**summary, "running": running, "machine": False, "uuid": machine_uuid(vm), "has": _importable(vm)}
+    return {**summary, "has": _importable(vm)}
+
+
+def new_entry(vm: Properties, image: dict[str, Any] | None) -> dict[str, Any]:
+    """Return the entry of a VM that has not started yet. Its UUID is random, unless the inputs have one."""
+    given = str(get(vm, "smbios", "uuid") or uuid.uuid4())
+    return {**store_entry(vm), "running": False, "machine": False, "uuid": given, "createdAs": given, "image": image}
 
 
 def reported(stored: Mapping[str, Any], state: Properties, *, running: bool) -> Properties:
