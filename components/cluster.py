@@ -37,9 +37,10 @@ from .changes.ephemeral import check_ephemeral_disk
 from .changes.held_nodes import check_replacements
 from .changes.irreversible_steps import irreversible_steps
 from .changes.pinned_images import effective_installer
+from .changes.rebuilds import check_rebuilds
 from .cluster_args import ClusterArgs
 from .health import when_healthy
-from .host_outage import report_outage, require_confirmation, require_silence
+from .host_outage import bind_outage, report_outage, require_confirmation, require_silence
 from .images import BootImages, BootImagesArgs
 from .lost_state import is_rebuilding, reject_leftover_key
 from .machine_config import MachineConfigArgs, config_text
@@ -167,6 +168,7 @@ class Cluster(pulumi.ComponentResource):
         previous = replace(previous, deployed=await with_unfinished_work(previous.deployed, plan.topology))
         change = await check_changes(self, in_machine_zones(plan, previous.deployed), module, previous)
         reject_obstacles(previous.deployed, change.replaced)
+        await require_silence(change.rebuilt, previous.outage, plan.topology, previous.deployed)
         await require_direct_routes(plan.topology, previous.deployed, change.replacements.rejoining)
         await protect_steps(change.irreversible_steps, plan.topology, previous.deployed)
         shared = await create_shared(self, change, readers.bring_up, self._network)
@@ -255,12 +257,13 @@ async def with_outage(plan: Plan, module: PlatformModule, previous: Previous) ->
     replaced = requested_replacements(resources, set(module.replaced_nodes(topology, resources)))
     if any(check_platform_trust(topology, resources, os.environ)):
         return previous  # The credential must not go to that server. `check_changes` reports it.
-    outage, errors = await module.find_outage(OutageArgs(topology, plan.config, resources, replaced, is_destroy))
+    args = OutageArgs(topology, plan.config, resources, replaced, is_destroy, deployed=previous.deployed)
+    outage, errors = await module.find_outage(args)
     if errors:
         raise validation_error(errors)
     report_outage(outage)
     if not is_destroy:
-        await require_silence(outage, topology, previous.deployed)
+        bind_outage(outage)
         require_confirmation(outage, topology, resources, replaced)
     return replace(previous, outage=outage)
 
@@ -302,6 +305,11 @@ class CheckedChange:
         )
 
     @property
+    def rebuilt(self) -> frozenset[str]:
+        """The nodes whose machines are gone: given up, deleted on the platform, or by an unfinished replacement."""
+        return _rebuilt_nodes(self.plan.topology, self.module, self.previous)
+
+    @property
     def leaving(self) -> list[Node | KubeadmNode]:
         """The control planes that retire at the end of this update, and the remaining kubeadm control planes."""
         topology, deployed = self.plan.topology, self.previous.deployed
@@ -327,9 +335,18 @@ async def check_changes(cluster: Cluster, plan: Plan, module: PlatformModule, pr
         *check_disk_sizes(module, topology, resources),
         *module.check_changes(topology, resources),
     ]
-    stack_change = StackChange(deployed, plan, module, plan.secrets_source, offline_hosts=previous.outage.held)
+    stack_change = StackChange(
+        deployed,
+        plan,
+        module,
+        plan.secrets_source,
+        offline_hosts=previous.outage.held,
+        rebuild_obstacles=previous.outage.rebuild_obstacles,
+    )
     guard = ReplacementGuard(resources, set(module.replaced_nodes(topology, resources)))
     platform_errors += check_ephemeral_disk(stack_change, guard.rejoining)
+    rebuilt = _rebuilt_nodes(topology, module, previous)
+    platform_errors += check_rebuilds(stack_change, {*guard.rejoining, *deployed.reset_nodes}, rebuilt)
     check_change_rules(stack_change, [*platform_errors, *check_replacements(stack_change, guard.rejoining)])
     source = previous.secrets_to_import
     if source and not deployed.is_bootstrapped and (errors := check_importable(source)):
@@ -342,6 +359,19 @@ async def check_changes(cluster: Cluster, plan: Plan, module: PlatformModule, pr
     check_invocation(stack_change.pending.moves, guard.rejoining)
     steps = irreversible_steps(stack_change, guard.rejoining)
     return CheckedChange(plan, module, previous, recovery, unprotected, guard, steps, stack_change.pending.moves)
+
+
+def _rebuilt_nodes(topology: Topology, module: PlatformModule, previous: Previous) -> frozenset[str]:
+    deployed = previous.deployed
+    unfinished = deployed.nodes.keys() - deployed.configured
+    rebuilt = set()
+    for node in topology.nodes:
+        if node.hold or node.name not in deployed.memberships:
+            continue
+        has_lost_vm = module.creates_machines and node.name not in previous.machines and not node.is_imported
+        if has_lost_vm or node.name in unfinished or node.name in previous.outage.given_up:
+            rebuilt.add(node.name)
+    return frozenset(rebuilt)
 
 
 @dataclass(frozen=True)
@@ -393,6 +423,7 @@ async def create_shared(
             below_bring_up,
             is_rebuilding=is_rebuilding(plan.config),
             roster=change.roster,
+            gone=change.rebuilt,
         )
     # Registered early, so that its plugin starts while the rest is registered.
     lifecycle = LifecycleProvider(
@@ -499,7 +530,7 @@ async def create_machines(
     reboots = RebootWarnings(topology, module.reboots)
     gates = prepend_hook(shared.obstacles.hook, prepend_hook(reboots.hook, rollout.machine_gates))
     migration = MigrationOrder(topology, topology.migration) if topology.migration else None
-    node_order = NodeOrder(plan, rollout, deployed, change.replaced)
+    node_order = NodeOrder(plan, rollout, deployed, change.replaced, change.rebuilt)
     existing = deployed.nodes if module.reboots else ()
     machine_order = MachineOrder(topology, rollout, existing, None if migration else node_order)
     blank = blank_machines(topology, deployed.configured)

@@ -1,10 +1,11 @@
 """Let an update give up VMs on offline hosts only if the user has confirmed it, and their nodes are really down."""
 
+import contextlib
 from collections.abc import Collection, Iterator, Sequence
 
 import pulumi
 
-from talos_stacks.clients.talos import Credentials, TalosError
+from talos_stacks.clients.talos import TalosError
 from talos_stacks.deployed.state import DeployedState
 from talos_stacks.findings import join_names
 from talos_stacks.health.conditions import in_maintenance
@@ -14,6 +15,7 @@ from talos_stacks.pulumi_state import Resource, StateIndex
 from talos_stacks.pulumi_state.host_outage import HostOutage, marked_vms
 from talos_stacks.topology import Node, Topology
 
+from .confirmed_inputs import bind_input
 from .rollout.etcd_backup import admin_candidates
 
 
@@ -23,6 +25,11 @@ def report_outage(outage: HostOutage) -> None:
     if not (is_report_requested() and pulumi.runtime.is_dry_run()):
         for caution in outage.cautions:
             pulumi.log.warn(caution)
+
+
+def bind_outage(outage: HostOutage) -> None:
+    """Raise ``pulumi.RunError`` in an update if a host has failed or returned since its preview."""
+    bind_input("the list of offline hosts and their nodes", [outage.offline, outage.held, outage.given_up])
 
 
 def require_confirmation(
@@ -46,27 +53,49 @@ def _confirmation_errors(outage: HostOutage, state: StateIndex, staying: Collect
             yield f"the VM of {vm.name} was to be given up, but its host is no longer known to be offline"
 
 
-async def require_silence(outage: HostOutage, topology: Topology, deployed: DeployedState) -> None:
-    """Raise ``pulumi.RunError`` if a VM that is to be rebuilt still runs. Its successor would share its address."""
+async def require_silence(
+    rebuilt: Collection[str], outage: HostOutage, topology: Topology, deployed: DeployedState
+) -> None:
+    """Raise ``pulumi.RunError`` if a node whose VM is given up or missing still runs at the new VM's address."""
     if not deployed.talos_cas:
         return
     errors = []
     for node in topology.nodes:
-        if host := outage.given_up.get(node.name):
-            old = node.at_address(deployed.locations.get(node.name, str(node.address)))
-            if await _answers(old, admin_candidates(deployed)[0]):
+        name = node.name
+        if name not in rebuilt and name not in outage.given_up:
+            continue
+        old = node.at_address(deployed.locations.get(name, str(node.address)))
+        if host := outage.given_up.get(name):
+            if await _is_configured(old, deployed) or await _is_in_maintenance(old, deployed):
                 errors.append(
-                    f"{node.name} still answers at {old.address}, so {host} is only cut off from the Proxmox cluster;"
+                    f"{name} still answers at {old.address}, so {host} is only cut off from the Proxmox cluster;"
                     f" repair that, or power off {host} or the VM before you rebuild the node"
                 )
+        elif _has_missing_vm(node, outage, deployed) and await _is_configured(old, deployed):
+            errors.append(
+                f"{name} has lost its VM according to the state, but still answers at {old.address}; if that VM was"
+                " restored under another ID, import it with `adopt`, as the platform's guide describes; to erase the"
+                " node and create a new VM, power that one off first"
+            )
     if errors:
         raise pulumi.RunError("\n".join([*errors, "nothing was changed"]))
 
 
-async def _answers(node: Node, credentials: Credentials) -> bool:
-    async with QUICK_PROBE.client_pool(credentials) as client_pool:
-        try:
-            await (await client_pool.client(node)).version()
-        except TalosError:
-            return await in_maintenance(client_pool, node)
-    return True
+def _has_missing_vm(node: Node, outage: HostOutage, deployed: DeployedState) -> bool:
+    """A stale VM answers in a preview, and the update stops it before it does anything else."""
+    return node.is_vm and node.name not in deployed.machines and node.name not in outage.stopping.values()
+
+
+async def _is_configured(node: Node, deployed: DeployedState) -> bool:
+    """During a rotation, the node may accept only one of the credentials."""
+    for credentials in admin_candidates(deployed):
+        async with QUICK_PROBE.client_pool(credentials) as client_pool:
+            with contextlib.suppress(TalosError):
+                await (await client_pool.client(node)).version()
+                return True
+    return False
+
+
+async def _is_in_maintenance(node: Node, deployed: DeployedState) -> bool:
+    async with QUICK_PROBE.client_pool(admin_candidates(deployed)[0]) as client_pool:
+        return await in_maintenance(client_pool, node)

@@ -1,6 +1,7 @@
 """Rotate a cluster's CAs and bootstrap token. See ADR 41."""
 
 import base64
+from collections.abc import Collection
 from dataclasses import asdict, replace
 from functools import partial
 from typing import Any
@@ -48,10 +49,12 @@ class SecretsRotation(pulumi.ComponentResource):
         *,
         is_rebuilding: bool = False,
         roster: Roster | None = None,
+        gone: Collection[str] = (),
     ) -> None:
         """``secrets`` are the original secrets, and ``state`` has the nodes that get the new ones.
 
-        While a lost state ``is_rebuilding``, ``secrets`` are those after all counted rotations.
+        While a lost state ``is_rebuilding``, ``secrets`` are those after all counted rotations. The nodes that are
+        ``gone`` are skipped if they do not respond, and get the new secrets when they rejoin.
         """
         super().__init__(tokens.SECRETS_ROTATION, "secrets-rotation", None, opts)
         # This needs its own provider, because the cluster's provider is configured with the rotated credentials.
@@ -61,7 +64,7 @@ class SecretsRotation(pulumi.ComponentResource):
         inputs = {**counts, ALREADY_ROTATED: True} if is_rebuilding else counts
         rotated = RotatedSecrets("rotated-secrets", inputs, secrets, child)
         history = {"tokens": rotated.tokens} | {f"{ca}Pairs": getattr(rotated, f"{ca}Pairs") for ca in CA_KINDS}
-        nodes = _node_inputs(topology, state) | ({ROSTER: roster.text} if roster else {})
+        nodes = _node_inputs(topology, state, gone) | ({ROSTER: roster.text} if roster else {})
         rotation = Rotation("rotation", {**counts, **history, **nodes}, child)
 
         # The URN of the Rotation delays these values until the rollout is done.
@@ -120,9 +123,9 @@ class Rotation(pulumi.CustomResource):
         super().__init__(tokens.ROTATION, name, properties, opts)
 
 
-def _node_inputs(topology: Topology, state: DeployedState) -> dict[str, Any]:
+def _node_inputs(topology: Topology, state: DeployedState, gone: Collection[str]) -> dict[str, Any]:
     """List only the nodes in the state, zone by zone. A new node gets the newest secrets with its first config."""
-    remaining = {node.name for node in topology.nodes}
+    remaining = {node.name for node in topology.nodes if node.name not in gone}
     inputs: dict[str, Any] = {"controlPlanes": [], "workers": [], "timeout": topology.rollout.timeout}
     ranks = {name: rank for rank, name in enumerate(by_zone(topology, (*topology.nodes, *topology.retiring)))}
     for name, node in sorted(state.nodes.items(), key=lambda item: (ranks.get(item[0], len(ranks)), item[0])):

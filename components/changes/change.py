@@ -25,6 +25,8 @@ class StackChange:
     """The file or folder that ``secrets.importFrom`` names."""
     offline_hosts: Mapping[str, str] = field(default_factory=dict, kw_only=True)
     """The host of each node that is held only because that host is offline."""
+    rebuild_obstacles: Mapping[str, str] = field(default_factory=dict, kw_only=True)
+    """Why such a node cannot be rebuilt on another host, and what helps instead."""
     _rendered: dict[str, FinalConfig | None] = field(default_factory=dict, init=False, repr=False, compare=False)
 
     @property

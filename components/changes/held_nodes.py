@@ -92,11 +92,10 @@ def _needs_of_control_plane(change: StackChange, node: Node) -> Iterator[str]:
 def _at(change: StackChange, node: Node, problem: str, hint: str) -> Finding:
     if host := change.offline_hosts.get(node.name):
         problem = f"is held while its host {host} is offline, and the hold {problem}"
-        hint = (
-            f"wait for {host}, retire the node, or rebuild it with another `host` and a free `vmId`; the last two give"
-            f" up all data on its disks ({_HOST_MANUAL})"
+        keys = "another `host` and a free `vmId`" + (", and without `adopt`" if node.is_imported else "")
+        hint = change.rebuild_obstacles.get(node.name) or (
+            f"wait for {host}, retire the node, or rebuild it with {keys}; the last two give up all data on its disks"
+            f" ({_HOST_MANUAL})"
         )
-        if change.topology.controlplanes == (node,):
-            hint = f"wait for {host}, because {node.name} is the only control plane and has all etcd data"
         return Finding.at(change.topology.place_of(node), node.name, problem, hint)
     return Finding.at((*change.topology.place_of(node), "hold"), True, problem, hint)

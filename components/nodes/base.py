@@ -7,6 +7,7 @@ from typing import Any, ClassVar
 
 import pulumi
 
+from talos_stacks.deployed.state import DeployedState
 from talos_stacks.findings import Finding, Path, did_you_mean
 from talos_stacks.machineconfig.schematic import DiskImage, disk_image
 from talos_stacks.pulumi_state import Resource, StateResource
@@ -51,6 +52,8 @@ class OutageArgs:
     """The nodes whose machines this update replaces."""
     deletes_all: bool = False
     """Whether the cluster is about to be destroyed."""
+    deployed: DeployedState = field(default_factory=DeployedState, kw_only=True, repr=False)
+    """The cluster that runs on the machines."""
 
 
 @dataclass(frozen=True)

@@ -56,7 +56,7 @@ class ConfigHooks(NodeHooks):
             return NodeOperation(node, StepKind.CONFIG, self._try_without_cluster, config=config, needs_slot=False)
         if await self._has_config_already(node, config):
             return left_to_provider
-        await self._preparation.wait_for_removals()
+        await self._preparation.wait_for_removals(node)
         await self._wait_for_response(node)
         operation = NodeOperation(node, StepKind.CONFIG, self._prepare_apply, config=config)
         operation.change = await self._pairs.describe(operation, lambda name: [self._registry.applies.get(name)])

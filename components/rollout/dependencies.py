@@ -22,6 +22,7 @@ from talos_stacks.topology import Node, Topology
 
 from ..sdk_patches import parallel_steps
 from .hooks import Rollout
+from .rebuild_order import RebuildOrder
 from .registry import wait_for_steps
 from .replacement_order import ReplacementOrder
 
@@ -63,6 +64,10 @@ class MachineOrder:
         return []
 
     async def _wait_for_predecessors(self, node: Node) -> Sequence[pulumi.Resource]:
+        if self._node_order:
+            if await self._node_order.rebuilds.goes_first(node):
+                return []
+            await self._node_order.rebuilds.wait_for_rebuilds(node)
         await _wait_for(
             resource for name in self._control_planes for resource in self._registry.machines[name].resources
         )
@@ -80,10 +85,19 @@ class NodeOrder:
 
     In each phase, control planes go before workers, and unhealthy workers before healthy ones. A group of workers, such
     as a zone, takes all its steps before the next group begins. Only a Kubernetes upgrade splits that in two.
+    A node that has lost its machine takes all its steps before the first phase.
     """
 
-    def __init__(self, plan: Plan, rollout: Rollout, state: DeployedState, replaced: Collection[str] = ()) -> None:
-        """``replaced`` names the nodes that this update removes and joins again."""
+    def __init__(
+        self,
+        plan: Plan,
+        rollout: Rollout,
+        state: DeployedState,
+        replaced: Collection[str] = (),
+        rebuilt: Collection[str] = (),
+    ) -> None:
+        """``replaced`` names the nodes that the update removes and joins again, and ``rebuilt`` those that are gone."""
+        self.rebuilds = RebuildOrder(plan.topology, rollout, state, replaced, rebuilt)
         self._replacements = ReplacementOrder(plan.topology, rollout, replaced)
         self._plan = plan
         self._rollout = rollout
@@ -94,25 +108,30 @@ class NodeOrder:
         self._is_kubernetes_first = Once(self._order_kubernetes)
 
     def control_plane_dependencies(self, node: Node) -> Dependencies:
-        """Return an empty list, which for a replaced control plane resolves only after the others' machines."""
+        """Return an empty list that resolves after the rebuilds, and for a replaced node after the others' machines."""
 
         async def resolve() -> Sequence[pulumi.Resource]:
-            await self._replacements.wait_for_other_machines(node)
+            if not await self.rebuilds.goes_first(node):
+                await self.rebuilds.wait_for_rebuilds(node)
+                await self._replacements.wait_for_other_machines(node)
             return []
 
-        return pulumi.Output.from_input(resolve()) if node.name in self._replacements.names else []
+        can_wait = node.name in self._replacements.names or self.rebuilds.has_rebuilds
+        return pulumi.Output.from_input(resolve()) if can_wait else []
 
     def membership_dependencies(self, node: Node, *static: pulumi.Resource) -> Dependencies:
         """Return the dependencies of a Membership, which all later steps of a node follow. It waits for its group."""
 
         async def resolve() -> Sequence[pulumi.Resource]:
+            await self.rebuilds.wait_for_rebuilds(node)
             if can_wait and await self._follows_control_planes(node):
                 await self.wait_for_turn(node)
             await self._rollout.grow_volumes(node)
             return list(static)
 
         can_wait = node.name in self._replacements.names or self._order.workers_before_group(node.name)
-        is_static = pulumi.runtime.is_dry_run() or not (can_wait or node.name in self._rollout.growing)
+        has_work = can_wait or node.name in self._rollout.growing or self.rebuilds.has_rebuilds
+        is_static = pulumi.runtime.is_dry_run() or not has_work
         return list(static) if is_static else pulumi.Output.from_input(resolve())
 
     def release_dependencies(self, node: Node, *static: pulumi.Resource) -> Dependencies:
@@ -134,9 +153,13 @@ class NodeOrder:
         """
 
         async def resolve() -> Sequence[pulumi.Resource]:
-            if not pulumi.runtime.is_dry_run() and await self._follows_control_planes(node):
-                await self._wait_for_control_planes(self._registry.applies)
-                await self._queue_for_apply(node, static)
+            if not pulumi.runtime.is_dry_run():
+                await self.rebuilds.wait_before_config(node)
+                if await self._follows_control_planes(node):
+                    await self._wait_for_control_planes(self._registry.applies)
+                    await self._queue_for_apply(node, static)
+            if self.rebuilds.is_independent_of_kubernetes(node):
+                return list(static)
             kubernetes = self._registry.kubernetes
             return [*static, kubernetes] if kubernetes and await self._is_kubernetes_first() else list(static)
 
@@ -152,6 +175,8 @@ class NodeOrder:
             is_last = self._must_follow([self._state.kubernetes_resource], tokens.CONFIGURATION_APPLY)
             if not self._state.is_bootstrapped or (is_last and not await self._is_kubernetes_first()):
                 await _wait_for(self._registry.applies.values())
+            elif not pulumi.runtime.is_dry_run() and await self._is_kubernetes_first():
+                await self.rebuilds.wait_before_kubernetes()
             return list(self._registry.releases.values())
 
         return pulumi.Output.from_input(resolve())
@@ -172,7 +197,7 @@ class NodeOrder:
 
     async def _follows_control_planes(self, node: Node) -> bool:
         """Return whether this is a worker of a running cluster. If the control planes do not respond, use the state."""
-        if node.is_controlplane or node.hold:
+        if node.is_controlplane or node.hold or await self.rebuilds.goes_first(node):
             return False
         etcd_exists = await self._rollout.etcd_exists()
         return self._state.is_bootstrapped if etcd_exists is None else etcd_exists

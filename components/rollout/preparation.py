@@ -50,12 +50,14 @@ class Preparation(RolloutPart):
         """Open the firewalls for the joining nodes, and remove the dead retiring ones."""
         await self._cluster_prepared()
 
-    async def wait_for_removals(self) -> None:
+    async def wait_for_removals(self, changing: Node) -> None:
         """Wait until replaced control planes have left etcd, because two going down at once could cost quorum.
 
         A joining node must not wait for this: the next control plane only leaves once that node votes.
         """
         await self.prepare_cluster()
+        if changing.name in self._state.nodes.keys() - self._state.configured:  # It resumes its replacement.
+            return
         memberships = (self._registry.memberships.get(node.name) for node in self._topology.controlplanes)
         await asyncio.gather(*(membership.urn.future() for membership in memberships if membership))
 

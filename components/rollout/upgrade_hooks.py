@@ -18,7 +18,7 @@ class UpgradeHooks(NodeHooks):
             return
         if await self._preparation.etcd_exists() is False or await self._wait_for_response(node):
             return  # A new cluster, or a node in maintenance mode, has nothing to upgrade.
-        await self._preparation.wait_for_removals()
+        await self._preparation.wait_for_removals(node)
         operation = NodeOperation(node, StepKind.UPGRADE, self._upgrade)
         operation.interrupted = await self._preparation.start_upgrades()
         plan = await self._pairs.planner.plan()

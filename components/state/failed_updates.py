@@ -29,10 +29,11 @@ def require_refresh_after_failure(resources: Sequence[Resource], outage: HostOut
         # After a failed migration, the state has the target although the VM is still on its old host.
         host = outage.held.get(item.name) or item.outputs.get("nodeName")
         if host in outage.offline:
-            failures.append(
-                f"  {host} is offline, so no refresh can read that; wait for it, or give up the VM by another `host`"
-                " and a free `vmId` (docs/how-to/proxmox.md#if-a-host-is-down)"
+            hint = outage.rebuild_obstacles.get(item.name) or (
+                "wait for it, or give up the VM by another `host` and a free `vmId`"
+                " (docs/how-to/proxmox.md#if-a-host-is-down)"
             )
+            failures.append(f"  {host} is offline, so no refresh can read that; {hint}")
     message = "\n".join(
         [
             "an earlier update failed, and left values in the state that the platform may not have:",

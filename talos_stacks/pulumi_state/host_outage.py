@@ -38,6 +38,8 @@ class HostOutage:
     """For each of ``stale_vms`` on an offline host, the command with which root keeps it from starting."""
     migrated: Mapping[str, str] = field(default_factory=dict)
     """The host of each node whose VM is not where the state says. Only a refresh lets Pulumi change that VM."""
+    rebuild_obstacles: Mapping[str, str] = field(default_factory=dict)
+    """For each node that stays on an offline host and cannot be rebuilt, the reason and what helps instead."""
 
 
 def stale_vms(state: StateIndex) -> Mapping[str, str]:

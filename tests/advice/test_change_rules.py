@@ -35,7 +35,7 @@ class Stack:
     def __init__(self, control_planes, kind):
         self.file = small_cluster(kind) | {"manifests": {}, "nodes": []}
         self.file["network"] |= {"vip": "10.30.0.5", "interface": "eth0"}
-        self.platform, self.offline_hosts, self.erased = PLATFORM, {}, []
+        self.platform, self.offline_hosts, self.rebuild_obstacles, self.erased = PLATFORM, {}, {}, []
         self._template = small_cluster(kind)["nodes"][0]
         for number in range(1, control_planes + 1):
             self.add(f"cp{number}", "controlplane", f"10.30.0.11{number}")
@@ -59,7 +59,8 @@ class Stack:
         return _plan(json.dumps(self.file))
 
     def change(self):
-        return StackChange(self.state, self.plan(), self.platform, offline_hosts=self.offline_hosts)
+        outage = {"offline_hosts": self.offline_hosts, "rebuild_obstacles": self.rebuild_obstacles}
+        return StackChange(self.state, self.plan(), self.platform, **outage)
 
     def rejection(self):
         try:
@@ -289,7 +290,7 @@ def test_held_node_without_a_vm_is_retired_unless_it_is_the_only_control_plane()
     assert stack.erased == ["w1"]
 
 
-def test_node_of_an_offline_host_is_retired_unless_it_is_the_only_control_plane():
+def test_node_of_an_offline_host_is_retired_unless_its_vm_cannot_be_given_up():
     def rejection_while_offline(name):
         stack.offline_hosts = {name: "pve2"}
         stack.node(name)["hold"] = True  # as the program does for an offline host
@@ -300,7 +301,8 @@ def test_node_of_an_offline_host_is_retired_unless_it_is_the_only_control_plane(
 
     stack = deployed(kind="proxmox")
     stack.file["secrets"] = ROTATION
-    assert rejection_while_offline("cp1").endswith("because cp1 is the only control plane and has all etcd data")
+    stack.rebuild_obstacles = {"cp1": "cp1 cannot be rebuilt"}
+    assert rejection_while_offline("cp1").endswith("which needs it; cp1 cannot be rebuilt")
     stack.retire(named_in(rejection_while_offline("w1"), r"(\S+) is held while .*, retire the node, .* all data"))
     assert stack.erased == ["w1"]
 

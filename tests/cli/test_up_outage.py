@@ -54,3 +54,19 @@ def test_rebuild_ends_with_the_command_that_keeps_the_old_vm_off(run, updates, f
     updates.results.append(UpdateResult(code))
     result, out, _ = run("up", "--yes")
     assert result == code and "ACTION REQUIRED" in out and out.endswith(f"\n  {FENCE}\n")
+
+
+def test_vm_that_a_failed_rebuild_leaves_in_the_state_is_not_kept_from_starting(run, updates, fake_pulumi, monkeypatch):
+    vm_type = "proxmoxve:index/vmLegacy:VmLegacy"
+    vm = {"urn": f"urn:pulumi:lab::talos-stacks::{tokens.PROXMOX_NODE}${vm_type}::w1", "type": vm_type, "id": "121"}
+    other = FENCE.replace("121", "122")
+
+    def fail(*_, **__):
+        (fake_pulumi / "stack").write_text(json.dumps({"deployment": {"resources": [vm]}}))
+        return UpdateResult(1)
+
+    monkeypatch.setattr("talos_stacks.cli.commands.up.stack_update.run_update", fail)
+    outage = HostOutage(given_up={"w1": "pve2", "w2": "pve2"}, fences={"121": FENCE, "122": other})
+    report(fake_pulumi, outage, steps=[JOIN])
+    result, out, _ = run("up", "--yes")
+    assert result == 1 and other in out and FENCE not in out

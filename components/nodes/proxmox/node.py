@@ -41,7 +41,7 @@ class Node(NodeComponent):
         has_agent = args.topology.image_of(node).has("qemu-guest-agent")
         timeout = args.topology.rollout.timeout
         disks = [devices.system_disk(node, settings, platform), *devices.data_disks(node, settings, deployed)]
-        gates = args.hooks
+        gates = platform.returning_hosts.hooks(name, args.hooks)
         if node.adopt:
             keys = input_keys(node, disks)
             gates = args.importer.hooks(name, args.topology.place_of(node), keys, _HARMLESS_INPUTS, gates)

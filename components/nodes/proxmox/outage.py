@@ -20,15 +20,22 @@ from talos_stacks.topology import ProxmoxNode
 
 from ..base import OutageArgs
 from .deployed import deployed_vms
+from .etcd_votes import Votes, count_votes
 from .provider import settings_of, vm_of
 from .queries import open_client
 from .stale import StaleVms, describe_fence, fence_command, handle_stale_vms
 
 MANUAL = "docs/how-to/proxmox.md#if-a-host-is-down"
+_ETCD_MANUAL = "docs/how-to/etcd.md"
+_NO_QUORUM_HINT = f"bring a host back, or make sure that the others are off and run `pvecm expected 1` ({MANUAL})"
 
 
 async def find_outage(args: OutageArgs) -> tuple[HostOutage, list[Finding]]:
-    """Return the outage, and an error for each VM that cannot be created because of it. Stale VMs are stopped."""
+    """Return the outage, and an error for each step that it prevents. Stale VMs are stopped.
+
+    If Proxmox VE cannot be queried, no node is held and no VM is replaced. Steps that need only Talos go on, because
+    the endpoint may be on the dead host. Any other step of a VM stops at its own query.
+    """
     state = StateIndex(args.state)
     recorded = stale_vms(state)
     unknown = HostOutage(stale_vms=recorded)
@@ -38,25 +45,43 @@ async def find_outage(args: OutageArgs) -> tuple[HostOutage, list[Finding]]:
         return unknown, []
     try:
         async with client:
-            site = _Site(args, await client.hosts(), await client.guests())
+            hosts = await client.hosts()
+            has_quorum = all(hosts.values()) or await client.has_quorum()
+            site = _Site(args, hosts, await client.guests(), has_quorum=has_quorum)
             pool = state.outputs("PoolLegacy").get("poolId")
             earlier = await handle_stale_vms(client, site.unclaimed(recorded), site.guests, pool, site.is_offline)
-            has_quorum = not site.has_offline_host or await client.has_quorum()
     except ProxmoxError as error:
         hint = f"; if the host of platform.endpoint is down, use another one ({MANUAL})" if error.status is None else ""
         pulumi.log.warn(f"could not check whether the hosts are online: {error}{hint}")
-        return unknown, []
-    errors = [] if args.deletes_all else [*site.placement_errors(has_quorum=has_quorum), *site.ha_errors()]
-    for line in () if errors else site.describe_holds():
+        for vm_id, name in recorded.items():
+            pulumi.log.warn(f"could not check whether VM {vm_id}, the stale VM of {name}, runs again")
+        return unknown, [] if args.deletes_all else list(_unchecked_replacements(args, error))
+    if args.deletes_all:
+        return site.outage(earlier, {}), []
+    votes = await count_votes(args.deployed, site.offline_nodes)
+    errors = [*site.placement_errors(), *site.giving_up_errors(votes), *site.first_update_errors(votes)]
+    for line in () if errors else site.describe_holds(votes):
         pulumi.log.warn(line)
-    return site.outage(earlier), errors
+    return site.outage(earlier, site.rebuild_obstacles(votes)), errors
+
+
+def _unchecked_replacements(args: OutageArgs, error: ProxmoxError) -> Iterator[Finding]:
+    """A replacement erases its node first, so it must be known that the new VM can be created."""
+    for node in args.topology.nodes:
+        if node.name in args.replaced:
+            problem = f"cannot be replaced, because its hosts could not be checked: {error}"
+            hint = "run the same command again once Proxmox VE answers, or undo the change that replaces its VM"
+            yield Finding.at(args.topology.place_of(node), node.name, problem, hint)
 
 
 class _Site:
     """The stack's VMs and files, and what Proxmox VE reports about their hosts."""
 
-    def __init__(self, args: OutageArgs, hosts: Mapping[str, bool], guests: Mapping[int, Mapping[str, Any]]) -> None:
+    def __init__(
+        self, args: OutageArgs, hosts: Mapping[str, bool], guests: Mapping[int, Mapping[str, Any]], *, has_quorum: bool
+    ) -> None:
         self._args = args
+        self._has_quorum = has_quorum
         self._hosts = dict(hosts)
         self.guests = guests
         self._settings = settings_of(args.topology)
@@ -77,9 +102,9 @@ class _Site:
                 (self._given_up if is_deleted else self._kept)[name] = host
 
     @property
-    def has_offline_host(self) -> bool:
-        """Whether any host of the Proxmox cluster is offline."""
-        return not all(self._hosts.values())
+    def offline_nodes(self) -> set[str]:
+        """The nodes whose VMs are on offline hosts."""
+        return {*self._given_up, *self._kept}
 
     def is_offline(self, host: str) -> bool:
         """Return whether a host is offline, or has been removed from the Proxmox cluster."""
@@ -91,7 +116,7 @@ class _Site:
         claimed.update(node.vm_id for node in self._nodes.values() if node.adopt)
         return {int(vm_id): name for vm_id, name in recorded.items() if int(vm_id) not in claimed}
 
-    def outage(self, earlier: StaleVms) -> HostOutage:
+    def outage(self, earlier: StaleVms, rebuild_obstacles: Mapping[str, str]) -> HostOutage:
         """Return the outage. ``earlier`` has the VMs that earlier updates gave up."""
         used = {*self._given_up.values(), *self._kept.values(), self._settings.host}
         used.update(self._settings.host_of(node) for node in self._nodes.values())
@@ -108,6 +133,7 @@ class _Site:
             stopping={str(vm_id): name for vm_id, name in earlier.stopping.items()},
             fences={str(vm_id): fence_command(host, vm_id) for vm_id, host in hosts.items() if self.is_offline(host)},
             migrated=self._migrated,
+            rebuild_obstacles=rebuild_obstacles,
         )
 
     def _is_given_up(self, resource: StateResource, stale: Mapping[int, str]) -> bool:
@@ -125,9 +151,16 @@ class _Site:
     def _cautions(self, stale: Mapping[int, str]) -> Iterator[str]:
         for name, host in self._given_up.items():
             vm_id = self._vms[name].vm_id
+            # An update may fail and keep the VM, which must then start with its host. So the command comes afterward.
+            fence = (
+                f"If {host} returns, VM {vm_id} starts with the node's address and credentials. Once it is given up,"
+                " talos-stacks prints the command with which root prevents that"
+            )
+            if self._args.deletes_all:
+                fence = describe_fence(host, vm_id)
             yield (
                 f"{host} is offline, so the update gives up VM {vm_id} of {name} with all data on its disks. If {host}"
-                f" only reboots, wait for it instead. {describe_fence(host, vm_id)}"
+                f" only reboots, wait for it instead. {fence}"
             )
         if self._args.deletes_all and stale:
             pool = self._state.outputs("PoolLegacy").get("poolId")
@@ -137,25 +170,83 @@ class _Site:
                 f" and run {commands} on their hosts, and then `pveum pool delete {pool}`"
             )
 
-    def describe_holds(self) -> Iterator[str]:
+    def describe_holds(self, votes: Votes) -> Iterator[str]:
         """Yield a warning for each node that is held because of its host."""
         for name, host in self._kept.items():
             if not self._nodes[name].hold:
-                yield (
-                    f"{name} is held, because its host {host} is offline. To give up its VM and its data, and rebuild"
-                    f" it, set {self._rebuild_keys(self._nodes[name])} for it ({MANUAL})"
-                )
+                yield f"{name} is held, because its host {host} is offline; {self._advice(name, votes)}"
 
-    def ha_errors(self) -> Iterator[Finding]:
-        """Yield an error for each VM that would be given up, but that HA would start again beside its successor."""
-        for name in self._given_up:
-            vm_id = self._vms[name].vm_id
-            if self.guests[vm_id].get("hastate") not in (None, "ignored", "disabled"):
-                message = f"VM {vm_id} of {name} cannot be given up, because HA would start it again"
-                hint = f"wait until HA has recovered it, or run `ha-manager remove vm:{vm_id}` as root on another host"
-                yield Finding(Location(path=("nodes",)), message, hint)
+    def first_update_errors(self, votes: Votes) -> Iterator[Finding]:
+        """Yield an error for each node on an offline host while the cluster is being created. None can be held yet."""
+        if self._args.deployed.is_bootstrapped:
+            return
+        for name, host in self._kept.items():
+            problem = f"has its VM on {host}, which is offline, and the cluster's first update needs every node"
+            hint = self._advice(name, votes)
+            yield Finding.at(self._args.topology.place_of(self._nodes[name]), name, problem, hint)
 
-    def placement_errors(self, *, has_quorum: bool) -> Iterator[Finding]:
+    def giving_up_errors(self, votes: Votes) -> Iterator[Finding]:
+        """Yield an error for each VM that the stack file asks to give up, although that cannot work."""
+        for name, host in self._given_up.items():
+            message = f"VM {self._vms[name].vm_id} of {name} on {host} cannot be given up"
+            if obstacle := self._obstacle(name, votes):
+                problem, hint = obstacle
+                if name in self._nodes:
+                    hint = f"{hint}; {self._vms[name].keeping_hint(name)}"
+                yield Finding(Location(path=("nodes",)), f"{message}, because {problem}", hint)
+            elif name in self._nodes and (others := self._blocking_members(name, votes)):
+                message = f"{message}, because etcd takes no new member while another is down"
+                yield Finding(Location(path=("nodes",)), message, f"also rebuild or retire {join_names(others)}")
+
+    def rebuild_obstacles(self, votes: Votes) -> dict[str, str]:
+        """Return why each node that stays on an offline host cannot be rebuilt, and what helps instead."""
+        obstacles = {}
+        for name in self._kept:
+            obstacle = self._obstacle(name, votes)
+            if obstacle is None and not self._has_quorum:
+                obstacle = "the Proxmox cluster has lost quorum", _NO_QUORUM_HINT
+            if obstacle:
+                problem, hint = obstacle
+                obstacles[name] = f"{name} cannot be rebuilt, because {problem}; {hint}"
+        return obstacles
+
+    def _advice(self, name: str, votes: Votes) -> str:
+        """Return the ways on for a node that stays on an offline host. They have a rebuild only if it is accepted."""
+        if obstacle := self.rebuild_obstacles(votes).get(name):
+            return obstacle
+        keys = self._rebuild_keys(self._nodes[name])
+        if others := self._blocking_members(name, votes):
+            keys += f", in the update that rebuilds or retires {join_names(others)}"
+        return f"wait for {self._kept[name]}, or give up the VM and its data, and rebuild the node: {keys} ({MANUAL})"
+
+    def _obstacle(self, name: str, votes: Votes) -> tuple[str, str] | None:
+        """Return why a VM on an offline host cannot be given up, and the fix. Both advice and acceptance use this."""
+        deployed, vm_id = self._args.deployed, self._vms[name].vm_id
+        if self.guests[vm_id].get("hastate") not in (None, "ignored", "disabled"):
+            hint = f"wait until HA has recovered it, or run `ha-manager remove vm:{vm_id}` as root on another host"
+            return "HA would start it again", hint
+        if votes.has_quorum or name not in deployed.memberships:
+            return None
+        lost = {**self._kept, **self._given_up}
+        wait = f"wait for {join_names(sorted({lost[member] for member in votes.lost} or {lost[name]}))}"
+        if not deployed.is_bootstrapped:
+            problem = "it is unknown whether etcd has been bootstrapped"
+            if deployed.has_imported_secrets:  # The cluster is older than this stack.
+                return problem, wait
+            return problem, f"{wait}, or start over with `talos-stacks destroy`, which erases all nodes"
+        if not votes.remaining:
+            hint = f"{wait}, or build a new cluster from a snapshot ({_ETCD_MANUAL}#restore-to-new-machines)"
+            return f"all etcd data is on {join_names(votes.lost)}", hint
+        hint = f"{wait}, or first restore etcd from a snapshot ({_ETCD_MANUAL}#restore-after-quorum-loss)"
+        return "etcd has lost quorum", hint
+
+    def _blocking_members(self, name: str, votes: Votes) -> list[str]:
+        """Return the dead members that stay, and so keep a control plane from joining."""
+        if not self._nodes[name].is_controlplane:
+            return []
+        return [member for member in votes.lost if member in self._kept and member != name]
+
+    def placement_errors(self) -> Iterator[Finding]:
         """Yield an error for each new VM that the outage keeps from being created."""
         for name, node in self._nodes.items():
             vm = self._vms.get(name)
@@ -173,10 +264,9 @@ class _Site:
                 problem = "is offline" if host in self._hosts else "is not in the Proxmox cluster"
                 hint = f"use {join_names(self._online_hosts(), conjunction='or')}"
                 yield Finding.at((*location, "host"), host, f"{problem}, so {name} cannot be created there", hint)
-            elif not has_quorum:
+            elif not self._has_quorum:
                 problem = f"cannot create the VM of {name}, because the Proxmox cluster has lost quorum"
-                hint = f"bring a host back, or make sure that the others are off and run `pvecm expected 1` ({MANUAL})"
-                yield Finding.at((*location, "host"), host, problem, hint)
+                yield Finding.at((*location, "host"), host, problem, _NO_QUORUM_HINT)
             if owner and self.is_offline(owner["node"]):
                 problem = f"stays taken while {owner['node']} is offline"
                 hint = f"wait for that host, or set `vmId: {self._free_id(node)}` ({MANUAL})"
@@ -191,7 +281,10 @@ class _Site:
         host = self._settings.host_of(node)
         if self.is_offline(host):
             host = next(iter(self._online_hosts()), "HOST")
-        return f"`host: {host}` and `vmId: {self._free_id(node)}`"
+        removed = [key for key, is_set in (("`adopt`", node.adopt), ("`hold`", node.hold)) if is_set]
+        removal = f", and remove {join_names(removed)}" if removed else ""
+        vm_id = self._free_id(node) if node.vm_id in self.guests else node.vm_id
+        return f"set `host: {host}` and `vmId: {vm_id}` for it{removal}"
 
     def _free_id(self, node: ProxmoxNode) -> int:
         """Return an ID that no guest or node has, and that is not the default of a later node."""

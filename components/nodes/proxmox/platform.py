@@ -27,6 +27,7 @@ from .preflight import Preflight
 from .provider import provider, settings_of
 from .queries import Queries
 from .raw_pci import find_raw_pci
+from .returning_hosts import ReturningHosts
 from .shared_vms import SharedVms
 from .smbios import find_smbios
 from .updates import VmUpdates
@@ -43,6 +44,7 @@ class Platform(pulumi.ComponentResource):
         settings = settings_of(args.topology)
         self.provider = provider(name, settings, args.config, self)
         self._outage = args.outage
+        self.returning_hosts = ReturningHosts(args)
         self.deployed = deployed_vms(args.state)
         has_pool = bool(StateIndex(args.state).outputs("PoolLegacy"))
         self._queries = queries = Queries(settings, args.config, self.deployed, self.provider)

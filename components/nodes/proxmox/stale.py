@@ -14,7 +14,7 @@ from typing import Any
 
 import pulumi
 
-from talos_stacks.clients.proxmox import Client, ProxmoxError
+from talos_stacks.clients.proxmox import NO_ROUTE, Client, ProxmoxError
 
 _POLL_INTERVAL = 1.0  # seconds
 
@@ -52,23 +52,35 @@ async def handle_stale_vms(
     guests: Mapping[int, Mapping[str, Any]],
     pool: str | None,
     is_offline: Callable[[str], bool],
+    *,
+    stops_all: bool = False,
 ) -> StaleVms:
     """Report the recorded VMs that still exist, and return them. An update also stops those that start at boot.
 
-    Raises ``pulumi.RunError`` if one cannot be stopped.
+    Raises ``pulumi.RunError`` if one cannot be stopped. With ``stops_all``, every one on a host that answers is
+    stopped, and one that cannot be read raises ProxmoxError.
     """
     stale = StaleVms()
     for vm_id, name in recorded.items():
         guest = guests.get(vm_id)
-        # Another guest may have the ID by now. An offline host's guests are listed without their names.
+        # Another guest may have the ID by now. Proxmox VE can list a guest without its name.
         if guest is None or guest.get("pool") not in (None, pool) or guest.get("name") not in (None, name):
             continue
         host = guest["node"]
-        if is_offline(host):
+        try:
+            config = None if is_offline(host) else await client.vm_config(host, vm_id)
+        except ProxmoxError as error:
+            if stops_all and error.status != NO_ROUTE:  # Proxmox VE lists a dead host as online for a while.
+                raise
+            pulumi.log.warn(f"could not check whether VM {vm_id}, the stale VM of {name}, runs again: {error}")
+            stale.remaining[vm_id] = name
+            continue
+        if config is None:
             pulumi.log.warn(f"the old VM of {name} was given up on {host}. {describe_fence(host, vm_id)}")
-        elif (config := await client.vm_config(host, vm_id)).get("name") == name:
-            await _report(client, name, guest, starts_at_boot=bool(config.get("onboot")))
-            if config.get("onboot"):
+        elif config.get("name") == name:
+            must_stop = stops_all or bool(config.get("onboot"))
+            await _report(client, name, guest, must_stop=must_stop)
+            if must_stop:
                 stale.stopping[vm_id] = name
         else:
             continue
@@ -76,12 +88,12 @@ async def handle_stale_vms(
     return stale
 
 
-async def _report(client: Client, name: str, guest: Mapping[str, Any], *, starts_at_boot: bool) -> None:
+async def _report(client: Client, name: str, guest: Mapping[str, Any], *, must_stop: bool) -> None:
     """A VM that runs without ``onboot`` was started on purpose, such as to copy its data, and is left alone."""
     host, vm_id = guest["node"], guest["vmid"]
     subject = f"{host} is back with VM {vm_id}, the stale VM of {name} that was given up"
     removal = f"to delete it with its disks, run this on {host}: `{removal_command(vm_id)}`"
-    if not starts_at_boot:
+    if not must_stop:
         condition = "It runs" if guest.get("status") == "running" else "Do not start it"
         pulumi.log.warn(f"{subject}. {condition}, with the address and the identity of {name}; {removal}")
     elif pulumi.runtime.is_dry_run():
@@ -90,5 +102,5 @@ async def _report(client: Client, name: str, guest: Mapping[str, Any], *, starts
         try:
             await client.stop_permanently(host, vm_id, _POLL_INTERVAL)
         except ProxmoxError as error:
-            raise pulumi.RunError(f"nothing was changed: {subject}. It cannot be stopped: {error}; {removal}") from None
+            raise pulumi.RunError(f"{subject}. It cannot be stopped: {error}; {removal}") from None
         pulumi.log.warn(f"{subject}. It is now stopped, and no longer starts at boot; {removal}")

@@ -6,13 +6,26 @@ from talos_stacks.cli.deployed.pulumi import as_cli_error, pulumi_stack
 from talos_stacks.cli.output.terminal import colorize
 from talos_stacks.cli.output.wrapping import wrap
 from talos_stacks.cli.project.stackfile import StackFile
+from talos_stacks.pulumi_cli.stack import PulumiError
 from talos_stacks.pulumi_state import StateIndex
 from talos_stacks.pulumi_state.host_outage import HostOutage, mark, marked_vms, unmark
 
 
-def fence_lines(outage: HostOutage) -> Iterator[str]:
-    """Yield the step that ends a rebuild, which only root can take. Each command has a line of its own."""
+def fence_lines(stack: StackFile, outage: HostOutage) -> Iterator[str]:
+    """Yield the step that ends a rebuild, which only root can take. Each command has a line of its own.
+
+    A VM that a failed update has left in the state is still its node's, and must start when its host returns.
+    """
     if not outage.fences:
+        return
+    try:
+        state = StateIndex.of_deployment(pulumi_stack(stack).deployment())
+    except PulumiError:
+        yield "The state cannot be read, so it is unknown which VMs are given up; the next preview names them."
+        return
+    kept = {vm.id for vm in state.machines.values()}
+    commands = [command for vm_id, command in outage.fences.items() if vm_id not in kept]
+    if not commands:
         return
     yield ""
     yield colorize("ACTION REQUIRED: keep the VMs that are given up from starting", "red")
@@ -20,7 +33,7 @@ def fence_lines(outage: HostOutage) -> Iterator[str]:
         "When its host returns, such a VM starts with its node's address and credentials, and runs the node's pods a"
         " second time. Proxmox VE's API cannot prevent that. Run this now, as root on a host that is online:"
     )
-    for command in outage.fences.values():
+    for command in commands:
         yield f"  {command}"
 
 

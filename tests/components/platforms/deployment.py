@@ -15,6 +15,7 @@ from talos_stacks.components.state.disk_gaps import remove_disk_gaps
 from talos_stacks.components.state.previous import PreviousState
 
 from talos_stacks.pulumi_state import resource_kind, resource_name
+from talos_stacks.simulator.fake_providers.proxmoxve.hosts import is_online
 from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
 from tests.components.mocked import adopted_server, run_program, standard_program
 from tests.components.platforms.engine import Engine, Resource, Step
@@ -72,8 +73,11 @@ class Deployment:
             return self.reports[node.name]
         if self.site.kind != "proxmox":
             return adopted_server(node)
-        vm = Store(self.site.path).read()["vms"].get(str(node.address.packed[-1]))
-        return MachineReport(vm["uuid"]) if vm else MachineReport(error="no response")
+        proxmox = Store(self.site.path).read()
+        vm = proxmox["vms"].get(str(node.address.packed[-1]))
+        if vm is None or not is_online(proxmox, vm["node"]):
+            return MachineReport(error="no response")
+        return MachineReport(vm["uuid"])
 
     def _configured_engine(self) -> Engine:
         engine = Engine(self.site, self.plugin, self.state, preview=False)

@@ -3,13 +3,16 @@
 import asyncio
 import contextlib
 import re
+from functools import partial
 from pathlib import Path
 from typing import Any
 
 import pulumi
 import pytest
 
-from talos_stacks.internal_variables import CHECK_DELETION, UNREACHABLE_VMS
+from talos_stacks.clients.proxmox import Client, ProxmoxError
+from talos_stacks.components import cluster as program
+from talos_stacks.internal_variables import CHECK_DELETION, CONFIRMED_INPUTS, UNREACHABLE_VMS
 from talos_stacks.pulumi_state import StateIndex
 from talos_stacks.pulumi_state.host_outage import HostOutage, mark, marked_vms, unmark
 from talos_stacks.simulator.fake_providers.proxmoxve import hosts
@@ -88,7 +91,8 @@ def test_vm_is_given_up_only_after_a_confirmation(stack: Deployment, log: list[s
     with pytest.raises(pulumi.RunError, match=r"nothing was changed: .* can only give up; run `talos-stacks up"):
         stack.up(cluster(**REBUILT))
     outage = confirm(stack, cluster(**REBUILT), log)
-    assert outage.given_up == {WORKER: "pve2"} and "/etc/pve/nodes/pve2/qemu-server/121.conf" in outage.cautions[0]
+    assert outage.given_up == {WORKER: "pve2"} and "/etc/pve/nodes/pve2/qemu-server/121.conf" in outage.fences["121"]
+    assert "gives up VM 121" in outage.cautions[0] and "sed" not in outage.cautions[0]
     assert Step("replace", "VmLegacy", WORKER) in stack.up(cluster(**REBUILT))
     assert {number: vm["node"] for number, vm in vms(stack).items()} == {"111": "pve", "121": "pve2", "1121": "pve"}
     assert all(resource["inputs"].get("nodeName") != "pve2" for resource in stack.state.values())
@@ -177,10 +181,93 @@ def running(stack: Deployment) -> dict[str, bool]:
     return {number: vm["running"] for number, vm in vms(stack).items()}
 
 
+def after_the_outage_is_found(monkeypatch: pytest.MonkeyPatch, event: Any) -> None:
+    """Let something happen in an update once it has passed its checks."""
+    create_shared = program.create_shared
+
+    async def delayed(*arguments: Any) -> Any:
+        shared = await create_shared(*arguments)
+        await event()
+        return shared
+
+    monkeypatch.setattr(program, "create_shared", delayed)
+
+
+@pytest.mark.parametrize("is_fenced", [False, True])
+def test_old_vm_is_stopped_if_its_host_returns_during_the_rebuild(stack: Deployment, log, monkeypatch, is_fenced):
+    store = Store(stack.site.path)
+
+    async def host_returns() -> None:
+        await hosts.bring_up(store, stack.site.machines, "pve2")
+        with store.transaction() as proxmox:
+            proxmox["vms"]["121"]["has"]["onBoot"] = not is_fenced
+
+    stop, vms_at_stop = Client.stop_permanently, []
+
+    async def recording_stop(*arguments: Any) -> None:
+        vms_at_stop.append(set(vms(stack)))
+        await stop(*arguments)
+
+    confirm(stack, cluster(**REBUILT), log)
+    monkeypatch.setattr(Client, "stop_permanently", recording_stop)
+    after_the_outage_is_found(monkeypatch, host_returns)
+    stack.up(cluster(**REBUILT))
+    assert vms_at_stop[0] == {"111", "121"} and running(stack) == {"111": True, "121": False, "1121": True}
+
+
+async def no_answer(*_: Any) -> None:
+    raise ProxmoxError(None, "no answer")
+
+
+def test_new_vm_is_not_created_if_the_old_host_cannot_be_checked_again(stack: Deployment, log, monkeypatch) -> None:
+    async def api_fails() -> None:
+        monkeypatch.setattr(Client, "hosts", no_answer)
+
+    confirm(stack, cluster(**REBUILT), log)
+    after_the_outage_is_found(monkeypatch, api_fails)
+    with pytest.raises(pulumi.RunError, match="its old VM may run again with the same address: Proxmox VE: no answer"):
+        stack.up(cluster(**REBUILT))
+    assert set(vms(stack)) == {"111", "121"}
+
+
+def test_only_a_replacement_stops_if_the_hosts_cannot_be_listed(deployed: Deployment, tmp_path, monkeypatch) -> None:
+    stack = deployed.copy(tmp_path)
+    monkeypatch.setattr(Client, "hosts", no_answer)
+    assert stack.preview(cluster()) == []
+    with pytest.raises(
+        pulumi.RunError, match="small-worker cannot be replaced, because its hosts could not be checked"
+    ):
+        stack.up(cluster(**REBUILT))
+    assert set(vms(stack)) == {"111", "121"}
+
+
+@pytest.mark.parametrize("returns", [False, True])
+def test_update_stops_if_a_host_fails_or_returns_after_its_preview(deployed, tmp_path, monkeypatch, returns) -> None:
+    stack = deployed.copy(tmp_path)
+    events = [hosts.take_down, hosts.bring_up] if returns else [hosts.bring_up, hosts.take_down]
+    before, meanwhile = (partial(event, Store(stack.site.path), stack.site.machines, "pve2") for event in events)
+    asyncio.run(before())
+    request_report(tmp_path, monkeypatch)
+    stack.preview(cluster(**REBUILT))
+    monkeypatch.setenv(CONFIRMED_INPUTS, "\n".join(reported().inputs))
+    asyncio.run(meanwhile())
+    with pytest.raises(pulumi.RunError, match="since this preview: the list of offline hosts and their nodes differs"):
+        stack.up(cluster(**REBUILT))
+    assert set(vms(stack)) == {"111", "121"}
+
+
+def test_first_update_names_an_offline_host_and_its_advice_is_accepted(stack: Deployment, log: list[str]) -> None:
+    with pytest.raises(
+        pulumi.RunError, match="has its VM on pve2, which is offline, and the cluster's first"
+    ) as caught:
+        stack.preview(cluster())
+    keys = re.search(r"set `host: (\w+)` and `vmId: (\d+)`", str(caught.value))
+    assert keys and confirm(stack, cluster(host=keys[1], vmId=int(keys[2])), log).given_up == {WORKER: "pve2"}
+
+
 def test_advice_keeps_a_stale_vm_off_and_then_deletes_it(stack: Deployment, log: list[str]) -> None:
     outage = rebuild(stack, log)
-    assert f"`{outage.fences['121']}`" in outage.cautions[0]
-    follow(stack, outage.cautions[0])
+    follow(stack, f"`{outage.fences['121']}`")
     bring_back(stack)
     assert running(stack) == {"111": True, "121": False, "1121": True}
     assert not confirm(stack, cluster(**REBUILT), log).fences

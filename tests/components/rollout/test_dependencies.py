@@ -11,6 +11,7 @@ from pulumi.runtime import rpc
 from talos_stacks.components.rollout import dependencies
 from talos_stacks.components.rollout.dependencies import MachineOrder, NodeOrder
 from talos_stacks.components.rollout.planner import Planner
+from talos_stacks.components.rollout.rebuild_order import RebuildOrder
 from talos_stacks.components.rollout.registry import NodeRegistry
 
 from talos_stacks.deployed.state import AppliedConfig, DeployedState, InstalledTalos
@@ -84,7 +85,8 @@ async def test_machine_of_a_worker_follows_the_control_planes(probe, is_healthy)
     probe.unhealthy |= set() if is_healthy else {worker.name}
     machines = {node.name: SimpleNamespace(resources=[resource(resized)]) for node in topology.controlplanes}
     rollout = fake_rollout(probe, machines=machines)
-    order = SimpleNamespace(wait_for_turn=lambda _: upgraded.wait())
+    rebuilds = RebuildOrder(topology, rollout, DeployedState(), (), ())
+    order = SimpleNamespace(wait_for_turn=lambda _: upgraded.wait(), rebuilds=rebuilds)
     registered = resolve(MachineOrder(topology, rollout, {*machines, worker.name}, order).machine_dependencies(worker))
     await settle()
     assert not registered.done()

@@ -96,7 +96,7 @@ def apply_update(plan: PlannedUpdate, on_unverified: Callable[[], object] = lamb
     else:
         lines = [summary.without_changes(stack.name, result)]
     if plan.preview and (plan.preview.outage.given_up or plan.is_resumed):
-        lines += fence_lines(plan.preview.outage)
+        lines += fence_lines(stack, plan.preview.outage)
     for line in lines:
         print_result(line)
     return result.code if result.code in (0, INTERRUPTED) else 1

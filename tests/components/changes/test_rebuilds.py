@@ -1,0 +1,88 @@
+"""Which pending changes can share an update with a rebuild, and that the two updates for the others are accepted."""
+
+import re
+from dataclasses import replace
+
+import pytest
+from talos_stacks.components.changes.rebuilds import check_rebuilds
+from talos_stacks.components.secrets_rotation import _node_inputs
+
+from talos_stacks.pulumi_state.begun_update import BegunUpdate, Targets
+from tests.components.changes.support import change_of, edit_node, errors, lab_plan, unchanged, versions
+from tests.versions import KUBERNETES, NEXT_KUBERNETES_PATCH, NEXT_TALOS_PATCH, PREVIOUS_KUBERNETES
+
+CONTROL_PLANE, WORKER = "lab-controlplane-03", "lab-worker-02"
+NEW_ADDRESS = "127.0.10.99"
+
+
+def rejections(change, name):
+    return [*errors(change), *map(str, check_rebuilds(change, [], [name]))]
+
+
+def kubernetes(value):
+    return change_of(versions(kubernetes=value), deployed=lab_plan(versions(kubernetes=PREVIOUS_KUBERNETES)))
+
+
+def rotation(value):
+    return change_of(lambda cluster: cluster.update(secrets={"generate": True, "rotations": {"talos": int(value)}}))
+
+
+def move(value):
+    return change_of(edit_node(3, address=value))
+
+
+@pytest.mark.parametrize("edit", [unchanged, versions(talos=NEXT_TALOS_PATCH, kubernetes=NEXT_KUBERNETES_PATCH)])
+def test_patch_releases_share_an_update_with_a_rebuild(edit):
+    assert rejections(change_of(edit), CONTROL_PLANE) == []
+
+
+@pytest.mark.parametrize(
+    ("change", "value", "name"),
+    [
+        (kubernetes, KUBERNETES, CONTROL_PLANE),
+        (rotation, "1", WORKER),
+        (move, NEW_ADDRESS, CONTROL_PLANE),
+        (move, NEW_ADDRESS, "lab-worker-01"),
+    ],
+)
+def test_rejection_names_two_updates_that_are_accepted(change, value, name):
+    (error,) = rejections(change(value), name)
+    first, second = re.search(r"set it to (\S+) and run `up`, then set it to (\S+) and run `up` again", error).groups()
+    assert rejections(change(first), name) == []
+    assert errors(change(second)) == [] and second == value
+
+
+def test_only_a_control_plane_keeps_a_minor_upgrade_out_of_its_replacement():
+    change = kubernetes(KUBERNETES)
+    assert rejections(change, WORKER) == []
+    (error,) = check_rebuilds(change, [CONTROL_PLANE], [])
+    assert f"cannot share an update with the replacement of {CONTROL_PLANE}" in str(error)
+
+
+def upgrade_has_begun():
+    change = kubernetes(KUBERNETES)
+    name = "lab-controlplane-01"
+    images = change.state.kubernetes_images_of(name) | {
+        "kube-apiserver": f"registry.k8s.io/kube-apiserver:{KUBERNETES}"
+    }
+    return change, {"kubernetes": {name: images}}
+
+
+def rotation_has_begun():
+    return rotation("1"), {"started_rotations": {"talos": 1}}
+
+
+def move_has_begun():
+    return move(NEW_ADDRESS), {"begun": BegunUpdate({"lab-worker-01": Targets(addresses=[NEW_ADDRESS])})}
+
+
+@pytest.mark.parametrize("unfinished", [upgrade_has_begun, rotation_has_begun, move_has_begun])
+def test_change_that_has_begun_never_blocks_a_rebuild(unfinished):
+    change, progress = unfinished()
+    assert rejections(replace(change, state=replace(change.state, **progress)), CONTROL_PLANE) == []
+
+
+def test_unfinished_rotation_may_skip_only_the_rebuilt_node():
+    change = rotation("1")
+    inputs = _node_inputs(change.topology, change.state, [WORKER])
+    assert [node["node"] for node in (*inputs["controlPlanes"], *inputs["workers"]) if node["leaves"]] == [WORKER]
