@@ -2,16 +2,21 @@
 
 import base64
 from collections.abc import Iterator, Mapping
+from datetime import UTC, datetime, timedelta
 from typing import Any
 
 import pulumi
 
 from talos_stacks.machineconfig.client_certificate import KUBERNETES_ADMIN, TALOS_ADMIN, renew_if_due
+from talos_stacks.machinery.identity import certificate_expiry
 from talos_stacks.machinery.secrets import encode_pem
 from talos_stacks.pulumi_state import StateIndex, reveal, tokens
+from talos_stacks.pulumi_state.begun_update import has_unfinished_update
 
 _Pair = tuple[str, str]
 """A certificate and its key, in PEM format."""
+_LEAST_VALIDITY = timedelta(days=31)
+"""The Talos provider fetches a kubeconfig again 30 days before it expires, so a renewal waits no longer."""
 
 
 class CertRenewal:
@@ -31,6 +36,8 @@ class CertRenewal:
         replacements: dict[str, str] = {}
         for old, ca, subject in _client_certificates(state):
             try:
+                if _can_wait(old[0], state):
+                    continue
                 new = renew_if_due(old[0], *ca, subject=subject)
             except ValueError:  # The resources that use the certificate report the problem.
                 continue
@@ -42,6 +49,11 @@ class CertRenewal:
         for outputs in _outputs(state, tokens.KUBECONFIG):
             replacements[outputs["kubeconfigRaw"]] = _replace_substrings(outputs["kubeconfigRaw"], replacements)
         return pulumi.StateMigrationResult(state.with_strings_replaced(replacements))
+
+
+def _can_wait(certificate: str, state: StateIndex) -> bool:
+    """An unfinished update may have left a resource to delete, and Pulumi then rejects any change by a migration."""
+    return has_unfinished_update(state) and certificate_expiry(certificate) > datetime.now(UTC) + _LEAST_VALIDITY
 
 
 def _client_certificates(state: StateIndex) -> Iterator[tuple[_Pair, _Pair, tuple[str, str]]]:

@@ -11,12 +11,14 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
+from talos_stacks.findings import join_names
 from talos_stacks.project import find_project
 from talos_stacks.pulumi_cli.preview import PulumiPreview, run_preview
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack
 from talos_stacks.pulumi_cli.update_preview import preview_update
 from talos_stacks.pulumi_state import StateIndex
 from talos_stacks.pulumi_state.begun_update import needs_refresh
+from talos_stacks.pulumi_state.leftovers import Leftovers
 
 _STEPS_KEY = "talosStacksSteps"
 _EDITOR_FILE = re.compile(r"\..*\.sw[a-p]|.*~|#.*#")
@@ -54,7 +56,13 @@ def pulumi_command(executable: Path, arguments: Sequence[str]) -> PulumiCommand:
     options = parser(arguments[0]).parse_args(arguments[1:])
     prepare = _plan if arguments[0] == "plan" else _apply
     stack = PulumiStack(executable, options.stack)
-    refresh = ["--refresh"] if needs_refresh(StateIndex.of_deployment(stack.deployment())) else []
+    deployment = stack.deployment()
+    if leftovers := Leftovers(deployment):
+        raise PulumiError(
+            f"the interrupted replacement of {join_names(leftovers.nodes)} has left entries in the state that no plan"
+            f" can hold; repair them with `talos-stacks recover --stack {stack.name}`, and then run plan again"
+        )
+    refresh = ["--refresh"] if needs_refresh(StateIndex.of_deployment(deployment)) else []
     command = prepare(stack, options.file, refresh)
     return replace(command, arguments=[*command.arguments, "--stack", options.stack, "--non-interactive"])
 

@@ -2,16 +2,19 @@
 
 import os
 import re
+import shlex
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
+from talos_stacks.findings import join_names
 from talos_stacks.program_report import ProgramReport, ReportError, report_file
 from talos_stacks.progress import EventKind
 from talos_stacks.pulumi_cli.flags import selects_resources
 from talos_stacks.pulumi_cli.offline_hosts import NO_ROUTE, next_steps
 from talos_stacks.pulumi_cli.shims import with_language_host
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack, Result, parse_json
+from talos_stacks.pulumi_cli.stack_errors import DUPLICATE_ENTRY, explain_error
 from talos_stacks.pulumi_state import StateResource, tokens, urn_name, urn_type
 from talos_stacks.pulumi_state.host_outage import HostOutage
 
@@ -92,6 +95,8 @@ def run_preview(stack: PulumiStack, options: Sequence[str], environment: Mapping
     try:
         preview = parse_json(result.stdout)
     except ValueError:
+        if DUPLICATE_ENTRY.search(result.stderr):
+            raise PulumiError(explain_error(result.stderr, stack.name)) from None
         lines = result.stderr.strip().splitlines() or ["no error message"]
         raise PulumiError("\n".join([f"`pulumi preview` exited with code {result.returncode}", *lines[-5:]])) from None
     # A resource that drifted has two steps: the refresh, then the fix. Keep the last.
@@ -102,7 +107,7 @@ def run_preview(stack: PulumiStack, options: Sequence[str], environment: Mapping
         errors = (f"`pulumi preview` exited with code {result.returncode}",)
     # The platform's provider reports this during a refresh, before the program starts. Its error has only text.
     failed = [entry for entry in diagnostics if entry["severity"] == "error" and NO_ROUTE in entry["message"]]
-    errors = (*errors, *next_steps(*errors))
+    errors = (*errors, *(next_steps(*errors) or _way_around_refresh(steps, diagnostics)))
     return PulumiPreview(
         tuple(_parse_step(step) for step in steps if step["op"] not in _NO_CHANGE_OPS),
         (*_messages(diagnostics, "warning"), *report.outage.cautions),
@@ -127,6 +132,24 @@ def run_program(
             return result, file.read(has_failed=bool(result.returncode))
         except ReportError as error:
             raise PulumiError(str(error)) from None
+
+
+def _way_around_refresh(steps: Iterable[Mapping[str, Any]], diagnostics: Iterable[Mapping[str, str]]) -> list[str]:
+    """Return how to update the rest of a stack, if the refresh of some resources has kept the program from starting."""
+    if not any(step["op"] == "refresh" and urn_type(step["urn"]) == _STACK_TYPE for step in steps):
+        return []  # The stack's last step is its refresh only if the program has not started.
+    urns = set()
+    for entry in diagnostics:
+        urn = entry.get("urn")
+        if entry["severity"] == "error" and urn and not urn_type(urn).startswith((_STACK_TYPE, tokens.PROVIDER_PREFIX)):
+            urns.add(urn)
+    if not urns:
+        return []
+    excluded = " --exclude ".join(map(shlex.quote, sorted(urns)))
+    return [
+        f"the refresh could not read {join_names(sorted(set(map(urn_name, urns))))}; fix that, or update everything"
+        f" else with `talos-stacks up --exclude {excluded}`"
+    ]
 
 
 def _cli_diagnostics(stderr: str) -> Iterator[Mapping[str, str]]:

@@ -7,6 +7,7 @@ from talos_stacks.findings import join_names
 from talos_stacks.pulumi_cli.offline_hosts import exclusion_flags, refresh_without, unreachable_environment
 from talos_stacks.pulumi_cli.preview import PulumiPreview, run_preview
 from talos_stacks.pulumi_cli.stack import PulumiStack
+from talos_stacks.pulumi_cli.stack_errors import DUPLICATE_ENTRY
 from talos_stacks.pulumi_state import StateIndex, urn_name
 
 _REFRESH = "--refresh"
@@ -31,13 +32,22 @@ def preview_update(
         announce("==> a VM has migrated outside Pulumi, so this update refreshes the state")
         options = [*options, _REFRESH]
         preview = run_preview(stack, options, environment)
-    if not preview.unreachable or _REFRESH not in options:
+    if _REFRESH not in options:
+        return preview
+    without_refresh = [option for option in options if option != _REFRESH]
+    if any(map(DUPLICATE_ENTRY.search, preview.errors)):
+        # Pulumi cannot refresh, migrate the state and replace a node in one run. See `pulumi_state.leftovers`.
+        if not may_write:
+            return _preview_unrefreshed(stack, without_refresh, environment, "a replacement needs a separate refresh")
+        announce("==> refreshing the state separately, because this update replaces a node")
+        refresh_without(stack, ())
+        return replace(run_preview(stack, without_refresh, environment), has_saved_state=True)
+    if not preview.unreachable:
         return preview
     names = join_names(sorted(map(urn_name, preview.unreachable)))
     announce(f"==> the host of {names} is down; refreshing the rest of the state")
     exclusions = exclusion_flags(StateIndex.of_deployment(stack.deployment()), preview.unreachable)
     environment = {**environment, **unreachable_environment(preview.unreachable)}
-    without_refresh = [option for option in options if option != _REFRESH]
     if may_write:
         refresh_without(stack, exclusions)
         return replace(run_preview(stack, without_refresh, environment), has_saved_state=True)
@@ -45,5 +55,11 @@ def preview_update(
     if not (excluding.errors or excluding.outage.urns):
         return replace(excluding, is_partial=preview.is_partial)
     # Pulumi would not let an update give up an excluded VM, so this preview does without the refresh.
-    preview = run_preview(stack, without_refresh, environment)
-    return replace(preview, warnings=(*preview.warnings, "the state was not refreshed, because a host is offline"))
+    return _preview_unrefreshed(stack, without_refresh, environment, "a host is offline")
+
+
+def _preview_unrefreshed(
+    stack: PulumiStack, options: Sequence[str], environment: Mapping[str, str], reason: str
+) -> PulumiPreview:
+    preview = run_preview(stack, options, environment)
+    return replace(preview, warnings=(*preview.warnings, f"the state was not refreshed, because {reason}"))

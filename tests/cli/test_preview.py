@@ -163,6 +163,13 @@ def test_unreachable_node_does_not_count_as_unchanged(nodes: FakeNodes) -> None:
     assert summary.has_changes and "   lab-worker-01: it is off" in list(lines(summary))
 
 
+def test_node_whose_machine_a_replacement_has_removed_is_not_reported_as_unreachable(nodes: FakeNodes) -> None:
+    del nodes.texts["lab-worker-01"]
+    stack = read("lab", nodes.checkout)
+    state = replace(nodes.state(stack), replaced_nodes={"lab-worker-01"})
+    assert build_preview(stack, NO_STEPS, state, query_nodes=True).unreachable == ()
+
+
 @pytest.mark.parametrize(
     ("op", "groups", "rows"),
     [

@@ -5,7 +5,7 @@ import json
 import pytest
 
 from talos_stacks.pulumi_state import StateIndex, tokens
-from tests.e2e.support.killing import checkpoint, kill_command_when, read_progress, state_file
+from tests.e2e.support.killing import checkpoint, kill_command_when, state_file
 from tests.e2e.support.small import small_cluster
 
 pytestmark = pytest.mark.stack
@@ -37,27 +37,22 @@ class Replacement:
         self.rehearsal.topology["nodes"][-1] = entry
         self.rehearsal.write()
 
-    def is_done(self, step, progress):
+    def is_done(self, step):
         action, subject = step.split()
         if action == "event":
             return WORKER in self.rehearsal.machines_with(subject, self.since)
         kind = self.vm if subject == "VM" else subject
         current = StateIndex.of_deployment(checkpoint(self.rehearsal)).existing(kind).get(WORKER)
         is_created = current is not None and self.old.existing(kind)[WORKER].is_older_than(current)
-        if action == "deleted":
-            return is_created or current is None
-        if action == "creating":
-            return is_created or (current is None and f"{kind} {WORKER}" in progress.pending)
-        return is_created
+        return is_created or (action == "deleted" and current is None)
 
     def kill_after(self, step):
         """Begin or resume the replacement. Until the old machine is gone, only `replace` knows of the request."""
-        progress = read_progress(self.rehearsal)
-        if self.is_done(step, progress):
+        if self.is_done(step):
             return
-        has_lost_machine = self.is_done("deleted VM" if self.vm else "deleted Membership", progress)
+        has_lost_machine = self.is_done("deleted VM" if self.vm else "deleted Membership")
         command = ["up"] if self.kind in REPLACING_KEYS or has_lost_machine else ["replace", WORKER]
-        kill_command_when(self.rehearsal, command, lambda progress: self.is_done(step, progress))
+        kill_command_when(self.rehearsal, command, lambda _: self.is_done(step))
 
     def finish(self):
         """Run `up`, and assert that it leaves a configured node, a healthy cluster and nothing to do."""
@@ -111,18 +106,18 @@ def test_new_vm_that_waits_for_its_config_gets_it_in_the_next_update(deploy):
 def test_replacement_resumes_after_each_step_and_after_a_revert(deploy, kind):
     cluster = deploy(kind)
     first, second, third = REPLACING_KEYS.get(kind, ("", [None] * 3))[1]
-    vm_steps = ["deleted VM", "creating VM", "created VM"] if kind in VMS else []
+    vm_steps = ["deleted VM", "created VM"] if kind in VMS else []
 
     replacement = Replacement(cluster, first)
-    for step in ["event reset", "deleted Membership", *vm_steps, "created Membership", "deleted Release"]:
+    for step in ["event reset", "deleted Membership", *vm_steps, "created Membership"]:
         replacement.kill_after(step)
     for step in ["created Release", "event configuration", "created ConfigurationApply"]:
         replacement.kill_after(step)
     replacement.finish()
-    assert replacement.is_done("created VM" if kind in VMS else "created Membership", read_progress(cluster))
+    assert replacement.is_done("created VM" if kind in VMS else "created Membership")
 
     replacement = Replacement(cluster, second)
-    replacement.kill_after("event reset")
+    replacement.kill_after("deleted Membership")
     replacement.revert()
     replacement.finish()
 

@@ -8,7 +8,9 @@ from talos_stacks.internal_variables import UNREACHABLE_VMS
 from talos_stacks.pulumi_cli.migrations import migrate
 from talos_stacks.pulumi_cli.plans import pulumi_command
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack
+from talos_stacks.pulumi_cli.update_preview import preview_update
 from talos_stacks.pulumi_state import tokens
+from tests.pulumi_state.replacement import release
 from tests.reports import fake_report
 
 PLAN, APPLY = ([command, "--stack", "prod", "plan.json"] for command in ("plan", "apply"))
@@ -71,6 +73,33 @@ def test_plan_and_apply_refresh_around_a_dead_host_and_only_apply_writes(pulumi,
         {UNREACHABLE_VMS: "w1"},
     )
     assert f"refresh --yes --skip-preview --exclude {VM} " in (tmp_path / "arguments").read_text()
+
+
+def test_replacement_that_pulumi_cannot_plan_with_a_refresh_gets_a_separate_one(pulumi, tmp_path):
+    (tmp_path / "stack").write_text(json.dumps({"deployment": {"resources": [FAILED]}}))
+    message = f"failed to verify snapshot: duplicate resource {release(1)['urn']} (not marked for deletion)"
+    (tmp_path / "dead-host").write_text(json.dumps({"diagnostics": [{"severity": "error", "message": message}]}))
+    assert pulumi_arguments(pulumi, PLAN) == ["preview", *COMMON]
+    assert "refresh --yes" not in (tmp_path / "arguments").read_text()
+    assert pulumi_arguments(pulumi, APPLY) == ["up", "--yes", "--skip-preview", *COMMON]
+    assert "refresh --yes --skip-preview --stack" in (tmp_path / "arguments").read_text()
+
+
+@pytest.mark.parametrize(("operations", "has_hint"), [(["refresh"], True), (["refresh", "same"], False)])
+def test_failed_refresh_names_the_update_of_everything_else(pulumi, tmp_path, operations, has_hint):
+    (tmp_path / "stack").write_text(json.dumps({"deployment": {"resources": [FAILED]}}))
+    steps = [{"op": op, "urn": f"urn:pulumi:prod::p::{tokens.STACK}::p-prod"} for op in operations]
+    error = {"severity": "error", "urn": VM, "message": "HTTP 500"}
+    (tmp_path / "dead-host").write_text(json.dumps({"steps": steps, "diagnostics": [error]}))
+    errors = preview_update(PulumiStack(pulumi, "prod"), ["--refresh"], {}).errors
+    assert errors[-1].endswith(f"update everything else with `talos-stacks up --exclude {VM}`") is has_hint
+
+
+@pytest.mark.parametrize("command", [PLAN, APPLY])
+def test_state_that_needs_a_repair_gets_no_plan(pulumi, tmp_path, command):
+    (tmp_path / "stack").write_text(json.dumps({"deployment": {"resources": [release(2), release(1, delete=True)]}}))
+    with pytest.raises(PulumiError, match=r"replacement of w-1 .* `talos-stacks recover --stack prod`"):
+        pulumi_command(pulumi, command)
 
 
 def test_with_migration_apply_runs_without_pulumi_plan(pulumi):

@@ -14,6 +14,7 @@ from talos_stacks.machinery import client_certificate, generate_secrets
 from talos_stacks.machinery.identity import certificate_expiry
 from talos_stacks.machinery.secrets import KeyPair
 from talos_stacks.pulumi_state import SIGNATURE_KEY
+from tests.pulumi_state.replacement import UNFINISHED
 
 NOW = datetime.now(UTC)
 LONG_AGO = NOW - timedelta(days=300)
@@ -67,6 +68,11 @@ def test_rotated_client_certificates_are_renewed_everywhere_in_the_state() -> No
 def test_fresh_certificates_are_not_renewed() -> None:
     renewal = CertRenewal()
     assert renewal.migrate(pulumi.StateMigrationArgs("urn", state(NOW))) is None and not renewal.has_renewed
+
+
+def test_renewal_waits_for_the_end_of_an_unfinished_update_unless_the_certificate_expires_soon() -> None:
+    assert CertRenewal().migrate(pulumi.StateMigrationArgs("urn", [UNFINISHED, *state(LONG_AGO)])) is None
+    assert CertRenewal().migrate(pulumi.StateMigrationArgs("urn", [UNFINISHED, *state(NOW - timedelta(days=350))]))
 
 
 def with_kubeconfig(ca: KeyPair) -> list[dict[str, Any]]:

@@ -273,11 +273,13 @@ def _with_manual_edits(
         for answer in answers
         if not answer.error and not state.rotating  # the state gets the configs of a rotation only at its end
     }
+    # An unfinished replacement has removed the old machine of such a node, so no response is expected.
+    silent = [answer for answer in answers if answer.error and answer.node.name not in state.replaced_nodes]
     unreachable = (
         f"{answer.node.name}: {answer.error}"
         + (f"; {reconfigure_hint(answer.node.name, stack=summary.stack)}" if answer.in_maintenance else "")
-        for answer in answers
-        if answer.error and not (answer.in_maintenance and answer.node.name in summary.rejoining)
+        for answer in silent
+        if not (answer.in_maintenance and answer.node.name in summary.rejoining)
     )
     return replace(summary, edited=_merge_config_changes(edited), unreachable=tuple(unreachable))
 
