@@ -15,6 +15,7 @@ OTHER_FORMATS = (
     "talos_stacks/cli/output/progress/rows.py",  # the engine's events
     "talos_stacks/pulumi_cli/preview.py",
     "talos_stacks/lifecycle/provider/",  # the properties in a provider's request
+    "talos_stacks/clients/proxmox_vm.py",  # the pending changes of a VM
 )
 
 
