@@ -106,6 +106,7 @@ nav:
   - For maintainers:
       - maintainers/verification.md
       - maintainers/guarantees.md
+      - maintainers/unfinished-work.md
       - maintainers/test-suites.md
       - maintainers/test-on-real-machines.md
       - maintainers/build.md
