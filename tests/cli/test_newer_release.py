@@ -49,6 +49,8 @@ def changing_calls(fake_pulumi):
         "recover",
         "recover --restore 2026-01-01T00:00:00Z",
         "recover --talosconfig talosconfig --yes",
+        "recover --forget-vm lab-worker-01",
+        "recover --accept-vm lab-worker-01",
         "pulumi destroy --yes",
         "pulumi refresh --yes",
         "pulumi recover",

@@ -65,6 +65,7 @@ def accept_vm(stack: StackRef, target: PulumiStack, name: str) -> int:
 def _read(stack: StackRef, target: PulumiStack, name: str, option: str) -> tuple[StateIndex, StateResource]:
     with as_cli_error():
         require_unlocked(target)
+        target.reject_newer_state()
     state = StateIndex(backend.decrypted_resources(stack))
     vms = {vm.name: vm for vm in proxmox_vms(state) if vm.exists}
     if name not in vms:
