@@ -52,6 +52,7 @@ from .nodes.disks import check_disk_sizes, describe_unfilled_disks, growing_volu
 from .nodes.erasures import ErasureGuard
 from .nodes.held import HeldMachine
 from .nodes.imports import ResourceImporter, prepend_hook
+from .nodes.machine_plan import MachinePlan
 from .nodes.machine_reports import MachineReports
 from .nodes.obstacles import ObstacleCheck
 from .nodes.reboots import RebootWarnings
@@ -529,6 +530,9 @@ async def create_machines(
         pulumi.log.warn(line)
     reboots = RebootWarnings(topology, module.reboots)
     gates = prepend_hook(shared.obstacles.hook, prepend_hook(reboots.hook, rollout.machine_gates))
+    machine_plan = MachinePlan(module, shared.platform, topology, previous.resources, shared.replacements.requested)
+    await machine_plan.report_known()
+    gates = machine_plan.watch(gates)
     migration = MigrationOrder(topology, topology.migration) if topology.migration else None
     node_order = NodeOrder(plan, rollout, deployed, change.replaced, change.rebuilt)
     existing = deployed.nodes if module.reboots else ()

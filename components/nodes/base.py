@@ -10,6 +10,7 @@ import pulumi
 from talos_stacks.deployed.state import DeployedState
 from talos_stacks.findings import Finding, Path, did_you_mean
 from talos_stacks.machineconfig.schematic import DiskImage, disk_image
+from talos_stacks.program_report.machines import MachineChange
 from talos_stacks.pulumi_state import Resource, StateResource
 from talos_stacks.pulumi_state.host_outage import HostOutage
 from talos_stacks.topology import Node as NodeModel
@@ -268,6 +269,11 @@ class PlatformModule(ABC):
     async def identify(platform: Any, reports: MachineReports, /) -> None:
         """Compare machines with what their nodes report. Raises ``pulumi.RunError`` if an import has a wrong one."""
         return
+
+    @staticmethod
+    async def compare_machine(platform: Any, name: str, /) -> MachineChange | None:
+        """Ask the ``Platform`` component for a machine's old and new values. With None, the plan uses the state."""
+        return None
 
     @staticmethod
     async def is_running(platform: Any, name: str, /) -> bool | None:

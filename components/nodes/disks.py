@@ -18,7 +18,7 @@ _BOOT_PARTITIONS = 3 << 30
 
 def check_disk_sizes(module: PlatformModule, topology: Topology, state: Sequence[Resource]) -> Iterator[Finding]:
     """Yield an error for each disk that is smaller in the stack file than in the Pulumi state."""
-    known = _outputs_in(state)
+    known = outputs_in(state)
     for node in topology.nodes:
         for disk in module.disks(topology, node, known):
             if disk.current_size and disk.desired_size < disk.current_size:
@@ -35,7 +35,7 @@ def check_disk_sizes(module: PlatformModule, topology: Topology, state: Sequence
 
 def nodes_gaining_disks(module: PlatformModule, topology: Topology, state: Sequence[Resource]) -> set[str]:
     """Return the nodes whose machines get a new or a larger disk."""
-    known = _outputs_in(state)
+    known = outputs_in(state)
     names = set()
     for node in topology.nodes:
         if any(disk.desired_size > (disk.current_size or 0) for disk in module.disks(topology, node, known)):
@@ -85,7 +85,7 @@ def _deployed_nodes(
     module: PlatformModule, topology: Topology, state: Sequence[Resource], deployed: DeployedState
 ) -> Iterator[tuple[str, list[ResizableDisk], list[VolumeSettings]]]:
     """Yield the name, the disks and the deployed volumes of each node whose disks may be growing."""
-    known = _outputs_in(state)
+    known = outputs_in(state)
     for node in topology.nodes:
         if node.hold or node.name not in deployed.nodes:
             continue
@@ -129,7 +129,8 @@ def _gains_room(volume: VolumeSettings, disk: ResizableDisk, old_size: int) -> b
     return volume.grown_size(disk.desired_size * disk.unit) > volume.grown_size(old_room)
 
 
-def _outputs_in(state: Sequence[Resource]) -> OutputsLookup:
+def outputs_in(state: Sequence[Resource]) -> OutputsLookup:
+    """Return the lookup that ``PlatformModule.disks`` takes."""
     outputs = {(resource.kind, resource.name): _applied(resource) for resource in StateIndex(state) if resource.exists}
     return lambda kind, name: outputs.get((kind, name), {})
 

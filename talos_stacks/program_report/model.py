@@ -3,11 +3,12 @@
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
+from talos_stacks.program_report.machines import MachineChange
 from talos_stacks.pulumi_state.host_outage import HostOutage
 from talos_stacks.pulumi_state.vm_migrations import VmMigration
 
 VERSION = 1
-"""Increment this for any change of a class in the report. A command rejects the report of any other version."""
+"""A release that changes any class in the report increments this. A command rejects any other version."""
 
 
 @dataclass(frozen=True)
@@ -60,6 +61,8 @@ class ProgramReport:
     """The nodes that need a reboot to fill a larger disk."""
     migrations: Mapping[str, VmMigration] = field(default_factory=dict)
     """The VMs that migrate to another host, by node name."""
+    machines: Mapping[str, MachineChange] = field(default_factory=dict)
+    """The VMs that may change or are held, by node name. Only Pulumi's steps say which of them the update changes."""
     unverified: Sequence[str] = ()
     """Why nodes are not known to run their configs at the end of an update."""
     deviating: Sequence[str] = ()

@@ -47,6 +47,13 @@ class Step:
     urn: str = field(default="", repr=False)
 
     @property
+    def node_name(self) -> str:
+        """The node whose VM or existing volume the step changes, or an empty string."""
+        if (self.package, self.kind) in _MACHINES:
+            return self.name
+        return self.resource.node_name if self.resource and self.resource.is_volume else ""
+
+    @property
     def is_machine_update(self) -> bool:
         """Whether the step changes a node's VM in place."""
         return self.op == "update" and (self.package, self.kind) in _MACHINES

@@ -10,6 +10,7 @@ import pytest
 import yaml
 
 from talos_stacks.cli.commands.preview import changes, json_format, markdown
+from talos_stacks.cli.commands.preview.all_stacks import merged_lines
 from talos_stacks.cli.commands.preview.changes import Preview, ValueChange, VersionChange, build_preview
 from talos_stacks.cli.commands.preview.pulumi_preview import PulumiPreview, Step, run_preview
 from talos_stacks.cli.commands.preview.rollout import plan_of
@@ -24,6 +25,8 @@ from talos_stacks.lifecycle.rollout.steps import Step as NodeStep
 from talos_stacks.machineconfig.impact import IMAGES, Impact
 from talos_stacks.machineconfig.paths import MAIN, ConfigPath
 from talos_stacks.program_report import ProgramReport
+from talos_stacks.program_report.machines import SYSTEM_DISK, Disk, Machine, MachineChange
+from talos_stacks.pulumi_state.host_outage import HostOutage
 from talos_stacks.pulumi_state.vm_migrations import VmMigration
 from talos_stacks.topology.platforms import PLATFORMS
 from tests.cli.fake_nodes import FakeNodes
@@ -44,6 +47,16 @@ program also logged a note, and printed a line to each stream."""
 EDITED = ("defaultRuntimeSeccompProfileEnabled: true", "defaultRuntimeSeccompProfileEnabled: false")
 UPGRADE = NodeStep(StepKind.UPGRADE, drains=True, reboots=True)
 NO_STEPS = PulumiPreview((), (), ())
+OSD = Disk("osd", "scsi1", 500, "lvm", volume="lvm:vm-121-disk-1")
+GROWN = MachineChange(
+    Machine(121, "pve", 2, 4096, disks=[Disk(SYSTEM_DISK, "scsi0", 64, "lvm"), OSD]),
+    Machine(121, "pve", 2, 8192, disks=[Disk(SYSTEM_DISK, "scsi0", 640, "ssd")]),
+)
+GROWN_ROWS = [
+    "VM 121 on pve: 2 cores, 4096 -> 8192 MiB of memory",
+    "system disk at scsi0: 64 -> 640 GiB on lvm -> ssd",
+    "osd at scsi1: detached (500 GiB, lvm:vm-121-disk-1); its data stays as an unused disk",
+]
 
 
 def summarize(fake_nodes: FakeNodes, *, query_nodes: bool = True) -> Preview:
@@ -186,16 +199,39 @@ def test_changed_talos_access_is_listed_by_group(op: str, groups: dict[str, list
     assert rows[0] in "\n".join(lines(summary))
 
 
+def test_every_format_shows_the_values_of_a_vm_that_has_a_step():
+    step = Step("update", "proxmoxve", "VmLegacy", "w1", ("disks",), {}, {})
+    report = ProgramReport(machines={"w1": GROWN, "not-targeted": GROWN})
+    summary = Preview.of("lab", PulumiPreview((step,), (), (), report=report))
+    assert list(lines(summary))[1:] == ["   update VmLegacy w1 (disks)", *(f"     {row}" for row in GROWN_ROWS)]
+    assert {f"     - `{row}`" for row in GROWN_ROWS} <= set(markdown.lines(summary))
+    (vm,) = json_format.to_json(summary)["vms"]
+    assert (vm["node"], vm["from"]["memory"], vm["to"]["memory"], vm["deleted"]) == ("w1", 4096, 8192, [])
+    assert vm["detached"] == [{"name": "osd", "slot": "scsi1", "size": 500, "datastore": "lvm", "id": OSD.volume}]
+    assert f"   w1: {GROWN_ROWS[1]}: lab" in merged_lines([summary])
+
+
+@pytest.mark.parametrize(("new", "missed"), [(GROWN.new, "a change of its VM"), (GROWN.old, "nothing")])
+def test_held_node_shows_what_its_vm_misses(new, missed, nodes):
+    stack, name = read("lab", nodes.checkout), "lab-worker-01"
+    report = ProgramReport(outage=HostOutage(held={name: "pve"}), machines={name: MachineChange(GROWN.old, new)})
+    summary = build_preview(stack, replace(NO_STEPS, report=report), nodes.state(stack))
+    shown = list(lines(summary))
+    assert shown[0] == f"Held: {name}, which misses {missed}" and not summary.has_changes
+    assert (f"     {GROWN_ROWS[1]}" in shown) is (new is GROWN.new)
+
+
 def test_json_has_the_pinned_keys() -> None:
     versions = (VersionChange("v1", "v2"),)
     changes = (ValueChange("machine.env.A", "+ machine.env.A: a", Impact.NOTHING, ""),)
     migrated = {"nodeName": "b", "migrate": True}
     resources = (Step("update", "proxmoxve", "VmLegacy", "cp1", (), {"nodeName": "a"}, migrated),)
     summary = Preview("lab", talos=versions, kubernetes=versions, changed=changes, edited=changes, resources=resources)
-    report = ProgramReport(migrations={"cp1": VmMigration("a", "b", is_live=True)})
+    machines = {"cp1": GROWN, "w1": MachineChange(GROWN.old, GROWN.new, is_replaced=True)}
+    report = ProgramReport(migrations={"cp1": VmMigration("a", "b", is_live=True)}, machines=machines)
     summary = replace(summary, moving={"cp1": ("10.0.0.1", "10.0.0.2")}, report=report)
     order = RolloutOrder((Group({"cp1": "controlplane"}),))
-    plan = RolloutPlan({"cp1": (UPGRADE,)}, order, {"w1": (StepKind.CONFIG,)})
+    plan = RolloutPlan({"cp1": (UPGRADE,)}, order, {"w1": (StepKind.MACHINE,)})
     assert_pinned_keys("preview", json_format.to_json(replace(summary, rollout=plan)))
 
 

@@ -14,6 +14,7 @@ from talos_stacks.cli.deployed.update import UpdateResult
 from talos_stacks.cli.output.progress.rows import Row
 from talos_stacks.internal_variables import CONFIRMED_ERASURES, CONFIRMED_INPUTS
 from talos_stacks.program_report import ProgramReport
+from talos_stacks.program_report.machines import Disk, Machine, MachineChange
 from talos_stacks.pulumi_cli.processes import current_user
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack
 from talos_stacks.pulumi_state import SIGNATURE_KEY, StateIndex, tokens
@@ -173,13 +174,27 @@ def test_plan_ends_with_what_the_state_has_of_each_erased_machine_and_disk(
     monkeypatch.setattr("sys.stdin", Keyboard("y\n"))
     code, out, _ = run("up", *options)
     assert code == 0 and out.partition(" erases:\n")[2].partition("\n\n")[0].splitlines() == [
-        "   w-1 (192.0.2.1): the VM with the ID 121 is deleted, with its disks scsi0 (20 GB) and data (100 GB)",
+        "   w-1 (192.0.2.1): the VM with the ID 121 is deleted, with its system disk (scsi0, 20 GiB) and data (scsi1,"
+        " 100 GiB); this list comes from the state, and may lack disks, because the preview has not read the VM",
         "   w-1 (192.0.2.1): the machine is reset, which wipes the data on its system disk",
         "   w-2: the volume w-2-data (50 GB) with the ID v2 is deleted",
         "   w-3: the VM with the ID s3 is deleted, with its system disk",
     ]
     keys = updates.environments[0][CONFIRMED_ERASURES].split()
     assert len(keys) == 4 and erasure_key(tokens.MEMBERSHIP, "w-1", "192.0.2.1") in keys
+
+
+def test_erasures_name_the_disks_that_the_program_has_observed(run: Run, fake_pulumi: Path) -> None:
+    (fake_pulumi / "preview").write_text(
+        json.dumps({"steps": [step("delete", tokens.PROXMOX_VM, "w-1", "121", "w-1")]})
+    )
+    others = [Disk("", "scsi9", volume="lvm:vm-9-pvc", belongs_to_vm=False), Disk("", "unused0", volume="lvm:vm-121-1")]
+    vm = Machine(121, "pve", 2, 4096, disks=[Disk("pgdata", "scsi1", 500, volume="lvm:vm-121-2")], other_disks=others)
+    fake_report(fake_pulumi, machines={"w-1": MachineChange(vm)})
+    assert run("up")[1].partition(" erases:\n")[2] == (
+        "   w-1: the VM with the ID 121 is deleted, with pgdata (scsi1, 500 GiB, lvm:vm-121-2) and an unused disk"
+        " (unused0, lvm:vm-121-1)\n"
+    )
 
 
 def test_machine_that_an_import_never_configured_is_not_listed(run: Run, fake_pulumi: Path) -> None:

@@ -14,7 +14,7 @@ from talos_stacks.pulumi_cli.stack import PulumiStack
 from talos_stacks.pulumi_state import StateIndex, tokens
 from talos_stacks.pulumi_state.host_outage import HostOutage
 from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
-from tests.components.platforms.proxmox import WORKER, cluster, deployed, stack, worker_vm
+from tests.components.platforms.proxmox import CSI_DISK, WORKER, cluster, deployed, stack, worker_vm
 from tests.simulator.proxmox_api import proxmox_api
 
 __all__ = ["deployed", "stack"]
@@ -100,3 +100,13 @@ def test_vm_that_cannot_be_read_is_destroyed_only_on_request(commands, monkeypat
     assert code == 1 and "add --delete-unchecked-vms" in message and not commands.pulumi.called
     code, message = commands("destroy", "--yes", "--delete-unchecked-vms")
     assert code == 0 and f"guest 121 may not be the VM of {WORKER}" in message
+    assert "logs (scsi4, 200 GiB" in message and "this list comes from the state" in message
+
+
+def test_question_names_each_disk_that_is_deleted(commands, stack):
+    with worker_vm(stack) as vm:
+        vm["has"]["disks"].append(CSI_DISK)
+        vm["unused"] = ["vm-121-disk-9"]
+    _, message = commands("destroy", "--yes")
+    assert f"{WORKER}: VM 121 on pve is deleted, with its system disk (scsi0, 32 GiB, local-lvm:vm-121-" in message
+    assert "and an unused disk (unused0, local-lvm:vm-121-disk-9)" in message and "pvc" not in message

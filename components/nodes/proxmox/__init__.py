@@ -35,6 +35,7 @@ class Proxmox(PlatformModule):
     replaced_nodes = staticmethod(replaced_nodes)
     find_outage = staticmethod(find_outage)
     identify = staticmethod(Platform.identify)
+    compare_machine = staticmethod(Platform.compare_machine)
     is_running = staticmethod(Platform.is_running)
     is_kept_running = staticmethod(Platform.is_kept_running)
     unconfirmed_change = staticmethod(Platform.unconfirmed_change)

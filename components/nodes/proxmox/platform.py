@@ -7,6 +7,7 @@ import pulumi_proxmoxve as proxmoxve
 from pulumi_proxmoxve import download
 
 from talos_stacks.program_report import ProgramReport, send
+from talos_stacks.program_report.machines import MachineChange
 from talos_stacks.pulumi_state import StateIndex, tokens
 from talos_stacks.pulumi_state.host_outage import STALE_VMS
 from talos_stacks.topology import Node
@@ -15,6 +16,7 @@ from ...lost_state import is_rebuilding
 from ...sdk_patches import run_blocking
 from ..base import PlatformArgs
 from ..machine_reports import MachineReports
+from .comparison import VmComparison
 from .deployed import deployed_vms
 from .detached import DETACHED_DISKS
 from .drive_moves import DRIVE_MOVES, find_drive_moves
@@ -58,6 +60,7 @@ class Platform(pulumi.ComponentResource):
         errors = [*migrations.errors, *shared_vms.errors]
         self.preflight.check(migrations.planned, errors, args.replaced, shared_vms.shared)
         self.updates = VmUpdates(self.deployed, queries, shared_vms, args.moving)
+        self._comparison = VmComparison(args, self.deployed, queries.observations, migrations, shared_vms)
         self.unread_tpms = run_blocking(find_unread_tpms(args.topology, self.deployed, queries))
         self.raw_pci = run_blocking(find_raw_pci(args.topology, self.deployed, queries))
         self.smbios = run_blocking(find_smbios(args.topology, self.deployed, queries))
@@ -90,6 +93,10 @@ class Platform(pulumi.ComponentResource):
     async def identify(self, reports: MachineReports) -> None:
         """Compare the VMs with what their nodes report. Raises ``pulumi.RunError`` if an import has a wrong one."""
         await self.identities.learn(reports)
+
+    async def compare_machine(self, name: str) -> MachineChange | None:
+        """Return the old and the new values of a node's VM."""
+        return await self._comparison.compare(name)
 
     async def is_running(self, name: str) -> bool | None:
         """Return whether a node's VM runs, or None if Proxmox VE does not answer."""

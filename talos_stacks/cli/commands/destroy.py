@@ -2,29 +2,31 @@
 
 import argparse
 import contextlib
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
 from talos_stacks.cli.deployed import backend, pulumi, state
 from talos_stacks.cli.deployed.cluster_context import load_topology, run_async
 from talos_stacks.cli.deployed.leftovers import describe_leftovers
 from talos_stacks.cli.deployed.offline_hosts import give_up, revoke_unused_consent
-from talos_stacks.cli.deployed.vm_guests import find_guests, proxmox_vms
+from talos_stacks.cli.deployed.vm_guests import FoundGuest, find_guests, proxmox_vms
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, selected_stack
 from talos_stacks.cli.output.confirm import add_yes_option, confirm
+from talos_stacks.cli.output.machines import describe_deleted_disks
 from talos_stacks.cli.output.terminal import print_progress
 from talos_stacks.cli.project.all_stacks import conflicts_with_other_stacks
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.deployed.roster import recorded_roster
 from talos_stacks.deployed.state import DeployedState
+from talos_stacks.deployed.vm_values import observed_machine, stored_machine
 from talos_stacks.findings import WARNING_PREFIX, join_names
 from talos_stacks.internal_variables import CHECK_DELETION, DEPLOYED_ROSTER, DESTROY
 from talos_stacks.lifecycle.node.direct_route import describe_missing_route, without_direct_route
 from talos_stacks.machine_identity import MachineIdentity, Roster
 from talos_stacks.project.release import describe_newer_state
 from talos_stacks.pulumi_cli.preview import run_program
-from talos_stacks.pulumi_state import StateIndex, tokens
+from talos_stacks.pulumi_state import StateIndex, StateResource, tokens
 from talos_stacks.pulumi_state.host_outage import HostOutage, stale_vms
 from talos_stacks.pulumi_state.release import stored_releases
 from talos_stacks.topology import Topology
@@ -137,12 +139,14 @@ def _require_own_cluster(
 
 
 def _require_own_vms(resources: StateIndex, outage: HostOutage, *, may_be_unchecked: bool) -> list[str]:
-    """Raise CliError if Pulumi could delete a guest that is not the stack's. Return a warning for each unchecked VM.
+    """Raise CliError if Pulumi could delete a guest that is not the stack's. Return the VMs' disks, and warnings.
 
     The program checks this too, but only if it accepts the stack file.
     """
     errors, unchecked = [], []
-    for found in find_guests(proxmox_vms(resources, without=outage.urns), resources):
+    vms = proxmox_vms(resources, without=outage.urns)
+    guests = find_guests(vms, resources)
+    for found in guests:
         identity = found.identity
         if found.error:
             unchecked.append(f"guest {identity.vm_id} may not be the VM of {identity.node}: {found.error}")
@@ -156,7 +160,23 @@ def _require_own_vms(resources: StateIndex, outage: HostOutage, *, may_be_unchec
         )
     if errors:
         raise CliError("\n  ".join(["nothing was destroyed, because these machines cannot be deleted:", *errors]))
-    return [f"{WARNING_PREFIX}{line}" for line in unchecked]
+    given_up = [vm for vm in proxmox_vms(resources) if vm.urn in outage.urns]
+    return [*_describe_vms(vms, guests, given_up), *(f"{WARNING_PREFIX}{line}" for line in unchecked)]
+
+
+def _describe_vms(
+    vms: Sequence[StateResource], guests: Sequence[FoundGuest], given_up: Sequence[StateResource]
+) -> Iterator[str]:
+    """Name the disks that each Proxmox VE VM takes with it. ``guests`` has the guest of each of ``vms``."""
+    for vm, found in zip(vms, guests, strict=True):
+        if found.vm:
+            machine = observed_machine(found.vm, vm.outputs)
+        else:
+            machine = stored_machine(vm.outputs, found.error or "the token sees no guest with its ID")
+        yield f"{vm.name}: VM {machine.vm_id} on {machine.host} is deleted, with {describe_deleted_disks(machine)}"
+    for vm in given_up:
+        machine = stored_machine(vm.outputs, "its host is offline")
+        yield f"{vm.name}: VM {machine.vm_id} is given up, with {describe_deleted_disks(machine)}"
 
 
 def _expected_machines(resources: StateIndex, deployed: DeployedState) -> Roster:

@@ -5,7 +5,7 @@ from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 
 from talos_stacks.clients.proxmox import Client, ProxmoxError, is_token
-from talos_stacks.clients.proxmox_vm import observe_vm
+from talos_stacks.clients.proxmox_vm import ObservedVm, observe_vm
 from talos_stacks.deployed.vm_identity import Guest, VmIdentity
 from talos_stacks.pulumi_state import StateIndex, StateResource, reveal, tokens
 
@@ -19,6 +19,7 @@ class FoundGuest:
     identity: VmIdentity
     guest: Guest | None = None
     error: str = ""
+    vm: ObservedVm | None = None
 
 
 def proxmox_vms(state: StateIndex, without: Collection[str] = ()) -> list[StateResource]:
@@ -50,4 +51,4 @@ async def _find(vm: StateResource, state: StateIndex, slots: asyncio.Semaphore) 
             observed = await observe_vm(client, entry["node"], identity.vm_id) if entry["type"] == "qemu" else None
     except ProxmoxError as error:
         return FoundGuest(identity, error=str(error))
-    return FoundGuest(identity, Guest.of(entry, observed))
+    return FoundGuest(identity, Guest.of(entry, observed), vm=observed)

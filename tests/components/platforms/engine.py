@@ -26,7 +26,7 @@ from tests.components.mocked import Mocks, RecordingMonitor, Request
 from tests.components.platforms.plugin import LocalPlugin, StepError
 from tests.components.platforms.sites import Site
 
-_GUARDS = ("direct", "erasures", "imports", "obstacles", "reboots", "replacements")
+_GUARDS = ("machine_plan", "direct", "erasures", "imports", "obstacles", "reboots", "replacements")
 
 Resource = dict[str, Any]
 """A resource in the format of Pulumi's state."""

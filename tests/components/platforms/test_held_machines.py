@@ -1,13 +1,19 @@
 """On every platform, the machine of a held node stays as it is."""
 
+import asyncio
+
 import pulumi
 import pytest
 
+from talos_stacks.cli.output.machines import describe_change
 from talos_stacks.deployed.state import AppliedConfig, DeployedState
+from talos_stacks.simulator.fake_providers.proxmoxve import hosts
+from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
 from talos_stacks.topology import Topology
 from tests.components.platforms.deployment import Deployment
 from tests.components.platforms.sites import KINDS, Site
 from tests.e2e.support.small import small_cluster
+from tests.reports import reported, request_report
 from tests.versions import NEXT_TALOS_PATCH
 
 
@@ -50,3 +56,37 @@ def test_upgrade_leaves_the_images_on_the_host_of_a_held_vm(hold_worker):
     cluster["versions"]["talos"] = NEXT_TALOS_PATCH
     names = [step.name for step in stack.preview(cluster)]
     assert names and not any(name.startswith("dead-") for name in names)
+
+
+@pytest.mark.parametrize(
+    ("kind", "key", "value", "unit"),
+    [("openstack", "flavor", "m1.xlarge", "GiB"), ("scaleway", "type", "PRO2-M", "GB")],
+)
+def test_plan_has_the_type_and_the_sizes_that_a_vm_misses(hold_worker, kind, key, value, unit, tmp_path, monkeypatch):
+    cluster = small_cluster(kind)
+    worker = cluster["nodes"][1]
+    worker["volumes"] = {"data": {"size": 100}}
+    stack, old = hold_worker(cluster), worker[key]
+    request_report(tmp_path, monkeypatch)
+    stack.preview(cluster)
+    assert reported().machines["small-worker"].old == reported().machines["small-worker"].new
+    worker |= {key: value, "volumes": {"data": {"size": 150}}}
+    stack.preview(cluster)
+    lines = describe_change(reported().machines["small-worker"])
+    assert lines[0] == f"{key}: {old} -> {value}" and f"data: 100 -> 150 {unit}" in lines
+
+
+def test_plan_describes_a_held_vm_on_a_dead_host_from_the_state(hold_worker, tmp_path, monkeypatch):
+    cluster = small_cluster("proxmox")
+    cluster["nodes"][1]["host"] = "pve2"
+    stack = hold_worker(cluster)
+    asyncio.run(hosts.take_down(Store(stack.site.path), stack.site.machines, "pve2"))
+    request_report(tmp_path, monkeypatch)
+    stack.preview(cluster)
+    assert reported().machines["small-worker"].old == reported().machines["small-worker"].new
+    cluster["nodes"][1]["diskSize"] = 640
+    stack.preview(cluster)
+    assert describe_change(reported().machines["small-worker"])[1:] == [
+        "system disk at scsi0: 32 -> 640 GiB on local-lvm",
+        "the old values come from the state, because its host pve2 is offline",
+    ]

@@ -25,6 +25,7 @@ from talos_stacks.machineconfig.impact import IMAGES, Effect, Impact, effects, w
 from talos_stacks.machineconfig.manual_edits import manual_edits
 from talos_stacks.machineconfig.renames import compare_for_display, find_renames
 from talos_stacks.program_report import ProgramReport
+from talos_stacks.program_report.machines import MachineChange
 from talos_stacks.pulumi_state import tokens
 from talos_stacks.pulumi_state.vm_migrations import VmMigration
 from talos_stacks.topology import Node
@@ -148,6 +149,18 @@ class Preview:
                 is_stopped = any(step.kind is StepKind.MACHINE and step.reboots for step in steps)
                 migrations[name] = replace(self.report.migrations[name], is_live=not is_stopped)
         return migrations
+
+    @property
+    def machines(self) -> dict[str, MachineChange]:
+        """The values of each VM that has a step, or whose volume has one, by node name."""
+        names = (step.node_name for step in self.resources)
+        return {name: self.report.machines[name] for name in names if name in self.report.machines}
+
+    @property
+    def held_machines(self) -> dict[str, MachineChange]:
+        """The changes that the VMs of held nodes miss."""
+        missing = (name for name, kinds in self.rollout.held.items() if StepKind.MACHINE in kinds)
+        return {name: self.report.machines[name] for name in missing}
 
     @property
     def old_addresses(self) -> dict[str, str]:

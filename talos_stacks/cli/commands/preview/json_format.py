@@ -3,7 +3,9 @@
 from typing import Any
 
 from talos_stacks.cli.commands.preview.changes import Preview, ValueChange, VersionChange
+from talos_stacks.cli.output.machines import describe_change
 from talos_stacks.lifecycle.rollout.steps import RolloutPlan, Step, StepKind
+from talos_stacks.program_report.machines import Disk, Machine, MachineChange
 
 _BATCHES = {
     "machines": StepKind.MACHINE,
@@ -23,6 +25,10 @@ def to_json(summary: Preview) -> dict[str, Any]:
         "resources": [
             {"op": step.op, "kind": step.kind, "name": step.name, "because": list(step.diff_reasons)}
             for step in summary.resources
+        ],
+        "vms": [
+            *(_vm_json(name, change, is_held=False) for name, change in summary.machines.items()),
+            *(_vm_json(name, change, is_held=True) for name, change in summary.held_machines.items()),
         ],
         "talos": [_version_json(change) for change in summary.talos],
         "kubernetes": [_version_json(change) for change in summary.kubernetes],
@@ -62,6 +68,37 @@ def _step_json(step: Step) -> dict[str, Any]:
         "erases": step.erases,
         "tried": step.is_tried,
     }
+
+
+def _vm_json(name: str, change: MachineChange, *, is_held: bool) -> dict[str, Any]:
+    unread = change.old.unread if change.old else ""
+    return {
+        "node": name,
+        "held": is_held,
+        "replaced": change.is_replaced,
+        "from": _machine_json(change.old) if change.old else None,
+        "to": _machine_json(change.new) if change.new else None,
+        "detached": [*map(_disk_json, change.detached_disks)],
+        "deleted": [*map(_disk_json, change.deleted_disks)],
+        "unread": unread or None,
+        "description": describe_change(change),
+    }
+
+
+def _machine_json(machine: Machine) -> dict[str, Any]:
+    return {
+        "id": machine.vm_id or None,
+        "host": machine.host or None,
+        "cores": machine.cores or None,
+        "memory": machine.memory or None,
+        "settings": dict(machine.settings),
+        "disks": [*map(_disk_json, machine.disks)],
+    }
+
+
+def _disk_json(disk: Disk) -> dict[str, Any]:
+    values = {"name": disk.name, "slot": disk.slot, "size": disk.size, "datastore": disk.datastore, "id": disk.volume}
+    return {key: value or None for key, value in values.items()}
 
 
 def _version_json(change: VersionChange) -> dict[str, Any]:

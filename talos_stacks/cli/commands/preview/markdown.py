@@ -7,7 +7,7 @@ import re
 from collections.abc import Iterable, Iterator, Sequence
 
 from talos_stacks.cli.commands.preview.changes import Preview, ValueChange
-from talos_stacks.cli.commands.preview.text import format_nodes, headline, sections
+from talos_stacks.cli.commands.preview.text import DETAIL, format_nodes, headline, sections
 from talos_stacks.findings import plural
 
 _Sections = Iterable[tuple[str, Sequence[str | ValueChange]]]
@@ -66,10 +66,15 @@ def _body(preview: Preview, content: _Sections) -> Iterator[tuple[Sequence[str],
     yield _messages("warning", preview.warnings), ""
     for number, (title, rows) in enumerate(content, 1):
         changes = [row for row in rows if isinstance(row, ValueChange)]
-        items = [f"   - {_code(row)}" for row in rows if isinstance(row, str)]
+        items = [_item(row) for row in rows if isinstance(row, str)]
         table = [*_table(changes), *([""] if items else ())] if changes else []
         yield [f"{number}. **{title}**", "", *table, *items, ""], ""
     yield _messages("note", preview.notes), ""
+
+
+def _item(row: str) -> str:
+    indent = DETAIL if row.startswith(DETAIL) else ""
+    return f"   {indent}- {_code(row)}"
 
 
 def _messages(severity: str, messages: Sequence[str]) -> Sequence[str]:

@@ -12,6 +12,7 @@ Json = Mapping[str, Any]
 
 TITLES = {
     "resources": "Platform resources",
+    "vms": "VMs",
     "talos": "Talos, with a reboot",
     "kubernetes": "Kubernetes",
     "joining": "Nodes that join",
@@ -76,6 +77,9 @@ def _changes(preview: Json) -> Iterator[tuple[str, str, Json]]:
     for step in preview["resources"]:
         reasons = f" ({', '.join(step['because'])})" if step["because"] else ""
         yield "resources", f"{step['op']} {step['kind']}{reasons}", {"machines": [step["name"]]}
+    for vm in preview["vms"]:
+        name = f"{vm['node']}, once it is no longer held" if vm["held"] else vm["node"]
+        yield from (("vms", f"{name}: {line}", {}) for line in vm["description"])
     for kind in ("talos", "kubernetes"):
         yield from ((kind, f"{change['from']} -> {change['to']}", change) for change in preview[kind])
     for kind in ("joining", "again", "leaving"):

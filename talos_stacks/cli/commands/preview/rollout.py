@@ -28,7 +28,7 @@ def plan_of(digest: PulumiPreview, pending: PendingChanges, running: Mapping[str
     moves_back = {(name, StepKind.MOVE) for name in pending.state.ahead.addresses}  # Pulumi never stored the move.
     facts = UpdateFacts(
         replaced={step.name for step in digest.steps if step.kind == "Membership" and step.op == "replace"},
-        machines=_machine_changes(digest.steps, pending.topology),
+        machines=_missed_machine_changes(digest, pending.topology) | _machine_changes(digest.steps, pending.topology),
         is_partial=digest.is_partial,
         selected=_selected_steps(digest, pending.topology) | moves_back,
         running_configs=running or {},
@@ -68,6 +68,12 @@ def _machine_changes(steps: Iterable[Step], topology: Topology) -> dict[str, boo
     causes = PLATFORMS[topology.platform.kind].reboots
     updates = (step for step in steps if step.is_machine_update)
     return {step.name: bool(reboot_causes(step.old_inputs, step.new, causes, step.old)) for step in updates}
+
+
+def _missed_machine_changes(digest: PulumiPreview, topology: Topology) -> dict[str, bool]:
+    """Pulumi has no step for the VM of a held node, which also does not go down."""
+    changes = {node.name: digest.report.machines.get(node.name) for node in topology.held}
+    return {name: False for name, change in changes.items() if change and change.old != change.new}
 
 
 def _refreshed(state: DeployedState, step: Step) -> DeployedState:

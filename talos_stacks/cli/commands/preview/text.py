@@ -5,6 +5,7 @@ from collections.abc import Iterator, Sequence
 
 from talos_stacks.cli.commands.preview.changes import Preview, ValueChange, VersionChange
 from talos_stacks.cli.output.batches import format_batches
+from talos_stacks.cli.output.machines import describe_change
 from talos_stacks.cli.output.terminal import colorize
 from talos_stacks.clients.talos.errors import NO_ENDPOINT
 from talos_stacks.findings import join_names
@@ -13,9 +14,12 @@ from talos_stacks.lifecycle.rollout.order import Batch
 from talos_stacks.lifecycle.rollout.steps import RolloutPlan, StepKind
 from talos_stacks.machineconfig.impact import IMAGES, Impact
 
+DETAIL = "  "
+"""Starts a row that belongs to the row above it."""
 _WITH_SCHEMATIC = re.compile(r"(v\S+) \((.+)\)")
 _TIMES = {1: "once", 2: "twice", 3: "three times"}
 _MISSED = {
+    StepKind.MACHINE: "a change of its VM",
     StepKind.UPGRADE: "a Talos upgrade",
     StepKind.KUBERNETES: "a Kubernetes upgrade",
     StepKind.CONFIG: "a config change",
@@ -93,8 +97,7 @@ def sections(preview: Preview) -> Iterator[tuple[str, Sequence[str | ValueChange
         ),
         (
             "Platform resources",
-            [f"{step.op} {step.kind} {step.name}{_format_reasons(step.diff_reasons)}" for step in preview.resources]
-            + batches[StepKind.MACHINE],
+            [*_resource_rows(preview), *batches[StepKind.MACHINE]],
         ),
         (f"Talos: {order}", _talos_rows(preview) + batches[StepKind.UPGRADE]),
         (
@@ -111,6 +114,7 @@ def sections(preview: Preview) -> Iterator[tuple[str, Sequence[str | ValueChange
         ("Manifests", manifests if preview.manifests and not is_upgrade_only else ()),
         ("Talos API access", preview.talos_access),
         ("Nodes that leave", _erased_rows(preview.leaving)),
+        ("VM changes that wait until their nodes are no longer held", list(_held_rows(preview))),
         (f"Edited on the nodes, and left alone by `up`: {_DRIFT_HINT}", preview.edits(overwritten=False)),
         (
             "Unreachable: a control plane stops the changes of all other nodes, and a worker those of other workers",
@@ -123,6 +127,22 @@ def sections(preview: Preview) -> Iterator[tuple[str, Sequence[str | ValueChange
 def format_nodes(names: Sequence[str]) -> str:
     """Return the names of a few nodes, and the number of the others."""
     return join_names(names, limit=4, conjunction="")
+
+
+def _resource_rows(preview: Preview) -> Iterator[str]:
+    """Yield each step. A VM's values follow the last step of its node."""
+    machines = preview.machines
+    last_steps = {step.node_name: step for step in preview.resources}
+    for step in preview.resources:
+        yield f"{step.op} {step.kind} {step.name}{_format_reasons(step.diff_reasons)}"
+        if step.node_name in machines and last_steps[step.node_name] is step:
+            yield from (f"{DETAIL}{line}" for line in describe_change(machines[step.node_name]))
+
+
+def _held_rows(preview: Preview) -> Iterator[str]:
+    for name, change in preview.held_machines.items():
+        yield name
+        yield from (f"{DETAIL}{line}" for line in describe_change(change))
 
 
 def _repeats_upgrade(change: ValueChange, preview: Preview) -> bool:

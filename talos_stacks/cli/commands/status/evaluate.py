@@ -133,7 +133,7 @@ def _held_notes(desired: DesiredState, observed: ClusterObservation) -> Iterator
     for node in desired.topology.held:
         actions = join_names(desired.pending_changes(node, observed.machines[node.name]))
         yield f"{node.name} is held" + (
-            f"; when the hold ends, `up` will {actions}" if actions else ", and misses nothing"
+            f"; when the hold ends, `up` will {actions}" if actions else ", and misses no upgrade or config change"
         )
 
 

@@ -1,12 +1,14 @@
-"""List the machines and volumes that an update erases, as the state has them."""
+"""List the machines and volumes that an update erases."""
 
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 
 from talos_stacks.cli.commands.preview.pulumi_preview import Step
+from talos_stacks.cli.output.machines import describe_deleted_disks
 from talos_stacks.cli.output.terminal import colorize
 from talos_stacks.deployed.state import DeployedState
-from talos_stacks.findings import join_names
+from talos_stacks.deployed.vm_values import stored_machine
+from talos_stacks.program_report import ProgramReport
 from talos_stacks.pulumi_state import StateIndex, StateResource, tokens
 from talos_stacks.pulumi_state.erasures import erasure_key, has_storage, storage_key
 
@@ -24,8 +26,8 @@ class Erasure:
     """Identifies it to the program and the provider."""
 
 
-def find_erasures(steps: Sequence[Step], state: StateIndex, given_up: Collection[str] = ()) -> list[Erasure]:
-    """Return what the steps of a preview erase, sorted by node. ``given_up`` names nodes whose hosts are offline."""
+def find_erasures(steps: Sequence[Step], state: StateIndex, report: ProgramReport) -> list[Erasure]:
+    """Return what the steps of a preview erase, sorted by node."""
     addresses = {name: item.input("address") for name, item in state.recorded(tokens.MEMBERSHIP).items()}
     erasures = set(_kubeadm_machines(steps))
     already_deleted = {resource.urn for resource in state if resource.is_pending_replacement}
@@ -39,8 +41,8 @@ def find_erasures(steps: Sequence[Step], state: StateIndex, given_up: Collection
     erasures.update(_reset_machines(steps, state))
     for resource in filter(has_storage, deleted):
         node = resource.node_name
-        fate = "given up" if node in given_up else "deleted"
-        description = f"{_label(node, addresses.get(node))}: {_describe_storage(resource, fate)}"
+        fate = "given up" if node in report.outage.given_up else "deleted"
+        description = f"{_label(node, addresses.get(node))}: {_describe_storage(resource, fate, report)}"
         erasures.add(Erasure(node, description, storage_key(resource)))
     return sorted(erasures)
 
@@ -81,20 +83,21 @@ def _label(node: str, address: object) -> str:
     return f"{node} ({address})" if address else node
 
 
-def _describe_storage(resource: StateResource, fate: str) -> str:
+def _describe_storage(resource: StateResource, fate: str, report: ProgramReport) -> str:
     if resource.is_volume:
         size = _format_size(resource.output("size") or resource.output("sizeInGb"))
         return f"the volume {resource.name}{size} with the ID {resource.id} is {fate}"
-    return f"the VM with the ID {resource.id} is {fate}, with {_describe_disks(resource)}"
+    return f"the VM with the ID {resource.id} is {fate}, with {_describe_disks(resource, report)}"
 
 
-def _describe_disks(machine: StateResource) -> str:
+def _describe_disks(vm: StateResource, report: ProgramReport) -> str:
     """Name the disks that are part of a VM. On OpenStack and Scaleway, that is only the system disk."""
-    names = []
-    for disk in filter(None, machine.output("disks") or ()):
-        name = disk.get("serial") or disk.get("interface")
-        names.append(f"{name}{_format_size(disk.get('size'))}")
-    return f"its disks {join_names(names)}" if len(names) > 1 else "its system disk"
+    if vm.type != tokens.PROXMOX_VM:
+        return "its system disk"
+    change = report.machines.get(vm.name)
+    if change and change.old and str(change.old.vm_id) == vm.id:
+        return describe_deleted_disks(change.old)
+    return describe_deleted_disks(stored_machine(vm.outputs, "the preview has not read the VM"))
 
 
 def _format_size(gigabytes: object) -> str:

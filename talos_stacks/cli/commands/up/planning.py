@@ -184,7 +184,7 @@ def _summarize(plan: PlannedUpdate, preview: PulumiPreview) -> Preview:
 
 def _with_preview(plan: PlannedUpdate, state: StateIndex, preview: PulumiPreview, changes: Preview) -> PlannedUpdate:
     """Add what the user confirms. Raises CliError for a forbidden erasure, or if a file has changed meanwhile."""
-    stack, erasures = plan.request.stack, find_erasures(preview.steps, state, preview.outage.given_up)
+    stack, erasures = plan.request.stack, find_erasures(preview.steps, state, preview.report)
     if erasures and not plan.request.may_erase:
         problem = f"nothing was changed in {stack.name}, because this command erases nothing, but its update would:"
         raise CliError("\n".join([problem, *(erasure.description for erasure in erasures)]))

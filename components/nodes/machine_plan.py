@@ -1,0 +1,83 @@
+"""Tell the command that runs a preview the old and the new values of the machines that may change."""
+
+import asyncio
+from collections.abc import Collection, Sequence
+
+import pulumi
+
+from talos_stacks.program_report import ProgramReport, is_report_requested, send
+from talos_stacks.program_report.machines import SYSTEM_DISK, Disk, Machine, MachineChange
+from talos_stacks.pulumi_state import Resource, StateIndex
+from talos_stacks.topology import Topology
+
+from .base import PlatformModule, ResizableDisk
+from .disks import nodes_gaining_disks, outputs_in
+from .imports import prepend_hook
+
+
+class MachinePlan:
+    """Reports machines. It asks the platform only about those that are to change, or that are held."""
+
+    def __init__(
+        self,
+        module: PlatformModule,
+        platform: pulumi.ComponentResource,
+        topology: Topology,
+        state: Sequence[Resource],
+        replaced: Collection[str],
+    ) -> None:
+        self._module, self._platform, self._topology, self._state = module, platform, topology, state
+        self._machines = StateIndex(state).machines
+        self._replaced = {*replaced, *(name for name, machine in self._machines.items() if machine.creation_error)}
+        self._is_wanted = module.creates_machines and pulumi.runtime.is_dry_run() and is_report_requested()
+
+    async def report_known(self) -> None:
+        """Report the machines whose change needs no answer of the provider."""
+        if not self._is_wanted:
+            return
+        created_or_deleted = {node.name for node in self._topology.nodes} ^ self._machines.keys()
+        held = {node.name for node in self._topology.held}
+        gaining_disks = nodes_gaining_disks(self._module, self._topology, self._state)
+        await asyncio.gather(*map(self._report, {*created_or_deleted, *held, *gaining_disks, *self._replaced}))
+
+    def watch(self, hooks: pulumi.ResourceHookBinding) -> pulumi.ResourceHookBinding:
+        """Return the hooks of all machines, with one that reports each machine that the provider would update."""
+        if not self._is_wanted:
+            return hooks
+
+        async def report(update: pulumi.ResourceHookArgs) -> None:
+            await self._report(update.name)
+
+        options = pulumi.ResourceHookOptions(on_dry_run=True)
+        return prepend_hook(pulumi.ResourceHook("machine report", report, options), hooks)
+
+    async def _report(self, name: str) -> None:
+        change = await self._module.compare_machine(self._platform, name) or self._compare_with_state(name)
+        if change:
+            send(ProgramReport(machines={name: change}))
+
+    def _compare_with_state(self, name: str) -> MachineChange | None:
+        """Return the sizes of an existing machine's disks, and its values in ``reboots``, such as the flavor."""
+        node = next((node for node in self._topology.nodes if node.name == name), None)
+        if node is None or name not in self._machines:
+            return None
+        known = outputs_in(self._state)
+        outputs, keys = known(self._machines[name].kind, name), self._module.reboots
+        old_settings = {key: str(outputs.get(input_name)) for input_name, key in keys.items()}
+        new_settings = {key: str(getattr(node, key)) for key in keys.values()}
+        disks = [disk for disk in self._module.disks(self._topology, node, known) if disk.current_size]
+        if name in self._replaced:  # Only the volumes may outlive the machine, and each has its own step.
+            disks = []
+        old_disks = [Disk(_name_of(disk), size=int(disk.current_size or 0)) for disk in disks]
+        new_disks = [Disk(_name_of(disk), size=disk.desired_size) for disk in disks]
+        unit = "GB" if any(disk.unit == 10**9 for disk in disks) else "GiB"
+        return MachineChange(
+            Machine(settings=old_settings, disks=old_disks, size_unit=unit),
+            Machine(settings=new_settings, disks=new_disks, size_unit=unit),
+            is_replaced=name in self._replaced,
+        )
+
+
+def _name_of(disk: ResizableDisk) -> str:
+    """Return the key above ``size`` in the stack file."""
+    return str(disk.location[-2]) if disk.volume else SYSTEM_DISK

@@ -1,0 +1,148 @@
+"""Compare each VM, as Proxmox VE has it, with what the update makes of it."""
+
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import replace
+from typing import Any, TypeVar
+
+from talos_stacks.deployed.vm_values import observed_machine, stored_machine
+from talos_stacks.program_report.machines import SYSTEM_DISK, Disk, Machine, MachineChange
+from talos_stacks.pulumi_state import StateIndex
+from talos_stacks.topology import ProxmoxNode
+from talos_stacks.topology.platforms.proxmox.node import interface_of, key_of
+
+from ..base import PlatformArgs
+from .deployed import DeployedVm
+from .identity import identity_problem
+from .migrations import Migrations
+from .observations import Observations
+from .provider import settings_of, vm_of
+from .shared_vms import SharedVms
+
+T = TypeVar("T")
+
+
+class VmComparison:
+    """The old and the new values of the VMs of one update."""
+
+    def __init__(
+        self,
+        args: PlatformArgs,
+        vms: Mapping[str, DeployedVm],
+        observations: Observations,
+        migrations: Migrations,
+        shared_vms: SharedVms,
+    ) -> None:
+        self._args, self._vms, self._observations = args, vms, observations
+        self._migrations, self._shared_vms = migrations, shared_vms
+        self._settings = settings_of(args.topology)
+        self._nodes = {node.name: vm_of(node) for node in args.topology.nodes}
+        failed = (name for name, vm in StateIndex(args.state).machines.items() if vm.creation_error)
+        self._replaced = {*args.replaced, *failed}
+
+    async def compare(self, name: str) -> MachineChange | None:
+        """Return the change of a node's VM, or None if the update only imports it."""
+        node, vm = self._nodes.get(name), self._vms.get(name)
+        if vm is None:
+            return None if node is None or node.adopt else MachineChange(new=self._declared(node, None))
+        old = await self._existing(name, vm)
+        if node is None:
+            return MachineChange(old)
+        if name in self._replaced:
+            return MachineChange(old, self._declared(node, vm), is_replaced=True)
+        # The state has only the first characters of a volume's name, and none for some imported disks.
+        names = {disk.slot: disk.name for disk in self._declared_disks(node, old)}
+        disks = [replace(disk, name=names.get(disk.slot, disk.name)) for disk in old.disks]
+        old = replace(old, disks=disks, settings=_stored_settings(vm.outputs))
+        return MachineChange(old, self._updated(node, vm, old))
+
+    async def _existing(self, name: str, vm: DeployedVm) -> Machine:
+        outage = self._args.outage
+        host = outage.migrated.get(name, vm.host)
+        if host in outage.offline:
+            return stored_machine(vm.outputs, f"its host {host} is offline")
+        observation = await self._observations.first(vm.vm_id)
+        if observation.error:
+            return stored_machine(vm.outputs, observation.error)
+        if not observation.has_token:
+            return stored_machine(vm.outputs, "the stack has no API token")
+        if observation.is_missing:
+            return stored_machine(vm.outputs, "the token sees no guest with its ID")
+        if observation.vm is None or identity_problem(name, vm, observation):
+            return stored_machine(vm.outputs, "another guest has its ID")
+        return observed_machine(observation.vm, vm.outputs)
+
+    def _declared(self, node: ProxmoxNode, vm: DeployedVm | None) -> Machine:
+        """Return a new VM."""
+        vm_id = node.desired_vm_id(vm.vm_id if vm else None)
+        disks = list(self._declared_disks(node, None))
+        return Machine(vm_id, self._settings.host_of(node), node.cores, node.memory, disks=disks)
+
+    def _declared_disks(self, node: ProxmoxNode, old: Machine | None) -> Iterator[Disk]:
+        settings = self._settings
+        # An imported VM may boot from any slot.
+        slot = next((disk.slot for disk in old.disks if disk.name == SYSTEM_DISK), "scsi0") if old else "scsi0"
+        yield Disk(SYSTEM_DISK, slot, node.disk_size, settings.datastore_of(node), settings.cache_of(node) or "")
+        for name, disk in node.extra_disks.items():
+            datastore, cache = settings.datastore_of(node, disk), settings.cache_of(node, disk) or ""
+            yield Disk(str(key_of(name)[-1]), interface_of(disk), disk.size, datastore, cache)
+
+    def _updated(self, node: ProxmoxNode, vm: DeployedVm, old: Machine) -> Machine:
+        """Return a VM that stays."""
+        stored = stored_machine(vm.outputs)
+        migrates = node.name in self._migrations.planned or (node.hold and node.name in self._migrations.postponed)
+        settings = {
+            "cpu": self._settings.cpu_of(node),
+            "networks": _describe_networks(self._settings.networks_of(node)),
+            "pci": _describe_mappings(device.mapping for device in node.pci),
+        }
+        return replace(
+            old,
+            host=self._settings.host_of(node) if migrates else old.host,
+            cores=_result(old.cores, stored.cores, node.cores),
+            memory=_result(old.memory, stored.memory, node.memory),
+            settings={key: settings[key] for key in old.settings},
+            disks=[self._updated_disk(node.name, disk, old, stored) for disk in self._declared_disks(node, old)],
+        )
+
+    def _updated_disk(self, name: str, wanted: Disk, old: Machine, stored: Machine) -> Disk:
+        shared = self._shared_vms.shared.get(name)
+        existing = next((disk for disk in old.disks if disk.slot == wanted.slot), None)
+        if existing is None:
+            # It is new, unless it gets its unused disk back, or its owner has already attached that.
+            attached = next((disk.volume for disk in old.other_disks if disk.slot == wanted.slot), "")
+            return replace(wanted, volume=shared.restored.get(wanted.slot, attached) if shared else attached)
+        grown = replace(existing, size=max(existing.size, wanted.size))
+        if shared and wanted.slot not in shared.restarting:
+            return grown
+        known = existing
+        if not shared:
+            known = next(disk for disk in stored.disks if disk.slot == wanted.slot)
+        datastore = _result(existing.datastore, known.datastore, wanted.datastore)
+        cache = _result(existing.cache, known.cache, wanted.cache) if wanted.cache else existing.cache
+        # If only a tag records the disk of a VM that cannot be read, neither of its old values is known.
+        return replace(grown, datastore=existing.datastore and datastore, cache=existing.cache and cache)
+
+
+def _result(existing: T, stored: T, wanted: T) -> T:
+    """Return a value after the update. The provider sends only what differs from the state, so any drift stays."""
+    return existing if wanted == stored else wanted
+
+
+def _stored_settings(outputs: Mapping[str, Any]) -> dict[str, str]:
+    """Return the further values that the state knows."""
+    networks = [device for device in outputs.get("networkDevices") or () if device]
+    mappings = [device.get("mapping") for device in outputs.get("hostpcis") or () if device]
+    settings = {
+        "cpu": (outputs.get("cpu") or {}).get("type"),
+        "networks": _describe_networks((device.get("bridge"), device.get("vlanId")) for device in networks),
+        "pci": all(mappings) and _describe_mappings(mappings),  # An update leaves a raw PCI address alone.
+    }
+    return {key: value for key, value in settings.items() if value}
+
+
+def _describe_networks(networks: Iterable[tuple[str, float | None]]) -> str:
+    return ", ".join(f"{bridge} with VLAN {vlan:.0f}" if vlan else bridge for bridge, vlan in networks)
+
+
+def _describe_mappings(mappings: Iterable[str]) -> str:
+    return ", ".join(sorted(mappings)) or "none"
