@@ -311,6 +311,11 @@ class CheckedChange:
         return _rebuilt_nodes(self.plan.topology, self.module, self.previous)
 
     @property
+    def dropped_machines(self) -> set[str]:
+        """The nodes that are no longer in the stack, and whose machines Pulumi deletes once the program has ended."""
+        return self.previous.machines.keys() - {node.name for node in self.plan.topology.nodes}
+
+    @property
     def leaving(self) -> list[Node | KubeadmNode]:
         """The control planes that retire at the end of this update, and the remaining kubeadm control planes."""
         topology, deployed = self.plan.topology, self.previous.deployed
@@ -469,9 +474,8 @@ async def create_shared(
     if os.environ.get(CHECK_DELETION):
         send(ProgramReport(deletion_obstacles=await obstacles.to_deletion(previous.machines)))
         raise pulumi.RunError("stopped after the deletion check")
-    deleted = previous.machines.keys() - {node.name for node in topology.nodes}
-    deleted |= {name for name, machine in previous.machines.items() if machine.creation_error}
-    obstacles.rejections.raise_for(await obstacles.to_deletion(deleted | guard.requested))
+    broken = {name for name, machine in previous.machines.items() if machine.creation_error}
+    obstacles.rejections.raise_for(await obstacles.to_deletion(change.dropped_machines | broken | guard.requested))
     return SharedResources(
         provider,
         secrets,
@@ -613,6 +617,8 @@ def finish_update(
         )
         await rollout.report_faults()
         await rollout.workload.finish()
+        # The rollout may have taken hours, and this is the last moment before Pulumi deletes these machines.
+        shared.obstacles.rejections.raise_for(await shared.obstacles.to_deletion(change.dropped_machines))
         return finished
 
     return pulumi.Output.from_input(finish())

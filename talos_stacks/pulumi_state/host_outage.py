@@ -11,6 +11,7 @@ from typing import Any
 from talos_stacks.pulumi_state import tokens
 from talos_stacks.pulumi_state.index import StateIndex
 from talos_stacks.pulumi_state.resource import StateResource
+from talos_stacks.pulumi_state.vm_uuids import STALE_UUIDS, stale_uuids
 
 STALE_VMS = "staleVms"
 """The output of the ``Platform`` component that has the node's name for the ID of each VM that was given up."""
@@ -55,11 +56,12 @@ def marked_vms(state: StateIndex) -> list[StateResource]:
 
 def mark(deployment: dict[str, Any], outage: HostOutage) -> None:
     """Change an exported state so that the next update gives up the resources."""
+    uuids = stale_uuids(StateIndex.of_deployment(deployment), outage.stale_vms)
     for entry in deployment["resources"]:
         if entry["urn"] in outage.urns:
             entry["retainOnDelete"] = True
         if entry["type"] == tokens.PROXMOX_PLATFORM:
-            entry.setdefault("outputs", {})[STALE_VMS] = dict(outage.stale_vms)
+            entry.setdefault("outputs", {}).update({STALE_VMS: dict(outage.stale_vms), STALE_UUIDS: uuids})
 
 
 def unmark(deployment: dict[str, Any]) -> None:

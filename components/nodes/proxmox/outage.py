@@ -16,6 +16,7 @@ from talos_stacks.findings import Finding, Location, join_names
 from talos_stacks.internal_variables import UNREACHABLE_VMS
 from talos_stacks.pulumi_state import StateIndex, StateResource
 from talos_stacks.pulumi_state.host_outage import HostOutage, stale_vms
+from talos_stacks.pulumi_state.vm_uuids import stale_uuids
 from talos_stacks.topology import ProxmoxNode
 
 from ..base import OutageArgs
@@ -49,7 +50,9 @@ async def find_outage(args: OutageArgs) -> tuple[HostOutage, list[Finding]]:
             has_quorum = all(hosts.values()) or await client.has_quorum()
             site = _Site(args, hosts, await client.guests(), has_quorum=has_quorum)
             pool = state.outputs("PoolLegacy").get("poolId")
-            earlier = await handle_stale_vms(client, site.unclaimed(recorded), site.guests, pool, site.is_offline)
+            earlier = await handle_stale_vms(
+                client, site.unclaimed(recorded), site.guests, pool, site.is_offline, uuids=stale_uuids(state, recorded)
+            )
     except ProxmoxError as error:
         hint = f"; if the host of platform.endpoint is down, use another one ({MANUAL})" if error.status is None else ""
         pulumi.log.warn(f"could not check whether the hosts are online: {error}{hint}")

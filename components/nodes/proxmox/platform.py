@@ -10,6 +10,7 @@ from talos_stacks.program_report import ProgramReport, send
 from talos_stacks.program_report.machines import MachineChange
 from talos_stacks.pulumi_state import StateIndex, tokens
 from talos_stacks.pulumi_state.host_outage import STALE_VMS
+from talos_stacks.pulumi_state.vm_uuids import STALE_UUIDS, stale_uuids
 from talos_stacks.topology import Node
 
 from ...lost_state import is_rebuilding
@@ -84,6 +85,7 @@ class Platform(pulumi.ComponentResource):
         records = unknown_in_preview(
             {
                 STALE_VMS: dict(args.outage.stale_vms),
+                STALE_UUIDS: stale_uuids(StateIndex(args.state), args.outage.stale_vms),
                 DRIVE_MOVES: self.drive_moves,
                 DETACHED_DISKS: shared_vms.detached.owners,
             }

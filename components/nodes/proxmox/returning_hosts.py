@@ -4,6 +4,7 @@ import pulumi
 
 from talos_stacks.clients.proxmox import ProxmoxError
 from talos_stacks.pulumi_state import StateIndex
+from talos_stacks.pulumi_state.vm_uuids import stale_uuids
 
 from ..base import PlatformArgs
 from .provider import settings_of
@@ -18,6 +19,7 @@ class ReturningHosts:
         self._args = args
         state = StateIndex(args.state)
         self._pool = state.outputs("PoolLegacy").get("poolId")
+        self._uuids = stale_uuids(state, args.outage.stale_vms)
         self._old_vms: dict[int, str] = {}
         for vm_id, name in args.outage.stale_vms.items():
             if name in args.outage.given_up or name not in state.machines:
@@ -44,7 +46,9 @@ class ReturningHosts:
                     for vm_id, name in self._old_vms.items()
                     if name == args.name and vm_id in guests and hosts.get(guests[vm_id]["node"])
                 }
-                await handle_stale_vms(client, returned, guests, self._pool, lambda _: False, stops_all=True)
+                await handle_stale_vms(
+                    client, returned, guests, self._pool, lambda _: False, uuids=self._uuids, stops_all=True
+                )
         except ProxmoxError as error:
             raise pulumi.RunError(
                 f"{args.name}: its rebuild has stopped, because its old VM may run again with the same address:"

@@ -15,6 +15,7 @@ from typing import Any
 import pulumi
 
 from talos_stacks.clients.proxmox import NO_ROUTE, Client, ProxmoxError
+from talos_stacks.clients.proxmox_vm import ObservedVm
 
 _POLL_INTERVAL = 1.0  # seconds
 
@@ -53,12 +54,13 @@ async def handle_stale_vms(
     pool: str | None,
     is_offline: Callable[[str], bool],
     *,
+    uuids: Mapping[str, str],
     stops_all: bool = False,
 ) -> StaleVms:
     """Report the recorded VMs that still exist, and return them. An update also stops those that start at boot.
 
     Raises ``pulumi.RunError`` if one cannot be stopped. With ``stops_all``, every one on a host that answers is
-    stopped, and one that cannot be read raises ProxmoxError.
+    stopped, and one that cannot be read raises ProxmoxError. ``uuids`` has the known UUIDs of the VMs, by their IDs.
     """
     stale = StaleVms()
     for vm_id, name in recorded.items():
@@ -77,13 +79,16 @@ async def handle_stale_vms(
             continue
         if config is None:
             pulumi.log.warn(f"the old VM of {name} was given up on {host}. {describe_fence(host, vm_id)}")
-        elif config.get("name") == name:
+        elif config.get("name") != name:
+            continue
+        elif uuids.get(str(vm_id)) not in (None, ObservedVm(vm_id, host, config).uuid):
+            pulumi.log.warn(f"VM {vm_id} is named {name}, but lacks the UUID of its stale VM, so it is left alone")
+            continue
+        else:
             must_stop = stops_all or bool(config.get("onboot"))
             await _report(client, name, guest, must_stop=must_stop)
             if must_stop:
                 stale.stopping[vm_id] = name
-        else:
-            continue
         stale.remaining[vm_id] = name
     return stale
 

@@ -177,6 +177,17 @@ def rebuild(stack: Deployment, log: list[str]) -> HostOutage:
     return outage
 
 
+def test_guest_with_the_id_and_the_name_of_a_stale_vm_is_not_stopped(stack: Deployment, log: list[str]) -> None:
+    rebuild(stack, log)
+    bring_back(stack)
+    with Store(stack.site.path).transaction() as proxmox:
+        proxmox["vms"]["121"]["uuid"] = "0c1f7a52-6e3b-4d98-a2c4-5b8e9d0f1a23"
+    log.clear()
+    stack.up(cluster(**REBUILT))
+    assert vms(stack)["121"]["running"]
+    assert "lacks the UUID of its stale VM" in str(log) and "qm destroy" not in str(log)
+
+
 def running(stack: Deployment) -> dict[str, bool]:
     return {number: vm["running"] for number, vm in vms(stack).items()}
 

@@ -5,6 +5,7 @@ import copy
 import pulumi
 import pytest
 from talos_stacks.components.nodes.machine_reports import MachineReport
+from talos_stacks.components.unfinished_update import StoredUpdate
 
 from talos_stacks.pulumi_state import StateIndex, tokens
 from talos_stacks.pulumi_state.vm_uuids import VM_IDENTITY, recorded_uuid
@@ -75,6 +76,17 @@ def test_guest_with_another_uuid_is_left_alone_also_after_a_refresh(stack, worke
     require_untouched(stack, cluster(**worker), f"that guest has the UUID {OTHER} instead of {recorded(stack)}")
 
 
+def test_guest_that_gets_the_id_during_the_rollout_is_not_deleted(stack, monkeypatch):
+    async def reuse_id(*_, **__):
+        with worker_vm(stack) as vm:
+            vm["uuid"] = OTHER
+
+    monkeypatch.setattr(StoredUpdate, "finish", reuse_id)
+    with pytest.raises(pulumi.RunError, match=f"that guest has the UUID {OTHER}"):
+        stack.up(cluster(retire=True))
+    assert actual(stack) == OTHER
+
+
 @pytest.mark.parametrize("has_record", [True, False])
 def test_guest_that_a_refresh_makes_look_like_an_import_is_left_alone(stack, has_record):
     if not has_record:
@@ -82,9 +94,10 @@ def test_guest_that_a_refresh_makes_look_like_an_import_is_left_alone(stack, has
         stack.reports[WORKER] = SILENT
     with worker_vm(stack) as vm:
         rename(vm, "database", None)
+    stack.refresh()
     resource = stack.resource("VmLegacy", WORKER)
-    resource["outputs"]["name"] = "database"
-    del resource["inputs"]["disks"][0]["importFrom"]
+    assert resource["outputs"]["name"] == "database"
+    del resource["inputs"]["disks"][0]["importFrom"]  # as if that guest booted from another disk
     require_untouched(stack, cluster(retire=True), "that guest is named database and is not in the stack's pool")
 
 
