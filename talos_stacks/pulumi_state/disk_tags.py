@@ -20,7 +20,8 @@ def owned_disks(vm: Mapping[str, Any]) -> list[Mapping[str, Any]]:
     """Return the disks that the stack owns according to a VM's inputs or outputs, the system disk first."""
     listed = [disk or {} for disk in vm.get("disks") or ()]
     if not has_disk_tags(vm):
-        return listed
+        # A refresh leaves an empty item for a detached disk. Only that of the system disk reaches the provider.
+        return [*listed[:1], *(disk for disk in listed[1:] if disk.get("interface"))]
     by_interface = {disk.get("interface"): disk for disk in listed}
     system = listed[:1]  # A replacement has its system disk at scsi0, whatever the tag says.
     data: list[Mapping[str, Any]] = []

@@ -124,7 +124,11 @@ class SharedVms:
         observed: dict[str, ObservedVm | None] = {}
         for node, observation in zip(nodes, observations, strict=True):
             deployed = self._vms[node.name]
-            if deployed.uuid and identity_problem(node.name, deployed, observation):
+            if deployed.uuid and (problem := identity_problem(node.name, deployed, observation)):
+                # The hook of the VM's update reports this, unless a refresh has found no system disk on that guest.
+                # The provider then rejects the VM's inputs before any hook runs.
+                if not deployed.devices("disks")[0].get("interface"):
+                    raise pulumi.RunError(f"nothing was changed: {node.name} {problem}")
                 continue
             if observation.error:
                 pulumi.log.warn(f"could not check the disks of {node.name}: {observation.error}")

@@ -85,13 +85,14 @@ class Deployment:
         return engine
 
     def _run(self, cluster: Any, state: dict[str, Resource], replace: Collection[str], *, preview: bool) -> list[Step]:
-        if migrated := remove_disk_gaps(pulumi.StateMigrationArgs("", list(state.values()))):
+        previous = list(state.values())  # The program reads the state before it migrates it.
+        if migrated := remove_disk_gaps(pulumi.StateMigrationArgs("", previous)):
             state.update({resource["urn"]: dict(resource) for resource in migrated.new_state})
         engine = Engine(self.site, self.plugin, state, preview=preview, replace=replace)
         with (
             patch.dict(os.environ, PULUMI_OPTION_REPLACE=",".join(replace)),
             proxmox_api(self.site.path, cluster, self.site.machines),
-            patch.object(PreviousState, "resources", list(self.state.values())),
+            patch.object(PreviousState, "resources", previous),
             patch.object(_CallbackServicer, "register_resource_hook", lambda _, hook: engine.add_hook(hook)),
             patch.object(_CallbackServicer, "register_error_hook", lambda _, hook: engine.add_hook(hook)),
         ):

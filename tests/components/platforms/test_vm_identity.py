@@ -206,3 +206,11 @@ def test_import_rejects_a_server_that_its_node_does_not_report(kind, report, err
             stack="small",
             talos=lambda node: report,
         )
+
+
+def test_refreshed_guest_that_boots_from_another_bus_is_named_in_the_error(stack):
+    with worker_vm(stack) as vm:
+        vm["uuid"] = OTHER
+        vm["has"]["disks"] = [vm["has"]["disks"][0] | {"interface": "virtio0"}]
+    stack.refresh()
+    require_untouched(stack, cluster(), f"{WORKER} has the VM ID 121, but that guest has the UUID {OTHER}")
