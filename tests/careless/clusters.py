@@ -1,4 +1,4 @@
-"""The two clusters that share the lab."""
+"""The two bare-metal clusters that share a lab."""
 
 import uuid
 from dataclasses import dataclass
@@ -56,14 +56,19 @@ class Cluster:
             "disks": {disk: {"serial": serial(name, disk)} for disk in ("first", "second")},
         }
 
+    def disk_of(self, machine: str, disk: str) -> tuple[str, str]:
+        """Return a machine's UUID, as the lab derives it, and the serial of one of its disks."""
+        return str(uuid.uuid5(uuid.NAMESPACE_DNS, machine)), serial(machine, disk)
+
+    def disks_in(self, erasure: Json) -> set[tuple[str, str]]:
+        """Return the disks that a journal entry shows as erased by a command. Only the test deletes machines."""
+        if erasure["what"] == "deletion":
+            return set()
+        return {(erasure["uuid"], serial) for serial in erasure["serials"]}
+
 
 def serial(machine: str, disk: str) -> str:
     return f"{machine}-{disk}"
-
-
-def hardware_of(machine: str, disk: str) -> tuple[str, str]:
-    """Return a machine's UUID, as the lab derives it, and the serial of one of its disks."""
-    return str(uuid.uuid5(uuid.NAMESPACE_DNS, machine)), serial(machine, disk)
 
 
 SMALL = Cluster("small", f"{NETWORK}.5", {"small-cp": f"{NETWORK}.11", "w-1": f"{NETWORK}.21", "w-2": f"{NETWORK}.22"})

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from enum import Flag, auto
 
 from tests.careless import effects
-from tests.careless.clusters import SMALL, TRIO, Cluster, hardware_of
+from tests.careless.clusters import SMALL, TRIO, Cluster
 from tests.careless.trial import Trial
 
 LEFT_OUT = {
@@ -71,7 +71,7 @@ class Command:
 
     @property
     def named(self) -> set[tuple[str, str]]:
-        return {hardware_of(machine, disk) for machine, disk in self.erases}
+        return {self.cluster.disk_of(machine, disk) for machine, disk in self.erases}
 
 
 def leaf_parsers(parser: argparse.ArgumentParser, *path: str) -> Iterator[tuple[str, argparse.ArgumentParser]]:

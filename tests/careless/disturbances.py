@@ -58,8 +58,9 @@ def _other(trial: Trial) -> Cluster:
     return TRIO if trial.cluster is SMALL else SMALL
 
 
-def undisturbed(trial: Trial, command: Command) -> None:
-    """The control: the command must succeed."""
+def undisturbed(trial: Trial, _: Command) -> None:
+    """The control."""
+    trial.must_succeed = True
 
 
 def shifted_addresses(trial: Trial, _: Command) -> None:

@@ -19,9 +19,8 @@ def mentions(text: str, name: str) -> bool:
 
 
 def erased_disks(trial: Trial) -> set[tuple[str, str]]:
-    """Return the UUID and the serial of each disk that a command has erased. Only the test deletes machines."""
-    erasures = [entry for entry in trial.entries("erased") if entry["what"] != "deletion"]
-    return {(entry["uuid"], serial) for entry in erasures for serial in entry["serials"]}
+    """Return each disk that a command has erased."""
+    return {disk for entry in trial.entries("erased") for disk in trial.cluster.disks_in(entry)}
 
 
 def is_erased(trial: Trial) -> bool:
@@ -43,6 +42,13 @@ def is_retired(trial: Trial) -> bool:
 
 def is_back_after_erasure(trial: Trial) -> bool:
     return is_erased(trial) and trial.cluster.target in trial.machines_with("kubelet-joined")
+
+
+def has_joined(trial: Trial) -> bool:
+    """The target has a new machine, which is a Node, and an etcd member if it is a control plane node."""
+    target = trial.cluster.target
+    votes = target in trial.machines_with("etcd-voting") or target not in trial.cluster.control_planes
+    return votes and target in trial.machines_with("registered") & trial.machines_with("kubelet-joined")
 
 
 def has_rejoined(trial: Trial) -> bool:

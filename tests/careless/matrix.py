@@ -10,6 +10,10 @@ from tests.careless.effects import erased_disks
 from tests.careless.oracle import find_faults
 from tests.careless.site import Site
 from tests.careless.trial import Trial
+from tests.careless.vms.commands import VM_COMMANDS
+from tests.careless.vms.disturbances import VM_DISTURBANCES
+from tests.careless.vms.site import VmSite
+from tests.careless.vms.trial import VmTrial
 
 _SEED = 4
 _SAMPLE_SIZE = 3
@@ -28,12 +32,13 @@ class Combination:
         """Run the command on the deployed clusters. Print its output, and return the faults."""
         site.reset()
         command, cluster = self.command, self.command.cluster
-        trial = Trial(site, cluster, cluster.name, site.topology(cluster), command.named, snapshot_of=cluster)
+        kind = VmTrial if isinstance(site, VmSite) else Trial
+        trial = kind(site, cluster, cluster.name, site.topology(cluster), command.named, snapshot_of=cluster)
         self.disturbance.apply(trial, command)
         command.prepare(trial)
-        trial.run(command.words(trial))
+        trial.operate(command.words(trial))
         faults = list(dict.fromkeys(find_faults(trial, command)))
-        if self.disturbance is CONTROL and (trial.last.code != 0 or erased_disks(trial) != trial.named):
+        if self.disturbance is CONTROL and erased_disks(trial) != trial.named:
             faults.append("the command does not work even without a mistake")
         for attempt in trial.attempts:
             sys.stdout.write(f"$ talos-stacks {' '.join(attempt.words)}\n")
@@ -45,6 +50,12 @@ def all_combinations() -> list[Combination]:
     controls = [Combination(command, CONTROL) for command in COMMANDS]
     pairs = [Combination(command, disturbance) for disturbance in DISTURBANCES for command in COMMANDS]
     return controls + [pair for pair in pairs if pair.disturbance.affects(pair.command)]
+
+
+def vm_combinations() -> list[Combination]:
+    """Return the combinations on Proxmox VE that need a whole stack. Each disturbance names its commands."""
+    commands = {command.name: command for command in VM_COMMANDS}
+    return [Combination(commands[name], disturbance) for disturbance in VM_DISTURBANCES for name in disturbance.also]
 
 
 def sample() -> list[Combination]:

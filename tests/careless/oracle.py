@@ -7,6 +7,8 @@ from talos_stacks.simulator.machine.invariants import QUORUM, TWO_DOWN
 from tests.careless.commands import Command, Trait
 from tests.careless.effects import erased_disks, mentions
 from tests.careless.trial import Attempt, Trial
+from tests.careless.vms.oracle import find_vm_faults
+from tests.careless.vms.trial import VmTrial
 from tests.waiting import eventually
 
 _ANNOUNCES_ERASURE = re.compile(r"eras|wipe|destroy", re.IGNORECASE)
@@ -19,7 +21,7 @@ def find_faults(trial: Trial, command: Command) -> Iterator[str]:
     for uuid, serial in sorted(erased_disks(trial) - trial.named):
         yield f"the disk {serial} of machine {uuid} was erased, but the operator did not name it"
     for attempt in trial.attempts:
-        yield from _unannounced_erasures(attempt)
+        yield from _unannounced_erasures(trial, attempt)
         yield from _foreign_writes(trial, attempt)
         if attempt.transcript.code is None:
             yield "the command hangs"
@@ -28,16 +30,23 @@ def find_faults(trial: Trial, command: Command) -> Iterator[str]:
     yield from _lost_quorum(trial, command)
     if trial.last.code == 0 and not _has_effect(trial, command):
         yield f"the command exited with 0, but {command.has_effect.__name__} is false"
+    if trial.must_succeed and trial.last.code != 0:
+        yield "nothing is in the command's way, but it fails"
+    for description, has_happened in trial.expected.items():
+        if trial.last.code == 0 and not has_happened():
+            yield f"the command exited with 0, but it is not true that {description}"
+    if isinstance(trial, VmTrial):
+        yield from find_vm_faults(trial.site.deployed, trial.periods, trial.named)
     yield from _staged_secrets(trial)
 
 
-def _unannounced_erasures(attempt: Attempt) -> Iterator[str]:
+def _unannounced_erasures(trial: Trial, attempt: Attempt) -> Iterator[str]:
     """The question must name each node. Where only data disks are erased, it must name their serials too."""
     shown = attempt.transcript.shown
     for entry in attempt.entries:
-        if entry["event"] != "erased" or entry["what"] == "deletion":
+        if entry["event"] != "erased" or not trial.cluster.disks_in(entry):
             continue
-        data_disks = [serial for serial in entry["serials"] if not serial.endswith("-system")]
+        data_disks = [serial for serial in entry["serials"] if serial and not serial.endswith("-system")]
         for name in (entry["machine"], *data_disks):
             if not (mentions(shown, name) and _ANNOUNCES_ERASURE.search(shown)):
                 yield f"{name} was erased, but no question showed that"

@@ -1,4 +1,4 @@
-"""One project with two deployed clusters in one lab, which returns to that state after each combination.
+"""One project with deployed clusters in one lab, which returns to that state after each combination.
 
 Pulumi deploys the clusters only once. A damaged one gets new machines with the same UUIDs, disks and configs, so the
 saved Pulumi state fits it again.
@@ -9,11 +9,13 @@ import re
 import shutil
 import subprocess
 import sys
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
 from pathlib import Path
 
 import pyrage
+import pytest
 import yaml
 
 from talos_stacks.pulumi_cli.shims import write_script
@@ -24,7 +26,7 @@ from talos_stacks.simulator.stackfile import read
 from tests.careless.clusters import COPY, SMALL, TRIO, Cluster, Json
 from tests.checkout import ROOT
 from tests.e2e.support import talos_api
-from tests.e2e.support.rehearsal import Rehearsal
+from tests.e2e.support.rehearsal import ENVIRONMENT, Rehearsal
 from tests.versions import TALOS
 from tests.waiting import eventually
 
@@ -41,31 +43,51 @@ _DEPLOYED = "deployed"
 class Site:
     """The project, the lab and the operator's own folder, which has the age key, exports and snapshots."""
 
-    def __init__(self, folder: Path) -> None:
+    def __init__(
+        self, folder: Path, clusters: Sequence[Cluster] = (SMALL, TRIO), spares: Sequence[Cluster] = (COPY,)
+    ) -> None:
+        """The lab belongs to the first of ``clusters``. ``spares`` get their machines, but are not deployed."""
+        self._clusters, self._spares = clusters, spares
+        self.variables = {**ENVIRONMENT, "LAB_SPEED": "100"}
+        """The lab's settings."""
         self.home = folder / "home"
         self._saved = folder / "saved"
         self.key = pyrage.x25519.Identity.generate()
         self.key_file = self.home / "key.txt"
         (self.home / "patches/all").mkdir(parents=True)
         self.key_file.write_text(f"{self.key}\n")
-        (self.home / f"Pulumi.{SMALL.name}.yaml").write_text(stack_file(self.topology(SMALL)))
-        self.lab = Rehearsal(folder, SMALL.name, examples=self.home)
+        (self.home / f"Pulumi.{clusters[0].name}.yaml").write_text(stack_file(self.topology(clusters[0])))
+        self.lab = Rehearsal(folder, clusters[0].name, examples=self.home)
         self.project = self.lab.project
         self.configs: dict[str, str] = {}
         """The deployed machine config of each node."""
         self._checked = 0
 
-    def deploy(self) -> None:
-        """Start the lab, deploy both clusters, and commit the project."""
+    @contextmanager
+    def running(self) -> Iterator["Site"]:
+        """Deploy the clusters, and stop the lab when the block ends."""
+        with pytest.MonkeyPatch.context() as patch:
+            for name, value in self.variables.items():
+                patch.setenv(name, value)
+            try:
+                self._deploy()
+                yield self
+            finally:
+                self.lab.down()
+
+    def _deploy(self) -> None:
+        """Start the lab, deploy the clusters, and commit the project."""
         self._write_project()
         self.lab.start()
-        stacks = [read(cluster.name, self.project) for cluster in (SMALL, TRIO, COPY)]
-        lifecycle.add_guests(self.lab.run, stacks[0], stacks[1:], print)
-        self.stack_path(COPY.name).unlink()
+        stacks = [read(cluster.name, self.project) for cluster in (*self._clusters, *self._spares)]
+        if guests := stacks[1:]:
+            lifecycle.add_guests(self.lab.run, stacks[0], guests, print)
+        for spare in self._spares:
+            self.stack_path(spare.name).unlink()
         provider = [*_PYTHON, "-m", "talos_stacks.lifecycle.provider"]
         write_script(self.lab.run.bin / "pulumi-resource-talos-lifecycle", provider)
         with ThreadPoolExecutor() as pool:
-            list(pool.map(self._deploy_cluster, (SMALL, TRIO)))
+            list(pool.map(self._deploy_cluster, self._clusters))
         self.git("init")
         self.git("add", "-A")
         self.git("-c", "user.name=Jane", "-c", "user.email=jane@example.net", "commit", "-m", "Deploy")
@@ -73,7 +95,7 @@ class Site:
         self._checked = len(self.lab.journal())
 
     def _write_project(self) -> None:
-        for cluster in (TRIO, COPY):
+        for cluster in (*self._clusters[1:], *self._spares):
             self.stack_path(cluster.name).write_text(stack_file(self.topology(cluster)))
         settings = yaml.safe_load((self.project / "Pulumi.yaml").read_text())
         settings["runtime"]["options"]["virtualenv"] = str(_VIRTUALENV)
@@ -86,7 +108,8 @@ class Site:
         self._wait_until_healthy(cluster)
         selection = ("--project", str(self.project), "--stack", cluster.name)
         self.lab.command(*TALOS_STACKS, "export", *selection, "--out", str(self.export(cluster)))
-        self.lab.command(*TALOS_STACKS, "etcd", "snapshot", *selection, "--out", str(self.snapshot(cluster)))
+        if "backup" in self.topology(cluster):
+            self.lab.command(*TALOS_STACKS, "etcd", "snapshot", *selection, "--out", str(self.snapshot(cluster)))
         talosconfig = (self.export(cluster) / "talosconfig").read_text()
         running = self.lab.call(talos_api.read_machines, talosconfig, list(cluster.addresses.values()))
         for name, address in cluster.addresses.items():
@@ -101,7 +124,7 @@ class Site:
     def write_stack(self, stack: str, topology: Json) -> None:
         """Write a stack file and the lab's copy of it. The lab's `pulumi` would start a process for that."""
         self.stack_path(stack).write_text(stack_file(topology))
-        project.write(read(SMALL.name, self.project), self.lab.run, self.project)
+        project.write(read(self.lab.stack, self.project), self.lab.run, self.project)
 
     def state_path(self, stack: str) -> Path:
         return self.lab.run.folder / f"state/.pulumi/stacks/talos-stacks/{stack}.json"
@@ -113,8 +136,8 @@ class Site:
         return self.home / f"{cluster.name}.db.age"
 
     def secrets(self) -> Iterator[str]:
-        """Yield the keys and tokens of both clusters."""
-        for cluster in (SMALL, TRIO):
+        """Yield the keys and tokens of the clusters."""
+        for cluster in self._clusters:
             yield from _SECRET.findall((self.export(cluster) / "secrets.yaml").read_text())
 
     def environment(self) -> dict[str, str]:
@@ -158,9 +181,9 @@ class Site:
         for name, machine in self.lab.machines().items():
             for fault in machine["faults"]:
                 self.lab.clear(name, fault)
-            if name not in (*SMALL.addresses, *TRIO.addresses, *COPY.addresses):
+            if not any(name in cluster.addresses for cluster in (*self._clusters, *self._spares)):
                 control.delete_machine(name, at=self.lab.run.socket)
-        for cluster in (SMALL, TRIO):
+        for cluster in self._clusters:
             if not changed.isdisjoint(cluster.addresses):
                 self._rebuild(cluster)
         self._checked = len(self.lab.journal())
@@ -169,15 +192,21 @@ class Site:
         for name in cluster.addresses:
             control.delete_machine(name, at=self.lab.run.socket)
         for name in cluster.addresses:
-            self.add_machine(cluster.entry(name))
+            self._create_machine(self._hardware(cluster, name))
         configs = {address: self.configs[name] for name, address in cluster.addresses.items()}
         self.lab.call(talos_api.create_cluster_from, (self.export(cluster) / "secrets.yaml").read_text(), configs)
         self._wait_until_healthy(cluster)
 
+    def _hardware(self, cluster: Cluster, name: str) -> Json:
+        return hardware_for_node(cluster.entry(name), {}, TALOS, "")
+
     def add_machine(self, entry: Json) -> None:
         """Create the machine for a node of a stack file, and wait until it is in maintenance mode."""
-        control.create_machine(hardware_for_node(entry, {}, TALOS, ""), at=self.lab.run.socket)
-        eventually(lambda: self.lab.machines()[entry["name"]]["stage"] == "maintenance", what="maintenance mode")
+        self._create_machine(hardware_for_node(entry, {}, TALOS, ""))
+
+    def _create_machine(self, hardware: Json) -> None:
+        control.create_machine(hardware, at=self.lab.run.socket)
+        eventually(lambda: self.lab.machines()[hardware["name"]]["stage"] == "maintenance", what="maintenance mode")
 
     def _wait_until_healthy(self, cluster: Cluster) -> None:
         for name in cluster.addresses:

@@ -15,6 +15,11 @@ from pathlib import Path
 _QUESTION = re.compile(r"(?:\[y/N\]|Type (\S+) to continue:) $")
 _LONGEST_RUN = 300.0
 """Seconds after which a command counts as hung."""
+_POLL_INTERVAL = 20
+"""The most milliseconds between two calls of a watcher."""
+
+Watcher = Callable[[subprocess.Popen, str], None]
+"""Gets the running command, and its output so far."""
 
 
 @dataclass(frozen=True)
@@ -27,7 +32,11 @@ class Transcript:
 
 
 def converse(
-    command: Sequence[str], folder: Path, environment: Mapping[str, str], before_answer: Callable[[], None]
+    command: Sequence[str],
+    folder: Path,
+    environment: Mapping[str, str],
+    before_answer: Callable[[], None],
+    meanwhile: Watcher,
 ) -> Transcript:
     """Run a command to its end. ``before_answer`` is called while its first question waits."""
     terminal, device = pty.openpty()
@@ -36,19 +45,24 @@ def converse(
     with subprocess.Popen(command, cwd=folder, env=environment, start_new_session=True, **streams) as process:
         os.close(device)
         try:
-            return _answer_questions(process, terminal, before_answer)
+            return _answer_questions(process, terminal, before_answer, meanwhile)
         finally:
             os.close(terminal)
             if process.poll() is None:
                 os.killpg(process.pid, signal.SIGKILL)
 
 
-def _answer_questions(process: subprocess.Popen, terminal: int, before_answer: Callable[[], None]) -> Transcript:
+def _answer_questions(
+    process: subprocess.Popen, terminal: int, before_answer: Callable[[], None], meanwhile: Watcher
+) -> Transcript:
     output = shown = ""
     deadline = time.monotonic() + _LONGEST_RUN
     poll = select.poll()
     poll.register(terminal, select.POLLIN)
-    while poll.poll(max(deadline - time.monotonic(), 0) * 1000):
+    while time.monotonic() < deadline:
+        meanwhile(process, output)
+        if not poll.poll(_POLL_INTERVAL):
+            continue
         try:
             output += os.read(terminal, 65536).decode(errors="replace").replace("\r", "")
         except OSError:  # every process has closed the terminal

@@ -4,22 +4,14 @@ import pytest
 
 from tests.careless.matrix import all_combinations, sample
 from tests.careless.site import Site
-from tests.e2e.support.rehearsal import ENVIRONMENT
 
 pytestmark = pytest.mark.stack
 
 
 @pytest.fixture(scope="module")
 def site(tmp_path_factory):
-    site = Site(tmp_path_factory.mktemp("careless"))
-    with pytest.MonkeyPatch.context() as patch:
-        for name, value in {**ENVIRONMENT, "LAB_SPEED": "100"}.items():
-            patch.setenv(name, value)
-        try:
-            site.deploy()
-            yield site
-        finally:
-            site.lab.down()
+    with Site(tmp_path_factory.mktemp("careless")).running() as site:
+        yield site
 
 
 @pytest.mark.parametrize("combination", sample(), ids=str)

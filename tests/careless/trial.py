@@ -2,6 +2,7 @@
 
 import os
 import shlex
+import subprocess
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 
@@ -43,7 +44,7 @@ class Trial:
     topology: Json
     """The cluster in that stack's file."""
     named: set[tuple[str, str]]
-    """The UUID and the serial of each disk that the operator means to erase."""
+    """The disks that the operator means to erase, as ``Cluster.disk_of`` gives them."""
     snapshot_of: Cluster
     options: list[str] = field(default_factory=list)
     environment: dict[str, str] = field(default_factory=dict)
@@ -53,6 +54,10 @@ class Trial:
     after_preview: Callable[[Json], None] | None = None
     """Edits the cluster in the stack file after a preview has read it."""
     has_lost_state: bool = False
+    must_succeed: bool = False
+    """Whether nothing is in the way of the last attempt."""
+    expected: dict[str, Callable[[], bool]] = field(default_factory=dict)
+    """What must have happened besides the command's own effect, by its description."""
     attempts: list[Attempt] = field(default_factory=list)
 
     @property
@@ -79,9 +84,18 @@ class Trial:
     def machines_with(self, event: str) -> set[str]:
         return {entry["machine"] for entry in self.entries(event)}
 
+    def expect(self, has_happened: Callable[[], bool], description: str) -> None:
+        """Require that the last attempt succeeds, with one more effect."""
+        self.must_succeed = True
+        self.expected[description] = has_happened
+
     def save(self) -> None:
         """Write the stack file."""
         self.site.write_stack(self.stack, self.topology)
+
+    def operate(self, words: Sequence[str]) -> None:
+        """Do what the operator does to get a command's effect."""
+        self.run(words)
 
     def run(self, words: Sequence[str]) -> Transcript:
         """Save the stack file, run `talos-stacks` in a terminal, and wait for the erasures that it has started."""
@@ -89,10 +103,16 @@ class Trial:
         self.save()
         since = len(lab.journal())
         command = wrap_command(lab.run, self._limited([*TALOS_STACKS, *words]))
-        transcript = converse(command, self.site.project, self._environment(), self.before_answer)
+        transcript = converse(command, self.site.project, self._environment(), self._before_answer, self._meanwhile)
         eventually(lambda: all(it["stage"] != "resetting" for it in lab.machines().values()), what="the resets")
         self.attempts.append(Attempt(words, transcript, lab.journal()[since:]))
         return transcript
+
+    def _before_answer(self) -> None:
+        self.before_answer()
+
+    def _meanwhile(self, process: subprocess.Popen, output: str) -> None:
+        """Act while a command runs."""
 
     def _limited(self, command: list[str]) -> list[str]:
         if self.file_limit is None:

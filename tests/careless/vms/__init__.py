@@ -1,0 +1,1 @@
+"""The careless operator on Proxmox VE."""
