@@ -164,7 +164,7 @@ def test_recovery_in_a_lab_contacts_no_host(api, stack, monkeypatch):
 
 def test_failed_task_is_reported_with_its_reason(api, stack):
     api.exit_status = "VM is locked (backup)"
-    assert stack.outcome().endswith("as VM 121 and could not be deleted: Proxmox VE: VM is locked (backup)")
+    assert "as VM 121 and could not be deleted: Proxmox VE: VM is locked (backup) (task UPID:" in stack.outcome()
     assert "DELETE" not in api.requests
 
 
