@@ -81,6 +81,8 @@ def test_plan_describes_a_held_vm_on_a_dead_host_from_the_state(hold_worker, tmp
     cluster["nodes"][1]["host"] = "pve2"
     stack = hold_worker(cluster)
     asyncio.run(hosts.take_down(Store(stack.site.path), stack.site.machines, "pve2"))
+    # This harness never bootstraps etcd, and a first update needs every host.
+    monkeypatch.setattr("talos_stacks.components.nodes.proxmox.outage._Site.first_update_errors", lambda *_: ())
     request_report(tmp_path, monkeypatch)
     stack.preview(cluster)
     assert reported().machines["small-worker"].old == reported().machines["small-worker"].new
