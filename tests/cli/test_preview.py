@@ -176,6 +176,13 @@ def test_unreachable_node_does_not_count_as_unchanged(nodes: FakeNodes) -> None:
     assert summary.has_changes and "   lab-worker-01: it is off" in list(lines(summary))
 
 
+def test_node_whose_vm_is_given_up_is_not_said_to_stop_the_update(nodes: FakeNodes) -> None:
+    del nodes.texts["lab-worker-01"]
+    stack = read("lab", nodes.checkout)
+    digest = replace(NO_STEPS, report=ProgramReport(outage=HostOutage(given_up={"lab-worker-01": "pve2"})))
+    assert build_preview(stack, digest, nodes.state(stack), query_nodes=True).unreachable == ()
+
+
 def test_node_whose_machine_a_replacement_has_removed_is_not_reported_as_unreachable(nodes: FakeNodes) -> None:
     del nodes.texts["lab-worker-01"]
     stack = read("lab", nodes.checkout)

@@ -5,6 +5,7 @@ import pytest
 from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
 from tests.e2e.support.rehearsal import Json, Rehearsal
 from tests.e2e.support.small import small_cluster
+from tests.versions import NEXT_KUBERNETES_PATCH
 
 pytestmark = [pytest.mark.stack, pytest.mark.exhaustive, pytest.mark.timeout(1200)]
 
@@ -49,14 +50,20 @@ def test_nodes_of_a_dead_host_are_held_and_rebuilt_and_their_stale_vms_are_stopp
 
         for name, vm_id in LOST.items():
             rehearsal.node(name).update(host="pve", vmId=vm_id + 1000)
+        rehearsal.node("cp-1")["memory"] += 1024
+        rehearsal.topology["versions"]["kubernetes"] = NEXT_KUBERNETES_PATCH
         rehearsal.save()
         assert "can only give up" in rehearsal.up(fails=True)
+        since = len(rehearsal.journal())
         output = run(rehearsal, "up", "--yes")
+        configured = [entry["machine"] for entry in rehearsal.journal()[since:] if entry["event"] == "configuration"]
+        assert list(dict.fromkeys(configured))[:2] == list(LOST)
         assert "the VM with the ID 121 is given up" in output and "/etc/pve/nodes/pve2/qemu-server/121.conf" in output
         assert all(item["inputs"].get("nodeName") != "pve2" for item in rehearsal.state() if "inputs" in item)
         assert rehearsal.steps() == {}
 
         run(rehearsal, "lab", "host", "pve2", "up")
+        assert "small-worker: its stale VM 121 runs on pve2" in rehearsal.cli_result("status").stdout
         output = run(rehearsal, "up", "--yes")
         assert "qm destroy 121 --purge" in output and "qm destroy 1121" not in output
         running = {int(number) for number, vm in store.read()["vms"].items() if vm["running"]}

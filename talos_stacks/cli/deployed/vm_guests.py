@@ -9,6 +9,7 @@ from talos_stacks.clients.proxmox_vm import ObservedVm, observe_vm
 from talos_stacks.deployed.vm_identity import Guest, VmIdentity
 from talos_stacks.pulumi_state import StateIndex, StateResource, reveal, tokens
 
+NO_CLIENT = "its provider has no endpoint and API token in the state"
 _CONCURRENCY = 10
 
 
@@ -38,13 +39,21 @@ def find_guests(vms: Sequence[StateResource], state: StateIndex) -> list[FoundGu
     return asyncio.run(find_all())
 
 
-async def _find(vm: StateResource, state: StateIndex, slots: asyncio.Semaphore) -> FoundGuest:
-    identity, provider = VmIdentity.of(vm, state), reveal(state.provider_inputs(vm))
+def provider_client(resource: StateResource, state: StateIndex) -> Client | None:
+    """Return a client with the settings of a resource's provider, or None if the decrypted state lacks them."""
+    provider = reveal(state.provider_inputs(resource))
     endpoint, token = provider.get("endpoint"), provider.get("apiToken")
     if not isinstance(endpoint, str) or not isinstance(token, str) or not is_token(token):
-        return FoundGuest(identity, error="its provider has no endpoint and API token in the state")
+        return None
+    return Client(endpoint, token, insecure=provider.get("insecure") in ("true", True))
+
+
+async def _find(vm: StateResource, state: StateIndex, slots: asyncio.Semaphore) -> FoundGuest:
+    identity, client = VmIdentity.of(vm, state), provider_client(vm, state)
+    if client is None:
+        return FoundGuest(identity, error=NO_CLIENT)
     try:
-        async with slots, Client(endpoint, token, insecure=provider.get("insecure") in ("true", True)) as client:
+        async with slots, client:
             entry = await client.find_guest(identity.vm_id)
             if entry is None:
                 return FoundGuest(identity)

@@ -9,7 +9,7 @@ A node that stays takes these steps, as far as it needs them:
 
 The steps that take it down share one drain, so a config that needs a reboot moves ahead of the Kubernetes upgrade.
 Nodes with a new address move before all that, one at a time. A move includes the changes of machine and config.
-A replaced node is removed and joins again. Retiring nodes are removed last.
+A replaced node is removed and joins again, before all others if its machine is gone. Retiring nodes are removed last.
 
 Control planes go one at a time, then the workers zone by zone and in batches. What only the running cluster knows can
 change that order: unhealthy and half-done nodes go first, and the control plane with the VIP is the last to go down.

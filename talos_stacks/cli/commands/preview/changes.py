@@ -260,9 +260,10 @@ def build_preview(
     changes_nodes = reapplied or any(map(step_kinds, digest.steps))
     if query_nodes or (query_reapplied and can_query and changes_nodes):
         use_routes(topology)
+        running_nodes = [node for node in nodes if node.name not in digest.outage.given_up]
         with routes_during_moves(topology, summary.old_addresses):
-            credentials = accepted_credentials(nodes, state)
-            answers = running_configs.fetch_at_either_address(nodes, summary.old_addresses, credentials)
+            credentials = accepted_credentials(running_nodes, state)
+            answers = running_configs.fetch_at_either_address(running_nodes, summary.old_addresses, credentials)
         compared = [answer for answer in answers if query_nodes or answer.error or answer.node.name in reapplied]
         summary = _with_manual_edits(summary, prepared, state, compared)
         running = {answer.node.name: answer.text for answer in answers if answer.text and answer.node.name in reapplied}

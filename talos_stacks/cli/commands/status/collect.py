@@ -7,6 +7,7 @@ from dataclasses import dataclass, field, replace
 
 from talos_stacks.cli.commands.status import gateway
 from talos_stacks.cli.commands.status.gateway import OpenPorts
+from talos_stacks.cli.commands.status.stale_vms import StaleVmReport, query_stale_vms
 from talos_stacks.clients.kubernetes import Client, KubernetesError, nodes
 from talos_stacks.clients.kubernetes.nodes import Node as KubernetesNode
 from talos_stacks.clients.talos import Code, Credentials, CredentialsError, TalosError, address_map
@@ -20,6 +21,7 @@ from talos_stacks.lifecycle.inspection.effects import Inspection, inspect_node
 from talos_stacks.lifecycle.inspection.probes import RunningNode
 from talos_stacks.machinery import ConfigError, Configuration, parse_configuration
 from talos_stacks.machinery.contract import DEFAULT_RELEASE
+from talos_stacks.pulumi_state import StateIndex
 from talos_stacks.topology import Node, Topology
 
 _STATUS_PROBE = WaitOptions(timeout=12, call_timeout=3, attempts=1)
@@ -45,6 +47,7 @@ class ClusterObservation:
     """What is not in effect on each node that responds."""
     cut_off: frozenset[str] = frozenset()
     """The names of the nodes that respond, but whose kubelet has stopped renewing its Lease."""
+    stale_vms: StaleVmReport = field(default_factory=StaleVmReport)
 
     @property
     def is_unreachable(self) -> bool:
@@ -61,9 +64,12 @@ class NoKubeconfig:
 
 
 async def observe_cluster(
-    topology: Topology, credentials: Credentials, secrets: Mapping[str, str]
+    topology: Topology, credentials: Credentials, secrets: Mapping[str, str], resources: StateIndex | None = None
 ) -> ClusterObservation:
-    """Query the cluster once. ``secrets`` has the cloud's credentials. Raises CredentialsError."""
+    """Query the cluster once. ``secrets`` has the cloud's credentials. Raises CredentialsError.
+
+    With the decrypted ``resources`` of the state, the VMs that were given up are queried too.
+    """
     slots = asyncio.Semaphore(_CONCURRENCY)
     async with _STATUS_PROBE.client_pool(credentials) as client_pool:
 
@@ -71,11 +77,12 @@ async def observe_cluster(
             async with slots:
                 return await node_status.query_node(client_pool, node)
 
-        etcd, kubernetes, machines, open_ports = await asyncio.gather(
+        etcd, kubernetes, machines, open_ports, stale_vms = await asyncio.gather(
             etcd_maintenance.collect_report(client_pool, topology.members),
             _list_kubernetes_nodes(client_pool, topology),
             asyncio.gather(*map(query_node, topology.nodes)),
             gateway.query_open_ports(topology, secrets),
+            query_stale_vms(resources or StateIndex()),
         )
         reports = dict(zip((node.name for node in topology.nodes), machines, strict=True))
         heartbeats = {beat.node.name: beat for beat in kubernetes} if isinstance(kubernetes, list) else {}
@@ -93,7 +100,9 @@ async def observe_cluster(
 
         responding = (node for node in topology.nodes if not reports[node.name].unknown)
         inspections = dict(await asyncio.gather(*map(inspect, responding)))
-    observed = ClusterObservation(reports, etcd, matched, open_ports=open_ports, inspections=inspections)
+    observed = ClusterObservation(
+        reports, etcd, matched, open_ports=open_ports, inspections=inspections, stale_vms=stale_vms
+    )
     if isinstance(kubernetes, NoKubeconfig):
         return replace(observed, kubernetes_error=kubernetes.reason, unchecked=kubernetes)
     if isinstance(kubernetes, str):

@@ -24,6 +24,7 @@ from talos_stacks.machineconfig.diff import normalize_configs
 from talos_stacks.machineconfig.plan import checked_plan
 from talos_stacks.machinery import ConfigError
 from talos_stacks.machinery.identity import certificate_expiry
+from talos_stacks.pulumi_state import StateIndex
 from talos_stacks.releases.compatibility import is_kubernetes_step
 from talos_stacks.releases.versions import Version, image_version
 from talos_stacks.topology import Node, Topology
@@ -42,6 +43,8 @@ class DesiredState:
     finals: Mapping[str, str] = field(repr=False)
     """The rendered machine configs, by node. Empty if the files have errors, which does not prevent a status."""
     error_summary: str = ""
+    resources: StateIndex | None = field(default=None, repr=False)
+    """The decrypted Pulumi state, or None if the credentials come from a talosconfig."""
 
     @classmethod
     def of(cls, context: ClusterContext, unchecked: Plan, errors: tuple[Finding, ...]) -> "DesiredState":

@@ -5,7 +5,7 @@ import asyncio
 import sys
 from collections.abc import Callable, Iterator, Mapping
 from concurrent.futures import Future
-from dataclasses import asdict
+from dataclasses import asdict, replace
 from pathlib import Path
 from typing import Any
 
@@ -23,6 +23,7 @@ from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.findings import plural
 from talos_stacks.machineconfig.plan import unchecked_plan
+from talos_stacks.pulumi_state import StateIndex
 from talos_stacks.topology.platforms import PLATFORMS
 
 _COLUMNS = (
@@ -45,12 +46,15 @@ def load_desired(
     plan, errors = unchecked_plan(load_topology(stack), stack.patches)
     if isinstance(source, Path):
         context = ClusterContext.of(stack, plan.topology, running_configs.read_talosconfig(source))
+        resources = None
     else:
         needs_secrets = plan.secrets or PLATFORMS[plan.topology.platform.kind].secrets
         secrets = backend.secret_config(stack) if needs_secrets and stack.may_have_secrets else {}
-        deployed = with_unfinished_work(state.from_resources(stack, source(), secrets), plan.topology)
+        entries = source()
+        resources = StateIndex(entries)
+        deployed = with_unfinished_work(state.from_resources(stack, entries, secrets), plan.topology)
         context = ClusterContext.of(stack, plan.topology, deployed)
-    return context, DesiredState.of(context, plan, errors)
+    return context, replace(DesiredState.of(context, plan, errors), resources=resources)
 
 
 def clear_screen(options: argparse.Namespace) -> None:
@@ -63,7 +67,7 @@ async def _poll_and_print(
     options: argparse.Namespace, desired: DesiredState, stack: StackFile, credentials: Credentials
 ) -> int:
     while True:
-        observed = await observe_cluster(desired.topology, credentials, desired.secrets)
+        observed = await observe_cluster(desired.topology, credentials, desired.secrets, desired.resources)
         status = Status.of(stack.name, desired, observed, lambda: backend.is_updating(stack))
         clear_screen(options)
         if options.output == "json":

@@ -67,6 +67,7 @@ class Status:
             *_version_findings(desired, observed),
             *_node_findings(topology, observed),
             *gateway.findings(stack, topology, observed.open_ports, observed.machines),
+            *observed.stale_vms.findings,
             *_row_findings(nodes, is_updating),
             *_cluster_findings(topology, observed),
             *_expiry_findings(expiries),
@@ -78,7 +79,13 @@ class Status:
             nodes,
             findings,
             tuple(_pending_changes(desired, observed)),
-            (*notes, *_held_notes(desired, observed), *_secure_boot_notes(observed), *support.notes),
+            (
+                *notes,
+                *_held_notes(desired, observed),
+                *_secure_boot_notes(observed),
+                *observed.stale_vms.notes,
+                *support.notes,
+            ),
         )
 
 

@@ -1,0 +1,63 @@
+"""Report the VMs that updates have given up on Proxmox VE. Each still has its node's address and credentials."""
+
+from dataclasses import dataclass, field
+
+from talos_stacks.cli.deployed.vm_guests import NO_CLIENT, provider_client
+from talos_stacks.clients.proxmox import Client, ProxmoxError
+from talos_stacks.clients.proxmox_vm import observe_vm
+from talos_stacks.deployed.vm_identity import Guest, VmIdentity
+from talos_stacks.pulumi_state import StateIndex
+from talos_stacks.pulumi_state.host_outage import stale_vms
+from talos_stacks.pulumi_state.vm_uuids import stale_uuids
+
+_MANUAL = "docs/how-to/proxmox.md#if-a-host-is-down"
+
+
+@dataclass
+class StaleVmReport:
+    """``findings`` has the stale VMs that run, or that may. ``notes`` has the others that still exist."""
+
+    findings: list[str] = field(default_factory=list)
+    notes: list[str] = field(default_factory=list)
+
+
+async def query_stale_vms(state: StateIndex) -> StaleVmReport:
+    """Query Proxmox VE if the decrypted state has stale VMs. The token goes only to the endpoint in the state."""
+    report = StaleVmReport()
+    in_use = {vm.id for vm in state.machines.values()}  # A failed update can leave the record of a VM that stays.
+    recorded = {vm_id: name for vm_id, name in stale_vms(state).items() if vm_id not in in_use}
+    pool, uuids = state.only("PoolLegacy"), stale_uuids(state, recorded)
+    for vm_id, name in recorded.items():
+        subject = f"{name}: its stale VM {vm_id}"
+        client = provider_client(pool, state) if pool else None
+        if pool is None or client is None:
+            report.findings.append(f"{subject} cannot be checked: {NO_CLIENT}")
+            continue
+        identity = VmIdentity(name, int(vm_id), uuids.get(vm_id, ""), [str(pool.id)])
+        try:
+            async with client:
+                await _check(client, identity, subject, report)
+        except ProxmoxError as error:
+            report.findings.append(f"{subject} cannot be checked: {error}")
+    return report
+
+
+async def _check(client: Client, identity: VmIdentity, subject: str, report: StaleVmReport) -> None:
+    entry = await client.find_guest(identity.vm_id)
+    if entry is None or entry["type"] != "qemu":
+        return
+    host = entry["node"]
+    if not (await client.hosts()).get(host):  # The entry's status is that of the moment before the host failed.
+        report.notes.append(f"{subject} is on {host}, which is offline; keep it from starting there ({_MANUAL})")
+        return
+    vm = await observe_vm(client, host, identity.vm_id)
+    if identity.difference(Guest.of(entry, vm)):  # Another guest has got the ID.
+        return
+    removal = "`talos-stacks preview` prints the command that deletes it"
+    if vm.config.get("onboot"):
+        condition = "runs" if vm.is_running else "starts at boot"
+        report.findings.append(f"{subject} {condition} on {host} with the node's address; `talos-stacks up` stops it")
+    elif vm.is_running:
+        report.findings.append(f"{subject} runs on {host} with the node's address; {removal}")
+    else:
+        report.notes.append(f"{subject} is stopped on {host}; {removal}")
