@@ -6,6 +6,7 @@ from collections.abc import Collection, Iterator, Sequence
 import pulumi
 
 from talos_stacks.clients.talos import TalosError
+from talos_stacks.deployed.admin_credentials import admin_candidates
 from talos_stacks.deployed.state import DeployedState
 from talos_stacks.findings import join_names
 from talos_stacks.health.conditions import in_maintenance
@@ -16,7 +17,6 @@ from talos_stacks.pulumi_state.host_outage import HostOutage, marked_vms
 from talos_stacks.topology import Node, Topology
 
 from .confirmed_inputs import bind_input
-from .rollout.etcd_backup import admin_candidates
 
 
 def report_outage(outage: HostOutage) -> None:

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any
 import pulumi
 
 from talos_stacks.clients.talos import Credentials
+from talos_stacks.deployed.admin_credentials import admin_candidates
 from talos_stacks.deployed.state import DeployedState
 from talos_stacks.findings import join_names
 from talos_stacks.health.polling import WaitOptions
@@ -18,7 +19,6 @@ from talos_stacks.pulumi_state.begun_update import BEGUN, TARGETS, begun_output,
 from talos_stacks.topology import Topology
 
 from .rollout.context import log_progress
-from .rollout.etcd_backup import admin_candidates
 from .sdk_patches import store_outputs
 from .state.release import release_output
 

@@ -5,6 +5,7 @@ from collections.abc import Collection
 import pulumi
 
 from talos_stacks.clients.talos import address_map
+from talos_stacks.deployed.admin_credentials import admin_candidates
 from talos_stacks.deployed.state import DeployedState
 from talos_stacks.health.reconfigure import is_confirmed
 from talos_stacks.lifecycle.node.direct_route import describe_missing_route, without_direct_route
@@ -12,7 +13,6 @@ from talos_stacks.lifecycle.node.local_routes import check_route_to_new_machines
 from talos_stacks.topology import Topology
 
 from ..relay.trust import NodeTrust
-from .etcd_backup import admin_candidates
 
 
 async def require_direct_routes(topology: Topology, state: DeployedState, rejoining: Collection[str]) -> None:

@@ -10,6 +10,7 @@ import pulumi
 
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.clients.talos.pool import Addressable
+from talos_stacks.deployed.admin_credentials import admin_candidates
 from talos_stacks.deployed.state import DeployedState
 from talos_stacks.health.polling import WaitOptions
 from talos_stacks.lifecycle.node.spec import NodeRef
@@ -100,14 +101,6 @@ def _warn_of_missing_backup(step: str) -> None:
 
 def _control_planes(state: DeployedState) -> list[NodeRef]:
     return [NodeRef(name, node.address) for name, node in sorted(state.nodes.items()) if node.is_controlplane]
-
-
-def admin_candidates(state: DeployedState) -> list[Credentials]:
-    """Issue credentials from the state. Those of the program resolve only after a rotation."""
-    from talos_stacks.lifecycle.rotation.apply import credentials  # not needed in a preview
-
-    trusted = "\n".join(authority.crt for authority in state.talos_cas)
-    return [credentials(authority, trusted) for authority in state.talos_cas]
 
 
 def _wait_options(topology: Topology) -> WaitOptions:

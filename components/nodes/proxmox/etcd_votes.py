@@ -3,14 +3,13 @@
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 
+from talos_stacks.deployed.admin_credentials import admin_candidates
 from talos_stacks.deployed.state import DeployedState
 from talos_stacks.health import etcd
 from talos_stacks.health.members import EtcdCluster
 from talos_stacks.health.probes import NODE_PROBE
 from talos_stacks.health.quorum import majority
 from talos_stacks.lifecycle.node.spec import NodeRef
-
-from ...rollout.etcd_backup import admin_candidates
 
 
 @dataclass(frozen=True)
