@@ -51,7 +51,7 @@ def parse_error(words: list[str]) -> str:
     with redirect_stdout(io.StringIO()), redirect_stderr(io.StringIO()) as errors, suppress(SystemExit):
         options, unknown = parser().parse_known_args(words)
         if "pulumi_options" in options:
-            unknown = [word for word in unknown if word.startswith("-") and word != "--replace"]
+            unknown = [word for word in unknown if word.startswith("-") and word not in ("--replace", "--exclude")]
         errors.write(" ".join(word for word in unknown if word != VALUE))
     is_mention = re.search(r"arguments are required|expected one argument|'[A-Z]+'", errors.getvalue())
     return "" if is_mention else errors.getvalue()
