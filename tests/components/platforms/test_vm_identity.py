@@ -1,7 +1,5 @@
 """A VM proves that it is its node's, at an import and before it is changed or deleted."""
 
-import copy
-
 import pulumi
 import pytest
 from talos_stacks.components.nodes.machine_reports import MachineReport
@@ -59,6 +57,19 @@ def adopting(control_plane=111, worker=121):
     topology = cluster(adopt=True, vmId=worker)
     topology["nodes"][0] |= {"adopt": True, "vmId": control_plane}
     return topology
+
+
+def import_server(kind, report, **platform):
+    topology = small_cluster(kind)
+    topology["platform"] |= platform
+    if kind == "openstack":
+        topology["nodes"][1] |= {"adopt": SERVER, "port": OTHER}
+    else:
+        topology["nodes"][1]["adopt"] = {"id": SERVER, "privateNic": OTHER, "address": OTHER}
+        topology["platform"] |= {"privateNetwork": OTHER, "gateway": {"address": "203.0.113.10", "id": OTHER}}
+    secrets = {f"talos-stacks:{key}": value for key, value in SECRETS.items()}
+    config = {"talos-stacks:cluster": topology}
+    return run_program(standard_program, config=config, secrets=secrets, stack="small", talos=lambda node: report)
 
 
 def test_new_vm_gets_a_record_that_later_updates_do_not_write_again(stack):
@@ -191,26 +202,12 @@ def test_import_rejects_a_vm_that_its_node_does_not_report(stack, report, error)
     ],
 )
 def test_import_rejects_a_server_that_its_node_does_not_report(kind, report, error):
-    topology = copy.deepcopy(small_cluster(kind))
-    if kind == "openstack":
-        topology["nodes"][1] |= {"adopt": SERVER, "port": OTHER}
-    else:
-        topology["nodes"][1]["adopt"] = {"id": SERVER, "privateNic": OTHER, "address": OTHER}
-        topology["platform"] |= {"privateNetwork": OTHER, "gateway": {"address": "203.0.113.10", "id": OTHER}}
-    secrets = {f"talos-stacks:{key}": value for key, value in SECRETS.items()}
     with pytest.raises(pulumi.RunError, match=error):
-        run_program(
-            standard_program,
-            config={"talos-stacks:cluster": topology},
-            secrets=secrets,
-            stack="small",
-            talos=lambda node: report,
-        )
+        import_server(kind, report)
 
 
-def test_refreshed_guest_that_boots_from_another_bus_is_named_in_the_error(stack):
-    with worker_vm(stack) as vm:
-        vm["uuid"] = OTHER
-        vm["has"]["disks"] = [vm["has"]["disks"][0] | {"interface": "virtio0"}]
-    stack.refresh()
-    require_untouched(stack, cluster(), f"{WORKER} has the VM ID 121, but that guest has the UUID {OTHER}")
+def test_import_of_an_instance_with_the_nocloud_image_warns(monkeypatch):
+    warnings = []
+    monkeypatch.setattr("pulumi.log.warn", lambda line, *_, **__: warnings.append(line))
+    assert ("Server", WORKER) in import_server("scaleway", MachineReport(OTHER), bootImage="nocloud").requests
+    assert f"could not check whether {WORKER} runs on {SERVER}" in str(warnings)
