@@ -12,7 +12,7 @@ pytestmark = pytest.mark.stack
 
 WORKER = "small-worker"
 VMS = {"proxmox": "VmLegacy", "openstack": "Instance", "scaleway": "Server"}
-REPLACING_KEYS = {"proxmox": ("vmId", [221, 222, 223]), "openstack": ("bootVolume", [{"size": 40}, None, None])}
+REPLACING_KEYS = {"proxmox": ("vmId", [221, 222, 223])}
 """A key of the node, and a value for each replacement in a test. Other platforms use `talos-stacks replace`."""
 
 
@@ -27,8 +27,7 @@ class Replacement:
         self.since = len(rehearsal.journal())
         self.entry = dict(rehearsal.node(WORKER))
         if self.kind in REPLACING_KEYS:
-            key = REPLACING_KEYS[self.kind][0]
-            self._write({name: it for name, it in {**self.entry, key: value}.items() if it is not None})
+            self._write({**self.entry, REPLACING_KEYS[self.kind][0]: value})
 
     def revert(self):
         self._write(self.entry)
