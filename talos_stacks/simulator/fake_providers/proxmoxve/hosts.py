@@ -51,6 +51,9 @@ async def take_down(store: Store, machines: SimulatorClient, host: str, *, cuts_
         stopped = [vm for vm in state["vms"].values() if cuts_power and vm["node"] == host and vm["running"]]
         for vm in stopped:
             vm["running"] = False
+        for vm in state["vms"].values():
+            if cuts_power and vm["node"] == host:
+                vm.pop("task", None)  # A task is a process of its host.
     for vm in stopped:
         if vm["machine"]:
             await machines.power(vm["uuid"], "off")
