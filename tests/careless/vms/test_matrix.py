@@ -33,7 +33,7 @@ def judge(site, name):
 
 
 def test_sample(pair):
-    judge(pair, "destroy+id_reused_during_question")
+    judge(pair, "unchanged+id_reused_before_refresh")
 
 
 @pytest.mark.exhaustive
