@@ -83,6 +83,11 @@ class MovingNodes:
         for resource in machine.resources:
             if isinstance(resource, pulumi.CustomResource) and not await resource.id.future():
                 raise OperationError(f"{node.name}: its move is unfinished, because its machine was not updated")
+        if self._power.confirm_update:
+            try:
+                await self._power.confirm_update(node.name)
+            except pulumi.RunError as error:
+                raise OperationError(str(error)) from None
 
 
 async def _unless_orphaned(work: asyncio.Task[None]) -> None:

@@ -1,13 +1,18 @@
 """Which nodes may move to another address, and what the plan and the state make of a move."""
 
+import asyncio
 from dataclasses import replace
+from unittest.mock import AsyncMock, patch
 
 import pulumi
 import pytest
 from talos_stacks.components.changes.irreversible_steps import irreversible_steps
-from talos_stacks.components.moving_nodes import check_invocation
+from talos_stacks.components.moving_nodes import MovingNodes, check_invocation
+from talos_stacks.components.nodes.base import ProvisionedNode
 from talos_stacks.components.relay.trust import NodeTrust
+from talos_stacks.components.rollout.machine_change import PowerBehavior
 
+from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.provider.resources.membership import MembershipResource
 from talos_stacks.machineconfig.address_move import has_static_address, with_endpoint, with_network_of
 from tests.components.changes.support import (
@@ -93,6 +98,20 @@ def test_replacement_and_partial_update_are_rejected(monkeypatch):
     monkeypatch.setenv("PULUMI_OPTION_TARGET", "urn")
     with pytest.raises(pulumi.RunError, match="--target or --exclude"):
         check_invocation(moves, ())
+
+
+def test_move_fails_if_the_platform_does_not_show_the_update_of_its_machine():
+    async def confirm_update(name):
+        raise pulumi.RunError(f"{name}: after the update, its VM has 2 cores, and not 4")
+
+    change = change_of(WORKER)
+    node = change.pending.moves[0].node
+    machine = ProvisionedNode(node.name, str(node.address), resources=())
+    moving = MovingNodes(
+        change.topology, change.state, lambda *_: machine, PowerBehavior(confirm_update=confirm_update)
+    )
+    with patch("pulumi.ResourceHook"), pytest.raises(OperationError, match="lab-worker-01: after the update"):
+        asyncio.run(moving._update(node, AsyncMock()))
 
 
 def test_move_ends_with_its_membership_and_can_then_be_undone():
