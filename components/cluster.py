@@ -75,7 +75,7 @@ from .sdk_patches import run_blocking
 from .secrets_rotation import SecretsRotation
 from .state.address_mapping import AddressMapping
 from .state.cert_renewal import CertRenewal
-from .state.disk_gaps import remove_disk_gaps
+from .state.disk_gaps import has_disk_gaps, remove_disk_gaps
 from .state.failed_creates import replace_failed_creates
 from .state.failed_updates import require_refresh_after_failure
 from .state.previous import PreviousState, StateReader, renamed_cluster_error
@@ -243,6 +243,7 @@ async def read_previous(plan: Plan, readers: StateReaders) -> Previous:
 def _unplannable_changes(plan: Plan, previous: Previous) -> list[str]:
     changes = {
         "renews a client certificate": previous.has_renewed_certificate,
+        "removes a detached disk from the state": has_disk_gaps(previous.resources),
         # A plan records the import ID, which is a path of the process that made the plan.
         "imports the machine secrets": previous.secrets_to_import is not None,
         # A preview shows the current secrets, and the update passes new ones to every node.

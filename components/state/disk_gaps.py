@@ -4,10 +4,16 @@ Pulumi passes an ignored list to the provider as the state has it, and an empty 
 """
 
 import copy
+from collections.abc import Sequence
 
 import pulumi
 
-from talos_stacks.pulumi_state import StateResource, tokens
+from talos_stacks.pulumi_state import Resource, StateResource, tokens
+
+
+def has_disk_gaps(state: Sequence[Resource]) -> bool:
+    """Return whether the migration changes a state. Pulumi then rejects a saved plan, and options such as --replace."""
+    return remove_disk_gaps(pulumi.StateMigrationArgs("", list(state))) is not None
 
 
 def remove_disk_gaps(args: pulumi.StateMigrationArgs) -> pulumi.StateMigrationResult | None:

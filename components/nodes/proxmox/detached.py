@@ -52,8 +52,11 @@ class DetachedDisks:
         volumes = (drive.volume for drive in vm.unused_drives.values())
         return next((volume for volume in volumes if self.is_of(name, volume, disk)), "")
 
-    def describe_doubt(self, name: str, vm: ObservedVm, disk: WantedDisk) -> tuple[str, str] | None:
-        """Return a problem and a hint if a volume's data may be on an unused disk whose owner is unknown."""
+    def describe_doubt(self, name: str, vm: ObservedVm, disk: WantedDisk, *, has_rival: bool) -> tuple[str, str] | None:
+        """Return a problem and a hint if a volume's data may be on an unused disk whose owner is unknown.
+
+        ``has_rival`` says that another volume lacks its disk too.
+        """
         owners = self.owners.get(name, {})
         unknown = {key: drive.volume for key, drive in vm.unused_drives.items() if drive.volume not in owners}
         if not unknown:
@@ -63,8 +66,12 @@ class DetachedDisks:
         problem = (
             f"would get an empty disk, but its data may be on an unused disk of {name}: {', '.join(unknown.values())}"
         )
+        # A pasted command must not give a volume the data of another one, or attach one disk to two slots.
+        choice, argument = volume, volume
+        if has_rival or len(unknown) > 1:
+            choice, argument = "the DISK that has its data", "DISK"
         hint = (
-            f"to give it {volume}, run `qm set {vm.vm_id} --{disk.interface} {data_drive(disk, volume).text}`; for an"
+            f"to give it {choice}, run `qm set {vm.vm_id} --{disk.interface} {data_drive(disk, argument).text}`; for an"
             f" empty disk, first keep the unused one at a spare slot with `qm set {vm.vm_id} --{spare} {volume}`, or"
             f" delete {key} with its data in the VM's Hardware tab"
         )

@@ -143,14 +143,17 @@ class SharedVms:
         self.detached.update(name, vm, self._owned(name), plan.wanted)
         self.errors += self._check_slots(node, plan, vm.drives)
         missing = [disk for disk in plan.wanted if disk.interface not in vm.drives]
-        restored = {disk.interface: volume for disk in missing if (volume := self._find_old_volume(node, vm, disk))}
+        restored = {}
+        for disk in missing:
+            if volume := self._find_old_volume(node, vm, disk, has_rival=len(missing) > 1):
+                restored[disk.interface] = volume
         # The provider restarts a VM without a drain if it finds a disk without the option aio, as on an imported VM.
         needs_direct_change = has_other_disks or self._vms[name].is_imported
         is_state_outdated = any(disk.interface in self._owned(name) for disk in missing)
         if name in self.shared or needs_direct_change or restored or is_state_outdated:
             self.shared[name] = replace(plan, restored=restored)
 
-    def _find_old_volume(self, node: ProxmoxNode, vm: ObservedVm, disk: WantedDisk) -> str:
+    def _find_old_volume(self, node: ProxmoxNode, vm: ObservedVm, disk: WantedDisk, *, has_rival: bool) -> str:
         """Return the unused disk that a volume without a disk gets back, if any. Report what happens otherwise."""
         path = (*self._topology.place_of(node), *disk.key)
         if not disk.key:
@@ -160,7 +163,7 @@ class SharedVms:
         elif volume := self.detached.old_volume(node.name, vm, disk):
             pulumi.log.warn(f"{node.name}: {disk.key[-1]} gets its unused disk {volume} back, with the data on it")
             return volume
-        elif doubt := self.detached.describe_doubt(node.name, vm, disk):
+        elif doubt := self.detached.describe_doubt(node.name, vm, disk, has_rival=has_rival):
             self.errors.append(Finding.at(path, NOTHING, *doubt))
         elif disk.interface in self._owned(node.name):
             pulumi.log.warn(f"{node.name}: the disk of {disk.key[-1]} is gone, so it gets a new, empty one")
@@ -209,6 +212,8 @@ class SharedVms:
             drive = drives[disk.interface]
             if self.detached.is_of(node.name, drive.volume, disk):  # Its owner has attached it again.
                 continue
+            if not plan.is_changed and self._is_imported_with(node.name, disk.interface, drive):
+                continue
             path = (*self._topology.place_of(node), *disk.key, "slot")
             message = f"is taken: {node.name} has the disk {drive.volume} at {disk.interface}"
             hint = "use a free slot"
@@ -216,6 +221,12 @@ class SharedVms:
                 command = f"qm set {vm_id} --{disk.interface} {drive.with_options(serial=disk.serial).text}"
                 hint = f"if that disk has the data of {disk.key[-1]}, run `{command}`; otherwise use a free slot"
             yield Finding.at(path, int(disk.interface.removeprefix("scsi")), message, hint)
+
+    def _is_imported_with(self, name: str, interface: str, drive: Drive) -> bool:
+        """Return whether the state of an imported VM has this disk, which may be named after another VM ID."""
+        stored = self._owned(name).get(interface, {})
+        volume = f"{stored.get('datastoreId')}:{stored.get('pathInDatastore')}"
+        return self._vms[name].is_imported and drive.volume == volume
 
     async def _adopt(self, node: ProxmoxNode) -> None:
         """Compare the disks of a VM with ``adopt``. The provider's list serves if it has exactly the wanted ones."""

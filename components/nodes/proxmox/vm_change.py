@@ -47,6 +47,8 @@ class VmChange:
         wanted = {disk["interface"]: disk for disk in owned_disks(inputs) if disk.get("interface")}
         datastores: dict[str, str] = {}
         sizes: dict[str, int] = {}
+        # After half an import, the state lists disks that the stack does not own. Their first tags detach none of them.
+        changes_disks = rewrites_disks or bool(shared and shared.is_changed)
         if shared and shared.is_changed:
             datastores = {
                 disk.interface: disk.datastore for disk in shared.wanted if disk.interface in shared.restarting
@@ -67,7 +69,7 @@ class VmChange:
             tags=inputs.get("tags") if any(path[0] == "tags" for path in changed) else None,
             datastores=datastores,
             sizes=sizes,
-            detached=sorted(stored.keys() - wanted.keys()),
+            detached=sorted(stored.keys() - wanted.keys()) if changes_disks else (),
             rewrites_disks=rewrites_disks,
         )
 

@@ -14,6 +14,7 @@ from talos_stacks.simulator.fake_providers.proxmoxve import volumes
 from tests.components.platforms import proxmox as support
 from tests.components.platforms.plugin import StepError
 from tests.components.platforms.proxmox import CSI_DISK, UPDATE, VOLUMES, cluster, worker_vm
+from tests.reports import reported, request_report
 
 deployed = support.deployed
 stack = support.stack
@@ -190,6 +191,18 @@ def test_volume_gets_no_empty_disk_beside_an_unused_one_of_unknown_origin(stack)
     assert volume_ids(stack)["scsi2"] == volumes.volume_id(disk)
 
 
+@pytest.mark.parametrize(
+    ("detached", "added"), [(["scsi4", "scsi2"], {}), (["scsi4"], {"spool": {"slot": 7, "size": 100}})]
+)
+def test_error_does_not_guess_which_volume_an_unused_disk_belongs_to(stack, detached, added):
+    with worker_vm(stack) as vm:
+        for interface in detached:
+            volumes.detach(vm, interface)
+    stack.refresh()
+    error = assert_rejected(stack, cluster(volumes=VOLUMES | added), "would get an empty disk")
+    assert re.findall(r"--scsi\d (\S+),discard", error) == ["DISK", "DISK"]
+
+
 def test_removed_volume_that_was_attached_again_by_hand_is_accepted(stack):
     disk = volumes.attached(read(stack))["scsi2"]
     stack.up(cluster(volumes=ONLY_LOGS))
@@ -197,6 +210,16 @@ def test_removed_volume_that_was_attached_again_by_hand_is_accepted(stack):
         volumes.configure(vm, disk | {"serial": ""}, is_running=True)
     stack.up(cluster())
     assert volume_ids(stack)["scsi2"] == volumes.volume_id(disk)
+
+
+def test_update_that_forgets_a_detached_disk_does_without_a_saved_plan(stack, tmp_path, monkeypatch):
+    with worker_vm(stack) as vm:
+        volumes.detach(vm, "scsi2")
+    stack.refresh()
+    for expected in (["removes a detached disk from the state"], []):
+        request_report(tmp_path, monkeypatch)
+        stack.up(cluster(volumes=ONLY_LOGS))
+        assert list(reported().unplannable) == expected
 
 
 def test_vm_without_its_system_disk_gets_no_empty_one(stack):

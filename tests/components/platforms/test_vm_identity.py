@@ -10,7 +10,17 @@ from talos_stacks.pulumi_state.vm_uuids import VM_IDENTITY, recorded_uuid
 from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
 from tests.components.mocked import run_program, standard_program
 from tests.components.platforms.deployment import Deployment
-from tests.components.platforms.proxmox import REPLACE, UPDATE, WORKER, cluster, deployed, stack, worker_vm
+from tests.components.platforms.proxmox import (
+    CSI_DISK,
+    REPLACE,
+    UPDATE,
+    VOLUMES,
+    WORKER,
+    cluster,
+    deployed,
+    stack,
+    worker_vm,
+)
 from tests.components.platforms.sites import SECRETS
 from tests.e2e.support.small import small_cluster
 
@@ -171,6 +181,30 @@ def test_rejected_import_resumes_although_its_vm_has_the_old_name(stack):
     assert UPDATE in stack.preview(adopting())
     assert UPDATE in stack.up(adopting())
     assert recorded(stack) == actual(stack)
+
+
+def test_resumed_import_does_not_take_an_unlisted_disk_for_a_removed_one(stack):
+    without_vms(stack)
+    with worker_vm(stack) as vm:
+        vm["has"]["protection"] = True
+    topology = adopting()
+    topology["nodes"][1] |= {"volumes": {"logs": VOLUMES["logs"]}, "cores": 7}
+    with pytest.raises(pulumi.RunError, match="7 does not match"):
+        stack.up(topology)
+    topology["nodes"][1]["cores"] = 2
+    assert UPDATE in stack.preview(topology)
+
+
+def test_imported_disk_that_is_named_after_another_vm_does_not_block_updates(stack):
+    without_vms(stack)
+    with worker_vm(stack) as vm:
+        vm["has"]["disks"][1].update(pathInDatastore="vm-100-disk-1", serial="")
+        vm["has"]["disks"].append(CSI_DISK)
+    stack.up(adopting())
+    assert stack.preview(cluster()) == []
+    with worker_vm(stack) as vm:
+        vm["has"]["disks"][1]["pathInDatastore"] = "vm-9999-pvc-2"
+    require_untouched(stack, cluster(), "2 is taken", Deployment.preview)
 
 
 def test_import_rejects_the_vm_of_another_node_in_the_preview(stack):
