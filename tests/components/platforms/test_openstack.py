@@ -434,3 +434,10 @@ def test_boot_volume_grows_in_place_and_cannot_go_back(stack: Deployment) -> Non
     assert stack.preview(larger) == []
     with pytest.raises(pulumi.RunError, match=r"bootVolume.size: 40 is less than the current size on .* \(50\)"):
         stack.preview(cluster())
+
+
+def test_boot_volume_is_removed_and_added_by_a_replacement(stack: Deployment) -> None:
+    for boot_volume, source in ((None, "imageId"), ({"size": 40}, "blockDevices")):
+        assert replaced(stack.up(cluster(bootVolume=boot_volume))) == {"Instance", "VolumeAttach"}
+        assert stack.resource("Instance", WORKER)["inputs"].keys() & {"imageId", "blockDevices"} == {source}
+        assert stack.up(cluster(bootVolume=boot_volume)) == []

@@ -190,6 +190,15 @@ async def test_failed_update_stores_values_that_were_never_applied(openstack: Pl
     assert (await openstack.update(SERVER, resource_id, state, wrong))["flavorName"] == "m1.large"
 
 
+async def test_boot_source_is_required_only_at_creation(openstack: Plugin, factory: str) -> None:
+    inputs = await server(openstack, factory)
+    device = {"sourceType": "image", "destinationType": "volume", "uuid": inputs["imageId"], "volumeSize": 40}
+    assert (await openstack.check(SERVER, inputs | {"blockDevices": [device]}))[1] == []
+    del inputs["imageId"]
+    assert (await openstack.check(SERVER, inputs))[1] == []
+    assert "Neither a boot device, image ID, or image name" in await error_of(openstack.create(SERVER, inputs))
+
+
 async def test_user_data_limit_applies_after_base64_encoding(openstack: Plugin) -> None:
     inputs = {"name": "cp-01", "flavorName": "m1.large", "imageId": "x", "networks": [{"port": "y"}]}
     assert (await openstack.check(SERVER, inputs | {"userData": "a" * 49149}))[1] == []

@@ -73,8 +73,6 @@ class Server(OpenStackResource):
             failures.append(Failure("networks", "networks: the lab only simulates one entry"))
         if "flavorName" not in inputs:
             failures.append(Failure("flavorName", "flavorName: the lab only simulates flavors by name"))
-        if (inputs.get("imageId", _NO_IMAGE) != _NO_IMAGE) == ("blockDevices" in inputs):
-            failures.append(Failure("imageId", "imageId: set either imageId or a block device created from an image"))
         data = inputs.get("userData")
         if isinstance(data, str) and len(base64.b64encode(data.encode())) > _MAX_USER_DATA:
             failures.append(Failure("userData", f"userData: is too long; Nova takes {_MAX_USER_DATA} bytes of base64"))
@@ -108,7 +106,10 @@ class Server(OpenStackResource):
             raise ProviderError("The requested availability zone is not available")
         if port is None:
             raise ProviderError("networks: the lab only simulates servers with one port")
-        image = get(planned, "blockDevices", 0, "uuid") or planned["imageId"]
+        # The provider accepts both sources or neither in its check, and here ignores an image beside a boot volume.
+        image = get(planned, "blockDevices", 0, "uuid") or planned.get("imageId")
+        if not image:
+            raise ProviderError("Neither a boot device, image ID, or image name were able to be determined")
         for kind, target in (("port", port), ("server group", group), ("image", image)):
             if target and get(inventory, target, "kind") != kind:
                 raise ProviderError(f"{kind} {target} could not be found")
