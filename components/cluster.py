@@ -540,6 +540,8 @@ async def create_machines(
     gates = machine_plan.watch(gates)
     migration = MigrationOrder(topology, topology.migration) if topology.migration else None
     node_order = NodeOrder(plan, rollout, deployed, change.replaced, change.rebuilt)
+    if not migration:
+        send(node_order.rebuilds.report())
     existing = deployed.nodes if module.reboots else ()
     machine_order = MachineOrder(topology, rollout, existing, None if migration else node_order)
     blank = blank_machines(topology, deployed.configured)

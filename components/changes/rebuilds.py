@@ -1,15 +1,33 @@
-"""Reject the changes that would have to precede a node that must rejoin first.
+"""Reject the changes that would have to precede a node that must join or rejoin first.
 
 A change that an earlier update has begun cannot be taken back, so it is never rejected here.
 """
 
 from collections.abc import Collection, Iterator
 
+from talos_stacks.deployed.state import DeployedState
 from talos_stacks.findings import Finding, join_names
 from talos_stacks.lifecycle.rotation.spec import KINDS
 from talos_stacks.releases.versions import Version, image_version
+from talos_stacks.topology import Topology
 
 from .change import StackChange
+
+_VOTERS_FOR_A_REBOOT = 3
+"""With fewer etcd members, the quorum check lets none go down until the new control planes vote."""
+
+
+def missing_voters(topology: Topology, state: DeployedState) -> list[str]:
+    """Return the new control planes that must join before an existing one can reboot. A renamed one is not new."""
+    if topology.migration:
+        return []
+    new = [
+        node.name
+        for node in topology.controlplanes
+        if node.name not in state.nodes and str(node.address) not in state.addresses.values() and not node.hold
+    ]
+    members = len(topology.controlplanes) - len(new)
+    return new if 0 < members < _VOTERS_FOR_A_REBOOT else []
 
 
 def check_rebuilds(change: StackChange, replaced: Collection[str], rebuilt: Collection[str]) -> Iterator[Finding]:
@@ -21,14 +39,16 @@ def check_rebuilds(change: StackChange, replaced: Collection[str], rebuilt: Coll
         return
     rejoining = {*replaced, *rebuilt}
     if control_planes := [node.name for node in change.topology.controlplanes if node.name in rejoining]:
-        yield from _check_kubernetes(change, join_names(control_planes))
+        yield from _check_kubernetes(change, f"the replacement of {join_names(control_planes)}")
+    elif new := missing_voters(change.topology, change.state):
+        yield from _check_kubernetes(change, f"the addition of {join_names(new)}")
     if rebuilt:
         names = join_names(sorted(rebuilt))
         yield from _check_rotations(change, names)
         yield from _check_moves(change, names, rebuilt)
 
 
-def _check_kubernetes(change: StackChange, names: str) -> Iterator[Finding]:
+def _check_kubernetes(change: StackChange, conflict: str) -> Iterator[Finding]:
     """A control plane joins before the upgrade, and its kubelet must not be a minor version ahead of an API server."""
     desired = change.topology.versions.kubernetes
     running: list[Version] = []
@@ -37,7 +57,7 @@ def _check_kubernetes(change: StackChange, names: str) -> Iterator[Finding]:
     if not running or max(running).contract >= desired.contract:
         return
     if any(change.pending.outdated_kubernetes(node) for _, node in change.existing_nodes):
-        problem = f"is a new minor version, and cannot share an update with the replacement of {names}"
+        problem = f"is a new minor version, and cannot share an update with {conflict}"
         hint = f"set it to {max(running)} and run `up`, then set it to {desired} and run `up` again"
         yield Finding.at(("versions", "kubernetes"), str(desired), problem, hint)
 

@@ -11,16 +11,18 @@ import pulumi
 from talos_stacks.clients.talos import NotReady
 from talos_stacks.deployed.state import DeployedState
 from talos_stacks.once import Once
+from talos_stacks.program_report import ProgramReport
 from talos_stacks.pulumi_cli.invocation import is_partial_update
 from talos_stacks.releases.versions import image_version
 from talos_stacks.topology import Node, Topology
 
+from ..changes.rebuilds import missing_voters
 from .hooks import Rollout
 from .registry import wait_for_steps
 
 
 class RebuildOrder:
-    """The waits that put rebuilds first. Without a rebuild or a replaced control plane, none of them waits."""
+    """The waits that put rebuilds first. Without a rebuild or a joining control plane, none of them waits."""
 
     def __init__(
         self,
@@ -36,12 +38,13 @@ class RebuildOrder:
         self._state = state
         self._rebuilt: list[Node] = []
         self._before_kubernetes: list[Node] = []
-        if not state.is_bootstrapped or not (replaced or rebuilt) or is_partial_update(pulumi.get_stack()):
-            replaced = rebuilt = ()  # A partial update must keep the order of the dependencies in the state.
+        joining: Collection[str] = {*replaced, *missing_voters(topology, state)}
+        if not state.is_bootstrapped or not (joining or rebuilt) or is_partial_update(pulumi.get_stack()):
+            joining = rebuilt = ()  # A partial update must keep the order of the dependencies in the state.
         for node in topology.nodes:
             if node.name in rebuilt and (node.is_controlplane or self._can_serve_new_workers(rebuilt)):
                 self._rebuilt.append(node)
-            if node in self._rebuilt or (node.is_controlplane and node.name in replaced):
+            if node in self._rebuilt or (node.is_controlplane and node.name in joining):
                 self._before_kubernetes.append(node)
         self._first = Once(self._find_first)
 
@@ -50,10 +53,17 @@ class RebuildOrder:
         """Whether any node may go first."""
         return bool(self._rebuilt)
 
+    def report(self) -> ProgramReport:
+        """Return this order for the plan that a command shows."""
+        return ProgramReport(
+            rejoining_first=[node.name for node in self._rebuilt],
+            joining_before_upgrades=[node.name for node in self._before_kubernetes],
+        )
+
     def is_independent_of_kubernetes(self, node: Node) -> bool:
         """Return whether a node joins with the new Kubernetes version, without waiting for the upgrade.
 
-        The upgrade follows the reboots of all control planes, and those need the vote of every replaced one.
+        The upgrade follows the reboots of all control planes, and those need the votes of the joining ones.
         """
         return node in self._before_kubernetes
 

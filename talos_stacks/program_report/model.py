@@ -59,6 +59,10 @@ class ProgramReport:
     found: FoundWork = field(default_factory=FoundWork)
     growing: Sequence[str] = ()
     """The nodes that need a reboot to fill a larger disk."""
+    rejoining_first: Sequence[str] = ()
+    """The nodes that have lost their machines, and rejoin before any healthy node changes."""
+    joining_before_upgrades: Sequence[str] = ()
+    """The nodes that join or rejoin without waiting for a Kubernetes upgrade."""
     migrations: Mapping[str, VmMigration] = field(default_factory=dict)
     """The VMs that migrate to another host, by node name."""
     machines: Mapping[str, MachineChange] = field(default_factory=dict)

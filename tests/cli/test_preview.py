@@ -486,3 +486,17 @@ def test_plan_promises_no_drain_if_the_stack_turns_drains_off():
     pending = PendingChanges(zoned_topology(["a1"], drain={"timeout": 0}), with_configs(DeployedState(), {"a1": ""}))
     summary = Preview("lab", rollout=plan_of(PulumiPreview((upgrade_of("a1"),), (), ()), pending))
     assert list(lines(summary))[:2] == ["Cordoned and rebooted: a1", "No drain: rollout.drain.timeout is 0"]
+
+
+def test_nodes_join_in_the_plan_when_they_do_in_the_update():
+    report = ProgramReport(rejoining_first=["lost"], joining_before_upgrades=["lost", "third"])
+    upgrade = (VersionChange(KUBERNETES, NEXT_KUBERNETES_PATCH, ()),)
+    summary = Preview("lab", kubernetes=upgrade, joining=("new", "third"), rejoining=("lost", "reset"), report=report)
+    assert list(sections(summary)) == [
+        ("Nodes that rejoin first, on their new machines", ["lost"]),
+        ("Nodes that join before the upgrades", ["third"]),
+        ("Kubernetes, component by component", [f"{KUBERNETES} -> {NEXT_KUBERNETES_PATCH}"]),
+        ("Nodes that join", ["new"]),
+        ("Nodes that rejoin after being reset or recreated", ["reset"]),
+    ]
+    assert dict(sections(replace(summary, kubernetes=())))["Nodes that join"] == ["new, third"]

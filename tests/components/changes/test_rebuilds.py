@@ -8,7 +8,16 @@ from talos_stacks.components.changes.rebuilds import check_rebuilds
 from talos_stacks.components.secrets_rotation import _node_inputs
 
 from talos_stacks.pulumi_state.begun_update import BegunUpdate, Targets
-from tests.components.changes.support import change_of, edit_node, errors, lab_plan, unchanged, versions
+from tests.components.changes.support import (
+    change_of,
+    combined,
+    edit_node,
+    errors,
+    lab_plan,
+    unchanged,
+    versions,
+    without,
+)
 from tests.versions import KUBERNETES, NEXT_KUBERNETES_PATCH, NEXT_TALOS_PATCH, PREVIOUS_KUBERNETES
 
 CONTROL_PLANE, WORKER = "lab-controlplane-03", "lab-worker-02"
@@ -57,6 +66,23 @@ def test_only_a_control_plane_keeps_a_minor_upgrade_out_of_its_replacement():
     assert rejections(change, WORKER) == []
     (error,) = check_rebuilds(change, [CONTROL_PLANE], [])
     assert f"cannot share an update with the replacement of {CONTROL_PLANE}" in str(error)
+
+
+def test_third_control_plane_joins_before_a_minor_upgrade():
+    two = lab_plan(combined(versions(kubernetes=PREVIOUS_KUBERNETES), without(CONTROL_PLANE)))
+    (error,) = map(str, check_rebuilds(change_of(deployed=two), [], []))
+    assert f"cannot share an update with the addition of {CONTROL_PLANE}" in error
+    assert f"set it to {PREVIOUS_KUBERNETES} and run `up`, then set it to {KUBERNETES}" in error
+    assert not list(check_rebuilds(change_of(versions(kubernetes=PREVIOUS_KUBERNETES), deployed=two), [], []))
+
+
+def test_fourth_or_renamed_control_plane_shares_an_update_with_a_minor_upgrade():
+    def add_fourth(cluster):
+        cluster["nodes"].append(cluster["nodes"][2] | {"name": "fourth", "address": NEW_ADDRESS})
+
+    three = lab_plan(versions(kubernetes=PREVIOUS_KUBERNETES))
+    for edit in (add_fourth, edit_node(2, name="renamed")):
+        assert not list(check_rebuilds(change_of(edit, deployed=three), [], []))
 
 
 def upgrade_has_begun():

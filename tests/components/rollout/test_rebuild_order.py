@@ -10,7 +10,7 @@ from talos_stacks.components.rollout.dependencies import MachineOrder, NodeOrder
 from talos_stacks.components.rollout.planner import Planner
 from talos_stacks.components.rollout.registry import NodeRegistry
 
-from tests.components.changes.support import change_of, lab_plan, unchanged, versions
+from tests.components.changes.support import change_of, lab_plan, unchanged, versions, without
 from tests.components.rollout.support import CONTROL_PLANES, WORKERS, settle
 from tests.versions import NEXT_KUBERNETES_PATCH, NEXT_TALOS_PATCH, PREVIOUS_KUBERNETES
 
@@ -28,7 +28,7 @@ class Resource:
 
 
 async def run_update(probe, change, rebuilt=(), replaced=(), slow=None):
-    """Return the steps in their order. Like its gate, a control plane's reboot waits until every other one votes."""
+    """Return the steps in their order. Like its gate, a control plane's reboot waits until etcd can do without it."""
     topology, replaced = change.topology, {*rebuilt, *replaced}
     names = [node.name for node in topology.nodes]
     machines, memberships, releases, applies = ({name: Resource() for name in names} for _ in range(4))
@@ -48,12 +48,15 @@ async def run_update(probe, change, rebuilt=(), replaced=(), slow=None):
     order = NodeOrder(change.plan, rollout, change.state, replaced, rebuilt)
     machine_order = MachineOrder(topology, rollout, change.state.nodes, order)
     steps = []
+    new = set(CONTROL_PLANES) - change.state.nodes.keys()
 
     async def take(step, resource, depends_on):
         for dependency in await pulumi.Output.from_input(depends_on).future():
             await dependency.done.wait()
         kind, name = step
-        if kind in ("machine", "release") and name in set(CONTROL_PLANES) - replaced - probe.unhealthy:
+        if kind in ("machine", "release") and name in set(CONTROL_PLANES) - new - replaced - probe.unhealthy:
+            for other in new:  # The quorum check needs three voters.
+                await applies[other].done.wait()
             for other in replaced.intersection(CONTROL_PLANES):
                 if other in rebuilt or machines[other].done.is_set():
                     await applies[other].done.wait()
@@ -119,3 +122,10 @@ async def test_worker_joins_after_the_control_planes_have_its_minor_version_and_
         change = change_of(deployed=lab_plan(versions(kubernetes=PREVIOUS_KUBERNETES)))
     steps = await run_update(probe, change, [WORKER])
     assert max(steps.index(("config", name)) for name in CONTROL_PLANES) < steps.index(("config", WORKER))
+
+
+@pytest.mark.parametrize("new", [CONTROL_PLANES[1:], CONTROL_PLANES[2:]], ids=["from one", "from two"])
+async def test_new_control_planes_join_before_the_reboots_that_need_their_votes(probe, new):
+    steps = await run_update(probe, change_of(PATCH_RELEASES, deployed=lab_plan(without(*new))))
+    last_join = max(steps.index(("config", name)) for name in new)
+    assert last_join < steps.index(("machine", CONTROL_PLANES[0])) < steps.index(KUBERNETES)

@@ -86,7 +86,14 @@ def sections(preview: Preview) -> Iterator[tuple[str, Sequence[str | ValueChange
     manifests = ["objects that differ from them are applied after the control planes"]
     is_upgrade_only = (preview.talos or preview.kubernetes) and not (changed or preview.changes_own_manifests)
     choices = [describe_choices("NODE")] if any(NO_ENDPOINT not in row for row in preview.unreachable) else []
+    arriving = (*preview.rejoining, *preview.joining)
+    first = [name for name in arriving if name in preview.report.rejoining_first]
+    before_upgrades = preview.report.joining_before_upgrades if preview.kubernetes else ()
+    early = [name for name in arriving if name in before_upgrades and name not in first]
+    joining = [name for name in preview.joining if name not in (*first, *early)]
+    rejoining = [name for name in preview.rejoining if name not in (*first, *early)]
     candidates: tuple[tuple[str, Sequence[str | ValueChange]], ...] = (
+        ("Nodes that rejoin first, on their new machines", _erased_rows(first)),
         (
             "Nodes that move to another address, one at a time",
             [f"{name}: {' -> '.join(preview.moving[name])}" for name in plan.nodes_with(StepKind.MOVE)],
@@ -99,13 +106,14 @@ def sections(preview: Preview) -> Iterator[tuple[str, Sequence[str | ValueChange
             "Platform resources",
             [*_resource_rows(preview), *batches[StepKind.MACHINE]],
         ),
+        ("Nodes that join before the upgrades", _erased_rows(early)),
         (f"Talos: {order}", _talos_rows(preview) + batches[StepKind.UPGRADE]),
         (
             "Kubernetes, component by component",
             [_format_version(change) for change in preview.kubernetes] + batches[StepKind.KUBERNETES],
         ),
-        ("Nodes that join", _node_rows(preview.joining)),
-        ("Nodes that rejoin after being reset or recreated", _erased_rows(preview.rejoining)),
+        ("Nodes that join", _node_rows(joining)),
+        ("Nodes that rejoin after being reset or recreated", _erased_rows(rejoining)),
         (f"Machine configs: {order}", [*changed, *batches[StepKind.CONFIG]]),
         (
             "Edited on the nodes, and reverted by this update: to keep an edit, add it to a patch",
