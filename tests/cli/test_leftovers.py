@@ -30,12 +30,13 @@ def confirmation(monkeypatch, capsys):
         vm = {"urn": f"::::{tokens.CLUSTER}${tokens.PROXMOX_NODE}${tokens.PROXMOX_VM}::cp-1", "type": tokens.PROXMOX_VM}
         monkeypatch.setattr(destroy.backend, "decrypted_resources", lambda _: [vm])
         monkeypatch.setattr(destroy, "_require_deletable", lambda _: HostOutage())
+        monkeypatch.setattr(destroy, "find_guests", lambda *_: [])
         deployed = Mock(locations=DEPLOYED, role_of=lambda name: "worker" if name == "w" else "controlplane")
         monkeypatch.setattr(destroy.state, "from_resources", lambda *_: deployed)
         monkeypatch.setattr(kubernetes, "Identity", Mock())
         monkeypatch.setattr(kubernetes, "get", AsyncMock(side_effect=responses))
         with pytest.raises(CliError, match="nothing was done"):
-            destroy.run(Namespace(yes=False))
+            destroy.run(Namespace(yes=False, delete_unchecked_vms=False))
         return capsys.readouterr().err.splitlines()
 
     return run

@@ -5,6 +5,7 @@ from dataclasses import replace
 import pytest
 from talos_stacks.components.nodes.proxmox.migration_rules import HostFacts, MigrationFacts, obstacles, reasons_to_stop
 
+from talos_stacks.clients.proxmox_vm import ObservedVm
 from talos_stacks.pulumi_state.inputs import reboot_causes
 from talos_stacks.pulumi_state.vm_migrations import VmMigration
 
@@ -17,11 +18,12 @@ TARGET = replace(SOURCE, name="pve2")
 GPU = {"local_resources": ["hostpci0"], "mapped-resource-info": {"hostpci0": {"name": "gpu"}}}
 
 
-def facts(config=None, answer=None, **changes):
+def facts(config=None, answer=None, is_running=True, **changes):
     defaults = {"cpu": "x86-64-v2-AES", "scsi0": "thin:vm-121-disk-0,size=32G", "net0": "virtio=BC:24,bridge=vmbr0"}
     disks = [{"volid": "thin:vm-121-disk-0"}, {"volid": "thin:vm-121-cloudinit", "cdrom": 1}]
-    preconditions = {"running": 1, "local_disks": disks, "local_resources": [], **(answer or {})}
-    found = MigrationFacts("w-1", 121, defaults | (config or {}), preconditions, SOURCE, TARGET, False, False, [])
+    preconditions = {"local_disks": disks, "local_resources": [], **(answer or {})}
+    vm = ObservedVm(121, "pve1", defaults | (config or {}), is_running=is_running)
+    found = MigrationFacts("w-1", vm, preconditions, SOURCE, TARGET, None, False, [], [])
     return replace(found, **changes)
 
 
@@ -46,7 +48,7 @@ def objection(**objections):
         facts({"scsi9": "ceph:vm-9999-pvc-1"}),
         facts(answer={"mapped-resource-info": {"hostpci0": {"name": "vgpu", "live-migration": 1}}}),
         facts(answer=snapshot("tank:vm-121-disk-0"), replication_targets=["pve2"]),
-        facts(is_ha_managed=True, may_command_ha=True),
+        facts(ha_state="started", may_command_ha=True),
     ],
 )
 def test_vm_migrates_live(vm):
@@ -56,7 +58,7 @@ def test_vm_migrates_live(vm):
 @pytest.mark.parametrize(
     ("vm", "reason"),
     [
-        (facts(answer={"running": 0}), "it is stopped"),
+        (facts(is_running=False), "it is stopped"),
         (facts(answer=GPU), "it uses hostpci0"),
         (facts(answer={"local_resources": ["amd-sev"]}), "it uses amd-sev"),
         (facts({"cpu": "flags=+aes,cputype=host"}, target=replace(TARGET, cpu="Xeon")), "its CPU type is host"),
@@ -84,10 +86,10 @@ def test_vm_migrates_offline(vm, reason):
         (facts(answer=disk("tank:base-900-disk-0/vm-121-disk-0")), "linked clone"),
         (facts(answer={"local_resources": ["usb0"]}), "the host's device usb0"),
         (facts(answer=GPU | objection(**{"unavailable-resources": ["hostpci0"]})), "mapping gpu has no device"),
-        (facts(is_ha_managed=True), "lacks Sys.Console"),
-        (facts(answer=GPU, is_ha_managed=True), "must be off"),
-        (facts(answer={"dependent-ha-resources": ["vm:111"]}, is_ha_managed=True), "vm:111 with it"),
-        (facts(answer=objection(**{"blocking-ha-resources": [{"sid": "vm:111"}]}), is_ha_managed=True), "HA rule"),
+        (facts(ha_state="started"), "lacks Sys.Console"),
+        (facts(answer=GPU, ha_state="started"), "must be off"),
+        (facts(answer={"dependent-ha-resources": ["vm:111"]}, ha_state="started"), "vm:111 with it"),
+        (facts(answer=objection(**{"blocking-ha-resources": [{"sid": "vm:111"}]}), ha_state="started"), "HA rule"),
     ],
 )
 def test_vm_cannot_migrate(vm, problem):
