@@ -30,7 +30,7 @@ def confirmation(monkeypatch, capsys):
         vm = {"urn": f"::::{tokens.CLUSTER}${tokens.PROXMOX_NODE}${tokens.PROXMOX_VM}::cp-1", "type": tokens.PROXMOX_VM}
         monkeypatch.setattr(destroy.backend, "decrypted_resources", lambda _: [vm])
         monkeypatch.setattr(destroy, "_require_deletable", lambda _: HostOutage())
-        monkeypatch.setattr(destroy, "find_guests", lambda *_: [])
+        monkeypatch.setattr(destroy, "_require_own_vms", lambda *_, **__: [])
         deployed = Mock(locations=DEPLOYED, role_of=lambda name: "worker" if name == "w" else "controlplane")
         monkeypatch.setattr(destroy.state, "from_resources", lambda *_: deployed)
         monkeypatch.setattr(kubernetes, "Identity", Mock())
