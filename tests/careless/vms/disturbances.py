@@ -61,11 +61,13 @@ def new_host_leaves_during_question(trial: VmTrial, _: Command) -> None:
     trial.before_answer = _lose_host(trial, edits.MIGRATE.keys["host"])
 
 
-def host_returns_during_question(trial: VmTrial, _: Command) -> None:
+def host_returns_during_question(trial: VmTrial, command: Command) -> None:
     def bring_back() -> None:
         trial.datacenter.bring_up(_host(trial))
         trial.site.wait_for_node(trial.cluster.target)
 
+    if not command.erases:  # The target is held, and a plan without another change has no question.
+        add_patch(trial, trial.cluster.sibling)
     trial.datacenter.take_down(_host(trial))
     trial.before_answer = bring_back
     _run_again(trial)

@@ -27,6 +27,8 @@ _CHANGES_NO_CLUSTER = tuple(f"{name} " for names in LEFT_OUT.values() for name i
 class VmTrial(Trial):
     """A disturbance may also act at a stage of the first attempt, and after that attempt."""
 
+    before_answer: Callable[[], None] | None = None
+    """Acts only at the first question of all attempts."""
     stage: Callable[[], bool] | None = None
     """Returns whether the update has come far enough for ``at_stage``."""
     at_stage: Callable[[subprocess.Popen], None] = lambda _: None
@@ -69,7 +71,7 @@ class VmTrial(Trial):
     def operate(self, words: Sequence[str]) -> None:
         """Run a command. If it fails, paste the command that it suggests, and then try again."""
         self.run(words)
-        assert self.stage is None, f"the command ended before the stage of the disturbance:\n{self.last.output}"
+        assert not (self.stage or self.before_answer), f"the command ended before the disturbance:\n{self.last.output}"
         if self.afterwards:
             self.afterwards()
         advice = suggested_command(self.last.output.removeprefix(self.last.shown)) if self.last.code else []
@@ -81,7 +83,6 @@ class VmTrial(Trial):
     def run(self, words: Sequence[str]) -> Transcript:
         self._states, self._is_abandoned = [self.datacenter.read()], False
         transcript = super().run(words)
-        self.before_answer = lambda: None
         self._end_period(
             output=transcript.output,
             plan=transcript.shown,
@@ -93,7 +94,9 @@ class VmTrial(Trial):
 
     def _before_answer(self) -> None:
         self._end_period(plan="", can_report=False)
-        super()._before_answer()
+        if disturb := self.before_answer:
+            self.before_answer = None
+            disturb()
         self._states = [self.datacenter.read()]
 
     def _meanwhile(self, process: subprocess.Popen, output: str) -> None:
