@@ -18,6 +18,7 @@ from talos_stacks.pulumi_state import resource_kind, resource_name
 from talos_stacks.simulator.fake_providers.proxmoxve.hosts import is_online
 from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
 from tests.components.mocked import adopted_server, run_program, standard_program
+from tests.components.platforms.cloud_api import cloud_api
 from tests.components.platforms.engine import Engine, Resource, Step
 from tests.components.platforms.plugin import LocalPlugin
 from tests.components.platforms.sites import SECRETS, Site
@@ -92,6 +93,7 @@ class Deployment:
         with (
             patch.dict(os.environ, PULUMI_OPTION_REPLACE=",".join(replace)),
             proxmox_api(self.site.path, cluster, self.site.machines),
+            cloud_api(self.site),
             patch.object(PreviousState, "resources", previous),
             patch.object(_CallbackServicer, "register_resource_hook", lambda _, hook: engine.add_hook(hook)),
             patch.object(_CallbackServicer, "register_error_hook", lambda _, hook: engine.add_hook(hook)),

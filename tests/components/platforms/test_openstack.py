@@ -7,7 +7,6 @@ from pathlib import Path
 from typing import Any
 from unittest.mock import AsyncMock
 
-import httpx
 import pulumi
 import pytest
 from talos_stacks.components.nodes.openstack.gateway import gateway_outputs
@@ -18,12 +17,11 @@ from talos_stacks.clients.openstack_forwards import FloatingIp, ForwardingRule, 
 from talos_stacks.clients.scaleway.gateway import PortForward
 from talos_stacks.internal_variables import MANAGED_PORT_FORWARDS
 from talos_stacks.pulumi_state import tokens
-from talos_stacks.simulator.cloud.openstack.boot_volumes import BootVolumes
-from talos_stacks.simulator.cloud.openstack.compute import Compute
-from talos_stacks.simulator.fake_providers.openstack.cloud import LIMITS, Cloud
+from talos_stacks.simulator.fake_providers.openstack.cloud import LIMITS
 from talos_stacks.simulator.fake_providers.store import Store
 from talos_stacks.topology import load
 from tests.advice.reading import named_in, replaced_urns
+from tests.components.platforms.cloud_api import answer_with_nova
 from tests.components.platforms.deployment import Deployment
 from tests.components.platforms.engine import Step
 from tests.components.platforms.plugin import StepError
@@ -66,19 +64,7 @@ def deployed(tmp_path_factory: pytest.TempPathFactory) -> Deployment:
 def stack(deployed: Deployment, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Deployment:
     """A deployed stack, whose own requests the simulator's Nova answers."""
     stack = deployed.copy(tmp_path)
-    cloud = Cloud(stack.site.machines, Store("openstack", ("things",), stack.site.path), dict)
-    nova = Compute({}, AsyncMock(), cloud.transaction)
-
-    async def call(
-        _: Session, service: str, method: str, path: str, body: Any = None, headers: Any = None
-    ) -> httpx.Response:
-        if service == "compute":
-            response = nova.answer(method, f"v2.1{path}", body)
-        else:
-            response = BootVolumes(cloud.transaction).answer(method, path.removeprefix("/"), body)
-        return httpx.Response(response.status, content=response.body)
-
-    monkeypatch.setattr(Session, "call", call)
+    answer_with_nova(monkeypatch, stack.site)
     return stack
 
 
