@@ -13,7 +13,7 @@ from talos_stacks.pulumi_state import Resource, StateResource, tokens
 
 def has_disk_gaps(state: Sequence[Resource]) -> bool:
     """Return whether the migration changes a state. Pulumi then rejects a saved plan, and options such as --replace."""
-    return remove_disk_gaps(pulumi.StateMigrationArgs("", list(state))) is not None
+    return remove_disk_gaps(pulumi.StateMigrationArgs("", [dict(resource) for resource in state])) is not None
 
 
 def remove_disk_gaps(args: pulumi.StateMigrationArgs) -> pulumi.StateMigrationResult | None:
