@@ -57,7 +57,7 @@ def test_only_changes_that_reboot_a_vm_are_reported(settings: dict[str, Any], ke
     assert reboot_causes(old, new, PLATFORMS["proxmox"]().reboots) == keys
     # The provider would apply these while the VM runs, or leave them pending, so only the program restarts the VM.
     by_provider = keys - {"volumes", "diskCache", "smbiosSerial"}
-    assert bool(needs_reboot(old, new, changed_properties(old, new))) is bool(by_provider), "the fake must agree"
+    assert bool(needs_reboot(changed_properties(old, new))) is bool(by_provider), "the fake must agree"
 
 
 @pytest.mark.parametrize(("kind", "settings"), [("openstack", {"flavor": "m1.huge"}), ("scaleway", {"type": "PRO2-S"})])
