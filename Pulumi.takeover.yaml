@@ -9,6 +9,7 @@ config:
       kubernetes: v1.35.4 # the running version; upgrade after the migration
       contract: v1.13 # the format of the patches that `kubeadm transcribe` writes; raise it after the migration
     secrets: { importFrom: machineSecrets } # the existing CAs and keys, stored by `talos-stacks kubeadm import`
+    imported: true # the cluster is older than this stack
     endpoint: https://k8s.example.net:6443 # the endpoint that clients already use
     network:
       nodes: 10.30.0.0/24

@@ -26,14 +26,19 @@ _IGNORED = re.compile(r"\..*|__pycache__.*|.*~|#.*#", re.DOTALL)
 """Hidden files, and the backups and autosave files of editors."""
 _MANIFEST_NAME = re.compile(r"[a-z0-9][a-z0-9-]*\.yaml(?:\.j2)?")
 _MANIFEST_NAME_HINT = "name it name.yaml or name.yaml.j2"
-_EARLIER_IMPORTED_PATCH = re.compile(r"70-.+-without|71-.+-imported")
+_EARLIER_IMPORTED_PATCH = re.compile(r"(?:70-.+-without|71-.+-imported)\.yaml\.j2")
 
 
 def is_imported_patch(topology: Topology, file: str) -> bool:
-    """Return whether a patch has a name that ``talos-stacks import`` gives to the settings of a running cluster."""
-    name = file.rpartition("/")[2].removesuffix(".yaml.j2")
-    is_current = topology.secrets.import_from and re.match(rf"7[0-9]-{topology.name}-", name)
-    return file.endswith(".yaml.j2") and bool(is_current or _EARLIER_IMPORTED_PATCH.fullmatch(name))
+    """Return whether a patch has the settings of a running cluster, as ``talos-stacks import`` wrote them."""
+    if topology.is_taken_over and has_import_name(topology, file):
+        return True
+    return bool(_EARLIER_IMPORTED_PATCH.fullmatch(file.rpartition("/")[2]))
+
+
+def has_import_name(topology: Topology, file: str) -> bool:
+    """Return whether a patch has a name that ``talos-stacks import`` gives to the patches of this cluster."""
+    return bool(re.fullmatch(rf"7[0-9]-{topology.name}-.*\.yaml\.j2", file.rpartition("/")[2]))
 
 
 def layer_folders(topology: Topology, node: Node) -> tuple[str, ...]:

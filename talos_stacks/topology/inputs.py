@@ -272,6 +272,9 @@ class ClusterNetworkArgs:
     """The cluster's DNS domain, which is the suffix of Service names."""
     discovery: bool | None = None
     """Let nodes find each other through the hosted Talos discovery service."""
+    exact_addresses: bool | None = field(default=None, metadata={"key": "exactAddresses"})
+    """Let the kubelet and etcd use only each node's own `address`, and no other in `nodes`. Set it if a program such
+    as kube-vip adds addresses to the nodes' links. A change reboots the control plane nodes, one at a time."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -1234,6 +1237,9 @@ class TopologyArgs:
     """The CPU architecture of the nodes. An image can override it."""
     secrets: SecretsArgs | None = None
     """The source of the machine secrets. If omitted, it is `{ generate: true }`."""
+    imported: bool | None = None
+    """The cluster ran before this stack, so the checks accept settings that work but that a new cluster should not
+    have. `talos-stacks import` and `kubeadm transcribe` write this key, and `secrets.importFrom` implies it."""
     endpoint: str | None = None
     """The URL of the Kubernetes API, including the port. Defaults to port 6443 on the VIP or, without one, on the
     only control plane node."""

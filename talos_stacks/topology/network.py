@@ -71,6 +71,9 @@ class ClusterNetwork(Site):
     """The cluster's DNS domain, which is the suffix of Service names."""
     discovery: Flag = True
     """Let nodes find each other through the hosted Talos discovery service."""
+    exact_addresses: Flag = False
+    """Let the kubelet and etcd use only each node's own `address`, and no other in `nodes`. Set it if a program such
+    as kube-vip adds addresses to the nodes' links. A change reboots the control plane nodes, one at a time."""
 
     @property
     def vips(self) -> tuple[IPv4Address | IPv6Address, ...]:

@@ -82,6 +82,9 @@ class Topology(Model):
     """The CPU architecture of the nodes. An image can override it."""
     secrets: Secrets = Field(default_factory=lambda: Secrets(generate=True))
     """The source of the machine secrets. If omitted, it is `{ generate: true }`."""
+    imported: Flag = False
+    """The cluster ran before this stack, so the checks accept settings that work but that a new cluster should not
+    have. `talos-stacks import` and `kubeadm transcribe` write this key, and `secrets.importFrom` implies it."""
     endpoint_given: EndpointValue | None = Field(default=None, alias="endpoint")
     """The URL of the Kubernetes API, including the port. Defaults to port 6443 on the VIP or, without one, on the only
     control plane node."""
@@ -234,9 +237,14 @@ class Topology(Model):
         return self._node_paths[index] if self._node_paths else ("nodes", index)
 
     @property
+    def is_taken_over(self) -> bool:
+        """Whether the cluster may have run before this stack, on Talos or with kubeadm."""
+        return self.imported or bool(self.secrets.import_from)
+
+    @property
     def is_imported(self) -> bool:
         """Whether the stack may describe a Talos cluster that ran before it, which chose its own settings."""
-        return bool(self.secrets.import_from) and not self.kubeadm
+        return self.is_taken_over and not self.kubeadm
 
     @property
     def controlplanes(self) -> tuple[Node, ...]:
@@ -259,6 +267,29 @@ class Topology(Model):
         if self.endpoint_given:
             return self.endpoint_given
         return Endpoint(str(self.network.vip or self.controlplanes[0].address), KUBERNETES_API_PORT)
+
+    @property
+    def unexplained_endpoint(self) -> IPv4Address | IPv6Address | None:
+        """The endpoint's address if it is in a node network, and the stack file does not say what holds it.
+
+        A program such as kube-vip may then move it from node to node.
+        """
+        address = self.endpoint.address
+        if address is None or self.network.network_of(address) is None:
+            return None
+        if address in (*self.network.vips, *self.api_server.load_balancers, *self.platform.gateway_addresses):
+            return None
+        if any(address in site.gateways for _, site in self.sites):
+            return None
+        return None if any(address in node.every_address for node in self._written or self.nodes) else address
+
+    def floating_addresses(self, node: Node) -> tuple[IPv4Address | IPv6Address, ...]:
+        """Return the addresses that move between nodes, and that the built-in patches keep a node from using.
+
+        With ``customLinks``, the endpoint is often a VIP in the node's patches, which Talos leaves out by itself.
+        """
+        endpoint = None if node.custom_links else self.unexplained_endpoint
+        return (*self.network.vips, endpoint) if endpoint else self.network.vips
 
     @property
     def family(self) -> int:

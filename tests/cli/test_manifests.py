@@ -201,7 +201,7 @@ def test_crds_and_namespace_are_included_and_hooks_are_skipped(run: Run, checkou
     crd = "kind: CustomResourceDefinition\nmetadata: {name: pools.x}\nspec: {scope: Cluster, names: {kind: Pool}}\n"
     pool = "kind: Pool\nmetadata: {name: a}\n---\n# nothing\n---\nkind: Role\nmetadata:\n  name: b\n---\n"
     pool += "kind: List\nitems: [{kind: Service, metadata: {name: c}}]\n"
-    hook = "kind: Job\nmetadata: {name: first, annotations: {helm.sh/hook: pre-install}}\n"
+    hook = "kind: Job\nmetadata: {name: first, annotations: {helm.sh/hook: Pre-Install}}\n"
     test = "kind: Pod\nmetadata: {name: try, annotations: {helm.sh/hook: test}}\n"
     chart = charts.add("pools", pool=pool, hook=hook, test=test, crds=crd)
     set_charts(checkout, pools={**chart, "namespace": "pools", "podSecurity": "privileged"})

@@ -17,6 +17,7 @@ stack:
   name: demo
   architecture: amd64
   secrets: {importFrom: secrets.yaml}
+  imported: true
   endpoint: https://k8s.example.net:6443
   network:
     nodes: [10.10.1.0/24, 10.10.2.0/24, 10.10.3.0/24]
@@ -32,6 +33,7 @@ stack:
     serviceSubnets: [10.96.0.0/12]
     dnsDomain: corp.example
     discovery: true
+    exactAddresses: false
   apiServer:
     certSANs: [api.example.net]
     loadBalancers: [10.10.100.11]
@@ -401,6 +403,7 @@ silent:
   backup.recipients: affects only the next snapshot
   backup.region: affects only the next snapshot
   backup.to: affects only the next snapshot
+  imported: affects only the checks; see migration/talos/test_imported_key.py
   rollout.tryTimeout: affects only the next network change; see changes/test_network_changes.py
 
 # Keys common to all platforms whose change has a different effect on some.

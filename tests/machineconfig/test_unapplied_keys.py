@@ -36,6 +36,7 @@ NOT_IN_MACHINE_CONFIG = (
         "backup.*",
         "bootstrap.*",
         "bootstrapNode",
+        "imported",
         "kubeadm.*",
         "roles.*.workersAtOnce",
         "rollout.*",
@@ -75,6 +76,7 @@ EXTRAS = {
     "manifests": {"folders": ["argocd", "scaleway"], "gitops": {"tool": "argocd", **GITOPS}},
     "data": {"scaleway": {"region": "fr-par", "zone": "fr-par-1", "project": "one"}},
     "network__discovery": False,
+    "network__exactAddresses": True,
     "rollout__rebootMode": "powercycle",
     "allowSchedulingOnControlPlanes": True,
 }

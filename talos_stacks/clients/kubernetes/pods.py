@@ -30,6 +30,12 @@ def failure(pod: Pod) -> str:
     return ""
 
 
+def is_ready(pod: Pod) -> bool:
+    """Return whether a pod has the condition Ready."""
+    conditions = (pod.get("status") or {}).get("conditions") or ()
+    return any((condition["type"], condition.get("status")) == ("Ready", "True") for condition in conditions)
+
+
 def describe(pod: Pod) -> str:
     """Name a pod, and say how far it has come."""
     name = f"pod {pod['metadata']['namespace']}/{pod['metadata']['name']}"
@@ -41,7 +47,7 @@ def describe(pod: Pod) -> str:
         return f"{name} is not scheduled: {_with_message(conditions['PodScheduled'])}"
     if status.get("phase") != "Running":
         return f"{name} is {status.get('phase', 'Pending')}"
-    if conditions.get("Ready", {}).get("status") != "True":
+    if not is_ready(pod):
         return f"{name} is running but not ready"
     return f"{name} is running"
 

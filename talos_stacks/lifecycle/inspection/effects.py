@@ -102,6 +102,11 @@ UNCHECKED = (
         "Whether they work depends on the switch or the DHCP server.",
     ),
     Effect(
+        "address filters",
+        "network.exactAddresses",
+        "The filters matter only while another program holds an address on the node.",
+    ),
+    Effect(
         "firewall",
         "firewall.* network.cniPorts.*",
         "Talos has no status for its nftables rules. The gate uses a new connection, so it detects a lockout.",
@@ -126,8 +131,8 @@ UNCHECKED = (
     Effect("BMC", "nodes.bmc.*", "They apply only when a server is booted or removed. `doctor` checks the BMC."),
     Effect(
         "program settings",
-        "name versions.{contract,contractProof,withoutDefaults,allowUntested} rollout.* backup.* waivers.* data"
-        " extends nodes.{count,from,data} roles.{nodes,workersAtOnce} zones.{data,nodes,storage}",
+        "name imported versions.{contract,contractProof,withoutDefaults,allowUntested} rollout.* backup.* waivers.*"
+        " data extends nodes.{count,from,data} roles.{nodes,workersAtOnce} zones.{data,nodes,storage}",
         "They control talos-stacks or its templates.",
     ),
 )

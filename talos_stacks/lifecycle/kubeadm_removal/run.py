@@ -11,13 +11,14 @@ from talos_stacks.clients.talos import Credentials, CredentialsError, NotReady, 
 from talos_stacks.clients.talos.pool import ClientPool, has_talos
 from talos_stacks.health.conditions import Unmet
 from talos_stacks.health.polling import Report, WaitOptions, poll_until
+from talos_stacks.lifecycle.kubeadm_removal.kube_vip import KubeVipProbe
 from talos_stacks.lifecycle.kubeadm_removal.openstack_ports import ServerNetwork
 from talos_stacks.lifecycle.kubeadm_removal.power import Power
 from talos_stacks.lifecycle.kubeadm_removal.spec import KubeadmRemoval
 from talos_stacks.lifecycle.kubeadm_removal.steps import KubeadmObservation, KubeadmRemovalStep, next_step
 from talos_stacks.lifecycle.kubeadm_removal.verify import wait_until_interoperable
 from talos_stacks.lifecycle.node.etcd_member import EtcdMembership
-from talos_stacks.lifecycle.node.kubernetes_node import MachineNode, operation_context
+from talos_stacks.lifecycle.node.kubernetes_node import MachineNode, operation_context, poll_api
 from talos_stacks.lifecycle.node.outage import Action, Disruption, NodeOutage
 from talos_stacks.lifecycle.node.spec import NodeRef
 
@@ -123,6 +124,9 @@ class _Removal:
             await self._membership.wait_until_safe_to_leave()
             if talos_nodes := [node for node in self._removal.control_planes if has_talos(node)]:
                 await wait_until_interoperable(self._machine, talos_nodes[-1], self._client_pool, self._wait_options)
+        others = self._removal.control_planes
+        if self._removal.is_control_plane and all(map(has_talos, others)):
+            await poll_api(self._client_pool, others, self._machine, self._wait_options, KubeVipProbe(others).poll)
 
         async def leave_pool() -> None:
             if self._network:

@@ -73,6 +73,7 @@ from talos_stacks.machineconfig.checks.waivers import (
     is_waived,
 )
 from talos_stacks.machineconfig.final_config import FinalConfig, build_shared_config
+from talos_stacks.machineconfig.layers import has_import_name
 from talos_stacks.machineconfig.model import Patch
 from talos_stacks.machineconfig.placeholder import finding_with_markers
 from talos_stacks.machineconfig.sources import Sources
@@ -175,6 +176,7 @@ FINAL_CHECKS: tuple[Check[FinalConfig], ...] = (
     Check("certificate-name", final.check_san_format, warning=True, ignores_placeholders=True),
     Check("kubelet-subnets", final.check_kubelet_subnets),
     Check("etcd-subnets", final.check_etcd_subnets),
+    Check("floating-endpoint", final.check_floating_endpoint, warning=True),
     Check("message-size", final.check_message_size),
     Check("tpm-key", encryption.check_tpm_keys),
     Check("kms-only", encryption.check_kms_only, warning=True),
@@ -364,6 +366,14 @@ def _drop_unrendered_template_errors(findings: tuple[Finding, ...]) -> tuple[Fin
     )
 
 
+def _with_import_hint(topology: Topology, finding: Finding) -> Finding:
+    """A stack that an earlier release imported has only ``secrets.importFrom`` to say so, which the user may remove."""
+    if topology.is_taken_over or not has_import_name(topology, finding.location.file):
+        return finding
+    hint = "if `talos-stacks import` wrote this patch, set `imported: true` in the stack file"
+    return replace(finding, hint=f"{hint}; otherwise {finding.hint}" if finding.hint else hint)
+
+
 def check_all(
     topology: Topology, patches: Mapping[str, Sequence[Patch]], *, complete: bool = True, sources: Sources | None = None
 ) -> CheckResult:
@@ -379,7 +389,7 @@ def check_all(
     unwaived = _drop_unrendered_template_errors(
         merge_by_node(finding for finding in findings if not is_waived(topology, finding))
     )
-    errors = (finding for finding in unwaived if finding.check not in _WARNING_IDS)
+    errors = (_with_import_hint(topology, finding) for finding in unwaived if finding.check not in _WARNING_IDS)
     warnings = tuple(finding for finding in unwaived if finding.check in _WARNING_IDS)
     completed = CHECKS.keys() - {*CHANGE_CHECKS, NODE_FAULT} if complete else ()
     warnings += tuple(check_narrow_waivers(topology, findings, completed=completed))

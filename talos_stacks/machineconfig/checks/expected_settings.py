@@ -124,6 +124,10 @@ def _mentions(*texts: object) -> Callable[[Any], bool]:
     return lambda actual: all(str(text) in str(actual) for text in texts)
 
 
+def _selects_only(subnets: tuple[str, ...]) -> Callable[[Any], bool]:
+    return lambda actual: {str(entry) for entry in actual or () if not str(entry).startswith("!")} == set(subnets)
+
+
 def _is_filesystem(name: str) -> Callable[[Any], bool]:
     return lambda actual: (get(actual, "type") or "xfs") == name
 
@@ -298,6 +302,9 @@ def _kubelet(facts: NodeFacts) -> Iterator[Setting]:
     yield _setting(
         "network.nodes", "all/40-kubelet", _field("machine.kubelet.nodeIP.validSubnets", bool), is_implied=True
     )
+    if topology.network.exact_addresses:
+        form = _field("machine.kubelet.nodeIP.validSubnets", _selects_only(facts.kubelet_subnets))
+        yield _setting("network.exactAddresses", "all/40-kubelet", form)
     if "scaleway" in topology.manifests.folders:
         yield _setting(
             "manifests.folders", "all/66-cloud-provider", _field("cluster.externalCloudProvider.enabled", True)
@@ -374,6 +381,9 @@ def _etcd(facts: NodeFacts) -> Iterator[Setting]:
     if facts.node.is_controlplane:  # the etcd-subnets check verifies which address they select
         form = _field("cluster.etcd.advertisedSubnets", bool)
         yield _setting("network.nodes", "controlplane/50-etcd", form, is_implied=True)
+        if facts.topology.network.exact_addresses:
+            form = _field("cluster.etcd.advertisedSubnets", _selects_only(facts.node_subnets))
+            yield _setting("network.exactAddresses", "controlplane/50-etcd", form)
 
 
 def _manifests(facts: NodeFacts) -> Iterator[Setting]:
@@ -422,7 +432,7 @@ def _cluster_values(facts: NodeFacts) -> Iterator[Setting]:
         ("serviceSubnets", network.service_subnets),
     ):
         form = _field(f"cluster.network.{name}", value)
-        default = default_pod_network()[name] if topology.secrets.import_from else ""  # an imported config may omit it
+        default = default_pod_network()[name] if topology.is_taken_over else ""  # an imported config may omit it
         yield _exact(f"network.{name}", "all/30-cluster-network", form, default=default)
     form = _field("cluster.discovery.enabled", network.discovery)
     switch = _document("DiscoveryServiceConfig/default", network.discovery)

@@ -114,6 +114,26 @@ def check_etcd_subnets(final: FinalConfig) -> Iterator[Finding]:
             yield from _subnet_findings(final, _LISTEN, "etcd", final.node.address)
 
 
+def check_floating_endpoint(final: FinalConfig) -> Iterator[Finding]:
+    """Warn when the kubelet or etcd may pick the endpoint's address, and the stack file does not say what holds it."""
+    address = final.topology.unexplained_endpoint if final.node.is_controlplane else None
+    if address is None or str(address) in _normalize_sans(final.configuration.vips):
+        return
+    for path, component in ((_KUBELET, "the kubelet"), (_ADVERTISED, "etcd")):
+        subnets = [str(subnet) for subnet in final.find(*path) or ()]
+        if not matches_subnets(address, subnets):
+            continue
+        network = final.topology.network.network_of(address)
+        exclusion = f'"!{address}/{address.max_prefixlen}"'
+        fix = f"add {exclusion}" if subnets else f'set it to ["{network}", {exclusion}]'
+        message = f"{format_config_path(*final.locate(path))} lets {component} pick the endpoint's address {address}"
+        hint = (
+            f"if a program such as kube-vip holds it on the nodes, {fix};"
+            " if another machine holds it, list it in apiServer.loadBalancers"
+        )
+        yield final.finding(message, hint, path=path)
+
+
 def check_message_size(final: FinalConfig) -> Iterator[Finding]:
     """Reject a config larger than 4 MiB, the most that a node accepts in maintenance mode."""
     size = len(final.text.encode())

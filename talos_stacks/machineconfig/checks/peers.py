@@ -22,7 +22,7 @@ def check_setup_of_peers(finals: Sequence[FinalConfig]) -> Iterator[Finding]:
     for final in finals:
         topology, node = final.topology, final.node
         peers = [peer for peer in _peers(topology, node) if peer.name in patches]
-        if not topology.secrets.import_from or not peers:
+        if not topology.is_taken_over or not peers:
             continue
         if lacks_custom_links(topology, node):
             yield _about_links(final, peers[0], _topics(topology, patches[peers[0].name]))

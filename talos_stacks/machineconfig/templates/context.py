@@ -176,15 +176,18 @@ class NodeFacts:
         return tuple(subnet for address in addresses for subnet in self._subnet_filters(address))
 
     def _subnet_filters(self, address: IPv4Address | IPv6Address) -> tuple[str, ...]:
-        """Return the subnet filters that match an address: for IPv4, the node networks without the VIP.
+        """Return the subnet filters that match an address: for IPv4, the node networks without floating addresses.
 
         An IPv6 address is matched exactly, because router advertisements add more addresses in the same network.
         """
         if address.version == 6:
             return (f"{address}/128",)
         network = self.topology.network
+        if network.exact_addresses:
+            return (f"{address}/32",)
         nodes = (str(subnet) for subnet in network.nodes if subnet.version == 4)
-        return (*nodes, *(f"!{vip}/32" for vip in network.vips if vip.version == 4))
+        floating = self.topology.floating_addresses(self.node)
+        return (*nodes, *(f"!{other}/32" for other in floating if other.version == 4))
 
     @cached_property
     def environment(self) -> dict[str, str]:

@@ -46,6 +46,7 @@ def stack_of(machines: Sequence[Machine], bundle: Bundle, known: KnownSecrets | 
         "name": re.sub(r"[^a-z0-9-]", "-", first.cluster.lower())[:63].strip("-"),
         "versions": versions,
         "secrets": {"importFrom": "machineSecrets"},
+        "imported": True,
         "endpoint": _with_port(first.configuration.endpoint),
         "network": network,
         **images.settings,

@@ -137,6 +137,7 @@ def replace_secrets_import(config: dict[str, Any]) -> None:
     if isinstance(source, dict) and "importFrom" in source and not is_enabled("LAB_IMPORT"):
         del source["importFrom"]
         source["generate"] = True
+        cluster["imported"] = True  # importFrom implied it
 
 
 def drop_machine_imports(config: dict[str, Any]) -> None:

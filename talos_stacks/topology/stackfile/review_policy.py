@@ -86,13 +86,13 @@ _IMAGE = _keys(
     ),
 )
 _CLUSTER = _keys(
-    "architecture talosAccess allowSchedulingOnControlPlanes bootstrapNode data",
+    "architecture imported talosAccess allowSchedulingOnControlPlanes bootstrapNode data",
     review="name endpoint remoteAccess imageFactory bootstrap backup",
     versions=_keys("talos kubernetes contract contractProof withoutDefaults allowUntested"),
     secrets=_keys(review="generate importFrom", rotations=_keys("talos kubernetes token")),
     network=_ZONE_NETWORK
     | _keys(
-        "nodes vip interface cni kubeProxy podSubnets serviceSubnets dnsDomain discovery",
+        "nodes vip interface cni kubeProxy podSubnets serviceSubnets dnsDomain discovery exactAddresses",
         cniPorts=_keys("tcp udp ipip"),
     ),
     apiServer=_keys(

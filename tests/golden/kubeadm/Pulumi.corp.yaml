@@ -11,6 +11,7 @@ config:
     # The cluster's PKI. Import it with `talos-stacks kubeadm import`.
     secrets:
       importFrom: machineSecrets
+    imported: true
     endpoint: https://lb.example.net:6443
     network:
       nodes: # fill in: the subnet of the nodes, such as 10.0.0.0/24; also add gateway and nameservers

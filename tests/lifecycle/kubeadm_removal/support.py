@@ -1,4 +1,4 @@
-"""A kubeadm machine on a fake OpenStack."""
+"""A kubeadm machine on a fake OpenStack, and the pods of kube-vip."""
 
 from typing import Any
 
@@ -22,3 +22,20 @@ class OldMachine:
     async def stop(self, name: str) -> None:
         assert name == self.name
         self.stage = "off"
+
+
+def kube_vip_pod(
+    node: str, *, crashes: bool = False, restarts: int = 0, owner: str = "DaemonSet", feature: str = "cp_enable"
+) -> dict[str, Any]:
+    variables = [{"name": feature, "value": "true"}, {"name": "address", "value": "10.0.0.5"}]
+    state = {"waiting": {"reason": "CrashLoopBackOff"}} if crashes else {"running": {}}
+    name = f"kube-vip-{node}"
+    return {
+        "metadata": {"namespace": "kube-system", "name": name, "uid": name, "ownerReferences": [{"kind": owner}]},
+        "spec": {"nodeName": node, "containers": [{"name": "kube-vip", "env": variables}]},
+        "status": {
+            "phase": "Running",
+            "conditions": [{"type": "Ready", "status": str(not crashes)}],
+            "containerStatuses": [{"name": "kube-vip", "restartCount": restarts, "state": state}],
+        },
+    }

@@ -5,6 +5,7 @@ Simulated Talos control planes play the kubeadm ones. Their etcd is real, and th
 
 import asyncio
 import contextlib
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -31,6 +32,7 @@ from talos_stacks.lifecycle.snapshots.keys import new_identity, recipient_of
 from talos_stacks.lifecycle.snapshots.storage import SnapshotStorage
 from talos_stacks.machinery import client_certificate
 from tests.lifecycle.kubeadm_removal.fake_openstack import cloud
+from tests.lifecycle.kubeadm_removal.support import kube_vip_pod
 from tests.lifecycle.stuck import stuck_on
 from tests.simulator.machine.lab import Lab, until
 
@@ -179,6 +181,24 @@ async def test_removal_waits_for_the_successors_node(cluster: Lab) -> None:
         await remove_kubeadm_machine(
             removal(cluster, "cp2", timeout=6.0, successor=absent), credentials(cluster), lambda _: None
         )
+
+
+async def test_last_kubeadm_control_plane_waits_for_kube_vip_on_talos(
+    cluster: Lab, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def skip(*_: object) -> None:
+        """All API servers here are Talos's."""
+
+    async def all_pods(_: object) -> list[Any]:
+        return [kube_vip_pod("cp2"), kube_vip_pod("cp1", crashes=True)]
+
+    monkeypatch.setattr("talos_stacks.lifecycle.kubeadm_removal.run.wait_until_interoperable", skip)
+    monkeypatch.setattr("talos_stacks.clients.kubernetes.pods.all_pods", all_pods)
+    others = tuple(NodeRef(node.name, node.address) for node in machines(cluster) if node.name != "cp2")
+    last, messages = replace(removal(cluster, "cp2"), control_planes=others), list[str]()
+    with stuck_on("CrashLoopBackOff"), pytest.raises(OperationError, match=r"kube-vip-cp1 fails.*vip_interface"):
+        await remove_kubeadm_machine(last, credentials(cluster), messages.append)
+    assert not any("power it off" in line for line in messages)
 
 
 async def test_blocked_drain_names_the_pods_and_uncordons(cluster: Lab, monkeypatch: pytest.MonkeyPatch) -> None:

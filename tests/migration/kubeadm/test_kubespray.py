@@ -173,8 +173,10 @@ def kube_vip(*, static: bool, **settings: str) -> Json:
     return {"kind": "Pod", "metadata": item["metadata"], **item["spec"]["template"]} if static else item
 
 
-def stack(vip: str | None) -> Topology:
+def stack(vip: str | None, host: str = "192.168.1.120", **network: object) -> Topology:
     def edit(cluster: Json) -> None:
+        cluster["endpoint"] = f"https://{host}:6443"
+        cluster["network"] |= network
         if vip:
             cluster["network"]["vip"] = vip
 
@@ -190,11 +192,37 @@ def test_address_of_kube_vip_gets_exactly_one_owner(static: bool, wrong: str | N
     assert ("vip: 192.168.1.120" in files["Pulumi.corp.yaml"]) is static
 
 
-@pytest.mark.parametrize("setting", ["svc_enable", "bgp_enable"])
+@pytest.mark.parametrize("setting", ["svc_enable", "bgp_enable", "vip_routingtable", "vip_wireguard"])
 def test_kube_vip_must_become_a_daemon_set_for_what_talos_cannot_do(setting: str) -> None:
     (finding,) = blockers("kube-vip", CLUSTER, kube_vip(static=True, **{setting: "true"}))
     assert finding.hint.startswith("deploy kube-vip as a DaemonSet")
     assert not blockers("kube-vip", CLUSTER, kube_vip(static=False, **{setting: "true"}))
+    files = converted(
+        *map(json.dumps, (CLUSTER, SCHEDULER_CONFIGURATION, kube_vip(static=True, **{setting: "1"})))
+    ).files
+    assert "vip: 192" not in files["Pulumi.corp.yaml"] and "exactAddresses: true" in files["Pulumi.corp.yaml"]
+
+
+@pytest.mark.parametrize(("host", "services"), [("k8s.example.net", "false"), ("192.168.1.120", "true")])
+def test_kube_vip_addresses_that_the_stack_does_not_name_need_exact_addresses(host: str, services: str) -> None:
+    daemons = kube_vip(static=False, svc_enable=services)
+    (finding,) = blockers("kube-vip", CLUSTER, daemons, topology=stack(None, host))
+    assert finding.hint.startswith("set network.exactAddresses")
+    assert not blockers("kube-vip", CLUSTER, daemons, topology=stack(None, host, exactAddresses=True))
+
+
+@pytest.mark.parametrize("variable", ["vip_interface", "vip_servicesinterface"])
+def test_link_of_kube_vip_is_compared_with_the_talos_nodes(variable: str) -> None:
+    def severities(link: str, topology: Topology | None) -> list[Severity]:
+        problems = report(CLUSTER, kube_vip(static=False, **{variable: link}), topology=topology).problems
+        return [problem.severity for problem in problems if variable in problem.finding.message]
+
+    assert severities("bond7", stack(None)) == [Severity.STOP]
+    assert severities("bond7", stack(None, interface=None)) == severities("bond7", None) == [Severity.WARNING]
+    assert not any(severities(link, stack(None)) for link in ("eno1", "lo", ""))
+    daemons = kube_vip(static=False, **{variable: "bond7"})
+    changed = converted(*map(json.dumps, (CLUSTER, SCHEDULER_CONFIGURATION, daemons))).changed
+    assert [line.value for line in changed if variable in line.description] == ["bond7"]
 
 
 def test_kube_vip_that_also_serves_services_keeps_the_api_address() -> None:

@@ -16,7 +16,7 @@ def test_machine_secrets_are_generated_by_default(monkeypatch: pytest.MonkeyPatc
     monkeypatch.delenv("LAB_IMPORT", raising=False)
     config: dict[str, Any] = {KEY: {"secrets": {"importFrom": "secrets.yaml"}}}
     replace_secrets_import(config)
-    assert config == {KEY: {"secrets": {"generate": True}}}
+    assert config == {KEY: {"secrets": {"generate": True}, "imported": True}}
 
 
 def test_lab_import_keeps_the_secrets_import(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -1,5 +1,5 @@
-# network.pods: unknown key; valid keys: gateway, nameservers, timeServers, proxy, registryMirrors, nodes, vip, interface, cni, cniPorts, kubeProxy, podSubnets, serviceSubnets, dnsDomain, discovery
-# node: unknown key; valid keys: name, versions, architecture, secrets, endpoint, network, apiServer, talosAccess, remoteAccess, kubelet, manifests, firewall, imageFactory, images, zones, roles, platform, nodes, kubeadm, allowSchedulingOnControlPlanes, bootstrapNode, bootstrap, rollout, backup, data, waivers
+# network.pods: unknown key; valid keys: gateway, nameservers, timeServers, proxy, registryMirrors, nodes, vip, interface, cni, cniPorts, kubeProxy, podSubnets, serviceSubnets, dnsDomain, discovery, exactAddresses
+# node: unknown key; valid keys: name, versions, architecture, secrets, imported, endpoint, network, apiServer, talosAccess, remoteAccess, kubelet, manifests, firewall, imageFactory, images, zones, roles, platform, nodes, kubeadm, allowSchedulingOnControlPlanes, bootstrapNode, bootstrap, rollout, backup, data, waivers
 # nodes[2].address: 192.168.1.121 is also the address of cp-01; give each node its own address
 config:
   talos-stacks:cluster:

@@ -1,4 +1,4 @@
-# network.mtu: unknown key; valid keys: gateway, nameservers, timeServers, proxy, registryMirrors, nodes, vip, interface, cni, cniPorts, kubeProxy, podSubnets, serviceSubnets, dnsDomain, discovery
+# network.mtu: unknown key; valid keys: gateway, nameservers, timeServers, proxy, registryMirrors, nodes, vip, interface, cni, cniPorts, kubeProxy, podSubnets, serviceSubnets, dnsDomain, discovery, exactAddresses
 config:
   talos-stacks:cluster:
     name: demo

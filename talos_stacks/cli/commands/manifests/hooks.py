@@ -66,7 +66,7 @@ def sort_hooks(chart: Chart, rendering: Sequence[ManifestObject]) -> SortedChart
 
 
 def _events(hook: ManifestObject) -> set[str]:
-    return {event.strip() for event in hook.hook.split(",")}
+    return {event.strip().lower() for event in hook.hook.split(",")}
 
 
 def _as_regular_object(chart: Chart, hook: ManifestObject) -> ManifestObject:

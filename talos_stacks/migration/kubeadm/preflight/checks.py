@@ -53,7 +53,8 @@ CHECKS: Mapping[str, Check] = {
     "local-api-address": Check(local_api.check_addresses, "no workload reaches the API through a proxy on its node"),
     "local-api-proxy": Check(local_api.check_proxies, "kubelets behind a local proxy keep an API server"),
     "kube-vip": Check(
-        kube_vip.check_addresses, "each address of kube-vip has one owner during and after the migration"
+        kube_vip.check_addresses,
+        "each address of kube-vip has one owner during and after the migration, and no node uses it as its own",
     ),
     "anonymous-probe": Check(addons.check_probes, "API server health probes are authenticated"),
     "host-path": Check(addons.check_host_paths, "workloads mount only host paths that exist on Talos"),

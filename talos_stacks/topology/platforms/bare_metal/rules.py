@@ -65,7 +65,7 @@ def check_ambiguous_disks(topology: Topology) -> Iterator[Finding]:
                 yield Finding.at(("nodes", index, "disks", name, "ambiguous"), True, "is only for installDisk", hint)
             key, other = ("size", "match") if in_document else ("match", "the other keys")
             # An imported node can have the document that takes an expression, whatever the contract.
-            has_document = node.install_disk.match and topology.secrets.import_from
+            has_document = node.install_disk.match and topology.is_taken_over
             if not (has_document and uses_documents(topology.talos_of(node))) and (
                 value := getattr(node.install_disk, key)
             ):
