@@ -4,11 +4,12 @@ import argparse
 import os
 import sys
 from pathlib import Path
+from typing import NoReturn
 
-from talos_stacks.cli.commands.comment.host import GitHostClient, GitHostError, client_for_ci
+from talos_stacks.cli.commands.comment.host import GitHostClient, GitHostError, client_for_ci, first_line
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import Parsers, add_command
-from talos_stacks.cli.output.terminal import print_progress
+from talos_stacks.cli.output.terminal import print_progress, print_verbatim
 from talos_stacks.cli.project.texts import read_input
 
 _ABOUT = """Post a text as a comment on the pull or merge request that the current CI pipeline runs for. An
@@ -17,12 +18,16 @@ existing comment with the same first line is updated instead, so each stack has 
 With --issue, the text becomes the body of the open issue with that title, which is created if needed.
 An empty text closes the issue.
 
+Only comments and issues that the token's own user wrote are changed. A text that is too long for the
+host is never shortened: it is printed instead, a notice is posted in its place, and the command fails.
+
 On GitHub Actions, GITHUB_TOKEN needs write access to pull requests or issues. On GitLab CI,
 GITLAB_TOKEN needs the api scope."""
 _EPILOG = """examples:
   talos-stacks preview --stack prod --output markdown | talos-stacks comment -
   talos-stacks comment drift.md --issue "Drift of prod"
 """
+_TOO_LONG = "**This text is too long to post, so none of it is shown here. Read it in the log of the failed job.**"
 
 
 def add(parsers: Parsers) -> None:
@@ -39,10 +44,22 @@ def run(options: argparse.Namespace) -> int:
     text = read_input(options.file)
     try:
         with client_for_ci(os.environ) as host:
+            if len(text) > host.max_length:
+                _post_notice(host, text, options.issue)
             print_progress(_post(host, text, options.issue))
     except GitHostError as error:
         raise CliError(str(error)) from None
     return 0
+
+
+def _post_notice(host: GitHostClient, text: str, issue: str | None) -> NoReturn:
+    """Replace the earlier text, which would otherwise pass for the current one, and raise CliError."""
+    print_verbatim(text)
+    _post(host, f"{first_line(text)}\n\n{_TOO_LONG}", issue)
+    raise CliError(
+        f"the text above has {len(text)} characters, but this host accepts only {host.max_length}; a notice was"
+        " posted instead. If it is a preview, split the change"
+    )
 
 
 def _post(host: GitHostClient, text: str, issue: str | None) -> str:

@@ -1,8 +1,8 @@
-"""A client for comments and issues on GitHub and GitLab, whose APIs differ only in names."""
+"""A client for comments and issues on GitHub and GitLab. It changes only those that its token's user wrote."""
 
 import json
 import ssl
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Self
@@ -32,12 +32,26 @@ class Collection:
     """The ``state`` filter that selects open issues."""
 
 
+@dataclass(frozen=True)
+class Dialect:
+    """What differs between the hosts for both collections."""
+
+    author_key: str
+    max_length: int
+    """The most characters that a comment or an issue can have."""
+    graphql_url: str = ""
+    """Where to ask for the token's user, if ``GET /user`` does not work for every token."""
+
+
 class GitHostClient:
     """A client for one repository, used as a context manager. Its methods return a summary or raise GitHostError."""
 
-    def __init__(self, api: str, headers: Mapping[str, str], comments: Collection | None, issues: Collection) -> None:
+    def __init__(
+        self, api: str, headers: Mapping[str, str], comments: Collection | None, issues: Collection, dialect: Dialect
+    ) -> None:
         """``comments`` is None if the pipeline does not run for a merge request."""
-        self._comments, self._issues = comments, issues
+        self._comments, self._issues, self._dialect = comments, issues, dialect
+        self.max_length = dialect.max_length
         self._http = httpx.Client(base_url=api, headers=dict(headers), verify=ssl.create_default_context(), timeout=20)
 
     def __enter__(self) -> Self:
@@ -47,20 +61,19 @@ class GitHostClient:
         self._http.close()
 
     def comment(self, text: str) -> str:
-        """Post a comment, or update the one with the same first line."""
+        """Post a comment, or update the token's own with the same first line."""
         if self._comments is None:
             raise GitHostError("this pipeline does not run for a merge request; name an issue with --issue")
-        first_line = text.splitlines()[0]
-        earlier = (item for item in self._list(self._comments) if str(item["body"]).startswith(first_line))
-        return self._upsert(self._comments, next(earlier, None), {"body": text}, "comment")
+        earlier = [item for item in self._list_own(self._comments) if first_line(item["body"]) == first_line(text)]
+        return self._upsert(self._comments, earlier, {"body": text}, "comment")
 
     def issue(self, title: str, text: str) -> str:
-        """Create or update the open issue with a title. An empty text closes it."""
-        existing = next((item for item in self._list(self._issues) if _has_title(item, title)), None)
+        """Create or update the token's own open issue with a title. An empty text closes it."""
+        existing = [item for item in self._list_own(self._issues) if _has_title(item, title)]
         if text.strip():
             return self._upsert(self._issues, existing, {"title": title, self._issues.body_key: text}, "issue")
-        if existing is None:
-            return "no open issue has this title, and the text is empty; nothing to do"
+        if not existing:
+            return "this token has no open issue with this title, and the text is empty; nothing to do"
         # GitHub reads `state` and GitLab reads `state_event`. Each ignores the other.
         self._upsert(self._issues, existing, {"state": "closed", "state_event": "close"}, "issue")
         return "closed the issue"
@@ -70,24 +83,43 @@ class GitHostClient:
         return self._call("GET", path, params=query, follow_redirects=True)
 
     def _upsert(
-        self, collection: Collection, existing: Mapping[str, Any] | None, content: Mapping[str, str], noun: str
+        self, collection: Collection, existing: Sequence[Mapping[str, Any]], content: Mapping[str, str], noun: str
     ) -> str:
-        if existing is None:
+        if not existing:
             self._call("POST", collection.list_path, json=content)
             return f"created the {noun}"
-        self._call(collection.update_method, collection.item_path.format(id=existing[collection.id_key]), json=content)
+        for item in existing:  # Two jobs at once can each create one, and neither may keep an outdated text.
+            self._call(collection.update_method, collection.item_path.format(id=item[collection.id_key]), json=content)
         return f"updated the existing {noun}"
 
-    def _list(self, collection: Collection) -> Iterator[Mapping[str, Any]]:
-        page, query = 1, {"state": collection.open_state} if collection.open_state else {}
+    def _list_own(self, collection: Collection) -> Iterator[Mapping[str, Any]]:
+        """Yield the items that the token's user wrote. Any other author could rewrite or close theirs."""
+        user = self._user_id()
+        query = httpx.QueryParams(per_page=_PAGE_SIZE)
+        if collection.open_state:
+            query = query.set("state", collection.open_state)
         while True:
-            items = self._call(
-                "GET", collection.list_path, params={**query, "per_page": _PAGE_SIZE, "page": page}
-            ).json()
-            yield from items
-            if len(items) < _PAGE_SIZE:
+            response = self._call("GET", collection.list_path, params=query)
+            for item in response.json():
+                author = item[self._dialect.author_key]  # null for a deleted account
+                if author and author["id"] == user:
+                    yield item
+            # A short page need not be the last: GitLab removes the notes that the token cannot read from each page.
+            if "next" not in response.links:
                 return
-            page += 1
+            query = httpx.URL(response.links["next"]["url"]).params
+
+    def _user_id(self) -> int:
+        """Return the ID of the account that the token acts as."""
+        if not self._dialect.graphql_url:
+            return int(self._call("GET", "/user").json()["id"])
+        # GitHub rejects `GET /user` for the token of a job or an app. `viewer` is their bot account, and its
+        # `databaseId` is the ID that the REST API shows as the author.
+        response = self._call("POST", self._dialect.graphql_url, json={"query": "query { viewer { databaseId } }"})
+        try:
+            return int(response.json()["data"]["viewer"]["databaseId"])
+        except (ValueError, LookupError, TypeError):  # GraphQL reports errors with the status 200
+            raise GitHostError(f"cannot find out whose token this is: {_excerpt(response)}") from None
 
     def _call(self, method: str, path: str, **options: Any) -> httpx.Response:
         try:
@@ -95,10 +127,17 @@ class GitHostClient:
         except httpx.HTTPError as error:
             raise GitHostError(f"cannot reach {self._http.base_url}: {type(error).__name__}") from None
         if response.is_error:
-            raise GitHostError(
-                f"{method} {path}: {response.status_code} {' '.join(response.text.split())[:_MAX_ERROR_LENGTH]}"
-            )
+            raise GitHostError(f"{method} {path}: {response.status_code} {_excerpt(response)}")
         return response
+
+
+def first_line(text: str) -> str:
+    """Return the line that identifies a comment. The hosts may remove the white space around a text."""
+    return text.strip().partition("\n")[0].strip()
+
+
+def _excerpt(response: httpx.Response) -> str:
+    return " ".join(response.text.split())[:_MAX_ERROR_LENGTH]
 
 
 def _has_title(issue: Mapping[str, Any], title: str) -> bool:
@@ -121,11 +160,13 @@ def _github(environment: Mapping[str, str]) -> GitHostClient:
     event = json.loads(Path(require_variable(environment, "GITHUB_EVENT_PATH")).read_text(encoding="utf-8"))
     pull_request = (event.get("pull_request") or {}).get("number")
     comments = Collection(f"{issues}/{pull_request}/comments", f"{issues}/comments/{{id}}", "id", "body", "PATCH")
+    api = require_variable(environment, "GITHUB_API_URL").rstrip("/")
     return GitHostClient(
-        require_variable(environment, "GITHUB_API_URL"),
+        api,
         headers,
         comments if pull_request else None,
         Collection(issues, f"{issues}/{{id}}", "number", "body", "PATCH", "open"),
+        Dialect("user", 65_536, f"{api.removesuffix('/v3')}/graphql"),  # Enterprise Server has /api/v3 and /api/graphql
     )
 
 
@@ -138,6 +179,7 @@ def _gitlab(environment: Mapping[str, str]) -> GitHostClient:
         {"PRIVATE-TOKEN": require_variable(environment, "GITLAB_TOKEN")},
         comments if environment.get("CI_MERGE_REQUEST_IID") else None,
         Collection(f"{project}/issues", f"{project}/issues/{{id}}", "iid", "description", "PUT", "opened"),
+        Dialect("author", 1_000_000),
     )
 
 
