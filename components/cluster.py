@@ -10,6 +10,7 @@ from typing import Any, TypedDict
 import pulumi
 import pulumiverse_talos as talos
 
+from talos_stacks.clients.rejected_logins import forget_rejections
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.deployed.pending import PendingChanges
 from talos_stacks.deployed.roster import update_roster
@@ -29,7 +30,7 @@ from talos_stacks.pulumi_state.begun_update import FINISHED
 from talos_stacks.pulumi_state.host_outage import HostOutage
 from talos_stacks.pulumi_state.inputs import reboot_causes
 from talos_stacks.topology import KubeadmNode, Node, Topology
-from talos_stacks.topology.platform_trust import check_platform_trust
+from talos_stacks.topology.platform_trust import check_platform_trust, with_deployed_api
 
 from .bring_up import AdminConfigs, BringUpArgs, BringUpParent, register_bring_up
 from .changes.change import StackChange
@@ -125,6 +126,7 @@ class Cluster(pulumi.ComponentResource):
             pulumi.RunError: The topology is invalid, or the running cluster cannot make the requested change.
         """
         _reject_second_cluster(name)
+        forget_rejections()
         plan = args.validate(opts=opts)
         if os.environ.get(ONLY_STATE):
             self._register(name, plan, None, opts)
@@ -163,6 +165,8 @@ class Cluster(pulumi.ComponentResource):
         if plan.topology.held and not previous.deployed.is_bootstrapped:
             pulumi.log.warn("`hold` has no effect until the cluster is in the state, so this update needs every node")
             plan = replace(plan, topology=plan.topology.ignoring_holds())
+        if os.environ.get(CHECK_DELETION):
+            plan = replace(plan, topology=with_deployed_api(plan.topology, StateIndex(previous.resources)))
         previous = await with_outage(plan, module, previous)
         if previous.outage.held:
             plan = replace(plan, topology=plan.topology.holding(previous.outage.held))

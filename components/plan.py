@@ -27,6 +27,7 @@ from talos_stacks.migration.secrets_source import (
     secrets_source,
 )
 from talos_stacks.project import PROJECT as NAMESPACE
+from talos_stacks.pulumi_state.provider_environment import conflicting_variables
 from talos_stacks.topology import Node, Topology, stackfile
 from talos_stacks.topology.misplaced_keys import WRONG_DEPTH
 from talos_stacks.topology.platforms import PLATFORMS as KINDS
@@ -277,8 +278,7 @@ def check_environment(expected: Mapping[str, str | None], environment: Mapping[s
     return [
         f"the environment variable {name} conflicts with the stack file; unset it, as only the stack file may"
         " configure the provider"
-        for name, value in expected.items()
-        if environment.get(name, "") not in ("", value)
+        for name in conflicting_variables(expected, environment)
     ]
 
 

@@ -183,3 +183,11 @@ def reset_address_map() -> Iterator[None]:
     yield
     if address_map := sys.modules.get("talos_stacks.clients.talos.address_map"):
         address_map._table = address_map._Table()
+
+
+@pytest.fixture(autouse=True)
+def reset_rejected_logins() -> Iterator[None]:
+    """Keep a credential that one test's server has rejected usable for the next."""
+    yield
+    if rejected_logins := sys.modules.get("talos_stacks.clients.rejected_logins"):
+        rejected_logins.forget_rejections()

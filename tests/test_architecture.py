@@ -101,6 +101,33 @@ def test_code_for_real_stacks_never_starts_the_simulator():
     assert set(filter(mentions_simulator, real)) == entry_points
 
 
+def called_classes(path):
+    """Return the full name of everything imported that a file calls or derives from, under whatever alias."""
+    names, used = {}, []
+    for node in syntax(path):
+        if isinstance(node, ast.ImportFrom):
+            package = ".".join(path.relative_to(ROOT).parts[: -node.level]) if node.level else ""
+            module = ".".join(filter(None, (package, node.module)))
+            names |= {alias.asname or alias.name: f"{module}.{alias.name}" for alias in node.names}
+        elif isinstance(node, ast.Import):
+            names |= {alias.asname: alias.name for alias in node.names if alias.asname}
+        elif isinstance(node, ast.Call):
+            used += [node.func, *node.args]  # an argument too, as of functools.partial
+        elif isinstance(node, ast.ClassDef):
+            used += node.bases
+    dotted = (ast.unparse(node).partition(".") for node in used if isinstance(node, ast.Name | ast.Attribute))
+    return {f"{names.get(first, first)}{dot}{rest}" for first, dot, rest in dotted}
+
+
+def test_one_function_builds_every_platform_client():
+    clients = re.compile(r"talos_stacks\.clients\.(proxmox|openstack|scaleway)[\w.]*\.(Client|Session)")
+    users = {path: called_classes(path) for path in files(*PACKAGES)}
+    builders = [path for path, names in users.items() if any(map(clients.fullmatch, names))]
+    assert builders == [ROOT / "talos_stacks/platform_clients.py"]
+    unchecked = [path for path, names in users.items() if "talos_stacks.platform_clients.CHECKED_BY_PROGRAM" in names]
+    assert unchecked == [ROOT / "talos_stacks/lifecycle/kubeadm_removal/run.py"]
+
+
 def test_nothing_changes_the_import_path():
     assert [path for path in files("__main__", *PACKAGES) if re.search(r"sys\.path[.\[]", path.read_text())] == []
 

@@ -3,14 +3,20 @@
 import ssl
 from abc import ABC, abstractmethod
 from collections.abc import Mapping
+from http import HTTPStatus
 from types import TracebackType
-from typing import Any, Self
+from typing import Any, ClassVar, Self
 
 import httpx
+
+from talos_stacks.clients.rejected_logins import find_rejection, record_rejection
 
 
 class JsonClient(ABC):
     """An async context manager that sends requests and raises the subclass's error type for every failure."""
+
+    _credential_header: ClassVar[str] = ""
+    """The header with a credential that must not be sent again once the server has rejected it."""
 
     def __init__(self, http: httpx.AsyncClient) -> None:
         self._http = http
@@ -29,6 +35,9 @@ class JsonClient(ABC):
         """Return the exception for a failed request. ``status`` is None if no response arrived."""
 
     async def _request(self, method: str, path: str, **options: Any) -> httpx.Response:
+        server, credential = str(self._http.base_url), self._http.headers.get(self._credential_header)
+        if credential and (rejection := find_rejection(server, credential)):
+            raise self._error(HTTPStatus.UNAUTHORIZED, rejection, {})
         try:
             response = await self._send(method, path, **options)
         except httpx.TimeoutException:
@@ -39,6 +48,8 @@ class JsonClient(ABC):
             return response
         body = _json_object(response) or {}
         message = body.get("message") or f"status {response.status_code} for {method} {response.request.url.path}"
+        if credential and response.status_code == HTTPStatus.UNAUTHORIZED:
+            record_rejection(server, credential, str(message))
         raise self._error(response.status_code, str(message), body)
 
     async def _send(self, method: str, path: str, **options: Any) -> httpx.Response:

@@ -11,6 +11,7 @@ from typing import Any
 import httpx
 
 from talos_stacks.clients.json_api import provider_verification
+from talos_stacks.clients.rejected_logins import find_rejection, record_rejection
 
 _TIMEOUT = 20.0  # seconds, for each request
 _MAX_MESSAGE = 300  # characters
@@ -152,8 +153,16 @@ class Session:
     async def log_in(self) -> dict[str, Any]:
         """Get a new token, and return Keystone's description of it: its project, roles and catalog."""
         url = self.cloud.auth_url.rstrip("/").removesuffix("/v3")
+        credential = json.dumps(self.cloud.auth)
+        if rejection := find_rejection(url, credential):
+            raise CloudError(rejection, HTTPStatus.UNAUTHORIZED)
         response = await self._request("POST", f"{url}/v3/auth/tokens", {"auth": self.cloud.auth}, {})
-        description = _require_object(response, "log in").get("token")
+        try:
+            description = _require_object(response, "log in").get("token")
+        except CloudError as error:
+            if error.status == HTTPStatus.UNAUTHORIZED:
+                record_rejection(url, credential, str(error))
+            raise
         if not isinstance(description, dict) or "X-Subject-Token" not in response.headers:
             raise CloudError(f"OpenStack failed to log in: {url} is not an identity service")
         public_in_region = ("public", self.cloud.region)

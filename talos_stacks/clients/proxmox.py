@@ -52,6 +52,8 @@ def is_token(text: str) -> bool:
 class Client(JsonClient):
     """An async context manager for Proxmox VE API requests. Every method raises ProxmoxError."""
 
+    _credential_header = "Authorization"
+
     def __init__(self, endpoint: str, token: str, *, insecure: bool) -> None:
         """Like the provider, ignore the path of ``endpoint``."""
         verify = provider_verification(insecure=insecure)
@@ -148,7 +150,7 @@ class Client(JsonClient):
                 return await self.get(f"/nodes/{host}/tasks/{quote(task, safe='')}/status")
             except ProxmoxError as error:
                 attempts += 1
-                if attempts == _POLL_ATTEMPTS:
+                if attempts == _POLL_ATTEMPTS or error.status == HTTPStatus.UNAUTHORIZED:
                     reason = str(error).removeprefix("Proxmox VE: ")
                     raise ProxmoxError(error.status, f"the task {task} may still run: {reason}") from None
             await asyncio.sleep(poll_interval)

@@ -20,6 +20,7 @@ from sushy.auth import BasicAuth
 from sushy.connector import Connector
 
 from talos_stacks.clients import redfish_vendors as vendors
+from talos_stacks.clients.rejected_logins import find_rejection, record_rejection
 
 _CONNECT_TIMEOUT = 10
 _READ_TIMEOUT = 180
@@ -36,6 +37,13 @@ class RedfishError(Exception):
     def __init__(self, message: str, hint: str) -> None:
         super().__init__(f"{message}; {hint}")
         self.message, self.hint = message, hint
+
+
+class LoginError(RedfishError):
+    """The BMC has rejected the user name or the password, which are then not sent to it again."""
+
+    def __init__(self, message: str) -> None:
+        super().__init__(message, "check the user name and password secrets")
 
 
 @dataclass(frozen=True)
@@ -185,13 +193,19 @@ class Redfish:
     @contextlib.contextmanager
     def _system(self) -> Iterator[Any]:
         """Yield the system as it is now, and translate the errors of the block."""
+        credential = f"{self._username}:{self._password}"
+        if rejection := find_rejection(self._origin, credential):
+            raise LoginError(rejection)
         try:
             self._root = self._root or self._connect()
             system = self._root.get_system(self._path)
             self._path = system.path
             yield system
         except exceptions.SushyError as error:
-            raise self._explain(error) from None
+            explained = self._explain(error)
+            if isinstance(explained, LoginError):
+                record_rejection(self._origin, credential, explained.message)
+            raise explained from None
         except ValueError:  # the response is not JSON
             raise RedfishError(f"{self._origin} does not serve Redfish", "check bmc.url") from None
 
@@ -232,7 +246,7 @@ class Redfish:
         if isinstance(error, exceptions.ResourceNotFoundError):
             return RedfishError(self._printable(error), "check bmc.url")
         if getattr(error, "status_code", None) == HTTPStatus.UNAUTHORIZED:
-            return RedfishError(f"{self._origin} rejects the credentials", "check the user name and password secrets")
+            return LoginError(f"{self._origin} rejects the credentials")
         detail = self._printable(getattr(error, "detail", None) or error)
         hint = "check the BMC's log, the user's privileges, and that the BMC can reach the Image Factory or isoMirror"
         return RedfishError(f"{self._origin} reports: {detail}", hint)

@@ -8,12 +8,14 @@ credentials and provider plugins are the user's own. All arguments go to Pulumi,
 import os
 import sys
 from collections.abc import Sequence
+from pathlib import Path
 
 from talos_stacks.pulumi_cli import recover, shims
 from talos_stacks.pulumi_cli.hints import address_hints
 from talos_stacks.pulumi_cli.lock_holders import require_unlocked
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack, variables_for
 from talos_stacks.pulumi_cli.stack_errors import explain_other_organization, precheck_error
+from talos_stacks.pulumi_cli.start_guards import logflow_error, uses_deployed_providers
 from talos_stacks.pulumi_cli.tools import PULUMI, ToolError, ensure_tool
 
 NODE_COMMANDS = ("up", "update", "destroy", "refresh")
@@ -32,6 +34,9 @@ def main(arguments: Sequence[str], recover_nodes: recover.NodeRecovery = lambda 
     """Replace this process with Pulumi, or return an exit code if the command needs work before or after it."""
     if [*arguments] in ([], ["-h"], ["--help"], ["help"]):
         print(_ADDED_COMMANDS, flush=True)  # noqa: T201
+    if reason := logflow_error(arguments, os.environ):  # The added commands start Pulumi several times.
+        sys.stderr.write(f"{reason}\n")
+        return 1
     try:
         executable = ensure_tool(PULUMI, lambda line: print(line, file=sys.stderr))  # noqa: T201
     except ToolError as error:
@@ -41,6 +46,11 @@ def main(arguments: Sequence[str], recover_nodes: recover.NodeRecovery = lambda 
     os.environ.setdefault("PULUMI_SKIP_UPDATE_CHECK", "true")
     if arguments[:1] == ["recover"]:
         return recover.main(executable, arguments[1:], recover_nodes)
+    return _run_checked(executable, arguments)
+
+
+def _run_checked(executable: Path, arguments: Sequence[str]) -> int:
+    """Run Pulumi unless the stack is locked, missing or unsafe to use."""
     try:
         if arguments and arguments[0] in _LOCKING_COMMANDS and not {"-h", "--help"} & {*arguments}:
             _require_changeable(PulumiStack.selected_by(executable, arguments), arguments[0])
@@ -50,6 +60,8 @@ def main(arguments: Sequence[str], recover_nodes: recover.NodeRecovery = lambda 
             command = plans.pulumi_command(executable, arguments)
             arguments = command.arguments
             os.environ.update(command.environment)
+        if uses_deployed_providers(arguments, os.environ) and not {"-h", "--help"} & {*arguments}:
+            PulumiStack.selected_by(executable, arguments).require_safe_start(arguments, os.environ)
     except PulumiError as error:
         sys.stderr.write(address_hints(f"{error}\n"))
         return 1

@@ -66,7 +66,12 @@ def values_in_variables(flags: Iterable[str], environment: Mapping[str, str]) ->
     """Return the values of repeatable flags in the variables that Pulumi accepts for them."""
     values = []
     for flag in flags:
-        name = f"PULUMI_OPTION_{flag.lstrip('-').replace('-', '_').upper()}"
+        name = variable_of(flag)
         if flag.startswith("--") and name in environment:
             values += next(csv.reader([environment[name]]))
     return values
+
+
+def variable_of(flag: str) -> str:
+    """Return the environment variable from which Pulumi takes a long flag that is not on the command line."""
+    return f"PULUMI_OPTION_{flag.lstrip('-').replace('-', '_').upper()}"

@@ -7,6 +7,7 @@ from typing import ClassVar, Self
 
 from talos_stacks.clients.scaleway.gateway import PortForward
 from talos_stacks.pulumi_cli.stack import PulumiStack
+from talos_stacks.pulumi_state import StateIndex
 from talos_stacks.topology import Topology
 from talos_stacks.topology.node import PortForwardMode
 from talos_stacks.topology.port_forwards import GatewayPort
@@ -42,12 +43,12 @@ class Gateway(ABC):
 
     @classmethod
     @abstractmethod
-    def of(cls, stack: PulumiStack, topology: Topology, secret: str) -> Self:
-        """Return the gateway of a stack."""
+    def of(cls, stack: PulumiStack, topology: Topology, secret: str, state: StateIndex) -> Self:
+        """Return the gateway of a stack. Raises UntrustedError."""
 
     @classmethod
     @abstractmethod
-    async def open_since(cls, topology: Topology, secret: str) -> dict[str, str]:
+    async def open_since(cls, topology: Topology, secret: str, state: StateIndex) -> dict[str, str]:
         """Return, by address, the time since which a node is exposed, or "" if unknown. Raises PortForwardError."""
 
     @abstractmethod

@@ -5,11 +5,12 @@ import contextlib
 from collections.abc import Collection, Iterator
 from typing import Self, cast
 
-from talos_stacks.clients.openstack import Cloud, CloudError, Session, credential_auth, password_auth
+from talos_stacks.clients.openstack import CloudError
 from talos_stacks.clients.openstack_forwards import FloatingIp
 from talos_stacks.clients.scaleway.gateway import PortForward
 from talos_stacks.clients.talos import Client, TalosError
 from talos_stacks.machineconfig.security_groups import security_group_rules
+from talos_stacks.platform_clients import openstack_login, platform_client
 from talos_stacks.ports import KUBERNETES_API_PORT, TALOS_API_PORT
 from talos_stacks.pulumi_cli.gateway import Gateway, PortForwardError, as_forwards
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack
@@ -23,12 +24,9 @@ _EVERYONE = "0.0.0.0/0"
 _PROBE_SECONDS = 5.0
 
 
-def _floating_ip(settings: OpenStackSettings, secret: str) -> FloatingIp:
+def _floating_ip(settings: OpenStackSettings, secret: str, state: StateIndex) -> FloatingIp:
     """Return the client for ``platform.gateway``."""
-    auth = credential_auth(settings.application_credential or "", secret)
-    if user := settings.user:
-        auth = password_auth(user.name, user.project, user.domain, secret)
-    session = Session(Cloud(settings.auth_url, settings.region, settings.insecure, auth))
+    session = platform_client(openstack_login(settings, secret), state)
     return FloatingIp(session, str(settings.gateway_addresses[0]))
 
 
@@ -57,14 +55,14 @@ class OpenStackGateway(Gateway):
     audience = "THE NETWORKS IN firewall.talosApi"
     closed_message = "closed the port forwards of {stack} that only an update needs"
 
-    def __init__(self, stack: PulumiStack, topology: Topology, secret: str) -> None:
+    def __init__(self, stack: PulumiStack, topology: Topology, secret: str, state: StateIndex) -> None:
         super().__init__()
         self._stack = stack
         self._restricted_ports = {TALOS_API_PORT, KUBERNETES_API_PORT} - _public_ports(topology)
         self._obsolete = set(as_forwards(obsolete_ports(topology)))
         self._kept: set[PortForward] = set()
         self._settings = settings = cast(OpenStackSettings, topology.platform)
-        self._floating_ip = _floating_ip(settings, secret)
+        self._floating_ip = _floating_ip(settings, secret, state)
         self._subnet = settings.network.subnet if settings.network else ""
 
     @classmethod
@@ -73,18 +71,18 @@ class OpenStackGateway(Gateway):
         return cast(OpenStackSettings, topology.platform).gateway is not None
 
     @classmethod
-    def of(cls, stack: PulumiStack, topology: Topology, secret: str) -> Self:
+    def of(cls, stack: PulumiStack, topology: Topology, secret: str, state: StateIndex) -> Self:
         """Return the gateway, which keeps its token between calls."""
-        return cls(stack, topology, secret)
+        return cls(stack, topology, secret, state)
 
     @classmethod
-    async def open_since(cls, topology: Topology, secret: str) -> dict[str, str]:
+    async def open_since(cls, topology: Topology, secret: str, state: StateIndex) -> dict[str, str]:
         """Return the addresses with a forward to the Talos API, without times. Raises PortForwardError."""
         settings = cast(OpenStackSettings, topology.platform)
         if settings.gateway is None:
             return {}
         with _translate_errors(settings):
-            forwards = await _floating_ip(settings, secret).rules()
+            forwards = await _floating_ip(settings, secret, state).rules()
         return {forward.address: "" for forward in forwards if forward.private == TALOS_API_PORT}
 
     def translate_errors(self) -> contextlib.AbstractContextManager[None]:

@@ -10,7 +10,8 @@ from collections.abc import Collection, Mapping
 from typing import Any
 from urllib.parse import urlencode
 
-from talos_stacks.clients.openstack import Cloud, CloudError, Session, credential_auth, password_auth, require_success
+from talos_stacks.clients.openstack import CloudError, Session, require_success
+from talos_stacks.platform_clients import deployed_openstack_login, platform_client
 from talos_stacks.project import PROJECT
 from talos_stacks.pulumi_cli.stack import PulumiStack
 from talos_stacks.pulumi_state import Resource, StateIndex, StateResource
@@ -27,27 +28,18 @@ def delete_orphan(stack: PulumiStack, resource: Resource) -> str:
         return ""
     resources = StateIndex.of_deployment(stack.deployment())
     known_ids = {str(item.id) for item in resources}
-    provider = resources.provider_inputs(pending)
     groups = inputs.get("securityGroupIds") or [hints.get("group") for hints in inputs.get("schedulerHints") or ()]
     group = next((group for group in groups if group in known_ids), None)
     secret = stack.config("--show-secrets").get(_SECRET_CONFIG, {}).get("value")
-    if not group or not secret or "authUrl" not in provider:
+    login = deployed_openstack_login(resources.provider_inputs(pending), secret) if secret else None
+    if not group or login is None:
         return ""
     delete = _delete_servers if kind == "Instance" else _delete_ports
     try:
-        count = asyncio.run(delete(Session(_cloud(provider, secret)), group, inputs["name"], known_ids))
+        count = asyncio.run(delete(platform_client(login, resources), group, inputs["name"], known_ids))
     except CloudError as error:
         return f"it may exist in OpenStack and could not be deleted: {error}"
     return "it existed in OpenStack and was deleted" if count else "it does not exist in OpenStack"
-
-
-def _cloud(provider: Mapping[str, str], secret: str) -> Cloud:
-    """Return the connection settings from the provider's inputs."""
-    if user := provider.get("userName"):
-        auth = password_auth(user, provider.get("tenantName", ""), provider.get("userDomainName", ""), secret)
-    else:
-        auth = credential_auth(provider.get("applicationCredentialId", ""), secret)
-    return Cloud(provider["authUrl"], provider.get("region", ""), provider.get("insecure") == "true", auth)
 
 
 async def _delete_servers(session: Session, group: str, name: str, known_ids: Collection[str]) -> int:

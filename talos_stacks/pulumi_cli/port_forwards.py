@@ -19,9 +19,11 @@ from pathlib import Path
 
 from talos_stacks.clients.scaleway.gateway import PortForward
 from talos_stacks.internal_variables import MANAGED_PORT_FORWARDS
+from talos_stacks.platform_clients import UntrustedError
 from talos_stacks.project import PROJECT
 from talos_stacks.pulumi_cli.gateway import Gateway, PortForwardError, as_forwards
 from talos_stacks.pulumi_cli.hints import address_hints
+from talos_stacks.pulumi_cli.invocation import Invocation
 from talos_stacks.pulumi_cli.openstack_gateway import OpenStackGateway
 from talos_stacks.pulumi_cli.processes import forward_signals_to
 from talos_stacks.pulumi_cli.scaleway_gateway import ScalewayGateway
@@ -29,6 +31,7 @@ from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack
 from talos_stacks.pulumi_state import StateIndex, tokens
 from talos_stacks.topology import Topology, TopologyError, load
 from talos_stacks.topology.node import PortForwardMode
+from talos_stacks.topology.platform_trust import with_deployed_api
 from talos_stacks.topology.port_forwards import gateway_ports
 
 _CLUSTER_CONFIG = f"{PROJECT}:cluster"
@@ -51,13 +54,7 @@ class PortForwards:
 
         Raises PortForwardError, without starting the command, if the ports cannot be opened.
         """
-        try:
-            last_message = await self.open("")
-        except BaseException as error:
-            # Repeating a rejected login can lock the account.
-            if not (isinstance(error, PortForwardError) and error.is_permanent):
-                await self.close()
-            raise
+        last_message = await self.open_or_close()
         process = subprocess.Popen(command, cwd=folder, env={**os.environ, **variables, MANAGED_PORT_FORWARDS: "yes"})
         with forward_signals_to(process):
             keep_open = asyncio.create_task(self._keep_open(last_message))
@@ -71,6 +68,15 @@ class PortForwards:
                 return code or 1
         return code
 
+    async def open_or_close(self) -> str:
+        """Open the ports and return the last message printed. If that fails, close them and raise PortForwardError."""
+        try:
+            return await self.open("")
+        except BaseException as error:
+            if not (isinstance(error, PortForwardError) and error.is_permanent):  # Closing would fail too.
+                await self.close()
+            raise
+
     async def close(self) -> int:
         """Close the ports and return how many were open. Raises PortForwardError after several failed attempts."""
         for attempt in range(_CLOSE_ATTEMPTS):
@@ -80,6 +86,8 @@ class PortForwards:
                     return await self.gateway.close(self.ports)
             except PortForwardError as error:
                 last_error = error
+                if error.is_permanent:
+                    break
         raise PortForwardError(
             f"THE NODES OF {self.stack} MAY STILL BE OPEN TO {self.gateway.audience}: {last_error};"
             f" run `talos-stacks recover --stack {self.stack}` to try closing the ports again"
@@ -110,7 +118,7 @@ def run_with_open_ports(
     """Run Pulumi with the ports open and return its exit code. Return None if the stack has no such ports."""
     try:
         stack = PulumiStack.selected_by(executable, arguments, folder)
-        forwards = _load_forwards(stack, ["during-up"])
+        forwards = _load_forwards(stack, ["during-up"], is_update=Invocation(arguments, folder).operation == "up")
         return asyncio.run(forwards.run([str(executable), *arguments], folder, variables)) if forwards else None
     except PortForwardError as error:
         _print(error)
@@ -118,20 +126,21 @@ def run_with_open_ports(
 
 
 @contextlib.contextmanager
-def open_ports(stack: PulumiStack, *, is_state_lost: bool = False) -> Iterator[set[str]]:
+def open_ports(stack: PulumiStack, *, is_state_lost: bool = False, is_update: bool = False) -> Iterator[set[str]]:
     """Keep the ports of an existing gateway open during the block, as during an update. Raises PulumiError.
 
     The block adds the address of each node that it resets to the yielded set, so that its port is always closed.
+    ``is_update`` means that the block belongs to an update, which uses the platform's URL in the stack file.
     """
     resetting: set[str] = set()
     try:
         with contextlib.ExitStack() as cleanup:
-            if forwards := _load_forwards(stack, ["during-up"]):
+            if forwards := _load_forwards(stack, ["during-up"], is_update=is_update):
                 resetting = forwards.gateway.resetting
                 if is_state_lost:
                     asyncio.run(forwards.keep_existing())
+                asyncio.run(forwards.open_or_close())
                 cleanup.callback(lambda: asyncio.run(forwards.close()))
-                asyncio.run(forwards.open(""))
             yield resetting
     except PortForwardError as error:
         raise PulumiError(str(error)) from None
@@ -149,7 +158,7 @@ def close_leftover_ports(stack: PulumiStack) -> int:
     return 0
 
 
-async def open_since(topology: Topology, secrets: Mapping[str, str]) -> dict[str, str]:
+async def open_since(topology: Topology, secrets: Mapping[str, str], state: StateIndex) -> dict[str, str]:
     """Return, by node address, the time since which a port to it is open, whoever opened it.
 
     On OpenStack, the time is empty. Raises PortForwardError.
@@ -158,12 +167,18 @@ async def open_since(topology: Topology, secrets: Mapping[str, str]) -> dict[str
     if kind is None or kind.secret_name not in secrets:
         return {}
     addresses = {str(node.address) for node in topology.nodes}
-    exposed = await kind.open_since(topology, secrets[kind.secret_name])
+    with _translate_untrusted():
+        exposed = await kind.open_since(with_deployed_api(topology, state), secrets[kind.secret_name], state)
     return {address: since for address, since in exposed.items() if address in addresses}
 
 
-def _load_forwards(stack: PulumiStack, modes: Sequence[PortForwardMode]) -> PortForwards | None:
-    """Return the port forwards that a command for these ``modes`` manages, or None, also for an invalid stack."""
+def _load_forwards(
+    stack: PulumiStack, modes: Sequence[PortForwardMode], *, is_update: bool = False
+) -> PortForwards | None:
+    """Return the port forwards that a command for these ``modes`` manages, or None, also for an invalid stack.
+
+    Only an update uses the platform's URL in the stack file, once it is confirmed. Raises PortForwardError.
+    """
     try:
         topology = load(stack.config().get(_CLUSTER_CONFIG, {}).get("objectValue"))
     except TopologyError:
@@ -177,13 +192,28 @@ def _load_forwards(stack: PulumiStack, modes: Sequence[PortForwardMode]) -> Port
             f"cannot read the secrets of {stack.name}, which are needed to open and close the gateway's ports; set"
             " PULUMI_CONFIG_PASSPHRASE or PULUMI_CONFIG_PASSPHRASE_FILE, and check with `talos-stacks pulumi config`"
         )
-    ports = as_forwards(gateway_ports(topology, _deployed_addresses(stack)))
-    return PortForwards(stack.name, kind.of(stack, topology, key), ports)
+    try:
+        state = StateIndex.of_deployment(stack.deployment())
+    except PulumiError as error:
+        raise PortForwardError(f"cannot read the state of {stack.name}: {error}") from None
+    if not is_update:
+        topology = with_deployed_api(topology, state)
+    ports = as_forwards(gateway_ports(topology, _deployed_addresses(state)))
+    with _translate_untrusted():
+        return PortForwards(stack.name, kind.of(stack, topology, key, state), ports)
 
 
-def _deployed_addresses(stack: PulumiStack) -> Iterator[IPv4Address]:
+@contextlib.contextmanager
+def _translate_untrusted() -> Iterator[None]:
+    try:
+        yield
+    except UntrustedError as error:
+        raise PortForwardError(str(error), is_permanent=True) from None
+
+
+def _deployed_addresses(state: StateIndex) -> Iterator[IPv4Address]:
     """Yield the node addresses in the state. A node that has left the stack file must be reached to be removed."""
-    for resource in StateIndex.of_deployment(stack.deployment()):
+    for resource in state:
         if resource.type == tokens.MEMBERSHIP:
             yield IPv4Address(resource.inputs["address"])
 

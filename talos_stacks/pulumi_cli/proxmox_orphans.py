@@ -10,9 +10,10 @@ import asyncio
 from collections.abc import Collection, Mapping
 from typing import Any
 
-from talos_stacks.clients.proxmox import Client, ProxmoxError, is_token
+from talos_stacks.clients.proxmox import Client, ProxmoxError
 from talos_stacks.clients.proxmox_vm import ObservedVm
 from talos_stacks.machinery.values import get
+from talos_stacks.platform_clients import deployed_proxmox_login, platform_client
 from talos_stacks.project import PROJECT, is_simulated
 from talos_stacks.pulumi_cli.stack import PulumiStack
 from talos_stacks.pulumi_state import Resource, StateIndex, StateResource
@@ -33,11 +34,11 @@ def delete_orphan(stack: PulumiStack, resource: Resource) -> str:
     resources, config = StateIndex.of_deployment(stack.deployment()), stack.config("--show-secrets")
     if not _is_unclaimed(inputs, resources) or _is_adopted(pending, config):
         return ""
-    provider = resources.provider_inputs(pending)
-    endpoint, token = provider.get("endpoint"), get(config, f"{PROJECT}:proxmoxApiToken", "value") or ""
-    if not isinstance(endpoint, str) or not is_token(token):
+    token = get(config, f"{PROJECT}:proxmoxApiToken", "value")
+    login = deployed_proxmox_login(resources.provider_inputs(pending), token)
+    if login is None:
         return ""
-    client = Client(endpoint, token, insecure=provider.get("insecure") == "true")
+    client = platform_client(login, resources)
     try:
         return asyncio.run(_delete(client, inputs, known_uuids(resources)))
     except ProxmoxError as error:

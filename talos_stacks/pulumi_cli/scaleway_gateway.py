@@ -2,13 +2,16 @@
 
 import contextlib
 from collections.abc import AsyncIterator, Collection, Iterator
+from http import HTTPStatus
 from typing import Self, cast
 
-from talos_stacks.clients.scaleway import Client, ScalewayError
+from talos_stacks.clients.scaleway import ScalewayError
 from talos_stacks.clients.scaleway import gateway as api
 from talos_stacks.clients.scaleway.gateway import PortForward
+from talos_stacks.platform_clients import ScalewayLogin, platform_client
 from talos_stacks.pulumi_cli.gateway import Gateway, PortForwardError
 from talos_stacks.pulumi_cli.stack import PulumiStack
+from talos_stacks.pulumi_state import StateIndex
 from talos_stacks.topology import ScalewaySettings, Topology
 from talos_stacks.topology.node import PortForwardMode
 
@@ -31,12 +34,12 @@ class ScalewayGateway(Gateway):
         return topology.platform.port_forward_mode in modes
 
     @classmethod
-    def of(cls, stack: PulumiStack, topology: Topology, secret: str) -> Self:
+    def of(cls, stack: PulumiStack, topology: Topology, secret: str, state: StateIndex) -> Self:
         """Return the gateway, which needs nothing from the state."""
         return cls(topology, secret)
 
     @classmethod
-    async def open_since(cls, topology: Topology, secret: str) -> dict[str, str]:
+    async def open_since(cls, topology: Topology, secret: str, state: StateIndex) -> dict[str, str]:
         """Return when a PAT rule to each address was created. Raises PortForwardError."""
         gateway = cls(topology, secret)
         with gateway.translate_errors():
@@ -50,7 +53,8 @@ class ScalewayGateway(Gateway):
         try:
             yield
         except ScalewayError as error:
-            raise PortForwardError(f"gateway {self._settings.gateway.address}: {error}") from None
+            message = f"gateway {self._settings.gateway.address}: {error}"
+            raise PortForwardError(message, is_permanent=error.status == HTTPStatus.UNAUTHORIZED) from None
 
     async def open(self, forwards: Collection[PortForward]) -> str:
         """Create the missing PAT rules. Return why one was rejected, or an empty string."""
@@ -64,5 +68,5 @@ class ScalewayGateway(Gateway):
 
     @contextlib.asynccontextmanager
     async def _connect(self) -> AsyncIterator[api.Gateway]:
-        async with Client(self._key) as client:
+        async with platform_client(ScalewayLogin(self._key)) as client:
             yield api.Gateway(client, self._settings.zone, str(self._settings.gateway.address))

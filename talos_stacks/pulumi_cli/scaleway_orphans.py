@@ -9,8 +9,9 @@ import asyncio
 from collections.abc import Collection, Mapping
 from typing import Any
 
-from talos_stacks.clients.scaleway import Client, ScalewayError
+from talos_stacks.clients.scaleway import ScalewayError
 from talos_stacks.clients.scaleway.instances import delete_server
+from talos_stacks.platform_clients import ScalewayLogin, platform_client
 from talos_stacks.project import PROJECT
 from talos_stacks.pulumi_cli.stack import PulumiStack
 from talos_stacks.pulumi_state import StateIndex, StateResource
@@ -56,7 +57,7 @@ async def _delete(
 ) -> int:
     """Delete the listed resources that match ``inputs`` and are not in ``known_ids``, and return their count."""
     collection = path.rpartition("/")[2]
-    async with Client(key) as client:
+    async with platform_client(ScalewayLogin(key)) as client:
         orphan_ids = [
             item["id"]
             async for item in client.listed(path, collection, **query)

@@ -14,9 +14,11 @@ from talos_stacks.project import PROJECT
 from talos_stacks.project.release import describe_newer_state
 from talos_stacks.pulumi_cli.flags import STACK_FLAGS, flag_values
 from talos_stacks.pulumi_cli.organization import StackName, qualify
+from talos_stacks.pulumi_cli.start_guards import logflow_error, starts_plugins, uses_deployed_providers
 from talos_stacks.pulumi_cli.statefiles import SCHEME, backend_folder
 from talos_stacks.pulumi_state import MEMBERSHIP_TYPE as MEMBERSHIP_TYPE  # a released name
 from talos_stacks.pulumi_state import StateIndex
+from talos_stacks.pulumi_state.provider_environment import conflicts_with_state, has_provider_variable
 from talos_stacks.pulumi_state.release import stored_releases
 
 WITHOUT_CHECKPOINTS: Mapping[str, str] = {"PULUMI_SKIP_CHECKPOINTS": "true"}
@@ -143,7 +145,8 @@ class PulumiStack:
         environment: Mapping[str, str] | None = None,
         timeout: float | None = None,
     ) -> Result:
-        """Run ``pulumi ARGUMENTS`` on this stack, whatever its exit code."""
+        """Run ``pulumi ARGUMENTS`` on this stack, whatever its exit code. Raises PulumiError if it must not start."""
+        self.require_safe_start(arguments, environment or os.environ)
         return run_pulumi(
             self.executable,
             *(*arguments, "--stack", qualify(self.name)),
@@ -152,6 +155,21 @@ class PulumiStack:
             environment=environment,
             timeout=timeout,
         )
+
+    def require_safe_start(self, arguments: Sequence[str], environment: Mapping[str, str]) -> None:
+        """Raise PulumiError if the plugins of ``pulumi ARGUMENTS`` would log secrets, or send one to another server.
+
+        The program rejects the same variables, but a refresh runs before it, and a destruction runs without it.
+        """
+        if starts_plugins(arguments) and (reason := logflow_error(arguments, environment)):
+            raise PulumiError(reason)
+        if not uses_deployed_providers(arguments, environment) or not has_provider_variable(environment):
+            return
+        if names := conflicts_with_state(StateIndex.of_deployment(self.deployment()), environment):
+            raise PulumiError(
+                f"nothing was changed: the environment conflicts with the provider in the state of {self.name}, which"
+                f" only the stack file may configure; run `unset {' '.join(names)}`"
+            )
 
     def deployment(self) -> dict[str, Any]:
         """Return the state, with its secrets encrypted. Raises PulumiError."""

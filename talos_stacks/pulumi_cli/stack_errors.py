@@ -3,12 +3,14 @@
 The patterns match text that the Pulumi CLI prints, because it has no error codes for these cases.
 """
 
+import os
 import re
 from collections.abc import Sequence
 from pathlib import Path
 
 from talos_stacks.pulumi_cli.stack import NO_STACK as NO_STACK
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack
+from talos_stacks.pulumi_cli.start_guards import logflow_error
 
 NOT_LOGGED_IN = re.compile("(?<!using access token from )PULUMI_ACCESS_TOKEN|not logged in|must be logged in", re.I)
 CORRUPT_STATE = re.compile("failed to load checkpoint|snapshot integrity", re.I)
@@ -28,8 +30,8 @@ _PROMPTING_COMMANDS = ("preview", "up")
 
 def precheck_error(executable: Path, arguments: Sequence[str]) -> str:
     """Return why a Pulumi command must not run or will not find its stack, or "" to let Pulumi run it."""
-    if {"--logflow", "--logflow=true"} & {*arguments}:
-        return "--logflow lets provider plugins log private keys in plaintext; remove it. -v=9 alone logs no keys"
+    if reason := logflow_error(arguments, os.environ):
+        return reason
     if len(arguments) != 3 or arguments[0] not in _PROMPTING_COMMANDS or arguments[1] != "--stack":
         return ""
     stack = PulumiStack(executable, arguments[2])

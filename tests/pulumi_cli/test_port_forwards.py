@@ -5,6 +5,7 @@ from collections.abc import AsyncIterator, Collection
 from contextlib import asynccontextmanager
 from http import HTTPStatus
 from pathlib import Path
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -74,6 +75,14 @@ async def test_failure_to_close_ports_warns_and_fails_the_run(
         "THE NODES OF demo MAY STILL BE OPEN TO THE WHOLE INTERNET" in err
         and "talos-stacks recover --stack demo" in err
     )
+
+
+async def test_rejected_key_is_not_tried_again_to_close_the_ports(monkeypatch: pytest.MonkeyPatch) -> None:
+    gateway = FakeGateway()
+    gateway.close = AsyncMock(side_effect=ScalewayError(HTTPStatus.UNAUTHORIZED, "authentication is denied"))
+    with pytest.raises(PortForwardError, match=r"MAY STILL BE OPEN.*authentication is denied"):
+        await forwards_for(gateway, monkeypatch).close()
+    assert gateway.close.await_count == 1
 
 
 async def test_pulumi_does_not_start_if_ports_cannot_open(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:

@@ -30,7 +30,9 @@ class DeployedResources:
     """The OpenStack resources in the state."""
 
     def __init__(self, state: Sequence[Resource]) -> None:
-        self._state = StateIndex(state).of_package(PROVIDER.package)
+        self.whole_state = StateIndex(state)
+        """The state with the provider and the other resources."""
+        self._state = self.whole_state.of_package(PROVIDER.package)
 
     def of_kind(self, kind: str) -> Mapping[str, StateResource]:
         """Return the resources of a kind, such as ``Port``, by name."""

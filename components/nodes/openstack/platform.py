@@ -49,7 +49,7 @@ class Platform(pulumi.ComponentResource):
         self.security_groups = create_security_groups(topology, self.deployed, child)
         self.server_groups = _server_groups(topology, child)
         self.api_endpoint = create_api_endpoint(topology, self.network, child)
-        self.fault_hook = fault_hook(topology, args.config)
+        self.fault_hook = fault_hook(topology, args.config, self.deployed.whole_state)
         self._images: dict[str, images.Image] = {}
         for node in topology.nodes:
             self.image(node)

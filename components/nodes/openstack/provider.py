@@ -7,6 +7,8 @@ from typing import TYPE_CHECKING
 import pulumi
 import pulumi_openstack as openstack
 
+from talos_stacks.pulumi_state import StateIndex
+from talos_stacks.pulumi_state.provider_environment import openstack_environment
 from talos_stacks.topology import Node, OpenStackNode, OpenStackSettings, Topology
 from talos_stacks.topology.platforms.openstack import PROVIDER
 
@@ -17,33 +19,22 @@ if TYPE_CHECKING:
 
 SECRET = "openstackSecret"  # noqa: S105 - the name of a config key
 
-_FORBIDDEN_VARIABLES = """
-    CLOUD CLIENT_CONFIG_FILE TOKEN AUTH_TOKEN PASSWORD USER_ID PROJECT_ID TENANT_ID DOMAIN_ID DOMAIN_NAME DEFAULT_DOMAIN
-    USER_DOMAIN_ID PROJECT_DOMAIN_ID APPLICATION_CREDENTIAL_NAME APPLICATION_CREDENTIAL_SECRET SYSTEM_SCOPE CACERT CERT
-    KEY ENDPOINT_TYPE SWAUTH DELAYED_AUTH ALLOW_REAUTH IMAGE_ID IMAGE_NAME FLAVOR_ID FLAVOR_NAME POOL_NAME
-"""
-"""``OS_*`` variables from which the provider or its client library fills in missing arguments.
-
-With ``OS_CLOUD`` set, the provider reads clouds.yaml and ignores its arguments. Otherwise it reads no file."""
-
 
 def environment(topology: Topology) -> Mapping[str, str | None]:
     """Return the provider's environment variables, each with the value that the stack file implies, or None."""
     settings = settings_of(topology)
     user, project, domain = _user_identity(settings)
-    return {
-        "OS_AUTH_URL": settings.auth_url,
-        "OS_REGION_NAME": settings.region,
-        "OS_INSECURE": str(settings.insecure).lower(),
-        "OS_IDENTITY_API_VERSION": "3",
-        "OS_APPLICATION_CREDENTIAL_ID": settings.application_credential,
-        "OS_USERNAME": user,
-        "OS_USER_DOMAIN_NAME": domain,
-        "OS_PROJECT_NAME": project,
-        "OS_TENANT_NAME": project,
-        "OS_PROJECT_DOMAIN_NAME": domain,
-        **{f"OS_{name}": None for name in _FORBIDDEN_VARIABLES.split()},
-    }
+    return openstack_environment(
+        {
+            "authUrl": settings.auth_url,
+            "region": settings.region,
+            "insecure": settings.insecure,
+            "applicationCredentialId": settings.application_credential,
+            "userName": user,
+            "userDomainName": domain,
+            "tenantName": project,
+        }
+    )
 
 
 def lifecycle_secrets(topology: Topology) -> Collection[str]:
@@ -82,17 +73,19 @@ def cloud(topology: Topology, config: pulumi.Config) -> pulumi.Output[str] | Non
     return config.require_secret(SECRET).apply(lambda secret: connection(topology, secret))
 
 
-async def open_session(topology: Topology, config: pulumi.Config) -> "Session | None":
+async def open_session(topology: Topology, config: pulumi.Config, state: StateIndex) -> "Session | None":
     """Return this project's own OpenStack client, or None if only the user's own provider has the credentials."""
-    from talos_stacks.clients.openstack import Cloud, Session  # most previews do not need httpx
+    from talos_stacks.platform_clients import openstack_login, platform_client  # most previews do not need httpx
 
     output = config.get_secret(SECRET)
     secret = await output.future() if output is not None else None
-    return Session(Cloud.of(connection(topology, secret))) if secret else None
+    return platform_client(openstack_login(settings_of(topology), secret), state) if secret else None
 
 
 def connection(topology: Topology, secret: str) -> str:
     """Return the settings of this project's own OpenStack client as JSON, which includes the secret."""
+    from talos_stacks.platform_clients import openstack_login  # most previews do not need httpx
+
     settings = settings_of(topology)
     fields = {
         "auth_url": settings.auth_url,
@@ -102,16 +95,7 @@ def connection(topology: Topology, secret: str) -> str:
         "ports": {str(node.address): port for node in topology.nodes if (port := server_of(node).port)},
         "pool": settings.load_balancer_pool or "",
     }
-    return json.dumps({**fields, "auth": _auth(settings, secret)})
-
-
-def _auth(settings: OpenStackSettings, secret: str) -> Mapping[str, object]:
-    """Return the body of a Keystone authentication request."""
-    from talos_stacks.clients.openstack import credential_auth, password_auth  # most previews do not need httpx
-
-    if user := settings.user:
-        return password_auth(user.name, user.project, user.domain, secret)
-    return credential_auth(settings.application_credential or "", secret)
+    return json.dumps({**fields, "auth": openstack_login(settings, secret).auth})
 
 
 def _user_identity(settings: OpenStackSettings) -> tuple[str, str, str] | tuple[None, None, None]:

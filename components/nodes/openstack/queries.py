@@ -30,7 +30,6 @@ class Queries:
         self._topology, self._config, self._resources = topology, config, resources
         self._lock = asyncio.Lock()
         self._session: Session | None = None
-        self._login_error: Exception | None = None
 
     async def is_running(self, name: str) -> bool | None:
         """Return whether a node's server runs, or None if Nova does not answer."""
@@ -74,7 +73,7 @@ class Queries:
 
         from .boot_volume import extend_boot_volume
 
-        session = await open_session(self._topology, self._config)
+        session = await open_session(self._topology, self._config, self._resources.whole_state)
         if session is None:
             raise pulumi.RunError(f"{name}: its boot volume can be extended only if {SECRET} is set")
         server_id = self._resources.value("Instance", name, "id")
@@ -123,21 +122,14 @@ class Queries:
 
     async def _require(self, subject: str, query: Callable[["Session"], Awaitable[T]]) -> T | None:
         """Run a query that a step depends on. Raises CloudError. Only without a credential, warn and return None."""
-        from talos_stacks.clients.openstack import CloudError  # most previews do not need httpx
-
-        async with self._lock:  # Repeating a rejected login can lock the account.
-            self._session = self._session or await open_session(self._topology, self._config)
+        async with self._lock:  # Concurrent queries would each log in before the first is rejected.
+            self._session = self._session or await open_session(
+                self._topology, self._config, self._resources.whole_state
+            )
             if self._session is None:
                 pulumi.log.warn(f"could not check {subject}: {SECRET} is not set")
                 return None
-            if self._login_error is not None:
-                raise self._login_error
-            try:
-                return await query(self._session)
-            except CloudError as error:
-                if error.status == HTTPStatus.UNAUTHORIZED:
-                    self._login_error = error
-                raise
+            return await query(self._session)
 
 
 def _status_obstacles(server: Mapping[str, Any], stored: str) -> Iterator[str]:

@@ -63,7 +63,7 @@ class QuotaCheck:
     async def _read_project(self) -> _Project:
         from talos_stacks.clients.openstack import CloudError, quotas  # most previews do not need httpx
 
-        session = await open_session(self._topology, self._config)
+        session = await open_session(self._topology, self._config, self._resources.whole_state)
         if not session:
             return _Project({}, {})
         flavors: dict[str, Any] = {}

@@ -50,7 +50,7 @@ class Platform(pulumi.ComponentResource):
         self.returning_hosts = ReturningHosts(args)
         self.deployed = deployed_vms(args.state)
         has_pool = bool(StateIndex(args.state).outputs("PoolLegacy"))
-        self._queries = queries = Queries(settings, args.config, self.deployed, self.provider)
+        self._queries = queries = Queries(settings, args.config, self.deployed, self.provider, args.state)
         self.identities = Identities(args, self.deployed, queries.observations)
         self.preflight = Preflight(args.topology, self.deployed, self.provider, queries, has_pool=has_pool)
         self.migrations = migrations = Migrations(args, self.deployed, queries)

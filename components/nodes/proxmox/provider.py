@@ -5,6 +5,7 @@ from collections.abc import Mapping
 import pulumi
 import pulumi_proxmoxve as proxmoxve
 
+from talos_stacks.pulumi_state.provider_environment import proxmox_environment
 from talos_stacks.topology import Node, ProxmoxNode, ProxmoxSettings, Topology
 from talos_stacks.topology.platforms.proxmox import PROVIDER
 
@@ -16,12 +17,7 @@ API_TOKEN = "proxmoxApiToken"  # noqa: S105 - the name of a config key
 def environment(topology: Topology) -> Mapping[str, str | None]:
     """Return the provider's environment variables, each with the value that the stack file implies, or None."""
     settings = settings_of(topology)
-    unset = ("API_TOKEN", "USERNAME", "PASSWORD", "AUTH_TICKET", "CSRF_PREVENTION_TOKEN", "OTP")
-    return {
-        "PROXMOX_VE_ENDPOINT": settings.endpoint,
-        "PROXMOX_VE_INSECURE": str(settings.insecure).lower(),
-        **{f"PROXMOX_VE_{name}": None for name in unset},
-    }
+    return proxmox_environment({"endpoint": settings.endpoint, "insecure": settings.insecure})
 
 
 def provider(

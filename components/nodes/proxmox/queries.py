@@ -1,12 +1,14 @@
 """Ask Proxmox VE about the stack's VMs. The provider has no function for a VM's lock, protection or disks."""
 
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from functools import partial
 from typing import TypeVar
 
 import pulumi
 
 from talos_stacks.clients.proxmox import Client, ProxmoxError, is_token
+from talos_stacks.platform_clients import platform_client, proxmox_login
+from talos_stacks.pulumi_state import Resource, StateIndex
 from talos_stacks.topology import ProxmoxNode, ProxmoxSettings
 
 from .deployed import DeployedVm
@@ -25,9 +27,11 @@ class Queries:
         config: pulumi.Config,
         vms: Mapping[str, DeployedVm],
         provider: pulumi.ProviderResource,
+        state: Sequence[Resource],
     ) -> None:
-        self._settings, self._config, self._vms, self._provider = settings, config, vms, provider
-        self.observations = Observations(partial(open_client, settings, config))
+        self._vms, self._provider = vms, provider
+        self._open_client = partial(open_client, settings, config, state)
+        self.observations = Observations(self._open_client)
 
     async def is_online(self, host: str) -> bool | None:
         """Return whether a host is an online member of the Proxmox cluster, or None if that is unknown."""
@@ -60,7 +64,7 @@ class Queries:
 
     async def require(self, subject: str, query: Callable[[Client], Awaitable[T]]) -> T | None:
         """Run a query that a step depends on. Raises ProxmoxError. Only without an API token, warn and return None."""
-        client = await open_client(self._settings, self._config)
+        client = await self._open_client()
         if client is None:
             warn_without_token(subject)
             return None
@@ -73,10 +77,10 @@ def warn_without_token(subject: str) -> None:
     pulumi.log.warn(f"could not check {subject}: {API_TOKEN} is not set to an API token")
 
 
-async def open_client(settings: ProxmoxSettings, config: pulumi.Config) -> Client | None:
+async def open_client(settings: ProxmoxSettings, config: pulumi.Config, state: Sequence[Resource]) -> Client | None:
     """Return a client, or None without an API token. A program that passes its own provider may have none."""
     if token := await _read_token(config):
-        return Client(settings.endpoint, token, insecure=settings.insecure)
+        return platform_client(proxmox_login(settings, token), StateIndex(state))
     return None
 
 

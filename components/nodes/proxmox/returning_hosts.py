@@ -35,7 +35,7 @@ class ReturningHosts:
         )
 
     async def _stop_old_vms(self, args: pulumi.ResourceHookArgs) -> None:
-        client = await open_client(settings_of(self._args.topology), self._args.config)
+        client = await open_client(settings_of(self._args.topology), self._args.config, self._args.state)
         if client is None:  # Without a token, no update gives up a VM.
             return
         try:

@@ -8,6 +8,7 @@ Root on another host can change the VM, because its configuration is in the clus
 it has quorum, and before it starts any VM (``startall`` in PVE/API2/Nodes.pm).
 """
 
+import shlex
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from typing import Any
@@ -31,7 +32,7 @@ class StaleVms:
 
 def fence_command(host: str, vm_id: int) -> str:
     """Return the command that keeps a VM on an offline host from starting."""
-    return f"sed -i '/^onboot:/d' /etc/pve/nodes/{host}/qemu-server/{vm_id}.conf"
+    return shlex.join(["sed", "-i", "/^onboot:/d", f"/etc/pve/nodes/{host}/qemu-server/{vm_id}.conf"])
 
 
 def removal_command(vm_id: int) -> str:

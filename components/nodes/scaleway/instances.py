@@ -7,6 +7,7 @@ import pulumi
 
 from talos_stacks.clients.scaleway import Client, ScalewayError
 from talos_stacks.clients.scaleway.instances import Server, attach_volume, get_server, grow_volume
+from talos_stacks.platform_clients import ScalewayLogin, platform_client
 from talos_stacks.pulumi_state.inputs import disk_revision
 from talos_stacks.topology import ScalewayNode, Topology
 
@@ -22,7 +23,7 @@ T = TypeVar("T")
 async def query(key: pulumi.Output[str], subject: str, request: Callable[[Client], Awaitable[T]]) -> T | None:
     """Return the result of a request, or None if it fails."""
     try:
-        async with Client(str(await key.future()), timeout=LOOKUP_TIMEOUT) as client:
+        async with platform_client(ScalewayLogin(str(await key.future()), LOOKUP_TIMEOUT)) as client:
             return await request(client)
     except ScalewayError as error:
         pulumi.log.info(f"could not check the {subject}: {error}")
@@ -72,7 +73,7 @@ class Instances:
         zone, _, server_id = self._ids[name].partition("/")
         root, stored = settings_of(self._topology).root_volume_of(self._nodes[name]), self._deployed.root_volume(name)
         try:
-            async with Client(str(await self._key.future())) as client:
+            async with platform_client(ScalewayLogin(str(await self._key.future()))) as client:
                 if stored["volumeType"] == "sbs_volume" and root.size > stored["sizeInGb"]:
                     await grow_volume(client, zone, stored["volumeId"].rpartition("/")[2], root.size * GB)
                 for volume_id in volume_ids:
@@ -130,5 +131,5 @@ class Instances:
         if not self._ids.get(name):
             return None
         zone, _, server_id = self._ids[name].partition("/")
-        async with Client(str(await self._key.future()), timeout=LOOKUP_TIMEOUT) as client:
+        async with platform_client(ScalewayLogin(str(await self._key.future()), LOOKUP_TIMEOUT)) as client:
             return await get_server(client, zone, server_id)

@@ -6,6 +6,7 @@ from dataclasses import dataclass
 import pulumi
 import pulumiverse_scaleway as scaleway
 
+from talos_stacks.pulumi_state.provider_environment import SCALEWAY_API, scaleway_environment, scaleway_storage_url
 from talos_stacks.topology import Node, ScalewayNode, ScalewaySettings, Topology
 from talos_stacks.topology.platforms.scaleway import PROVIDER
 
@@ -13,13 +14,6 @@ from ...providers import PACKAGE, provider_of
 
 ACCESS_KEY, SECRET_KEY = "scalewayAccessKey", "scalewaySecretKey"
 LOOKUP_TIMEOUT = 5.0  # seconds; a preview must also work when the API is unreachable
-_API = "https://api.scaleway.com"
-_FORBIDDEN_VARIABLES = """
-    SCW_ACCESS_KEY SCW_SECRET_KEY SCW_TOKEN SCW_INSECURE SCW_TLSVERIFY SCW_PROFILE SCW_CONFIG_PATH
-    SCW_DEFAULT_ORGANIZATION_ID SCW_ORGANIZATION SCW_S3_USE_PATH_STYLE SCALEWAY_ACCESS_KEY SCALEWAY_TOKEN
-    SCALEWAY_ORGANIZATION
-"""
-"""Variables that override the provider's arguments, including their legacy names."""
 
 
 @dataclass(frozen=True)
@@ -46,21 +40,12 @@ def environment(topology: Topology) -> Mapping[str, str | None]:
 
 def environment_for(locality: Locality) -> Mapping[str, str | None]:
     """Return the provider's environment variables with the values that match a location, or None if none may be set."""
-    regions = dict.fromkeys(("SCW_DEFAULT_REGION", "SCW_REGION", "SCALEWAY_REGION"), locality.region)
-    storage = ("SCW_S3_ENDPOINT", "AWS_ENDPOINT_URL", "AWS_ENDPOINT_URL_S3")
-    return {
-        "SCW_API_URL": _API,
-        "SCW_DEFAULT_PROJECT_ID": locality.project,
-        "SCW_DEFAULT_ZONE": locality.zone,
-        **regions,
-        **dict.fromkeys(storage, object_storage_url(locality)),
-        **dict.fromkeys(_FORBIDDEN_VARIABLES.split()),
-    }
+    return scaleway_environment({"projectId": locality.project, "region": locality.region, "zone": locality.zone})
 
 
 def object_storage_url(locality: Locality) -> str:
     """Return the URL of the region's object storage."""
-    return f"https://s3.{locality.region}.scw.cloud"
+    return scaleway_storage_url(locality.region)
 
 
 def object_storage_keys(locality: Locality, config: pulumi.Config) -> dict[str, pulumi.Output[str]]:
@@ -83,7 +68,7 @@ def provider(name: str, locality: Locality, config: pulumi.Config, parent: pulum
         name,
         access_key=config.require_secret(ACCESS_KEY),
         secret_key=config.require_secret(SECRET_KEY),
-        api_url=_API,
+        api_url=SCALEWAY_API,
         project_id=locality.project,
         region=locality.region,
         zone=locality.zone,

@@ -2,8 +2,9 @@
 
 import pulumi
 
-from talos_stacks.clients.scaleway import Client, ScalewayError
+from talos_stacks.clients.scaleway import ScalewayError
 from talos_stacks.clients.scaleway.gateway import default_routes
+from talos_stacks.platform_clients import ScalewayLogin, platform_client
 from talos_stacks.topology import Topology
 
 from .network import Network
@@ -23,7 +24,7 @@ async def _warn_if_no_route(values: list[str]) -> None:
     location, network, zone, key = values
     network = network.rpartition("/")[2]
     try:
-        async with Client(key, timeout=LOOKUP_TIMEOUT) as client:
+        async with platform_client(ScalewayLogin(key, LOOKUP_TIMEOUT)) as client:
             routes = await default_routes(client, zone, network)
     except ScalewayError as error:
         pulumi.log.info(f"{location}: could not check the default route of the private network: {error}")

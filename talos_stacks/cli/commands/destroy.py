@@ -2,6 +2,7 @@
 
 import argparse
 import contextlib
+import os
 from collections.abc import Iterator, Sequence
 
 from talos_stacks.cli.deployed import backend, pulumi, state
@@ -78,6 +79,8 @@ def run(options: argparse.Namespace) -> int:
     resources = StateIndex(exported)
     if problem := describe_newer_state(stack.name, stored_releases(resources)):
         raise CliError(f"nothing was destroyed: {problem}")
+    with pulumi.as_cli_error():  # before the resources lose their protection
+        pulumi.pulumi_stack(stack).require_safe_start(["destroy"], os.environ)
     deployed = DeployedState.of(resources.cluster)
     if topology:
         deployed = deployed.with_import_of(topology)

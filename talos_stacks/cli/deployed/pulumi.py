@@ -39,7 +39,9 @@ def run(stack: StackFile, *arguments: str, environment: Mapping[str, str] = _NO_
     executable, command = pulumi_executable(), [*arguments, "--stack", qualify(stack.name)]
     variables = with_language_host(os.environ | dict(environment), executable)
     with as_cli_error():
-        require_unlocked(PulumiStack(executable, stack.name, stack.folder))
+        target = PulumiStack(executable, stack.name, stack.folder)
+        target.require_safe_start(command, variables)
+        require_unlocked(target)
     code = None
     if arguments[0] in NODE_COMMANDS:
         code = port_forwards.run_with_open_ports(executable, command, stack.folder, variables)
@@ -65,14 +67,15 @@ def migrate_state(stack: StackFile) -> None:
 
 
 @contextmanager
-def reaching_reset_nodes(stack: StackFile) -> Iterator[set[str]]:
+def reaching_reset_nodes(stack: StackFile, *, is_update: bool = False) -> Iterator[set[str]]:
     """Open an OpenStack stack's forwards to nodes in maintenance mode for the block only. Raises CliError.
 
-    The block adds the address of each node that it resets to the yielded set.
+    The block adds the address of each node that it resets to the yielded set. ``is_update`` means that the block
+    belongs to an update, which uses the platform's URL in the stack file.
     """
     platform = mapping(mapping(stack.config.get("cluster")).get("platform"))
     if platform.get("kind") != "openstack" or "gateway" not in platform:
         yield set()
         return
-    with as_cli_error(), port_forwards.open_ports(pulumi_stack(stack)) as resetting:
+    with as_cli_error(), port_forwards.open_ports(pulumi_stack(stack), is_update=is_update) as resetting:
         yield resetting

@@ -4,9 +4,10 @@ import asyncio
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 
-from talos_stacks.clients.proxmox import Client, ProxmoxError, is_token
+from talos_stacks.clients.proxmox import Client, ProxmoxError
 from talos_stacks.clients.proxmox_vm import ObservedVm, observe_vm
 from talos_stacks.deployed.vm_identity import Guest, VmIdentity
+from talos_stacks.platform_clients import deployed_proxmox_login, platform_client
 from talos_stacks.pulumi_state import StateIndex, StateResource, reveal, tokens
 
 NO_CLIENT = "its provider has no endpoint and API token in the state"
@@ -42,10 +43,8 @@ def find_guests(vms: Sequence[StateResource], state: StateIndex) -> list[FoundGu
 def provider_client(resource: StateResource, state: StateIndex) -> Client | None:
     """Return a client with the settings of a resource's provider, or None if the decrypted state lacks them."""
     provider = reveal(state.provider_inputs(resource))
-    endpoint, token = provider.get("endpoint"), provider.get("apiToken")
-    if not isinstance(endpoint, str) or not isinstance(token, str) or not is_token(token):
-        return None
-    return Client(endpoint, token, insecure=provider.get("insecure") in ("true", True))
+    login = deployed_proxmox_login(provider, provider.get("apiToken"))
+    return platform_client(login, state) if login else None
 
 
 async def _find(vm: StateResource, state: StateIndex, slots: asyncio.Semaphore) -> FoundGuest:

@@ -10,6 +10,7 @@ import httpx
 from talos_stacks.clients.json_api import JsonClient
 
 API = "https://api.scaleway.com"
+TIMEOUT = 20.0  # seconds, for each request
 _MAX_MESSAGE = 200  # characters
 _PAGE_SIZE = 100  # Scaleway's maximum
 
@@ -25,10 +26,12 @@ class ScalewayError(Exception):
 class Client(JsonClient):
     """An async context manager for Scaleway API requests. Every method raises ScalewayError."""
 
-    def __init__(self, secret_key: str, *, timeout: float = 20.0) -> None:
+    _credential_header = "X-Auth-Token"
+
+    def __init__(self, secret_key: str, *, timeout: float = TIMEOUT) -> None:
         """``timeout`` is in seconds, for each request."""
         verify = ssl.create_default_context()  # the system's CAs, like the Scaleway provider; httpx has its own bundle
-        headers = {"X-Auth-Token": secret_key}
+        headers = {self._credential_header: secret_key}
         super().__init__(httpx.AsyncClient(base_url=API, headers=headers, verify=verify, timeout=timeout))
 
     async def get(self, path: str) -> dict[str, Any]:

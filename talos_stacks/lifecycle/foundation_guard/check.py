@@ -4,10 +4,11 @@ from collections import Counter
 from collections.abc import Mapping
 from urllib.parse import urlencode
 
-from talos_stacks.clients.scaleway import Client, ScalewayError
+from talos_stacks.clients.scaleway import ScalewayError
 from talos_stacks.findings import join_names, plural
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.foundation_guard.spec import CLUSTER_TAG, stack_from_tags
+from talos_stacks.platform_clients import ScalewayLogin, platform_client
 
 
 async def require_unused_network(network: str, keys: Mapping[str, str]) -> None:
@@ -15,7 +16,7 @@ async def require_unused_network(network: str, keys: Mapping[str, str]) -> None:
     region, _, network_id = network.partition("/")
     path, query = f"/ipam/v1/regions/{region}/ips", {"private_network_id": network_id, "tags": CLUSTER_TAG}
     try:
-        async with Client(keys["secretKey"]) as api:
+        async with platform_client(ScalewayLogin(keys["secretKey"])) as api:
             if project := keys.get("accessKey", "").partition("@")[2]:
                 # IPAM denies a request only if it names a project. Otherwise a key without rights gets an empty list.
                 await api.get(f"{path}?{urlencode({**query, 'project_id': project})}")

@@ -6,7 +6,7 @@ from functools import partial
 
 from talos_stacks import progress
 from talos_stacks.clients.kubernetes import KubernetesError
-from talos_stacks.clients.openstack import Cloud, Session
+from talos_stacks.clients.openstack import Cloud
 from talos_stacks.clients.talos import Credentials, CredentialsError, NotReady, TalosError
 from talos_stacks.clients.talos.pool import ClientPool, has_talos
 from talos_stacks.health.conditions import Unmet
@@ -21,6 +21,7 @@ from talos_stacks.lifecycle.node.etcd_member import EtcdMembership
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode, operation_context, poll_api
 from talos_stacks.lifecycle.node.outage import Action, Disruption, NodeOutage
 from talos_stacks.lifecycle.node.spec import NodeRef
+from talos_stacks.platform_clients import CHECKED_BY_PROGRAM, platform_client
 
 _JOIN_HINT = (
     "the node joins with kubeadm's bootstrap token, which may have expired, through an API server whose certificate"
@@ -60,7 +61,7 @@ class _Removal:
         self._node = self._outage.node
         self._successor = MachineNode(replace(removal, machine=removal.successor), client_pool, wait_options)
         self._membership = EtcdMembership(removal, client_pool, wait_options)
-        session = Session(Cloud.of(cloud)) if cloud else None
+        session = platform_client(Cloud.of(cloud), CHECKED_BY_PROGRAM) if cloud else None
         self._power = Power(removal, self._node, wait_options, session)
         self._network = ServerNetwork(session, self._machine, removal.server, wait_options) if session else None
         self._steps: Mapping[KubeadmRemovalStep, Callable[[], Awaitable[None]]] = {

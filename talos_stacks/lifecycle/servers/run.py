@@ -11,7 +11,7 @@ from typing import ParamSpec, TypeVar
 
 from talos_stacks import progress
 from talos_stacks.clients.image_factory import FactoryError, ImageFactory
-from talos_stacks.clients.redfish import Redfish, RedfishError, Server
+from talos_stacks.clients.redfish import LoginError, Redfish, RedfishError, Server
 from talos_stacks.clients.talos import Client, Credentials, NotReady, TalosError
 from talos_stacks.clients.talos.errors import WrongMachineError, ignore_lost_connection
 from talos_stacks.clients.talos.hardware import read_system_disk
@@ -289,7 +289,7 @@ class ServerControl:
             try:
                 return None if await is_done() else Unmet("the BMC reports no change", "check the BMC's log", what)
             except RedfishError as error:
-                return Unmet(error.message, error.hint, what)
+                return Unmet(error.message, error.hint, what, final=isinstance(error, LoginError))
 
         await poll_until(self._node, probe, self._wait_options)
 

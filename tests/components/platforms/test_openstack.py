@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import Any
 from unittest.mock import AsyncMock
 
+import httpx
 import pulumi
 import pytest
 from talos_stacks.components.nodes.openstack.gateway import gateway_outputs
@@ -251,7 +252,9 @@ def test_only_an_idle_running_server_is_resized(stack: Deployment, status: str, 
 
 
 def test_rejected_login_is_not_repeated_and_stops_the_change(stack, monkeypatch):
-    monkeypatch.setattr(Session, "call", call := AsyncMock(side_effect=CloudError("OpenStack failed to log in", 401)))
+    log_in = Session.log_in  # The harness replaces it while the program runs.
+    monkeypatch.setattr(Session, "call", lambda session, *_, **__: log_in(session))
+    monkeypatch.setattr(Session, "_request", call := AsyncMock(return_value=httpx.Response(401)))
     larger = cluster(lambda raw: raw["nodes"][0].update(flavor="m1.xlarge"), flavor="m1.xlarge")
     with pytest.raises(pulumi.RunError, match=r"small-worker has a VM that could not be read \(OpenStack failed"):
         stack.preview(larger)

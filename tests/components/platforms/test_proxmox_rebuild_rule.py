@@ -61,7 +61,7 @@ class Outage:
         monkeypatch.setattr(pulumi.log, "warn", self.warnings.append)
         monkeypatch.setattr(outage, "open_client", self._open_client)
 
-    async def _open_client(self, settings, _):
+    async def _open_client(self, settings, *_):
         return Client(settings.endpoint, SECRETS["proxmoxApiToken"], insecure=False)
 
     def node(self, name):

@@ -100,6 +100,10 @@ def test_errors_name_the_fix_and_never_the_password(emulator, bmc):
     with pytest.raises(RedfishError, match="rejects the credentials") as raised:
         client(bmc(OFF), bmcPassword="wrong-password").read()
     assert "wrong-password" not in str(raised.value)
+    count = len(emulator.requests)
+    with pytest.raises(RedfishError, match="rejects the credentials"):  # Another attempt could lock the account.
+        client(bmc(OFF), bmcPassword="wrong-password").read()
+    assert count and len(emulator.requests) == count
     with pytest.raises(RedfishError, match=r"add the path of the system to bmc\.url"):
         client(bmc(OFF) | {"url": emulator.origin}).read()
     with pytest.raises(RedfishError, match=r"check bmc\.url"):

@@ -68,7 +68,7 @@ async def observe_cluster(
 ) -> ClusterObservation:
     """Query the cluster once. ``secrets`` has the cloud's credentials. Raises CredentialsError.
 
-    With the decrypted ``resources`` of the state, the VMs that were given up are queried too.
+    With the decrypted ``resources`` of the state, the gateway and the VMs that were given up are queried too.
     """
     slots = asyncio.Semaphore(_CONCURRENCY)
     async with _STATUS_PROBE.client_pool(credentials) as client_pool:
@@ -81,7 +81,7 @@ async def observe_cluster(
             etcd_maintenance.collect_report(client_pool, topology.members),
             _list_kubernetes_nodes(client_pool, topology),
             asyncio.gather(*map(query_node, topology.nodes)),
-            gateway.query_open_ports(topology, secrets),
+            gateway.query_open_ports(topology, secrets, resources),
             query_stale_vms(resources or StateIndex()),
         )
         reports = dict(zip((node.name for node in topology.nodes), machines, strict=True))

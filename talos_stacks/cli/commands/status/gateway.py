@@ -6,6 +6,7 @@ from dataclasses import dataclass, field
 from talos_stacks.health.node_status import NodeReport
 from talos_stacks.pulumi_cli import port_forwards
 from talos_stacks.pulumi_cli.gateway import PortForwardError
+from talos_stacks.pulumi_state import StateIndex
 from talos_stacks.topology import Topology
 
 
@@ -17,10 +18,12 @@ class OpenPorts:
     error: str = ""
 
 
-async def query_open_ports(topology: Topology, secrets: Mapping[str, str]) -> OpenPorts:
-    """Query the gateway with the cloud credentials in ``secrets``."""
+async def query_open_ports(topology: Topology, secrets: Mapping[str, str], state: StateIndex | None) -> OpenPorts:
+    """Query the gateway with the cloud credentials in ``secrets``, at the URL in the state."""
+    if state is None:  # The stack file alone must not decide where the credentials go.
+        return OpenPorts()
     try:
-        return OpenPorts(await port_forwards.open_since(topology, secrets))
+        return OpenPorts(await port_forwards.open_since(topology, secrets, state))
     except PortForwardError as error:
         return OpenPorts(error=str(error))
 

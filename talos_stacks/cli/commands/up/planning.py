@@ -86,7 +86,7 @@ class PlannedUpdate:
 
     def open_ports(self) -> AbstractContextManager[object]:
         """Return the context in which the refresh of a preview reaches all nodes."""
-        return reaching_reset_nodes(self.request.stack) if "--refresh" in self.flags else nullcontext()
+        return reaching_reset_nodes(self.request.stack, is_update=True) if "--refresh" in self.flags else nullcontext()
 
     def run_preview(self) -> PulumiPreview:
         """Run the program for a preview of exactly this update."""

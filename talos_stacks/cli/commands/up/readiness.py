@@ -55,7 +55,7 @@ def assess_with_preview(stack: StackFile) -> Readiness:
 
 
 async def _find_problems(context: ClusterContext, desired: DesiredState) -> tuple[str, ...]:
-    observed = await observe_cluster(desired.topology, context.credentials, desired.secrets)
+    observed = await observe_cluster(desired.topology, context.credentials, {})
     problems = tuple(rollout_blockers(desired, observed))
     checks = health_checks_of(context.topology).checks
     if problems or not checks or is_skipped():

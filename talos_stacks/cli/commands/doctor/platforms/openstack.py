@@ -17,9 +17,11 @@ from talos_stacks.cli.commands.doctor.platforms.base import (
 from talos_stacks.cli.commands.doctor.platforms.openstack_project import Project
 from talos_stacks.cli.commands.doctor.platforms.openstack_quota import quota_checks
 from talos_stacks.cli.commands.doctor.results import Diagnosis
-from talos_stacks.clients.openstack import Cloud, CloudError, Session, credential_auth, password_auth
+from talos_stacks.clients.openstack import CloudError, Session
 from talos_stacks.clients.openstack_forwards import FloatingIp
 from talos_stacks.findings import join_names
+from talos_stacks.platform_clients import openstack_login, platform_client
+from talos_stacks.pulumi_state import StateIndex
 from talos_stacks.topology import OpenStackSettings, Topology
 from talos_stacks.topology.platforms.openstack.node import MIN_DISK_GIB
 
@@ -32,16 +34,14 @@ async def check(topology: Topology, access: Access) -> list[Diagnosis]:
     """Log in, and run all checks."""
     settings, secret = topology.platform, access.secrets[_SECRET]
     assert isinstance(settings, OpenStackSettings)  # noqa: S101 - the caller selects this module by kind
-    auth = credential_auth(settings.application_credential or "", secret)
-    if user := settings.user:
-        auth = password_auth(user.name, user.project, user.domain, secret)
-    session = Session(Cloud(settings.auth_url, settings.region, settings.insecure, auth))
+    session = platform_client(openstack_login(settings, secret), StateIndex(access.state))
     try:
         token = await session.log_in()
     except CloudError as error:
         hint = "check platform.authUrl, the network path to it, and that the cloud's CA is in the trust store"
         if error.is_permanent:
-            hint = f"check platform.{'user' if user else 'applicationCredential'}, or {access.secret_hint(_SECRET)}"
+            key = "user" if settings.user else "applicationCredential"
+            hint = f"check platform.{key}, or {access.secret_hint(_SECRET)}"
         return cannot_connect("openstack", error, hint)
     if not session.has_service("compute"):
         regions = {str(each["region_id"]) for service in token.get("catalog", ()) for each in service["endpoints"]}

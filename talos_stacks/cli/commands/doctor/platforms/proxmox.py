@@ -19,6 +19,8 @@ from talos_stacks.cli.commands.doctor.platforms.proxmox_privileges import check_
 from talos_stacks.cli.commands.doctor.results import Diagnosis
 from talos_stacks.clients.proxmox import Client, ProxmoxError, is_token
 from talos_stacks.findings import join_names
+from talos_stacks.platform_clients import platform_client, proxmox_login
+from talos_stacks.pulumi_state import StateIndex
 from talos_stacks.pulumi_state.inputs import DISK_TAG
 from talos_stacks.topology import ProxmoxNode, ProxmoxSettings, Topology
 from talos_stacks.topology.platforms.proxmox.node import vm_tags
@@ -43,7 +45,7 @@ async def check(topology: Topology, access: Access) -> list[Diagnosis]:
     assert isinstance(settings, ProxmoxSettings)  # noqa: S101 - the caller selects this module by kind
     if not is_token(token):
         return cannot_connect("proxmox", f"{_TOKEN} is not USER@REALM!NAME=SECRET", access.secret_hint(_TOKEN))
-    async with Client(settings.endpoint, token, insecure=settings.insecure) as client:
+    async with platform_client(proxmox_login(settings, token), StateIndex(access.state)) as client:
         try:
             version = await client.get("/version")
             hosts = await client.get("/cluster/resources", type="node")

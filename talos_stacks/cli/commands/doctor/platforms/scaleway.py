@@ -20,6 +20,7 @@ from talos_stacks.cli.commands.doctor.results import Diagnosis
 from talos_stacks.clients.scaleway.client import Client, ScalewayError
 from talos_stacks.clients.scaleway.instances import server_types, shortages
 from talos_stacks.findings import join_names, plural
+from talos_stacks.platform_clients import ScalewayLogin, platform_client
 from talos_stacks.topology import ScalewayNode, ScalewaySettings, Topology
 from talos_stacks.topology.platforms.scaleway.foundation import Foundation
 
@@ -89,7 +90,7 @@ async def _run(
     ]
     if malformed:
         return malformed
-    async with Client(access.secrets[_SECRET_KEY]) as client:
+    async with platform_client(ScalewayLogin(access.secrets[_SECRET_KEY])) as client:
         urls = (url.format(zone=place.zone, region=place.region, project=place.project) for url in _LISTS.values())
         errors = dict(zip(_LISTS, await asyncio.gather(*(_failure(client.get(url)) for url in urls)), strict=True))
         if rejected := next((e for e in errors.values() if e and e.status == HTTPStatus.UNAUTHORIZED), None):
