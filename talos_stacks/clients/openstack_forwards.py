@@ -96,6 +96,11 @@ class FloatingIp:
             count += 1
         return count
 
+    async def find_subnets(self, name: str, cidr: str) -> set[str]:
+        """Return the IDs of the subnets with a name and these addresses, into which forwards could lead."""
+        listed = await self._session.get("network", f"/v2.0/subnets?{urlencode({'name': name})}", "list the subnets")
+        return {subnet["id"] for subnet in listed["subnets"] if subnet["cidr"] == cidr}
+
     async def _create(self, forward: PortForward, port: str) -> str:
         rule = {
             "protocol": "tcp",

@@ -39,6 +39,12 @@ def _translate_errors(settings: OpenStackSettings) -> Iterator[None]:
         raise PortForwardError(message, is_permanent=error.is_permanent) from error
 
 
+def _deployed_subnet(state: StateIndex) -> str:
+    """Return the ID of the subnet that the stack has created, or ""."""
+    subnet = state.of_package(PROVIDER.package).existing("Subnet").get("subnet")
+    return str(subnet.id or "") if subnet else ""
+
+
 def _public_ports(topology: Topology) -> set[int | None]:
     """Return the first port of each security group rule with which the stack file admits everyone."""
     ports: set[int | None] = set()
@@ -63,7 +69,10 @@ class OpenStackGateway(Gateway):
         self._kept: set[PortForward] = set()
         self._settings = settings = cast(OpenStackSettings, topology.platform)
         self._floating_ip = _floating_ip(settings, secret, state)
-        self._subnet = settings.network.subnet if settings.network else ""
+        self._subnet = settings.network.subnet if settings.network else _deployed_subnet(state)
+        self._name = topology.name
+        self._cidr = next(str(network) for network in topology.network.nodes if network.version == 4)
+        self._other_subnets: set[str] | None = None
 
     @classmethod
     def has_unmanaged_forwards(cls, topology: Topology, modes: Collection[PortForwardMode]) -> bool:
@@ -116,7 +125,8 @@ class OpenStackGateway(Gateway):
             forwards = set(await self._unprotected(forwards)) - self._kept
         else:
             forwards = {*forwards, *self._obsolete}
-        subnet = await self._find_subnet()
+        # Unless `open` has run, no update of this process can have created a subnet.
+        subnet = self._subnet if self._other_subnets is None else await self._find_subnet()
         return await self._floating_ip.close(forwards, subnet) if subnet else 0
 
     async def _find_open_rule(self) -> str:
@@ -154,10 +164,21 @@ class OpenStackGateway(Gateway):
         return True
 
     async def _find_subnet(self) -> str:
-        """Return the ID of the nodes' subnet, or "" until the first update has created it."""
-        if not self._subnet:
-            subnet = (await self._read_state()).of_package(PROVIDER.package).existing("Subnet").get("subnet")
-            self._subnet = str(subnet.id or "") if subnet else ""
+        """Return the ID of the nodes' subnet, or "" until the first update has created it.
+
+        A backend need not show a running update in the state, so this asks Neutron. The first call precedes the update.
+        A subnet that it finds is therefore another stack's, although it has the same name and addresses.
+        """
+        if self._subnet:
+            return self._subnet
+        found = await self._floating_ip.find_subnets(self._name, self._cidr)
+        if self._other_subnets is None:
+            self._other_subnets = found
+        new = found - self._other_subnets
+        if len(new) == 1:
+            self._subnet = new.pop()
+        elif new:  # A copy of the stack is being created at the same time.
+            self._subnet = _deployed_subnet(await self._read_state())
         return self._subnet
 
     async def _read_state(self) -> StateIndex:

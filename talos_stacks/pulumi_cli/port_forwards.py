@@ -48,6 +48,8 @@ class PortForwards:
     stack: str
     gateway: Gateway
     ports: frozenset[PortForward]
+    has_nodes: bool = True
+    """Whether the state has a node. Without one, a destruction needs no forward."""
 
     async def run(self, command: Sequence[str], folder: Path | None, variables: Mapping[str, str]) -> int:
         """Run a command with the ports open and return its exit code, which is never 0 if a port may still be open.
@@ -115,11 +117,17 @@ class PortForwards:
 def run_with_open_ports(
     executable: Path, arguments: Sequence[str], folder: Path | None = None, variables: Mapping[str, str] = _NO_VARIABLES
 ) -> int | None:
-    """Run Pulumi with the ports open and return its exit code. Return None if the stack has no such ports."""
+    """Run Pulumi with the ports open and return its exit code. Return None if the command needs no such ports."""
     try:
         stack = PulumiStack.selected_by(executable, arguments, folder)
-        forwards = _load_forwards(stack, ["during-up"], is_update=Invocation(arguments, folder).operation == "up")
-        return asyncio.run(forwards.run([str(executable), *arguments], folder, variables)) if forwards else None
+        operation = Invocation(arguments, folder).operation
+        forwards = _load_forwards(stack, ["during-up"], is_update=operation == "up")
+        if forwards is None:
+            return None
+        if operation == "destroy" and not forwards.has_nodes:
+            asyncio.run(forwards.close())  # No forward may be left when its port is deleted; see `destroy`.
+            return None
+        return asyncio.run(forwards.run([str(executable), *arguments], folder, variables))
     except PortForwardError as error:
         _print(error)
         return 1
@@ -198,9 +206,10 @@ def _load_forwards(
         raise PortForwardError(f"cannot read the state of {stack.name}: {error}") from None
     if not is_update:
         topology = with_deployed_api(topology, state)
-    ports = as_forwards(gateway_ports(topology, _deployed_addresses(state)))
+    addresses = list(_deployed_addresses(state))
+    ports = as_forwards(gateway_ports(topology, addresses))
     with _translate_untrusted():
-        return PortForwards(stack.name, kind.of(stack, topology, key, state), ports)
+        return PortForwards(stack.name, kind.of(stack, topology, key, state), ports, bool(addresses))
 
 
 @contextlib.contextmanager

@@ -9,7 +9,9 @@ from talos_stacks.cli.commands import destroy
 from talos_stacks.internal_variables import DEPLOYED_ROSTER
 from talos_stacks.machine_identity import MachineIdentity, Roster
 from talos_stacks.pulumi_state import tokens
+from talos_stacks.topology import load
 from tests.cli.states import secret
+from tests.e2e.support.small import small_cluster
 
 CONFIG = "machine:\n    type: worker\n    network:\n        hostname: {}\ncluster:\n    clusterName: real\n"
 
@@ -51,6 +53,16 @@ def test_question_names_the_nodes_of_the_state_and_the_provider_gets_their_ident
     assert "real will be destroyed, with all data on its nodes: joining (127.0.10.98), newer (127.0.10.99)" in err
     roster = Roster.parse(call.kwargs["environment"][DEPLOYED_ROSTER])
     assert roster == Roster({name: (MachineIdentity("real", name, "worker"),) for name in ("newer", "joining")})
+
+
+def test_nodes_behind_openstack_port_forwards_are_removed_before_the_ports(destroying, monkeypatch):
+    raw = small_cluster("openstack") | {"firewall": dict.fromkeys(("talosApi", "kubernetesApi"), "198.51.100.0/24")}
+    raw["platform"] |= {"gateway": {"address": "203.0.113.20"}, "talosApi": {"open": True}}
+    monkeypatch.setattr(destroy, "load_topology", lambda _: load(raw))
+    node = membership("joining", "10.30.0.121")
+    _, _, (first, second) = destroying([node])
+    assert first.args[1:4] == ("destroy", f"--target={node['urn']}", "--target-dependents")
+    assert second.args[1:3] == ("destroy", "--exclude-protected") and first.kwargs == second.kwargs
 
 
 def test_machines_of_a_refused_import_are_left_alone(destroying):

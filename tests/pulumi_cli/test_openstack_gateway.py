@@ -1,5 +1,6 @@
 """The port forwards of an OpenStack stack, against the simulator's Neutron."""
 
+import asyncio
 import contextlib
 import json
 from ipaddress import IPv4Address
@@ -16,6 +17,7 @@ from talos_stacks.clients.openstack import CloudError, Session
 from talos_stacks.clients.scaleway.gateway import PortForward
 from talos_stacks.pulumi_cli import port_forwards
 from talos_stacks.pulumi_cli.openstack_gateway import OpenStackGateway
+from talos_stacks.pulumi_cli.stack import PulumiStack
 from talos_stacks.pulumi_state import tokens
 from talos_stacks.simulator.cloud.openstack.floating_ips import FloatingIps
 from talos_stacks.simulator.cloud.openstack.networking import handle_network
@@ -27,6 +29,7 @@ from tests.e2e.support.small import small_cluster
 
 FIRST, SECOND = PortForward(50111, "10.30.0.111", 50000), PortForward(50121, "10.30.0.121", 50000)
 BOTH = {FIRST, SECOND}
+SUBNET = {"name": "small", "cidr": "10.30.0.0/24"}
 
 
 def cluster(mode: object = True, address: str = "203.0.113.20") -> Any:
@@ -41,7 +44,7 @@ class Project:
     def __init__(self) -> None:
         self.inventory: dict[str, Any] = {"network": {"kind": "network", "uses": []}}
         for subnet in ("mine", "copy"):
-            self.inventory[subnet] = {"kind": "subnet", "routed": True, "uses": ["network"]}
+            self.inventory[subnet] = {"kind": "subnet", "routed": True, "uses": ["network"], **SUBNET}
             for forward in BOTH:
                 port = {"kind": "port", "address": forward.address, "uses": [subnet]}
                 self.inventory[f"{subnet}-{forward.public}"] = port
@@ -51,10 +54,11 @@ class Project:
             close=lambda _, port: self.open_ports.remove(port),
         )
         self.stack = StackFile("small", Path(), cluster())
-        self._floating_ips = FloatingIps(lambda: self.stack, lambda: self.inventory, external, Mock())
+        self.journal = Mock()
+        self._floating_ips = FloatingIps(lambda: self.stack, lambda: self.inventory, external, self.journal)
 
     async def call(self, _: str, method: str, path: str, body: Any = None) -> httpx.Response:
-        if path.startswith("/v2.0/ports"):
+        if path.startswith(("/v2.0/ports", "/v2.0/subnets")):
             response = handle_network(lambda: contextlib.nullcontext(self.inventory), method, path[1:], body)
         else:
             request = Request(method, f"/network{path}", {}, json.dumps(body).encode())
@@ -199,6 +203,30 @@ async def test_copied_stack_neither_uses_nor_closes_the_forwards_of_the_original
     with pytest.raises(CloudError, match="port 50111 forwards to another target"):
         await gateway(cluster(), subnet).open(BOTH)
     assert await gateway(cluster(), subnet).close(BOTH) == 0 and project.open_ports == {50111, 50121}
+
+
+async def test_first_update_finds_its_subnet_although_the_state_does_not_show_it(project: Project) -> None:
+    created = {key: project.inventory.pop(key) for key in ("mine", "mine-50111", "mine-50121")}
+    first = gateway(cluster(), subnet="")
+    assert await first.open(BOTH) == "" and project.open_ports == set()
+    project.inventory |= created
+    assert await first.open(BOTH) == ""
+    assert {rule.port for rule in (await first._floating_ip.rules()).values()} == {"mine-50111", "mine-50121"}
+    assert await first.close(BOTH) == 2
+
+
+@pytest.mark.parametrize("is_prepared", [True, False])
+def test_forwards_are_closed_before_a_destruction_deletes_their_ports(
+    is_prepared: bool, project: Project, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    mine = gateway(cluster())
+    asyncio.run(mine.open(BOTH))
+    monkeypatch.setattr(PulumiStack, "selected_by", lambda *_: mine._stack)
+    if is_prepared:
+        assert port_forwards.run_with_open_ports(Path("pulumi"), ["destroy"]) is None
+    del project.inventory["mine-50111"], project.inventory["mine-50121"]
+    assert asyncio.run(mine._floating_ip.rules()) == {}
+    assert project.journal.violation.called is not is_prepared
 
 
 async def test_advice_frees_only_the_forward_that_is_taken(project: Project) -> None:

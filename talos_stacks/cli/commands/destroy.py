@@ -3,7 +3,7 @@
 import argparse
 import contextlib
 import os
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 
 from talos_stacks.cli.deployed import backend, pulumi, state
 from talos_stacks.cli.deployed.cluster_context import load_topology, run_async
@@ -54,6 +54,7 @@ _SHARED_ETCD = (
     " machine rejoins, and `talos-stacks reset NODE` erases its successor with its local volumes. A successor that"
     " reused the address must be reset first (docs/how-to/migrate-from-kubeadm.md#go-back)"
 )
+_UNATTENDED = ("--run-program=false", "--yes", "--skip-preview", "--non-interactive")
 
 
 def add(parsers: Parsers) -> None:
@@ -105,17 +106,27 @@ def run(options: argparse.Namespace) -> int:
     give_up(stack, outage)
     if protected := state.protected_urns(resources):
         pulumi.run(stack, "state", "unprotect", "--yes", *protected)
-    arguments = (
-        "destroy",
-        "--exclude-protected",
-        "--run-program=false",
-        "--yes",
-        "--skip-preview",
-        "--non-interactive",
-    )
-    roster = _expected_machines(resources, deployed)
-    pulumi.run(stack, *arguments, environment={DESTROY: stack.name, DEPLOYED_ROSTER: roster.text})
+    environment = {DESTROY: stack.name, DEPLOYED_ROSTER: _expected_machines(resources, deployed).text}
+    _remove_nodes_first(stack, topology, resources, environment)
+    pulumi.run(stack, "destroy", "--exclude-protected", *_UNATTENDED, environment=environment)
     return 0
+
+
+def _remove_nodes_first(
+    stack: StackFile, topology: Topology | None, resources: StateIndex, environment: Mapping[str, str]
+) -> None:
+    """On OpenStack, delete what needs the port forwards, so that these are closed one by one before their ports go.
+
+    Neutron deletes a forward with its port, and Pulumi deletes all ports at once. If those deletions overlap, each can
+    still see another forward, and none unties the floating IP from the router, which then cannot be deleted.
+    """
+    if topology is None or topology.platform.kind != "openstack" or not topology.platform.port_forward_mode:
+        return
+    unprotected = state.protected_urns(resources)
+    if any(item.is_protected and item.urn not in unprotected for item in resources):
+        return  # The nodes may have to stay for that resource, and Pulumi rejects --exclude-protected with --target.
+    if targets := [f"--target={item.urn}" for item in resources.recorded(tokens.MEMBERSHIP).values()]:
+        pulumi.run(stack, "destroy", *targets, "--target-dependents", *_UNATTENDED, environment=environment)
 
 
 def _require_own_cluster(

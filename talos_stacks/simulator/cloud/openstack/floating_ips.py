@@ -5,6 +5,7 @@ The rules are those of neutron/services/portforwarding/pf_plugin.py.
 
 import json
 import uuid
+from collections import Counter
 from collections.abc import Callable, Mapping
 from http import HTTPStatus
 from ipaddress import IPv4Address, IPv4Network
@@ -69,9 +70,7 @@ class FloatingIps:
         """Handle a request below ``PATH``."""
         url = urlsplit(request.path)
         inventory = self.inventory()
-        for rule_id, (_, rule) in list(self._rules.items()):
-            if rule["internal_port_id"] not in inventory:  # A forward is deleted with its port.
-                self._delete(rule_id)
+        self._delete_rules_without_port(inventory)
         match request.method, url.path.removeprefix(PATH).split("/")[1:]:
             case "GET", []:
                 await self._follow_stack_file()
@@ -85,6 +84,20 @@ class FloatingIps:
                 self._delete(rule_id)
                 return Response(HTTPStatus.NO_CONTENT)
         return _error(HTTPStatus.NOT_FOUND, "The resource could not be found.")
+
+    def _delete_rules_without_port(self, inventory: Inventory) -> None:
+        """Neutron deletes a forward with its port, and unties the floating IP from the router with the last one.
+
+        If the last deletions overlap, none of them may see that it is the last, and the router cannot be deleted.
+        """
+        deleted = Counter[str]()
+        for rule_id, (address, rule) in list(self._rules.items()):
+            if rule["internal_port_id"] not in inventory:
+                deleted[address] += 1
+                self._delete(rule_id)
+        for address, count in deleted.items():
+            if count > 1 and not self._rules_of(address):
+                self._journal.violation("a floating IP that may stay tied to its router", address=address)
 
     async def _follow_stack_file(self) -> None:
         stack = self._read_stack()

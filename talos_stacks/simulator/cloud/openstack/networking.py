@@ -18,9 +18,11 @@ Service = Callable[[str, str, Any], Response]
 
 
 def handle_network(change: Transaction, method: str, path: str, _: Any) -> Response:
-    """List ports by id or address, or delete a port."""
+    """List subnets by name, list ports by id or address, or delete a port."""
     url = urlsplit(path)
     with change() as inventory:
+        if (method, url.path) == ("GET", "v2.0/subnets"):
+            return _list_subnets(inventory, dict(parse_qsl(url.query))["name"])
         if (method, url.path) == ("GET", "v2.0/ports"):
             filters = set(parse_qsl(url.query))
             ports = [
@@ -62,6 +64,11 @@ def mark_deleted(inventory: Inventory, resource_id: str) -> None:
     inventory[resource_id] = {"kind": "nothing", "name": resource_id, "uses": []}
     for entry in inventory.values():
         entry["uses"] = [used for used in entry["uses"] if used != resource_id]
+
+
+def _list_subnets(inventory: Inventory, name: str) -> Response:
+    named = {key: entry for key, entry in inventory.items() if entry["kind"] == "subnet" and entry.get("name") == name}
+    return Response.of({"subnets": [{"id": key, "name": name, "cidr": entry["cidr"]} for key, entry in named.items()]})
 
 
 def _list_members(inventory: Inventory, pool: str, address: str) -> Response:
