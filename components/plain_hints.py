@@ -1,19 +1,27 @@
-"""Make the pinned Pulumi SDK address the hints in everything that the program reports."""
+"""Make the pinned Pulumi SDK address the hints and mask the secrets in everything that the program reports."""
 
 from collections.abc import Callable
 from functools import cache
 from typing import Any
 
 import pulumi
-from pulumi.runtime import settings
+from pulumi.runtime import config, settings
 from pulumi.runtime._callbacks import _CallbackServicer
 from pulumi.runtime.proto.resource_pb2_grpc import ResourceMonitorStub
 
+from talos_stacks.masking import add_secrets, mask
 from talos_stacks.pulumi_cli.plain_hints import address_plain_hints
 
 
-@cache
 def address_messages() -> None:
+    """Address and mask the program's messages from now on. Every secret of the stack's config counts, used or not."""
+    keys = {*config._SECRET_KEYS.get(), *config.get_config_secret_keys_env()}
+    add_secrets(str(config.get_config(key) or "") for key in keys)
+    _patch_sdk()
+
+
+@cache
+def _patch_sdk() -> None:
     """Patch the three paths to Pulumi: the log, which also gets a ``RunError``, hook results and callback errors."""
     log, describe_error = vars(pulumi.log)["_log"], _CallbackServicer.pretty_error
     vars(pulumi.log)["_log"] = lambda engine, severity, text, *rest: log(engine, severity, _address(text), *rest)
@@ -27,6 +35,7 @@ def address_messages() -> None:
 
 
 def _address(text: str) -> str:
+    text = mask(text)
     if not isinstance(settings.get_monitor(), ResourceMonitorStub):  # a unit test, whose stack does not exist
         return text
     return address_plain_hints(pulumi.get_stack(), text)

@@ -45,6 +45,7 @@ from .confirmed_inputs import bind_plan, bind_program, bind_rendering
 from .lost_state import is_rebuilding
 from .nodes import PLATFORMS
 from .nodes.base import SecretInputs
+from .plain_hints import address_messages
 from .plan_notes import log_note
 from .project_folder import project_folder, reject_newer_project
 from .providers import check_lifecycle_plugin, has_provider
@@ -170,6 +171,7 @@ def prepare(
 
 def render_patches(topology: Mapping[str, object], config: pulumi.Config) -> Plan:
     """Validate and render only what machine configs need, without the platform's credentials or the machine secrets."""
+    address_messages()
     reject_newer_project()
     patches = project_folder() / "patches"
     try:

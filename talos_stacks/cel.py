@@ -13,6 +13,7 @@ from celpy.evaluation import CELEvalError, CELSyntaxError, CELUnsupportedError, 
 from lark import Token, Tree
 
 from talos_stacks.limits import CEL_LENGTH, CEL_LOOPS, HEALTH_CHECK_STEPS
+from talos_stacks.masking import mask
 
 VARIABLES = ("apiVersion", "kind", "metadata", "spec", "status", "data", "object")
 """The top-level fields of the object, as in Flux, and the whole object, as in tuppr."""
@@ -151,9 +152,9 @@ class Expression:
             result = evaluator.evaluate({name: celpy.json_to_cel(value) for name, value in _variables(obj).items()})
         except (CELEvalError, CELSyntaxError, CELUnsupportedError) as error:
             # The library appends all variables to some messages.
-            raise ExpressionError(str(error.args[0]).partition(" (in activation")[0][:_MAX_VALUE]) from None
+            raise ExpressionError(mask(str(error.args[0])).partition(" (in activation")[0][:_MAX_VALUE]) from None
         except (TypeError, ValueError, RecursionError) as error:  # for example a loop over null
-            raise ExpressionError(str(error)[:_MAX_VALUE]) from None
+            raise ExpressionError(mask(str(error))[:_MAX_VALUE]) from None
         return bool(result) if isinstance(result, BoolType) else result
 
     def describe_inputs(self, obj: Mapping[str, Any]) -> str:
@@ -249,4 +250,4 @@ def _describe(path: tuple[str, ...], value: Any) -> str:
         value = value[name]
     if path[-1] == "conditions" and isinstance(value, list):
         value = {item.get("type"): item.get("status") for item in value if isinstance(item, Mapping)}
-    return f"{'.'.join(path)} is {json.dumps(value)[:_MAX_VALUE]}"
+    return f"{'.'.join(path)} is {mask(json.dumps(value))[:_MAX_VALUE]}"

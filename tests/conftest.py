@@ -16,6 +16,7 @@ from hypothesis.internal.conjecture import providers
 from xdist.remote import Producer
 from xdist.scheduler import LoadFileScheduling
 
+from talos_stacks import masking
 from tests.checkout import ROOT
 from tests.durations import Part
 from tests.network import allow_loopback_only
@@ -175,6 +176,18 @@ def no_violation(cluster: "Lab") -> Iterator[None]:
     """Assert that the test violates none of the simulator's invariants."""
     yield
     assert cluster.events("violation") == []
+
+
+@pytest.fixture(autouse=True)
+def forget_secrets() -> None:
+    """Keep the secrets of one test from being masked in the output of the next."""
+    masking._registry = masking._Registry()
+
+
+@pytest.fixture
+def without_masking(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Turn the second barrier off, so that it cannot hide a leak through the first."""
+    monkeypatch.setattr(masking._Registry, "spellings", lambda _: frozenset())
 
 
 @pytest.fixture(autouse=True)

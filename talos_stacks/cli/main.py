@@ -18,6 +18,7 @@ from talos_stacks.cli.output.terminal import colorize, print_result
 from talos_stacks.cli.output.wrapping import wrap
 from talos_stacks.cli.project_release import check_project_release
 from talos_stacks.findings import nearest
+from talos_stacks.masking import masked_streams
 from talos_stacks.pulumi_cli.hints import hints_for
 from talos_stacks.pulumi_cli.organization import use_organization
 
@@ -155,7 +156,7 @@ class _Parser(argparse.ArgumentParser):
 
 def main(arguments: Sequence[str] | None = None) -> int:
     """Run a command and return its exit code. Errors go to stderr, without a traceback."""
-    with ExitStack() as selection:  # the hints of an error need the stack too
+    with masked_streams(), ExitStack() as selection:  # the hints of an error need the stack too
         try:
             options = _parse_arguments(sys.argv[1:] if arguments is None else arguments)
             selection.enter_context(use_organization(selected_organization(options)))

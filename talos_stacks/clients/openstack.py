@@ -12,6 +12,7 @@ import httpx
 
 from talos_stacks.clients.json_api import provider_verification
 from talos_stacks.clients.rejected_logins import find_rejection, record_rejection
+from talos_stacks.masking import masked_line
 
 _TIMEOUT = 20.0  # seconds, for each request
 _MAX_MESSAGE = 300  # characters
@@ -219,4 +220,4 @@ def _require_object(response: httpx.Response, what: str) -> dict[str, Any]:
 
 
 def _one_line(message: object) -> str:
-    return " ".join(str(message).split())[:_MAX_MESSAGE]
+    return masked_line(str(message), _MAX_MESSAGE)

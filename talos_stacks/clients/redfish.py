@@ -21,6 +21,7 @@ from sushy.connector import Connector
 
 from talos_stacks.clients import redfish_vendors as vendors
 from talos_stacks.clients.rejected_logins import find_rejection, record_rejection
+from talos_stacks.masking import MASK, mask
 
 _CONNECT_TIMEOUT = 10
 _READ_TIMEOUT = 180
@@ -264,8 +265,8 @@ class Redfish:
         return RedfishError(f"the certificate of {self._origin} {problem}", hint)
 
     def _printable(self, value: object) -> str:
-        text = str(value).replace(self._password, "[secret]") if self._password else str(value)
-        return "".join(filter(str.isprintable, " ".join(text.split())))[:_MAX_MESSAGE]
+        text = str(value).replace(self._password, MASK) if self._password else str(value)
+        return "".join(filter(str.isprintable, " ".join(mask(text).split())))[:_MAX_MESSAGE]
 
 
 def _loaded(drives: list[Any]) -> list[Any]:

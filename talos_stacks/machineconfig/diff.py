@@ -68,7 +68,7 @@ def normalize_configs(texts: Sequence[str], version: str) -> list[Documents]:
 def compare(old: Documents, new: Documents) -> tuple[Change, ...]:
     """Return the changes from ``old`` to ``new``, in display order."""
     changes: list[Change] = []
-    for title in old.keys() | new.keys():
+    for title in dict.fromkeys((*old, *new)):
         changes.extend(_diff_values(title, (), old.get(title, MISSING), new.get(title, MISSING)))
     changes.extend(_reordered_documents(old, new))
     return in_display_order(changes)
@@ -91,8 +91,9 @@ def in_display_order(changes: Sequence[Change]) -> tuple[Change, ...]:
 
 
 def _sort_key(change: Change) -> tuple[object, ...]:
-    path = tuple((isinstance(part, str), str(part) if isinstance(part, str) else part) for part in change.path)
-    return change.document != MAIN, change.document, _KIND_ORDER[change.kind] > 0, path
+    location = change.location.without_secrets()
+    path = tuple((isinstance(part, str), str(part) if isinstance(part, str) else part) for part in location.keys)
+    return location.title != MAIN, location.title, _KIND_ORDER[change.kind] > 0, path
 
 
 def _diff_values(title: str, path: Path, old: Any, new: Any) -> Iterator[Change]:

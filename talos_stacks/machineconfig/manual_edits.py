@@ -8,7 +8,7 @@ from talos_stacks.machineconfig.config_images import kubernetes_images, with_kub
 from talos_stacks.machineconfig.diff import Change, compare
 from talos_stacks.machineconfig.firewall import RULE_KIND, is_between
 from talos_stacks.machineconfig.immutable_fields import parse_pair
-from talos_stacks.machineconfig.paths import Documents, format_config_path, is_within, without_indexes
+from talos_stacks.machineconfig.paths import ConfigPath, Documents, is_within, without_indexes
 
 _PATH_DEPTH = 3
 
@@ -33,7 +33,7 @@ def edited_paths(applied: str, running: str, desired: str) -> list[str]:
     if actual is None or planned is None:
         return []
     edits = (edit for edit in manual_edits(*actual, planned[1]) if not is_of_installation(edit))
-    return sorted({format_config_path(edit.document, edit.path[:_PATH_DEPTH]) for edit in edits})
+    return sorted({str(ConfigPath(edit.document, edit.path[:_PATH_DEPTH])) for edit in edits})
 
 
 def own_config(applied: str, running: str, targets: Sequence[str]) -> str:

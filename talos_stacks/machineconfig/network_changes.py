@@ -5,7 +5,7 @@ from collections.abc import Iterable, Mapping
 from talos_stacks.findings import join_names
 from talos_stacks.machineconfig.diff import Change, compare
 from talos_stacks.machineconfig.impact import Effect, Impact
-from talos_stacks.machineconfig.paths import MAIN, Documents, format_config_path
+from talos_stacks.machineconfig.paths import MAIN, ConfigPath, Documents
 from talos_stacks.machinery.values import get
 from talos_stacks.topology.settings import Rollout
 
@@ -36,7 +36,7 @@ def can_break_connections(old: Documents, new: Documents) -> bool:
 
 def subject_of(change: Change) -> str:
     """Return the document or the v1alpha1 field that a network change belongs to."""
-    return format_config_path(MAIN, change.path[:_PATH_DEPTH]) if change.document == MAIN else change.document
+    return str(ConfigPath(change.document, change.path[:_PATH_DEPTH] if change.document == MAIN else ()))
 
 
 def reason_not_to_try(rollout: Rollout, effects: Iterable[Effect]) -> str:

@@ -15,6 +15,7 @@ from itertools import takewhile
 from typing import Any
 
 from talos_stacks.findings import Path
+from talos_stacks.machineconfig.placeholder import child_type_of
 from talos_stacks.machinery import Configuration
 from talos_stacks.machinery.field_view import to_v1alpha1_fields
 from talos_stacks.machinery.fields import (
@@ -25,11 +26,14 @@ from talos_stacks.machinery.fields import (
     document_paths_of,
     mapping_at,
 )
+from talos_stacks.machinery.structure import DOCUMENTS, V1ALPHA1, Struct, Type
 from talos_stacks.machinery.values import get
+from talos_stacks.masking import is_secret_name
 from talos_stacks.trees import children, walk
 
 MAIN = "v1alpha1"
 """The title of the main document, which has no kind."""
+SECRET_NAME = "(secret)"  # noqa: S105
 Documents = Mapping[str, Any]
 """A parsed config: plain values by document title."""
 _ENTRY_MAPPINGS = tuple(mapping for mapping in ALL_MAPPINGS if mapping.collection)
@@ -48,8 +52,9 @@ class ConfigPath:
     keys: Path = ()
 
     def __str__(self) -> str:
-        """Return the path as users write it."""
-        return format_config_path(self.title, self.keys)
+        """Return the path as users write it, without a name or a map key that has a secret."""
+        public = self.without_secrets()
+        return format_config_path(public.title, public.keys)
 
     def __eq__(self, other: object) -> bool:
         if isinstance(other, str):
@@ -63,6 +68,18 @@ class ConfigPath:
     def setting(self) -> Path:
         """The identity of the value under every contract. See ``setting_of``."""
         return setting_of(self.title, self.keys)
+
+    def without_secrets(self) -> "ConfigPath":
+        """Return the location to show and to sort by. A position among other keys would reveal a secret one too."""
+        kind, _, name = self.title.partition("/")
+        title = f"{kind}/{SECRET_NAME}" if name and is_secret_name(name) else self.title
+        parent: Type | None = V1ALPHA1 if self.title == MAIN else DOCUMENTS.get(kind)
+        keys = []
+        for key in self.keys:
+            is_free = isinstance(key, str) and not isinstance(parent, Struct)
+            keys.append(SECRET_NAME if is_free and is_secret_name(str(key)) else key)
+            parent = child_type_of(parent, key)
+        return ConfigPath(title, tuple(keys))
 
     def contains(self, other: "ConfigPath") -> bool:
         """Return whether another location of the same config is this one, or is inside it."""

@@ -8,8 +8,10 @@ Only public fields are shown: numbers, booleans, addresses, sizes and enums acco
 strings that the topology or the kernel determines. A string that also appears in the rendered config is shown too.
 """
 
+import hashlib
 import re
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
+from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import lru_cache
 from itertools import pairwise
@@ -19,7 +21,10 @@ from talos_stacks.machineconfig.paths import MAIN, Documents, Path, kind_of, lea
 from talos_stacks.machineconfig.placeholder import child_type_of, has_marker, with_all_markers
 from talos_stacks.machineconfig.provenance.trace import MISSING
 from talos_stacks.machinery.fields import ANY
+from talos_stacks.machinery.scalars import KINDS
 from talos_stacks.machinery.structure import DOCUMENTS, V1ALPHA1, Scalar, Type
+from talos_stacks.machinery.yaml.load import PLAIN, ScalarNode
+from talos_stacks.masking import MIN_LENGTH_IN_NAME
 
 MACHINE_SECRET_PATHS: dict[tuple[str, ...], str] = {
     ("machine", "token"): "trustdinfo.token",
@@ -97,8 +102,10 @@ _REFERENCE = re.compile(
 """A key in a Kubernetes manifest that is not itself a secret: a Secret reference, a nested section or a boolean."""
 _DIGEST = re.compile(r"\b[0-9a-f]{32,}\b")
 _ENCODED = re.compile(r"[A-Za-z0-9+/_-]{32,}={0,2}")
-_MIN_MATCH_LENGTH = 4
-"""The minimum length of a secret to search for in other text. Shorter ones would match everywhere."""
+_SECRET_KIND = re.compile(r"""\bkind["']?\s*:\s*(?:[&!]\S*\s+)*["']?Secret(?:List)?\b""")
+_SECRET_DATA = re.compile(r"""\b(?:data|stringData)["']?\s*:""")
+_REWRITTEN_TYPES = ("duration", "address", "prefix", "addressport", "mac", "url")
+"""The types whose values Talos writes in its own form, such as 5m0s for 5m."""
 _FREE_TEXT_TYPES = frozenset(("string", "arg", "base64", "cel", "url"))
 """The scalar types that accept arbitrary text."""
 _PUBLIC_TEXTS = """
@@ -208,15 +215,25 @@ def redact_live(live: Documents, ours: Documents, known: Iterable[str] = ()) -> 
     return _redacted(live, secret_paths)
 
 
+def as_talos_writes(value: str) -> Iterator[str]:
+    """Yield a value, and each form that a config may have it in."""
+    yield value
+    for name in _REWRITTEN_TYPES if not value.isdecimal() else ():
+        with suppress(ValueError):
+            if written := KINDS[name].read(ScalarNode(PLAIN, value)):
+                yield written
+
+
 class _SecretMatcher:
     """Tests whether a text contains a known secret, or is part of one."""
 
     def __init__(self, secrets: Iterable[str]) -> None:
-        self._secrets = {secret for secret in secrets if len(secret) >= _MIN_MATCH_LENGTH}
+        self._secrets = {spelling for secret in secrets if secret for spelling in as_talos_writes(secret)}
 
     def __call__(self, value: object) -> bool:
         text = str(value)
-        return any(secret in text or (len(text) >= _MIN_MATCH_LENGTH and text in secret) for secret in self._secrets)
+        pairs = (sorted((text, secret), key=len) for secret in self._secrets)
+        return any(short == long or (len(short) >= MIN_LENGTH_IN_NAME and short in long) for short, long in pairs)
 
 
 class _LiveClassifier:
@@ -300,6 +317,11 @@ def manifest_looks_secret(text: str) -> bool:
     return _has_secret_format(_REFERENCE.sub("", text))
 
 
+def has_secret_object(text: str) -> bool:
+    """Return whether a text may have a Kubernetes Secret with data, whose keys and values can look like any others."""
+    return bool(_SECRET_KIND.search(text) and _SECRET_DATA.search(text))
+
+
 def is_machine_secret(path: Path) -> bool:
     """Return whether a path in the main document is at or inside a machine secret."""
     return any(path[:length] in MACHINE_SECRET_PATHS for length in _MACHINE_SECRET_DEPTHS)
@@ -336,9 +358,11 @@ def _secret_paths(path: Path, value: Any, other: Any, is_secret: Callable[[str],
 def _redacted(documents: Documents, secret_paths: Mapping[DocumentPath, bool]) -> Documents:
     """Return the documents with ``secret_paths`` redacted. A fully redacted document also loses its name.
 
-    It gets a number instead, which does not depend on the order of the documents.
+    It gets a number instead, which does not depend on the order of the documents. Nor is it alphabetical, because a
+    patch could then find a secret name by a binary search.
     """
-    nameless = sorted(title for title in documents if (title, ()) in secret_paths and title != MAIN)
+    titles = (title for title in documents if (title, ()) in secret_paths and title != MAIN)
+    nameless = sorted(titles, key=lambda title: hashlib.sha256(title.encode()).digest())
     shown: dict[str, Any] = {}
     for title, values in documents.items():
         below = {path: certain for (document, path), certain in secret_paths.items() if document == title}
@@ -361,7 +385,7 @@ def _redacted_below(path: Path, value: Any, secret_paths: Mapping[Path, bool]) -
 
 
 def _has_secret_format(text: str) -> bool:
-    if any(pattern.search(text) for pattern in _SECRET_PATTERNS):
+    if has_secret_object(text) or any(pattern.search(text) for pattern in _SECRET_PATTERNS):
         return True
     return any(_is_encoded(match.group()) for match in _ENCODED.finditer(_DIGEST.sub("", text)))
 

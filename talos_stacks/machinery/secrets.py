@@ -16,6 +16,7 @@ from talos_stacks.machinery.problems import ConfigProblem
 from talos_stacks.machinery.values import get
 from talos_stacks.machinery.yaml.emit import dump
 from talos_stacks.machinery.yaml.load import load
+from talos_stacks.masking import add_secrets
 
 
 @dataclass(frozen=True)
@@ -41,6 +42,11 @@ class Bundle:
     os: KeyPair = field(repr=False)
     secretbox_encryption_secret: str = field(default="", repr=False)
     aescbc_encryption_secret: str = field(default="", repr=False)
+
+    def __post_init__(self) -> None:
+        """Mask the keys and tokens in all output, wherever the bundle comes from."""
+        add_secrets(getattr(self, name).key for name in KEY_PAIR_NAMES)
+        add_secrets(getattr(self, name) for name in STRING_PATHS if name != "cluster_id")
 
 
 STRING_PATHS: Mapping[str, tuple[str, str]] = {

@@ -8,6 +8,7 @@ import traceback
 from collections.abc import Callable, Iterator
 from typing import TypeAlias
 
+from talos_stacks.masking import masked_streams
 from talos_stacks.process import DEBUG_VARIABLE, tune_garbage_collector
 
 Command: TypeAlias = Callable[[], int]
@@ -19,7 +20,7 @@ def run(load: Callable[[], Command]) -> int:
     """Import a command with ``load``, run it, and return its exit code.
 
     SIGINT during the imports kills the process, as it does during interpreter start-up. A broken pipe returns 1
-    silently. Any other error, such as a full disk, returns 1 with a short message.
+    silently. Any other error, such as a full disk, returns 1 with a short message. Its output is masked.
     """
     tune_garbage_collector()
     if sys.stderr is None:
@@ -27,6 +28,11 @@ def run(load: Callable[[], Command]) -> int:
     if sys.stdout is None:
         sys.stderr.write("standard output is closed; nothing was done\n")
         return 1
+    with masked_streams():
+        return _run(load)
+
+
+def _run(load: Callable[[], Command]) -> int:
     try:
         try:
             with _default_sigint():

@@ -5,11 +5,13 @@ import os
 import re
 import subprocess
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
 from talos_stacks.internal_variables import RELAYS_MESSAGES
+from talos_stacks.masking import add_credentials, add_secrets
 from talos_stacks.project import PROJECT
 from talos_stacks.project.release import describe_newer_state
 from talos_stacks.pulumi_cli.flags import STACK_FLAGS, flag_values
@@ -20,6 +22,7 @@ from talos_stacks.pulumi_state import MEMBERSHIP_TYPE as MEMBERSHIP_TYPE  # a re
 from talos_stacks.pulumi_state import StateIndex
 from talos_stacks.pulumi_state.provider_environment import conflicts_with_state, has_provider_variable
 from talos_stacks.pulumi_state.release import stored_releases
+from talos_stacks.pulumi_state.secrets import decrypted_secrets
 
 WITHOUT_CHECKPOINTS: Mapping[str, str] = {"PULUMI_SKIP_CHECKPOINTS": "true"}
 """The environment for a preview, in which Pulumi otherwise serializes and discards the whole state after each change.
@@ -53,7 +56,7 @@ def run_pulumi(
 ) -> Result:
     """Run ``pulumi ARGUMENTS``, whatever its exit code. Raises OSError and subprocess.TimeoutExpired."""
     variables = {**variables_for(arguments), "PULUMI_SKIP_UPDATE_CHECK": "true", RELAYS_MESSAGES: "yes"}
-    return subprocess.run(
+    result = subprocess.run(
         [str(executable), *arguments, "--non-interactive", "--color", "never"],
         cwd=folder,
         env={**(environment or os.environ), **variables},
@@ -63,6 +66,20 @@ def run_pulumi(
         timeout=timeout,
         check=False,
     )
+    if "--show-secrets" in arguments and not result.returncode:
+        with suppress(ValueError):  # the caller reports output that is not JSON
+            _add_decrypted(parse_json(result.stdout))
+    return result
+
+
+def _add_decrypted(output: Mapping[str, Any]) -> None:
+    """Mask the secrets in an exported state or a config from now on.
+
+    A state also encrypts public values that only derive from a secret, so only its credentials count.
+    """
+    add_credentials(list(decrypted_secrets(output.get("deployment"))))
+    entries = (entry for entry in output.values() if isinstance(entry, dict))
+    add_secrets(str(entry.get("value", "")) for entry in entries if entry.get("secret"))
 
 
 def combined_output(result: Result) -> str:

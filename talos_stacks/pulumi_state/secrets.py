@@ -1,8 +1,10 @@
 """The envelopes in which the state holds secret values."""
 
 import json
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from typing import Any
+
+from talos_stacks.trees import children
 
 SIGNATURE_KEY = "4dabf18193072939515e22adb298388d"
 """The key that marks a special value. In this project's state, that is always a secret."""
@@ -20,6 +22,15 @@ def reveal(value: Any) -> Any:
     if isinstance(value, dict):
         return {key: reveal(item) for key, item in value.items()}
     return [reveal(item) for item in value] if isinstance(value, list) else value
+
+
+def decrypted_secrets(value: Any) -> Iterator[dict[Any, Any]]:
+    """Yield the outermost secrets in a value, each revealed and under its own key."""
+    for key, child in children(value):
+        if is_secret(child):
+            yield {key: reveal(child)}
+        elif isinstance(child, dict | list):
+            yield from decrypted_secrets(child)
 
 
 def replace_strings(value: Any, replacements: Mapping[str, str]) -> Any:

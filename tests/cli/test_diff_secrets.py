@@ -9,6 +9,8 @@ from tests.cli.fake_nodes import FakeNodes
 from tests.cli.support import Run
 from tests.machineconfig.queries import document
 
+pytestmark = pytest.mark.usefixtures("without_masking")
+
 SECRET = "correcthorse"
 QUOTED = 'battery"staple\\x'
 PATCH = Path("patches/controlplane/71-own.yaml.j2")

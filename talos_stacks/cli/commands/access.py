@@ -2,6 +2,7 @@
 
 import argparse
 import getpass
+import json
 import os
 import re
 import sys
@@ -21,7 +22,7 @@ from talos_stacks.cli.options import (
     add_stack_option,
     selected_stack,
 )
-from talos_stacks.cli.output.terminal import print_json, print_result
+from talos_stacks.cli.output.terminal import print_unmasked
 from talos_stacks.machinery import talosconfig
 from talos_stacks.machinery.identity import ROLES, ClientIdentity, issue_identity
 from talos_stacks.project.git_ignore import keep_out_of_git
@@ -113,9 +114,10 @@ def run(options: argparse.Namespace) -> int:
     if options.out != STDOUT:
         _write(text, Path(options.out), force=options.force)
     if options.output == "json":
-        print_json({**entry, "audit": str(audit_log), "talosconfig": text if options.out == STDOUT else options.out})
+        result = {**entry, "audit": str(audit_log), "talosconfig": text if options.out == STDOUT else options.out}
+        print_unmasked(json.dumps(result, indent=2, ensure_ascii=False))
     elif options.out == STDOUT:
-        print_result(text.removesuffix("\n"))
+        print_unmasked(text.removesuffix("\n"))
     sys.stderr.write(
         f"{options.role} of {topology.name} until {issued.expires_at:%Y-%m-%d %H:%M} UTC, logged in {audit_log}\n"
     )

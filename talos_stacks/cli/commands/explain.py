@@ -23,11 +23,11 @@ from talos_stacks.machineconfig.paths import (
 from talos_stacks.machineconfig.placeholder import with_all_markers
 from talos_stacks.machineconfig.provenance.origins import Origins
 from talos_stacks.machineconfig.provenance.trace import ValueEvent, ValueEvents
-from talos_stacks.machineconfig.redaction import is_hidden
+from talos_stacks.machineconfig.redaction import has_secret_object, is_hidden
 from talos_stacks.machineconfig.samples import SampledPaths
 from talos_stacks.machinery.yaml import emit
 from talos_stacks.topology.node_ranges import expand_nodes
-from talos_stacks.trees import map_strings
+from talos_stacks.trees import map_strings, walk
 
 _ABOUT = """Show which file and line set a value in a node's machine config, and which values it overrode, newest
 first. For a map or a list, every value in it is explained. So are values that a patch deleted.
@@ -179,6 +179,8 @@ def _safe_value(entry: Explanation, step: ValueEvent) -> Any:
     value = map_strings(with_all_markers, step.value, keys=True)
     if isinstance(value, int) and entry.path[-1:] == ("permissions",):
         return emit.Verbatim(f"0o{value:o}")  # octal, as in the patches
+    if any(isinstance(item, str) and has_secret_object(item) for _, item in walk(value)):
+        return HIDDEN  # A placeholder in a manifest says nothing about its other values.
     return HIDDEN if is_hidden(entry.title, entry.path, value) and value == step.value else value
 
 

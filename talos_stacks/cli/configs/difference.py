@@ -9,9 +9,11 @@ from talos_stacks.cli.output.terminal import colorize
 from talos_stacks.findings import plural
 from talos_stacks.machineconfig.diff import Change
 from talos_stacks.machineconfig.immutable_fields import ImmutableChange
+from talos_stacks.machineconfig.paths import format_config_path
 from talos_stacks.machineconfig.provenance.trace import MISSING
 from talos_stacks.machineconfig.redaction import Redacted
 from talos_stacks.machinery.yaml import emit
+from talos_stacks.masking import mask
 from talos_stacks.pulumi_cli.hints import address_hints
 
 _MAX_VALUE_LENGTH = 240
@@ -96,7 +98,7 @@ def cause_finder(new: Callable[[], OriginsTable], old: Callable[[], OriginsTable
     after, before = cache(new), cache(old or dict)
 
     def cause(change: Change) -> str:
-        display_path = str(change.location)  # the key of origins.json
+        display_path = format_config_path(change.document, change.path)  # the key of origins.json
         if change.kind != "removed":
             return _newest_origin(after().get("set", {}), display_path)
         if deleted := after().get("removed", {}).get(display_path):
@@ -147,5 +149,5 @@ def _format_value(value: Any) -> str:
         return str(value)
     if isinstance(value, str) and "\n" in value:
         return f"({len(value.splitlines())} lines of text)"
-    text = ", ".join(map(str, value)) if isinstance(value, list) and value else emit.format_scalar(value, "")
+    text = mask(", ".join(map(str, value)) if isinstance(value, list) and value else emit.format_scalar(value, ""))
     return text if len(text) <= _MAX_VALUE_LENGTH else f"{text[:_MAX_VALUE_LENGTH]}..."

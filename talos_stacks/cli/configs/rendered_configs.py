@@ -26,6 +26,7 @@ from talos_stacks.machineconfig.provenance.trace import Origin
 from talos_stacks.machineconfig.samples import SampledPaths, sampled_paths, with_placeholders, with_samples
 from talos_stacks.machineconfig.sources import Sources
 from talos_stacks.machinery import Bundle, ConfigError, GenerateArgs, generate_configuration
+from talos_stacks.masking import add_secrets
 from talos_stacks.topology import Node
 
 if TYPE_CHECKING:  # the state module imports the Talos client, which is slow
@@ -69,6 +70,7 @@ class PreparedStack:
 
     def with_secrets(self, state: "DeployedState") -> "PreparedStack":
         """Return a copy with the real secrets. Raises CliError if one is missing or makes a config invalid."""
+        add_secrets(state.config.values())
         if errors := tuple(_secret_errors(self.plan, state)):
             raise _stack_error(self.file, errors)
         known = (*state.config.values(), *(value for value, _ in machine_secrets(state.bundle)))

@@ -17,6 +17,7 @@ from typing import TypeVar
 from talos_stacks.cli.errors import describe_error
 from talos_stacks.cli.project.environment import restore_environment
 from talos_stacks.cli.project.stackfile import StackFile, read
+from talos_stacks.masking import add_secrets, known_secrets
 
 T = TypeVar("T")
 
@@ -50,15 +51,18 @@ def _exit_on_interrupt() -> None:
     signal.signal(signal.SIGINT, signal.SIG_DFL)
 
 
-def _read_one(function: Callable[[StackFile], T], folder: Path, name: str) -> T | Unreadable:
+def _read_one(function: Callable[[StackFile], T], folder: Path, name: str) -> tuple[T | Unreadable, frozenset[str]]:
+    """Return a stack's result, and the secrets that the parent process must mask when it prints that."""
     try:
-        return function(read(name, folder))
+        return function(read(name, folder)), known_secrets()
     except Exception as error:  # one stack must not hide the others
-        return Unreadable(describe_error(error))
+        return Unreadable(describe_error(error)), known_secrets()
 
 
-def _result(future: Future[T | Unreadable]) -> T | Unreadable:
+def _result(future: Future[tuple[T | Unreadable, frozenset[str]]]) -> T | Unreadable:
     try:
-        return future.result()
+        result, secrets = future.result()
     except BrokenProcessPool:
         return Unreadable("a process that read the stacks was killed; check this machine's memory, and try again")
+    add_secrets(secrets)
+    return result

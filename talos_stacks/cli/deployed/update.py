@@ -15,6 +15,7 @@ from talos_stacks.cli.output import progress
 from talos_stacks.cli.output.progress.rows import Row
 from talos_stacks.internal_variables import RELAYS_MESSAGES
 from talos_stacks.lifecycle.rollout.steps import RolloutPlan
+from talos_stacks.masking import mask
 from talos_stacks.private_keys import redact_keys
 from talos_stacks.program_report import ProgramReport, ReportError, ReportFile, report_file
 from talos_stacks.pulumi_cli.entrypoint import INTERRUPTED
@@ -89,7 +90,7 @@ def run_update(
             for output in stream or ():
                 if events.tell():  # Pulumi has opened the file, so a kill need not leave it behind
                     Path(events.name).unlink(missing_ok=True)
-                line = output.decode(errors="replace").rstrip("\r\n")
+                line = mask(output.decode(errors="replace")).rstrip("\r\n")
                 with suppress(OSError):  # a full disk or a closed pipe must not kill Pulumi in the middle of a step
                     log_file.write(f"{redact_keys(line)}\n".encode())
                 with suppress(OSError):

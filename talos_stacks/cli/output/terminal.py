@@ -8,6 +8,7 @@ import sys
 from collections.abc import Iterator
 from typing import IO
 
+from talos_stacks.masking import mask_json, unmasked
 from talos_stacks.pulumi_cli.hints import address_hints
 
 _COLORS = {"red": 31, "green": 32, "yellow": 33, "dim": 2, "bold": 1}
@@ -52,11 +53,13 @@ def print_progress(text: str) -> None:
 
 def print_json(value: object, *, verbatim: bool = False) -> None:
     """Print a value to stdout as indented JSON. ``verbatim`` is for one that holds data instead of messages."""
-    text = json.dumps(value, indent=2, ensure_ascii=False)
-    if verbatim:
-        print_verbatim(text)
-    else:
-        print_result(text)
+    text = json.dumps(mask_json(value), indent=2, ensure_ascii=False)
+    print_unmasked(text if verbatim else address_hints(text))  # masking the text could break its syntax
+
+
+def print_unmasked(text: str) -> None:
+    """Print a line to stdout even if it has a secret, such as the credential that the user has asked for."""
+    unmasked(sys.stdout).write(f"{text}\n")
 
 
 @contextlib.contextmanager

@@ -7,6 +7,7 @@ import sys
 from collections.abc import Iterator
 from typing import IO
 
+from talos_stacks.masking import mask
 from talos_stacks.pulumi_cli.hints import address_hints
 
 _WORD = re.compile(r" *(?:`[^`]*`|[^ ])+")
@@ -28,7 +29,7 @@ def wrap(text: str, stream: IO[str] | None = None, *, hanging: int = 2) -> str:
     Continuation lines get ``hanging`` more spaces than their first line. A word that fits no line stays whole.
     """
     stream = stream or sys.stdout
-    text = address_hints(text)  # while each command is still on one line
+    text = address_hints(mask(text))  # while each command and each secret is still on one line
     if not stream.isatty():
         return text
     columns, _ = terminal_size(stream)

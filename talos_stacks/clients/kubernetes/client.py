@@ -12,6 +12,7 @@ import httpx
 
 from talos_stacks.clients.json_api import JsonClient
 from talos_stacks.clients.talos.api_transport import ApiTransport
+from talos_stacks.masking import masked_line
 
 _MAX_MESSAGE = 400  # characters
 _TRANSIENT = (HTTPStatus.REQUEST_TIMEOUT, HTTPStatus.CONFLICT, HTTPStatus.TOO_MANY_REQUESTS)
@@ -41,7 +42,7 @@ class KubernetesError(Exception):
         self.status = status
         self.reason = reason
         self.causes = causes
-        self.message = " ".join(message.split())[:_MAX_MESSAGE]
+        self.message = masked_line(message, _MAX_MESSAGE)
         hint = "; etcd has an alarm, so run `talos-stacks etcd status` for the repair" if self.is_etcd_alarm else ""
         super().__init__(f"the Kubernetes API at {where}: {self.message}{hint}")
 

@@ -4,6 +4,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from talos_stacks.clients.kubernetes.client import Client
+from talos_stacks.masking import masked_line
 
 Pod = Mapping[str, Any]
 
@@ -54,5 +55,5 @@ def describe(pod: Pod) -> str:
 
 def _with_message(state: Mapping[str, Any]) -> str:
     reason = str(state.get("reason", "unknown"))
-    message = " ".join(str(state.get("message", "")).split())[:_MAX_MESSAGE]
+    message = masked_line(str(state.get("message", "")), _MAX_MESSAGE)
     return f"{reason} ({message})" if message else reason

@@ -8,6 +8,7 @@ from typing import Any
 import httpx
 
 from talos_stacks.clients.json_api import JsonClient
+from talos_stacks.masking import masked_line
 
 API = "https://api.scaleway.com"
 TIMEOUT = 20.0  # seconds, for each request
@@ -20,7 +21,7 @@ class ScalewayError(Exception):
 
     def __init__(self, status: int | None, said: str) -> None:
         self.status = status
-        super().__init__(f"Scaleway: {' '.join(said.split())[:_MAX_MESSAGE]}")
+        super().__init__(f"Scaleway: {masked_line(said, _MAX_MESSAGE)}")
 
 
 class Client(JsonClient):

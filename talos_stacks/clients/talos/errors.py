@@ -11,6 +11,7 @@ from collections.abc import Iterator
 from grpclib.const import Status
 
 from talos_stacks.machine_identity import MANUAL
+from talos_stacks.masking import mask
 
 Code = Status  # gRPC status codes
 
@@ -133,8 +134,8 @@ class NotReady(Exception):  # noqa: N818 - describes the state of a node, not a 
 
 
 def redact(text: str) -> str:
-    """Remove keys, certificates, tokens and config diffs from a node's message, and shorten it to one line."""
-    text = _DIFF.sub("[redacted]", text)
+    """Remove secrets, certificates and config diffs from a node's message, and shorten it to one line."""
+    text = _DIFF.sub("[redacted]", mask(text))
     text = _PEM.sub("[redacted]", text)
     text = _BOOTSTRAP_TOKEN.sub("[redacted]", text)
     text = _YAML_SCALAR.sub(r"\1[redacted]", text)

@@ -7,12 +7,13 @@ import grpc
 from pulumi.runtime.proto import engine_pb2, engine_pb2_grpc
 
 from talos_stacks.findings import WARNING_PREFIX
+from talos_stacks.masking import mask
 from talos_stacks.pulumi_cli.plain_hints import address_plain_hints
 
 
 def address_hints_for(urn: str, text: str) -> str:
-    """Address the commands in a message to the stack of a resource."""
-    return address_plain_hints(urn.removeprefix("urn:pulumi:").partition("::")[0], text)
+    """Address the commands in a message to the stack of a resource, and mask its secrets."""
+    return address_plain_hints(urn.removeprefix("urn:pulumi:").partition("::")[0], mask(text))
 
 
 class EngineLog:

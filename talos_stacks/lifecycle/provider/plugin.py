@@ -35,6 +35,7 @@ from talos_stacks.lifecycle.provider.resources import resource_of
 from talos_stacks.lifecycle.provider.resources.base import Call, difference
 from talos_stacks.lifecycle.provider.values import plain, with_changes
 from talos_stacks.machine_identity import Roster
+from talos_stacks.masking import add_credentials, add_secrets
 
 T = TypeVar("T")
 _CREDENTIALS = ("ca", "crt", "key")
@@ -78,6 +79,8 @@ class Plugin(Provider):
     async def configure(self, request: ConfigureRequest) -> ConfigureResponse:
         """Store the credentials."""
         config = plain(request.args)
+        add_credentials(config)
+        add_secrets([config.get(_CLOUD) or ""])
         self._keys = {name: config[name] for name in _KEYS if config.get(name)}
         self._credentials = {
             name: config[name]

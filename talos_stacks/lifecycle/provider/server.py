@@ -12,6 +12,7 @@ from talos_stacks.lifecycle.manifests.spec import HELD
 from talos_stacks.lifecycle.provider.log import EngineLog, address_hints_for
 from talos_stacks.lifecycle.provider.plugin import Plugin
 from talos_stacks.lifecycle.provider.process import engine_address, serve_plugin
+from talos_stacks.masking import mask
 
 T = TypeVar("T")
 
@@ -68,6 +69,8 @@ async def _plain_errors(response: Awaitable[T], context: Any, urn: str = "") -> 
         # The SDK's servicer wraps every exception in one whose message is a traceback.
         cause = error.__context__ or error
         if not isinstance(cause, OperationError):
+            if (masked := mask(str(error))) != str(error):
+                await context.abort(grpc.StatusCode.UNKNOWN, masked)
             raise
         await context.abort(grpc.StatusCode.UNKNOWN, address_hints_for(urn, str(cause)))
         raise

@@ -1,13 +1,11 @@
 """Find the values of a project's encrypted files in the text that an import would write."""
 
 import re
-from collections.abc import Iterator, Mapping
-from contextlib import suppress
+from collections.abc import Mapping
 from itertools import groupby
 
 from talos_stacks.findings import Path
-from talos_stacks.machinery.scalars import KINDS
-from talos_stacks.machinery.yaml.load import PLAIN, ScalarNode
+from talos_stacks.machineconfig.redaction import as_talos_writes
 from talos_stacks.migration.talos.decoding import decodings_of
 
 MIN_EMBEDDED = 3
@@ -15,8 +13,6 @@ MIN_EMBEDDED = 3
 _MIN_INSIDE_WORD = 8
 """A shorter value counts only as a whole word."""
 BOOLEANS = ("true", "false")
-_REWRITTEN_TYPES = ("duration", "address", "prefix", "addressport", "mac", "url")
-"""The types whose values Talos writes in its own form, such as 5m0s for 5m."""
 _IPV4 = re.compile(r"\d{1,3}(\.\d{1,3}){3}(/\d+)?")
 _SHORTENED = re.compile(r".{4,64}?(?=\.\.\.)")
 """The text before an ellipsis. Findings and Go's YAML library show only the start of a long value."""
@@ -88,15 +84,8 @@ def _may_be_field(name: str, field: str) -> bool:
 def _spellings(value: str) -> set[str]:
     """Return a value as it is, trimmed, in YAML's single quotes, and as the lines that indenting leaves intact."""
     lines = (line.strip() for line in value.splitlines())
-    whole = (value, value.strip(), value.replace("'", "''"), *_as_talos_writes(value))
+    whole = (value.strip(), value.replace("'", "''"), *as_talos_writes(value))
     return {*whole, *(line for line in lines if len(line) >= _MIN_INSIDE_WORD and "-----" not in line)}
-
-
-def _as_talos_writes(value: str) -> Iterator[str]:
-    for name in _REWRITTEN_TYPES if not value.isdecimal() else ():
-        with suppress(ValueError):
-            if written := KINDS[name].read(ScalarNode(PLAIN, value)):
-                yield written
 
 
 def _pattern(value: str) -> str:

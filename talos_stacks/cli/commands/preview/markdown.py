@@ -9,6 +9,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from talos_stacks.cli.commands.preview.changes import Preview, ValueChange
 from talos_stacks.cli.commands.preview.text import DETAIL, format_nodes, headline, sections
 from talos_stacks.findings import plural
+from talos_stacks.masking import mask
 
 _Sections = Iterable[tuple[str, Sequence[str | ValueChange]]]
 _MAX_LENGTH = 60_000
@@ -60,7 +61,7 @@ def _body(preview: Preview, content: _Sections) -> Iterator[tuple[Sequence[str],
     for error in preview.errors:
         fence = _fence(error, 3)
         # GitLab looks for quick actions and quotes at the start of a line. The fence's indent is not rendered.
-        yield [f" {line}" for line in (fence, *error.splitlines(), fence)], f" {fence}"
+        yield [f" {line}" for line in (fence, *mask(error).splitlines(), fence)], f" {fence}"
     if outages := [f"- **{title}:** {_code(nodes)}" for title, nodes in headline(preview.rollout)]:
         yield [*outages, ""], ""
     yield _messages("warning", preview.warnings), ""
@@ -91,7 +92,7 @@ def _table(changes: Sequence[ValueChange]) -> Iterator[str]:
 
 def _code(text: str) -> str:
     """Format text as inline code on one line."""
-    line = " ".join(part.strip() for part in text.strip().splitlines())
+    line = " ".join(part.strip() for part in mask(text).strip().splitlines())
     fence, padding = _fence(line, 1), " " if "`" in line else ""
     return f"{fence}{padding}{line}{padding}{fence}" if line else ""
 

@@ -9,6 +9,7 @@ from jinja2 import Environment, FileSystemLoader, StrictUndefined
 
 from talos_stacks.cli.output.html_report.changes import Group
 from talos_stacks.cli.output.html_report.timeline import Lane, Timeline
+from talos_stacks.masking import mask
 
 
 @dataclass(frozen=True)
@@ -65,4 +66,4 @@ def html(page: Page) -> str:
         trim_blocks=True,
         lstrip_blocks=True,
     )
-    return environment.get_template("page.html.j2").render(page=page, timeline=Timeline(page.lanes)) + "\n"
+    return mask(environment.get_template("page.html.j2").render(page=page, timeline=Timeline(page.lanes))) + "\n"

@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from typing import Any, TypeAlias
 
 from talos_stacks.findings import WARNING_PREFIX
+from talos_stacks.masking import mask
 from talos_stacks.private_keys import redact_keys
 from talos_stacks.progress import EventKind, ProgressEvent
 
@@ -36,8 +37,8 @@ class Notice:
 
 
 def message_of(diagnostic: Event) -> str:
-    """Return the text of a diagnostic, without private keys."""
-    return "\n".join(map(redact_keys, diagnostic["message"].rstrip().splitlines()))
+    """Return the text of a diagnostic, without secrets and private keys."""
+    return "\n".join(map(redact_keys, mask(diagnostic["message"]).rstrip().splitlines()))
 
 
 class EngineOutput:

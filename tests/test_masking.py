@@ -1,0 +1,173 @@
+"""The second barrier: a secret that the process knows does not leave it, even if some code prints it."""
+
+import asyncio
+import base64
+import html
+import json
+import sys
+from unittest.mock import AsyncMock, Mock
+from urllib.parse import quote, quote_plus
+
+import pulumi
+import pytest
+from pulumi.provider.experimental.property_value import PropertyValue
+from pulumi.runtime import mocks
+from talos_stacks.components.plain_hints import address_messages
+
+from talos_stacks.cli.commands.preview import markdown
+from talos_stacks.cli.commands.preview.changes import Preview
+from talos_stacks.cli.deployed import each_stack
+from talos_stacks.cli.output.html_report import Page
+from talos_stacks.cli.output.html_report import html as html_report
+from talos_stacks.cli.output.progress.engine_output import message_of
+from talos_stacks.cli.output.terminal import print_json, print_unmasked
+from talos_stacks.cli.output.wrapping import wrap
+from talos_stacks.clients.talos.errors import redact
+from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.lifecycle.provider.plugin import Plugin
+from talos_stacks.lifecycle.provider.server import _plain_errors
+from talos_stacks.machinery import generate_secrets
+from talos_stacks.machinery.secrets import encode_pem
+from talos_stacks.masking import MASK, add_secrets, mask, masked_line, masked_streams
+from talos_stacks.pulumi_cli import entrypoint
+from tests.components.mocked import run_program
+
+SECRET = "canary <\"0f3c|9a7b'> \\ä/?"
+PLAIN = "canary-0f3c9a7b"
+ENCODINGS = {
+    "plain": str,
+    "json": json.dumps,
+    "json twice": lambda text: json.dumps(json.dumps(text, ensure_ascii=False), ensure_ascii=False),
+    "go's json": lambda text: json.dumps(text, ensure_ascii=False).replace("<", "\\u003c").replace(">", "\\u003e"),
+    "python": repr,
+    "yaml": lambda text: text.replace("'", "''"),
+    "markdown": lambda text: text.replace("|", "\\|"),
+    "html": html.escape,
+    "url": quote,
+    "query": quote_plus,
+    "base64": lambda text: base64.b64encode(text.encode()).decode(),
+}
+
+
+@pytest.mark.parametrize("encoding", ENCODINGS)
+def test_secret_is_masked_in_each_encoding(encoding):
+    add_secrets([SECRET])
+    assert mask(f"before {ENCODINGS[encoding](SECRET)} after").replace('"', "").replace("'", "").replace("\\", "") == (
+        f"before {MASK} after"
+    )
+
+
+@pytest.mark.parametrize("user", ["a:", "ab:", "abc:"])
+@pytest.mark.parametrize("encode", [base64.b64encode, base64.urlsafe_b64encode])
+def test_secret_inside_longer_base64_is_masked_at_each_alignment(user, encode):
+    add_secrets([SECRET])
+    before, found, after = mask(encode(f"{user}{SECRET}\n".encode()).decode()).partition(MASK)
+    assert found and len(before) <= 6 and len(after) <= 5
+
+
+def test_lines_and_credentials_in_a_secret_are_masked_but_not_its_structure():
+    file = f"# public key: age1recipient\nmachineSecrets:\n  token: {PLAIN}\nsecond line\n"
+    add_secrets([file, "root@pam!talos=12345678-aaaa", "abcdef.0123456789abcdef"])
+    assert mask(f"{PLAIN}, second line, 12345678-aaaa, 0123456789abcdef") == ", ".join([MASK] * 4)
+    assert mask("machineSecrets: age1recipient of root@pam") == "machineSecrets: age1recipient of root@pam"
+
+
+def test_secrets_that_overlap_leave_no_remainder():
+    add_secrets(["0123456789", "56789abcdef"])
+    assert mask("x0123456789abcdefx") == f"x{MASK}x"
+
+
+def test_short_secret_and_the_start_of_a_secret_are_not_masked():
+    add_secrets(["1", "true", "", "seven77", PLAIN])
+    text = f"1 of 11 is true, seven77, {PLAIN[:-1]}"
+    assert mask(text) == text
+
+
+def test_machine_secrets_are_masked_but_certificates_are_not():
+    bundle = generate_secrets("v1.6")
+    for value in (bundle.os.key, bundle.k8s.key.splitlines()[1], encode_pem(bundle.etcd.key), bundle.trustd_token):
+        assert mask(value).strip() == MASK
+    for value in (bundle.os.crt, encode_pem(bundle.os.crt), bundle.cluster_id):
+        assert mask(value) == value
+
+
+def test_any_write_of_a_command_is_masked_unless_it_opts_out(capsys):
+    def command():
+        add_secrets([PLAIN])
+        sys.stdout.write(f"a {PLAIN}\n")
+        sys.stderr.writelines(["b ", PLAIN])
+        print_unmasked(PLAIN)
+        raise OSError(2, "is missing", PLAIN)
+
+    with pytest.MonkeyPatch.context() as patched:
+        patched.setattr(entrypoint, "tune_garbage_collector", lambda: None)
+        patched.setattr(entrypoint, "_discard_stdout", lambda: None)
+        assert entrypoint.run(lambda: command) == 1
+    assert tuple(capsys.readouterr()) == (f"a {MASK}\n{PLAIN}\n", f"b {MASK}{MASK}: is missing\n")
+
+
+def test_json_stays_valid_and_keeps_its_field_names(capsys):
+    add_secrets([SECRET, "12345678", "warnings", '",\n    "next'])
+    with masked_streams():
+        print_json({"warnings": (f"a {SECRET}", "next"), SECRET: 12345678, "other": [None, True, 1.5]})
+    expected = {"warnings": [f"a {MASK}", "next"], MASK: MASK, "other": [None, True, 1.5]}
+    assert json.loads(capsys.readouterr().out) == expected
+
+
+def test_secret_is_masked_before_a_text_is_wrapped_or_cut():
+    add_secrets([SECRET])
+    terminal = Mock(isatty=lambda: True, fileno=Mock(side_effect=OSError))
+    texts = [
+        wrap(f"{'x' * 70} {SECRET}", terminal),
+        masked_line(f"{'x' * 70} {SECRET}", 80),
+        redact(f"{'x ' * 295}{SECRET}"),
+        message_of({"message": SECRET}),
+    ]
+    assert [text for text in texts if "canary" in text or MASK not in text] == []
+
+
+def test_comment_and_html_report_are_masked():
+    add_secrets([SECRET, "canary\nshort\nlines"])
+    messages = (SECRET, "canary\nshort\nlines")
+    comment = "\n".join(markdown.lines(Preview("lab", errors=messages, warnings=messages)))
+    page = html_report(Page("about", False, "failed", {"name": "lab"}, findings=messages))
+    assert "canary" not in comment + page and (comment.count(MASK), page.count(MASK)) == (4, 2)
+
+
+def decrypt_in_child(_):
+    add_secrets([PLAIN])
+    return PLAIN
+
+
+def test_secrets_of_a_child_process_are_masked_by_its_parent(tmp_path, monkeypatch):
+    (tmp_path / "Pulumi.lab.yaml").write_text("config: {talos-stacks:cluster: {name: lab}}")
+    assert mask(each_stack.read_each({"lab": decrypt_in_child}, tmp_path, at_once=1)["lab"]) == MASK
+
+
+def test_program_masks_a_config_secret_that_it_does_not_use(monkeypatch):
+    logged = []
+    monkeypatch.setattr(mocks.MockEngine, "Log", lambda _, request: logged.append(request.message))
+
+    def program():
+        address_messages()
+        pulumi.log.warn(f"{quote(SECRET)} is not {PLAIN}")
+
+    run_program(program, secrets={"other:unused": SECRET}, config={"other:public": PLAIN})
+    assert f"{MASK} is not {PLAIN}" in logged
+
+
+@pytest.mark.parametrize("kind", [OperationError, ValueError])
+def test_provider_masks_its_credentials_in_errors(kind):
+    context = Mock(abort=AsyncMock())
+
+    async def fail():
+        arguments = {
+            "secretKey": PLAIN,
+            "cloud": json.dumps({"region": "region-one", "auth": {"password": "12345678"}}),
+        }
+        await Plugin(Mock()).configure(Mock(args={name: PropertyValue(text) for name, text in arguments.items()}))
+        raise kind(f"region-one has rejected {PLAIN} and 12345678")
+
+    with pytest.raises(kind):
+        asyncio.run(_plain_errors(fail(), context))
+    assert context.abort.call_args.args[1] == f"region-one has rejected {MASK} and {MASK}"
