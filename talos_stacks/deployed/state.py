@@ -137,8 +137,6 @@ class DeployedState(DeployedCluster):
     """The image of each Kubernetes component on each node."""
     removed_kubeadm_nodes: Set[str] = frozenset()
     """The kubeadm nodes that were removed, and that no refresh found back in the cluster."""
-    kubeadm_control_planes: Set[str] = frozenset()
-    """The kubeadm control planes that the last update knew of, including those that were removed."""
     kubeconfig: tuple[str, str] | None = None
     """The URN of the kubeconfig resource, and the API server URL in it."""
     kubeconfig_resource: StateResource | None = field(default=None, repr=False)
@@ -153,11 +151,6 @@ class DeployedState(DeployedCluster):
     """The address in each Membership, which is the first resource to record a move."""
     member_roles: Mapping[str, str] = field(default_factory=dict)
     """The machine type in each Membership."""
-    has_imported_secrets: bool = False
-    """Whether the machine secrets were imported, so that machines of another stack may accept them too.
-
-    Pulumi keeps an import ID only until the next update, so `with_import_of` adds what the stack file says.
-    """
     creation_errors: Mapping[str, str] = field(default_factory=dict)
     """For each node that has a VM, the provider's error if the creation of that VM failed."""
     machine_zones: Mapping[str, str] = field(default_factory=dict)
@@ -193,18 +186,11 @@ class DeployedState(DeployedCluster):
                 for node in (*(item.inputs.get("nodes") or ()), *(item.outputs.get("nodes") or ()))
             },
             removed_kubeadm_nodes=frozenset(name for name, item in departures.items() if not item.outputs.get(BACK)),
-            kubeadm_control_planes=frozenset(
-                node["node"]
-                for item in (*memberships.values(), *departures.values())
-                for node in item.inputs.get("controlPlanes") or ()
-                if node.get("kubeadm")
-            ),
             kubeconfig=(kubeconfig.urn, _server_url(kubeconfig)) if kubeconfig else None,
             kubeconfig_resource=kubeconfig,
             kubernetes_resource=state.only(tokens.KUBERNETES),
             member_addresses={name: _string(item.input("address")) for name, item in memberships.items()},
             member_roles={name: _string(item.input("machineType")) for name, item in memberships.items()},
-            has_imported_secrets=(cluster.only(tokens.SECRETS) or _NO_RESOURCE).is_imported,
             creation_errors={name: machine.creation_error for name, machine in cluster.machines.items()},
             machine_zones=machine_zones(cluster),
             begun=BegunUpdate.of(cluster),
@@ -263,19 +249,9 @@ class DeployedState(DeployedCluster):
         return sorted(self.kubeadm_control_planes - self.removed_kubeadm_nodes)
 
     @property
-    def is_import_unfinished(self) -> bool:
-        """Whether the stack has imported its secrets, and has yet to record the cluster's bootstrap.
-
-        The kubeconfig would be no evidence, because an interrupted destroy deletes it first.
-        """
-        return self.has_imported_secrets and not self.is_bootstrapped and not self.kubeadm_control_planes
-
-    @property
     def unclaimed(self) -> frozenset[str]:
         """The nodes that an unfinished import has not configured. Their machines may belong to another stack."""
-        if not self.is_import_unfinished:
-            return frozenset()
-        return frozenset(self.memberships - self.nodes.keys())
+        return self.unclaimed_nodes(self.nodes.keys())
 
     @cached_property
     def locations(self) -> Mapping[str, str]:

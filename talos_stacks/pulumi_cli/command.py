@@ -6,13 +6,15 @@ credentials and provider plugins are the user's own. All arguments go to Pulumi,
 """
 
 import os
+import subprocess
 import sys
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from pathlib import Path
 
 from talos_stacks.pulumi_cli import recover, shims
 from talos_stacks.pulumi_cli.hints import address_hints
 from talos_stacks.pulumi_cli.lock_holders import require_unlocked
+from talos_stacks.pulumi_cli.processes import forward_signals_to
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack, variables_for
 from talos_stacks.pulumi_cli.stack_errors import explain_other_organization, precheck_error
 from talos_stacks.pulumi_cli.start_guards import logflow_error, uses_deployed_providers
@@ -51,6 +53,7 @@ def main(arguments: Sequence[str], recover_nodes: recover.NodeRecovery = lambda 
 
 def _run_checked(executable: Path, arguments: Sequence[str]) -> int:
     """Run Pulumi unless the stack is locked, missing or unsafe to use."""
+    on_success = None
     try:
         if arguments and arguments[0] in _LOCKING_COMMANDS and not {"-h", "--help"} & {*arguments}:
             _require_changeable(PulumiStack.selected_by(executable, arguments), arguments[0])
@@ -58,7 +61,7 @@ def _run_checked(executable: Path, arguments: Sequence[str]) -> int:
             from talos_stacks.pulumi_cli import plans  # slow to import
 
             command = plans.pulumi_command(executable, arguments)
-            arguments = command.arguments
+            arguments, on_success = command.arguments, command.on_success
             os.environ.update(command.environment)
         if uses_deployed_providers(arguments, os.environ) and not {"-h", "--help"} & {*arguments}:
             PulumiStack.selected_by(executable, arguments).require_safe_start(arguments, os.environ)
@@ -75,7 +78,17 @@ def _run_checked(executable: Path, arguments: Sequence[str]) -> int:
         if (code := port_forwards.run_with_open_ports(executable, arguments)) is not None:
             return code
     os.environ |= variables_for(arguments)
-    return os.execv(executable, [str(executable), *arguments])  # noqa: S606
+    return _run(executable, arguments, on_success)
+
+
+def _run(executable: Path, arguments: Sequence[str], on_success: Callable[[], None] | None) -> int:
+    if on_success is None:
+        return os.execv(executable, [str(executable), *arguments])  # noqa: S606
+    with subprocess.Popen([str(executable), *arguments]) as process, forward_signals_to(process):
+        code = process.wait()
+    if code == 0:
+        on_success()
+    return code if code >= 0 else 128 - code
 
 
 def _require_changeable(stack: PulumiStack, command: str) -> None:

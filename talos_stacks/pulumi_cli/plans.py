@@ -6,14 +6,18 @@ import hashlib
 import json
 import re
 import sys
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from functools import partial
 from pathlib import Path
 from typing import Any
 
 from talos_stacks.findings import join_names
+from talos_stacks.internal_variables import CONFIRMED_ERASURES
 from talos_stacks.project import find_project
+from talos_stacks.pulumi_cli.erasures import Erasure, confirmed_keys, describe_erasures, descriptions_of, find_erasures
 from talos_stacks.pulumi_cli.preview import PulumiPreview, run_preview
+from talos_stacks.pulumi_cli.saved_erasures import require_saved, save_erasures
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack
 from talos_stacks.pulumi_cli.update_preview import preview_update
 from talos_stacks.pulumi_state import StateIndex
@@ -26,9 +30,10 @@ _EDITOR_FILE = re.compile(r"\..*\.sw[a-p]|.*~|#.*#")
 _ABOUT = {
     "plan": "Save what the next update will do. Normally this is Pulumi's own update plan. Pulumi rejects such a plan"
     " for a state migration, for the import of the machine secrets and for a rotation. The file then lists the steps of"
-    " a preview instead.",
+    " a preview instead. Either file has the list of what the update erases, which is also printed first.",
     "apply": "Run exactly the update that `plan` saved, without asking for confirmation. If the file lists the steps of"
-    " a preview, the update runs only if a new preview has the same steps and the stack's files are unchanged.",
+    " a preview, the update runs only if a new preview has the same steps and the stack's files are unchanged. It"
+    " erases only what the file lists.",
 }
 
 
@@ -46,6 +51,8 @@ class PulumiCommand:
 
     arguments: Sequence[str]
     environment: Mapping[str, str] = field(default_factory=dict)
+    on_success: Callable[[], None] | None = None
+    """What remains to be done after the command."""
 
 
 def pulumi_command(executable: Path, arguments: Sequence[str]) -> PulumiCommand:
@@ -62,36 +69,59 @@ def pulumi_command(executable: Path, arguments: Sequence[str]) -> PulumiCommand:
             f"the interrupted replacement of {join_names(leftovers.nodes)} has left entries in the state that no plan"
             f" can hold; repair them with `talos-stacks recover --stack {stack.name}`, and then run plan again"
         )
-    refresh = ["--refresh"] if needs_refresh(StateIndex.of_deployment(deployment)) else []
-    command = prepare(stack, options.file, refresh)
+    state = StateIndex.of_deployment(deployment)
+    refresh = ["--refresh"] if needs_refresh(state) else []
+    command = prepare(stack, state, options.file.absolute(), refresh)  # A lab's Pulumi runs in another folder.
     return replace(command, arguments=[*command.arguments, "--stack", options.stack, "--non-interactive"])
 
 
-def _plan(stack: PulumiStack, file: Path, flags: Sequence[str]) -> PulumiCommand:
+def _plan(stack: PulumiStack, state: StateIndex, file: Path, flags: Sequence[str]) -> PulumiCommand:
     file.unlink(missing_ok=True)
     files = _digest_files_of(stack)
     preview = preview_update(stack, flags, {})
+    erasures = _erasures_of(preview, state)
+    _print_progress("\n".join(describe_erasures(descriptions_of(erasures), stack.short_name)))
     changes = list(preview.report.unplannable)
     if list(preview.options) != list(flags):  # `apply` needs the same preview to find out how it must refresh.
         changes.append("works around an offline host or a migrated VM")
-    if not changes:  # If the preview has failed, Pulumi shows the errors.
-        return PulumiCommand(["preview", "--save-plan", str(file), *flags])
+    if not changes:
+        arguments = ["preview", "--save-plan", str(file), *flags]
+        return PulumiCommand(arguments, on_success=partial(save_erasures, file, erasures))
     summary = _summarize(preview, files)
     reason = " and ".join(changes)
     _print_progress(f"==> Pulumi cannot save an update plan that {reason}; saving the preview's steps in {file}")
-    file.write_text(json.dumps(summary, indent=1), encoding="utf-8")
+    file.write_text(json.dumps(summary), encoding="utf-8")
+    save_erasures(file, erasures)
     return PulumiCommand(["preview", *preview.options], preview.environment)
 
 
-def _apply(stack: PulumiStack, file: Path, flags: Sequence[str]) -> PulumiCommand:
-    update = ["up", "--yes", "--skip-preview"]
+def _apply(stack: PulumiStack, state: StateIndex, file: Path, flags: Sequence[str]) -> PulumiCommand:
     planned = _read_summary(file)
     if planned is None:
-        return PulumiCommand([*update, "--plan", str(file), *flags])
-    files = _digest_files_of(stack)
-    preview = preview_update(stack, flags, {}, may_write=True, announce=_print_progress)
-    _require_same(stack, file, planned, _summarize(preview, files))
-    return PulumiCommand([*update, *preview.options], preview.environment)
+        # Pulumi's plan has no step for a superseded resource, and does not know which disks a VM has by now.
+        preview = run_preview(stack, flags, {})
+        options = ["--plan", str(file), *flags]
+    else:
+        files = _digest_files_of(stack)
+        preview = preview_update(stack, flags, {}, may_write=True, announce=_print_progress)
+        _require_same(stack, file, planned, _summarize(preview, files))
+        options = list(preview.options)
+    if preview.has_saved_state:
+        state = StateIndex.of_deployment(stack.deployment())
+    erasures = _erasures_of(preview, state)
+    require_saved(file, erasures)
+    confirmed = {CONFIRMED_ERASURES: confirmed_keys(erasures)}
+    return PulumiCommand(["up", "--yes", "--skip-preview", *options], {**preview.environment, **confirmed})
+
+
+def _erasures_of(preview: PulumiPreview, state: StateIndex) -> list[Erasure]:
+    _require_success(preview)
+    return find_erasures(preview.steps, state, preview.report)
+
+
+def _require_success(preview: PulumiPreview) -> None:
+    if preview.errors:
+        raise PulumiError("\n".join(f"error: {error}" for error in preview.errors))
 
 
 def enforcing_options(
@@ -110,7 +140,7 @@ def enforcing_options(
 
 
 def _require_same(stack: PulumiStack, file: Path, planned: Mapping[str, Any], current: Mapping[str, Any]) -> None:
-    if planned != current:
+    if any(planned.get(key) != value for key, value in current.items()):
         differences = sorted(set(planned[_STEPS_KEY]) ^ set(current[_STEPS_KEY]))
         lines = [f"  {'no longer' if step in planned[_STEPS_KEY] else 'not'} planned: {step}" for step in differences]
         headline = f"{file}: stack {stack.name} changed after this plan was made; nothing was applied. Run plan again"
@@ -132,8 +162,7 @@ def _read_summary(file: Path) -> dict[str, Any] | None:
 
 def _summarize(preview: PulumiPreview, files: str) -> dict[str, Any]:
     """Return a preview's steps with a digest of the files that determine their values. Raises PulumiError."""
-    if preview.errors:
-        raise PulumiError("\n".join(f"error: {error}" for error in preview.errors))
+    _require_success(preview)
     steps = sorted(" ".join([step.op, step.urn, *sorted(step.diff_reasons)]) for step in preview.steps)
     return {_STEPS_KEY: steps, "files": files}
 

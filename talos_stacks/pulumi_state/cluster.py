@@ -53,6 +53,13 @@ class DeployedCluster:
     """The architecture that the nodes were installed for. Empty if the state predates this output."""
     written_by: tuple[str, ...] = ()
     """The result of ``stored_releases``."""
+    kubeadm_control_planes: Set[str] = frozenset()
+    """The kubeadm control planes that the last update knew of, including those that were removed."""
+    has_imported_secrets: bool = False
+    """Whether the machine secrets were imported, so that machines of another stack may accept them too.
+
+    Pulumi keeps an import ID only until the next update, so `with_import_of` adds what the stack file says.
+    """
 
     @classmethod
     def of(cls, state: StateIndex, platform: StateIndex | None = None) -> "DeployedCluster":
@@ -61,6 +68,7 @@ class DeployedCluster:
         machines = (platform or state).machines
         memberships, facts = state.recorded(tokens.MEMBERSHIP), state.outputs(tokens.BRING_UP)
         bootstrap = state.only(tokens.BOOTSTRAP)
+        secrets = (platform or state).only(tokens.SECRETS)
         left = frozenset(name for name, item in memberships.items() if item.is_pending_replacement)
         rejoining = _rejoining_nodes(state)
         return cls(
@@ -79,7 +87,28 @@ class DeployedCluster:
             import_from=facts.get("importFrom", ""),
             architecture=facts.get("architecture", ""),
             written_by=stored_releases(platform or state),
+            kubeadm_control_planes=frozenset(
+                node["node"]
+                for item in (*memberships.values(), *state.recorded(tokens.DEPARTURE).values())
+                for node in item.inputs.get("controlPlanes") or ()
+                if node.get("kubeadm")
+            ),
+            has_imported_secrets=secrets is not None and secrets.is_imported,
         )
+
+    @property
+    def is_import_unfinished(self) -> bool:
+        """Whether the stack has imported its secrets, and has yet to record the cluster's bootstrap.
+
+        The kubeconfig would be no evidence, because an interrupted destroy deletes it first.
+        """
+        return self.has_imported_secrets and not self.is_bootstrapped and not self.kubeadm_control_planes
+
+    def unclaimed_nodes(self, configured: Set[str]) -> frozenset[str]:
+        """Return the members that an unfinished import has not configured."""
+        if not self.is_import_unfinished:
+            return frozenset()
+        return frozenset(self.memberships - configured)
 
 
 def _rejoining_nodes(state: StateIndex) -> frozenset[str]:

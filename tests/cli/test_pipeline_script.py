@@ -51,7 +51,8 @@ def test_named_stack_without_backup_gets_no_snapshot(tmp_path: Path) -> None:
     assert run_script(tmp_path, "echo east", "snapshot", "west")[:2] == (0, ["stacks --with-backup"])
 
 
-def test_plan_run_shows_how_to_approve_and_what_changes(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.fixture
+def github_job(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     job = {
         "WORKFLOW_REF": "we/clusters/.github/workflows/deploy.yml@refs/heads/main",
         "SERVER_URL": "https://github.com",
@@ -62,12 +63,30 @@ def test_plan_run_shows_how_to_approve_and_what_changes(tmp_path: Path, monkeypa
     }
     for name, value in job.items():
         monkeypatch.setenv(f"GITHUB_{name}", value)
+
+
+@pytest.mark.usefixtures("github_job")
+def test_plan_run_shows_how_to_approve_and_what_changes(tmp_path: Path) -> None:
     behavior = 'case "$1" in approval) echo 7-1-abc ;; stacks) echo east ;; preview) echo a change; exit 2 ;; esac'
     code, calls, _ = run_script(tmp_path, behavior, "propose", "--all")
     assert (code, [call.split()[0] for call in calls]) == (0, ["approval", "stacks", "pulumi", "preview"])
     summary = (tmp_path / "summary").read_text()
     assert "\ngh workflow run deploy.yml --repo we/clusters --ref main -f plan=7-1-abc\n" in summary
-    assert summary.endswith("a change\n") and (tmp_path / "output").read_text() == "plan=7-1-abc\n"
+    assert summary.startswith("a change\n") and (tmp_path / "output").read_text() == "plan=7-1-abc\n"
+    assert calls[-1] == "preview --all --plans . --output markdown"
+
+
+@pytest.mark.usefixtures("github_job")
+def test_plans_whose_erasures_exceed_the_summary_cannot_be_approved(tmp_path: Path) -> None:
+    behavior = '[ "$1" != preview ] || { head -c 1048577 /dev/zero; exit 2; }'
+    code, _, err = run_script(tmp_path, behavior, "propose", "--all")
+    assert code == 1 and "cannot be approved" in err and not (tmp_path / "output").exists()
+
+
+def test_log_of_the_plan_job_starts_with_the_summary(tmp_path: Path) -> None:
+    behavior = 'case "$1" in stacks) echo east ;; pulumi) echo details >&2 ;; preview) echo summary >&2; exit 2 ;; esac'
+    code, calls, err = run_script(tmp_path, behavior, "plan", "--all")
+    assert (code, calls[-1], err) == (0, "preview --all --plans .", "summary\n")
 
 
 @pytest.mark.parametrize(("code", "applied"), [(0, ["up --all --plans . --yes"]), (1, [])])

@@ -113,6 +113,8 @@ def test_severity_prefix_is_printed_once(checkout, tmp_path, monkeypatch):
     use_fake_pulumi(tmp_path / "preview.json", tmp_path, monkeypatch)
     summary = Preview.of("lab", run_preview(read("lab", checkout)))
     assert list(lines(summary)) == [
+        "This update could not be previewed, so what it erases is unknown.",
+        "",
         "error: a message",
         "warning: a message",
         "refused: fix the errors above before you run `up` in lab",
@@ -236,7 +238,7 @@ def test_json_has_the_pinned_keys() -> None:
     summary = Preview("lab", talos=versions, kubernetes=versions, changed=changes, edited=changes, resources=resources)
     machines = {"cp1": GROWN, "w1": MachineChange(GROWN.old, GROWN.new, is_replaced=True)}
     report = ProgramReport(migrations={"cp1": VmMigration("a", "b", is_live=True)}, machines=machines)
-    summary = replace(summary, moving={"cp1": ("10.0.0.1", "10.0.0.2")}, report=report)
+    summary = replace(summary, moving={"cp1": ("10.0.0.1", "10.0.0.2")}, report=report, leaving=("w2",))
     order = RolloutOrder((Group({"cp1": "controlplane"}),))
     plan = RolloutPlan({"cp1": (UPGRADE,)}, order, {"w1": (StepKind.MACHINE,)})
     assert_pinned_keys("preview", json_format.to_json(replace(summary, rollout=plan)))

@@ -6,7 +6,6 @@ import shutil
 import socket
 import time
 from pathlib import Path
-from typing import Any
 
 import pytest
 
@@ -21,7 +20,7 @@ from talos_stacks.pulumi_state import SIGNATURE_KEY, StateIndex, tokens
 from talos_stacks.pulumi_state.begun_update import BEGUN, begun_output
 from talos_stacks.pulumi_state.erasures import erasure_key
 from tests.cli.support import Run
-from tests.cli.updates import Keyboard, Updates, during_preview, fake_updates
+from tests.cli.updates import Keyboard, Updates, during_preview, fake_updates, step
 from tests.reports import fake_report
 
 JOIN = {"op": "create", "urn": f"urn:pulumi:lab::talos-stacks::{tokens.CONFIGURATION_APPLY}::lab-worker-01"}
@@ -140,17 +139,6 @@ def test_doubtful_plan_is_applied_only_if_a_second_preview_agrees(
     assert (code, count_previews(fake_pulumi)) == (0 if steps else 1, 2) and reason in out
 
 
-def step(
-    op: str, type_token: str, name: str, resource_id: str = "", node: str = "", **values: object
-) -> dict[str, Any]:
-    """Return a step of a preview. ``node`` names the node whose VM or volume the resource is."""
-    parent = f"{tokens.OPENSTACK_NODE}$" if node else ""
-    urn = f"urn:pulumi:lab::talos-stacks::{parent}{type_token}::{name}"
-    resource = {"urn": urn, "type": type_token, "id": resource_id, "inputs": values, "outputs": values}
-    resource["parent"] = f"urn:pulumi:lab::talos-stacks::{tokens.OPENSTACK_NODE}::{node}"
-    return {"op": op, "urn": urn, "newState" if op == "create" else "oldState": resource}
-
-
 @pytest.mark.parametrize("options", [[], ["--yes", "--stack", "real"], ["--all"]])
 def test_plan_ends_with_what_the_state_has_of_each_erased_machine_and_disk(
     options: list[str], run: Run, updates: Updates, checkout: Path, fake_pulumi: Path, monkeypatch: pytest.MonkeyPatch
@@ -173,7 +161,7 @@ def test_plan_ends_with_what_the_state_has_of_each_erased_machine_and_disk(
     (fake_pulumi / "stack").write_text(json.dumps({"deployment": {"resources": resources}}))
     monkeypatch.setattr("sys.stdin", Keyboard("y\n"))
     code, out, _ = run("up", *options)
-    assert code == 0 and out.partition(" erases:\n")[2].partition("\n\n")[0].splitlines() == [
+    assert code == 0 and out.rpartition(" erases:\n")[2].partition("\n\n")[0].splitlines() == [
         "   w-1 (192.0.2.1): the VM with the ID 121 is deleted, with its system disk (scsi0, 20 GiB) and data (scsi1,"
         " 100 GiB); this list comes from the state, and may lack disks, because the preview has not read the VM",
         "   w-1 (192.0.2.1): the machine is reset, which wipes the data on its system disk",
@@ -191,7 +179,7 @@ def test_erasures_name_the_disks_that_the_program_has_observed(run: Run, fake_pu
     others = [Disk("", "scsi9", volume="lvm:vm-9-pvc", belongs_to_vm=False), Disk("", "unused0", volume="lvm:vm-121-1")]
     vm = Machine(121, "pve", 2, 4096, disks=[Disk("pgdata", "scsi1", 500, volume="lvm:vm-121-2")], other_disks=others)
     fake_report(fake_pulumi, machines={"w-1": MachineChange(vm)})
-    assert run("up")[1].partition(" erases:\n")[2] == (
+    assert run("up")[1].rpartition(" erases:\n")[2] == (
         "   w-1: the VM with the ID 121 is deleted, with pgdata (scsi1, 500 GiB, lvm:vm-121-2) and an unused disk"
         " (unused0, lvm:vm-121-1)\n"
     )
@@ -205,7 +193,7 @@ def test_machine_that_an_import_never_configured_is_not_listed(run: Run, fake_pu
     resources.append(step("same", tokens.SECRETS, "secrets")["oldState"] | {"importID": "secrets.yaml"})
     (fake_pulumi / "preview").write_text(json.dumps({"steps": steps}))
     (fake_pulumi / "stack").write_text(json.dumps({"deployment": {"resources": resources}}))
-    erased = run("up", "--yes")[1].partition("This update erases:")[2]
+    erased = run("up", "--yes")[1].rpartition("This update erases:")[2]
     assert "w-1" not in erased and "w-2 (w-2): the machine is reset" in erased
 
 

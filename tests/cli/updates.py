@@ -9,6 +9,7 @@ from typing import Any
 import pytest
 
 from talos_stacks.cli.deployed.update import UpdateResult
+from talos_stacks.pulumi_state import tokens
 
 
 @dataclass
@@ -50,6 +51,17 @@ def fake_updates(monkeypatch: pytest.MonkeyPatch) -> Updates:
         monkeypatch.delenv(name)
     monkeypatch.setenv("PULUMI_CONFIG_PASSPHRASE", "words")
     return updates
+
+
+def step(
+    op: str, type_token: str, name: str, resource_id: str = "", node: str = "", **values: object
+) -> dict[str, Any]:
+    """Return a step of a preview. ``node`` names the node whose VM or volume the resource is."""
+    parent = f"{tokens.OPENSTACK_NODE}$" if node else ""
+    urn = f"urn:pulumi:lab::talos-stacks::{parent}{type_token}::{name}"
+    resource = {"urn": urn, "type": type_token, "id": resource_id, "inputs": values, "outputs": values}
+    resource["parent"] = f"urn:pulumi:lab::talos-stacks::{tokens.OPENSTACK_NODE}::{node}"
+    return {"op": op, "urn": urn, "newState" if op == "create" else "oldState": resource}
 
 
 def during_preview(fake_pulumi: Path, command: str) -> None:

@@ -1,6 +1,6 @@
 """`pipelines/run plan` and `apply`, and `replace`, on a stack with imported secrets and expired client certificates.
 
-The last tests show which machines in maintenance mode get a config.
+The last tests show which machines in maintenance mode get a config, and what a plan may erase.
 The program runs in an environment that has its dependencies but not the checkout, as `pulumi install` creates it.
 """
 
@@ -83,7 +83,7 @@ def test_imported_stack_gets_an_update_plan_that_leaves_the_secrets_alone(lab):
     lab.topology["versions"]["kubernetes"] = NEXT_KUBERNETES_PATCH
     lab.write()
     pipeline(lab, "plan")
-    plans = json.loads((lab.run.project / "plan-lab.json").read_text())["resourcePlans"]
+    plans = json.loads((lab.project / "plan-lab.json").read_text())["resourcePlans"]
     assert [plan["steps"] for urn, plan in plans.items() if urn.endswith(":Secrets::machine-secrets")] == [["same"]]
     pipeline(lab, "apply")
     configuration = lab.configurations()[WORKER]
@@ -139,3 +139,19 @@ def test_manual_reset_needs_a_confirmation_and_the_reset_command_does_not(lab):
     pipeline(lab, "plan")
     pipeline(lab, "apply")
     assert lab.machines_with("configuration", since) == [WORKER, WORKER]
+
+
+def test_saved_plan_erases_a_node_only_if_it_lists_that(lab):
+    lab.node(WORKER)["retire"] = True
+    lab.write()
+    assert f"The update of lab erases:\n   {WORKER} (" in pipeline(lab, "plan")
+    file = lab.project / "plan-lab.json"
+    saved, since = file.read_text(), len(lab.journal())
+    assert "resourcePlans" in json.loads(saved)
+    file.write_text(json.dumps(json.loads(saved) | {"talosStacksErasures": []}))
+    result = lab.execute(str(lab.project / "pipelines/run"), "apply", "lab")
+    assert result.returncode == 1 and "does not list these erasures" in result.stderr
+    assert lab.machines_with("erased", since) == []
+    file.write_text(saved)
+    pipeline(lab, "apply")
+    eventually(lambda: lab.machines_with("erased", since) == [WORKER], what="the reset of the node")

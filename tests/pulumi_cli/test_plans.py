@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from talos_stacks.internal_variables import UNREACHABLE_VMS
+from talos_stacks.internal_variables import CONFIRMED_ERASURES, UNREACHABLE_VMS
 from talos_stacks.pulumi_cli.migrations import migrate
 from talos_stacks.pulumi_cli.plans import pulumi_command
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack
@@ -49,14 +49,15 @@ def pulumi_arguments(pulumi, arguments):
 def test_without_migration_pulumi_saves_the_plan(pulumi, tmp_path):
     pulumi_arguments(pulumi, PLAN)
     fake_report(tmp_path)
-    assert pulumi_arguments(pulumi, PLAN) == ["preview", "--save-plan", "plan.json", *COMMON]
-    assert pulumi_arguments(pulumi, APPLY) == ["up", "--yes", "--skip-preview", "--plan", "plan.json", *COMMON]
+    file = str(tmp_path / "plan.json")  # absolute, because a lab's Pulumi runs in another folder
+    assert pulumi_arguments(pulumi, PLAN) == ["preview", "--save-plan", file, *COMMON]
+    assert pulumi_arguments(pulumi, APPLY) == ["up", "--yes", "--skip-preview", "--plan", file, *COMMON]
 
 
 def test_plan_and_apply_refresh_after_a_failed_update(pulumi, tmp_path):
     (tmp_path / "stack").write_text(json.dumps({"deployment": {"resources": [FAILED]}}))
     fake_report(tmp_path)
-    assert pulumi_arguments(pulumi, PLAN) == ["preview", "--save-plan", "plan.json", "--refresh", *COMMON]
+    assert pulumi_arguments(pulumi, PLAN) == ["preview", "--save-plan", f"{tmp_path}/plan.json", "--refresh", *COMMON]
     assert "--refresh" in pulumi_arguments(pulumi, APPLY)
 
 
@@ -70,7 +71,7 @@ def test_plan_and_apply_refresh_around_a_dead_host_and_only_apply_writes(pulumi,
     update = pulumi_command(pulumi, APPLY)
     assert (update.arguments, update.environment) == (
         ["up", "--yes", "--skip-preview", *COMMON],
-        {UNREACHABLE_VMS: "w1"},
+        {UNREACHABLE_VMS: "w1", CONFIRMED_ERASURES: ""},
     )
     assert f"refresh --yes --skip-preview --exclude {VM} " in (tmp_path / "arguments").read_text()
 

@@ -4,8 +4,8 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
 from typing import Any, TypeVar
 
-from talos_stacks.deployed.vm_values import observed_machine, stored_machine
 from talos_stacks.program_report.machines import SYSTEM_DISK, Disk, Machine, MachineChange
+from talos_stacks.pulumi_cli.vm_values import observed_machine, stored_machine
 from talos_stacks.pulumi_state import StateIndex
 from talos_stacks.topology import ProxmoxNode
 from talos_stacks.topology.platforms.proxmox.node import interface_of, key_of

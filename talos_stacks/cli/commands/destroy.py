@@ -13,20 +13,20 @@ from talos_stacks.cli.deployed.vm_guests import FoundGuest, find_guests, proxmox
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, selected_stack
 from talos_stacks.cli.output.confirm import add_yes_option, confirm
-from talos_stacks.cli.output.machines import describe_deleted_disks
 from talos_stacks.cli.output.terminal import print_progress
 from talos_stacks.cli.project.all_stacks import conflicts_with_other_stacks
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.deployed.roster import recorded_roster
 from talos_stacks.deployed.state import DeployedState
-from talos_stacks.deployed.vm_values import observed_machine, stored_machine
 from talos_stacks.findings import WARNING_PREFIX, join_names
 from talos_stacks.internal_variables import CHECK_DELETION, DEPLOYED_ROSTER, DESTROY
 from talos_stacks.lifecycle.node.direct_route import describe_missing_route, without_direct_route
 from talos_stacks.machine_identity import MachineIdentity, Roster
+from talos_stacks.program_report.machine_text import describe_deleted_disks
 from talos_stacks.project.release import describe_newer_state
 from talos_stacks.pulumi_cli.preview import run_program
+from talos_stacks.pulumi_cli.vm_values import observed_machine, stored_machine
 from talos_stacks.pulumi_state import StateIndex, StateResource, tokens
 from talos_stacks.pulumi_state.host_outage import HostOutage, stale_vms
 from talos_stacks.pulumi_state.release import stored_releases

@@ -11,6 +11,7 @@ from talos_stacks.cli.deployed.update import PULUMI_WRAPPER, UpdateResult
 from talos_stacks.findings import join_names
 from talos_stacks.internal_variables import LAB_PREFIX
 from talos_stacks.pulumi_cli.entrypoint import INTERRUPTED
+from talos_stacks.pulumi_cli.erasures import Descriptions
 from talos_stacks.pulumi_cli.lock_holders import holders_in_files
 from talos_stacks.pulumi_cli.locks import hold
 from talos_stacks.pulumi_cli.processes import wait_until
@@ -159,7 +160,12 @@ class _Rehearsal:
         deployment.save(run)
         subject = f"applying the working tree to {outcome.base}" if is_change else "creating the stack"
         resumes = has_changes(journal.read(run.journal)[deployment.start :])
-        result = deploy(run, self.stack, subject, is_base=False, verbose=self.verbose, resumes=resumes)
+        listed: list[Descriptions] = []
+        result = deploy(
+            run, self.stack, subject, is_base=False, verbose=self.verbose, resumes=resumes, on_erasures=listed.append
+        )
+        if listed:
+            outcome = replace(outcome, erasures=listed[0])
         entries, is_edited = journal.read(run.journal), digest_working_tree(self.stack) != self.files
         if is_edited:
             self.log(f"==> {_EDITED}")

@@ -83,6 +83,7 @@ def write(
         is_well=not failure,
         needs_caution=outcome.kind is Kind.CREATION or any(figure.tone == "bad" for figure in figures),
         verdict=_verdict(outcome),
+        erasures=outcome.erasures,
         summary=narrative.headline(outcome, history),
         cause=failure.cause if failure and failure.cause != narrative.INTERRUPTED else "",
         next_step=failure.next_step if failure else "",

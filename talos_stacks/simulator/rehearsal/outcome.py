@@ -3,6 +3,8 @@
 from dataclasses import dataclass
 from enum import StrEnum
 
+from talos_stacks.pulumi_cli.erasures import Descriptions
+
 
 class Kind(StrEnum):
     """What a rehearsal has tried."""
@@ -51,3 +53,5 @@ class Outcome:
     failure: Failure | None = None
     warnings: tuple[str, ...] = ()
     """The limits of this rehearsal, and the warnings of the working tree's update."""
+    erasures: Descriptions = ()
+    """What the preview of the change has listed."""

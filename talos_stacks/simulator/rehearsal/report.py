@@ -11,6 +11,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
+from talos_stacks.cli.output.erasures import format_erasures
 from talos_stacks.cli.output.table import format_table
 from talos_stacks.cli.output.terminal import colorize, printable
 from talos_stacks.findings import join_names, plural
@@ -65,6 +66,7 @@ def summary(run: Run, outcome: Outcome | float, page: Path | None = None) -> str
             _format_files({name: run.folder / name for name in CREDENTIALS} | files),
             _format_next_steps(run, outcome.seconds, has_machines=bool(machines)),
         ]
+    paragraphs.insert(0, format_erasures({"": outcome.erasures}))
     return "\n" + "\n\n".join("\n".join(lines) for lines in paragraphs if lines)
 
 

@@ -3,9 +3,11 @@
 import json
 import subprocess
 import sys
+from collections.abc import Callable
 from dataclasses import replace
 
 from talos_stacks.cli.deployed.update import PULUMI_WRAPPER, UpdateResult, run_update
+from talos_stacks.pulumi_cli.erasures import Descriptions
 from talos_stacks.pulumi_cli.hints import address_hints
 from talos_stacks.simulator import journal
 from talos_stacks.simulator.journal import JournalEvent
@@ -16,18 +18,26 @@ from talos_stacks.simulator.stackfile import StackFile
 
 
 def deploy(
-    run: Run, stack: StackFile, subject: str, *, is_base: bool, verbose: bool, resumes: bool = False
+    run: Run,
+    stack: StackFile,
+    subject: str,
+    *,
+    is_base: bool,
+    verbose: bool,
+    resumes: bool = False,
+    on_erasures: Callable[[Descriptions], object] = lambda _: None,
 ) -> UpdateResult:
     """Deploy a stack's foundation and then the stack, and stop at the first failure.
 
     ``subject`` names the version of the stack in titles. Pulumi's output is appended to the lab's engine log.
     The update of a running cluster fails if it does not keep its plan. One that ``resumes`` may find steps done.
+    ``on_erasures`` gets what the preview of a running cluster lists.
     """
     warnings: tuple[str, ...] = ()
     for layer in stack.deploy_order:
         pulumi = wrap_command(run, PULUMI_WRAPPER if layer.uses_port_forwards else ("pulumi",))
         title, options = f"==> updating {layer.name}: {subject}", ["--stack", layer.name]
-        plan = _preview_plan(run, stack) if layer is stack and not is_base else None
+        plan = _preview_plan(run, stack, on_erasures) if layer is stack and not is_base else None
         start = len(journal.read(run.journal))
         result = run_update(pulumi, options, title, run.engine_log, run.environment(), verbose=verbose, brief=is_base)
         if plan is not None:
@@ -38,7 +48,7 @@ def deploy(
     return UpdateResult(0, warnings=warnings)
 
 
-def _preview_plan(run: Run, stack: StackFile) -> Promise | None:
+def _preview_plan(run: Run, stack: StackFile, on_erasures: Callable[[Descriptions], object]) -> Promise | None:
     """Return the plan of `talos-stacks preview`, or None if no node runs yet. A failed preview plans nothing."""
     if not any(entry["event"] == JournalEvent.RUNNING for entry in journal.read(run.journal)):
         return None
@@ -46,9 +56,12 @@ def _preview_plan(run: Run, stack: StackFile) -> Promise | None:
     command += ["--project", str(stack.path.parent), "--stack", stack.name]
     result = subprocess.run(wrap_command(run, command), env=run.environment(), capture_output=True, check=False)
     try:
-        return list(json.loads(result.stdout)["plan"])
+        preview = json.loads(result.stdout)
+        plan, erasures = list(preview["plan"]), preview["erasures"]
     except (ValueError, LookupError):
-        return []
+        plan, erasures = [], None
+    on_erasures(None if erasures is None else [erasure["description"] for erasure in erasures])
+    return plan
 
 
 def _check_plan(run: Run, plan: Promise, start: int, result: UpdateResult, *, resumes: bool) -> UpdateResult:

@@ -1,10 +1,11 @@
 """`talos-stacks preview`: summarize what the next `up` will do to each node, as text, Markdown or JSON."""
 
 import argparse
+from pathlib import Path
 
 from talos_stacks.cli.commands.preview import json_format, markdown, text
-from talos_stacks.cli.commands.preview.all_stacks import preview_all
-from talos_stacks.cli.commands.preview.changes import preview_stack
+from talos_stacks.cli.commands.preview.all_stacks import SUBJECT, preview_all
+from talos_stacks.cli.commands.preview.changes import Preview, check_saved_plan, preview_stack
 from talos_stacks.cli.deployed import state
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import (
@@ -32,7 +33,8 @@ Unreachable nodes are listed.
 --all previews every stack of the project concurrently, and states each change once, with the stacks that
 get it. A stack that cannot be read is listed with the reason.
 
-Markdown output is a merge request comment, truncated to fit GitHub's size limit."""
+Every format starts with all machines and disks that the update erases. Markdown output is a merge request
+comment. What follows that list is truncated to fit GitHub's size limit."""
 _EPILOG = """examples:
   talos-stacks preview --stack prod
   talos-stacks preview --all
@@ -52,15 +54,30 @@ def add(parsers: Parsers) -> None:
     add_stack_option(parser, SINGLE_STACK)
     add_all_option(parser, "preview all stacks of the project")
     parser.add_argument("--refresh", action="store_true", help="query the nodes and the platform for drift")
+    parser.add_argument(
+        "--plans", type=Path, metavar="DIR", help="fail if DIR/plan-STACK.json erases more than this preview shows"
+    )
     add_output_option(parser, "markdown")
 
 
 def run(options: argparse.Namespace) -> int:
     """Combine Pulumi's preview with the machine configs in the state, and print the result."""
+    try:
+        return _preview(options)
+    except CliError as error:
+        subject = SUBJECT if options.all else options.stack
+        if options.output == "markdown" and subject:  # The comment on an earlier commit must not stay in its place.
+            print_result("\n".join(markdown.lines(Preview(subject.rpartition("/")[2], errors=(str(error),)))))
+        raise
+
+
+def _preview(options: argparse.Namespace) -> int:
     if options.all:
         return preview_all(options)
     stack = selected_stack(options)
     summary = preview_stack(stack, refresh=options.refresh)
+    if options.plans:
+        summary = check_saved_plan(summary, options.plans)
     if options.output == "json":
         print_json(json_format.to_json(summary))
     else:

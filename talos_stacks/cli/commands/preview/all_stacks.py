@@ -4,9 +4,10 @@ import argparse
 from collections.abc import Iterator, Sequence
 from dataclasses import asdict
 from functools import partial
+from pathlib import Path
 
 from talos_stacks.cli.commands.preview import markdown
-from talos_stacks.cli.commands.preview.changes import Preview, preview_stack
+from talos_stacks.cli.commands.preview.changes import Preview, check_saved_plan, preview_stack
 from talos_stacks.cli.commands.preview.json_format import to_json
 from talos_stacks.cli.commands.preview.merged import TITLES, Json, SharedChange, merge_changes, merge_messages
 from talos_stacks.cli.commands.preview.text import format_nodes
@@ -14,12 +15,13 @@ from talos_stacks.cli.deployed import backend
 from talos_stacks.cli.deployed.each_stack import PREVIEWS_AT_ONCE, Unreadable, read_each
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import reject_with_all, resolve_project
-from talos_stacks.cli.output.terminal import colorize, print_json, print_result
+from talos_stacks.cli.output.erasures import ErasureLists, leading_erasures
+from talos_stacks.cli.output.terminal import colorize, print_json, print_result, printable
 from talos_stacks.cli.project.stack_order import StackOrder
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.findings import plural
 
-_SUBJECT = "all stacks"
+SUBJECT = "all stacks"
 """Identifies the pull request comment. No stack can have this name. `pipelines/run` uses it too."""
 _STATES = {"unchanged": "no changes", "pending": "has changes", "failed": "failed"}
 
@@ -32,7 +34,7 @@ def preview_all(options: argparse.Namespace) -> int:
     order = StackOrder.read(resolve_project(options))
     order.warn_of_ignored_files()
     backend.pulumi_executable()  # installs it once
-    readers = dict.fromkeys(order.names, partial(_preview, refresh=options.refresh))
+    readers = dict.fromkeys(order.names, partial(_preview, refresh=options.refresh, plans=options.plans))
     results = read_each(readers, order.folder, at_once=PREVIEWS_AT_ONCE)
     previews = [
         _entry(Preview(name, errors=(result.error,))) if isinstance(result, Unreadable) else result
@@ -41,18 +43,21 @@ def preview_all(options: argparse.Namespace) -> int:
     changes = merge_changes(previews)
     pending = sum(preview["state"] == "pending" for preview in previews)
     messages = Preview(
-        _SUBJECT,
+        SUBJECT,
         errors=(*order.order_errors(), *merge_messages(previews, "refused")),
         warnings=merge_messages(previews, "warnings"),
         notes=merge_messages(previews, "notes"),
     )
+    erasures, sections = _erasure_lists(previews), _sections(previews, changes)
     if options.output == "json":
-        print_json({"changes": [*map(asdict, changes)], "refused": messages.errors, "stacks": previews})
+        listed = {preview["stack"]: preview["erasures"] for preview in previews}
+        shared = [*map(asdict, changes)]
+        print_json({"erasures": listed, "changes": shared, "refused": messages.errors, "stacks": previews})
     elif options.output == "markdown":
         summary = f"changes to {plural(pending, 'stack')}" if pending else "no changes"
-        print_result("\n".join(markdown.comment_lines(messages, summary, _sections(previews, changes))))
+        print_result("\n".join(markdown.comment_lines(messages, summary, erasures, sections)))
     else:
-        print_result("\n".join(_text_lines(messages, _sections(previews, changes))))
+        print_result("\n".join([*leading_erasures(erasures), *_text_lines(messages, sections)]))
     if messages.errors:
         return 1
     return 2 if pending else 0
@@ -61,22 +66,30 @@ def preview_all(options: argparse.Namespace) -> int:
 def merged_lines(previews: Sequence[Preview]) -> Iterator[str]:
     """Yield the warnings, changes and notes of several valid previews, each once."""
     entries = [_entry(preview) for preview in previews]
-    messages = Preview(_SUBJECT, warnings=merge_messages(entries, "warnings"), notes=merge_messages(entries, "notes"))
+    messages = Preview(SUBJECT, warnings=merge_messages(entries, "warnings"), notes=merge_messages(entries, "notes"))
     return _text_lines(messages, _sections(entries, merge_changes(entries))[1:])  # without the list of the stacks
 
 
-def _preview(stack: StackFile, *, refresh: bool) -> Json:
+def _preview(stack: StackFile, *, refresh: bool, plans: Path | None) -> Json:
     try:
         summary = preview_stack(stack, refresh=refresh)
     except CliError:
         backend.decrypted_resources(stack)  # raises a shorter error for a missing stack or passphrase
         raise
-    return _entry(summary)
+    return _entry(check_saved_plan(summary, plans) if plans else summary)
 
 
 def _entry(preview: Preview) -> Json:
     state = "pending" if preview.has_changes else "unchanged"
     return {**to_json(preview), "state": "failed" if preview.errors else state}
+
+
+def _erasure_lists(previews: Sequence[Json]) -> ErasureLists:
+    lists = {}
+    for preview in previews:
+        erasures = preview["erasures"]
+        lists[preview["stack"]] = None if erasures is None else [erasure["description"] for erasure in erasures]
+    return lists
 
 
 def _sections(previews: Sequence[Json], changes: Sequence[SharedChange]) -> Sections:
@@ -104,9 +117,9 @@ def _format_change(change: SharedChange) -> str:
 
 
 def _text_lines(messages: Preview, sections: Sections) -> Iterator[str]:
-    yield from (f"{colorize('error:', 'red')} {error}" for error in messages.errors)
-    yield from (f"{colorize('warning:', 'yellow')} {warning}" for warning in messages.warnings)
+    yield from (f"{colorize('error:', 'red')} {printable(error)}" for error in messages.errors)
+    yield from (f"{colorize('warning:', 'yellow')} {printable(warning)}" for warning in messages.warnings)
     for title, rows in sections:
         yield colorize(title, "bold")
-        yield from (f"   {row}" for row in rows)
-    yield from (f"{colorize('note:', 'bold')} {note}" for note in messages.notes)
+        yield from (f"   {printable(row)}" for row in rows)
+    yield from (f"{colorize('note:', 'bold')} {printable(note)}" for note in messages.notes)

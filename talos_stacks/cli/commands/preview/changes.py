@@ -2,9 +2,10 @@
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from pathlib import Path
 from typing import Self
 
-from talos_stacks.cli.commands.preview.pulumi_preview import PulumiPreview, Step, preview_update
+from talos_stacks.cli.commands.preview.pulumi_preview import PulumiPreview, Step, erasures_of, preview_update
 from talos_stacks.cli.commands.preview.rollout import plan_of, step_kinds
 from talos_stacks.cli.commands.render import origins_table
 from talos_stacks.cli.configs.compare import ComparableConfig, running_and_rendered
@@ -26,6 +27,8 @@ from talos_stacks.machineconfig.manual_edits import manual_edits
 from talos_stacks.machineconfig.renames import compare_for_display, find_renames
 from talos_stacks.program_report import ProgramReport
 from talos_stacks.program_report.machines import MachineChange
+from talos_stacks.pulumi_cli.erasures import Erasure, descriptions_of
+from talos_stacks.pulumi_cli.saved_erasures import plan_file, read_erasures
 from talos_stacks.pulumi_state import tokens
 from talos_stacks.pulumi_state.vm_migrations import VmMigration
 from talos_stacks.topology import Node
@@ -93,6 +96,8 @@ class Preview:
     is_incomplete: bool = False
     """Whether nodes that it may have changed could not be queried, so that the update may take further steps."""
     report: ProgramReport = field(default_factory=ProgramReport, repr=False)
+    erasures: tuple[Erasure, ...] | None = None
+    """The result of ``find_erasures``, or None until the steps have been compared with the state."""
 
     @classmethod
     def of(cls, stack: str, digest: PulumiPreview) -> Self:
@@ -140,6 +145,25 @@ class Preview:
         return edits
 
     @property
+    def listed_erasures(self) -> tuple[Erasure, ...] | None:
+        """What every format starts with, or None if the preview has failed.
+
+        Only the state can show that a node leaves with its data, so without ``erasures`` each one counts as erased.
+        """
+        if self.errors:
+            return None
+        if self.erasures is not None:
+            return self.erasures
+        names = sorted({*self.leaving, *self.rollout.erased})
+        return tuple(Erasure(name, f"{name}: the node leaves the cluster with its local data", "") for name in names)
+
+    @property
+    def erasure_descriptions(self) -> list[str] | None:
+        """The descriptions of ``listed_erasures``."""
+        erasures = self.listed_erasures
+        return None if erasures is None else descriptions_of(erasures)
+
+    @property
     def migrations(self) -> dict[str, VmMigration]:
         """The VMs that migrate to another host, in rollout order. Any change that stops a VM makes that offline."""
         updated = {step.name for step in self.resources if step.is_machine_update}  # A partial update has only some.
@@ -176,6 +200,7 @@ class Preview:
             self.joining,
             self.rejoining,
             self.leaving,
+            self.erasures,
             self.moving,
             self.changed,
             self.edited,
@@ -187,13 +212,26 @@ class Preview:
 
 def preview_stack(stack: StackFile, *, refresh: bool) -> Preview:
     """Run a preview and summarize it. It refreshes the state where ``up`` will. Raises CliError."""
-    if refresh:
-        return summarize(stack, preview_update(stack, "--refresh"), query_nodes=True)
-    digest = preview_update(stack)
-    summary = summarize(stack, digest)
-    if summary.is_resumed and "--refresh" not in digest.options:
-        return summarize(stack, preview_update(stack, "--refresh"))
-    return summary
+    digest = preview_update(stack, "--refresh") if refresh else preview_update(stack)
+    summary = summarize(stack, digest, query_nodes=refresh)
+    if summary.is_resumed and not refresh and "--refresh" not in digest.options:
+        digest = preview_update(stack, "--refresh")
+        summary = summarize(stack, digest)
+    if summary.errors:
+        return summary
+    return replace(summary, erasures=tuple(erasures_of(stack, digest)))
+
+
+def check_saved_plan(summary: Preview, folder: Path) -> Preview:
+    """Return the preview with an error if the stack's plan in this folder may erase something that it does not show."""
+    file, shown = plan_file(folder, summary.stack), summary.listed_erasures
+    if shown is None:
+        return summary
+    hidden = [f"  {erasure.description}" for erasure in read_erasures(file) or () if erasure not in shown]
+    if not hidden:
+        return summary
+    headline = f"{file.name} has erasures that this preview does not have; save the plans again"
+    return replace(summary, errors=("\n".join([headline, *hidden]),))
 
 
 def summarize(

@@ -3,9 +3,10 @@
 from typing import Any
 
 from talos_stacks.cli.commands.preview.changes import Preview, ValueChange, VersionChange
-from talos_stacks.cli.output.machines import describe_change
 from talos_stacks.lifecycle.rollout.steps import RolloutPlan, Step, StepKind
+from talos_stacks.program_report.machine_text import describe_change
 from talos_stacks.program_report.machines import Disk, Machine, MachineChange
+from talos_stacks.pulumi_cli.erasures import Erasure
 
 _BATCHES = {
     "machines": StepKind.MACHINE,
@@ -16,9 +17,11 @@ _BATCHES = {
 
 
 def to_json(summary: Preview) -> dict[str, Any]:
-    """Return the changes in rollout order, with complete node lists."""
+    """Return the erasures, which are null after an error, and the changes in rollout order with complete node lists."""
+    erasures = summary.listed_erasures
     return {
         "stack": summary.stack,
+        "erasures": None if erasures is None else [*map(_erasure_json, erasures)],
         "refused": list(summary.errors),
         "warnings": list(summary.warnings),
         "notes": list(summary.notes),
@@ -58,6 +61,10 @@ def to_json(summary: Preview) -> dict[str, Any]:
 def plan_json(plan: RolloutPlan) -> list[dict[str, Any]]:
     """Return each node's steps."""
     return [{"node": name, "steps": [*map(_step_json, steps)]} for name, steps in plan.steps.items()]
+
+
+def _erasure_json(erasure: Erasure) -> dict[str, str]:
+    return {"node": erasure.node, "description": erasure.description}
 
 
 def _step_json(step: Step) -> dict[str, Any]:

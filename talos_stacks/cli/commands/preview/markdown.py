@@ -8,12 +8,14 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from talos_stacks.cli.commands.preview.changes import Preview, ValueChange
 from talos_stacks.cli.commands.preview.text import DETAIL, format_nodes, headline, sections
+from talos_stacks.cli.output.erasures import ErasureLists
 from talos_stacks.findings import plural
 from talos_stacks.masking import mask
+from talos_stacks.pulumi_cli.erasures import erasure_title
 
 _Sections = Iterable[tuple[str, Sequence[str | ValueChange]]]
 _MAX_LENGTH = 60_000
-"""The length in characters at which the comment is truncated. GitHub's limit is 65,536."""
+"""The length in characters at which all but the erasures is truncated. GitHub's limit is 65,536."""
 _TRUNCATED = "The rest does not fit in a comment; run `talos-stacks preview` to see it."
 _PLAIN_NAME = re.compile(r"[A-Za-z0-9]+([-_][A-Za-z0-9]+)*")
 _ESCAPED_PIPE = "\\|"
@@ -21,16 +23,15 @@ _ESCAPED_PIPE = "\\|"
 
 def lines(preview: Preview) -> Iterator[str]:
     """Yield the comment's lines. The first is a marker that lets a later run find the comment."""
-    return comment_lines(preview, _summary(preview), sections(preview))
+    return comment_lines(preview, _summary(preview), {"": preview.erasure_descriptions}, sections(preview))
 
 
-def comment_lines(preview: Preview, summary: str, content: _Sections) -> Iterator[str]:
-    """Yield a comment with the name and messages of a preview, and with this summary and these sections."""
-    yield _marker(preview.stack)
-    name = preview.stack if _PLAIN_NAME.fullmatch(preview.stack) else _code(preview.stack)
-    yield f"### {name}: {_summary(preview) if preview.errors else summary}"
-    yield ""
-    length = 0
+def comment_lines(preview: Preview, summary: str, erasures: ErasureLists, content: _Sections) -> Iterator[str]:
+    """Yield a comment with the name and messages of a preview, and with this summary, erasures and sections."""
+    title = f"### {_name(preview.stack)}: {_summary(preview) if preview.errors else summary}"
+    head = [_marker(preview.stack), title, "", *_erasure_lines(erasures)]
+    yield from head
+    length = sum(len(line) + 1 for line in head)
     for block, closing in _body(preview, content):
         for number, line in enumerate(block):
             length += len(line) + 1
@@ -39,6 +40,20 @@ def comment_lines(preview: Preview, summary: str, content: _Sections) -> Iterato
                 yield from (closing if number else "", "", _TRUNCATED)
                 return
             yield line
+
+
+def _erasure_lines(erasures: ErasureLists) -> Iterator[str]:
+    """Yield the lists, and a rule that keeps the next list of the comment from continuing them."""
+    shown = {stack: rows for stack, rows in erasures.items() if rows is None or rows}
+    for stack, rows in (shown or {"": []}).items():
+        yield from (f"**{erasure_title(rows, _name(stack))}**", "")
+        if rows:
+            yield from (*(f"- {_code(row)}" for row in rows), "")
+    yield from ("---", "")
+
+
+def _name(stack: str) -> str:
+    return stack if _PLAIN_NAME.fullmatch(stack) else _code(stack)
 
 
 def _marker(stack: str) -> str:
@@ -50,7 +65,7 @@ def _summary(preview: Preview) -> str:
     if preview.errors:
         return f"failed with {plural(len(preview.errors), 'error')}"
     edited = (name for change in (*preview.changed, *preview.edited) for name in change.machines)
-    machines = {*preview.rollout.steps, *edited}
+    machines = {*preview.rollout.steps, *edited, *(erasure.node for erasure in preview.erasures or ())}
     if not preview.has_changes:
         return "no changes"
     return f"changes to {plural(len(machines), 'node')}"

@@ -7,9 +7,11 @@ from talos_stacks.cli.deployed.pulumi import as_cli_error
 from talos_stacks.cli.output.terminal import print_result
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.pulumi_cli import preview, update_preview
+from talos_stacks.pulumi_cli.erasures import Erasure, find_erasures
 from talos_stacks.pulumi_cli.preview import PulumiPreview as PulumiPreview
 from talos_stacks.pulumi_cli.preview import Step as Step
 from talos_stacks.pulumi_cli.stack import PulumiStack
+from talos_stacks.pulumi_state import StateIndex
 
 
 def run_preview(stack: StackFile, *options: str, environment: Mapping[str, str] | None = None) -> PulumiPreview:
@@ -27,6 +29,13 @@ def preview_update(
         return update_preview.preview_update(
             _target(stack), options, environment or {}, may_write=may_write, announce=announce
         )
+
+
+def erasures_of(stack: StackFile, digest: PulumiPreview) -> list[Erasure]:
+    """Return what the update of a successful preview erases."""
+    with as_cli_error():
+        state = StateIndex.of_deployment(_target(stack).deployment())
+    return find_erasures(digest.steps, state, digest.report)
 
 
 def _target(stack: StackFile) -> PulumiStack:

@@ -5,14 +5,15 @@ from collections.abc import Iterator, Sequence
 
 from talos_stacks.cli.commands.preview.changes import Preview, ValueChange, VersionChange
 from talos_stacks.cli.output.batches import format_batches
-from talos_stacks.cli.output.machines import describe_change
-from talos_stacks.cli.output.terminal import colorize
+from talos_stacks.cli.output.erasures import leading_erasures
+from talos_stacks.cli.output.terminal import colorize, printable
 from talos_stacks.clients.talos.errors import NO_ENDPOINT
 from talos_stacks.findings import join_names
 from talos_stacks.lifecycle.rollout.dead_nodes import describe_choices
 from talos_stacks.lifecycle.rollout.order import Batch
 from talos_stacks.lifecycle.rollout.steps import RolloutPlan, StepKind
 from talos_stacks.machineconfig.impact import IMAGES, Impact
+from talos_stacks.program_report.machine_text import describe_change
 
 DETAIL = "  "
 """Starts a row that belongs to the row above it."""
@@ -28,18 +29,28 @@ _DRIFT_HINT = "add the edit to a patch, or revert it with `talos-stacks up --ref
 
 
 def lines(preview: Preview) -> Iterator[str]:
-    """Yield the errors, who goes down, the changes in rollout order, the messages, and whether it is rejected."""
+    """Yield what the update erases, and then the rest of the preview."""
+    yield from leading_erasures({"": preview.erasure_descriptions})
+    yield from change_lines(preview)
+
+
+def change_lines(preview: Preview) -> Iterator[str]:
+    """Yield the errors, who goes down, the changes in rollout order, the messages, and whether it is rejected.
+
+    Control characters are replaced, because they could clear the lines above in a terminal or a job's log.
+    """
     for error in preview.errors:
-        yield f"{colorize('error:', 'red')} {error}"
+        yield f"{colorize('error:', 'red')} {printable(error)}"
     for title, nodes in headline(preview.rollout):
-        yield f"{colorize(f'{title}:', 'bold')} {nodes}"
+        yield f"{colorize(f'{title}:', 'bold')} {printable(nodes)}"
     for number, (title, rows) in enumerate(sections(preview), 1):
         yield colorize(f"{number}. {title}", "bold")
-        yield from (f"   {_format_config_change(row) if isinstance(row, ValueChange) else row}" for row in rows)
+        for row in rows:
+            yield printable(f"   {_format_config_change(row) if isinstance(row, ValueChange) else row}")
     for warning in preview.warnings:
-        yield f"{colorize('warning:', 'yellow')} {warning}"
+        yield f"{colorize('warning:', 'yellow')} {printable(warning)}"
     for note in preview.notes:
-        yield f"{colorize('note:', 'bold')} {note}"
+        yield f"{colorize('note:', 'bold')} {printable(note)}"
     if preview.errors:
         # Scripts look for a line that starts with this word, which is also the key of the errors in the JSON.
         yield f"{colorize('refused:', 'red')} fix the errors above before you run `up` in {preview.stack}"

@@ -37,8 +37,8 @@ _REJECTED = {
 _ABOUT = """Create or update a stack. This shows which nodes are created, removed, upgraded or rebooted, asks once,
 and then shows each node's step and what it waits for. Pulumi's output goes to a log file.
 
-The plan ends with every machine and disk that the update erases. The update stops if it would erase
-anything else, or if a file has changed since the preview.
+The plan starts and ends with every machine and disk that the update erases. The update stops if it would
+erase anything else, or if a file has changed since the preview.
 
 It offers to create a missing stack, and recovers from an update that was killed on this machine. Ctrl-C
 stops the update; run the same command to resume. To undo a failed update, revert the files and run it.

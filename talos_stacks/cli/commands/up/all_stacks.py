@@ -6,10 +6,8 @@ import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import replace
-from pathlib import Path
 
 from talos_stacks.cli.commands.up.confirmation import confirm_plan, require_unchanged, show_plans
-from talos_stacks.cli.commands.up.erasures import format_erasures
 from talos_stacks.cli.commands.up.order_gate import wait_for_predecessors
 from talos_stacks.cli.commands.up.planning import PlannedUpdate, UpdateRequest, plan_again, plan_update
 from talos_stacks.cli.commands.up.preparation import ask, open_stack
@@ -17,16 +15,19 @@ from talos_stacks.cli.commands.up.stack_update import apply_update
 from talos_stacks.cli.deployed.pulumi import as_cli_error, pulumi_stack
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import reject_with_all, resolve_project
+from talos_stacks.cli.output.erasures import ErasureLists, format_erasures, leading_erasures
 from talos_stacks.cli.output.html_report import format_seconds
-from talos_stacks.cli.output.terminal import colorize, print_result
+from talos_stacks.cli.output.terminal import colorize, print_result, printable
 from talos_stacks.cli.output.wrapping import wrap
 from talos_stacks.cli.project.environment import restore_environment
 from talos_stacks.cli.project.stack_order import StackOrder
 from talos_stacks.cli.project.stackfile import read
 from talos_stacks.findings import join_names
 from talos_stacks.pulumi_cli.entrypoint import INTERRUPTED
+from talos_stacks.pulumi_cli.erasures import descriptions_of
 from talos_stacks.pulumi_cli.hints import address_hints, hints_for
 from talos_stacks.pulumi_cli.plans import enforcing_options
+from talos_stacks.pulumi_cli.saved_erasures import plan_file
 
 
 def update_all(options: argparse.Namespace) -> int:
@@ -71,6 +72,8 @@ class _ProjectRollout:
         self._order, self._options, self._names = order, options, order.names
         self._plans: dict[str, PlannedUpdate] = {}
         """A cluster has no entry if it cannot be previewed until its foundation has changed."""
+        self._postponed: list[str] = []
+        """Why each such cluster has no plan yet."""
         self._changing: list[str] = []
         self._unverified: list[str] = []
         self._started: list[str] = []
@@ -87,6 +90,8 @@ class _ProjectRollout:
         if errors:
             hint = "no stack was changed; to update a single one, run `talos-stacks up --stack NAME`"
             raise CliError("\n".join([*errors, hint]))
+        for line in (*leading_erasures(self._erasure_lists()), *self._postponed):
+            print_result(wrap(line))
         show_plans(self._plans, in_full=self._options.verbose)
 
     def confirm(self) -> None:
@@ -100,9 +105,8 @@ class _ProjectRollout:
                 for other, soak in self._order.predecessors(name).items()
             ]
             print_result(f"   {number}. {name}" + (f", after {join_names(earlier)}" if earlier else ""))
-        for name, plan in self._plans.items():
-            for line in format_erasures(plan.erasures, f"The update of {name}"):
-                print_result(wrap(line))
+        for line in format_erasures(self._erasure_lists()):
+            print_result(wrap(line))
         ask(f"Apply this to {join_names(self._changing)}?", "no stack was changed", yes=self._options.yes)
 
     def apply(self) -> int:
@@ -123,6 +127,10 @@ class _ProjectRollout:
             sys.stdout.flush()
         return code
 
+    def _erasure_lists(self) -> ErasureLists:
+        plans = self._plans
+        return {name: descriptions_of(plans[name].erasures) if name in plans else None for name in self._names}
+
     def _plan_stack(self, name: str) -> None:
         request = self._request(name)
         state = open_stack(request.stack, yes=request.yes, may_create=not self._options.plans)
@@ -132,23 +140,24 @@ class _ProjectRollout:
             if not self._has_changing_foundation(name):
                 raise
             foundation = self._order.stacks[name].foundation
-            print_result(f"{name} is planned after the update of {foundation}, because its preview fails now:\n{error}")
+            reason = f"{name} is planned after the update of {foundation}, because its preview fails now:\n{error}"
+            self._postponed.append(printable(address_hints(reason)))
         else:
             if not plan.has_steps:
                 return
         self._changing.append(name)
-        if self._options.plans and not (file := self._saved_plan(name)).is_file():
-            raise CliError(f"it has changes, but {file} does not exist; save the plans again")
+        if request.saved_plan and not request.saved_plan.is_file():
+            raise CliError(f"it has changes, but {request.saved_plan} does not exist; save the plans again")
 
     def _apply_stack(self, name: str) -> int:
         plan = self._replan(name) if self._has_changing_foundation(name) else self._plans[name]
         if plan.has_steps:
             wait_for_predecessors(self._order, name)
         require_unchanged(plan)
-        if plan.has_steps and self._options.plans:
+        if plan.has_steps and plan.request.saved_plan:
             with as_cli_error():
                 target = pulumi_stack(plan.request.stack)
-                flags = enforcing_options(target, self._saved_plan(name), plan.preview_flags, plan.environment)
+                flags = enforcing_options(target, plan.request.saved_plan, plan.preview_flags, plan.environment)
             plan = replace(plan, flags=[*plan.flags, *flags], request=replace(plan.request, flags=flags))
         self._started.append(name)
         return apply_update(plan, lambda: self._unverified.append(name))
@@ -164,12 +173,16 @@ class _ProjectRollout:
     def _has_changing_foundation(self, name: str) -> bool:
         return self._order.stacks[name].foundation in self._changing
 
-    def _saved_plan(self, name: str) -> Path:
-        return Path(self._options.plans, f"plan-{name}.json").absolute()
-
     def _request(self, name: str) -> UpdateRequest:
-        options, stack = self._options, read(name, self._order.folder)
-        return UpdateRequest(stack, self._command, yes=options.yes, refresh=options.refresh, verbose=options.verbose)
+        options = self._options
+        return UpdateRequest(
+            read(name, self._order.folder),
+            self._command,
+            yes=options.yes,
+            refresh=options.refresh,
+            verbose=options.verbose,
+            saved_plan=plan_file(options.plans, name) if options.plans else None,
+        )
 
     @property
     def _command(self) -> str:

@@ -6,19 +6,21 @@ from collections.abc import Mapping
 from talos_stacks.cli.commands.preview.all_stacks import merged_lines
 from talos_stacks.cli.commands.preview.changes import Preview
 from talos_stacks.cli.commands.preview.pulumi_preview import PulumiPreview
-from talos_stacks.cli.commands.up.erasures import format_erasures
 from talos_stacks.cli.commands.up.fingerprint import Fingerprint, changed_error
 from talos_stacks.cli.commands.up.planning import PlannedUpdate
 from talos_stacks.cli.commands.up.preparation import ask
 from talos_stacks.cli.deployed import backend
+from talos_stacks.cli.output.erasures import format_erasures, leading_erasures
 from talos_stacks.cli.output.terminal import colorize, print_result
 from talos_stacks.cli.output.wrapping import wrap
+from talos_stacks.pulumi_cli.erasures import descriptions_of, find_erasures
 from talos_stacks.pulumi_state import StateIndex
 
 
 def show_plan(plan: PlannedUpdate) -> None:
-    """Print the changes, the losses and the erasures."""
-    for line in (*plan.lines, *format_erasures(plan.erasures)):
+    """Print the erasures, the changes, the losses, and the erasures again in case they have scrolled away."""
+    erasures = {"": descriptions_of(plan.erasures)}
+    for line in (*leading_erasures(erasures), *plan.lines, *format_erasures(erasures)):
         print_result(wrap(line))
 
 
@@ -60,12 +62,16 @@ def require_unchanged(plan: PlannedUpdate) -> None:
         return
     stack = plan.request.stack
     plan.fingerprint.require_same_files(stack)
-    current = Fingerprint.of(stack, StateIndex(backend.resources(stack)))
+    state = StateIndex(backend.resources(stack))
+    current = Fingerprint.of(stack, state)
     if reason := current.reason_to_preview_again(plan.fingerprint):
         print_result(f"==> {reason}; checking that the change is still the same")
         again = plan.run_preview()
         if again.errors or _steps(again) != _steps(plan.preview):
             raise changed_error(stack, *again.errors)
+        erasures = find_erasures(again.steps, state, again.report)
+        if unlisted := [erasure for erasure in erasures if erasure not in plan.erasures]:
+            raise changed_error(stack, *descriptions_of(unlisted))
 
 
 def _steps(preview: PulumiPreview) -> set[tuple[str, ...]]:

@@ -5,23 +5,25 @@ import sys
 from collections.abc import Mapping, Sequence
 from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass, field, replace
+from pathlib import Path
 
 from talos_stacks.cli.commands.preview import text
 from talos_stacks.cli.commands.preview.changes import Preview, summarize
 from talos_stacks.cli.commands.preview.pulumi_preview import PulumiPreview, preview_update, run_preview
-from talos_stacks.cli.commands.up.erasures import Erasure, find_erasures
 from talos_stacks.cli.commands.up.fingerprint import Fingerprint, changed_error
 from talos_stacks.cli.commands.up.preparation import open_stack
 from talos_stacks.cli.commands.up.renaming import follow_new_name
 from talos_stacks.cli.deployed import backend
 from talos_stacks.cli.deployed.offline_hosts import revoke_unused_consent
-from talos_stacks.cli.deployed.pulumi import reaching_reset_nodes
+from talos_stacks.cli.deployed.pulumi import as_cli_error, reaching_reset_nodes
 from talos_stacks.cli.deployed.unfinished import wait_for_unfinished_nodes
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.output.terminal import colorize, print_result
 from talos_stacks.cli.project.all_stacks import conflicts_with_other_stacks
 from talos_stacks.cli.project.stackfile import StackFile, read
 from talos_stacks.internal_variables import CONFIRMED_ERASURES, CONFIRMED_INPUTS, REVERT_EDITS
+from talos_stacks.pulumi_cli.erasures import Erasure, confirmed_keys, find_erasures
+from talos_stacks.pulumi_cli.saved_erasures import require_saved
 from talos_stacks.pulumi_state import StateIndex, tokens
 from talos_stacks.pulumi_state.begun_update import has_unfinished_update, needs_refresh
 
@@ -50,6 +52,8 @@ class UpdateRequest:
     """Whether the plan says so if it goes ahead of the stacks in ``rollout.after``."""
     may_erase: bool = True
     """False if the update must stop at any erasure, with or without a preview."""
+    saved_plan: Path | None = None
+    """The approved plan. No preview of this update may have an erasure that it does not list."""
 
 
 @dataclass(frozen=True)
@@ -66,7 +70,7 @@ class PlannedUpdate:
     lines: Sequence[str] = ()
     """What the user confirms: the changes, and the pods and volumes that will be lost."""
     erasures: Sequence[Erasure] = ()
-    """The machines and volumes that the update may erase. They are shown last, directly above the question."""
+    """The machines and volumes that the update may erase. They are shown first, and again above the question."""
     is_resumed: bool = False
     """Whether the last update did not finish."""
     cautions: Sequence[str] = ()
@@ -100,7 +104,7 @@ class PlannedUpdate:
         if self.preview:
             environment[CONFIRMED_INPUTS] = self.preview.inputs
         if self.preview or not self.request.may_erase:
-            environment[CONFIRMED_ERASURES] = " ".join(erasure.key for erasure in self.erasures)
+            environment[CONFIRMED_ERASURES] = confirmed_keys(self.erasures)
         return environment
 
 
@@ -188,6 +192,9 @@ def _with_preview(plan: PlannedUpdate, state: StateIndex, preview: PulumiPreview
     if erasures and not plan.request.may_erase:
         problem = f"nothing was changed in {stack.name}, because this command erases nothing, but its update would:"
         raise CliError("\n".join([problem, *(erasure.description for erasure in erasures)]))
+    if plan.request.saved_plan:
+        with as_cli_error():
+            require_saved(plan.request.saved_plan, erasures)
     losses = _describe_losses(stack, changes)
     if not state.cluster.only(tokens.KUBECONFIG):  # the first update has not finished
         losses += [f"{colorize('warning:', 'yellow')} {warning}" for warning in conflicts_with_other_stacks(stack)]
@@ -205,7 +212,7 @@ def _with_preview(plan: PlannedUpdate, state: StateIndex, preview: PulumiPreview
 
 
 def _describe(preview: PulumiPreview, changes: Preview, erasures: Sequence[Erasure]) -> list[str]:
-    lines = [*text.lines(changes)]
+    lines = [*text.change_lines(changes)]
     stops = [f"stop VM {vm_id}, the stale VM of {name}" for vm_id, name in preview.outage.stopping.items()]
     if (preview.steps or erasures or stops) and not changes.has_changes:  # in place of "no changes"
         lines[-1:] = [f"{step.op} {step.kind} {step.name}" for step in preview.steps]

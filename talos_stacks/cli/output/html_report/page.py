@@ -10,6 +10,7 @@ from jinja2 import Environment, FileSystemLoader, StrictUndefined
 from talos_stacks.cli.output.html_report.changes import Group
 from talos_stacks.cli.output.html_report.timeline import Lane, Timeline
 from talos_stacks.masking import mask
+from talos_stacks.pulumi_cli.erasures import Descriptions, erasure_title
 
 
 @dataclass(frozen=True)
@@ -55,6 +56,7 @@ class Page:
     figures: Sequence[Figure] = ()
     order: Sequence[Mapping[str, str]] = ()
     """The batches of nodes in the order of their change, each with the steps by node name."""
+    erasures: Descriptions = ()
 
 
 def html(page: Page) -> str:
@@ -66,4 +68,6 @@ def html(page: Page) -> str:
         trim_blocks=True,
         lstrip_blocks=True,
     )
-    return mask(environment.get_template("page.html.j2").render(page=page, timeline=Timeline(page.lanes))) + "\n"
+    template = environment.get_template("page.html.j2")
+    text = template.render(page=page, timeline=Timeline(page.lanes), erasure_title=erasure_title(page.erasures))
+    return mask(text) + "\n"

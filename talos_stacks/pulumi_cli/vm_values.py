@@ -1,4 +1,4 @@
-"""Describe an existing Proxmox VE VM for a plan. The program and ``destroy`` share this."""
+"""Describe an existing Proxmox VE VM for a plan. The program, ``destroy`` and the list of erasures share this."""
 
 from collections.abc import Mapping
 from dataclasses import replace

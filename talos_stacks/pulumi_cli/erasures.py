@@ -1,16 +1,18 @@
-"""List the machines and volumes that an update erases."""
+"""List the machines and volumes that an update erases. `up`, `preview` and saved plans all get their list here."""
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 
-from talos_stacks.cli.commands.preview.pulumi_preview import Step
-from talos_stacks.cli.output.machines import describe_deleted_disks
-from talos_stacks.cli.output.terminal import colorize
-from talos_stacks.deployed.state import DeployedState
-from talos_stacks.deployed.vm_values import stored_machine
 from talos_stacks.program_report import ProgramReport
+from talos_stacks.program_report.machine_text import describe_deleted_disks
+from talos_stacks.pulumi_cli.preview import Step
+from talos_stacks.pulumi_cli.vm_values import stored_machine
 from talos_stacks.pulumi_state import StateIndex, StateResource, tokens
+from talos_stacks.pulumi_state.cluster import DeployedCluster
 from talos_stacks.pulumi_state.erasures import erasure_key, has_storage, storage_key
+
+Descriptions = Sequence[str] | None
+"""The description of each erasure of an update, or None if its preview has failed."""
 
 _DELETING_OPS = frozenset({"delete", "replace", "delete-replaced", "create-replacement"})
 """The last two are the last step of a replacement if the preview has ``--show-replacement-steps``."""
@@ -47,18 +49,40 @@ def find_erasures(steps: Sequence[Step], state: StateIndex, report: ProgramRepor
     return sorted(erasures)
 
 
-def format_erasures(erasures: Sequence[Erasure], update: str = "This update") -> list[str]:
-    """Return the lines that end a plan."""
-    if not erasures:
-        return []
-    return [colorize(f"{update} erases:", "bold"), *(f"   {erasure.description}" for erasure in erasures)]
+def descriptions_of(erasures: Sequence[Erasure]) -> list[str]:
+    """Return what the user is shown of each erasure."""
+    return [erasure.description for erasure in erasures]
+
+
+def confirmed_keys(erasures: Sequence[Erasure]) -> str:
+    """Return the value of ``CONFIRMED_ERASURES`` that lets an update erase only these."""
+    return " ".join(erasure.key for erasure in erasures)
+
+
+def erasure_title(descriptions: Descriptions, stack: str = "") -> str:
+    """Return the sentence that introduces or replaces a list. ``stack`` is needed only among several."""
+    update = f"The update of {stack}" if stack else "This update"
+    if descriptions is None:
+        return f"{update} could not be previewed, so what it erases is unknown."
+    if not descriptions:
+        return f"{update} erases no existing node, VM or volume."
+    return f"{update} erases:"
+
+
+def describe_erasures(descriptions: Descriptions, stack: str = "") -> list[str]:
+    """Return the title and one line for each erasure. A name from the platform cannot move the cursor or end a line."""
+    rows = ("".join(character if character.isprintable() else "?" for character in row) for row in descriptions or ())
+    return [erasure_title(descriptions, stack), *(f"   {row}" for row in rows)]
 
 
 def _reset_machines(steps: Sequence[Step], state: StateIndex) -> Iterator[Erasure]:
     memberships = [step for step in steps if (step.package, step.kind) == ("talos-lifecycle", "Membership")]
     joining_addresses = {step.new.get("address") for step in memberships if step.op == "create"}
     is_first_update = not state.cluster.only(tokens.KUBECONFIG)
-    unclaimed = DeployedState.of(state.cluster).unclaimed if is_first_update and memberships else ()
+    unclaimed: frozenset[str] = frozenset()
+    if is_first_update and memberships:
+        cluster = DeployedCluster.of(state.cluster)
+        unclaimed = cluster.unclaimed_nodes(cluster.applied_nodes)
     for step in memberships:
         address = step.old.get("address")
         is_renamed = step.op == "delete" and address in joining_addresses
