@@ -33,7 +33,7 @@ from .recovery import Recovery
 from .relay.endpoints import RelayEndpoints
 from .relay.server import Relay
 from .relay.trust import NodeTrust, may_find_running_nodes
-from .resources.kubernetes import Kubernetes
+from .resources.kubernetes import Kubernetes, public_images
 from .resources.manifests import Manifests, visible_manifests
 from .resources.node import LifecycleProvider, Membership, Release, machine_input
 from .resources.secrets import ManifestSecrets
@@ -326,6 +326,7 @@ class _Children:
             deployed.is_bootstrapped,
             options,
             repeat=deployed.ahead.has_kubernetes,
+            public=public_images(args.plan, deployed),
         )
 
     def _add_manifests(self, *, after: Sequence[pulumi.Resource]) -> Manifests:

@@ -1,13 +1,16 @@
 """The resource that upgrades Kubernetes."""
 
 from collections.abc import Mapping
+from functools import partial
 
 import pulumi
 
-from talos_stacks.deployed.state import kubernetes_images
+from talos_stacks.deployed.state import DeployedState, kubernetes_images
 from talos_stacks.lifecycle.kubernetes_upgrade.spec import KubernetesTarget, NodeImages
 from talos_stacks.lifecycle.provider.inputs import REPEAT
 from talos_stacks.lifecycle.rollout.order import RolloutOrder
+from talos_stacks.machineconfig import Plan
+from talos_stacks.machineconfig.final_config import FinalConfig, build_shared_config
 from talos_stacks.pulumi_state import tokens
 from talos_stacks.topology import Topology
 
@@ -31,14 +34,20 @@ class Kubernetes(pulumi.CustomResource):
         opts: pulumi.ResourceOptions,
         *,
         repeat: bool = False,
+        public: Mapping[str, Mapping[str, str]] | None = None,
     ) -> None:
-        """Read the desired images from each node's config. ``is_bootstrapped`` refers to the start of this update."""
+        """Read the desired images from each node's config. ``is_bootstrapped`` refers to the start of this update.
+
+        ``public`` is the result of ``public_images``. Every other image stays a secret, like the config that has it.
+        """
+        public = public or {}
         members = tuple(
             NodeImages(
                 machine_input(machines[node.name]),
                 node.is_controlplane,
-                # The config as a whole is a secret, but image names are not.
-                deferred(pulumi.Output.unsecret(configs[node.name].apply(kubernetes_images))),
+                deferred(
+                    pulumi.Output.unsecret(configs[node.name]).apply(partial(_image_inputs, public.get(node.name, {})))
+                ),
                 is_held=node.hold,
             )
             for node in topology.nodes
@@ -46,3 +55,21 @@ class Kubernetes(pulumi.CustomResource):
         version, order = str(topology.versions.kubernetes), RolloutOrder.of(topology)
         inputs = KubernetesTarget(version, members, topology.rollout.timeout, is_bootstrapped, order)
         super().__init__(tokens.KUBERNETES, "kubernetes", {**inputs.properties(), REPEAT: repeat or None}, opts)
+
+
+def public_images(plan: Plan, state: DeployedState) -> dict[str, dict[str, str]]:
+    """Return each node's images in its config with placeholders. A held node keeps the config in the state."""
+    images = {}
+    for node in plan.topology.nodes:
+        if node.hold and node.name in state.nodes:
+            images[node.name] = kubernetes_images(state.nodes[node.name].text)
+        elif isinstance(config := build_shared_config(plan.topology, node, plan.patches[node.name]), FinalConfig):
+            images[node.name] = kubernetes_images(config.text)
+    return images
+
+
+def _image_inputs(public: Mapping[str, str], config: str) -> dict[str, str]:
+    return {
+        component: image if image == public.get(component) else deferred(pulumi.Output.secret(image))
+        for component, image in kubernetes_images(config).items()
+    }

@@ -94,7 +94,8 @@ def _can_show_manifest(text: str) -> bool:
 def _manifest_inputs(visible: Mapping[str, str], configs: Sequence[str]) -> dict[str, str]:
     """Return each manifest's text by name. A hidden text becomes a secret digest, and a hidden name a number."""
     manifests = {name: text for config in reversed(configs) for name, text in declared(config).manifests.items()}
-    hidden_names = sorted(manifests.keys() - visible.keys())
+    # The numbers follow the config. In alphabetical order, a patch could find a hidden name by a binary search.
+    hidden_names = [name for name in manifests if name not in visible]
     inputs: dict[str, str] = {}
     for name, text in manifests.items():
         key = name if name in visible else f"(secret {hidden_names.index(name) + 1})"

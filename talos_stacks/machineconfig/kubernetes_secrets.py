@@ -12,7 +12,7 @@ from talos_stacks.findings import Finding, FindingsError, Location
 from talos_stacks.machineconfig.built_in import patch_id
 from talos_stacks.machineconfig.documents import Entry, parse
 from talos_stacks.machineconfig.model import Patch, redact_finding
-from talos_stacks.machineconfig.placeholder import has_placeholder, substitute_secrets
+from talos_stacks.machineconfig.placeholder import has_placeholder, resolve_patch_secrets
 from talos_stacks.machineconfig.render import has_content
 from talos_stacks.machinery.errors import ConfigError
 from talos_stacks.machinery.yaml.load import MappingNode, SequenceNode
@@ -58,7 +58,7 @@ def secret_objects(patches: Iterable[Patch], values: Mapping[str, str]) -> Secre
     """
     secrets: Secrets = {}
     for patch in patches:
-        filled = _secrets_in(substitute_secrets(patch.text, values))
+        filled = _secrets_in(resolve_patch_secrets(patch, values).text)
         if filled.keys() != _secrets_in(patch.text).keys():
             message = "is no valid Secret with the real value of a secret, which may need `| flow`"
             raise FindingsError([redact_finding(Finding(Location(patch.file), "", ""), message, [patch])])

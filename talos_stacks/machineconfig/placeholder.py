@@ -150,8 +150,14 @@ def finding_with_markers(finding: Finding) -> Finding:
 
 
 def resolve_patch_secrets(patch: Patch, values: Mapping[str, str]) -> Patch:
-    """Return a patch with its secrets substituted and its line numbers unchanged. ``values`` must have them all."""
-    return replace(patch, text=substitute_secrets(patch.text, values)) if patch.is_secret else patch
+    """Return a patch with its secrets substituted and its line numbers unchanged. ``values`` must have them all.
+
+    Only the secrets that the patch has passed to ``secret()`` count. Anyone can write the placeholder of another one.
+    """
+    if not patch.is_secret:
+        return patch
+    own = {name: value for name, value in values.items() if name in patch.secrets}
+    return replace(patch, text=substitute_secrets(patch.text, own))
 
 
 def substitute_secrets(text: str, values: Mapping[str, str]) -> str:

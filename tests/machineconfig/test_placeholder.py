@@ -210,3 +210,9 @@ def test_finding_shows_everything_except_the_secret(text: str, expected: str, tm
 def test_patch_repr_hides_secret_values() -> None:
     patch = resolve_patch_secrets(Patch("all/10-a.yaml.j2", f"a: {P}\n", frozenset({"a"})), {"a": "hunter2"})
     assert patch.text == 'a: "hunter2"\n' and "hunter2" not in repr(patch)
+
+
+def test_patch_gets_only_the_secrets_that_it_has_asked_for() -> None:
+    patch = Patch("all/10-a.yaml.j2", f"a: {P}\nb: {placeholder('token')}\n", frozenset({"a"}))
+    resolved = resolve_patch_secrets(patch, {"a": "x", "token": "hunter2"})
+    assert load(resolved.text) == [{"a": "x", "b": placeholder("token")}]

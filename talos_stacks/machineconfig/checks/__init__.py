@@ -43,6 +43,7 @@ from talos_stacks.machineconfig.checks import (
     policies,
     primary_link,
     probes,
+    public_images,
     registries,
     releases,
     runtime_values,
@@ -340,6 +341,9 @@ def final_findings(
         for final in finals
         for finding in check.findings(final)
         if not (check.ignores_placeholders and final.is_about_placeholder(finding))
+    ]
+    findings += [
+        finding_with_markers(finding) for final in finals for finding in public_images.check_public_images(final)
     ]
     findings += [finding for check in STACK_CHECKS for finding in check.findings(finals)]
     reported += [

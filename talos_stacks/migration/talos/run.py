@@ -10,6 +10,8 @@ from typing import Any
 from talos_stacks.findings import Finding, FindingsError, Location
 from talos_stacks.machineconfig import Plan, PlanError, make_plan
 from talos_stacks.machineconfig.checks.peers import lacks_custom_links
+from talos_stacks.machineconfig.checks.public_images import IMAGES_ARE_PUBLIC
+from talos_stacks.machineconfig.impact import IMAGES
 from talos_stacks.machineconfig.link_settings import INTERFACES, LINK_KINDS
 from talos_stacks.machineconfig.paths import MAIN, Documents, kind_of
 from talos_stacks.machineconfig.placeholder import machine_secrets
@@ -161,7 +163,15 @@ class _Import:
         source = next((machine.source for machine in self._machines if machine.name in finding.location.nodes), None)
         if source is None or finding.location.file not in files:
             return finding
-        return replace(finding, location=Location(source), hint="correct this machine config first")
+        hint = "correct this machine config first"
+        if finding.message.endswith(IMAGES_ARE_PUBLIC) and (names := self._encrypted_in_images()):
+            hint = f"if you can commit it, pass {' '.join(f'--plaintext {name}' for name in names)}"
+        return replace(finding, location=Location(source), hint=hint)
+
+    def _encrypted_in_images(self) -> list[str]:
+        """Return the names that the source gives to the encrypted values in the Kubernetes images."""
+        images = [machine.configuration.find(*map(str, path)) for machine in self._machines for path in IMAGES]
+        return self._known.names_in([image for image in images if image])
 
 
 def _links(config: Documents) -> tuple[Any, dict[str, Any]]:

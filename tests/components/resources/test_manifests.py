@@ -91,3 +91,9 @@ async def test_manifest_that_differs_from_the_plan_is_hidden(form: Form) -> None
     """The plan has placeholders for secrets, so its text can differ from the real one."""
     text = form({"open": "a: hunter2"})
     assert isinstance(_manifest_inputs({"open": "a: 1"}, [text])["open"], pulumi.Output)
+
+
+@pytest.mark.parametrize("names", [["a-hunter2", "m-token=1"], ["z-hunter2", "m-token=1"]])
+async def test_number_of_a_hidden_name_does_not_depend_on_the_name(form: Form, names: list[str]) -> None:
+    manifests = _manifest_inputs({}, [form(dict.fromkeys(names, CONFIG_MAP))])
+    assert list(manifests) == ["(secret 1)", "(secret 2)"]

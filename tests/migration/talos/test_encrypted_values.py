@@ -60,6 +60,16 @@ def test_encrypted_value_in_stack_file_needs_consent(talhelper: Any, capsys: Cap
     assert code == 0 and "kube.hush.example.net" in json.loads(output)["files"]["Pulumi.imported.yaml"]
 
 
+def test_encrypted_value_in_a_kubernetes_image_needs_consent(talhelper: Any, capsys: Capture) -> None:
+    patch = "machine: { kubelet: { image: '${registry}/kubelet:v1.36.2' } }"
+    files = {"talenv.sops.yaml": "registry: hush.example.net"}
+    project = talhelper({"cluster": {"patches": [patch]}, "files": files, "encrypted": ENCRYPTED})
+    code, output = run_import(project, capsys)
+    assert code == 1 and "hush" not in output and "pass --plaintext registry" in output, output
+    code, output = run_import(project, capsys, "--plaintext=registry")
+    assert code == 0, output
+
+
 @pytest.mark.parametrize(
     ("cluster", "reason"),
     [
