@@ -10,6 +10,7 @@ from talos_stacks.machineconfig import Plan, PlanError, make_plan
 from talos_stacks.migration.kubeadm.preflight_inputs import missing_argument_warnings, preflight_errors
 from talos_stacks.migration.secrets_source import SecretsSource, secrets_source
 from talos_stacks.project.key_readers import reads_data_key
+from talos_stacks.restricted_secrets import credential_warnings
 from talos_stacks.topology.loader import cluster_keys
 from talos_stacks.topology.misplaced_keys import Misplaced, find_misplaced, with_misplaced
 
@@ -44,6 +45,7 @@ def validate_stack(raw_cluster: object, project: Path, secrets: Mapping[str, str
         warnings += source.warnings
     errors += (*check_recipients(topology.backup), *preflight_errors(topology, project))
     warnings += check_own_recipient(topology.backup, secrets.get(IDENTITY))
+    warnings += credential_warnings(plan)
     warnings += missing_argument_warnings(plan, project)
     return Validation(plan, with_misplaced(certain, errors), tuple(warnings), source)
 

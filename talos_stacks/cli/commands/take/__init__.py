@@ -1,16 +1,14 @@
 """`talos-stacks take`: put a pull request's stack files and patches into a checkout of its target branch."""
 
 import argparse
-import os
-from collections.abc import Iterable, Mapping
-from contextlib import suppress
-from pathlib import Path
 
 from talos_stacks.cli.commands.preview import markdown
 from talos_stacks.cli.commands.preview.changes import Preview
 from talos_stacks.cli.commands.preview.pulumi_preview import PulumiPreview
+from talos_stacks.cli.commands.take.checkout import written
 from talos_stacks.cli.commands.take.guard import accepted_changes
 from talos_stacks.cli.commands.take.inputs import is_always_taken, request_inputs, tree_inputs
+from talos_stacks.cli.commands.take.secret_uses import check_secret_uses, render_stacks
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import Parsers, add_command, resolve_project
 from talos_stacks.cli.output.confirm import add_yes_option, confirm
@@ -22,9 +20,10 @@ _ABOUT = """Overwrite the stack files and patches with the result of merging a p
 runs this in a fresh checkout of the target branch, before a preview with credentials. It needs Git 2.38.
 The files that a stack extends are taken too, and each stack is judged by its merged settings.
 
-Nothing is written if the request changes something that needs review first, such as a secret or the
-platform's URL. A changed stack file is rewritten without comments and aliases, so that Pulumi reads
-exactly the values that were checked. See docs/how-to/ci.md#what-a-pull-request-can-access."""
+The checkout stays as it is if the request changes something that needs review first, such as a secret
+or the platform's URL, or if one of its patches reads the platform's credential. A changed stack file
+is rewritten without comments and aliases, so that Pulumi reads exactly the values that were checked.
+See docs/how-to/ci.md#what-a-pull-request-can-access."""
 _EPILOG = """examples:
   talos-stacks take origin/upgrade --yes
 
@@ -44,28 +43,20 @@ def add(parsers: Parsers) -> None:
 
 
 def run(options: argparse.Namespace) -> int:
-    """Check all of the request's changes, then write them."""
+    """Check all of the request's changes, and keep them in the checkout if they need no review."""
     project = resolve_project(options)
     confirm(options, f"the stack files and patches in {project} will be overwritten", project.name)
     try:
         target, request = tree_inputs(project, "HEAD"), request_inputs(project, options.request)
         changes = accepted_changes(project, target, request)
+        trusted = render_stacks(project)
+        with written(project, filter(is_always_taken, set(target) - set(request)), changes):
+            if findings := check_secret_uses(trusted, render_stacks(project), changes):
+                raise FindingsError(findings)
     except (CliError, FindingsError) as error:
         errors = tuple(str(error).splitlines())
         stack = options.comment_for
         for line in markdown.lines(Preview.of(stack, PulumiPreview((), (), errors))) if stack else errors:
             print_result(line)
         return 1 if isinstance(error, CliError | StackFileError) else 2
-    _write(project, filter(is_always_taken, set(target) - set(request)), changes)
     return 0
-
-
-def _write(project: Path, removed: Iterable[str], changes: Mapping[str, bytes]) -> None:
-    for path in (project / name for name in (*removed, *changes)):
-        if path.is_symlink() or path.is_file():
-            path.unlink()
-            with suppress(OSError):  # the folder is not empty
-                os.removedirs(path.parent)
-    for name, content in changes.items():
-        (project / name).parent.mkdir(parents=True, exist_ok=True)
-        (project / name).write_bytes(content)
