@@ -26,6 +26,7 @@ from . import (
     talos_upgrade,
     token_issuer,
     untested_versions,
+    version_changes,
     volume_selectors,
     waivers,
 )
@@ -90,6 +91,7 @@ WARNINGS: tuple[ChangeRule[Finding], ...] = (
     ChangeRule(node_changes.check_renamed_workers),
     ChangeRule(node_changes.check_retiring_before_import, before_bootstrap=True),
     ChangeRule(talos_upgrade.check_unknown_versions),
+    ChangeRule(version_changes.check_version_changes),
     ChangeRule(pinned_images.check_pinned_installers),
     ChangeRule(pinned_images.check_pinned_kubernetes),
     ChangeRule(pinned_images.check_schematic_kept),

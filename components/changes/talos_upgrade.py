@@ -7,7 +7,7 @@ from talos_stacks.clients.talos.kubernetes_images import tag
 from talos_stacks.deployed.state import InstalledTalos
 from talos_stacks.findings import Finding, Path
 from talos_stacks.lifecycle.rollout.order import RolloutOrder
-from talos_stacks.releases.compatibility import SUPPORT, upgrade_path_error
+from talos_stacks.releases.compatibility import KUBERNETES_RANGES, upgrade_path_error
 from talos_stacks.releases.versions import parse_tag
 from talos_stacks.topology import Node
 
@@ -31,7 +31,7 @@ def check_kubernetes_support(change: StackChange) -> Iterator[Finding]:
     """Reject a Talos version that does not support the running Kubernetes, because Talos is upgraded first."""
     affected: dict[tuple[str, str, str], list[Node]] = defaultdict(list)
     for node, old, new in _upgrades(change):
-        support = SUPPORT.get(change.topology.talos_of(node).contract)
+        support = KUBERNETES_RANGES.get(change.topology.talos_of(node).contract)
         kubelet_tag = tag(change.state.nodes[node.name].images.kubelet)
         kubelet = parse_tag(kubelet_tag)
         if support is None or kubelet is None or old.version == new.version:

@@ -28,13 +28,14 @@ from talos_stacks.machineconfig.impact import effects_of_texts
 from talos_stacks.machineconfig.kernel_arguments import grub_arguments
 from talos_stacks.machinery import parse_configuration
 from talos_stacks.program_report import ProgramReport, send
+from talos_stacks.releases.versions import parse_tag
 from talos_stacks.topology import Node
 
 from ..resources.node import talos_installation
 from .context import RolloutContext, RolloutPart
 from .gates import Gates
 from .planner import Planner
-from .upgrade_config import prepare_upgrade, with_installer_settings
+from .upgrade_config import prepare_new_version, prepare_upgrade, with_installer_settings
 
 T = TypeVar("T", bound=Outage)
 
@@ -48,11 +49,18 @@ class SharedDrain(RolloutPart):
         self._gates = gates
 
     async def prepare_upgrade(self, node: Node) -> None:
-        """Give a node the parts of its new config that its installer needs."""
+        """Give a node the parts of its new config that its installer and its first boot need."""
         desired, applied = await self._registry.config_of(node.name), self._state.nodes.get(node.name)
         if desired and applied:
             arguments = grub_arguments(self._topology, node)
-            await prepare_upgrade(node, desired, applied.text, arguments, await self._credentials(), self._wait_options)
+            credentials = await self._credentials()
+            await prepare_upgrade(node, desired, applied.text, arguments, credentials, self._wait_options)
+            # This comes last, because any other amendment would drop an empty list of search domains again.
+            installed, talos = self._state.releases.get(node.name), self._topology.talos_of(node).contract
+            running = parse_tag(installed.version) if installed else None
+            if running and running.contract < talos:
+                old = parse_configuration(applied.text, str(running), lenient=True)
+                await prepare_new_version(node, desired, old, talos, credentials, self._wait_options)
 
     async def run(self, operation: NodeOperation) -> None:
         """Take the shared steps. The runner uncordons the node afterward."""

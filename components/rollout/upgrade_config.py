@@ -6,9 +6,11 @@ from dataclasses import replace
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.health.polling import WaitOptions
 from talos_stacks.machineconfig.impact import NO_KEXEC
-from talos_stacks.machinery import Configuration
+from talos_stacks.machineconfig.version_changes.table import changes_between
+from talos_stacks.machinery import ConfigError, Configuration, parse_configuration, validate
 from talos_stacks.machinery.sections import parse_shared
 from talos_stacks.releases.talos_features import uses_uki_cmdline
+from talos_stacks.releases.versions import Contract
 from talos_stacks.topology import Node
 
 from .amendment import Amendment
@@ -39,6 +41,43 @@ async def prepare_upgrade(
         lambda current: with_installer_settings(with_extensions(current, new, old), new, arguments),
         lambda current: with_installer_settings(current, new, arguments),
     ).apply(node, credentials, wait_options)
+
+
+async def prepare_new_version(
+    node: Node,
+    desired: str,
+    applied: Configuration,
+    talos: Contract,
+    credentials: Credentials,
+    wait_options: WaitOptions,
+) -> None:
+    """Apply the choices from ``desired`` that must hold when a node first boots the minor version ``talos``.
+
+    ``applied`` is the config in the state, as the installed release reads it. Raises NotReady and TalosError.
+    """
+    new = parse_shared(desired)
+    if with_version_choices(applied, new, talos) == applied:
+        return
+    await Amendment(
+        f"the settings that it needs for Talos {talos}",
+        lambda current: with_version_choices(current, new, talos),
+        lambda current: current,
+    ).apply(node, credentials, wait_options)
+
+
+def with_version_choices(current: Configuration, desired: Configuration, talos: Contract) -> Configuration:
+    """Return ``current`` with the choices for the changes up to ``talos``. One that its release rejects must wait."""
+    major, minor, patch = current.release
+    for _, row in changes_between(Contract(major, minor), talos):
+        if row.before_boot is None:
+            continue
+        extended = row.before_boot(current, desired)
+        try:
+            validate(parse_configuration(extended.text, f"v{major}.{minor}.{patch}"), "cloud")
+        except ConfigError:
+            continue
+        current = extended
+    return current
 
 
 def _has_upgrade_settings(config: Configuration) -> bool:

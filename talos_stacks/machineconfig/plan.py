@@ -108,6 +108,10 @@ def _render(topology: Topology, sources: Sources, *, inline_secrets: bool = Fals
     for node in topology.nodes:
         if node.name in patches:
             patches[node.name] = without_defaults(topology, node, patches[node.name])
+        if any("searchDomains" in patch.text for patch in patches.get(node.name, ())):
+            from talos_stacks.machineconfig.resolver import with_resolver_document  # imports the slow checks
+
+            patches[node.name] = with_resolver_document(topology, node, patches[node.name])
         if node.name in patches and topology.image_of(node).extra_kernel_args:
             from talos_stacks.machineconfig.kernel_arguments import with_kernel_arguments  # imports the slow checks
 

@@ -19,18 +19,11 @@ class Defect:
 
 
 @dataclass(frozen=True)
-class Support:
-    """The facts about one Talos minor version. Its behavior is in ``talos_features``."""
+class KubernetesRange:
+    """The Kubernetes minor versions that one Talos minor version runs."""
 
     kubernetes_from: Contract
     kubernetes_to: Contract
-    upgrade_from: Contract
-    """The oldest Talos minor version that can be upgraded directly to this one."""
-    etcd: Contract
-    flannel: Contract
-    library: Version | None = None
-    """The release of Talos's Go library that ``machinery`` is compared with."""
-    defects: tuple[Defect, ...] = ()
 
     @property
     def kubernetes_range(self) -> str:
@@ -40,6 +33,19 @@ class Support:
     def can_run(self, kubernetes: Version) -> bool:
         """Return whether this Talos version supports a Kubernetes version."""
         return self.kubernetes_from <= kubernetes.contract <= self.kubernetes_to
+
+
+@dataclass(frozen=True)
+class Support(KubernetesRange):
+    """The facts about one Talos minor version. Its behavior is in ``talos_features``."""
+
+    upgrade_from: Contract
+    """The oldest Talos minor version that can be upgraded directly to this one."""
+    etcd: Contract
+    flannel: Contract
+    library: Version | None = None
+    """The release of Talos's Go library that ``machinery`` is compared with."""
+    defects: tuple[Defect, ...] = ()
 
 
 def _v1(minor: int) -> Contract:
@@ -81,12 +87,21 @@ RELEASE_DATES = {
 OLDEST_TALOS, NEWEST_TALOS = min(SUPPORT), max(SUPPORT)
 NEWEST_KUBERNETES = SUPPORT[NEWEST_TALOS].kubernetes_to
 NEXT_TALOS, NEXT_KUBERNETES = _v1(NEWEST_TALOS.minor + 1), _v1(NEWEST_KUBERNETES.minor + 1)
-"""The versions that ``versions.allowUntested`` permits. Nothing is known about them."""
+"""The versions that ``versions.allowUntested`` permits."""
+# Source for Talos 1.15: pkg/machinery/compatibility/talos115 on Talos's main branch. Only its pre-releases are
+# confirmed, so it has no record in SUPPORT. Kubernetes v1.38.0 is confirmed by the tag v0.38.0 of k8s.io/kubelet.
+KUBERNETES_RANGES: dict[Contract, KubernetesRange] = {**SUPPORT, _v1(15): KubernetesRange(_v1(33), _v1(38))}
+"""The Kubernetes versions of each supported Talos version, and of the next one."""
 ETCD = {talos: support.etcd for talos, support in SUPPORT.items()}
 FLANNEL = {talos: support.flannel for talos, support in SUPPORT.items()}
 LIBRARIES = {talos: support.library for talos, support in SUPPORT.items() if support.library}
+# Evidence: Sidero Labs announced the system extensions for this release on 2026-12-22, in
+# github.com/siderolabs/extensions/discussions/1397. The newest announcement of Talos itself that was read is that of
+# v1.14.7, in github.com/siderolabs/talos/discussions/15064.
 DEFAULT_TALOS = Version(1, 14, 9)
 """The release that `new` writes into a stack file. A stack's versions have no default."""
+# Evidence: the tag v1.36.8 of k8s.io/kubernetes, from which component_arguments/kubernetes.json is generated.
+# github.com/siderolabs/kubelet tags an image for each patch release; its tags were seen up to v1.36.4.
 DEFAULT_KUBERNETES = Version(1, 36, 8)
 """The release that `new` writes. Its minor version is that of the cloud controller manager in patches/manifests."""
 DEFAULT_VERSIONS = {
@@ -95,6 +110,7 @@ DEFAULT_VERSIONS = {
     "contract": str(DEFAULT_TALOS.contract),
 }
 """The ``versions`` of a new cluster, as its stack file has them."""
+# Evidence: github.com/siderolabs/talos/releases/tag/v1.13.9.
 MIGRATION_TALOS = Version(1, 13, 9)
 """The default target of a kubeadm migration. Its etcd can join that of every version in ``KUBEADM_ETCD``."""
 OLDEST_GENERATOR = _v1(13)

@@ -27,6 +27,11 @@ class Since:
         """The first minor version with the feature."""
         return Contract(1, self.minor)
 
+    @property
+    def release(self) -> Version:
+        """The first release with the feature."""
+        return Version(1, self.minor, self.patch)
+
 
 # The format of a generated config. These take the cluster's contract.
 uses_rsa_service_account_key = Since(7)
@@ -45,15 +50,19 @@ adds_endpoint_san = Since(12)
 """Talos adds the endpoint's host to the API server certificate."""
 always_uses_rbac = Since(12)
 ignores_pod_security_policy = Since(12)
+has_resolver_document = Since(12)
 has_vip_documents = Since(12)
 """An interface can have more than one VIP."""
 has_lifecycle_service = Since(13)
 has_manifest_inventory = Since(13)
 """Talos records which Kubernetes objects it created."""
+applies_dhcp_search_domains = Since(14)
 encrypts_in_steps = Since(14)
 """An API server can read Secrets with a key before it writes with it."""
 enrolls_secure_boot_keys = Since(14)
 """A disk image enrolls its Secure Boot keys in empty firmware."""
+keeps_empty_search_domains = Since(14, 1)
+"""An empty list in a ResolverConfig clears the search domains. Source: github.com/siderolabs/talos/issues/14263."""
 lacks_kubelet_plugin_folder = Since(14)
 lacks_official_installer = Since(14)
 """The installer is published only through the Image Factory."""

@@ -39,7 +39,7 @@ TESTED_ELSEWHERE = {
     *(f"talos-access-{name}" for name in ("admin", "audit", "disabled", "identity", "namespaces", "secret")),
     *("no-address", "no-address-guess", "release-defect", "argument-conflict", "overridden-argument", "overwritten"),
     *("file-syntax", "file-syntax-guess", "audit-policy", "first-match", "health-probe"),
-    "machine-certificate",
+    *("machine-certificate", "empty-search-domains"),
     *UNAPPLIED_CHECKS,
     *CHANGE_CHECKS,
 }

@@ -30,7 +30,8 @@ DIFFERENCES = {
 NOT_COMPARED = {
     "is about the text of a patch": "template-in-plain-file yaml mapping json-patch cannot-be-merged",
     "is about documents": "kind-and-version unknown-kind document-twice document-rivals",
-    "is about the choice of form": "form-of-contract delete-misses document-and-field interface-in-two-forms",
+    "is about the choice of form": """
+        form-of-contract delete-misses document-and-field empty-search-domains interface-in-two-forms""",
     "has no setting in documents": """
         authentication-twice etcd-image etcd-members etcd-subnets file-outside-var kernel-arguments kubeadm-etcd
         machine-certificate unapplied-etcd unwritten-file worker-etcd""",

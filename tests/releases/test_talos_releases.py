@@ -10,7 +10,16 @@ import pytest
 
 from talos_stacks.component_arguments import FLAG, table_of
 from talos_stacks.machinery import contract as contracts
-from talos_stacks.releases.compatibility import ETCD_UPGRADE_FROM, LIBRARIES, NEWEST_TALOS, OLDEST_TALOS, SUPPORT
+from talos_stacks.releases.compatibility import (
+    ETCD_UPGRADE_FROM,
+    KUBERNETES_RANGES,
+    LIBRARIES,
+    NEWEST_TALOS,
+    NEXT_KUBERNETES,
+    NEXT_TALOS,
+    OLDEST_TALOS,
+    SUPPORT,
+)
 from talos_stacks.releases.talos_features import Since
 from talos_stacks.releases.versions import Contract, ImageRef, Version
 from talos_stacks.simulator.image_factory.registry import served_minor_version
@@ -20,6 +29,7 @@ PACKAGE = ROOT / "talos_stacks"
 HAND_WRITTEN_TABLES = (
     "releases/talos_features.py",
     "machineconfig/impact.py",
+    "machineconfig/version_changes/table.py",
     "machinery/arguments.py",
     "machinery/moved_fields.py",
     "simulator/machine/releases.py",
@@ -29,6 +39,7 @@ HAND_WRITTEN_TABLES = (
 OWNERS = (
     "talos_stacks/releases/compatibility.py",
     "talos_stacks/releases/talos_features.py",
+    "talos_stacks/machineconfig/version_changes/table.py",
     "talos_stacks/deprecated/retired.py",  # It keeps the values of constants that earlier releases had.
     "talos_stacks/simulator/machine/releases.py",
     "talos_stacks/simulator/image_factory/registry.py",
@@ -138,6 +149,10 @@ class TestEveryRelease:
         support = SUPPORT[talos]
         row = f"| {talos} | {support.kubernetes_range} | {support.etcd} |".replace("v", "")
         assert row in (ROOT / "docs/reference/versions.md").read_text()
+
+
+def test_next_release_has_its_kubernetes_versions():
+    assert KUBERNETES_RANGES[NEXT_TALOS].kubernetes_to == NEXT_KUBERNETES
 
 
 def test_new_release_does_not_change_the_rules_of_older_contracts(monkeypatch):

@@ -4,7 +4,7 @@ import re
 from collections.abc import Iterable, Sequence
 
 _CODE_SPAN = re.compile(r"(`+[^`]+`+)")
-_LOWERCASE_NAMES = ("etcd", "kubeadm")
+_LOWERCASE_NAMES = ("containerd", "etcd", "kubeadm")
 _LITERAL = re.compile(
     r"""
     [\w./-]*(?:<[^<>]+>(?:[\w./-]*[\w/])?-?)+   # a placeholder, which would be taken for an HTML tag

@@ -47,6 +47,7 @@ from talos_stacks.machineconfig.checks import (
     registries,
     releases,
     runtime_values,
+    search_domains,
     secrets,
     static_pods,
     structure,
@@ -160,6 +161,7 @@ PATCH_CHECKS: tuple[Check[NodePatches], ...] = (
 WARNING_CHECKS: tuple[Check[NodePatches], ...] = (
     Check("secret-in-clear", secrets.check_plaintext_secrets, per_patch=True),
     Check("overwritten", managed_fields.check_overwritten_fields),
+    Check("empty-search-domains", search_domains.check_empty_search_domains),
 )
 """Checks of rendered patches that only warn."""
 

@@ -6,6 +6,7 @@ from talos_stacks.findings import Finding, nearest
 from talos_stacks.machineconfig.checks.deduplicate import CONTRACT_FORMAT, MANAGED_FIELD
 from talos_stacks.machineconfig.layers import is_imported_patch
 from talos_stacks.machineconfig.paths import MAIN, format_config_path
+from talos_stacks.machineconfig.version_changes.table import SUMMARIES
 from talos_stacks.machinery.fields import v1alpha1_field_of
 from talos_stacks.topology import Topology, Waiver
 
@@ -13,6 +14,7 @@ TOKEN_ISSUER, ETCD_UPGRADE = "token-issuer", "etcd-upgrade"
 CHANGE_CHECKS = {
     TOKEN_ISSUER: "Reject a change that invalidates the service account tokens of running pods.",
     ETCD_UPGRADE: "Reject a change of the etcd version that a running cluster cannot take.",
+    **SUMMARIES,
 }
 """The summaries of the change rules that can be waived. They need the state, so only a preview or update runs them."""
 NODE_FAULT = "node-fault"

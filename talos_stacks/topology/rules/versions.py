@@ -4,6 +4,7 @@ from collections.abc import Iterator
 
 from talos_stacks.findings import Finding, Path
 from talos_stacks.releases.compatibility import (
+    KUBERNETES_RANGES,
     NEWEST_TALOS,
     NEXT_KUBERNETES,
     NEXT_TALOS,
@@ -33,17 +34,14 @@ def check_talos_version(topology: Topology) -> Iterator[Finding]:
 
 def check_kubernetes_version(topology: Topology) -> Iterator[Finding]:
     """Require every Talos version to support the Kubernetes version."""
-    kubernetes, oldest = topology.versions.kubernetes, SUPPORT[NEWEST_TALOS].kubernetes_from
+    kubernetes = topology.versions.kubernetes
     for talos in sorted({talos for _, talos in _releases(topology)}):
-        support = SUPPORT.get(talos.contract)
+        support = KUBERNETES_RANGES.get(talos.contract)
         if support and not support.can_run(kubernetes):
             hint = f"use a version from {support.kubernetes_range}"
             if kubernetes.contract == NEXT_KUBERNETES:  # a known Talos rejects it itself
                 hint += f", or upgrade to Talos {NEXT_TALOS} first, with {_SETTING} ({_MANUAL})"
             yield Finding.at(_KUBERNETES, kubernetes, f"is not supported by Talos {talos}", hint)
-        elif talos.contract == NEXT_TALOS and not oldest <= kubernetes.contract <= NEXT_KUBERNETES:
-            message = f"is outside the versions that versions.allowUntested permits with Talos {talos}"
-            yield Finding.at(_KUBERNETES, kubernetes, message, f"use a version from {oldest} to {NEXT_KUBERNETES}")
 
 
 def check_untested_versions(topology: Topology) -> Iterator[Finding]:
@@ -53,7 +51,7 @@ def check_untested_versions(topology: Topology) -> Iterator[Finding]:
     kubernetes, hint = topology.versions.kubernetes, f"read its release notes ({_MANUAL})"
     untested = [(path, talos) for path, talos in _releases(topology) if talos.contract == NEXT_TALOS]
     for path, talos in untested:
-        message = f"is untested: its etcd version and its support for Kubernetes {kubernetes.contract} are not checked"
+        message = "is untested: its etcd version is not checked, and not all of its changes are known"
         yield Finding.at(path, talos, message, hint)
     if kubernetes.contract == NEXT_KUBERNETES:
         message = "is untested: the flags, feature gates and stored resources that it removes are not checked"

@@ -14,6 +14,7 @@ from talos_stacks.deployed.state import DeployedState
 from talos_stacks.findings import Finding
 from talos_stacks.machineconfig import Plan, make_plan
 from talos_stacks.machineconfig.final_config import build_final_config
+from talos_stacks.machineconfig.version_changes.table import SUMMARIES
 from talos_stacks.migration.secrets_source import SecretsSource
 from talos_stacks.pulumi_state import SIGNATURE_KEY, StateIndex
 from tests.examples import lab_cluster
@@ -120,6 +121,11 @@ def errors(change: StackChange) -> list[str]:
 
 def warnings(change: StackChange) -> list[str]:
     return list(map(str, analyze(change, WARNINGS)))
+
+
+def other_warnings(change: StackChange) -> list[str]:
+    """Return the warnings, except those about what a new Talos minor version changes."""
+    return [str(finding) for finding in analyze(change, WARNINGS) if finding.check not in SUMMARIES]
 
 
 def notes(change: StackChange) -> list[str]:

@@ -15,10 +15,10 @@ from tests.components.changes.support import (
     errors,
     errors_for,
     lab_plan,
+    other_warnings,
     unchanged,
     versions,
     waive,
-    warnings_for,
 )
 from tests.versions import CONTRACT_1_13
 
@@ -96,6 +96,7 @@ def test_new_control_plane_with_an_older_etcd_is_rejected():
 
 
 def test_upgrade_from_an_early_patch_release_warns():
-    assert warnings_for(TALOS_1_14, start=CONTRACT_1_13) == []
-    (warning,) = warnings_for(TALOS_1_14, start=CONTRACT_1_13, talos="v1.13.0")
+    recent, early = (change_of(TALOS_1_14, start=CONTRACT_1_13, talos=talos) for talos in ("v1.13.9", "v1.13.0"))
+    assert errors(recent) == errors(early) == other_warnings(recent) == []
+    (warning,) = other_warnings(early)
     assert warning.endswith("before v3.6.11, which etcd advises against; upgrade to the latest Talos v1.13 first")

@@ -10,10 +10,12 @@ from tests.components.changes.support import (
     Edit,
     change_of,
     combined,
+    errors,
     errors_for,
     lab_plan,
     notes,
     notes_for,
+    other_warnings,
     unchanged,
     versions,
     warnings_for,
@@ -47,7 +49,9 @@ def test_older_patch_release_is_called_a_downgrade():
 
 def test_canary_image_upgrades_only_its_nodes():
     start = DEFAULT | {"talos": PREVIOUS_TALOS, "contract": PREVIOUS_CONTRACT}
-    (note,) = notes_for(canary(TALOS), start=start)
+    change = change_of(canary(TALOS), start=start)
+    assert (errors(change), other_warnings(change)) == ([], [])
+    (note,) = notes(change)
     assert note.startswith(f"plan: Talos {PREVIOUS_TALOS} to {TALOS} on lab-worker-02: ")
     older = f"v1.{DEFAULT_TALOS.minor - 2}.4"
     assert errors_for(canary(TALOS), start=start, talos=older) == [

@@ -36,7 +36,8 @@ def one_worker(cluster):
         (KNOWN | {"kubernetes": BOTH["kubernetes"]}, f"Talos {NEXT_TALOS} first, with versions.allowUntested: true"),
         (BOTH | {"talos": KNOWN["talos"]}, f"is not supported by Talos {KNOWN['talos']}"),
         (TALOS | {"talos": f"v1.{NEXT_TALOS.minor + 1}.0"}, "is not a supported Talos version"),
-        (TALOS | {"kubernetes": f"v1.{NEXT_KUBERNETES.minor + 1}.0"}, "is outside the versions"),
+        (TALOS | {"kubernetes": f"v1.{NEXT_KUBERNETES.minor + 1}.0"}, f"is not supported by Talos {TALOS['talos']}"),
+        (TALOS | {"kubernetes": "v1.32.9"}, "use a version from v1.33 to v1.38"),
         (TALOS | {"contract": str(NEXT_TALOS)}, f"is unknown to talos-stacks; use {NEWEST_TALOS}"),
     ],
 )
@@ -75,6 +76,11 @@ def test_snapshot_comes_first(old, edit):
     assert "needs an etcd snapshot first; add `backup`" in error
     with_backup = change(old, edit, backup)
     assert errors(with_backup) == [] and UNTESTED_UPGRADE in irreversible_steps(with_backup, ())
+
+
+def test_next_talos_must_support_the_running_kubernetes():
+    (error,) = errors(change(KNOWN | {"kubernetes": "v1.32.9"}, versions(**TALOS | {"kubernetes": "v1.33.4"}), backup))
+    assert f"{TALOS['talos']} does not support Kubernetes v1.32.9" in error
 
 
 def test_cluster_on_the_untested_version_can_change_without_a_backup():

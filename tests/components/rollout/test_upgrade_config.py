@@ -5,11 +5,20 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from talos_stacks.components.rollout.upgrade_config import prepare_upgrade, with_extensions, with_installer_settings
+from talos_stacks.components.rollout.upgrade_config import (
+    prepare_new_version,
+    prepare_upgrade,
+    with_extensions,
+    with_installer_settings,
+    with_version_choices,
+)
 
 from talos_stacks.health.polling import WaitOptions
 from talos_stacks.lifecycle.node.spec import NodeRef
+from talos_stacks.machineconfig.manual_edits import edited_paths
+from talos_stacks.machineconfig.version_changes.table import NO_SEARCH_DOMAINS
 from talos_stacks.machinery import GenerateArgs, generate_configuration, generate_secrets, parse_configuration
+from talos_stacks.releases.versions import Contract
 from tests.documents import document
 from tests.simulator.machine.lab import Mode, running
 from tests.simulator.machine.support import installed
@@ -92,3 +101,66 @@ async def test_installer_settings_become_active_and_a_staged_config_stays_staged
         active, stored = str(machine.session.text), str(machine.disk.configuration)
         assert "- fresh" in active and "WHO: me" not in active
         assert "- fresh" in stored and "WHO: me" in stored
+
+
+TALOS_1_14 = Contract(1, 14)
+PROVISIONING = {"minSize": "1GB", "diskSelector": {"match": "false"}}
+VOLUME = document("UserVolumeConfig", name="data", provisioning=PROVISIONING)
+EXECUTABLE = document("UserVolumeConfig", name="data", provisioning=PROVISIONING, mount={"secure": False})
+NAMESERVER = "machine: {network: {nameservers: [192.0.2.53]}}"
+CHOICES = (
+    EXECUTABLE,
+    NO_SEARCH_DOMAINS,
+    document("ResolverConfig", nameservers=[{"address": "192.0.2.53"}]),
+    "machine: {time: {servers: [time.example.net]}, sysctls: {net.ipv4.conf.all.send_redirects: '1'}}",
+)
+UNRELATED = "machine: {env: {WHO: me}, sysctls: {vm.swappiness: '1'}, time: {bootTimeout: 2m}}"
+
+
+def config_on(talos: str, *patches: str) -> str:
+    args = GenerateArgs("demo", "https://192.0.2.1:6443", "worker", SECRETS, "v1.13", patches=patches, runs=talos)
+    return generate_configuration(args)
+
+
+def before_boot(applied: str, desired: str, running: str = "v1.13.9") -> str:
+    return with_version_choices(parse_configuration(applied, running), parse_configuration(desired), TALOS_1_14).text
+
+
+def test_only_the_choices_come_before_the_upgrade_and_are_no_manual_edits() -> None:
+    applied, desired = config_on("v1.13.9", VOLUME, NAMESERVER), config_on("v1.14.1", VOLUME, *CHOICES, UNRELATED)
+    early = before_boot(applied, desired)
+    assert early == config_on("v1.14.1", VOLUME, *CHOICES)
+    assert edited_paths(applied, early, desired) == []
+    assert before_boot(early, desired) == early
+
+
+@pytest.mark.parametrize(
+    "choices",
+    [
+        [document("TimeSyncConfig", ntp={"servers": ["time.example.net"], "useNTS": True})],
+        [NO_SEARCH_DOMAINS, document("ResolverConfig", nameservers=[{"address": "192.0.2.54"}])],
+    ],
+    ids=["rejected by the old version", "with other nameservers"],
+)
+def test_choice_that_is_not_safe_on_the_old_version_waits(choices: list[str]) -> None:
+    applied = config_on("v1.13.9")
+    assert before_boot(applied, config_on("v1.14.1", *choices)) == applied
+
+
+def test_node_that_has_the_new_version_gets_no_choice_early() -> None:
+    applied = config_on("v1.14.1", VOLUME)
+    assert before_boot(applied, config_on("v1.14.1", VOLUME, EXECUTABLE), "v1.14.1") == applied
+
+
+async def test_node_stores_the_choices_for_a_new_version_before_its_upgrade(tmp_path: Path) -> None:
+    async with asynccontextmanager(running)(tmp_path) as lab:
+        lab.use(CONTRACT_1_13)
+        machine = await installed(lab, NAMESERVER)
+        applied = parse_configuration(str(machine.disk.configuration), CONTRACT_1_13["talos"])
+        node: Any = NodeRef("a", machine.hardware.address)
+        desired = config_on("v1.14.1", VOLUME, *CHOICES)
+        await prepare_new_version(node, desired, applied, TALOS_1_14, lab.credentials(), WaitOptions(timeout=30))
+        booted = parse_configuration(str(machine.disk.configuration), "v1.14.1")
+        assert booted.find("machine", "network", "searchDomains") == []
+        assert booted.find("machine", "network", "nameservers") == ["192.0.2.53"]
+        assert booted.find("machine", "time", "servers") == ["time.example.net"]

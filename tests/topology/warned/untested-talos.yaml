@@ -1,4 +1,4 @@
-# versions.talos: v1.15.0 is untested: its etcd version and its support for Kubernetes v1.36 are not checked; read its release notes (docs/how-to/upgrade.md#run-an-untested-version)
+# versions.talos: v1.15.0 is untested: its etcd version is not checked, and not all of its changes are known; read its release notes (docs/how-to/upgrade.md#run-an-untested-version)
 # images.default.extensions: siderolabs/iscsi-tool is not a known system extension; check the name (did you mean "siderolabs/iscsi-tools"?), unless Talos v1.15 has added it
 config:
   talos-stacks:cluster:

@@ -1,0 +1,146 @@
+"""Which nodes each change of a Talos version affects. A condition no longer holds once the config makes a choice."""
+
+import re
+from collections.abc import Iterator
+from ipaddress import ip_address
+
+from talos_stacks.machineconfig.final_config import FinalConfig
+from talos_stacks.machineconfig.firewall import RuleSet
+from talos_stacks.machineconfig.link_settings import LINK_KINDS, link_settings
+from talos_stacks.machinery.documents import Document
+from talos_stacks.machinery.values import get
+
+MOUNTED_KINDS = ("UserVolumeConfig", "ExistingVolumeConfig", "ExternalVolumeConfig")
+SEARCH_DOMAINS = ("machine", "network", "searchDomains")
+NAMESERVERS = ("machine", "network", "nameservers")
+NO_DEFAULT_DOMAIN = ("machine", "network", "disableSearchDomain")
+TIME_SERVERS = ("machine", "time", "servers")
+FLEX_VOLUME_FOLDER = "/usr/libexec/kubernetes"
+NRI_PLUGIN = "io.containerd.nri.v1.nri"
+_ETCD_CLIENT_PORT, _ETCD_HTTP_PORT = 2379, 2383
+_KEEP_DEFAULT_DHCP = ("LinkAliasConfig", "Layer2VIPConfig")
+_SERVER_SECTION = re.compile(r"^\s*\[(?:grpc|metrics)\]", re.MULTILINE)
+
+
+def is_control_plane(final: FinalConfig) -> bool:
+    """Return whether the node runs etcd and the API server."""
+    return final.node.is_controlplane
+
+
+def lacks_sysctl(final: FinalConfig, keys: tuple[str, ...]) -> bool:
+    """Return whether the config leaves one of the sysctls to Talos."""
+    return any(final.find("machine", "sysctls", key) is None for key in keys)
+
+
+def lacks_kernel_argument(final: FinalConfig, name: str) -> bool:
+    """Return whether the node's image neither sets nor removes a kernel argument."""
+    arguments = final.topology.image_of(final.node).extra_kernel_args
+    return all(argument.removeprefix("-").partition("=")[0] != name for argument in arguments)
+
+
+def has_default_lockdown(final: FinalConfig) -> bool:
+    """Return whether the node has Secure Boot, and leaves the kernel's lockdown mode to Talos."""
+    return final.topology.image_of(final.node).secure_boot and lacks_kernel_argument(final, "lockdown")
+
+
+def has_nvidia_toolkit(final: FinalConfig) -> bool:
+    """Return whether the node's image has NVIDIA's container toolkit."""
+    return any("nvidia-container-toolkit" in name for name in final.topology.image_of(final.node).extensions)
+
+
+def mirrors_old_etcd_registry(final: FinalConfig) -> bool:
+    """Return whether the node has pulled Talos's default etcd image through a mirror."""
+    mirrors = final.find("machine", "registries", "mirrors") or {}
+    is_mirrored = "gcr.io" in mirrors or "*" in mirrors
+    return final.node.is_controlplane and is_mirrored and not final.find("cluster", "etcd", "image")
+
+
+def lacks_nameserver_of_a_family(final: FinalConfig) -> bool:
+    """Return whether the config has nameservers, but none in one of the node's IP families."""
+    try:
+        families = {ip_address(server).version for server in final.find(*NAMESERVERS) or ()}
+    except ValueError:  # a secret, whose family is unknown
+        return False
+    return bool(families) and any(address.version not in families for address in final.node.addresses)
+
+
+def volumes_with_default_mount(final: FinalConfig) -> list[Document]:
+    """Return the volumes below /var/mnt that do not set ``mount.secure``."""
+    volumes = (document for document in final.configuration.documents if document.kind in MOUNTED_KINDS)
+    return [volume for volume in volumes if get(volume.values, "mount", "secure") is None]
+
+
+def filesystems_with_default_mount(final: FinalConfig) -> list[Document]:
+    """Return those of ``volumes_with_default_mount`` that are no directories, which have no mount options in 1.13."""
+    return [volume for volume in volumes_with_default_mount(final) if volume.values.get("volumeType") != "directory"]
+
+
+def inherits_search_domains(final: FinalConfig) -> bool:
+    """Return whether the node runs DHCPv4, and sets no search domains.
+
+    Talos also runs DHCP on ports that the config does not mention. That counts only if the node gets its address so.
+    """
+    if final.find(*SEARCH_DOMAINS) is not None:
+        return False
+    links = [link for link in link_settings(final.configuration) if not link.is_ignored]
+    if any(link.dhcp for link in links):
+        return True
+    kinds = {document.kind for document in final.configuration.documents}
+    if kinds.intersection(LINK_KINDS).difference(_KEEP_DEFAULT_DHCP):
+        return False
+    return all(own.ip != final.node.address for link in links for own in link.addresses)
+
+
+def has_default_time_server(final: FinalConfig) -> bool:
+    """Return whether the node synchronizes its time, and names no server. Talos ignores ``useNTS`` without servers."""
+    return not final.find(*TIME_SERVERS) and not final.find("machine", "time", "disabled")
+
+
+def has_default_etcd_metrics(final: FinalConfig) -> bool:
+    """Return whether etcd has no listener of its own for metrics."""
+    return final.node.is_controlplane and not final.find("cluster", "etcd", "extraArgs", "listen-metrics-urls")
+
+
+def leaves_etcd_http_port_open(final: FinalConfig) -> bool:
+    """Return whether a firewall that accepts by default restricts etcd's client port, but not its HTTP port."""
+    firewall = RuleSet.of(final.configuration)
+    if firewall.blocks or not final.node.is_controlplane:
+        return False
+    return bool(firewall.rules_for([_ETCD_CLIENT_PORT], "tcp")) and not firewall.rules_for([_ETCD_HTTP_PORT], "tcp")
+
+
+def has_default_nri(final: FinalConfig) -> bool:
+    """Return whether no part of containerd's config has a section for NRI."""
+    return all(NRI_PLUGIN not in part for part in _containerd_parts(final))
+
+
+def has_moved_containerd_section(final: FinalConfig) -> bool:
+    """Return whether a part of containerd's config has a section that version 4 of that config ignores."""
+    return any(_SERVER_SECTION.search(part) for part in _containerd_parts(final))
+
+
+def uses_flex_volume_folder(final: FinalConfig) -> bool:
+    """Return whether an inline manifest or a mount of the kubelet names the FlexVolume folder."""
+    manifests = final.all_at("cluster", "inlineManifests", "*", "contents")
+    mounts = final.all_at("machine", "kubelet", "extraMounts", "*", "source")
+    return any(FLEX_VOLUME_FOLDER in value for _, _, value in (*manifests, *mounts))
+
+
+def runs_ipvs_proxy(control_plane: FinalConfig) -> bool:
+    """Return whether kube-proxy runs in IPVS mode. Only the config of a control plane node says so."""
+    proxy = control_plane.find("cluster", "proxy") or {}
+    modes = (proxy.get("mode"), get(proxy, "extraArgs", "proxy-mode"))
+    return not proxy.get("disabled") and "ipvs" in modes
+
+
+def lacks_ipvs_module(final: FinalConfig) -> bool:
+    """Return whether the config does not load IPVS."""
+    return all(module["name"] != "ip_vs" for module in final.find("machine", "kernel", "modules") or ())
+
+
+def _containerd_parts(final: FinalConfig) -> Iterator[str]:
+    for _, _, content in final.all_at("content", kinds=("CRICustomizationConfig",)):
+        yield content
+    for file in final.find("machine", "files") or ():
+        if file.get("path", "").startswith("/etc/cri/conf.d/"):
+            yield file.get("content", "")

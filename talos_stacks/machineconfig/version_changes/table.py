@@ -1,0 +1,230 @@
+"""The changes of behavior that each Talos minor version brings to an upgraded node. Covers Talos 1.10 to 1.14.
+
+The rows come from Talos's release notes (hack/release.toml) and source. A comment names the source of each, at the tag
+of that version. The change rules and checks reject what would keep a component from starting, so that is not listed.
+"""
+
+from collections.abc import Mapping
+from functools import partial
+
+from talos_stacks.machineconfig.version_changes import before_boot, conditions
+from talos_stacks.machineconfig.version_changes.model import VersionChange
+from talos_stacks.releases.versions import Contract
+
+NO_SEARCH_DOMAINS = "{apiVersion: v1alpha1, kind: ResolverConfig, searchDomains: {domains: []}}"
+INSECURE_MOUNT = "mount: {secure: false}"
+# When Talos merges two documents of a volume, it erases the selector and the size unless the later one repeats them.
+_INSECURE_VOLUME = (
+    '{% if "NAME" in facts.volumes %}{% set it = facts.volumes["NAME"] %}'
+    '{apiVersion: v1alpha1, kind: UserVolumeConfig, name: "NAME", ' + INSECURE_MOUNT + ","
+    " provisioning: {diskSelector: {match: {{ facts.disk_expression(it.disk) | flow }} },"
+    " minSize: {{ it.volume.min_size }} } }{% endif %}"
+)
+_IPVS_MODULES = ("ip_vs", "ip_vs_rr", "ip_vs_wrr", "ip_vs_lc", "ip_vs_sh", "ip_vs_mh", "xt_ipvs")
+
+
+def _sysctls(check: str, effect: str, old_values: Mapping[str, int]) -> VersionChange:
+    """Return the row for new defaults of sysctls. A value in the config always wins over Talos's default."""
+    keys = tuple(old_values)
+    values = ", ".join(f'{key}: "{value}"' for key, value in old_values.items())
+    return VersionChange(
+        id=check,
+        affects="Nodes that do not set these sysctls",
+        applies=partial(conditions.lacks_sysctl, keys=keys),
+        effect=effect,
+        patch=f"{{machine: {{sysctls: {{{values}}}}}}}",
+        before_boot=partial(before_boot.with_sysctls, keys=keys),
+    )
+
+
+_TALOS_1_12 = (
+    # pkg/kernel/kspp/kspp.go
+    _sysctls(
+        "ptrace-scope",
+        "debuggers and profilers need CAP_SYS_PTRACE even for their own child processes",
+        {"kernel.yama.ptrace_scope": 1},
+    ),
+    _sysctls(
+        "protected-files",
+        "in a sticky directory such as /tmp, even root cannot open another user's file or FIFO with O_CREAT",
+        {"fs.protected_regular": 0, "fs.protected_fifos": 0},
+    ),
+    # EtcdImage in pkg/machinery/constants
+    VersionChange(
+        id="etcd-registry",
+        affects="Control plane nodes with a mirror for gcr.io and Talos's etcd image",
+        applies=conditions.mirrors_old_etcd_registry,
+        effect="etcd is pulled from registry.k8s.io/etcd instead of gcr.io/etcd-development/etcd",
+        advice="before the upgrade, make sure that the nodes can pull that image",
+    ),
+)
+
+_TALOS_1_13 = (
+    # controllers/block/internal/volumes/volumeconfig/user_volumes.go
+    VersionChange(
+        id="volume-nosuid",
+        affects="User and existing volumes that do not set `mount.secure`, except directories",
+        applies=lambda final: bool(conditions.filesystems_with_default_mount(final)),
+        volumes=conditions.filesystems_with_default_mount,
+        effect="volume NAME is mounted with nosuid and nodev, so setuid programs and device files on it stop working",
+        patch=_INSECURE_VOLUME,
+    ),
+    # controllers/network/resolver_merge.go
+    VersionChange(
+        id="nameserver-families",
+        affects="Nodes with nameservers, but with none in one of their IP families",
+        applies=conditions.lacks_nameserver_of_a_family,
+        effect="the nameservers of the other IP family, from DHCP, the platform or the defaults, are no longer used",
+        advice="to keep them, add them to `network.nameservers`, in an update before the upgrade",
+    ),
+    # DefaultArgs in pkg/machinery/kernel/kernel.go
+    VersionChange(
+        id="proc-mem-writes",
+        affects="Nodes whose image does not set or remove this kernel argument",
+        applies=partial(conditions.lacks_kernel_argument, name="proc_mem.force_override"),
+        effect="debuggers cannot write to read-only memory through /proc/PID/mem, as some do to set breakpoints",
+        advice="to allow it, add `-proc_mem.force_override` to the image's `extraKernelArgs`, together with the"
+        " upgrade",
+    ),
+    # hack/cri-plugin.part
+    VersionChange(
+        id="nvidia-cdi",
+        affects="Nodes with NVIDIA's container toolkit",
+        applies=conditions.has_nvidia_toolkit,
+        effect="pods get NVIDIA GPUs through the Container Device Interface",
+        advice="before the upgrade, read the section on NVIDIA in Talos's upgrade notes",
+    ),
+)
+
+_TALOS_1_14 = (
+    # controllers/network/operator/internal/dhcpparse/dhcp4.go, and resolver_merge.go
+    VersionChange(
+        id="dhcp-search-domains",
+        affects="Nodes that use DHCP and set no search domains",
+        applies=conditions.inherits_search_domains,
+        effect="the search domains from DHCP are applied, and pods inherit them, which can break their DNS lookups",
+        patch=NO_SEARCH_DOMAINS,
+        conflicts=(
+            (conditions.NAMESERVERS, "set `network.nameservers` in the stack file instead of"),
+            (conditions.NO_DEFAULT_DOMAIN, "remove"),
+        ),
+        before_boot=before_boot.without_search_domains,
+    ),
+    # controllers/block/internal/volumes/volumeconfig/user_volumes.go
+    VersionChange(
+        id="volume-noexec",
+        affects="User, existing and external volumes that do not set `mount.secure`, also those of the stack file",
+        applies=lambda final: bool(conditions.volumes_with_default_mount(final)),
+        volumes=conditions.volumes_with_default_mount,
+        effect="volume NAME is mounted with noexec, so pods cannot run programs from it (the setting that turns noexec"
+        " off also turns nosuid and nodev off)",
+        patch=_INSECURE_VOLUME,
+        before_boot=before_boot.with_executable_volumes,
+    ),
+    # controllers/network/timeserver_config.go
+    VersionChange(
+        id="time-server-nts",
+        affects="Nodes without time servers in their config",
+        applies=conditions.has_default_time_server,
+        effect="unless DHCP or the platform names a time server, the default one needs NTS, and the boot waits for time"
+        " sync where a network blocks NTS or intercepts NTP",
+        advice="to keep plain NTP, set `network.timeServers: [time.cloudflare.com]`, before or with the upgrade",
+        before_boot=before_boot.with_time_servers,
+    ),
+    # system/services/etcd.go
+    VersionChange(
+        id="etcd-metrics-port",
+        affects="Control plane nodes whose etcd has no `listen-metrics-urls`",
+        applies=conditions.has_default_etcd_metrics,
+        effect="etcd serves /metrics and /health on port 2383 instead of 2379",
+        advice="move the scrapers of etcd to that port after the upgrade, and let them through the firewall",
+    ),
+    VersionChange(
+        id="etcd-http-firewall",
+        affects="Control plane nodes whose firewall accepts by default, and restricts port 2379 but not 2383",
+        applies=conditions.leaves_etcd_http_port_open,
+        effect="etcd also listens on port 2383, which no firewall rule restricts",
+        advice="add 2383 to the NetworkRuleConfig for port 2379, in an update before the upgrade",
+    ),
+    # controllers/k8s/control_plane_final.go, which also denies the argument, and system/services/etcd.go
+    VersionChange(
+        id="tls-minimum",
+        affects="Control plane nodes",
+        applies=conditions.is_control_plane,
+        effect="the API server and etcd require TLS 1.3, and no setting restores TLS 1.2",
+        advice="before the upgrade, update the clients and health checks that lack TLS 1.3",
+    ),
+    # pkg/machinery/constants, and system/services/kubelet.go
+    VersionChange(
+        id="flex-volume-folder",
+        affects="Nodes with an inline manifest or a kubelet mount that names the folder",
+        applies=conditions.uses_flex_volume_folder,
+        effect=f"{conditions.FLEX_VOLUME_FOLDER} no longer exists, so pods that mount it do not start",
+        advice="remove that mount, in an update before the upgrade",
+    ),
+    # hack/cri-plugin.part
+    VersionChange(
+        id="containerd-nri",
+        affects="Nodes that do not configure NRI",
+        applies=conditions.has_default_nri,
+        effect="containerd enables NRI, with which a pod that mounts its socket can change other containers",
+        patch="{apiVersion: v1alpha1, kind: CRICustomizationConfig, name: no-nri,"
+        f" content: 'plugins.\"{conditions.NRI_PLUGIN}\".disable = true'}}",
+    ),
+    # controllers/runtime/kernel_param_defaults.go
+    _sysctls(
+        "icmp-redirects",
+        "ICMP redirects are no longer sent, which matters only if other hosts use the node as a gateway",
+        {"net.ipv4.conf.all.send_redirects": 1, "net.ipv4.conf.default.send_redirects": 1},
+    ),
+    # SecureBootArgs in pkg/machinery/kernel/kernel.go of v1.14.1
+    VersionChange(
+        id="kernel-lockdown",
+        affects="Nodes with Secure Boot whose image does not set `lockdown`",
+        applies=conditions.has_default_lockdown,
+        effect="the kernel's lockdown mode is integrity instead of confidentiality, so eBPF can read kernel memory",
+        advice="to keep the mode, add `lockdown=confidentiality` to the image's `extraKernelArgs`, together with the"
+        " upgrade",
+    ),
+)
+
+# These rows come from before the release, so the list may be incomplete.
+_TALOS_1_15 = (
+    # hack/release.toml and hack/modules-amd64.txt on the main branch of August 2026
+    VersionChange(
+        id="ipvs-modules",
+        affects="Nodes that do not load `ip_vs`, if kube-proxy runs in IPVS mode",
+        applies=conditions.lacks_ipvs_module,
+        in_cluster=conditions.runs_ipvs_proxy,
+        effect="IPVS is a set of kernel modules that Talos does not load, but kube-proxy needs them",
+        patch=f"{{machine: {{kernel: {{modules: [{', '.join(f'{{name: {name}}}' for name in _IPVS_MODULES)}]}}}}}}",
+    ),
+    # The release notes of v1.15.0-alpha.0
+    VersionChange(
+        id="containerd-config-version",
+        affects="Nodes whose containerd config has the section `[metrics]` or `[grpc]`",
+        applies=conditions.has_moved_containerd_section,
+        effect="containerd reads its config as version 4, which ignores the sections [metrics] and [grpc]",
+        advice="move their keys to the plugin sections that Talos's release notes name, together with the upgrade",
+    ),
+)
+
+VERSION_CHANGES: Mapping[Contract, tuple[VersionChange, ...]] = {
+    Contract(1, 11): (),
+    Contract(1, 12): _TALOS_1_12,
+    Contract(1, 13): _TALOS_1_13,
+    Contract(1, 14): _TALOS_1_14,
+    Contract(1, 15): _TALOS_1_15,
+}
+"""The changes of each minor version that a supported one can be upgraded to."""
+SUMMARIES = {
+    row.id: f"Warn before an upgrade to Talos {talos}: {row.effect}."
+    for talos, rows in VERSION_CHANGES.items()
+    for row in rows
+}
+"""The summary of each row as a check, by id."""
+
+
+def changes_between(old: Contract, new: Contract) -> list[tuple[Contract, VersionChange]]:
+    """Return the rows of an upgrade, each with its minor version. A downgrade or a patch release has none."""
+    return [(talos, row) for talos, rows in VERSION_CHANGES.items() if old < talos <= new for row in rows]
