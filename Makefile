@@ -26,6 +26,7 @@ setup: $(BIN)/.locked ## create the locked Python environment in .venv
 lock: setup ## update the lock files after a change to pyproject.toml
 	$(BIN)/uv pip compile -q --universal --generate-hashes --no-emit-index-url --no-annotate --custom-compile-command "make lock" pyproject.toml -o requirements.txt
 	$(BIN)/uv pip compile -q --universal --generate-hashes --no-emit-index-url --no-annotate --custom-compile-command "make lock" --extra dev --extra redfish pyproject.toml -o requirements-dev.txt
+	echo hatchling | $(BIN)/uv pip compile -q --universal --generate-hashes --no-emit-index-url --no-annotate --custom-compile-command "make lock" --constraint requirements-dev.txt - -o requirements-build.txt
 
 # One more worker than cores, because a whole stack often waits for its machines. More would only compete for CPU.
 WORKERS ?= 3

@@ -24,8 +24,6 @@ spec:
     PULUMI_CONFIG_PASSPHRASE: { type: Secret, secret: { name: prod-state, key: passphrase } }
     AWS_ACCESS_KEY_ID: { type: Secret, secret: { name: prod-state, key: accessKeyId } }
     AWS_SECRET_ACCESS_KEY: { type: Secret, secret: { name: prod-state, key: secretAccessKey } }
-    # Each new workspace downloads all four provider plugins, three of them through GitHub's rate-limited API.
-    GITHUB_TOKEN: { type: Secret, secret: { name: github-downloads, key: token } }
   preview: true # changes nothing; remove this line when the previews look right
   useLocalStackOnly: true # so that a misspelled name does not create a second cluster
   destroyOnFinalize: false # deleting this object does not destroy the cluster
@@ -33,4 +31,30 @@ spec:
   workspaceTemplate:
     spec:
       # The operator runs the pod as user 1000, for which only the nonroot image has an account and a home.
-      image: pulumi/pulumi:3.274.1-nonroot
+      image: &image pulumi/pulumi:3.274.1-nonroot
+      podTemplate:
+        spec:
+          # This container runs after the operator has fetched the project, and gets none of the variables above.
+          initContainers:
+            - name: install
+              image: *image
+              workingDir: /share/workspace
+              command: [bash, -ec]
+              args:
+                - |
+                  make setup
+                  .venv/bin/talos-stacks pulumi plugin install
+                  : >requirements.txt # or the operator's `pulumi install` would fetch talos-stacks again
+              env:
+                - &home { name: PULUMI_HOME, value: /share/pulumi }
+              volumeMounts: [{ name: share, mountPath: /share }]
+              securityContext: { allowPrivilegeEscalation: false, capabilities: { drop: [ALL] } }
+          containers:
+            - name: pulumi
+              env:
+                - *home
+                - { name: PULUMI_DISABLE_AUTOMATIC_PLUGIN_ACQUISITION, value: "true" }
+                # The operator always runs `pulumi install`, which would add the newest pip, setuptools and wheel
+                # without hashes. With these variables, pip installs and builds nothing.
+                - { name: PIP_DRY_RUN, value: "true" }
+                - { name: PIP_ONLY_BINARY, value: ":all:" }

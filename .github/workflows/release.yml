@@ -19,8 +19,8 @@ jobs:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           persist-credentials: false
+      - run: make setup # in a step of its own, which does not have the key
       - run: |
-          make setup
           test "v$(.venv/bin/hatchling version)" = "$GITHUB_REF_NAME"
           install -m 600 /dev/stdin "$RUNNER_TEMP/key" <<<"$SIGNING_KEY"
           tools/release/build "$RUNNER_TEMP/key"

@@ -31,6 +31,7 @@ jobs:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           persist-credentials: false
+      - run: make setup # in a step of its own, which has no secrets
       - id: propose
         run: pipelines/run propose --all
         env: &state
@@ -64,5 +65,6 @@ jobs:
           ref: refs/heads/main # its latest commit, to compare with that of the plans
           fetch-depth: 0
           persist-credentials: false
+      - run: make setup # in a step of its own, which has no secrets
       - run: pipelines/run approved "$PLAN" --all
         env: *state

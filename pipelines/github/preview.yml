@@ -26,6 +26,7 @@ jobs:
           ref: refs/heads/main
           fetch-depth: 0 # all branches, including the pull request's
           persist-credentials: false
+      - run: make setup # in a step of its own, which has no secrets
       - run: pipelines/run request "$REQUEST" --all
         env:
           REQUEST: ${{ github.event.pull_request.head.sha }}

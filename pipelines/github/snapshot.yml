@@ -21,6 +21,7 @@ jobs:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           persist-credentials: false
+      - run: make setup # in a step of its own, which has no secrets
       - run: pipelines/run snapshot --all
         env:
           GITHUB_TOKEN: ${{ github.token }}

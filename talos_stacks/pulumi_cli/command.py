@@ -1,7 +1,7 @@
 """The ``talos-stacks-pulumi`` command: run Pulumi, and supply whatever this machine lacks for it.
 
-Pulumi comes from PATH or is built once. A fallback language host is added if there is no real one. The backend,
-credentials and provider plugins are the user's own. All arguments go to Pulumi, except for the added commands
+Pulumi comes from PATH or is built once. A fallback language host is added if there is no real one. The backend
+and the credentials are the user's own. All arguments go to Pulumi, except for the added commands
 ``recover`` (``recover.py``), ``plan`` and ``apply`` (``plans.py``).
 """
 
@@ -15,7 +15,7 @@ from talos_stacks.pulumi_cli import recover, shims
 from talos_stacks.pulumi_cli.hints import address_hints
 from talos_stacks.pulumi_cli.lock_holders import require_unlocked
 from talos_stacks.pulumi_cli.processes import forward_signals_to
-from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack, variables_for
+from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack, prepare_run
 from talos_stacks.pulumi_cli.stack_errors import explain_other_organization, precheck_error
 from talos_stacks.pulumi_cli.start_guards import logflow_error, uses_deployed_providers
 from talos_stacks.pulumi_cli.tools import PULUMI, ToolError, ensure_tool
@@ -65,6 +65,7 @@ def _run_checked(executable: Path, arguments: Sequence[str]) -> int:
             os.environ.update(command.environment)
         if uses_deployed_providers(arguments, os.environ) and not {"-h", "--help"} & {*arguments}:
             PulumiStack.selected_by(executable, arguments).require_safe_start(arguments, os.environ)
+        variables = prepare_run(executable, arguments)
     except PulumiError as error:
         sys.stderr.write(address_hints(f"{error}\n"))
         return 1
@@ -72,12 +73,12 @@ def _run_checked(executable: Path, arguments: Sequence[str]) -> int:
         elsewhere = explain_other_organization(PulumiStack.selected_by(executable, arguments))
         sys.stderr.write(address_hints(f"{elsewhere or reason}\n"))
         return 1
+    os.environ |= variables
     if arguments and arguments[0] in NODE_COMMANDS:
         from talos_stacks.pulumi_cli import port_forwards  # imports the topology models, too slow for a preview
 
         if (code := port_forwards.run_with_open_ports(executable, arguments)) is not None:
             return code
-    os.environ |= variables_for(arguments)
     return _run(executable, arguments, on_success)
 
 

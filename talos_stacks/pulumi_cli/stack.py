@@ -14,10 +14,12 @@ from talos_stacks.internal_variables import RELAYS_MESSAGES
 from talos_stacks.masking import add_credentials, add_secrets
 from talos_stacks.project import PROJECT
 from talos_stacks.project.release import describe_newer_state
+from talos_stacks.pulumi_cli.downloads import prepare_downloads
 from talos_stacks.pulumi_cli.flags import STACK_FLAGS, flag_values
 from talos_stacks.pulumi_cli.organization import StackName, qualify
 from talos_stacks.pulumi_cli.start_guards import logflow_error, starts_plugins, uses_deployed_providers
 from talos_stacks.pulumi_cli.statefiles import SCHEME, backend_folder
+from talos_stacks.pulumi_cli.tools import ToolError
 from talos_stacks.pulumi_state import MEMBERSHIP_TYPE as MEMBERSHIP_TYPE  # a released name
 from talos_stacks.pulumi_state import StateIndex
 from talos_stacks.pulumi_state.provider_environment import conflicts_with_state, has_provider_variable
@@ -41,9 +43,16 @@ class PulumiError(Exception):
     """A Pulumi command failed or was not safe to run. The message gives the reason and the fix."""
 
 
-def variables_for(arguments: Sequence[str]) -> Mapping[str, str]:
-    """Return the additional environment variables for ``pulumi ARGUMENTS``."""
-    return WITHOUT_CHECKPOINTS if [*arguments[:1]] == ["preview"] else {}
+def prepare_run(executable: Path, arguments: Sequence[str], folder: Path | None = None) -> dict[str, str]:
+    """Install the plugins for ``pulumi ARGUMENTS``, and return its additional variables. Raises PulumiError."""
+    working_folder = Path(folder or "", *flag_values(arguments, "--cwd", "-C")[-1:])
+    try:
+        variables = prepare_downloads(executable, arguments, project_folder(working_folder))
+    except ToolError as error:
+        raise PulumiError(str(error)) from None
+    if [*arguments[:1]] == ["preview"]:
+        variables.update(WITHOUT_CHECKPOINTS)
+    return variables
 
 
 def run_pulumi(
@@ -54,8 +63,9 @@ def run_pulumi(
     environment: Mapping[str, str] | None = None,
     timeout: float | None = None,
 ) -> Result:
-    """Run ``pulumi ARGUMENTS``, whatever its exit code. Raises OSError and subprocess.TimeoutExpired."""
-    variables = {**variables_for(arguments), "PULUMI_SKIP_UPDATE_CHECK": "true", RELAYS_MESSAGES: "yes"}
+    """Run ``pulumi ARGUMENTS``, whatever its exit code. Raises PulumiError, OSError and subprocess.TimeoutExpired."""
+    variables = prepare_run(executable, arguments, folder)
+    variables |= {"PULUMI_SKIP_UPDATE_CHECK": "true", RELAYS_MESSAGES: "yes"}
     result = subprocess.run(
         [str(executable), *arguments, "--non-interactive", "--color", "never"],
         cwd=folder,

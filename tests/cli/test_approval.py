@@ -199,7 +199,12 @@ def test_merge_alone_starts_no_apply_job_and_no_input_reaches_a_shell() -> None:
         " (vars.TALOS_STACKS_REVIEWERS == 'yes' || vars.TALOS_STACKS_UNATTENDED == 'yes')))"
     )
     commands = [step["run"] for job in jobs.values() for step in job["steps"] if "run" in step]
-    assert commands == ["pipelines/run propose --all", 'pipelines/run approved "$PLAN" --all']
+    assert commands == [
+        "make setup",
+        "pipelines/run propose --all",
+        "make setup",
+        'pipelines/run approved "$PLAN" --all',
+    ]
 
 
 def test_check_warns_of_a_workflow_that_checks_no_approval(run: Run, checkout: Path) -> None:

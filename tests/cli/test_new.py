@@ -104,7 +104,7 @@ WHEEL = "https://git.example.net/releases/v0.1.0/talos_stacks-0.1.0-py3-none-any
 @pytest.mark.parametrize(
     ("origin", "requirement"),
     [
-        (None, "talos-stacks==0.1.0"),
+        (None, "talos-stacks @ file:///URL-OF-THE-RELEASE/talos_stacks-0.1.0-py3-none-any.whl"),
         ({"url": WHEEL, "archive_info": {"hashes": {"sha256": "12ab"}}}, f"talos-stacks @ {WHEEL}#sha256=12ab"),
         ({"url": WHEEL, "archive_info": {}}, f"talos-stacks @ {WHEEL}"),
         (
@@ -119,7 +119,8 @@ def test_requirement_points_to_the_install_source(
     recorded = None if origin is None else json.dumps(origin)
     installed = SimpleNamespace(version="0.1.0", read_text={"direct_url.json": recorded}.get)
     monkeypatch.setattr("importlib.metadata.distribution", lambda _: installed)
-    assert project_files()["requirements.txt"].decode().splitlines()[0] == requirement
+    lines = project_files()["requirements.txt"].decode().splitlines()
+    assert next(line for line in lines if not line.startswith("#")) == requirement
 
 
 def test_adding_a_stack_changes_no_other_file(run: Run, tmp_path: Path) -> None:

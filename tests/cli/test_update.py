@@ -266,15 +266,16 @@ def test_diff_hides_credentials(project: Path, update: Update) -> None:
 
 def test_requirements_merge_keeps_user_lines_and_replaces_pins() -> None:
     old = "talos-stacks==0.0.1\npulumi==3.260.0\nh2==0.1\nJinja2==3.1.99\n# ours\npulumi-kubernetes==4.0.0\n"
-    text, notes = merge_requirements(old, ProjectLock(pins=["h2==0.1"]))
+    files, notes = merge_requirements(old, ProjectLock(pins=["h2==0.1"]))
+    text, own = files["requirements.txt"], ["Jinja2==3.1.99", "# ours", "pulumi-kubernetes==4.0.0"]
     pins = [pin for pin in release_pins() if not pin.startswith("jinja2==")]
-    assert text.splitlines() == [*release_lines(), *pins, "Jinja2==3.1.99", "# ours", "pulumi-kubernetes==4.0.0"]
+    assert text.splitlines() == [*release_lines(), "--only-binary :all:", *pins, *own]
     assert [note.split()[4:7] for note in notes] == [["pulumi", "is", "replaced,"], ["jinja2", "is", "kept;"]]
-    assert merge_requirements(text, ProjectLock())[0] == text
+    assert merge_requirements(text, ProjectLock())[0] == files
 
 
 @pytest.mark.parametrize(("locked_version", "is_kept"), [(VERSION, True), ("0.0.9", False)])
 def test_published_url_of_the_same_release_wins_over_a_local_path(locked_version: str, is_kept: bool) -> None:
     assert LOCAL_NOTE in release_lines()
     line = f"talos-stacks @ https://example.net/talos_stacks-{VERSION}-py3-none-any.whl"
-    assert (line in merge_requirements(line, ProjectLock(locked_version))[0]) is is_kept
+    assert (line in merge_requirements(line, ProjectLock(locked_version))[0]["requirements.txt"]) is is_kept

@@ -95,7 +95,7 @@ def test_jobs_with_secrets_take_the_stacks_from_the_project() -> None:
     workflows = [yaml.safe_load(path.read_text()) for path in (ROOT / "pipelines/github").glob("*.yml")]
     jobs = [job for workflow in workflows for job in workflow["jobs"].values() if "environment" in job]
     assert [job for job in jobs if "strategy" in job] == []
-    assert [step["run"].split()[-1] for job in jobs for step in job["steps"] if "run" in step] == ["--all"] * 5
+    assert [step["run"].split()[-1] for job in jobs for step in job["steps"] if "env" in step] == ["--all"] * 5
     assert all(job["parallel"] == {"matrix": [{"STACK": ["--all"]}]} for job in JOBS_WITH_SECRETS.values())
 
 
@@ -103,7 +103,29 @@ def test_operator_refreshes_authenticates_and_polls_at_its_default_interval() ->
     *_, stack = yaml.safe_load_all((ROOT / "pipelines/operator.yaml").read_text())
     assert stack["spec"]["refresh"] is True and "resyncFrequencySeconds" not in stack["spec"]
     assert stack["spec"]["gitAuth"]["accessToken"]["type"] == "Secret"
-    assert stack["spec"]["envRefs"]["GITHUB_TOKEN"]["type"] == "Secret"
+
+
+def test_github_jobs_install_in_a_step_without_secrets() -> None:
+    for path in [*(ROOT / "pipelines/github").glob("*.yml"), ROOT / ".github/workflows/release.yml"]:
+        workflow = yaml.safe_load(path.read_text())
+        for job in (job for job in workflow["jobs"].values() if "secrets." in json.dumps(job)):
+            assert "secrets." not in json.dumps([workflow.get("env"), job.get("env")])
+            assert next(step for step in job["steps"] if "run" in step) == {"run": "make setup"}, path
+
+
+def test_operator_installs_in_a_container_without_secrets_and_nothing_in_the_other() -> None:
+    *_, stack = yaml.safe_load_all((ROOT / "pipelines/operator.yaml").read_text())
+    workspace = stack["spec"]["workspaceTemplate"]["spec"]
+    (install,), (pulumi,) = (workspace["podTemplate"]["spec"][key] for key in ("initContainers", "containers"))
+    assert install["image"] == workspace["image"] and "envFrom" not in install
+    assert install["args"][0].splitlines()[:2] == ["make setup", ".venv/bin/talos-stacks pulumi plugin install"]
+    assert install["env"] == [{"name": "PULUMI_HOME", "value": "/share/pulumi"}]
+    assert {variable["name"]: variable["value"] for variable in pulumi["env"]} == {
+        "PULUMI_HOME": "/share/pulumi",
+        "PULUMI_DISABLE_AUTOMATIC_PLUGIN_ACQUISITION": "true",
+        "PIP_DRY_RUN": "true",
+        "PIP_ONLY_BINARY": ":all:",
+    }
 
 
 def test_no_pipeline_compiles_pulumi() -> None:
@@ -113,7 +135,7 @@ def test_no_pipeline_compiles_pulumi() -> None:
     workflows = [yaml.safe_load(path.read_text()) for path in (ROOT / "pipelines/github").glob("*.yml")]
     for step in (step for workflow in workflows for job in workflow["jobs"].values() for step in job["steps"]):
         assert "setup-go" not in step.get("uses", "")
-        if "run" in step and not step["run"].startswith(("pipelines/run ", "sudo sysctl ")):
+        if "run" in step and not step["run"].startswith(("pipelines/run ", "sudo sysctl ", "make setup")):
             assert step["env"]["TALOS_STACKS_GO_FALLBACK"] == "off"
 
 

@@ -10,6 +10,7 @@ from typing import Any
 import pytest
 
 from talos_stacks.cli.commands.new.requirements import release_lines, release_pins
+from talos_stacks.pulumi_cli.tools import PULUMI
 from tests.checkout import ROOT
 from tests.pipelines.npm import or_skip, renovate_validator
 
@@ -57,11 +58,11 @@ def test_renovate_finds_the_versions_in_stack_files(name: str, version: str) -> 
 
 
 @pytest.mark.parametrize(
-    ("url", "datasource"),
-    [("https://github.com/us/talos-stacks/releases/download/v0.1.0/a.whl", "github-releases"), ("", "pypi")],
+    ("url", "datasources"),
+    [("https://github.com/us/talos-stacks/releases/download/v0.1.0/a.whl", ["github-releases"]), ("", [])],
 )
 def test_renovate_announces_a_release_without_changing_requirements(
-    url: str, datasource: str, monkeypatch: pytest.MonkeyPatch
+    url: str, datasources: list[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """A new release with the pins of the old one cannot be installed."""
     installed = SimpleNamespace(version="0.1.0", read_text=lambda _: json.dumps({"url": url}))
@@ -73,8 +74,15 @@ def test_renovate_announces_a_release_without_changing_requirements(
         for line in (*release_lines(), *release_pins())
         if (match := re.search(manager["matchStrings"][0].replace("(?<", "(?P<"), line))
     ]
-    assert matches == [(datasource, "0.1.0", "#")]
+    assert matches == [(datasource, "0.1.0", "#") for datasource in datasources]
     assert "pip_requirements" not in CONFIG["enabledManagers"]
+
+
+def test_renovate_finds_the_operators_image_with_and_without_a_digest() -> None:
+    (manager,) = (manager for manager in CONFIG["customManagers"] if "operator" in manager["managerFilePatterns"][0])
+    assert dependencies(manager) == {("pulumi/pulumi", f"{PULUMI.version}-nonroot")}
+    match = re.search(manager["matchStrings"][0].replace("(?<", "(?P<"), "image: &image a/b:1-nonroot@sha256:12ab")
+    assert match and match.groups() == ("a/b", "1-nonroot", "sha256:12ab")
 
 
 def test_renovate_reads_shared_files_like_stack_files() -> None:

@@ -5,12 +5,14 @@ FROM pulumi/pulumi-python-3.13:3.274.1
 # Bind-mount the checkout. Copying it would leave its secrets.yaml and keys in an image layer.
 RUN --mount=type=bind,target=/source,rw \
     python -m venv /program \
- && /program/bin/pip install --no-cache-dir --require-hashes --requirement /source/requirements.txt \
- && /program/bin/pip install --no-cache-dir --no-deps /source
+ && /program/bin/pip install --no-cache-dir --require-hashes --only-binary :all: \
+      --requirement /source/requirements.txt --requirement /source/requirements-build.txt \
+ && /program/bin/pip install --no-cache-dir --no-deps --no-build-isolation /source
 
 # Install the plugins that match the Python packages above, so that Pulumi downloads nothing at run time.
+# talos-stacks compares them with the pinned checksums, if the checkout has any.
 ENV PULUMI_HOME=/pulumi
-RUN plugin() { pulumi plugin install resource "$1" "$(/program/bin/pip show "$2" | sed -n 's/^Version: //p')" $3; } \
+RUN plugin() { /program/bin/talos-stacks pulumi plugin install resource "$1" "$(/program/bin/pip show "$2" | sed -n 's/^Version: //p')" $3; } \
  && plugin talos pulumiverse-talos "--server github://api.github.com/pulumiverse" \
  && plugin openstack pulumi-openstack "" \
  && plugin proxmoxve pulumi-proxmoxve "--server github://api.github.com/muhlba91/pulumi-proxmoxve" \

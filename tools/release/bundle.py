@@ -14,6 +14,7 @@ from pathlib import Path
 from talos_stacks.cli.deployed.plugins import PACKAGES, find, package_version
 from talos_stacks.pulumi_cli.shims import find_language_host
 from talos_stacks.pulumi_cli.tools import PULUMI, find_tool
+from talos_stacks.pulumi_cli.tools.plugins import RECEIPT
 from talos_stacks.simulator.tools import ETCD, ETCDUTL, VERSITYGW
 
 TOOLS = (PULUMI, ETCD, ETCDUTL, VERSITYGW)
@@ -36,6 +37,8 @@ def populate(root: Path, wheels: Path) -> Iterator[str]:
         version = package_version(name)
         if program := find(name):
             _copy(program, root / "plugins" / f"resource-{name}-v{version}" / f"pulumi-resource-{name}")
+            if program.with_name(RECEIPT).exists():  # or talos-stacks would try to download a verified copy
+                shutil.copy(program.with_name(RECEIPT), root / "plugins" / f"resource-{name}-v{version}")
         else:
             yield f"plugin {name} {version}: install it on this machine first (docs/how-to/install.md#provider-plugins)"
 

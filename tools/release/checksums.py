@@ -1,14 +1,24 @@
-"""Pin the SHA-256 of every archive that talos-stacks downloads: ``python -m tools.release.checksums``."""
+"""Pin every archive and image that talos-stacks downloads: ``python -m tools.release.checksums``.
 
+With ``--check``, it downloads nothing, and fails if a pin is missing.
+"""
+
+import argparse
+import hashlib
 import sys
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator, Mapping
+from pathlib import Path
 
-from talos_stacks.pulumi_cli.tools import Tool, ToolError
+from talos_stacks.pulumi_cli.tools import Tool, ToolError, plugins
 from talos_stacks.pulumi_cli.tools.download import published_checksums
-from talos_stacks.pulumi_cli.tools.release import PINNED_CHECKSUMS
+from talos_stacks.pulumi_cli.tools.release import PINNED_CHECKSUMS, read_pins
 from talos_stacks.pulumi_cli.tools.settings import DOWNLOADS_VARIABLE, download_host
-from talos_stacks.pulumi_cli.tools.transfer import UnavailableError
+from talos_stacks.pulumi_cli.tools.transfer import UnavailableError, read_chunks
 from talos_stacks.simulator.tools import OLDER_ETCD, TOOLS
+from tools.release.images import pin_images, unpinned_images
+
+_ROOT = Path(__file__).resolve().parents[2]
+_TOOLS = (*TOOLS.values(), OLDER_ETCD)
 
 
 def pin(tools: Iterable[Tool], host: str) -> None:
@@ -21,15 +31,60 @@ def pin(tools: Iterable[Tool], host: str) -> None:
         for name in archives:
             if name not in published:
                 raise ToolError(f"{name} has no published checksum; compare the Release of {tool.name} with its files")
-            if tool.pinned_checksums().get(name, published[name]) != published[name]:
-                raise ToolError(f"the published checksum of {name} differs from the pinned one; find out why")
-        (tool.folder / PINNED_CHECKSUMS).write_text("".join(f"{published[name]}  {name}\n" for name in archives))
+        _write_pins(tool.folder, {name: published[name] for name in archives})
+
+
+def pin_plugins(host: str) -> None:
+    """Download each plugin's archives, and pin their checksums. Raises UnavailableError, or ToolError for a change."""
+    checksums = {}
+    for plugin in plugins.PLUGINS:
+        for name in plugin.archives().values():
+            digest = hashlib.sha256()
+            for chunk in read_chunks(plugin.url(host, name), timeout=30, limit=2**30, secure_only=True):
+                digest.update(chunk)
+            checksums[name] = digest.hexdigest()
+    _write_pins(plugins.PINS_FOLDER, checksums)
+
+
+def _write_pins(folder: Path, checksums: Mapping[str, str]) -> None:
+    for name, pinned in read_pins(folder).items():
+        if checksums.get(name, pinned) != pinned:
+            raise ToolError(f"the published checksum of {name} differs from the pinned one; find out why")
+    (folder / PINNED_CHECKSUMS).write_text("".join(f"{checksum}  {name}\n" for name, checksum in checksums.items()))
+
+
+def required_archives() -> Iterator[tuple[Path, str]]:
+    """Yield each archive that a release must pin, after the folder of its pin."""
+    for tool in _TOOLS:
+        if tool.release:
+            yield from ((tool.folder, name) for name in tool.release.archives(tool.version).values())
+    for plugin in plugins.PLUGINS:
+        yield from ((plugins.PINS_FOLDER, name) for name in plugin.archives().values())
+
+
+def _check() -> None:
+    missing = [name for folder, name in required_archives() if name not in read_pins(folder)]
+    missing += unpinned_images(_ROOT)
+    if missing:
+        heading = "a release needs pins for these downloads; run `python -m tools.release.checksums`, and commit them:"
+        raise ToolError("\n  ".join([heading, *missing]))
+
+
+def _pin_all() -> None:
+    host = download_host()
+    if not host:
+        raise ToolError(f"{DOWNLOADS_VARIABLE} is off; unset it to read the published checksums")
+    pin(_TOOLS, host)
+    pin_plugins(host)
+    pin_images(_ROOT)
 
 
 if __name__ == "__main__":
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--check", action="store_true", help="list the missing pins")
     try:
-        if not (mirror := download_host()):
-            sys.exit(f"{DOWNLOADS_VARIABLE} is off; unset it to read the published checksums")
-        pin([*TOOLS.values(), OLDER_ETCD], mirror)
+        if not parser.parse_args().check:
+            _pin_all()
+        _check()
     except (ToolError, UnavailableError) as error:
         sys.exit(str(error))

@@ -5,9 +5,9 @@ import shutil
 from importlib.metadata import PackageNotFoundError, version
 from pathlib import Path
 
-from talos_stacks.topology.platforms import PROVIDERS
+from talos_stacks.pulumi_cli.tools.plugins import PLUGINS, plugin_cache
 
-PACKAGES = {"talos": "pulumiverse-talos", **{item.package: item.distribution for item in PROVIDERS.values()}}
+PACKAGES = {plugin.name: plugin.distribution for plugin in PLUGINS}
 """The Python SDK of each provider. Its version determines the plugin's version."""
 
 
@@ -16,8 +16,7 @@ def find(name: str = "talos") -> Path | None:
     program = f"pulumi-resource-{name}"
     if path := shutil.which(program):
         return Path(path)
-    home = Path(os.environ.get("PULUMI_HOME") or Path.home() / ".pulumi")
-    installed = home / "plugins" / f"resource-{name}-v{package_version(name)}" / program
+    installed = plugin_cache() / f"resource-{name}-v{package_version(name)}" / program
     return installed if os.access(installed, os.X_OK) else None
 
 

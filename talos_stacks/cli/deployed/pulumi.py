@@ -14,7 +14,7 @@ from talos_stacks.pulumi_cli.command import NODE_COMMANDS
 from talos_stacks.pulumi_cli.lock_holders import require_unlocked
 from talos_stacks.pulumi_cli.organization import qualify
 from talos_stacks.pulumi_cli.shims import with_language_host
-from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack
+from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack, prepare_run
 from talos_stacks.topology.node_ranges import mapping
 
 _NO_VARIABLES: Mapping[str, str] = {}
@@ -42,6 +42,7 @@ def run(stack: StackFile, *arguments: str, environment: Mapping[str, str] = _NO_
         target = PulumiStack(executable, stack.name, stack.folder)
         target.require_safe_start(command, variables)
         require_unlocked(target)
+        variables |= prepare_run(executable, command, stack.folder)
     code = None
     if arguments[0] in NODE_COMMANDS:
         code = port_forwards.run_with_open_ports(executable, command, stack.folder, variables)

@@ -26,7 +26,7 @@ def restore_environment(folder: Path) -> None:
     """Link the .venv that a fresh clone lacks, but only if this is the release that the project pins."""
     if (folder / ".venv").exists():
         return
-    # Pulumi creates a .venv that is still missing from requirements.txt, and `check` reports an invalid lock file.
+    # `make setup` creates a .venv that is still missing, and `check` reports an invalid lock file.
     with contextlib.suppress(OSError, ValueError, KeyError, TypeError, RecursionError):
         if json.loads((folder / LOCK_FILE).read_bytes())["version"] == installed_release():
             link_environment(folder)

@@ -15,7 +15,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from talos_stacks.pulumi_cli.tools.build import BuildPlan, ToolError, build
-from talos_stacks.pulumi_cli.tools.release import PINNED_CHECKSUMS, Release, current_platform, parse_checksums
+from talos_stacks.pulumi_cli.tools.release import Release, current_platform, read_pins
 from talos_stacks.pulumi_cli.tools.settings import (
     DOWNLOADS_VARIABLE,
     FALLBACK_VARIABLE,
@@ -64,8 +64,7 @@ class Tool:
 
     def pinned_checksums(self) -> dict[str, str]:
         """Return the SHA-256 of each pinned archive."""
-        path = self.folder / PINNED_CHECKSUMS
-        return parse_checksums(path.read_text()) if path.exists() else {}
+        return read_pins(self.folder)
 
 
 PULUMI = Tool(

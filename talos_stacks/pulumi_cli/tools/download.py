@@ -21,6 +21,7 @@ from talos_stacks.pulumi_cli.tools.transfer import UnavailableError, read_chunks
 
 _MIB = 1024 * 1024
 _PROGRESS_INTERVAL = 5.0  # seconds
+_FIX = f"nothing was installed. Check your proxy and the mirror in {DOWNLOADS_VARIABLE}, or set it to off"
 
 
 @dataclass(frozen=True)
@@ -58,7 +59,8 @@ def download(plan: DownloadPlan, report: Callable[[str], None]) -> None:
         unpacked = staging / folder.name
         unpacked.mkdir(parents=True)
         try:
-            report(f"==> downloading {plan.archive}, once")
+            caveat = "" if plan.checksum else "; no checksum is pinned for it, so only damage is detected"
+            report(f"==> downloading {plan.archive}, once{caveat}")
             _fetch_verified(plan, staging / plan.archive, report)
             _unpack(staging / plan.archive, plan.release.programs, unpacked)
             if not plan.is_usable(unpacked / plan.program.name):
@@ -80,24 +82,32 @@ def published_checksums(release: Release, version: str, host: str, timeout: floa
 
 def _fetch_verified(plan: DownloadPlan, path: Path, report: Callable[[str], None]) -> None:
     """Save the archive at ``path``. Raises ToolError if its checksum is wrong or unknown."""
-    fix = f"nothing was installed. Check your proxy and the mirror in {DOWNLOADS_VARIABLE}, or set it to off"
     source = "talos-stacks" if plan.checksum else plan.release.checksums_name.format(version=plan.version)
     expected = plan.checksum or published_checksums(plan.release, plan.version, plan.host, plan.timeout).get(path.name)
     if not expected:
-        raise ToolError(f"{source} has no checksum for {plan.archive}; {fix}")
-    url = plan.release.url(plan.host, plan.version, plan.archive)
+        raise ToolError(f"{source} has no checksum for {plan.archive}; {_FIX}")
+    actual = save(plan.release.url(plan.host, plan.version, plan.archive), path, plan.timeout, report)
+    require_checksum(plan.archive, actual, expected, source)
+
+
+def save(url: str, path: Path, timeout: float, report: Callable[[str], None]) -> str:
+    """Download a file, and return its SHA-256. Raises UnavailableError."""
     digest, reported = hashlib.sha256(), time.monotonic()
     with path.open("wb") as file:
-        for chunk in read_chunks(url, timeout=plan.timeout, limit=1024 * _MIB):
+        for chunk in read_chunks(url, timeout=timeout, limit=1024 * _MIB):
             file.write(chunk)
             digest.update(chunk)
             if time.monotonic() - reported > _PROGRESS_INTERVAL:
                 report(f"  {file.tell() // _MIB:5} MiB")
                 reported = time.monotonic()
-    if digest.hexdigest() != expected:
+    return digest.hexdigest()
+
+
+def require_checksum(archive: str, actual: str, expected: str, source: str = "talos-stacks") -> None:
+    """Raise ToolError if an archive's SHA-256 is not the one that ``source`` has for it."""
+    if actual != expected:
         raise ToolError(
-            f"{plan.archive} has the wrong checksum: its SHA-256 is {digest.hexdigest()}, but {source} expects"
-            f" {expected}; {fix}"
+            f"{archive} has the wrong checksum: its SHA-256 is {actual}, but {source} expects {expected}; {_FIX}"
         )
 
 

@@ -4,12 +4,13 @@ import platform
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass
+from pathlib import Path
 
 GITHUB = "https://github.com"
 PLATFORMS = ("linux-amd64", "linux-arm64", "darwin-amd64", "darwin-arm64")
 """The platforms that have downloads, as Go names them."""
 PINNED_CHECKSUMS = "SHA256SUMS"
-"""The file beside a tool's go.mod that pins its archives. ``python -m tools.release.checksums`` writes it."""
+"""The file that pins the archives of a tool, or of the plugins. ``python -m tools.release.checksums`` writes it."""
 _ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64"}
 
 
@@ -33,8 +34,8 @@ class Release:
         return dict(zip(PLATFORMS, names, strict=True))
 
     def url(self, host: str, version: str, name: str) -> str:
-        """Return the URL of a file, on GitHub or on a mirror that has the same paths."""
-        return f"{host}/{self.repository}/releases/download/v{version}/{name.format(version=version)}"
+        """Return the URL of one of the release's files."""
+        return asset_url(host, self.repository, version, name.format(version=version))
 
     def page(self, version: str) -> str:
         """Return the URL of the page from which users can install the release themselves."""
@@ -50,3 +51,14 @@ def current_platform() -> str:
 def parse_checksums(text: str) -> dict[str, str]:
     """Return the SHA-256 of each file in the output of ``sha256sum``."""
     return {name: digest.lower() for digest, name in re.findall(r"^([0-9a-fA-F]{64}) [ *](\S+)\r?$", text, re.M)}
+
+
+def read_pins(folder: Path) -> dict[str, str]:
+    """Return the SHA-256 of each archive that is pinned in a folder."""
+    path = folder / PINNED_CHECKSUMS
+    return parse_checksums(path.read_text()) if path.exists() else {}
+
+
+def asset_url(host: str, repository: str, version: str, name: str) -> str:
+    """Return the URL of a release's file, on GitHub or on a mirror that has the same paths."""
+    return f"{host}/{repository}/releases/download/v{version}/{name}"

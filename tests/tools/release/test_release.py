@@ -1,5 +1,6 @@
 """Build the release artifacts from a copy of the checkout, and install them without network access."""
 
+import hashlib
 import json
 import os
 import re
@@ -9,18 +10,27 @@ import subprocess
 import sys
 import tomllib
 from pathlib import Path
+from zipfile import ZipFile
 
 import pytest
 
 from talos_stacks.cli.deployed.plugins import PACKAGES
-from talos_stacks.pulumi_cli.tools import PULUMI
+from talos_stacks.pulumi_cli.tools import PULUMI, ToolError
 from tests.checkout import ROOT
+from tests.pulumi_cli.mirror import running_mirror
 from tools.release.bundle import populate
+from tools.release.checksums import required_archives
+from tools.release.images import FILES, pin_images, unpinned_images
 
 WHEELS = ROOT / "dist/wheels"
 DISK = "/dev/disk/by-path/pci-0000:00:17.0-ata-1"
 ANSWERS = {"controlplanes": "10.41.0.111", "network.vip": "10.41.0.5", "nodes.installDisk": DISK}
 SET_OPTIONS = [f"--set={key}={value}" for key, value in ANSWERS.items()]
+MANIFESTS = (
+    "/v2/library/python/manifests/3.13-trixie",
+    f"/v2/pulumi/pulumi/manifests/{PULUMI.version}-nonroot",
+    f"/v2/pulumi/pulumi-python-3.13/manifests/{PULUMI.version}",
+)
 OFFLINE = ["unshare", "--user", "--map-root-user", "--net", "env", "TALOS_STACKS_DOWNLOADS=off"]
 
 
@@ -37,14 +47,75 @@ def copy(tmp_path: Path) -> Path:
     return folder
 
 
+def add_made_up_pins(copy: Path) -> None:
+    for folder, name in required_archives():
+        with (copy / folder.relative_to(ROOT) / "SHA256SUMS").open("a") as pins:
+            pins.write(f"{'0' * 64}  {name}\n")
+    with running_mirror() as registry:
+        registry.files = dict.fromkeys(MANIFESTS, b"{}")
+        pin_images(copy, registry.url)
+
+
+def test_release_requires_all_pins_and_the_published_key(copy: Path, tmp_path: Path) -> None:
+    def errors() -> list[str]:
+        result = subprocess.run([copy / "tools/release/build", key], capture_output=True, text=True)
+        assert result.returncode == 1 and not (copy / "dist").exists()
+        return result.stderr.splitlines()
+
+    key = tmp_path / "key"
+    subprocess.run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", key], check=True)
+    add_made_up_pins(copy)
+    assert errors()[0].startswith("SECURITY.md does not name the signing key; add its fingerprint SHA256:")
+    for folder in ("tools", "tools/pulumi"):
+        (copy / "talos_stacks/pulumi_cli" / folder / "SHA256SUMS").unlink()
+    (copy / "pipelines/gitlab.yml").write_text("job:\n  image: python:3\n")
+    heading, *missing = errors()
+    assert "run `python -m tools.release.checksums`" in heading and len(missing) == 4 + 16 + 1
+    assert missing[-1] == "  python:3 in pipelines/gitlab.yml"
+
+
+def test_images_are_pinned_to_the_digest_of_their_manifest(tmp_path: Path) -> None:
+    for name in FILES:
+        (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
+        shutil.copy(ROOT / name, tmp_path / name)
+    with running_mirror() as registry:
+
+        def manifest(request):
+            challenge = f'Bearer realm="{registry.url}/token",service="hub"'
+            if request.headers["Authorization"] == "Bearer anonymous":
+                request.reply(200, request.path.encode())
+            else:
+                request.reply(401, headers=[("WWW-Authenticate", challenge)])
+
+        with pytest.raises(ToolError, match="cannot read the digest of python:"):
+            pin_images(tmp_path, registry.url)
+        registry.files = {"/token?service=hub": b'{"token": "anonymous"}', **dict.fromkeys(MANIFESTS, manifest)}
+        pin_images(tmp_path, registry.url)
+        pin_images(tmp_path, registry.url)
+    for name, path in zip(FILES, MANIFESTS, strict=True):
+        digests = re.findall(r"@sha256:(\S+)", (tmp_path / name).read_text())
+        assert digests == [hashlib.sha256(path.encode()).hexdigest()]
+    assert list(unpinned_images(tmp_path)) == []
+
+
 @pytest.mark.needs("wheels")
 def test_release_has_wheel_sbom_and_signed_checksums(copy: Path, tmp_path: Path) -> None:
     changelog = (copy / "CHANGELOG.md").read_text()
     (copy / "CHANGELOG.md").write_text(changelog + "\n## 0.0.9\n")
     key = tmp_path / "key"
     subprocess.run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", key], check=True)
+    add_made_up_pins(copy)
+    public_key = subprocess.check_output(["ssh-keygen", "-l", "-f", key], text=True)
+    with (copy / "SECURITY.md").open("a") as policy:
+        policy.write(public_key)
     subprocess.run([copy / "tools/release/build", key], check=True, capture_output=True)
     release = copy / "dist/release"
+    (command,) = re.findall(r"```console\n(.*?)```", (ROOT / "SECURITY.md").read_text(), re.S)
+    assert subprocess.check_output(["bash", "-ec", command], cwd=release, text=True).split()[1] == public_key.split()[1]
+    with ZipFile(next(release.glob("*.whl"))) as wheel:
+        assert {"talos_stacks/pulumi_cli/tools/SHA256SUMS", "talos_stacks/data/requirements-build.txt"} <= {
+            *wheel.namelist()
+        }
     (commands,) = re.findall(r"```console\n(ssh-keygen .*?)```", (ROOT / "docs/how-to/install.md").read_text(), re.S)
     subprocess.run(["bash", "-ec", commands], cwd=release, check=True)
     assert len((release / "SHA256SUMS").read_text().splitlines()) == 3
@@ -69,7 +140,7 @@ def test_release_requires_changelog_section(copy: Path) -> None:
 def test_image_has_pinned_pulumi_version_and_all_plugins() -> None:
     text = (ROOT / "tools/release/Dockerfile").read_text()
     operator = (ROOT / "pipelines/operator.yaml").read_text()
-    assert re.findall(r"pulumi/pulumi\S*:([\d.]+)\S*$", f"{text}\n{operator}", re.M) == [PULUMI.version] * 2
+    assert re.findall(r"pulumi/pulumi[^\s:]*:([\d.]+)\S*$", f"{text}\n{operator}", re.M) == [PULUMI.version] * 2
     assert dict(re.findall(r"&& plugin (\S+) (\S+)", text)) == PACKAGES
 
 
@@ -79,7 +150,9 @@ def test_image_and_operator_run_as_users_with_an_account() -> None:
     (user_id,) = re.findall(r"^USER (\d+)", text, re.M)
     (name,) = re.findall(rf"useradd --uid {user_id} .*--create-home (\S+)", text)
     assert f"ENV USER={name} HOME=/home/{name} " in text, "for `docker run --user`"
-    assert re.search(r"image: pulumi/pulumi:\S+-nonroot$", (ROOT / "pipelines/operator.yaml").read_text(), re.M)
+    assert re.search(
+        r"image: &image pulumi/pulumi:\S+-nonroot(@\S+)?$", (ROOT / "pipelines/operator.yaml").read_text(), re.M
+    )
 
 
 def test_image_does_not_copy_checkout_into_layer() -> None:

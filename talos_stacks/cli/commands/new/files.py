@@ -7,13 +7,17 @@ from typing import Any
 
 from talos_stacks.cli.commands import schema
 from talos_stacks.cli.commands.new import requirements
+from talos_stacks.cli.output.terminal import warn
 from talos_stacks.machineconfig.built_in import built_in_digests, fingerprints
 from talos_stacks.migration import yaml_writer
 from talos_stacks.migration.yaml_writer import Commented
-from talos_stacks.project import DATA, LOCK_FILE, PROJECT
+from talos_stacks.project import DATA, LOCK_FILE, PROJECT, install_packages
 from talos_stacks.project.lock import ProjectLock, digest
 
 LAUNCHER = "provider/pulumi-resource-talos-lifecycle"
+INSTALLER = "install_packages.py"
+REQUIREMENTS_FILES = (install_packages.HASHES, requirements.FILE)
+"""The files whose content depends on the source of the release and on the user's own requirements."""
 EXECUTABLES = (LAUNCHER, "pipelines/run")
 _TEMPLATES = Path(__file__).parent / "project"
 _DOC_SUFFIXES = (".md", ".png", ".svg", ".jpg", ".jpeg", ".gif", ".webp")
@@ -30,7 +34,8 @@ def project_files() -> dict[str, bytes]:
     copied = ("stacks.mk", "renovate.json", LAUNCHER, "patches/README.md", *_shipped("pipelines"), *docs)
     return {
         **{path.name.replace("gitignore", ".gitignore"): path.read_bytes() for path in templates},
-        requirements.FILE: "\n".join([*requirements.release_lines(), *requirements.release_pins(), ""]).encode(),
+        **{name: text.encode() for name, text in requirements.requirement_files(requirements.release_lines()).items()},
+        INSTALLER: Path(install_packages.__file__).read_bytes(),
         schema.FILE.as_posix(): schema.schema_text().encode(),
         **{name: (DATA / name).read_bytes() for name in copied},
     }
@@ -42,7 +47,7 @@ def _shipped(folder: str) -> Iterator[str]:
 
 def release_lock(files: Mapping[str, bytes]) -> ProjectLock:
     """Return the lock of a project that has the installed release's ``files``."""
-    digests = {name: digest(content) for name, content in files.items() if name != requirements.FILE}
+    digests = {name: digest(content) for name, content in files.items() if name not in REQUIREMENTS_FILES}
     return ProjectLock(
         version=importlib.metadata.distribution(PROJECT).version,
         built_in_patches=dict(fingerprints()),
@@ -62,6 +67,8 @@ def write_project(folder: Path) -> None:
             path.chmod(0o755)
     for layer in ("all", "controlplane", "worker"):  # scripts write their patches there without creating the folder
         (folder / "patches" / layer).mkdir(exist_ok=True)
+    for finding in requirements.unverified_entries(files[requirements.FILE].decode()):
+        warn(str(finding))
 
 
 def stack_file(cluster: Mapping[str, Any]) -> str:

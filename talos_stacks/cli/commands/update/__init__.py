@@ -11,13 +11,15 @@ from pathlib import Path
 from talos_stacks.cli.commands.new import requirements
 from talos_stacks.cli.commands.update.changes import check_unchanged, commit, read_file, staged
 from talos_stacks.cli.commands.update.environment import EnvironmentAction, prepared_environment, switch_environment
+from talos_stacks.cli.commands.update.missing_fixes import find_missing_fixes
 from talos_stacks.cli.commands.update.plan import UpdatePlan, plan_update
-from talos_stacks.cli.commands.update.report import report_lines
+from talos_stacks.cli.commands.update.report import report_lines, section
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import Parsers, add_command, resolve_project
 from talos_stacks.cli.output.confirm import add_yes_option, confirm
 from talos_stacks.cli.output.terminal import print_progress, print_result, warn
 from talos_stacks.cli.project.workflows import unguarded_workflows
+from talos_stacks.project.install_packages import HASHES
 
 _SUMMARY = "update a project to the installed release"
 _ABOUT = """Update a project to the installed release of talos-stacks: the pins in requirements.txt, the Makefile and
@@ -53,10 +55,12 @@ def run(options: argparse.Namespace) -> int:
     for finding in unguarded_workflows(folder):
         warn(str(finding))
     plan = plan_update(folder)
-    if plan.is_empty and not plan.conflicts:
+    missing = list(find_missing_fixes(folder, plan.files))
+    if plan.is_empty and not plan.conflicts and not missing:
         print_result(f"{folder} is up to date with talos-stacks {plan.version}")
         return 0
-    print_result("\n".join(report_lines(plan)))
+    heading = "security fixes that the update cannot make for you:"
+    print_result("\n".join([*report_lines(plan), *section(heading, map(str, missing))]))
     if not (options.dry_run or plan.is_empty):
         confirm(options, f"\nThis updates {folder} to talos-stacks {plan.version}.", "update")
         _apply(folder, plan)
@@ -78,11 +82,13 @@ def _reject_checkout(folder: Path) -> None:
 def _apply(folder: Path, plan: UpdatePlan) -> None:
     """Prepare everything that can fail, then switch .venv, then the files: an older release cannot read the result."""
     with staged(folder, plan.files) as pairs:
-        pins = folder / requirements.FILE
-        new_pins = next((temporary for temporary, target in pairs if temporary and target == pins), pins)
+        pins, hashes = folder / requirements.FILE, folder / HASHES
+        updated = {target: temporary for temporary, target in pairs}
+        new_pins = updated.get(pins) or pins
+        new_hashes = updated.get(hashes, hashes if hashes.exists() else None)
         if plan.environment is EnvironmentAction.REBUILD:
             print_progress("building the new .venv")
-        with prepared_environment(folder, plan.environment, new_pins) as environment:
+        with prepared_environment(folder, plan.environment, new_pins, new_hashes) as environment:
             check_unchanged(folder, plan.files)
             if environment is not None:
                 switch_environment(folder, environment)

@@ -10,7 +10,7 @@ import shutil
 import subprocess
 import sys
 import tempfile
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from enum import Enum
 from pathlib import Path
@@ -19,6 +19,7 @@ from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.environment import runs_in_virtualenv
 from talos_stacks.machineconfig.built_in import built_in_patches
 from talos_stacks.project import PACKAGE
+from talos_stacks.project.install_packages import install
 
 _VENV = ".venv"
 _BUILDS = ".venvs"
@@ -60,7 +61,9 @@ def _has_this_release(environment: Path) -> bool:
 
 
 @contextmanager
-def prepared_environment(project: Path, action: EnvironmentAction, requirements: Path) -> Iterator[Path | None]:
+def prepared_environment(
+    project: Path, action: EnvironmentAction, requirements: Path, hashes: Path | None
+) -> Iterator[Path | None]:
     """Yield the target for ``switch_environment``, building it first if needed. An unused build is removed."""
     if action is not EnvironmentAction.REBUILD:
         yield Path(sys.prefix) if action is EnvironmentAction.LINK else None
@@ -71,22 +74,24 @@ def prepared_environment(project: Path, action: EnvironmentAction, requirements:
     environment = Path(tempfile.mkdtemp(prefix="venv-", dir=builds))
     try:
         environment.chmod(builds.stat().st_mode)
-        _build(project, environment, requirements)
+        _build(project, environment, requirements, hashes)
         yield environment.relative_to(project)
     finally:
         if Path(os.path.realpath(project / _VENV)) != environment.resolve():
             shutil.rmtree(environment, ignore_errors=True)
 
 
-def _build(project: Path, environment: Path, requirements: Path) -> None:
-    pip = [str(environment / "bin/python"), "-m", "pip", "install", "--quiet", "--disable-pip-version-check"]
-    steps: dict[str, list[str | Path]] = {
-        "python -m venv": [sys.executable, "-m", "venv", environment],
-        "pip install": [*pip, "-r", requirements],
-        "the new talos-stacks": [environment / "bin/talos-stacks", "update", "--help"],
+def _build(project: Path, environment: Path, requirements: Path, hashes: Path | None) -> None:
+    def run(*command: str | Path) -> int:
+        return subprocess.run(command, cwd=project, stdout=subprocess.DEVNULL, check=False).returncode  # noqa: S603
+
+    steps: dict[str, Callable[[], int]] = {
+        "python -m venv": lambda: run(sys.executable, "-m", "venv", environment),
+        "pip install": lambda: install(environment / "bin/python", requirements, hashes, project),
+        "the new talos-stacks": lambda: run(environment / "bin/talos-stacks", "update", "--help"),
     }
-    for name, command in steps.items():
-        if subprocess.run(command, cwd=project, stdout=subprocess.DEVNULL, check=False).returncode:  # noqa: S603
+    for name, step in steps.items():
+        if step():
             hint = "fix the error above, or remove .venv so that the update links to the environment of this command"
             raise CliError(f"cannot rebuild .venv: {name} failed; nothing was updated\n{hint}")
 

@@ -5,15 +5,16 @@ from collections.abc import Mapping
 from pathlib import Path, PurePosixPath
 
 from talos_stacks.cli.commands.new import requirements
-from talos_stacks.cli.commands.new.files import LAUNCHER
+from talos_stacks.cli.commands.new.files import INSTALLER, LAUNCHER, REQUIREMENTS_FILES
 from talos_stacks.cli.commands.update.changes import Changes, FileChange, is_linked, read_file
 from talos_stacks.cli.commands.update.requirements import merge_requirements
 from talos_stacks.project.lock import ProjectLock, digest, file_history
 
 MERGE_FOLDER = "out/talos-stacks-update"
 """Where the release's version of a file goes if the user has changed the file."""
-_REQUIRED = ("Makefile", "stacks.mk", "__main__.py", LAUNCHER)
+_REQUIRED = ("Makefile", "stacks.mk", "__main__.py", LAUNCHER, INSTALLER)
 """Files that are restored if they are missing. Any other file that the user deleted stays deleted."""
+_RUN_WITH_SECRETS = ("pipelines/", "Makefile", INSTALLER)
 _PULUMI_VERSION = re.compile(rb"^requiredPulumiVersion:([^\r\n]*)", re.MULTILINE)
 _MINIMUM = re.compile(rb"""\s*["']?>=\s*v?(\d+)\.(\d+)\.(\d+)["']?\s*(?:#.*)?""")
 
@@ -23,7 +24,7 @@ def plan_managed_files(project: Path, release: Mapping[str, bytes], lock: Projec
     planner = _Planner(project, lock)
     planner.update_requirements()
     for name, content in release.items():
-        if name != requirements.FILE:
+        if name not in REQUIREMENTS_FILES:
             planner.update(name, content)
     planner.remove_all_but(release)
     return planner.changes
@@ -42,10 +43,15 @@ class _Planner:
 
     def update_requirements(self) -> None:
         old = read_file(self._project, requirements.FILE)
-        text, notes = merge_requirements((old or b"").decode("utf-8-sig", "surrogateescape"), self._lock)
+        texts, notes = merge_requirements((old or b"").decode("utf-8-sig", "surrogateescape"), self._lock)
         self.changes.notes += notes
-        if digest(new := text.encode("utf-8", "surrogateescape")) != digest(old or b""):
-            self._change(requirements.FILE, old, new)
+        for name in REQUIREMENTS_FILES:
+            old = read_file(self._project, name)
+            if name not in texts:
+                if old is not None:
+                    self.changes.files.append(FileChange(name, old, None))
+            elif digest(new := texts[name].encode("utf-8", "surrogateescape")) != digest(old or b""):
+                self._change(name, old, new)
 
     def update(self, name: str, new: bytes) -> None:
         old = read_file(self._project, name)
@@ -86,7 +92,10 @@ class _Planner:
     def _offer(self, name: str, new: bytes, reason: str) -> None:
         """Leave a file as it is, and put the release's version where the user can merge it."""
         copy = f"{MERGE_FOLDER}/{name}"
-        self.changes.notes.append(f"{name} {reason} and is kept; merge the new version from {copy}")
+        note = f"{name} {reason} and is kept; merge the new version from {copy}"
+        if name.startswith(_RUN_WITH_SECRETS) and not name.endswith(".md"):
+            note += ". Until then, it lacks any security fix of this release"
+        self.changes.notes.append(note)
         if (old := read_file(self._project, copy)) != new:
             self.changes.files.append(FileChange(copy, old, new))
 

@@ -4,6 +4,7 @@ import difflib
 import re
 from collections.abc import Iterable, Iterator
 
+from talos_stacks.cli.commands.new.requirements import without_hashes
 from talos_stacks.cli.commands.update.changes import FileChange
 from talos_stacks.cli.commands.update.impact import UpdateImpact
 from talos_stacks.cli.commands.update.managed_files import MERGE_FOLDER
@@ -11,6 +12,7 @@ from talos_stacks.cli.commands.update.plan import UpdatePlan
 from talos_stacks.cli.output.terminal import colorize
 from talos_stacks.findings import URL_CREDENTIALS, plural
 from talos_stacks.project import LOCK_FILE
+from talos_stacks.project.install_packages import HASHES, REQUIREMENTS
 
 _HAVE_USER_LINES = ("requirements.txt", "Pulumi.yaml")
 """Files whose diff has no context lines, because the user's lines may contain credentials."""
@@ -39,9 +41,12 @@ def report_lines(plan: UpdatePlan) -> Iterator[str]:
 def _file_lines(change: FileChange) -> Iterator[str]:
     action = "create" if change.old is None else "delete" if change.new is None else "update"
     yield f"{colorize(action, 'bold')} {change.name}"
-    if change.old is None or change.new is None or change.name in (LOCK_FILE, "patches/README.md"):
+    if change.old is None or change.new is None or change.name in (LOCK_FILE, HASHES, "patches/README.md"):
         return
-    yield from diff_lines(change.old, change.new, context=0 if change.name in _HAVE_USER_LINES else 2)
+    old, new = change.old, change.new
+    if change.name == REQUIREMENTS:  # its hashes would fill hundreds of lines
+        old, new = (without_hashes(content.decode(errors="replace")).encode() for content in (old, new))
+    yield from diff_lines(old, new, context=0 if change.name in _HAVE_USER_LINES else 2)
 
 
 def diff_lines(before: bytes, after: bytes, *, context: int) -> Iterator[str]:

@@ -3,53 +3,65 @@
 import importlib.metadata
 import re
 
-from talos_stacks.cli.commands.new.requirements import FILE, LATEST_RELEASE, LOCAL_NOTE, release_lines, release_pins
+from talos_stacks.cli.commands.new.requirements import (
+    FILE,
+    LATEST_RELEASE,
+    LOCAL_NOTE,
+    UNKNOWN_NOTE,
+    WHEELS_ONLY,
+    entries_in,
+    package_of,
+    release_lines,
+    release_pins,
+    requirement_files,
+    without_hashes,
+)
 from talos_stacks.project import PROJECT
 from talos_stacks.project.lock import ProjectLock, file_history
 
-_GENERATED_COMMENTS = (LOCAL_NOTE, LATEST_RELEASE, "# Only this machine has it.")
-_NAME = re.compile(r"([A-Za-z0-9][\w.-]*)\s*(?:[\[=<>~!@;#]|$)")
+_GENERATED_COMMENTS = (LOCAL_NOTE, UNKNOWN_NOTE, LATEST_RELEASE, "# Only this machine has it.")
+_URL = re.compile(r"@ *([^\s#]+)")
 _LOCAL_URL = re.compile(r"@ *(?:git\+)?file:")
 
 
-def merge_requirements(text: str, lock: ProjectLock | None) -> tuple[str, list[str]]:
-    """Return the new text and notes for the user.
+def merge_requirements(text: str, lock: ProjectLock | None) -> tuple[dict[str, str], list[str]]:
+    """Return the new text of each requirements file by its name, and notes for the user.
 
     The lines that a release wrote are replaced, and the user's lines follow them. The user's version of a dependency
     wins, unless talos-stacks requires exactly one version of it: pip could then install nothing.
     """
     installed = importlib.metadata.distribution(PROJECT)
     pins = release_pins()
-    generated = {*pins, *file_history().pins, *(lock.pins if lock else ())}
-    exact = {_package(line) for line in installed.requires or () if "==" in line.partition(";")[0]}
-    pinned = set(map(_package, pins))
+    generated = {WHEELS_ONLY, *pins, *file_history().pins, *(lock.pins if lock else ())}
+    exact = {package_of(line) for line in installed.requires or () if "==" in line.partition(";")[0]}
+    pinned = set(map(package_of, pins))
     release, own, notes = [], [], []
-    for line in re.sub(r"\s*\\\r?\n\s*--hash=\S+", "", text).splitlines():
-        package = _package(line)
-        if package == PROJECT or line.startswith(_GENERATED_COMMENTS):
-            release.append(line)
-        elif line.strip() in generated:
+    for entry in entries_in(text):
+        package = package_of(entry)
+        if package == PROJECT or entry.startswith(_GENERATED_COMMENTS):
+            release.append(entry)
+        elif without_hashes(entry).strip() in generated:
             continue
         elif package in exact:
             notes.append(f"{FILE}: your version of {package} is replaced, because this release requires another one")
         else:
-            own.append(line)
+            own.append(entry)
             if package in pinned:
                 notes.append(f"{FILE}: your version of {package} is kept; remove it to use the tested version")
-    if not _is_shared_source(release, installed.version, lock):
+    requirement = "".join(entry for entry in release if package_of(entry) == PROJECT)
+    if _is_better_source(requirement, installed.version, lock):
+        release = [entry for entry in release if not entry.startswith((LOCAL_NOTE, UNKNOWN_NOTE))]
+    else:
         release = release_lines()
-    replaced = set(map(_package, own))
-    return "\n".join([*release, *(pin for pin in pins if _package(pin) not in replaced), *own, ""]), notes
+    return requirement_files(release, own), notes
 
 
-def _is_shared_source(lines: list[str], version: str, lock: ProjectLock | None) -> bool:
-    """Return whether the lines name a published source of the release that was installed here from a local path."""
-    requirement = "".join(line for line in lines if _package(line) == PROJECT)
-    is_same_release = lock is not None and lock.version == version and version in requirement
-    return is_same_release and not _LOCAL_URL.search(requirement) and any(map(_LOCAL_URL.search, release_lines()))
-
-
-def _package(line: str) -> str:
-    """Return the normalized name of the package that a line requires, or an empty string."""
-    match = _NAME.match(line.strip())
-    return re.sub(r"[-_.]+", "-", match[1]).lower() if match else ""
+def _is_better_source(requirement: str, version: str, lock: ProjectLock | None) -> bool:
+    """Return whether the project's line has a URL or a hash of this release that the installation does not know."""
+    url = _URL.search(requirement)
+    if url is None or _LOCAL_URL.search(requirement) or version not in requirement:
+        return False
+    lines = release_lines()
+    if UNKNOWN_NOTE in lines or f"{PROJECT} @ {url[1]}" in lines:
+        return True
+    return LOCAL_NOTE in lines and lock is not None and lock.version == version

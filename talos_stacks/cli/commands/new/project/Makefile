@@ -13,7 +13,7 @@ $(BIN)/talos-stacks:
 	@echo "==> Installing the Python packages in requirements.txt"
 	@rm -rf .venv
 	@python3 -m venv .venv
-	@$(BIN)/python -m pip install --quiet --disable-pip-version-check -r requirements.txt || { rm -rf .venv; exit 1; }
+	@$(BIN)/python -I install_packages.py || { rm -rf .venv; exit 1; }
 
 .PHONY: setup
 setup: $(BIN)/talos-stacks ## install talos-stacks in .venv; remove .venv first if requirements.txt has changed

@@ -1,0 +1,162 @@
+"""Pulumi gets only verified plugins, and installs no packages by itself."""
+
+import json
+import os
+import subprocess
+import sys
+from importlib.metadata import distribution
+from types import SimpleNamespace
+
+import pytest
+
+from talos_stacks.cli.commands.new.files import write_project
+from talos_stacks.cli.deployed import pulumi as interactive
+from talos_stacks.pulumi_cli import command, downloads
+from talos_stacks.pulumi_cli.downloads import NO_ACQUISITION
+from talos_stacks.pulumi_cli.shims import write_script
+from talos_stacks.pulumi_cli.stack import PulumiError, prepare_run, run_pulumi
+from talos_stacks.pulumi_cli.tools import ToolError, plugins
+from talos_stacks.pulumi_cli.tools.plugins import PLUGINS, install_plugins, is_verified
+from talos_stacks.pulumi_cli.tools.release import current_platform
+from tests.pulumi_cli.mirror import archive, printing, running_mirror
+from tools.release.checksums import pin_plugins
+
+TALOS = PLUGINS[0]
+TALOS_PATH = TALOS.url("", TALOS.archives()[current_platform()])
+SHIPPED_PINS = plugins.pinned_checksums()
+FAKE_PULUMI = f"""#!/bin/sh
+[ "$1" != plugin ] || exec mkdir -p "$PULUMI_HOME/plugins/resource-$4-v$5"
+echo "$1 ${NO_ACQUISITION}" | tee -a "$0.log"
+"""
+
+
+@pytest.fixture(autouse=True)
+def mirror(tmp_path, monkeypatch):
+    """A mirror with all plugins, whose checksums the release tooling has pinned."""
+    monkeypatch.setattr(plugins, "PINS_FOLDER", tmp_path)
+    monkeypatch.setenv("PULUMI_HOME", str(tmp_path / "home"))
+    monkeypatch.setenv("PULUMI_BACKEND_URL", f"file://{tmp_path}")
+    for name in [name for name in os.environ if name.lower().endswith("_proxy") or name == NO_ACQUISITION]:
+        monkeypatch.delenv(name)
+    monkeypatch.chdir(tmp_path)
+    downloads._install_once.cache_clear()
+    with running_mirror() as mirror:
+        monkeypatch.setenv("TALOS_STACKS_DOWNLOADS", mirror.url)
+        for plugin in PLUGINS:
+            for name in plugin.archives().values():
+                content = archive(name, {f"pulumi-resource-{plugin.name}": printing("released")})
+                mirror.files[plugin.url("", name)] = content
+        pin_plugins(mirror.url)
+        mirror.requests.clear()
+        yield mirror
+
+
+@pytest.fixture
+def fake(tmp_path, monkeypatch):
+    monkeypatch.setenv("PATH", "/usr/bin:/bin")
+    program = tmp_path / "bin/pulumi"
+    program.parent.mkdir()
+    program.write_text(FAKE_PULUMI)
+    program.chmod(0o755)
+    return program
+
+
+@pytest.mark.parametrize("plugin", PLUGINS, ids=lambda plugin: plugin.name)
+def test_plugin_is_the_one_that_its_sdk_asks_for(plugin):
+    sdk = distribution(plugin.distribution).locate_file(plugin.distribution.replace("-", "_"))
+    wanted = json.loads((sdk / "pulumi-plugin.json").read_text())
+    assert (wanted["name"], wanted["version"]) == (plugin.name, plugin.version)
+    server = wanted.get("server", "pulumi").removeprefix("github://api.github.com/")
+    assert plugin.repository in (server, f"{server}/pulumi-{plugin.name}")
+    assert not SHIPPED_PINS or {*plugin.archives().values()} <= {*SHIPPED_PINS}, "run tools.release.checksums"
+
+
+def test_unverified_copy_is_replaced_once_and_real_pulumi_finds_the_plugin(engine, mirror, monkeypatch):
+    monkeypatch.setenv("PATH", "/usr/bin:/bin")
+    program = TALOS.folder / "pulumi-resource-talos"
+    write_script(program, ["echo", "unverified"])
+    for _ in range(2):
+        install_plugins(engine, [TALOS], print)
+    assert subprocess.check_output([program], text=True) == "released\n" and mirror.requests == [TALOS_PATH]
+    listed = json.loads(run_pulumi(engine, "plugin", "ls", "--json").stdout)
+    assert [(plugin["name"], plugin["version"]) for plugin in listed] == [("talos", TALOS.version)]
+
+
+def test_plugin_with_a_wrong_checksum_stops_the_command(fake, mirror):
+    mirror.files[TALOS_PATH] = archive("other.tar.gz", {"pulumi-resource-talos": printing("other")})
+    with pytest.raises(PulumiError, match=r"pulumi-resource-talos-\S+ has the wrong checksum"):
+        run_pulumi(fake, "up")
+    assert not TALOS.folder.exists() and not fake.with_suffix(".log").exists()
+    with pytest.raises(ToolError, match="differs from the pinned one"):
+        pin_plugins(mirror.url)
+
+
+@pytest.mark.parametrize("way", ["captured", "interactive", "wrapper"])
+def test_every_way_to_run_pulumi_installs_the_plugins_and_stops_its_downloads(way, fake, tmp_path, monkeypatch):
+    if way == "captured":
+        run_pulumi(fake, "import")
+    elif way == "interactive":
+        monkeypatch.setattr(interactive, "pulumi_executable", lambda: fake)
+        monkeypatch.setattr(interactive, "require_unlocked", lambda _: None)
+        monkeypatch.setattr(interactive, "with_language_host", lambda variables, _: variables)
+        interactive.run(SimpleNamespace(name="prod", folder=tmp_path), "import")
+    else:
+        monkeypatch.setattr(os, "environ", dict(os.environ))
+        monkeypatch.setattr(os, "execv", lambda _, arguments: subprocess.run(arguments, env=os.environ).returncode)
+        monkeypatch.setattr(command, "ensure_tool", lambda *_: fake)
+        monkeypatch.setattr(command, "require_unlocked", lambda _: None)
+        monkeypatch.setattr(command.shims, "with_language_host", lambda variables, _: variables)
+        command.main(["import", "--stack", "prod"])
+    assert all(map(is_verified, PLUGINS))
+    assert fake.with_suffix(".log").read_text().splitlines()[-1] == "import true"
+
+
+@pytest.mark.parametrize(
+    ("arguments", "count"),
+    [
+        ("--color never pre", 4),
+        ("install", 4),
+        ("plugin install", 4),
+        ("plugin install resource talos", 1),
+        ("plugin install resource talos 1.0.0 --file mine.tar.gz", 0),
+        ("stack import", 0),
+    ],
+)
+def test_only_commands_that_would_download_plugins_install_them(arguments, count, fake, mirror):
+    assert prepare_run(fake, arguments.split()) == {NO_ACQUISITION: "true"}
+    assert len(mirror.requests) == count
+
+
+def test_impossible_download_is_reported_and_never_left_to_pulumi(fake, mirror, capsys):
+    mirror.files.clear()
+    TALOS.folder.mkdir(parents=True)
+    assert [run_pulumi(fake, "up").stdout for _ in range(2)] == ["up true\n"] * 2
+    errors = capsys.readouterr().err
+    assert errors.count("stays in use, and is not verified") == 1 and errors.count("a stack that needs it fails") == 3
+    assert not any(map(is_verified, PLUGINS))
+
+
+@pytest.mark.parametrize(
+    ("variables", "expected"),
+    [({"LAB_STACK": "lab"}, {}), ({"TALOS_STACKS_DOWNLOADS": "off"}, {NO_ACQUISITION: "true"})],
+)
+def test_lab_and_disabled_downloads_fetch_nothing(variables, expected, fake, mirror, monkeypatch):
+    for name, value in variables.items():
+        monkeypatch.setenv(name, value)
+    assert (prepare_run(fake, ["up"]), mirror.requests) == (expected, [])
+
+
+def test_checkout_without_pins_leaves_the_plugins_to_pulumi(fake, mirror, tmp_path, capsys):
+    (tmp_path / "SHA256SUMS").unlink()
+    assert (prepare_run(fake, ["up"]), mirror.requests, capsys.readouterr().err) == ({}, [], "")
+    assert not is_verified(TALOS)
+
+
+def test_real_language_host_never_gets_to_create_the_projects_environment(fake, tmp_path):
+    write_script(fake.with_name("pulumi-language-python"), ["true"])
+    write_project(project := tmp_path / "project")
+    with pytest.raises(PulumiError, match=r"has no \.venv.*run `make setup`"):
+        run_pulumi(fake, "preview", "--cwd", "project")
+    assert run_pulumi(fake, "stack", "ls", folder=project).returncode == 0
+    (project / ".venv").symlink_to(sys.prefix)
+    assert run_pulumi(fake, "preview", folder=project).returncode == 0
