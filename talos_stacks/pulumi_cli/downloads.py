@@ -9,12 +9,11 @@ from pathlib import Path
 from talos_stacks.project import LOCK_FILE, is_simulated
 from talos_stacks.pulumi_cli.flags import flag_names, parse_arguments
 from talos_stacks.pulumi_cli.shims import find_language_host
+from talos_stacks.pulumi_cli.start_guards import starts_plugins
 from talos_stacks.pulumi_cli.tools import ToolError
 from talos_stacks.pulumi_cli.tools.plugins import PLUGINS, Plugin, install_plugins, pinned_checksums
 
 NO_ACQUISITION = "PULUMI_DISABLE_AUTOMATIC_PLUGIN_ACQUISITION"
-_RUNS_PROGRAM = {"up", "update", "preview", "pre", "watch", "destroy", "down", "dn", "refresh", "import"}
-"""The commands, with their aliases, that start the language host and the providers."""
 
 
 def prepare_downloads(pulumi: Path, arguments: Sequence[str], project: Path) -> dict[str, str]:
@@ -23,13 +22,11 @@ def prepare_downloads(pulumi: Path, arguments: Sequence[str], project: Path) -> 
     flags = {*flag_names(arguments)}
     if is_simulated() or not words or flags & {"-h", "--help"}:  # the lab has its own plugins, and downloads none
         return {}
-    # The value of a global flag, as in `--color never up`, can precede the command.
-    runs_program = words[0] in _RUNS_PROGRAM or (arguments[0].startswith("-") and bool(_RUNS_PROGRAM & {*words}))
-    if runs_program:
+    if starts_plugins(arguments):
         _require_environment(pulumi, project)
     if not pinned_checksums():
         return {}
-    if runs_program or words == ["install"] or words == ["plugin", "install"]:
+    if starts_plugins(arguments) or words == ["install"] or words == ["plugin", "install"]:
         _install_once(pulumi, PLUGINS)
     elif words[:2] == ["plugin", "install"] and not flags & {"-f", "--file"}:
         _install_once(pulumi, tuple(plugin for plugin in PLUGINS if plugin.name in words))
