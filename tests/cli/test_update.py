@@ -159,7 +159,7 @@ def test_changed_and_deleted_files_are_left_alone(project: Path, update: Update)
     assert "Makefile has your changes and is kept; merge the new version from out/talos-stacks-update/Makefile" in out
     assert after["out/talos-stacks-update/Makefile"] == release_files.project_files()["Makefile"]
     assert b"s3://ours" in after["Pulumi.yaml"] and b"'>=3.274.1'" in after["Pulumi.yaml"]
-    assert "is up to date" in update()[1]
+    assert plan_update(project).is_empty and "\n  Makefile: runs pip with all variables" in update()[1]
 
 
 def test_lock_file_identifies_the_files_of_another_release(update: Update, run: Run, tmp_path: Path) -> None:

@@ -1,5 +1,6 @@
 """Pulumi gets only verified plugins, and installs no packages by itself."""
 
+import hashlib
 import json
 import os
 import subprocess
@@ -32,7 +33,7 @@ echo "$1 ${NO_ACQUISITION}" | tee -a "$0.log"
 
 @pytest.fixture(autouse=True)
 def mirror(tmp_path, monkeypatch):
-    """A mirror with all plugins, whose checksums the release tooling has pinned."""
+    """A mirror with all plugins, whose checksums are pinned."""
     monkeypatch.setattr(plugins, "PINS_FOLDER", tmp_path)
     monkeypatch.setenv("PULUMI_HOME", str(tmp_path / "home"))
     monkeypatch.setenv("PULUMI_BACKEND_URL", f"file://{tmp_path}")
@@ -46,8 +47,8 @@ def mirror(tmp_path, monkeypatch):
             for name in plugin.archives().values():
                 content = archive(name, {f"pulumi-resource-{plugin.name}": printing("released")})
                 mirror.files[plugin.url("", name)] = content
-        pin_plugins(mirror.url)
-        mirror.requests.clear()
+                with (tmp_path / "SHA256SUMS").open("a") as pins:
+                    pins.write(f"{hashlib.sha256(content).hexdigest()}  {name}\n")
         yield mirror
 
 
@@ -87,6 +88,14 @@ def test_plugin_with_a_wrong_checksum_stops_the_command(fake, mirror):
     with pytest.raises(PulumiError, match=r"pulumi-resource-talos-\S+ has the wrong checksum"):
         run_pulumi(fake, "up")
     assert not TALOS.folder.exists() and not fake.with_suffix(".log").exists()
+
+
+def test_release_tooling_pins_all_plugins_and_rejects_a_changed_one(mirror, tmp_path):
+    expected = plugins.pinned_checksums()
+    (tmp_path / "SHA256SUMS").unlink()
+    pin_plugins(mirror.url)
+    assert plugins.pinned_checksums() == expected and len(expected) == 16
+    mirror.files[TALOS_PATH] = b"changed"
     with pytest.raises(ToolError, match="differs from the pinned one"):
         pin_plugins(mirror.url)
 
