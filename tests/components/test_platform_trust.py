@@ -7,9 +7,10 @@ import pulumi
 import pytest
 from talos_stacks.components.state.previous import PreviousState
 
+from talos_stacks.internal_variables import CHECK_DELETION
 from talos_stacks.pulumi_state import MEMBERSHIP_TYPE
 from talos_stacks.topology import load
-from talos_stacks.topology.platform_trust import TRUST_PLATFORM, check_platform_trust
+from talos_stacks.topology.platform_trust import TRUST_PLATFORM, PlatformApi, check_platform_trust
 from tests.cli.doctor_platforms.support import diagnose, problems
 from tests.components.mocked import requests
 from tests.components.platforms.sites import SECRETS
@@ -65,6 +66,15 @@ def test_program_stops_before_it_creates_a_provider(kind: str, monkeypatch: pyte
         pulumi.RunError, match=f"{NEW} would receive the platform's credential, but the state has {OLD}"
     ):
         requests(cluster(kind, NEW), secrets=SECRETS, preview=True)
+
+
+def test_deletion_check_of_destroy_uses_the_settings_in_the_state(kind: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv(CHECK_DELETION, "yes")
+    monkeypatch.setattr(PreviousState, "resources", state(kind))
+    monkeypatch.setattr("talos_stacks.components.cluster.create_shared", shared := Mock(side_effect=pulumi.RunError))
+    with pytest.raises(pulumi.RunError):
+        requests(cluster(kind, NEW, insecure=True), secrets=SECRETS, preview=True)
+    assert PlatformApi.of_topology(shared.call_args.args[1].plan.topology) == PlatformApi(kind, OLD, insecure=False)
 
 
 def test_doctor_sends_nothing_to_a_changed_url(kind: str) -> None:
