@@ -55,6 +55,10 @@ config:
       gateway: { address: 203.0.113.10 }
       talosApi: { open: during-up } # the gateway forwards ports to the nodes while `talos-stacks up` runs; kubectl needs true or a VPN
       loadBalancer: LB-S
+    firewall: # also protects a new node until it has its config
+      talosApi: [198.51.100.7/32] # the public addresses that you and your CI connect from
+      kubernetesApi: [198.51.100.7/32]
+      workloads: { load-balancers: { tcp: [node-ports] } } # for Services of type LoadBalancer
     # These Instance types need an account with a verified identity (docs/how-to/scaleway.md#requirements).
     nodes: # system nodes run cluster add-ons; add nodes with `role: worker` for your own workloads
       - { name: staging-controlplane-01, role: controlplane, address: 172.16.20.11, type: PRO2-XXS }

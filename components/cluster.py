@@ -676,6 +676,7 @@ def _power_behavior(module: PlatformModule, shared: SharedResources) -> PowerBeh
         shared.obstacles.is_running,
         shared.obstacles.check_update,
         rewires=module.rewires,
+        is_unnoticed=module.is_unnoticed,
         confirm_update=shared.obstacles.confirm_update,
         is_kept_running=shared.obstacles.is_kept_running,
     )

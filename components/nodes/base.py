@@ -256,6 +256,11 @@ class PlatformModule(ABC):
         return False
 
     @staticmethod
+    def is_unnoticed(update: pulumi.ResourceHookArgs, /) -> bool:
+        """Return whether a machine's update changes nothing that a running node uses. It then needs no gate."""
+        return False
+
+    @staticmethod
     async def find_outage(args: OutageArgs, /) -> tuple[HostOutage, Sequence[Finding]]:
         """Return what offline hosts mean for this update, and an error for each machine that they prevent."""
         return HostOutage(), ()

@@ -48,6 +48,8 @@ class PowerBehavior:
     """Raises ``pulumi.RunError`` if the platform does not show the update of a node's machine."""
     is_kept_running: Callable[[str], Awaitable[bool]] | None = None
     """Returns whether the platform would start a node's machine again after Talos has shut down, as HA does."""
+    is_unnoticed: Callable[[pulumi.ResourceHookArgs], bool] = lambda _: False
+    """Returns whether an update changes nothing that a running node uses."""
 
 
 class MachineHooks(NodeHooks):
@@ -117,6 +119,8 @@ class MachineHooks(NodeHooks):
         return False
 
     async def _describe_change(self, args: pulumi.ResourceHookArgs, node: Node) -> NodeOperation:
+        if self._power.is_unnoticed(args) and node.name not in self._growing:
+            return NodeOperation(node, needs_slot=False)
         is_blank = node.name in self._blank_machines and not await self._probe.is_configured(node)
         if is_blank or await self._preparation.etcd_exists() is False:
             return NodeOperation(node, needs_slot=False)

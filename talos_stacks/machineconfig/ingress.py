@@ -47,6 +47,11 @@ class Ingress:
         return (*self._common_services(), *(self._control_plane_services() if self.node.is_controlplane else ()))
 
     @property
+    def talos_api(self) -> Opening:
+        """The Talos API. Operators need it, and so do the nodes, because control plane nodes proxy API calls."""
+        return Opening("talos-api", (TALOS_API_PORT,), _unique(self.topology.network.nodes, self._firewall.talos_api))
+
+    @property
     def _firewall(self) -> Firewall:
         return (
             self.topology.firewall or _ALLOW_ALL[any(network.version == 6 for network in self.topology.network.nodes)]
@@ -54,8 +59,7 @@ class Ingress:
 
     def _common_services(self) -> Iterator[Opening]:
         network, firewall = self.topology.network, self._firewall
-        # Operators, and the nodes, because control plane nodes proxy API calls.
-        yield Opening("talos-api", (TALOS_API_PORT,), _unique(network.nodes, firewall.talos_api))
+        yield self.talos_api
         # The nodes, pods such as metrics-server, and external monitoring.
         yield Opening("kubelet", (10250,), _unique(network.nodes, network.pod_subnets, firewall.kubelet))
         yield from self._pod_network()

@@ -1,16 +1,21 @@
 """What ``port_forwards`` needs from the gateway of any platform."""
 
+import asyncio
 from abc import ABC, abstractmethod
 from collections.abc import Collection, Iterable
 from contextlib import AbstractContextManager
 from typing import ClassVar, Self
 
 from talos_stacks.clients.scaleway.gateway import PortForward
+from talos_stacks.clients.talos import Client, TalosError
+from talos_stacks.ports import TALOS_API_PORT
 from talos_stacks.pulumi_cli.stack import PulumiStack
-from talos_stacks.pulumi_state import StateIndex
+from talos_stacks.pulumi_state import StateIndex, tokens
 from talos_stacks.topology import Topology
 from talos_stacks.topology.node import PortForwardMode
 from talos_stacks.topology.port_forwards import GatewayPort
+
+_PROBE_SECONDS = 5.0
 
 
 class PortForwardError(Exception):
@@ -32,7 +37,8 @@ class Gateway(ABC):
     closed_message: ClassVar[str]
     """Says that the leftover ports of ``{stack}`` were closed."""
 
-    def __init__(self) -> None:
+    def __init__(self, topology: Topology) -> None:
+        self._address = str(topology.platform.gateway_addresses[0])
         self.resetting: set[str] = set()
         """The addresses of the nodes that may be rebooting into maintenance mode, where no probe finds them yet."""
 
@@ -65,6 +71,28 @@ class Gateway(ABC):
 
     async def keep_existing(self) -> None:  # noqa: B027 - by default, no forward is meant to stay open
         """Let ``close`` leave the forwards that exist now and are meant to stay open. A lost state knows no node."""
+
+    async def _unprotected(self, forwards: Collection[PortForward], state: StateIndex) -> list[PortForward]:
+        """Return the forwards that may lead to a machine that asks for no client certificate."""
+        configured = {apply.input("node") for apply in state.existing(tokens.CONFIGURATION_APPLY).values()}
+        if not configured:
+            return list(forwards)
+        talos = [forward for forward in forwards if forward.private == TALOS_API_PORT]
+        # The state does not know of a reset until the next refresh.
+        answers = await asyncio.gather(*map(self._is_in_maintenance, talos))
+        return [
+            forward
+            for forward, is_in_maintenance in zip(talos, answers, strict=True)
+            if is_in_maintenance or forward.address not in configured - self.resetting
+        ]
+
+    async def _is_in_maintenance(self, forward: PortForward) -> bool:
+        try:
+            async with Client(self._address, None, port=forward.public, timeout=_PROBE_SECONDS) as client:
+                await client.version()
+        except TalosError:
+            return False
+        return True
 
 
 def as_forwards(ports: Iterable[GatewayPort]) -> frozenset[PortForward]:

@@ -8,20 +8,18 @@ from typing import Self, cast
 from talos_stacks.clients.openstack import CloudError
 from talos_stacks.clients.openstack_forwards import FloatingIp
 from talos_stacks.clients.scaleway.gateway import PortForward
-from talos_stacks.clients.talos import Client, TalosError
 from talos_stacks.machineconfig.security_groups import security_group_rules
 from talos_stacks.platform_clients import openstack_login, platform_client
 from talos_stacks.ports import KUBERNETES_API_PORT, TALOS_API_PORT
 from talos_stacks.pulumi_cli.gateway import Gateway, PortForwardError, as_forwards
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack
-from talos_stacks.pulumi_state import StateIndex, tokens
+from talos_stacks.pulumi_state import StateIndex
 from talos_stacks.topology import OpenStackSettings, Topology
 from talos_stacks.topology.node import PortForwardMode
 from talos_stacks.topology.platforms.openstack import PROVIDER
 from talos_stacks.topology.port_forwards import obsolete_ports
 
 _EVERYONE = "0.0.0.0/0"
-_PROBE_SECONDS = 5.0
 
 
 def _floating_ip(settings: OpenStackSettings, secret: str, state: StateIndex) -> FloatingIp:
@@ -62,7 +60,7 @@ class OpenStackGateway(Gateway):
     closed_message = "closed the port forwards of {stack} that only an update needs"
 
     def __init__(self, stack: PulumiStack, topology: Topology, secret: str, state: StateIndex) -> None:
-        super().__init__()
+        super().__init__(topology)
         self._stack = stack
         self._restricted_ports = {TALOS_API_PORT, KUBERNETES_API_PORT} - _public_ports(topology)
         self._obsolete = set(as_forwards(obsolete_ports(topology)))
@@ -122,7 +120,7 @@ class OpenStackGateway(Gateway):
     async def close(self, forwards: Collection[PortForward]) -> int:
         """Delete the forwards that must not outlast an update, and return how many existed."""
         if self._settings.port_forward_mode is True and not await self._find_open_rule():
-            forwards = set(await self._unprotected(forwards)) - self._kept
+            forwards = set(await self._unprotected(forwards, await self._read_state())) - self._kept
         else:
             forwards = {*forwards, *self._obsolete}
         # Unless `open` has run, no update of this process can have created a subnet.
@@ -138,30 +136,6 @@ class OpenStackGateway(Gateway):
                 return str(rule.id)
         self._restricted_ports = set()  # No update of this stack file adds such a rule.
         return ""
-
-    async def _unprotected(self, forwards: Collection[PortForward]) -> list[PortForward]:
-        """Return the forwards that may lead to a machine that asks for no client certificate."""
-        applies = (await self._read_state()).existing(tokens.CONFIGURATION_APPLY)
-        configured = {apply.input("node") for apply in applies.values()}
-        if not configured:
-            return list(forwards)
-        talos = [forward for forward in forwards if forward.private == TALOS_API_PORT]
-        # The state does not know of a reset until the next refresh.
-        answers = await asyncio.gather(*map(self._is_in_maintenance, talos))
-        return [
-            forward
-            for forward, is_in_maintenance in zip(talos, answers, strict=True)
-            if is_in_maintenance or forward.address not in configured - self.resetting
-        ]
-
-    async def _is_in_maintenance(self, forward: PortForward) -> bool:
-        address = str(self._settings.gateway_addresses[0])
-        try:
-            async with Client(address, None, port=forward.public, timeout=_PROBE_SECONDS) as client:
-                await client.version()
-        except TalosError:
-            return False
-        return True
 
     async def _find_subnet(self) -> str:
         """Return the ID of the nodes' subnet, or "" until the first update has created it.

@@ -4,7 +4,7 @@ The port forwards are not Pulumi resources, because a failed or interrupted upda
 opens them before Pulumi starts and keeps adding missing ones, since the first update creates the gateway itself. It
 closes them when Pulumi exits for any reason. See ADR 47.
 
-On OpenStack it does so with ``open: true`` as well, and then leaves the forwards to configured nodes open.
+With ``open: true``, it does so for the forwards to nodes in maintenance mode, and leaves the others open.
 """
 
 import asyncio

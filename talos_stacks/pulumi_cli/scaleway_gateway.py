@@ -1,5 +1,6 @@
 """The port forwards of a Scaleway stack. An open one exposes its node to the Internet."""
 
+import asyncio
 import contextlib
 from collections.abc import AsyncIterator, Collection, Iterator
 from http import HTTPStatus
@@ -9,34 +10,40 @@ from talos_stacks.clients.scaleway import ScalewayError
 from talos_stacks.clients.scaleway import gateway as api
 from talos_stacks.clients.scaleway.gateway import PortForward
 from talos_stacks.platform_clients import ScalewayLogin, platform_client
+from talos_stacks.ports import TALOS_API_PORT
 from talos_stacks.pulumi_cli.gateway import Gateway, PortForwardError
-from talos_stacks.pulumi_cli.stack import PulumiStack
+from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack
 from talos_stacks.pulumi_state import StateIndex
 from talos_stacks.topology import ScalewaySettings, Topology
 from talos_stacks.topology.node import PortForwardMode
 
 
 class ScalewayGateway(Gateway):
-    """Opens and closes the PAT rules of a Public Gateway. Methods raise ScalewayError."""
+    """Opens and closes the PAT rules of a Public Gateway. Methods raise ScalewayError.
+
+    With ``open: true``, Pulumi creates and deletes the rules, and this class only suspends and resumes them.
+    """
 
     secret_name = "scalewaySecretKey"  # noqa: S105 - the name of a config key
     audience = "THE WHOLE INTERNET"
     closed_message = "the nodes of {stack} were still open to the Internet; closed their ports"
 
-    def __init__(self, topology: Topology, key: str) -> None:
-        super().__init__()
+    def __init__(self, topology: Topology, key: str, stack: PulumiStack | None = None) -> None:
+        """Only ``close`` needs the ``stack``, and only with ``open: true``."""
+        super().__init__(topology)
+        self._stack = stack
         self._settings = cast(ScalewaySettings, topology.platform)
         self._key = key
 
     @classmethod
     def has_unmanaged_forwards(cls, topology: Topology, modes: Collection[PortForwardMode]) -> bool:
-        """Return whether ``talosApi.open`` is one of the modes. With ``true``, the forwards are Pulumi's resources."""
-        return topology.platform.port_forward_mode in modes
+        """Return whether ``talosApi.open`` is one of the modes, or ``true``, with which any may lead to a new node."""
+        return topology.platform.port_forward_mode in (*modes, True)
 
     @classmethod
     def of(cls, stack: PulumiStack, topology: Topology, secret: str, state: StateIndex) -> Self:
-        """Return the gateway, which needs nothing from the state."""
-        return cls(topology, secret)
+        """Return the gateway, which reads the state again when it closes the forwards."""
+        return cls(topology, secret, stack)
 
     @classmethod
     async def open_since(cls, topology: Topology, secret: str, state: StateIndex) -> dict[str, str]:
@@ -45,7 +52,7 @@ class ScalewayGateway(Gateway):
         with gateway.translate_errors():
             async with gateway._connect() as client:
                 rules = await client.ports()
-        return {port.address: rule.since for port, rule in rules.items()}
+        return {port.address: rule.since for port, rule in rules.items() if port.private != api.DISCARD_PORT}
 
     @contextlib.contextmanager
     def translate_errors(self) -> Iterator[None]:
@@ -59,12 +66,27 @@ class ScalewayGateway(Gateway):
     async def open(self, forwards: Collection[PortForward]) -> str:
         """Create the missing PAT rules. Return why one was rejected, or an empty string."""
         async with self._connect() as client:
+            if self._settings.port_forward_mode is True:
+                await client.resume(forwards)
+                return ""
             return await client.open(forwards)
 
     async def close(self, forwards: Collection[PortForward]) -> int:
-        """Delete the PAT rules, and return how many existed."""
+        """Close the forwards that must not outlast an update, and return how many were open."""
         async with self._connect() as client:
-            return await client.close(forwards)
+            if self._settings.port_forward_mode is not True:
+                return await client.close(forwards)
+            talos = [port for port in await client.ports() if port in forwards and port.private == TALOS_API_PORT]
+            if not talos:  # After a destroy, the stack may be gone too.
+                return 0
+            return await client.suspend(await self._unprotected(talos, await self._read_state()))
+
+    async def _read_state(self) -> StateIndex:
+        assert self._stack  # noqa: S101 - ``of`` passes it
+        try:
+            return StateIndex.of_deployment(await asyncio.to_thread(self._stack.deployment))
+        except PulumiError as error:
+            raise PortForwardError(f"cannot read the state: {error}") from None
 
     @contextlib.asynccontextmanager
     async def _connect(self) -> AsyncIterator[api.Gateway]:

@@ -79,6 +79,11 @@ def set_address(name: str, address: str, *, at: Path | str | None = None) -> Non
     call("address", machine=name, address=address, at=at)
 
 
+def set_user_data(name: str, text: str, *, at: Path | str | None = None) -> None:
+    """Change the user data of a machine, if it exists."""
+    call("user-data", machine=name, text=text, at=at)
+
+
 def start_bmcs(*, at: Path | str | None = None) -> dict[str, str]:
     """Start the Redfish emulator, unless it runs. Return its url, fingerprint, username and password."""
     result: dict[str, str] = call("bmcs", at=at)

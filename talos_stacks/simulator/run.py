@@ -17,7 +17,7 @@ from talos_stacks.project.git_ignore import keep_out_of_git
 from talos_stacks.simulator import control
 from talos_stacks.simulator.settings import HOME, home
 
-FORMAT = 2
+FORMAT = 3
 """The lab format, recorded in run.json. Labs of the earliest releases have none.
 
 Increment it when a running lab would break after an update: when the scripts in ``bin``, the control protocol or the

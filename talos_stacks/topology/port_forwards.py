@@ -98,6 +98,17 @@ def check_no_migration(topology: Topology) -> Iterator[Finding]:
         yield Finding.at(("platform", "talosApi", "open"), topology.platform.port_forward_mode, message, hint)
 
 
+def check_forwards_open_to_all(topology: Topology) -> Iterator[Finding]:
+    """Warn if the whole Internet may use the port forwards to the Talos API."""
+    if not (topology.platform.port_forward_mode and topology.firewall):
+        return
+    for index, network in enumerate(topology.firewall.talos_api):
+        if network.version == 4 and network.prefixlen == 0:
+            message = "lets anyone on the Internet configure a new node during an update"
+            hint = "list only the public addresses that you connect from"
+            yield Finding.at(("firewall", "talosApi", index), network, message, hint)
+
+
 def _forwarded_apis(topology: Topology) -> Iterator[tuple[Path, IPv4Address, int]]:
     """Yield the shared APIs, unless they have a public address: Neutron forwards nothing to such a port."""
     if not topology.platform.endpoint_forward:

@@ -20,6 +20,7 @@ PLATFORMS = {
         "platform.project": ID,
         "platform.gateway.address": "203.0.113.10",
         "platform.gateway.ip": ID,
+        "firewall.talosApi": "198.51.100.7",
     },
 }
 GATEWAY = "203.0.113.20"

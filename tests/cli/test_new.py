@@ -16,11 +16,12 @@ import pytest
 import yaml
 
 from talos_stacks.cli.commands.new.files import project_files
-from talos_stacks.cli.commands.new.questions import prompt
+from talos_stacks.cli.commands.new.questions import all_keys, prompt
 from talos_stacks.cli.options import selected_stack
 from tests.cli.new_answers import DISK, GATEWAY, ID, PLATFORMS, arguments
 from tests.cli.support import ROOT, Run
 from tests.pipelines.gitlab import commit, git
+from tests.topology.stacks import CLUSTER_KEY
 
 
 @pytest.fixture(autouse=True)
@@ -61,6 +62,22 @@ def test_scaleway_stack_gets_port_forwards(answers: dict[str, str], mode: object
     assert run("new", "mine", *arguments("scaleway", **answers))[0] == 0
     cluster = yaml.safe_load((tmp_path / "mine/Pulumi.mine.yaml").read_text())["config"]["talos-stacks:cluster"]
     assert cluster["platform"]["talosApi"] == {"open": mode}
+    firewall = {"talosApi": ["198.51.100.7/32"], "kubernetesApi": ["198.51.100.7/32"]}
+    assert cluster.get("firewall") == (firewall if mode else None)
+
+
+def test_scaleway_flags_without_an_address_still_write_a_stack_and_warn(tmp_path: Path, run: Run) -> None:
+    code, _, err = run("new", "mine", *arguments("scaleway")[:-2])
+    assert code == 0 and "firewall.talosApi: is missing, so anyone on the Internet can configure" in err
+    assert "firewall" not in yaml.safe_load((tmp_path / "mine/Pulumi.mine.yaml").read_text())["config"][CLUSTER_KEY]
+
+
+@pytest.mark.parametrize(("mode", "is_asked"), [("", True), ("true", True), ("false", False)])
+def test_scaleway_prompt_requires_the_address_for_port_forwards(mode, is_asked, monkeypatch) -> None:
+    monkeypatch.setattr(sys, "stdin", io.StringIO(f"{mode}\n\n198.51.100.7\n"))
+    given = {"platform.kind": "scaleway", "controlplanes": "10.20.0.11", "network.nodes": "10.20.0.0/24"}
+    answers = prompt(given, all_keys() - {"platform.talosApi.open", "firewall.talosApi"})
+    assert answers.get("firewall.talosApi") == ("198.51.100.7" if is_asked else None)
 
 
 def test_project_file_matches_the_checkout(run: Run, tmp_path: Path) -> None:

@@ -14,8 +14,9 @@ import pytest
 import yaml
 
 from talos_stacks.clients.talos import tls
-from tests.cli.new_answers import GATEWAY, OUTSIDE, arguments
+from tests.cli.new_answers import GATEWAY, OUTSIDE, PLATFORMS, arguments
 from tests.e2e.support.rehearsal import Rehearsal
+from tests.waiting import eventually
 
 pytestmark = [pytest.mark.stack, pytest.mark.exhaustive]
 
@@ -73,6 +74,31 @@ def test_printed_steps_lead_to_a_working_cluster(
         assert [machine["joined"] for machine in lab.machines().values()] == [True, True]
         assert lab.call(is_reachable, "10.20.0.111", 50000) is not is_outside
         assert lab.journal("violation") == []
+
+
+def test_scaleway_node_in_maintenance_mode_admits_no_stranger(tmp_path: Path) -> None:
+    gateway, workstation = PLATFORMS["scaleway"]["platform.gateway.address"], "198.51.100.9"
+    with new_stack(tmp_path, "scaleway", **{"platform.talosApi.open": "true"}) as (lab, _):
+        lab.cli("up", "--yes")
+        for sources in lab.topology["firewall"].values():
+            sources.append(f"{workstation}/32")
+        lab.save()
+        boots = len(lab.journal("boot"))
+        lab.cli("up", "--yes")
+        assert len(lab.journal("boot")) == boots
+
+        lab.cli("reset", WORKER, "--yes")
+        eventually(lambda: lab.machines()[WORKER]["stage"] == "maintenance", what="maintenance mode")
+        assert not lab.call(is_reachable, gateway, WORKER_PORT)
+        lab.command("pulumi", "up", "--refresh", "--yes", "--target", "**PatRule::*")  # This reopens the port.
+        assert lab.call(is_reachable, gateway, WORKER_PORT, workstation)
+        assert not lab.call(is_reachable, gateway, WORKER_PORT, STRANGER)
+        lab.cli("recover")
+        assert not lab.call(is_reachable, gateway, WORKER_PORT)
+
+        lab.cli("up", "--refresh", "--yes")
+        assert lab.machines()[WORKER]["joined"] and lab.call(is_reachable, gateway, WORKER_PORT)
+        assert lab.steps() == {} and lab.journal("violation") == []
 
 
 def test_openstack_cluster_is_operated_from_outside(tmp_path: Path) -> None:

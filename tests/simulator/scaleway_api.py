@@ -27,7 +27,7 @@ def answer_with(monkeypatch: pytest.MonkeyPatch, handler: Callable[[httpx.Reques
 
 
 class _NoPorts(ExternalNetwork):
-    async def forward(self, *_: Any, **__: Any) -> None:
+    async def listen(self, *_: Any, **__: Any) -> None:
         """Open no socket."""
 
     def close(self, *_: Any, **__: Any) -> None:
@@ -41,7 +41,7 @@ class LabApi:
         run = Run(folder.name, folder.parent)
         run.passphrase.write_text("x")
         self._headers = {"x-auth-token": scaleway_keys(run)["scalewaySecretKey"]}
-        self._api = Api(run, Gateways(run, _NoPorts(0), Journal(run.journal)), cluster)
+        self._api = Api(run, Gateways(run, _NoPorts(0), Journal(run.journal), lambda *_: True), cluster)
 
     async def send(self, method: str, path: str, body: bytes = b"") -> Response:
         return await self._api.answer(Request(method, path, self._headers, body))

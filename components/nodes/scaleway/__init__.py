@@ -11,6 +11,7 @@ from .node import Node
 from .platform import Platform
 from .provider import environment, lifecycle_secrets
 from .sizes import disks
+from .user_data import changes_only_user_data
 
 
 class Scaleway(PlatformModule):
@@ -32,6 +33,7 @@ class Scaleway(PlatformModule):
     check_changes = staticmethod(check_changes)
     replaced_nodes = staticmethod(replaced_nodes)
     kubernetes_secrets = staticmethod(Platform.kubernetes_secrets)
+    is_unnoticed = staticmethod(changes_only_user_data)
     identify = staticmethod(identify)
     is_running = staticmethod(Platform.is_running)
     obstacles = staticmethod(Platform.obstacles)

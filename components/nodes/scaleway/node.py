@@ -15,6 +15,7 @@ from talos_stacks.topology.platforms.scaleway.node import BlockVolume, volume_en
 from ..base import NodeArgs, NodeComponent, ProvisionedNode, machine_timeouts
 from ..direct import with_direct_change
 from ..imports import prepend_hook
+from . import user_data
 from .attachments import plan_attachments
 from .deployed import Outputs
 from .platform import Platform
@@ -62,8 +63,12 @@ class Node(NodeComponent):
         root = settings_of(args.topology).root_volume_of(node)
         volumes = {name: self._volume(name, key_path, volume) for name, key_path, volume in volume_entries(node)}
         attachments = plan_attachments(args.topology, node, deployed)
-        ignored = ["image", "placementGroupId", "cloudInit", "userData", *_SET_ELSEWHERE]
-        if args.blank_machine and deployed.boots_another_platform(args.topology, self._name):
+        ignored = ["image", "placementGroupId", "cloudInit", *_SET_ELSEWHERE]
+        is_blank = args.blank_machine is not None
+        data = user_data.plan_user_data(args.topology, node, deployed.servers.get(self._name), is_blank=is_blank)
+        if not data.is_updated:
+            ignored.append(user_data.INPUT)
+        if is_blank and deployed.boots_another_platform(args.topology, self._name):
             pulumi.log.warn(
                 f"platform.bootImage: {self._name} has no config yet, and keeps the image that it was created from;"
                 f" if it does not boot, run `talos-stacks replace {self._name}`, or destroy a stack in which no node"
@@ -97,6 +102,7 @@ class Node(NodeComponent):
             state="started",
             image=self._platform.images.image_id(node),
             tags=tags,
+            user_data=data.values,
             placement_group_id=self._platform.placement_groups[self._name].id,
             root_volume=instance.ServerRootVolumeArgs(volume_type=root.type, size_in_gb=root.size),
             additional_volume_ids=volume_ids,

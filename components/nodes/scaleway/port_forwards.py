@@ -1,14 +1,18 @@
 """Permanent port forwards (PAT rules) from the public gateway to the nodes (ADR 47)."""
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 
 import pulumi
 from pulumiverse_scaleway import network as vpc
 
+from talos_stacks.findings import Finding
+from talos_stacks.project import is_simulated
 from talos_stacks.pulumi_state import Resource, StateIndex, tokens
 from talos_stacks.topology import Topology, port_forwards
+from talos_stacks.topology.platforms.scaleway.rules import check_forward_sources
 
 from ...messages import name_list
+from .deployed import Deployed
 from .network import Network
 from .provider import locality_of
 
@@ -38,8 +42,18 @@ def create_port_forwards(
             )
 
 
+def check_first_exposure(topology: Topology, deployed: Deployed) -> Iterator[Finding]:
+    """Reject port forwards without a firewall in a new stack. A stack with Instances only gets the warning.
+
+    So does a lab, which is exposed to nobody, and which creates an existing stack again to rehearse its next change.
+    """
+    is_new = not deployed.servers and not any(node.is_imported for node in topology.nodes)
+    if is_new and not is_simulated():
+        yield from check_forward_sources(topology)
+
+
 def warn_of_exposure(topology: Topology, state: Sequence[Resource]) -> None:
-    """Warn that the nodes are exposed to the Internet, and that unconfigured nodes accept a config from anyone."""
+    """Warn that the nodes are exposed to the Internet, and of new nodes that no firewall protects."""
     if not topology.platform.port_forward_mode:
         return
     if topology.platform.port_forward_mode is True:
@@ -49,7 +63,8 @@ def warn_of_exposure(topology: Topology, state: Sequence[Resource]) -> None:
             f"{_KEY}: the APIs of all nodes are open to the Internet {since}; set it to false or during-up when you"
             " no longer need this"
         )
-    if unconfigured := unconfigured_nodes(topology, state):
+    unconfigured = unconfigured_nodes(topology, state)
+    if unconfigured and topology.firewall is None:
         pulumi.log.warn(
             f"{_KEY}: {name_list(unconfigured)}: until a new node is configured, it accepts a machine config from"
             " anyone who finds its port"

@@ -98,8 +98,7 @@ def _reset(options: argparse.Namespace, resetting: set[str]) -> int:
 
 
 def _warn_about_port_forward(context: ClusterContext, node: Node) -> None:
-    platform = context.topology.platform
-    if platform.has_managed_forwards and platform.port_forward_mode is True:
+    if context.topology.platform.port_forward_mode is True:
         message = (
             f"{node.name}: --talosconfig leaves its port forward open; once the node is in maintenance mode, close it"
             f" with `talos-stacks recover --stack {context.stack.name}`"

@@ -69,13 +69,14 @@ def migrate_state(stack: StackFile) -> None:
 
 @contextmanager
 def reaching_reset_nodes(stack: StackFile, *, is_update: bool = False) -> Iterator[set[str]]:
-    """Open an OpenStack stack's forwards to nodes in maintenance mode for the block only. Raises CliError.
+    """Open a stack's forwards to nodes in maintenance mode for the block only. Raises CliError.
 
     The block adds the address of each node that it resets to the yielded set. ``is_update`` means that the block
     belongs to an update, which uses the platform's URL in the stack file.
     """
     platform = mapping(mapping(stack.config.get("cluster")).get("platform"))
-    if platform.get("kind") != "openstack" or "gateway" not in platform:
+    has_openstack_gateway = platform.get("kind") == "openstack" and "gateway" in platform
+    if not (has_openstack_gateway or mapping(platform.get("talosApi")).get("open") is True):
         yield set()
         return
     with as_cli_error(), port_forwards.open_ports(pulumi_stack(stack), is_update=is_update) as resetting:

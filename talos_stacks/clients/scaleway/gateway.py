@@ -1,12 +1,14 @@
 """Port forwards (PAT rules) and default routes of a Scaleway Public Gateway."""
 
-from collections.abc import Collection
-from dataclasses import dataclass
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass, replace
 from http import HTTPStatus
 
 from talos_stacks.clients.scaleway.client import Client, ScalewayError
 
 _REJECTED = {HTTPStatus.BAD_REQUEST, HTTPStatus.NOT_FOUND, HTTPStatus.CONFLICT, HTTPStatus.PRECONDITION_FAILED}
+DISCARD_PORT = 9
+"""The private port of a suspended port forward. Talos does not listen on it."""
 
 
 @dataclass(frozen=True)
@@ -47,7 +49,8 @@ class Gateway:
         """
         gateway, rejection = await self._id(), ""
         existing = await self._ports(gateway) if gateway else {}
-        missing = set(forwards) - existing.keys() if gateway else ()
+        resumed = await self._resume(forwards, existing)
+        missing = set(forwards) - existing.keys() - resumed if gateway else ()
         if taken := {port.public for port in missing} & {port.public for port in existing}:
             message = (
                 f"gateway port {min(taken)} forwards to another target; delete its PAT rule, which cuts off any other"
@@ -65,11 +68,37 @@ class Gateway:
         return rejection
 
     async def close(self, forwards: Collection[PortForward]) -> int:
-        """Delete these port forwards, and return how many existed."""
-        rules = [existing.rule for port, existing in (await self.ports()).items() if port in forwards]
+        """Delete these port forwards, also if they are suspended, and return how many existed."""
+        unwanted = {*forwards, *map(_suspended, forwards)}
+        rules = [existing.rule for port, existing in (await self.ports()).items() if port in unwanted]
         for rule in rules:
             await self._client.delete(f"{self._path}/pat-rules/{rule}")
         return len(rules)
+
+    async def suspend(self, forwards: Collection[PortForward]) -> int:
+        """Close these port forwards without deleting their rules, and return how many were open.
+
+        A rule has no switch, so it is pointed at a closed port. It keeps the ID by which Pulumi knows it.
+        """
+        rules = [existing for port, existing in (await self.ports()).items() if port in forwards]
+        for rule in rules:
+            await self._set_private_port(rule, DISCARD_PORT)
+        return len(rules)
+
+    async def resume(self, forwards: Collection[PortForward]) -> None:
+        """Open those of the port forwards that are suspended, and create none."""
+        await self._resume(forwards, await self.ports())
+
+    async def _resume(
+        self, forwards: Collection[PortForward], existing: Mapping[PortForward, PatRule]
+    ) -> set[PortForward]:
+        resumed = {port for port in forwards if _suspended(port) in existing}
+        for port in resumed:
+            await self._set_private_port(existing[_suspended(port)], port.private)
+        return resumed
+
+    async def _set_private_port(self, rule: PatRule, number: int) -> None:
+        await self._client.patch(f"{self._path}/pat-rules/{rule.rule}", {"private_port": number, "protocol": "tcp"})
 
     async def _id(self) -> str | None:
         async for ip in self._client.listed(f"{self._path}/ips", "ips"):
@@ -85,6 +114,10 @@ class Gateway:
             )
             async for rule in rules
         }
+
+
+def _suspended(port: PortForward) -> PortForward:
+    return replace(port, private=DISCARD_PORT)
 
 
 async def default_routes(client: Client, zone: str, network: str) -> dict[str, bool]:

@@ -36,6 +36,10 @@ class SimulatorClient:
         """Change the address that a machine, if it exists, gets from its platform."""
         await self._send(control.set_address, uuid, address)
 
+    async def set_user_data(self, uuid: str, text: str) -> None:
+        """Change the user data of a machine, if it exists."""
+        await self._send(control.set_user_data, uuid, text)
+
     async def set_connected(self, uuid: str, *, is_connected: bool) -> None:
         """Make a machine's Talos API reachable or not, as its place on the platform's network does."""
         await self._send(control.clear_fault if is_connected else control.inject_fault, uuid, "refuse")

@@ -136,6 +136,11 @@ class Simulator:
         if isinstance(target := self._simulation.find(machine), Machine):
             target.set_address(address)
 
+    async def set_user_data(self, machine: str, text: str) -> None:
+        """Change the user data of an Instance, if it has a machine."""
+        if isinstance(target := self._simulation.find(machine), Machine):
+            target.set_user_data(text)
+
     async def join(self, machine: str) -> dict[str, Any]:
         """Rejoin a kubeadm machine as a new node. It replaces a Talos machine at its address that has been reset."""
         target = self._find(machine)
@@ -237,6 +242,7 @@ async def listen(simulator: Simulator, path: Path) -> asyncio.Server:
         "power": simulator.power,
         "disks": simulator.set_disks,
         "address": simulator.set_address,
+        "user-data": simulator.set_user_data,
         "bmcs": simulator.start_bmcs,
         "join": simulator.join,
         "fault": simulator.fault,

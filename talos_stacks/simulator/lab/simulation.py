@@ -124,7 +124,7 @@ async def _run_simulator(run: Run, stack: StackFile, upcoming: StackFile, settin
         if settings["object_storage"]:
             storage = await serve(run, stack, Path(settings["object_storage"]), certificate)
         if "outside" in settings and stack.platform == "scaleway":
-            await scaleway.serve(run, stack, settings["outside"], simulator.journal, upcoming)
+            await scaleway.serve(run, stack, settings["outside"], simulator.simulation, upcoming)
         balancer = await start_load_balancer(stack, simulator.is_ready, upcoming)
         await remote_access.serve((stack, upcoming), simulator.is_ready, settings.get("remote"))
         server = await listen(simulator, run.socket)

@@ -15,7 +15,7 @@ from talos_stacks.simulator.journal import Details, JournalEvent
 from talos_stacks.simulator.machine import durations, kernel, sequences
 from talos_stacks.simulator.machine.apid.port import ApiPort
 from talos_stacks.simulator.machine.block.volume_manager import VolumeManager
-from talos_stacks.simulator.machine.configuration import parse_config
+from talos_stacks.simulator.machine.configuration import ConfigRejectedError, parse_config
 from talos_stacks.simulator.machine.controllers.extra_manifests import ExtraManifests
 from talos_stacks.simulator.machine.controllers.kubelet_service import KubeletService
 from talos_stacks.simulator.machine.controllers.log import ControllerLog
@@ -45,6 +45,7 @@ from talos_stacks.simulator.machine.services.vip import VipElection
 from talos_stacks.simulator.machine.session_ends import POWER_CYCLE, SHUTDOWN
 from talos_stacks.simulator.machine.settings import Settings
 from talos_stacks.simulator.machine.try_mode import TryMode
+from talos_stacks.simulator.machine.user_data import load_user_data
 from talos_stacks.simulator.machine.views import NodeView
 from talos_stacks.simulator.machine.wiring import primary_address
 
@@ -276,9 +277,14 @@ class BootSession:
 
     async def _run_maintenance_mode(self) -> None:
         self.volumes.reconcile()
-        await self.api_port.open_maintenance()
-        self.stage = "maintenance"
-        self.record(JournalEvent.MAINTENANCE)
+        try:
+            self.settings = load_user_data(self.hardware, self.entry.version)
+        except ConfigRejectedError as error:
+            self.record(JournalEvent.FATAL, why=f"failed to load config via platform {self.hardware.platform}: {error}")
+        else:
+            await self.api_port.open_maintenance()
+            self.stage = "maintenance"
+            self.record(JournalEvent.MAINTENANCE)
         await self._configured.wait()
         await self.api_port.close_gracefully()
 

@@ -24,6 +24,7 @@ class Hardware:
 
     Attributes:
         zone: The zone of a Scaleway Instance, which may boot the image of another platform.
+        user_data: The user data of a Scaleway Instance, which is empty if it has none. None on other platforms.
         disks: The disks. A preinstalled Talos is on the first.
         assumes: The kinds of devices that the lab makes fit a configuration. By default, those that are not described.
         memory: The memory in MiB.
@@ -41,6 +42,7 @@ class Hardware:
     address: str
     platform: str = "metal"
     zone: str = ""
+    user_data: str | None = None
     disks: tuple[Disk, ...] = (Disk(),)
     mac: str = ""
     ports: tuple[Port, ...] = (Port(),)

@@ -72,6 +72,10 @@ class Machine(MachineState):
             self.hardware = replace(self.hardware, address=address)
             self.record(JournalEvent.MOVED, address=address)
 
+    def set_user_data(self, text: str) -> None:
+        """Change the user data, which Talos reads when it next boots without a config."""
+        self.hardware = replace(self.hardware, user_data=text)
+
     def describe(self) -> dict[str, Any]:
         """Return the machine's status as plain data without secrets."""
         return describe(self, self.session)

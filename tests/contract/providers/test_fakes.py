@@ -59,4 +59,4 @@ def test_real_plugin_has_applied_every_input_that_the_program_sets(name):
         if call["method"] in ("Create", "Update") and "response" in call:
             request = call["request"]
             applied |= input_paths(urn_type(call["urn"]), request.get("news") or request["properties"])
-    assert declared and sorted(declared - applied) == []
+    assert declared and sorted(declared - applied) == sorted(getattr(platform, "UNRECORDED", ()))

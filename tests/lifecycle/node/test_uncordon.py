@@ -262,3 +262,12 @@ async def test_label_changes_reach_the_node_and_keep_foreign_taints(cluster: Lab
     config = cluster.configuration("w1", "worker", document("KubeNodeConfig", labels={"rack": "a"}), vip=True)
     await cluster.apply(cluster.named("w1"), config)
     assert (await until(labeled, "the label"))["spec"]["taints"] == taints
+
+
+async def test_machine_update_that_the_node_does_not_notice_passes_no_gate(cluster):
+    worker, args = TalosUpgrade(cluster, "w1"), SimpleNamespace(name="w1")
+    await worker.machine.power_off()
+    hooks = machine_hooks(cluster, shuts_down=True, is_unnoticed=lambda _: True)
+    await hooks.before_update[-1](args)
+    await hooks.after_update[-1](args)
+    assert await worker.leftovers() == []

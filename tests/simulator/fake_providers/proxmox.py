@@ -41,6 +41,9 @@ class FakeMachines:
     async def set_address(self, uuid, address):
         self.hardware["address"] = address
 
+    async def set_user_data(self, uuid, text):
+        self.hardware["user_data"] = text
+
     async def is_on(self, uuid):
         return uuid not in self.off
 

@@ -15,6 +15,7 @@ config:
       rootVolume: {size: 30, type: sbs_volume}
       imageBucket: demo-talos
       bootImage: scaleway
+    firewall: {talosApi: 198.51.100.7/32, kubernetesApi: 198.51.100.7/32}
     nodes:
     - {name: cp-01, role: controlplane, address: 172.16.20.11, type: PRO2-XXS}
     - name: worker-01

@@ -34,6 +34,8 @@ class Question:
     parse: Callable[[str], Any] = str
     validate: Callable[[str], str] = lambda _: ""
     """Return the error in an answer, if it shows without the other answers."""
+    is_required: bool = True
+    """Whether `new` fails without a terminal if there is no answer. A prompt always needs one."""
 
 
 def _split(text: str) -> list[str]:
@@ -102,6 +104,11 @@ def _default_port_forwards(answers: Answers) -> str:
     return "during-up" if max(offsets, default=0) < SPAN else "false"
 
 
+def _has_port_forwards(answers: Answers) -> bool:
+    known = {"network.nodes": _default_network({**_PLACEHOLDERS, **answers}), **answers}
+    return (answers.get("platform.talosApi.open") or _default_port_forwards(known)) != "false"
+
+
 def _validate_port_forwards(text: str) -> str:
     return "" if text in _PORT_FORWARD_MODES else f"{text} is not one of {', '.join(_PORT_FORWARD_MODES)}"
 
@@ -147,6 +154,11 @@ _VIP = Question("network.vip", "a free address in the subnet for the Kubernetes 
 _EXTERNAL_NETWORK = Question(
     "platform.externalNetwork", "the ID of the external network (`openstack network list --external`)"
 )
+_OPERATORS = Question(
+    "firewall.talosApi",
+    "the public addresses or networks that you and your CI connect from (only they will reach the nodes)",
+    parse=_parse_networks,
+)
 _OPENSTACK_ACCESS = {
     "outside": (
         _EXTERNAL_NETWORK,
@@ -155,11 +167,7 @@ _OPENSTACK_ACCESS = {
             "an unattached floating IP that forwards ports to the nodes (`openstack floating ip create NETWORK`)",
             validate=_validate_addresses,
         ),
-        Question(
-            "firewall.talosApi",
-            "the public addresses or networks that you and your CI connect from (only they will reach the nodes)",
-            parse=_parse_networks,
-        ),
+        _OPERATORS,
     ),
     "inside": (
         Question("platform.network.id", "the ID of that network (`openstack network list`)"),
@@ -237,6 +245,9 @@ def questions(answers: Answers) -> tuple[Question, ...]:
     usual = (_PLATFORM, *_COMMON, *_BY_PLATFORM.get(answers.get("platform.kind", ""), ()))
     if answers.get("platform.kind") == "openstack":
         return (*usual, *_OPENSTACK_ACCESS.get(answers.get(RUNS_FROM) or _default_position(answers), ()))
+    if answers.get("platform.kind") == "scaleway" and _has_port_forwards(answers):
+        # Scripts for earlier releases do not give this answer. They get a warning.
+        return (*usual, replace(_OPERATORS, is_required=False))
     if FOUND not in answers:
         return usual
     is_found = partial(_validate_discovered, _split(answers[FOUND]))
@@ -261,7 +272,7 @@ def answer_errors(answers: Answers) -> Iterator[str]:
         answer = answers.get(question.key) or ""
         if error := question.validate(answer) if answer else "":
             yield f"--set {question.key}={answer}: {error}; expected {question.text}"
-        elif not (answer or _default(question, answers)):
+        elif question.is_required and not (answer or _default(question, answers)):
             yield f"--set {question.key}=…: {question.text}"
 
 
@@ -326,7 +337,8 @@ def build_cluster(answers: Answers) -> dict[str, Any]:
     texts: dict[str, Any] = {}
     for question in questions(answers):
         texts[question.key] = answers.get(question.key) or _default(question, {**answers, **texts})
-    values = {question.key: _parse(question, texts[question.key]) for question in questions(answers)}
+    answered = [question for question in questions(answers) if question.is_required or texts[question.key]]
+    values = {question.key: _parse(question, texts[question.key]) for question in answered}
     cluster: dict[str, Any] = {"name": texts["name"], "versions": dict(DEFAULT_VERSIONS), "secrets": {"generate": True}}
     for key, value in values.items():
         section, _, rest = key.partition(".")
@@ -379,6 +391,7 @@ def _add_derived_values(cluster: dict[str, Any]) -> None:
         cluster["network"]["nameservers"] = [cluster["network"]["gateway"]]
     elif "gateway" in cluster["platform"]:
         cluster["platform"]["talosApi"] = {"open": True}
+    if "firewall" in cluster:  # An update calls the Kubernetes API too.
         cluster["firewall"]["kubernetesApi"] = list(cluster["firewall"]["talosApi"])
     if kind in ("proxmox", "openstack"):
         cluster["images"] = {"default": {"extensions": ["siderolabs/qemu-guest-agent"]}}

@@ -46,4 +46,8 @@ def findings(stack: str, topology: Topology, open_ports: OpenPorts, reports: Map
         yield f"open to the whole Internet since {min(open_ports.since.values())}: {', '.join(exposed)}; {hint}"
     for name in exposed:
         if reports[name].maintenance:
-            yield f"{name}: is in maintenance mode, and accepts a machine config from anyone who finds its port"
+            # The stack's firewall does not tell: the node may have booted before its user data had the rule.
+            risk = "accepts a machine config from anyone who finds its port"
+            if topology.firewall:
+                risk += ", unless it has booted with firewall.talosApi in its user data"
+            yield f"{name}: is in maintenance mode, and {risk}"

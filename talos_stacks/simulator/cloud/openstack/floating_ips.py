@@ -8,7 +8,7 @@ import uuid
 from collections import Counter
 from collections.abc import Callable, Mapping
 from http import HTTPStatus
-from ipaddress import IPv4Address, IPv4Network
+from ipaddress import IPv4Address
 from typing import Any
 from urllib.parse import parse_qsl, urlsplit
 
@@ -18,12 +18,12 @@ from talos_stacks.simulator.journal import Journal, JournalEvent
 from talos_stacks.simulator.machine.http import Request, Response
 from talos_stacks.simulator.networking.external_network import ExternalNetwork
 from talos_stacks.simulator.networking.loadbalancer import LoadBalancer
+from talos_stacks.simulator.networking.workstation import ANY_CLIENT, workstation_address
 from talos_stacks.simulator.stackfile import StackFile
 from talos_stacks.topology.node_ranges import mapping
 
 PATH = "/network/v2.0/floatingips"
 _FIELDS = {"protocol", "external_port", "internal_ip_address", "internal_port", "internal_port_id"}
-_ANY_CLIENT = IPv4Address("198.51.100.7")
 
 
 class _Translation(LoadBalancer):
@@ -57,7 +57,7 @@ class FloatingIps:
         journal: Journal,
     ) -> None:
         self.inventory = inventory
-        self.workstation = _ANY_CLIENT
+        self.workstation = ANY_CLIENT
         """The public address of the commands that run in the external network."""
         self._read_stack = read_stack
         self._external = external
@@ -101,7 +101,7 @@ class FloatingIps:
 
     async def _follow_stack_file(self) -> None:
         stack = self._read_stack()
-        self.workstation = _operator_address(mapping(stack.cluster.get("firewall")))
+        self.workstation = workstation_address(stack)
         floating = stack.location.get("floatingAddress")
         self._addresses.update(filter(None, (floating, mapping(stack.location.get("gateway")).get("address"))))
         if floating and (floating, stack.endpoint_port) not in self._endpoints:
@@ -152,22 +152,6 @@ class FloatingIps:
         address, rule = self._rules.pop(rule_id)
         self._external.close(address, rule["external_port"])
         self._journal.record(JournalEvent.PORT_SHUT, port=rule["external_port"])
-
-
-def _operator_address(firewall: Mapping[str, Any]) -> IPv4Address:
-    """Return an address that the stack admits to the Talos API, and if possible to the Kubernetes API as well."""
-    talos = _networks(firewall.get("talosApi"))
-    kubernetes = _networks(firewall.get("kubernetesApi"))
-    candidates = [network[-1] for network in (*talos, *kubernetes)]
-    for address in candidates:
-        if any(address in network for network in talos) and any(address in network for network in kubernetes):
-            return address
-    return talos[0][-1] if talos else _ANY_CLIENT
-
-
-def _networks(value: Any) -> list[IPv4Network]:
-    texts = value if isinstance(value, list) else [value]
-    return [IPv4Network(text, strict=False) for text in texts if text and ":" not in text]
 
 
 def _error(status: HTTPStatus, message: str) -> Response:

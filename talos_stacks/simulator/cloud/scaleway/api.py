@@ -2,7 +2,9 @@
 
 import ssl
 from dataclasses import replace
+from functools import partial
 from http import HTTPStatus
+from pathlib import Path
 from typing import Any
 from urllib.parse import parse_qs, urlsplit
 
@@ -12,12 +14,14 @@ from talos_stacks.simulator.cloud.scaleway.objects import KINDS, describe, offer
 from talos_stacks.simulator.cloud.scaleway.volumes import Volumes
 from talos_stacks.simulator.fake_providers.cloud import dependents
 from talos_stacks.simulator.fake_providers.store import Store
-from talos_stacks.simulator.journal import Journal
+from talos_stacks.simulator.machine import firewall
+from talos_stacks.simulator.machine.environment import Simulation
 from talos_stacks.simulator.machine.http import HttpServer, Request, Response
 from talos_stacks.simulator.networking.external_network import ExternalNetwork
 from talos_stacks.simulator.networking.loadbalancer import LoadBalancer
+from talos_stacks.simulator.networking.workstation import workstation_address
 from talos_stacks.simulator.run import Run
-from talos_stacks.simulator.stackfile import HTTPS, SCALEWAY_ADDRESS, StackFile
+from talos_stacks.simulator.stackfile import HTTPS, SCALEWAY_ADDRESS, StackFile, read
 
 _Query = dict[str, list[str]]
 _NOT_FOUND = Response.of({"message": "resource is not found"}, HTTPStatus.NOT_FOUND)
@@ -154,7 +158,18 @@ class ScalewayLoadBalancer(LoadBalancer):
         ]
 
 
-async def serve(run: Run, stack: StackFile, network: int, journal: Journal, upcoming: StackFile | None = None) -> None:
+def is_admitted(run: Run, simulation: Simulation, address: str, source: str, port: int) -> bool:
+    """Apply the firewall of a machine in maintenance mode. ``wiring`` decides whether a configured one is reachable."""
+    machine = simulation.find(address)
+    if not (machine and machine.session) or machine.session.settings.complete:
+        return True
+    source = source or str(workstation_address(read(run.stack, Path(run.settings()["root"]))))
+    return firewall.accepts(machine.session.settings, source, port)
+
+
+async def serve(
+    run: Run, stack: StackFile, network: int, simulation: Simulation, upcoming: StackFile | None = None
+) -> None:
     """Start the API and the load balancers, and expose the public services in the external network.
 
     They also serve ``upcoming``, a later version of the stack.
@@ -163,7 +178,8 @@ async def serve(run: Run, stack: StackFile, network: int, journal: Journal, upco
     external = ExternalNetwork(network)
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.load_cert_chain(run.folder / "factory.pem")
-    api = Api(run, Gateways(run, external, journal), [version.cluster for version in versions])
+    gateways = Gateways(run, external, simulation.journal, partial(is_admitted, run, simulation))
+    api = Api(run, gateways, [version.cluster for version in versions])
     await HttpServer(api.answer).listen(SCALEWAY_ADDRESS, HTTPS, context)
     listeners = {(address, version.endpoint_port) for version in versions for address in version.managed_load_balancers}
     for address, port in listeners:

@@ -2,7 +2,7 @@
 
 import json
 import uuid
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from http import HTTPStatus
@@ -12,9 +12,12 @@ from urllib.parse import parse_qs, urlsplit
 from talos_stacks.simulator.journal import Journal, JournalEvent
 from talos_stacks.simulator.machine.http import Request, Response
 from talos_stacks.simulator.networking.external_network import ExternalNetwork
+from talos_stacks.simulator.networking.loadbalancer import LoadBalancer
 from talos_stacks.simulator.run import Run
 
 _RULE_FIELDS = {"gateway_id", "protocol", "public_port", "private_ip", "private_port"}
+Firewalls = Callable[[str, str, int], bool]
+"""Returns whether the machine at an address admits a source to a port. The source "" is the operator's workstation."""
 
 
 @dataclass(frozen=True)
@@ -25,12 +28,28 @@ class Gateway:
     address: str
 
 
+class _Translation(LoadBalancer):
+    """Passes connections to the target of a PAT rule, which sees the client's address.
+
+    That Scaleway's gateway keeps the address is an assumption (docs/explanation/security.md#new-nodes-on-scaleway).
+    """
+
+    def __init__(self, gateway: Gateway, rule: Mapping[str, Any], firewalls: Firewalls) -> None:
+        super().__init__([rule["private_ip"]], rule["private_port"])
+        self._gateway, self._target, self._firewalls = gateway, rule["private_ip"], firewalls
+
+    def admits(self, client: str) -> bool:
+        """A client that binds no address has that of its destination, and stands for the operator's workstation."""
+        return self._firewalls(self._target, "" if client == self._gateway.address else client, self._port)
+
+
 class Gateways:
     """The PAT rules of all gateways. Each rule opens a port in the external network."""
 
-    def __init__(self, run: Run, external: ExternalNetwork, journal: Journal) -> None:
+    def __init__(self, run: Run, external: ExternalNetwork, journal: Journal, firewalls: Firewalls) -> None:
         self._inventory_file = run.folder / "scaleway.json"  # written by the fake provider
         self._external, self._journal = external, journal
+        self._firewalls = firewalls
         self._rules: dict[str, tuple[Gateway, dict[str, Any]]] = {}
 
     async def answer(self, request: Request) -> Response:
@@ -50,6 +69,8 @@ class Gateways:
                 return Response.of(self._rules[rule_id][1])
             case "POST", ["pat-rules"]:
                 return await self._open_port(json.loads(request.body), gateways)
+            case "PATCH", ["pat-rules", rule_id] if rule_id in self._rules:
+                return await self._update_rule(rule_id, json.loads(request.body))
             case "DELETE", ["pat-rules", rule_id] if rule_id in self._rules:
                 self._close_port(rule_id)
                 return Response(HTTPStatus.NO_CONTENT)
@@ -68,14 +89,25 @@ class Gateways:
         gateway = next((item for item in gateways if item.gateway_id == rule.get("gateway_id")), None)
         if set(rule) != _RULE_FIELDS or rule["protocol"] != "tcp" or gateway is None:
             return Response.of({"message": "invalid argument(s)"}, HTTPStatus.BAD_REQUEST)
-        port, address, private_port = (rule[name] for name in ("public_port", "private_ip", "private_port"))
+        port = rule["public_port"]
         if any((owner, other["public_port"]) == (gateway, port) for owner, other in self._rules.values()):
             return Response.of({"message": f"public port {port} is already in use"}, HTTPStatus.CONFLICT)
-        await self._external.forward(gateway.address, port, address, private_port)
         created = {**rule, "id": str(uuid.uuid4()), "created_at": f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%SZ}"}
-        self._rules[created["id"]] = gateway, created
-        self._journal.record(JournalEvent.PORT_OPENED, port=port, leads_to=f"{address}:{private_port}")
-        return Response.of(created)
+        return await self._forward(gateway, created)
+
+    async def _update_rule(self, rule_id: str, changes: dict[str, Any]) -> Response:
+        gateway, rule = self._rules[rule_id]
+        if set(changes) != {"private_port", "protocol"} or changes["protocol"] != "tcp":
+            return Response.of({"message": "the lab only simulates a new private_port"}, HTTPStatus.BAD_REQUEST)
+        self._close_port(rule_id)
+        return await self._forward(gateway, rule | changes)
+
+    async def _forward(self, gateway: Gateway, rule: dict[str, Any]) -> Response:
+        port, target = rule["public_port"], f"{rule['private_ip']}:{rule['private_port']}"
+        await self._external.listen(gateway.address, port, _Translation(gateway, rule, self._firewalls))
+        self._rules[rule["id"]] = gateway, rule
+        self._journal.record(JournalEvent.PORT_OPENED, port=port, leads_to=target)
+        return Response.of(rule)
 
     def _close_port(self, rule_id: str) -> None:
         gateway, rule = self._rules.pop(rule_id)

@@ -54,8 +54,14 @@ class Port(Resource):
         raise ProviderError(f"PAT rule {resource_id} could not be found")
 
     async def update(self, resource_id: str, state: Properties, planned: Properties, inputs: Properties) -> Properties:
-        """Reject updates. The port derives from the target address, so the program creates a new rule instead."""
-        raise ProviderError("the lab does not simulate updating a PAT rule")
+        """Restore the private port. The public port derives from the address, so the program changes nothing else."""
+        if any(planned[name] != state[name] for name in ("publicPort", "privateIp")):
+            raise ProviderError("the lab does not simulate moving a PAT rule")
+        changes = {"private_port": planned["privatePort"], "protocol": planned["protocol"]}
+        updated = await self._call_api("PATCH", resource_id, changes)
+        if updated is None:
+            raise ProviderError("scaleway-sdk-go: resource is not found")
+        return _state(planned["zone"], updated)
 
     async def delete(self, resource_id: str, state: Properties) -> None:
         """Close the port, if it is still open."""

@@ -47,7 +47,7 @@ class Server(ScalewayResource):
     defaults = MappingProxyType({"bootType": "local", "rootVolume.deleteOnTermination": True})
     plan_defaults = MappingProxyType({"replaceOnTypeChange": False})
     optional_computed = (
-        *("privateIps", "publicIps", "securityGroupId", "state"),
+        *("privateIps", "publicIps", "securityGroupId", "state", "userData"),
         *(f"rootVolume.{name}" for name in ("name", "sbsIops", "volumeId")),
     )
     not_imported = (*PRIVATE_IPS, "ipIds", *(f"publicIps.{name}" for name in _PUBLIC_IP_OUTPUTS))
@@ -150,6 +150,8 @@ class Server(ScalewayResource):
             planned = planned | root
         await super().update(resource_id, state, planned | {"type": state["type"]}, inputs)
         await self._cloud.update_disks(resource_id, describe_disks)
+        if "userData" in changed:
+            await self._cloud.machines.set_user_data(uuid_of(resource_id), _user_data(planned))
         if "type" in changed:
             await self._change_type(resource_id, planned)
         return self._observed(resource_id, planned | self._reported(resource_id))
@@ -214,11 +216,18 @@ def _local_size(server: Properties) -> int:
     return int(server["rootVolume"]["sizeInGb"]) if get(server, "rootVolume", "volumeType") == _LOCAL else 0
 
 
+def _user_data(server: Properties) -> str:
+    """Return the value that Talos reads."""
+    return str(get(server, "userData", "cloud-init") or "")
+
+
 def _check_new(planned: Properties, inventory: Inventory) -> None:
     """Raise the errors that leave no Instance behind."""
     for public in ("ipId", "ipIds", "enableDynamicIp", "privateNetworks"):
         if planned.get(public):
             raise ProviderError(f"{public}: the lab only simulates networking through a PrivateNic")
+    if planned.get("cloudInit"):
+        raise ProviderError("cloudInit: the lab only simulates userData")
     server_type, image = check_type(planned["type"], _local_size(planned)), inventory.get(planned["image"])
     if image is None or not is_visible(planned["image"], planned["zone"]):
         raise ProviderError(f"image: image {planned['image']} could not be found")
@@ -311,6 +320,7 @@ def _hardware(resource_id: str, inventory: Inventory, address: str, nic: str) ->
         "address": address,
         "platform": server["facts"]["platform"],
         "zone": resource_id.rpartition("/")[0],
+        "user_data": _user_data(server["state"]),
         "disks": describe_disks(resource_id, inventory),
         "mac": mac(nic),
         "talos_version": server["facts"]["version"],

@@ -245,17 +245,6 @@ def check_forward_sources(topology: Topology) -> Iterator[Finding]:
         yield Finding.at(("firewall", "kubernetesApi"), NOTHING, message, "list the networks of firewall.talosApi")
 
 
-def check_forwards_open_to_all(topology: Topology) -> Iterator[Finding]:
-    """Warn if the whole Internet may use the port forwards to the Talos API."""
-    if not (_settings(topology).talos_api.open and topology.firewall):
-        return
-    for index, network in enumerate(topology.firewall.talos_api):
-        if network.version == 4 and network.prefixlen == 0:
-            message = "lets anyone on the Internet configure a new node during an update"
-            hint = "list only the public addresses that you connect from"
-            yield Finding.at(("firewall", "talosApi", index), network, message, hint)
-
-
 def check_unique_ports(topology: Topology) -> Iterator[Finding]:
     """Reject a port that two servers use."""
     owners: dict[str, str] = {}

@@ -51,7 +51,7 @@ class Gateway(Model):
 
 
 class TalosApi(Model):
-    """Gateway port forwards for reaching the nodes from outside. Open ports are exposed to the whole Internet."""
+    """Gateway port forwards for reaching the nodes from outside. Only `firewall` limits who can use them."""
 
     open: PortForwardMode = False
     """When the port forwards are open: always (true), only while `talos-stacks up` runs (during-up), or never
