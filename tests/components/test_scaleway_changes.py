@@ -369,3 +369,15 @@ def test_recovery_deletes_the_twin_of_an_interrupted_instance(
     monkeypatch.setattr(InterruptedStack, "deployment", lambda _: {"resources": [*stack.state.values()]})
     assert delete_orphan(InterruptedStack(), server) == "it existed at Scaleway and was deleted"
     assert inventory(stack) == before
+
+
+def test_port_forwards_need_the_gateway_of_an_existing_network_in_the_zone(stack: Deployment) -> None:
+    network = stack.resource("PrivateNetwork", "network")["id"].rpartition("/")[2]
+    raw = cluster({"privateNetwork": network, "gateway": {"address": "203.0.113.10"}})
+    raw["platform"]["talosApi"] = {"open": "during-up"}
+    raw["firewall"] = {"talosApi": "198.51.100.7/32"}
+    other = Deployment(stack.site, "other")
+    assert other.preview(raw)
+    raw["platform"]["zone"] = "fr-par-2"
+    with pytest.raises(pulumi.RunError, match=r"gateway\.address: 203\.0\.113\.10 belongs to no gateway in fr-par-2"):
+        other.preview(raw)

@@ -54,6 +54,13 @@ BROKEN: dict[str, tuple[Callable[[Any], object], list[str]]] = {
             " such as 172.16.20.2",
         ],
     ),
+    "check_gateway_zone": (
+        lambda raw: raw.update(zone="fr-par-3"),
+        [
+            "foundation.zone: fr-par-3 has no Public Gateways; use fr-par-1 or fr-par-2, and reserve the gateway's"
+            " address there; a node can still have `zone: fr-par-3`"
+        ],
+    ),
     "check_private_addresses": (
         lambda raw: (raw["gateway"].update(inside="172.16.20.1"), raw["database"].update(address="172.16.21.9")),
         [
@@ -100,6 +107,16 @@ def test_example_cluster_matches_foundation_file_and_outputs() -> None:
         *foundation_mismatches(topology, load_foundation(staging())),
         *foundation_mismatches(topology, outputs()),
     ] == []
+
+
+@pytest.mark.parametrize("mode", [True, "during-up", False])
+def test_port_forwards_need_the_foundations_gateway_in_the_clusters_zone(mode: object) -> None:
+    raw = cluster(ROOT / "Pulumi.staging.yaml")
+    raw["platform"] |= {"zone": "fr-par-2", "talosApi": {"open": mode}}
+    error = "platform.zone: fr-par-2 is not fr-par-1, the zone of the foundation's gateway, so no port can be forwarded"
+    for foundation in (load_foundation(staging()), outputs()):
+        findings = [str(finding).partition(";")[0] for finding in foundation_mismatches(load(raw), foundation)]
+        assert findings == ([error] if mode else [])
 
 
 def test_image_bucket_cannot_be_a_foundation_bucket() -> None:

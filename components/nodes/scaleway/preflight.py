@@ -1,6 +1,7 @@
 """Check before an update that Scaleway can make its changes to the Instances.
 
-Scaleway is queried only if an Instance is created or changed. If it does not respond, the update continues.
+Scaleway is queried only if an Instance is created or changed, or if an existing gateway must forward ports.
+If it does not respond, the update continues.
 """
 
 from collections.abc import Collection, Iterable, Iterator, Mapping
@@ -10,6 +11,7 @@ from functools import partial
 import pulumi
 
 from talos_stacks.clients.scaleway import Client
+from talos_stacks.clients.scaleway.gateway import Gateway
 from talos_stacks.clients.scaleway.instances import Server, ServerType, list_servers, server_types, shortages
 from talos_stacks.findings import Finding, did_you_mean
 from talos_stacks.lifecycle.foundation_guard.spec import CLUSTER_TAG, stack_from_tags
@@ -20,7 +22,7 @@ from ..base import PlatformArgs
 from .changes import check_network, check_root_volume, is_created
 from .deployed import Deployed
 from .instances import is_resized, query
-from .provider import SECRET_KEY, Locality, instance_of, locality_of
+from .provider import SECRET_KEY, Locality, instance_of, locality_of, settings_of
 
 
 @dataclass(frozen=True)
@@ -43,8 +45,22 @@ async def require_possible(args: PlatformArgs, deployed: Deployed) -> None:
     for locality, nodes in by_locality.items():
         errors += await _check_offers(topology, nodes, deployed, locality.zone, key)
     errors += await _check_instances(topology, deployed, {locality_of(topology), *by_locality}, key)
+    errors += await _check_gateway(topology, key)
     if errors:
         raise _error("Scaleway cannot make these changes; no Instance was changed", errors)
+
+
+async def _check_gateway(topology: Topology, key: pulumi.Output[str]) -> list[Finding]:
+    """Check that the zone has the gateway of an existing network. A missing one looks like one yet to be created."""
+    settings = settings_of(topology)
+    if not (settings.port_forward_mode and settings.private_network):
+        return []
+    address = str(settings.gateway.address)
+    if await query(key, "gateway", lambda client: Gateway(client, settings.zone, address).exists()) is not False:
+        return []
+    message = f"belongs to no gateway in {settings.zone}, so no port can be forwarded"
+    hint = "correct it or platform.zone (`scw vpc-gw gateway list`), or set platform.talosApi.open to false"
+    return [Finding.at(("platform", "gateway", "address"), address, message, hint)]
 
 
 async def _check_offers(

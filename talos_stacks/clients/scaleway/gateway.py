@@ -36,6 +36,10 @@ class Gateway:
         self._address = address
         self._path = f"/vpc-gw/v2/zones/{zone}"
 
+    async def exists(self) -> bool:
+        """Return whether a gateway in the zone has the address."""
+        return await self._id() is not None
+
     async def ports(self) -> dict[PortForward, PatRule]:
         """Return the existing port forwards; none if the gateway does not exist."""
         gateway = await self._id()

@@ -9,7 +9,7 @@ from typing import Any
 from urllib.parse import parse_qs, urlsplit
 
 from talos_stacks.simulator.cloud.objectstorage import scaleway_keys
-from talos_stacks.simulator.cloud.scaleway.gateways import Gateways
+from talos_stacks.simulator.cloud.scaleway.gateways import Gateways, existing_gateways
 from talos_stacks.simulator.cloud.scaleway.objects import KINDS, describe, offers
 from talos_stacks.simulator.cloud.scaleway.volumes import Volumes
 from talos_stacks.simulator.fake_providers.cloud import dependents
@@ -178,8 +178,9 @@ async def serve(
     external = ExternalNetwork(network)
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.load_cert_chain(run.folder / "factory.pem")
-    gateways = Gateways(run, external, simulation.journal, partial(is_admitted, run, simulation))
-    api = Api(run, gateways, [version.cluster for version in versions])
+    clusters = [version.cluster for version in versions]
+    firewalls = partial(is_admitted, run, simulation)
+    api = Api(run, Gateways(run, external, simulation.journal, firewalls, existing_gateways(clusters)), clusters)
     await HttpServer(api.answer).listen(SCALEWAY_ADDRESS, HTTPS, context)
     listeners = {(address, version.endpoint_port) for version in versions for address in version.managed_load_balancers}
     for address, port in listeners:

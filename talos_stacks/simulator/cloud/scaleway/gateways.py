@@ -2,7 +2,7 @@
 
 import json
 import uuid
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from http import HTTPStatus
@@ -14,6 +14,7 @@ from talos_stacks.simulator.machine.http import Request, Response
 from talos_stacks.simulator.networking.external_network import ExternalNetwork
 from talos_stacks.simulator.networking.loadbalancer import LoadBalancer
 from talos_stacks.simulator.run import Run
+from talos_stacks.topology.node_ranges import mapping
 
 _RULE_FIELDS = {"gateway_id", "protocol", "public_port", "private_ip", "private_port"}
 Firewalls = Callable[[str, str, int], bool]
@@ -26,6 +27,19 @@ class Gateway:
 
     gateway_id: str
     address: str
+    zone: str
+
+
+def existing_gateways(clusters: Iterable[Mapping[str, Any]]) -> list[Gateway]:
+    """Return the gateways of the existing private networks that these topologies name."""
+    gateways = []
+    for cluster in clusters:
+        platform = mapping(cluster.get("platform"))
+        gateway = mapping(platform.get("gateway"))
+        if platform.get("privateNetwork"):
+            gateway_id = gateway.get("id") or platform["privateNetwork"]
+            gateways.append(Gateway(str(gateway_id), str(gateway.get("address")), str(platform.get("zone"))))
+    return gateways
 
 
 class _Translation(LoadBalancer):
@@ -46,7 +60,15 @@ class _Translation(LoadBalancer):
 class Gateways:
     """The PAT rules of all gateways. Each rule opens a port in the external network."""
 
-    def __init__(self, run: Run, external: ExternalNetwork, journal: Journal, firewalls: Firewalls) -> None:
+    def __init__(
+        self,
+        run: Run,
+        external: ExternalNetwork,
+        journal: Journal,
+        firewalls: Firewalls,
+        existing: Sequence[Gateway] = (),
+    ) -> None:
+        self._existing = existing
         self._inventory_file = run.folder / "scaleway.json"  # written by the fake provider
         self._external, self._journal = external, journal
         self._firewalls = firewalls
@@ -57,7 +79,9 @@ class Gateways:
         url, gateways = urlsplit(request.path), self._list_gateways()
         for rule_id in [key for key, (gateway, _) in self._rules.items() if gateway not in gateways]:
             self._close_port(rule_id)  # a rule is deleted with its gateway
-        match request.method, url.path.split("/")[5:]:
+        zone, *path = url.path.split("/")[4:]
+        gateways = [gateway for gateway in gateways if gateway.zone == zone]
+        match request.method, path:
             case "GET", ["ips"]:
                 return _listing("ips", [{"address": item.address, "gateway_id": item.gateway_id} for item in gateways])
             case "GET", ["pat-rules"]:
@@ -78,12 +102,14 @@ class Gateways:
 
     def _list_gateways(self) -> list[Gateway]:
         inventory = json.loads(self._inventory_file.read_text())["things"] if self._inventory_file.exists() else {}
-        return [
-            Gateway(gateway_id.rpartition("/")[2], inventory[address]["name"])
+        created = [
+            Gateway(gateway_id.rpartition("/")[2], inventory[address]["name"], gateway_id.partition("/")[0])
             for gateway_id, entry in inventory.items()
             for address in entry["uses"]
             if (entry["kind"], inventory[address]["kind"]) == ("public gateway", "public address")
         ]
+        addresses = {gateway.address for gateway in created}
+        return [*created, *(gateway for gateway in self._existing if gateway.address not in addresses)]
 
     async def _open_port(self, rule: dict[str, Any], gateways: Sequence[Gateway]) -> Response:
         gateway = next((item for item in gateways if item.gateway_id == rule.get("gateway_id")), None)

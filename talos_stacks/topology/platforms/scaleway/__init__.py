@@ -25,6 +25,7 @@ PLATFORM = PlatformKind(
         Rule(rules.check_zone_names, warning=True, reads=(_PLATFORM,)),
         Rule(rules.check_zonal_services, warning=True, reads=(_PLATFORM,)),
         Rule(rules.check_gateway_ip, reads=(_PLATFORM,)),
+        Rule(rules.check_gateway_zone, reads=(_PLATFORM,)),
         Rule(rules.check_network_source, reads=(_PLATFORM,)),
         Rule(rules.check_gateway_id, reads=(_PLATFORM,)),
         Rule(rules.check_forward_sources, warning=True, reads=(_PLATFORM, ("firewall", "*"))),

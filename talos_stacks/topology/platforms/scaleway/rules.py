@@ -14,6 +14,8 @@ _RESERVED_PER_END = 2
 """The number of addresses that Scaleway reserves at each end of a private network."""
 MAX_VOLUMES = 15
 """The number of volumes that an Instance takes besides its root volume, according to the Block Storage FAQ."""
+_ZONES_WITHOUT_GATEWAY = {"fr-par-3": "fr-par-1 or fr-par-2"}
+"""The zones that ``Zones`` in scaleway-sdk-go's api/vpcgw/v2 leaves out, each with the others of its region."""
 
 
 def _settings(topology: Topology) -> ScalewaySettings:
@@ -125,6 +127,20 @@ def check_gateway_ip(topology: Topology) -> Iterator[Finding]:
     for key_path, value in ((path, ip), (("platform", "vpc"), settings.vpc)):
         if value is not None:
             yield Finding.at(key_path, value, message, "remove one of them")
+
+
+def check_gateway_zone(topology: Topology) -> Iterator[Finding]:
+    """Reject a new gateway in a zone where Scaleway offers none."""
+    settings = _settings(topology)
+    if settings.makes_a_network:
+        yield from check_offers_gateways(("platform", "zone"), settings.zone)
+
+
+def check_offers_gateways(path: Path, zone: str) -> Iterator[Finding]:
+    """Report a zone without Public Gateways."""
+    if others := _ZONES_WITHOUT_GATEWAY.get(zone):
+        hint = f"use {others}, and reserve the gateway's address there; a node can still have `zone: {zone}`"
+        yield Finding.at(path, zone, "has no Public Gateways", hint)
 
 
 def check_network_source(topology: Topology) -> Iterator[Finding]:

@@ -6,7 +6,7 @@ from talos_stacks.findings import Finding
 from talos_stacks.topology.platforms.scaleway.foundation.outputs import Outputs
 from talos_stacks.topology.platforms.scaleway.foundation.settings import Foundation, bucket_name
 from talos_stacks.topology.platforms.scaleway.rules import addresses_to_reserve
-from talos_stacks.topology.platforms.scaleway.settings import ScalewaySettings
+from talos_stacks.topology.platforms.scaleway.settings import ScalewaySettings, region_of
 from talos_stacks.topology.topology import Topology
 
 
@@ -23,6 +23,7 @@ def foundation_mismatches(topology: Topology, foundation: Foundation | Outputs) 
     if foundation.gateway and settings.gateway.address != foundation.gateway.address:
         message = f"differs from the foundation's gateway address {foundation.gateway.address}"
         yield Finding.at(("platform", "gateway", "address"), settings.gateway.address, message, "use that address")
+    yield from _check_forward_zone(settings, foundation)
     (nodes,) = topology.network.nodes
     path = ("platform", "foundation")
     if not foundation.network:
@@ -39,6 +40,17 @@ def foundation_mismatches(topology: Topology, foundation: Foundation | Outputs) 
         message = "is the name of one of the foundation's buckets, and the cluster empties its bucket when destroyed"
         yield Finding.at(("platform", "imageBucket"), bucket, message, "set another name")
     yield from _address_conflicts(topology, foundation)
+
+
+def _check_forward_zone(settings: ScalewaySettings, foundation: Foundation | Outputs) -> Iterator[Finding]:
+    """Reject port forwards on a gateway in another zone. Its rules are zonal, and are created in ``platform.zone``."""
+    if not (settings.port_forward_mode and foundation.gateway):
+        return
+    zone = foundation.zone if isinstance(foundation, Foundation) else foundation.gateway.id.partition("/")[0]
+    if zone != settings.zone and region_of(zone) == settings.region:
+        message = f"is not {zone}, the zone of the foundation's gateway, so no port can be forwarded"
+        hint = f"use {zone}, and give the nodes `zone: {settings.zone}`; or set platform.talosApi.open to false"
+        yield Finding.at(("platform", "zone"), settings.zone, message, hint)
 
 
 def _bucket_names(foundation: Foundation | Outputs) -> set[str]:

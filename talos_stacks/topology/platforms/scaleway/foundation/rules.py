@@ -5,7 +5,7 @@ from ipaddress import IPv4Address
 
 from talos_stacks.findings import NOTHING, Finding, Path, format_path
 from talos_stacks.topology.platforms.scaleway.foundation.settings import Foundation, Part
-from talos_stacks.topology.platforms.scaleway.rules import check_not_reserved
+from talos_stacks.topology.platforms.scaleway.rules import check_not_reserved, check_offers_gateways
 from talos_stacks.topology.rules.rule import Rule
 
 _GATEWAY = ("foundation", "gateway")
@@ -41,6 +41,12 @@ def check_new_gateway(foundation: Foundation) -> Iterator[Finding]:
     if not gateway.inside:
         message = "is required to attach the gateway to the private network"
         yield Finding.at((*_GATEWAY, "inside"), NOTHING, message, f"use a free address, such as {network.subnet[2]}")
+
+
+def check_gateway_zone(foundation: Foundation) -> Iterator[Finding]:
+    """Reject a gateway in a zone where Scaleway offers none."""
+    if foundation.gateway:
+        yield from check_offers_gateways(("foundation", "zone"), foundation.zone)
 
 
 def check_private_addresses(foundation: Foundation) -> Iterator[Finding]:
@@ -85,6 +91,7 @@ RULES: tuple[Rule[Foundation], ...] = (
     Rule(check_network_present, reads=(("foundation", "network"),)),
     Rule(check_existing_resources),
     Rule(check_new_gateway, reads=((*_GATEWAY, "*"), _SUBNET)),
+    Rule(check_gateway_zone, reads=(("foundation", "zone"),)),
     Rule(check_private_addresses, reads=(_SUBNET,)),
     Rule(check_fixed_database_address, warning=True),
 )
