@@ -1217,7 +1217,7 @@ class SubnetArgs:
 
 @dataclass(frozen=True, kw_only=True)
 class TalosApiArgs:
-    """Gateway port forwards for reaching the nodes from outside. Open ports are exposed to the whole Internet."""
+    """Gateway port forwards for reaching the nodes from outside. Only `firewall` limits who can use them."""
 
     open: Literal[False, True, "during-up"] | None = None
     """When the port forwards are open: always (true), only while `talos-stacks up` runs (during-up), or never

@@ -24,6 +24,42 @@ apiVersion: v1alpha1
 kind: DHCPv4Config
 name: "eth1"
 ---
+# patches/all/29-firewall.yaml.j2
+apiVersion: v1alpha1
+kind: NetworkDefaultActionConfig
+ingress: block
+---
+apiVersion: v1alpha1
+kind: NetworkRuleConfig
+name: talos-api
+portSelector: { ports: [50000], protocol: tcp }
+ingress:
+  - subnet: 172.16.20.0/24
+  - subnet: 198.51.100.7/32
+---
+apiVersion: v1alpha1
+kind: NetworkRuleConfig
+name: kubelet
+portSelector: { ports: [10250], protocol: tcp }
+ingress:
+  - subnet: 172.16.20.0/24
+  - subnet: 10.244.0.0/16
+---
+apiVersion: v1alpha1
+kind: NetworkRuleConfig
+name: pod-network-vxlan
+portSelector: { ports: [4789], protocol: udp }
+ingress:
+  - subnet: 172.16.20.0/24
+---
+apiVersion: v1alpha1
+kind: NetworkRuleConfig
+name: workload-load-balancers-tcp
+portSelector: { ports: ["30000-32767"], protocol: tcp }
+ingress:
+  - subnet: 172.16.20.0/24
+  - subnet: 10.244.0.0/16
+---
 # patches/all/30-cluster-network.yaml.j2
 apiVersion: v1alpha1
 kind: KubeNetworkConfig
