@@ -375,7 +375,7 @@ def test_port_forwards_need_the_gateway_of_an_existing_network_in_the_zone(stack
     network = stack.resource("PrivateNetwork", "network")["id"].rpartition("/")[2]
     raw = cluster({"privateNetwork": network, "gateway": {"address": "203.0.113.10"}})
     raw["platform"]["talosApi"] = {"open": "during-up"}
-    raw["firewall"] = {"talosApi": "198.51.100.7/32"}
+    raw |= {"firewall": {"talosApi": "198.51.100.7/32"}, "manifests": {}}
     other = Deployment(stack.site, "other")
     assert other.preview(raw)
     raw["platform"]["zone"] = "fr-par-2"

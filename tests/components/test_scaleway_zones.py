@@ -159,7 +159,8 @@ def test_rebuild_does_not_take_over_a_bucket_that_it_cannot_list(
 
 def test_nocloud_image_boots_when_the_instance_is_replaced(stack: Deployment, warnings: list[str]) -> None:
     raw = cluster((), bootImage="nocloud")
-    assert "Server" not in {step.kind for step in stack.up(raw)}
+    assert {step.operation for step in stack.up(raw) if step.kind == "Server"} == {"update"}  # of the user data
+    assert stack.site.machines.calls == []
     advice = named_in("\n".join(warnings), "bootImage: worker has no config yet(.*)")
     steps = stack.up(raw, replace=replaced_urns(advice, stack.state.values()))
     assert {step.name for step in steps if step.kind in ("Server", "Volume")} == {"worker"}

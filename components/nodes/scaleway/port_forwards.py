@@ -9,7 +9,7 @@ from talos_stacks.findings import Finding
 from talos_stacks.project import is_simulated
 from talos_stacks.pulumi_state import Resource, StateIndex, tokens
 from talos_stacks.topology import Topology, port_forwards
-from talos_stacks.topology.platforms.scaleway.rules import check_forward_sources
+from talos_stacks.topology.platforms.scaleway.rules import check_unfiltered_forwards
 
 from ...messages import name_list
 from .deployed import Deployed
@@ -49,7 +49,7 @@ def check_first_exposure(topology: Topology, deployed: Deployed) -> Iterator[Fin
     """
     is_new = not deployed.servers and not any(node.is_imported for node in topology.nodes)
     if is_new and not is_simulated():
-        yield from check_forward_sources(topology)
+        yield from check_unfiltered_forwards(topology)
 
 
 def warn_of_exposure(topology: Topology, state: Sequence[Resource]) -> None:

@@ -46,9 +46,9 @@ def plan_user_data(topology: Topology, node: ScalewayNode, server: Outputs | Non
         )
     elif is_outdated and is_blank:
         pulumi.log.warn(
-            f"{node.name}: has no config yet, and Talos reads firewall.talosApi from the user data only when it boots;"
-            f" if the node does not answer, run `talos-stacks replace {node.name}`, or destroy a stack that has no"
-            " cluster yet"
+            f"{node.name}: has no config yet, and keeps the user data that it booted with, including the rule for"
+            f" firewall.talosApi; if it does not answer, run `talos-stacks replace {node.name}`, or destroy a stack"
+            " that has no cluster yet"
         )
     return UserData({_KEY: text}, is_updated)
 

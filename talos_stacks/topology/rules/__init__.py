@@ -113,6 +113,7 @@ RULES: tuple[Rule[Topology], ...] = (
         reads=(("platform", "*"), ("network", "nodes"), ("apiServer", "loadBalancers", "*")),
     ),
     Rule(port_forwards.check_no_migration, reads=(("platform", "*"),)),
+    Rule(port_forwards.check_forwards_open_to_all, warning=True),
     Rule(talos_access.check_groups_claim),
     Rule(talos_access.check_system_groups, reads=(("apiServer", "oidc", "groupsPrefix"),)),
     Rule(talos_access.check_repeated_prefix, warning=True),

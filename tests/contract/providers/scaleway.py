@@ -42,7 +42,7 @@ DIFFERENCES = {
     "Update server:Server.ipIds": "the provider empties the list if the state has ipId; the program ignores both",
 }
 UNDECLARED = ()
-UNRECORDED = ("server:Server.userData.cloud-init",)
+UNRECORDED = ("server:Server.userData", "server:Server.userData.cloud-init")
 """The inputs that the next recording must add. The fake follows the provider's source for them."""
 _OTHER_VOLUME = "fr-par-1/6f2c1d7e-5b0a-4c3e-9a41-7d8e2f3b4a01"
 

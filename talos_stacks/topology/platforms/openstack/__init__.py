@@ -5,7 +5,6 @@ from talos_stacks.topology.platforms.base import ApiLocation, PlatformKind, Pulu
 from talos_stacks.topology.platforms.openstack import rules
 from talos_stacks.topology.platforms.openstack.node import OpenStackNode
 from talos_stacks.topology.platforms.openstack.settings import OpenStackSettings
-from talos_stacks.topology.port_forwards import check_forwards_open_to_all
 from talos_stacks.topology.rules.rule import Rule
 
 _PLATFORM = ("platform", "*")
@@ -36,7 +35,6 @@ PLATFORM = PlatformKind(
         Rule(rules.check_router_nameserver, warning=True, reads=(_PLATFORM,)),
         Rule(rules.check_gateway_address, reads=(_PLATFORM, (*_PLATFORM, "*"))),
         Rule(rules.check_forward_sources, reads=(_PLATFORM, ("firewall", "*"), ("firewall", "*", "*"))),
-        Rule(check_forwards_open_to_all, warning=True),
         Rule(rules.check_unique_ports),
         Rule(rules.check_volume_sizes),
     ),

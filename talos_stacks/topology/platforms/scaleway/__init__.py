@@ -5,7 +5,6 @@ from talos_stacks.topology.platforms.base import PlatformKind, PulumiProvider
 from talos_stacks.topology.platforms.scaleway import rules
 from talos_stacks.topology.platforms.scaleway.node import ScalewayNode
 from talos_stacks.topology.platforms.scaleway.settings import ScalewaySettings
-from talos_stacks.topology.port_forwards import check_forwards_open_to_all
 from talos_stacks.topology.rules.rule import Rule
 
 _PLATFORM = ("platform", "*")
@@ -28,8 +27,7 @@ PLATFORM = PlatformKind(
         Rule(rules.check_gateway_zone, reads=(_PLATFORM,)),
         Rule(rules.check_network_source, reads=(_PLATFORM,)),
         Rule(rules.check_gateway_id, reads=(_PLATFORM,)),
-        Rule(rules.check_forward_sources, warning=True, reads=(_PLATFORM, ("firewall", "*"))),
-        Rule(check_forwards_open_to_all, warning=True),
+        Rule(rules.check_unfiltered_forwards, warning=True, reads=(_PLATFORM, ("firewall", "*"))),
         Rule(rules.check_gateway_private_address, reads=(_PLATFORM, ("network", "gateway"))),
         Rule(rules.check_private_load_balancer_address, reads=(_PLATFORM, _BALANCERS, (*_BALANCERS, "*"))),
         Rule(rules.check_reserved_addresses, reads=(_NODES, ("network", "gateway"), (*_BALANCERS, "*"))),

@@ -161,7 +161,7 @@ def check_gateway_id(topology: Topology) -> Iterator[Finding]:
         yield Finding.at(("platform", "gateway", "id"), NOTHING, message, hint)
 
 
-def check_forward_sources(topology: Topology) -> Iterator[Finding]:
+def check_unfiltered_forwards(topology: Topology) -> Iterator[Finding]:
     """Warn about port forwards without a firewall, which alone limits who configures a node in maintenance mode. The
     first update of a new stack rejects them."""
     if _settings(topology).port_forward_mode and topology.firewall is None:
