@@ -11,9 +11,6 @@ from talos_stacks.pulumi_state import StateIndex, StateResource, tokens
 from talos_stacks.pulumi_state.cluster import DeployedCluster
 from talos_stacks.pulumi_state.erasures import erasure_key, has_storage, storage_key
 
-Descriptions = Sequence[str] | None
-"""The description of each erasure of an update, or None if its preview has failed."""
-
 _DELETING_OPS = frozenset({"delete", "replace", "delete-replaced", "create-replacement"})
 """The last two are the last step of a replacement if the preview has ``--show-replacement-steps``."""
 
@@ -57,22 +54,6 @@ def descriptions_of(erasures: Sequence[Erasure]) -> list[str]:
 def confirmed_keys(erasures: Sequence[Erasure]) -> str:
     """Return the value of ``CONFIRMED_ERASURES`` that lets an update erase only these."""
     return " ".join(erasure.key for erasure in erasures)
-
-
-def erasure_title(descriptions: Descriptions, stack: str = "") -> str:
-    """Return the sentence that introduces or replaces a list. ``stack`` is needed only among several."""
-    update = f"The update of {stack}" if stack else "This update"
-    if descriptions is None:
-        return f"{update} could not be previewed, so what it erases is unknown."
-    if not descriptions:
-        return f"{update} erases no existing node, VM or volume."
-    return f"{update} erases:"
-
-
-def describe_erasures(descriptions: Descriptions, stack: str = "") -> list[str]:
-    """Return the title and one line for each erasure. A name from the platform cannot move the cursor or end a line."""
-    rows = ("".join(character if character.isprintable() else "?" for character in row) for row in descriptions or ())
-    return [erasure_title(descriptions, stack), *(f"   {row}" for row in rows)]
 
 
 def _reset_machines(steps: Sequence[Step], state: StateIndex) -> Iterator[Erasure]:

@@ -15,7 +15,8 @@ from typing import Any
 from talos_stacks.findings import join_names
 from talos_stacks.internal_variables import CONFIRMED_ERASURES
 from talos_stacks.project import find_project
-from talos_stacks.pulumi_cli.erasures import Erasure, confirmed_keys, describe_erasures, descriptions_of, find_erasures
+from talos_stacks.pulumi_cli.erasure_text import describe_erasures
+from talos_stacks.pulumi_cli.erasures import Erasure, confirmed_keys, descriptions_of, find_erasures
 from talos_stacks.pulumi_cli.preview import PulumiPreview, run_preview
 from talos_stacks.pulumi_cli.saved_erasures import require_saved, save_erasures
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack

@@ -11,7 +11,7 @@ from talos_stacks.cli.deployed.update import PULUMI_WRAPPER, UpdateResult
 from talos_stacks.findings import join_names
 from talos_stacks.internal_variables import LAB_PREFIX
 from talos_stacks.pulumi_cli.entrypoint import INTERRUPTED
-from talos_stacks.pulumi_cli.erasures import Descriptions
+from talos_stacks.pulumi_cli.erasure_text import Descriptions
 from talos_stacks.pulumi_cli.lock_holders import holders_in_files
 from talos_stacks.pulumi_cli.locks import hold
 from talos_stacks.pulumi_cli.processes import wait_until

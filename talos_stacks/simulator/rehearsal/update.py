@@ -7,7 +7,7 @@ from collections.abc import Callable
 from dataclasses import replace
 
 from talos_stacks.cli.deployed.update import PULUMI_WRAPPER, UpdateResult, run_update
-from talos_stacks.pulumi_cli.erasures import Descriptions
+from talos_stacks.pulumi_cli.erasure_text import Descriptions
 from talos_stacks.pulumi_cli.hints import address_hints
 from talos_stacks.simulator import journal
 from talos_stacks.simulator.journal import JournalEvent

@@ -11,7 +11,7 @@ from talos_stacks.cli.commands.preview.text import DETAIL, format_nodes, headlin
 from talos_stacks.cli.output.erasures import ErasureLists
 from talos_stacks.findings import plural
 from talos_stacks.masking import mask
-from talos_stacks.pulumi_cli.erasures import erasure_title
+from talos_stacks.pulumi_cli.erasure_text import erasure_title
 
 _Sections = Iterable[tuple[str, Sequence[str | ValueChange]]]
 _MAX_LENGTH = 60_000

@@ -10,7 +10,7 @@ from jinja2 import Environment, FileSystemLoader, StrictUndefined
 from talos_stacks.cli.output.html_report.changes import Group
 from talos_stacks.cli.output.html_report.timeline import Lane, Timeline
 from talos_stacks.masking import mask
-from talos_stacks.pulumi_cli.erasures import Descriptions, erasure_title
+from talos_stacks.pulumi_cli.erasure_text import Descriptions, erasure_title
 
 
 @dataclass(frozen=True)
