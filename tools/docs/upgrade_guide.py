@@ -9,7 +9,7 @@ from tools import ROOT
 from tools.docs.formatting import code_block, sentence, table
 
 GUIDE = ROOT / "docs/how-to/upgrade.md"
-_START = "<!-- The rest of this page is generated from the talos-stacks source by `make reference`. Do not edit. -->"
+_START = "<!-- The rest of this page is generated from the talos-stacks source by tools/docs. Do not edit. -->"
 
 
 def guide_text() -> str:

@@ -2,23 +2,26 @@
 
 from contextlib import asynccontextmanager
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
+from unittest import mock
 
 import pytest
+from talos_stacks.components.rollout.shared_drain import SharedDrain
 from talos_stacks.components.rollout.upgrade_config import (
-    prepare_new_version,
     prepare_upgrade,
     with_extensions,
     with_installer_settings,
     with_version_choices,
 )
 
+from talos_stacks.deployed.state import InstalledTalos
 from talos_stacks.health.polling import WaitOptions
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.machineconfig.manual_edits import edited_paths
 from talos_stacks.machineconfig.version_changes.table import NO_SEARCH_DOMAINS
 from talos_stacks.machinery import GenerateArgs, generate_configuration, generate_secrets, parse_configuration
-from talos_stacks.releases.versions import Contract
+from talos_stacks.releases.versions import Contract, Version
 from tests.documents import document
 from tests.simulator.machine.lab import Mode, running
 from tests.simulator.machine.support import installed
@@ -156,10 +159,17 @@ async def test_node_stores_the_choices_for_a_new_version_before_its_upgrade(tmp_
     async with asynccontextmanager(running)(tmp_path) as lab:
         lab.use(CONTRACT_1_13)
         machine = await installed(lab, NAMESERVER)
-        applied = parse_configuration(str(machine.disk.configuration), CONTRACT_1_13["talos"])
+        applied, release = SimpleNamespace(text=machine.disk.configuration), InstalledTalos(CONTRACT_1_13["talos"], "")
+        shared_drain: Any = SimpleNamespace(
+            _registry=SimpleNamespace(config_of=mock.AsyncMock(return_value=config_on("v1.14.1", VOLUME, *CHOICES))),
+            _state=SimpleNamespace(nodes={"a": applied}, releases={"a": release}),
+            _topology=SimpleNamespace(talos_of=lambda _: Version(1, 14, 1)),
+            _credentials=mock.AsyncMock(return_value=lab.credentials()),
+            _wait_options=WaitOptions(timeout=30),
+        )
         node: Any = NodeRef("a", machine.hardware.address)
-        desired = config_on("v1.14.1", VOLUME, *CHOICES)
-        await prepare_new_version(node, desired, applied, TALOS_1_14, lab.credentials(), WaitOptions(timeout=30))
+        with mock.patch("talos_stacks.components.rollout.shared_drain.grub_arguments", return_value=()):
+            await SharedDrain.prepare_upgrade(shared_drain, node)
         booted = parse_configuration(str(machine.disk.configuration), "v1.14.1")
         assert booted.find("machine", "network", "searchDomains") == []
         assert booted.find("machine", "network", "nameservers") == ["192.0.2.53"]
