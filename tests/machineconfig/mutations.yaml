@@ -1954,6 +1954,19 @@
       provisioning:
         diskSelector:
           match: disk.dev_path == "/dev/vda"
+- rule: topology-owned
+  stack: bare-metal
+  line: >-
+    patches/node/cp1/70-x.yaml:5 (cp1): UnattendedInstallConfig:provisioning.diskSelector.match is disk.dev_path ==
+    "/dev/sdb", but the stack file specifies disk.serial == "S1"; remove it from the patch, or set the node's
+    installDisk in the stack file [topology-owned]
+  files:
+    node/cp1/70-x.yaml: |
+      apiVersion: v1alpha1
+      kind: UnattendedInstallConfig
+      provisioning:
+        diskSelector:
+          match: disk.dev_path == "/dev/sdb"
 - rule: empty-unsets-nothing
   line: >-
     patches/worker/71-y.yaml:3 (w1): WatchdogTimerConfig:timeout: 0s does not unset the value from

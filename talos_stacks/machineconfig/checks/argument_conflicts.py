@@ -4,7 +4,7 @@ Sources: controllers/k8s and system/services/etcd.go of Talos 1.10 to 1.14, and 
 """
 
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from itertools import takewhile
 
 from talos_stacks.component_arguments import Setting, settings_of
@@ -55,6 +55,8 @@ class _Conflict:
     """The part of the value that conflicts, if not the whole key."""
     title: str = ""
     """The document that has the path. Empty for a v1alpha1 field in either form."""
+    deleted: str = ""
+    """The document whose deletion causes the conflict, if any."""
 
 
 def check_conflicting_arguments(final: FinalConfig) -> Iterator[Finding]:
@@ -70,7 +72,10 @@ def check_conflicting_arguments(final: FinalConfig) -> Iterator[Finding]:
         for conflict in conflicts(final) if component == "containerd" or is_enabled(final, component) else ():
             setting, talos = conflict.setting or str(conflict.path[-1]), final.topology.talos_of(final.node)
             message = f"{component} will not start: {setting} conflicts with {conflict.other}, which Talos {talos} sets"
-            yield final.finding(message, conflict.hint, title=conflict.title, path=conflict.path)
+            finding = final.finding(message, conflict.hint, title=conflict.title, path=conflict.path)
+            if conflict.deleted and (cause := final.finding("", "", title=conflict.deleted).location).file:
+                finding = replace(finding, location=replace(finding.location, file=cause.file, line=cause.line))
+            yield finding
 
 
 def check_overridden_arguments(final: FinalConfig) -> Iterator[Finding]:
@@ -161,7 +166,14 @@ def _api_server(final: FinalConfig) -> Iterator[_Conflict]:
             yield _Conflict((*_API_SERVER, gate.flag), argument, setting=f"{name}=false")
     if uses_documents and not any(final.configuration.of_kind("KubeAuthenticationConfig")):
         setting = "the deletion of KubeAuthenticationConfig"
-        yield _Conflict((), "authentication-config", "keep that document", setting, "KubeAPIServerConfig")
+        yield _Conflict(
+            (),
+            "authentication-config",
+            "keep that document",
+            setting,
+            "KubeAPIServerConfig",
+            "KubeAuthenticationConfig",
+        )
 
 
 def _controller_manager(final: FinalConfig) -> Iterator[_Conflict]:

@@ -103,7 +103,8 @@ def _mismatch(final: FinalConfig, key: str, form: Form, exact: Exact, actual: st
     hint = "remove it from the patch" + (f", or set {name} in the stack file" if name else "")
     if not (exact.switch and _is_in_documents(final, form.path)):
         expected = _text(exact.display) or _text(form.value)
-        message = f"{format_config_path(title, path)} is {actual or 'not set'}, but the stack file specifies {expected}"
+        shown = actual or _written_value(final, title, path) or "not set"
+        message = f"{format_config_path(title, path)} is {shown}, but the stack file specifies {expected}"
         return final.finding(message, hint, title=title, path=path, value=actual)
     switch = exact.switch
     subject = format_config_path(switch.document, switch.path)
@@ -113,6 +114,12 @@ def _mismatch(final: FinalConfig, key: str, form: Form, exact: Exact, actual: st
     finding = final.finding(message, hint, title=switch.document, path=switch.path)
     # Waivers name the field.
     return replace(finding, location=replace(finding.location, document=title, path=path), value=actual)
+
+
+def _written_value(final: FinalConfig, title: str, path: Path) -> str:
+    """Return a document's own value. It may stand for another field, as a disk selector does for a device path."""
+    text = _text(get(final.documents.get(title), *map(str, path)))
+    return "a different value" if text and looks_secret(path, text) else text
 
 
 def _is_in_documents(final: FinalConfig, field: Path) -> bool:

@@ -4,6 +4,7 @@ from collections.abc import Iterator
 from ipaddress import IPv4Network, IPv6Network, ip_network
 
 from talos_stacks.findings import Finding, Path
+from talos_stacks.machineconfig.contracts.node_masks import DEFAULT_MASKS, MASK_FLAGS, MASK_KEYS, MAX_MASK_GAP
 from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.paths import format_config_path
 
@@ -13,11 +14,6 @@ FALSE_WORDS = ("false", "f", "0")
 _ALLOCATE = "allocate-node-cidrs"
 """The argument that enables per-node CIDRs. Some CNIs turn it off and allocate pod addresses themselves."""
 _MASK_FLAG = "node-cidr-mask-size"
-_FAMILY_FLAGS = {4: "node-cidr-mask-size-ipv4", 6: "node-cidr-mask-size-ipv6"}
-_DEFAULT_MASKS = {4: 24, 6: 64}
-"""The default prefix length of a node CIDR, by IP version."""
-_MAX_MASK_GAP = 16
-"""The largest difference in prefix length between pod subnet and node CIDR that works with any contract."""
 _LENGTHS = frozenset(map(str, range(33)))
 _MAX_PODS = ("machine", "kubelet", "extraConfig", "maxPods")
 _PODS = ("cluster", "network", "podSubnets")
@@ -29,10 +25,10 @@ def check_node_cidr_mask(final: FinalConfig) -> Iterator[Finding]:
     if not final.node.is_controlplane or arguments.get(_ALLOCATE, "").lower() in FALSE_WORDS:
         return
     nodes = len(final.topology.nodes)
-    gaps = {4: _MAX_MASK_GAP, 6: _MAX_MASK_GAP}
+    gaps = {4: MAX_MASK_GAP, 6: MAX_MASK_GAP}
     if final.topology.is_imported:  # kube-controller-manager limits only IPv6, and Talos only a KubeNetworkConfig
         gaps[4] = 32
-    for flag in (_MASK_FLAG, *_FAMILY_FLAGS.values()):
+    for flag in (_MASK_FLAG, *MASK_FLAGS.values()):
         if flag in arguments:
             value, path = arguments[flag], (*_ARGUMENTS, flag)
             for message, hint in _mask_problems(flag, value, networks, nodes, gaps):
@@ -40,7 +36,7 @@ def check_node_cidr_mask(final: FinalConfig) -> Iterator[Finding]:
     if _MASK_FLAG in arguments:
         return
     for index, network in enumerate(final.topology.network.pod_subnets):
-        if _FAMILY_FLAGS[network.version] not in arguments:
+        if MASK_FLAGS[network.version] not in arguments:
             mask = _default_mask(final, network.version)
             alternative = f", or set {format_config_path(*_mask_location(final, network.version))}"
             for message, hint in _default_mask_problems(network, mask, nodes, gaps[network.version]):
@@ -51,7 +47,7 @@ def check_max_pods(final: FinalConfig) -> Iterator[Finding]:
     """Warn when a control plane node's IPv4 pod CIDR has fewer addresses than the kubelet's maxPods."""
     arguments, max_pods = _arguments(final), final.find(*_MAX_PODS) or 110
     mask = next(
-        (arguments[flag] for flag in (_FAMILY_FLAGS[4], _MASK_FLAG) if flag in arguments), str(_default_mask(final, 4))
+        (arguments[flag] for flag in (MASK_FLAGS[4], _MASK_FLAG) if flag in arguments), str(_default_mask(final, 4))
     )
     has_ipv4 = any(subnet.version == 4 for subnet in final.topology.network.pod_subnets)
     if not (has_ipv4 and final.node.is_controlplane and isinstance(max_pods, int) and mask in _LENGTHS):
@@ -69,12 +65,12 @@ def check_max_pods(final: FinalConfig) -> Iterator[Finding]:
 
 def _mask_location(final: FinalConfig, version: int) -> tuple[str, Path]:
     """Return the document and path that set the prefix length of a node CIDR, or where a patch would set it."""
-    for flag in (_FAMILY_FLAGS[version], _MASK_FLAG):
+    for flag in (MASK_FLAGS[version], _MASK_FLAG):
         if flag in _arguments(final):
             return final.locate((*_ARGUMENTS, flag))
     if final.configuration.of_kind("KubeNetworkConfig"):
-        return "KubeNetworkConfig", (f"nodeCIDRMaskSizeIPv{version}",)
-    return final.locate((*_ARGUMENTS, _FAMILY_FLAGS[version]))
+        return "KubeNetworkConfig", (MASK_KEYS[version],)
+    return final.locate((*_ARGUMENTS, MASK_FLAGS[version]))
 
 
 def _arguments(final: FinalConfig) -> dict[str, str]:
@@ -85,8 +81,8 @@ def _arguments(final: FinalConfig) -> dict[str, str]:
 
 def _default_mask(final: FinalConfig, version: int) -> int:
     """Return the prefix length of a node CIDR if no argument sets it."""
-    masks = final.all_at(f"nodeCIDRMaskSizeIPv{version}", kinds=("KubeNetworkConfig",))
-    return next((int(mask) for _, _, mask in masks if mask), _DEFAULT_MASKS[version])
+    masks = final.all_at(MASK_KEYS[version], kinds=("KubeNetworkConfig",))
+    return next((int(mask) for _, _, mask in masks if mask), DEFAULT_MASKS[version])
 
 
 def _default_mask_problems(
@@ -106,9 +102,9 @@ def _mask_problems(
 ) -> Iterator[tuple[str, str]]:
     """Yield a message and a hint if a node CIDR mask argument is invalid."""
     if flag == _MASK_FLAG and len(networks) > 1:
-        yield "is not allowed with dual-stack pod subnets", f"use {' and '.join(_FAMILY_FLAGS.values())} instead"
+        yield "is not allowed with dual-stack pod subnets", f"use {' and '.join(MASK_FLAGS.values())} instead"
         return
-    version = next((family for family, name in _FAMILY_FLAGS.items() if name == flag), next(iter(networks), 4))
+    version = next((family for family, name in MASK_FLAGS.items() if name == flag), next(iter(networks), 4))
     network = networks.get(version)
     if network is None:
         yield f"is for IPv{version}, but there is no IPv{version} pod subnet", "remove it"

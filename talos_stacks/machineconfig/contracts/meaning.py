@@ -19,6 +19,7 @@ from talos_stacks.machineconfig.contracts.conversion import (
     without_sources,
 )
 from talos_stacks.machineconfig.contracts.link_conversion import ALIAS_KIND, DEFAULT_DESTINATIONS
+from talos_stacks.machineconfig.contracts.node_masks import normalize_masks
 from talos_stacks.machineconfig.deletes import PATCH
 from talos_stacks.machineconfig.disk_settings import REAL_DISK_CEL
 from talos_stacks.machineconfig.link_settings import LINK_KINDS
@@ -128,6 +129,7 @@ def meaning(documents: Documents) -> Meaning:
         _normalize_control_plane(result, documents)
     else:
         _normalize_worker(result)
+    normalize_masks(result, is_control_plane=_is_control_plane(documents))
     for step in _STEPS:
         step(result)
     return {title: _pruned({**_DEFAULTS.get(_kind(title), {}), **values}) for title, values in result.items()}

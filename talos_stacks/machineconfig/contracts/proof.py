@@ -11,7 +11,8 @@ from talos_stacks.machineconfig.paths import MAIN, ConfigPath, is_within, kind_o
 from talos_stacks.machineconfig.plan import Plan
 
 _IDENTITY = """HostnameConfig KubeClusterConfig DiscoveryIdentityConfig KubeAPIServerCAConfig KubeAggregatorCAConfig
-    KubeServiceAccountConfig:issuer KubeEtcdEncryptionConfig KubeNetworkConfig KubeAPIServerConfig:certExtraSANs
+    KubeServiceAccountConfig:issuer KubeEtcdEncryptionConfig KubeAPIServerConfig:certExtraSANs
+    KubeNetworkConfig:dnsDomain KubeNetworkConfig:podSubnets KubeNetworkConfig:serviceSubnets
     machine.type machine.token machine.ca machine.acceptedCAs machine.certSANs cluster.token cluster.etcd.ca"""
 """The names, keys and certificates of a node and its cluster."""
 

@@ -34,9 +34,9 @@ def with_own_patches(machines: Sequence[Machine]) -> list[Machine]:
 
 
 def _owner(patch: SourcePatch, fits: dict[str, int], machines: Sequence[Machine]) -> str | None:
-    stem = patch.name.partition(".")[0]
-    if stem in fits:
-        return stem
+    for machine in machines:
+        if patch.stem in (machine.name, str(machine.address)):
+            return machine.name
     best = [machine for machine in machines if fits[machine.name] == max(fits.values())]
     peers = [machine for machine in machines if machine.is_control_plane == best[0].is_control_plane]
     return best[0].name if len(best) == 1 and len(peers) > 1 else None

@@ -154,7 +154,8 @@ class _Import:
                 findings, count = error.findings, len(waivers)
             for finding in findings:
                 waivers += [new for new in waivers_for(finding, self._machines, self._known) if new not in waivers]
-            if fatal := [finding for finding in findings if not can_waive(finding) or len(waivers) == count]:
+            is_stuck = len(waivers) == count
+            if fatal := [finding for finding in findings if is_stuck or not can_waive(finding, self._machines)]:
                 raise FindingsError(self._in_source(finding, files) for finding in fatal)
             waived += findings
 
@@ -164,6 +165,8 @@ class _Import:
         if source is None or finding.location.file not in files:
             return finding
         hint = "correct this machine config first"
+        if not can_waive(finding, self._machines):
+            hint = f"no node works this way, so the config is wrong or outdated; {hint}"
         if finding.message.endswith(IMAGES_ARE_PUBLIC) and (names := self._encrypted_in_images()):
             hint = f"if you can commit it, pass {' '.join(f'--plaintext {name}' for name in names)}"
         return replace(finding, location=Location(source), hint=hint)

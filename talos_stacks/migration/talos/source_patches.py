@@ -16,8 +16,10 @@ from talos_stacks.migration.talos.source_comments import comments_in
 from talos_stacks.migration.yaml_writer import Expression
 
 _TEMPLATE_COMMENT = re.compile(r"^[ \t]*\{\{-? */\*(.*?)\*/ *-?\}\}[ \t]*$", re.MULTILINE | re.DOTALL)
+_JINJA_COMMENT = re.compile(r"^[ \t]*\{#-?(.*?)-?#\}[ \t]*$", re.MULTILINE | re.DOTALL)
+_STEM = re.compile(r"[0-9]{1,3}(?:\.[0-9]{1,3}){3}|[^.]*")
 _HEADER = ("apiVersion", "kind", "name")
-_ACTION_LINE = re.compile(r"^[ \t]*(?:\{\{.*\}\}[ \t]*)$", re.MULTILINE)
+_ACTION_LINE = re.compile(r"^[ \t]*(?:\{\{.*\}\}|\{%.*%\})[ \t]*$", re.MULTILINE)
 _COMPUTED = re.compile(r"(\s#.*|^#.*)|\{\{.*?\}\}|\$\{[^}\n]*\}", re.MULTILINE)
 """A comment, or else a template action or a variable."""
 _ANY = "__computed__"
@@ -36,10 +38,17 @@ class SourcePatch:
     is_encrypted: bool = False
     """Whether the file is stored encrypted, in which case its comments may be secret."""
 
+    @property
+    def stem(self) -> str:
+        """The name up to its first dot, or the IPv4 address that it starts with."""
+        return str(_STEM.findall(self.name)[0])
+
     @cached_property
     def documents(self) -> tuple["SourceDocument", ...]:
         """The documents that are maps. There are none if the text is not YAML without its template actions."""
-        text = _TEMPLATE_COMMENT.sub(lambda match: _as_comment(match[1]), self.text)
+        text = self.text
+        for comment in (_TEMPLATE_COMMENT, _JINJA_COMMENT):
+            text = comment.sub(lambda match: _as_comment(match[1]), text)
         text = _COMPUTED.sub(lambda match: match[1] or _ANY, _ACTION_LINE.sub("", text))
         try:
             roots = read_spans(text)

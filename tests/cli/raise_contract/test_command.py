@@ -251,3 +251,26 @@ def test_impossible_request_is_rejected(
     before = read_files(make_project(tmp_path, {"main": stack_text(contract, "v1.13.9")}, {}))
     code, output = raise_(*arguments)
     assert (code, message in output, read_files(tmp_path)) == (1, True, before)
+
+
+@pytest.mark.parametrize("has_own_patch", [False, True])
+def test_node_mask_argument_reaches_the_document_of_every_node(tmp_path, raise_, has_own_patch):
+    stack = stack_text("v1.13").replace("interface: eth0", "interface: eth0, podSubnets: [10.244.0.0/25]")
+    argument = "cluster: {controllerManager: {extraArgs: {node-cidr-mask-size-ipv4: '27'}}}\n"
+    patches = {"controlplane/70-mask.yaml": argument}
+    if has_own_patch:
+        document = "apiVersion: v1alpha1\nkind: KubeNetworkConfig\nnodeCIDRMaskSizeIPv4: 27\n"
+        patches["all/70-mask.yaml.j2"] = f"{CONDITION}{document}{{% endif %}}\n"
+    make_project(tmp_path, {"main": stack}, patches)
+    code, output = raise_(*UNAVOIDABLE)
+    assert code == 0, output
+    masks = [final.documents["KubeNetworkConfig"]["nodeCIDRMaskSizeIPv4"] for final in configs_of(tmp_path).values()]
+    assert masks == [27, 27]
+    assert (tmp_path / "patches/all/80-main-node-masks.yaml.j2").exists() is not has_own_patch
+
+
+def test_another_node_mask_is_a_difference_that_can_be_accepted(tmp_path, raise_):
+    patch = f"{CONDITION}apiVersion: v1alpha1\nkind: KubeNetworkConfig\nnodeCIDRMaskSizeIPv4: 23\n{{% endif %}}\n"
+    make_project(tmp_path, {"main": stack_text("v1.13")}, {"all/70-mask.yaml.j2": patch})
+    assert raise_(*UNAVOIDABLE)[0] != 0
+    assert raise_(*UNAVOIDABLE, "--accept", "KubeNetworkConfig:nodeCIDRMaskSizeIPv4")[0] == 0

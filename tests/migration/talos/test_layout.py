@@ -101,6 +101,22 @@ def test_talosctl_import_finds_the_patches_next_to_the_configs(
     assert not [file for file in files if "unused" in file]
 
 
+def test_template_of_a_whole_config_lends_its_name_and_comments(tmp_path, capsys):
+    config = configurations(ExampleCluster(all=(TUNING,)))["cp-1"]
+    template = TUNING.replace("machine:\n", "machine:\n{% if true %}\n  token: op://vault/token\n{% endif %}\n", 1)
+    assert "op://" in template
+    by_address = "{apiVersion: v1alpha1, kind: LinkConfig, name: eth0, addresses: [{address: 10.1.0.11/24}]}"
+    files = {"main.yaml.j2": template, "10.1.0.11.yaml": by_address, "copy.yaml": config}
+    write(tmp_path, {"out/cp-1.yaml": config, **{f"own/{name}": text for name, text in files.items()}})
+    arguments = [str(tmp_path / "out"), "--patches", str(tmp_path / "own"), "--stack=a", "--output=json"]
+    assert main(["import", "talosctl", *arguments]) == 0
+    result = json.loads(capsys.readouterr().out)
+    topics = {file.rpartition("-")[2]: text for file, text in result["files"].items()}
+    assert "# no swap yet" in topics["main.yaml.j2"] and not [topic for topic in topics if topic[0].isdigit()]
+    (unread,) = (warning for warning in map(str, result["warnings"]) if "lends no name" in warning)
+    assert "copy.yaml" in unread
+
+
 @pytest.mark.parametrize(
     ("tool", "project"),
     [

@@ -75,6 +75,14 @@ def test_settings_keep_their_files_levels_and_comments(tmp_path: Path) -> None:
     assert file.read_text().splitlines()[1:-1] == lines
 
 
+def test_own_ipv6_node_mask_is_kept(tmp_path: Path) -> None:
+    subnets = "podSubnets: [10.244.0.0/16, 'fd00:1::/96'], serviceSubnets: [10.96.0.0/12, 'fd00:2::/112']"
+    mask = "cluster: {controllerManager: {extraArgs: {node-cidr-mask-size-ipv6: '108'}}}"
+    example = replace(CLUSTER, all=(f"cluster: {{network: {{{subnets}}}}}",), controlplane=(mask,))
+    raised = raise_fully(import_example(example, tmp_path))
+    assert all("nodeCIDRMaskSizeIPv6: 108" in config.text for config in raised.values())
+
+
 def test_later_edits_and_patches_of_the_owner_are_kept(tmp_path: Path) -> None:
     imported = import_example(replace(CLUSTER, all=(PODS,)), tmp_path)
     edited, added = (imported.patches / f"all/{name}" for name in ("71-prod-kubelet.yaml.j2", "80-label.yaml"))

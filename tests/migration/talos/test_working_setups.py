@@ -6,10 +6,11 @@ from typing import Any
 
 import pytest
 
+from talos_stacks.findings import FindingsError
 from talos_stacks.machineconfig import PlanError
 from talos_stacks.topology import TopologyError, load
 from tests.machineconfig.stacks import TALOS_NETWORK, errors_and_warnings, raw
-from tests.migration.talos.clusters import NAME, STATIC, OlderCluster, configurations
+from tests.migration.talos.clusters import NAME, STATIC, ExampleCluster, OlderCluster, configurations
 from tests.migration.talos.imported import import_example
 from tests.versions import CONTRACT_1_13, KUBERNETES, NEXT_KUBERNETES_PATCH
 
@@ -291,3 +292,21 @@ def test_large_service_subnet_needs_an_import_with_kubernetes_1_34() -> None:
     cluster["versions"]["kubernetes"] = "v1.33.1"
     with pytest.raises(TopologyError, match="too large for kube-apiserver"):
         load(cluster)
+
+
+@pytest.mark.parametrize(
+    "patch",
+    [
+        DOCUMENT % "KubeAuthenticationConfig, $patch: delete",
+        DOCUMENT % "KubeletConfig, config: {cpuManagerPolicy: dynamic}",
+    ],
+)
+def test_import_waives_no_setting_with_which_a_component_cannot_start(patch: str, tmp_path: Path) -> None:
+    with pytest.raises(FindingsError, match=r"will not start.*the config is wrong or outdated"):
+        import_example(ExampleCluster(controlplane=(patch,)), tmp_path)
+
+
+def test_deleted_authentication_document_is_reported_at_its_deletion(tmp_path: Path) -> None:
+    files = patch_files("controlplane", DOCUMENT % "KubeAuthenticationConfig, $patch: delete")
+    (line,) = (line for line in errors_and_warnings(tmp_path, files)[0] if line.endswith("[argument-conflict]"))
+    assert line.startswith("patches/controlplane/70-x.yaml:1 ")

@@ -14,7 +14,7 @@ from talos_stacks.machineconfig.provenance.trace import MISSING
 from talos_stacks.machineconfig.schematic import FactoryInstaller
 from talos_stacks.machinery.structure import DOCUMENTS, V1ALPHA1
 from talos_stacks.machinery.values import get
-from talos_stacks.migration.talos import Machine, images_in
+from talos_stacks.migration.talos import Machine, SourcePatch, images_in
 from talos_stacks.migration.talos.images import image_with_id
 
 FileKind = Literal["config", "patch", "schematic", "credentials", ""]
@@ -22,6 +22,7 @@ _NAME = re.compile(r"\.(ya?ml|json|patch|j2|tm?pl|tftpl)\b|^talosconfig")
 _SECTION = re.compile(r"""(?:^|\A\{\s*)"?(?:machine|cluster)"?:|\bpath"?: *["']?/(?:machine|cluster)\b""", re.MULTILINE)
 _KIND = re.compile(r"""\bkind"?: *["']?(\w+)""")
 _FULL_CONFIG = re.compile(r"^machine:.*^\s+token:", re.MULTILINE | re.DOTALL)
+_REAL_TOKEN = re.compile(r"""\btoken"?: *["']?[a-z0-9]{6}\.[a-z0-9]{16}\b""")
 _NOT_USED = {
     "config": ("is the config of no node", "pass its nodes with --control-plane or --worker, if it has any"),
     "patch": ("has settings that no node's config has", "if the nodes have them, use `import cluster`"),
@@ -62,6 +63,39 @@ def _is_patch(values: Any) -> bool:
     if not isinstance(values, dict):
         return False
     return str(values.get("kind")) in DOCUMENTS or values.keys() <= {*V1ALPHA1.by_name, "sops"}
+
+
+def patches_in(folder: Path) -> Iterator[SourcePatch]:
+    """Yield the files below a folder that lend their names and comments."""
+    for path, text in files_in(folder):
+        if _is_handwritten(text):
+            yield SourcePatch(path.name, text)
+
+
+def unread_patches(folder: Path, configs: Path) -> Iterator[Finding]:
+    """Yield a warning for each config or patch that lends nothing. Those below ``configs`` have their own."""
+    for path, text in files_in(folder):
+        if path.resolve().is_relative_to(configs.resolve()) or kind_of_file(text) not in ("config", "patch"):
+            continue
+        if is_encrypted(text):
+            reason = "it is encrypted"
+        elif not _is_handwritten(text):
+            reason = "it is a generated config"
+        elif not SourcePatch(path.name, text).documents:
+            reason = "it is no strategic merge patch in YAML, even without its template syntax"
+        else:
+            continue
+        hint = "the settings come from the configs; copy the comments that you need"
+        yield Finding(Location(str(path)), f"lends no name and no comments, because {reason}", hint)
+
+
+def _is_handwritten(text: str) -> bool:
+    """Return whether a file is a patch, or the template of a whole config, which has references for its secrets.
+
+    A generated config has only the comments that talosctl wrote.
+    """
+    kind = "" if is_encrypted(text) else kind_of_file(text)
+    return kind == "patch" or (kind == "config" and not _REAL_TOKEN.search(text))
 
 
 def unused_files(folder: Path, machines: Sequence[Machine], used: Collection[Path]) -> Iterator[Finding]:

@@ -9,12 +9,19 @@ from talos_stacks.cli.commands.import_.common import EXIT_CODES, add_import_opti
 from talos_stacks.cli.commands.import_.encrypted import SourceFile, is_encrypted, read_source
 from talos_stacks.cli.commands.import_.rendered import add_plaintext_option, images_near, schematics_near
 from talos_stacks.cli.commands.import_.source_secrets import SourceSecrets
-from talos_stacks.cli.commands.import_.talos_files import FileKind, files_in, kind_of_file, unused_files
+from talos_stacks.cli.commands.import_.talos_files import (
+    FileKind,
+    files_in,
+    kind_of_file,
+    patches_in,
+    unread_patches,
+    unused_files,
+)
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import Parsers, add_command
 from talos_stacks.cli.project.texts import read_text_file
 from talos_stacks.machinery import ConfigError, Configuration
-from talos_stacks.migration.talos import SourcePatch, machines_in
+from talos_stacks.migration.talos import machines_in
 from talos_stacks.migration.talos.files import settings_of
 
 _ABOUT = """Read a directory of machine configs, with its subdirectories. A config or a patch belongs to one
@@ -58,18 +65,13 @@ def run(options: argparse.Namespace) -> int:
     folders = [options.folder, *(options.patches or [options.folder.resolve().parent / "patches"])]
     if missing := [str(folder) for folder in options.patches if not folder.is_dir()]:
         raise CliError(f"--patches: {', '.join(missing)} is not a directory")
-    patches = tuple(patch for folder in folders for patch in (*_patches_in(folder), *schematics_near(folder)))
+    used = [Path(file) for machine in machines for file in machine.files]
+    patches = tuple(patch for folder in folders for patch in (*patches_in(folder), *schematics_near(folder)))
     images = tuple(image for folder in folders for image in images_near(folder))
-    unused = unused_files(options.folder, machines, [Path(file) for machine in machines for file in machine.files])
+    unused = [*unused_files(options.folder, machines, used)]
+    unused += (finding for folder in options.patches for finding in unread_patches(folder, options.folder))
     machines = tuple(replace(machine, patches=patches, images=images) for machine in machines)
     return import_machines(options, machines, secrets, unused)
-
-
-def _patches_in(folder: Path) -> Iterator[SourcePatch]:
-    """Yield the files that may be patches. A full config has only the comments that talosctl generated."""
-    for path, text in files_in(folder):
-        if not is_encrypted(text) and kind_of_file(text) == "patch":
-            yield SourcePatch(path.name, text)
 
 
 def _decrypted_configs(folder: Path) -> dict[Path, SourceFile]:

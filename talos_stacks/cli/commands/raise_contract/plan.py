@@ -7,6 +7,7 @@ from pathlib import Path
 
 from talos_stacks.cli.commands.raise_contract.files import Edit, File, write
 from talos_stacks.cli.commands.raise_contract.imported import derivable_files, replacing_edits
+from talos_stacks.cli.commands.raise_contract.node_masks import node_mask_edits
 from talos_stacks.cli.commands.raise_contract.other_stacks import OtherStack, other_stacks
 from talos_stacks.cli.commands.raise_contract.patches import PatchChanges, PatchPlanner, Task
 from talos_stacks.cli.commands.raise_contract.stack_file import (
@@ -179,6 +180,9 @@ class _Planner:
                     patches.edits += self._derive(text, options, imported)
                 except (ConfigError, PlanError) as error:
                     return replace(start, errors=[f"the imported patches cannot be converted: {error}"])
+            if start.is_raise and (masks := node_mask_edits(stack.folder, self._render(text), self.meanings)):
+                write(self._scratch, masks)
+                patches.edits += masks
             plan, text = self._settle(patches, text)
             raised = edited_content(stack, self._read(text).cluster)
         file = File(_written_name(stack), content)
