@@ -116,3 +116,11 @@ def test_lists_in_a_working_order_have_no_finding(tmp_path):
 )
 def test_audit_rule_covers_only_narrower_rules(earlier, later, expected):
     assert covers(earlier, later) is expected
+
+
+def test_hidden_kubelet_subnet_is_reported_once_for_all_nodes(tmp_path):
+    link = SECOND_LINK.replace("10.7.0.5", "10.7.0.{{ 5 if node.is_controlplane else 6 }}")
+    patch = link + document("KubeNodeConfig", "nodeIP: {validSubnets: [10.7.0.0/24]}")
+    warnings = errors_and_warnings(tmp_path, {"all/70-x.yaml.j2": patch})[1]
+    (line,) = (line for line in warnings if "never uses" in line)
+    assert "cp1" in line and "w1" in line

@@ -32,6 +32,7 @@ from tests.versions import CONTRACT, CONTRACT_1_13, DEFAULT, KUBERNETES, TALOS
 
 TESTED_ELSEWHERE = {
     "firewall-node-ports",
+    "floating-endpoint",
     "unlike-peers",
     *("kubeadm-encryption", "kubeadm-etcd", "kubeadm-snapshot", "message-size", "secret-in-clear", "size"),
     *("delete-misses", "extension-waits", "talos-warns", "talosctl-refuses", "kms-only", "bus-path", "node-fault"),

@@ -44,6 +44,7 @@ NOT_COMPARED = {
     "compares with the state": " ".join(CHANGE_CHECKS),
     "repeats what Talos says about each form": "talos-warns talosctl-refuses",
     "reads the settings through unknown-argument": "unverified-argument",
+    "reads the same settings as kubelet-subnets and etcd-subnets": "floating-endpoint",
     "applies only before Talos 1.14": "worker-taint",
     "runs in both forms in its own test": "kubeadm-encryption message-size missing-secret unapplied-talos-access",
 }

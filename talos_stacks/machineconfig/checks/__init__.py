@@ -258,7 +258,7 @@ FINAL_CHECKS: tuple[Check[FinalConfig], ...] = (
 
 STACK_CHECKS: tuple[Check[Sequence[FinalConfig]], ...] = (
     Check("address-twice", addresses.check_duplicate_addresses),
-    Check("unlike-peers", peers.check_setup_of_peers, warning=True),
+    Check(peers.UNLIKE_PEERS, peers.check_setup_of_peers, warning=True),
 )
 """Checks that compare the final configs of all nodes."""
 

@@ -234,8 +234,8 @@ def _kubelet_subnets(final: FinalConfig) -> Iterator[Finding]:
     chosen: dict[int, IPv4Address | IPv6Address] = {}
     for index, subnet in enumerate(subnets):
         matches = [address for address in addresses if _contains(subnet, address)]
-        if matches and (first := chosen.setdefault(matches[0].version, matches[0])) not in matches:
-            message = f"the kubelet never uses {subnet}, because an earlier subnet matches {first}"
+        if matches and chosen.setdefault(matches[0].version, matches[0]) not in matches:
+            message = f"the kubelet never uses {subnet}, because an earlier subnet matches another address of the node"
             hint = "remove one of them: the kubelet uses the node's address from the stack file"
             yield final.finding(message, hint, path=(*path, index))
 

@@ -9,6 +9,7 @@ from talos_stacks.machineconfig.layers import is_imported_patch
 from talos_stacks.machineconfig.model import Patch
 from talos_stacks.topology import Node, Topology
 
+UNLIKE_PEERS = "unlike-peers"
 _MIN_PEERS = 2
 """A patch of a single peer is as likely to be its exception as the rule."""
 

@@ -17,12 +17,13 @@ from talos_stacks.topology.image_source import OFFICIAL_INSTALLER
 from talos_stacks.topology.topology import DEFAULT_IMAGE
 
 _CONTENT_KEYS = ("keepExtensionOrder", "extensions", "extraKernelArgs", "overlay", "customization")
+_ARM = "arm64"
 _PUBLIC_HOST = IMAGE_FACTORY.removeprefix("https://")
 
 
 @dataclass(frozen=True)
 class ImportedImages:
-    """The stack keys ``images`` and ``imageFactory``, where they are needed, and the name of each node's image."""
+    """The stack keys ``images``, ``imageFactory`` and ``architecture`` if they are needed, and each node's image."""
 
     settings: dict[str, Any]
     names: Mapping[str, str]
@@ -39,11 +40,16 @@ def derive_images(
         {**({"talos": str(machine.talos)} if machine.talos != talos else {}), **_image(machine, host, platform, known)}
         for machine in machines
     ]
+    on_arm = [image for machine, image in zip(machines, used, strict=True) if _is_arm(machine, image)]
+    is_all_arm = len(on_arm) == len(used)
+    for image in () if is_all_arm else on_arm:
+        image["architecture"] = _ARM
     distinct = [image for index, image in enumerate(used) if image not in used[:index]]
     distinct.sort(key=used.count, reverse=True)
     names = [f"image{number}" if number else DEFAULT_IMAGE for number in range(len(distinct))]
     settings: dict[str, Any] = {"images": dict(zip(names, distinct, strict=True))} if any(distinct) else {}
     settings |= {} if host == _PUBLIC_HOST else {"imageFactory": f"https://{host}"}
+    settings |= {"architecture": _ARM} if is_all_arm else {}
     by_node = {machine.name: names[distinct.index(image)] for machine, image in zip(machines, used, strict=True)}
     return ImportedImages(settings, by_node)
 
@@ -94,6 +100,11 @@ def _image(machine: Machine, host: str, platform: str, known: KnownSecrets) -> d
         is_secure = "secureboot" in repository or (repository != OFFICIAL_INSTALLER and _has_tpm_key(machine))
     image |= {"tag": machine.tag} if machine.tag != str(machine.talos) else {}
     return image | ({"secureBoot": True} if is_secure else {})
+
+
+def _is_arm(machine: Machine, image: Mapping[str, Any]) -> bool:
+    """Return whether a node has an ARM processor. Overlays exist only for single-board computers, which all do."""
+    return machine.architecture == _ARM if machine.architecture else "overlay" in image
 
 
 def _needs_factory(machine: Machine) -> bool:

@@ -68,6 +68,8 @@ class Machine:
     """The project's patches that may have contributed to the config, in merge order."""
     files: tuple[str, ...] = ()
     """The files that the import built the config from."""
+    architecture: str = ""
+    """The CPU architecture that the node reports or the project states. Empty if it is not known."""
 
     @property
     def name(self) -> str:

@@ -9,7 +9,7 @@ from typing import Any
 
 from talos_stacks.findings import Finding, FindingsError, Location
 from talos_stacks.machineconfig import Plan, PlanError, make_plan
-from talos_stacks.machineconfig.checks.peers import lacks_custom_links
+from talos_stacks.machineconfig.checks.peers import UNLIKE_PEERS, lacks_custom_links
 from talos_stacks.machineconfig.checks.public_images import IMAGES_ARE_PUBLIC
 from talos_stacks.machineconfig.impact import IMAGES
 from talos_stacks.machineconfig.link_settings import INTERFACES, LINK_KINDS
@@ -30,7 +30,7 @@ from talos_stacks.migration.talos.required_values import blanks_in, with_placeho
 from talos_stacks.migration.talos.secrets import secrets_of
 from talos_stacks.migration.talos.stack import check_machines, stack_of
 from talos_stacks.migration.talos.validation import exposed_secrets, settle
-from talos_stacks.migration.talos.waivers import can_waive, merge_waivers, waivers_for
+from talos_stacks.migration.talos.waivers import can_waive, merge_waivers, waiver_for_difference, waivers_for
 from talos_stacks.migration.talos.warnings import copied_files, import_warnings
 from talos_stacks.migration.talos.writing import SecretCollector, stack_file
 from talos_stacks.migration.yaml_writer import Blank
@@ -102,6 +102,10 @@ class _Import:
         self._mark_intended_differences()
         files = self._patches.texts
         plan, waived = self._waive_findings(files)
+        if differing := [finding for finding in plan.warned if finding.check == UNLIKE_PEERS]:
+            # The warning is for nodes that are added later. These nodes differ on purpose.
+            self._cluster["waivers"] += map(waiver_for_difference, differing)
+            plan = make_plan(with_placeholders(self._cluster), patches=self._project / "patches")
         self._cluster["waivers"] = merge_waivers(self._cluster["waivers"], self._machines)
         warnings += import_warnings(plan, self._machines)
         warnings += copied_files(self._patches.settings, self._secrets.values.values())

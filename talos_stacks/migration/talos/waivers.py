@@ -47,6 +47,11 @@ def waivers_for(finding: Finding, machines: Sequence[Machine], known: KnownSecre
         yield {"check": finding.check, **scope, "path": waiver_path(finding), **value, "reason": _REASON}
 
 
+def waiver_for_difference(finding: Finding) -> dict[str, Any]:
+    """Return the waiver for a node that lacks the patches of its peers. With a path, it may become unused."""
+    return {"check": finding.check, "node": finding.location.nodes[0], "path": waiver_path(finding), "reason": _REASON}
+
+
 def merge_waivers(waivers: Sequence[dict[str, Any]], machines: Sequence[Machine]) -> list[dict[str, Any]]:
     """Replace the same waiver for each of several nodes by one without a node, if no node lacks it."""
     merged: list[dict[str, Any]] = []

@@ -74,6 +74,8 @@ class SecretCollector:
         """Store a value under its name in the encrypted file, or else under a name made of its path."""
         if (name := self.known.name_of(value)) and not self.known.names_in(name):
             return SecretReference(self._register(name.lower() if name.isupper() else name, value))
+        if name and (stored := next((key for key, own in self.values.items() if own == value), None)):
+            return SecretReference(stored)  # one encrypted value stays one secret
         parts = [*([] if title == MAIN else title.split("/", 1)), *(key for key in path if key not in _TOP_LEVEL_KEYS)]
         description = " ".join(str(part) for part in parts if not self.known.names_in(part))
         return SecretReference(self._register(description, value))

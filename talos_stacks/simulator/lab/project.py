@@ -19,6 +19,7 @@ from typing import Any
 
 from talos_stacks.machineconfig.sources import Sources
 from talos_stacks.machinery.errors import ConfigError
+from talos_stacks.machinery.values import get
 from talos_stacks.machinery.yaml.emit import dump
 from talos_stacks.machinery.yaml.load import load
 from talos_stacks.project import DATA, PROJECT
@@ -237,6 +238,10 @@ def required_secrets(stack: StackFile, root: Path) -> dict[str, str]:
     for text in (*templates, *strings_in(stack.cluster)):  # chart values use secret() too
         for name in _SECRET_CALL.findall(text):
             names.setdefault(name, _SECRET_FORMATS.get(name, "{value}"))
+    if stack.cluster.get("imported") or get(stack.cluster, "secrets", "importFrom"):
+        from talos_stacks.simulator.lab.secret_formats import formatted_secrets  # renders the patches, which is slow
+
+        names |= formatted_secrets(stack.cluster, root / "patches")
     return names
 
 

@@ -11,8 +11,11 @@ from talos_stacks.cli.main import main
 from talos_stacks.findings import FindingsError
 from talos_stacks.machineconfig import Plan, make_plan
 from talos_stacks.machineconfig.link_settings import link_settings
-from talos_stacks.migration.talos import SourcePatch, images_in
+from talos_stacks.machineconfig.schematic import Schematic
+from talos_stacks.machinery import parse_configuration
+from talos_stacks.migration.talos import Machine, SourcePatch, images_in, import_cluster
 from talos_stacks.simulator.image_factory.schematic import canonicalize, schematic_id
+from talos_stacks.topology import Image
 from tests.documents import document
 from tests.machineconfig.stacks import write
 from tests.migration.talos.clusters import NAME, STATIC, ExampleCluster, OlderCluster, configurations
@@ -135,3 +138,46 @@ def test_prerelease_of_one_component_ends_with_the_next_upgrade(tmp_path: Path) 
         imported.plan(lambda cluster: cluster["versions"].update(kubernetes=NEXT_KUBERNETES_PATCH))
     )
     assert config.find("cluster", "scheduler", "image") == f"{image}:{NEXT_KUBERNETES_PATCH}"
+
+
+def test_only_a_node_that_is_added_later_is_compared_with_its_peers(tmp_path):
+    label = document("KubeNodeConfig", labels={"example.net/gpu": "big"})
+    texts = configurations(ExampleCluster(controlplane=(label,)))
+    plain = configurations(ExampleCluster())["cp-2"].replace("cp-2", "cp-3").replace("10.1.0.12", "10.1.0.13")
+    machines = [Machine(name, parse_configuration(text)) for name, text in (texts | {"cp-3": plain}).items()]
+    result = import_cluster(machines, "prod", tmp_path / "patches")
+    write(tmp_path, {**result.files, "talos-stacks.json": "{}"})
+    imported = Imported(result, tmp_path / "patches")
+    assert not peer_warnings(imported.plan()) and not result.waived
+    (warning,) = peer_warnings(imported.plan(lambda cluster: cluster.pop("waivers")))
+    assert "cp-3 lacks imported patches" in warning
+
+
+def test_architecture_is_written_for_the_cluster_or_for_an_image(tmp_path):
+    assert import_example(ExampleCluster(), tmp_path, architecture="arm64").cluster["architecture"] == "arm64"
+    board = {"overlay": {"image": "siderolabs/sbc-raspberrypi", "name": "rpi_generic"}}
+    installer = f"factory.talos.dev/metal-installer/{Schematic.of(Image.model_validate(board)).id}:{TALOS}"
+    texts = configurations(ExampleCluster()) | {"worker-1": configurations(ExampleCluster(image=installer))["worker-1"]}
+    topology = import_example(texts, tmp_path / "mixed", images=(board,)).plan().topology
+    assert [topology.architecture_of(node) for node in topology.nodes] == ["amd64", "amd64", "arm64"]
+
+
+def test_encrypted_value_in_two_places_becomes_one_secret(tmp_path):
+    name = "api.example.net"
+    patches = (f"machine: {{certSANs: [{name}]}}", document("KubeAPIServerConfig", certExtraSANs=[name]))
+    imported = import_example(ExampleCluster(controlplane=patches), tmp_path, {f"hosts.{name}": name})
+    assert list(imported.result.secrets.values()) == [name]
+
+
+@pytest.mark.needs("talhelper")
+def test_talconfig_lends_its_architecture_and_the_comments_above_inline_patches(tmp_path, capsys, monkeypatch):
+    arm = {"machineSpec": {"arch": "arm64"}}
+    cluster = {"patches": ["machine: {sysctls: {vm.swappiness: '7'}}"], "controlPlane": arm, "worker": arm}
+    project = write_project("talhelper", {"cluster": cluster}, tmp_path, monkeypatch)
+    file = project.folder / "talconfig.yaml"
+    file.write_text(file.read_text().replace("\npatches:\n", "\npatches:\n# for the databases\n"))
+    assert main([*project.arguments, "--stack=prod", "--output=json"]) == 0
+    files = json.loads(capsys.readouterr().out)["files"]
+    assert "architecture: arm64" in files["Pulumi.prod.yaml"]
+    (text,) = (text for text in files.values() if "swappiness" in text)
+    assert "# for the databases" in text

@@ -69,7 +69,8 @@ async def _read_machine(name: str, ip: IPv4Address, credentials: Credentials) ->
             client.schematic(),
             client.schematic_yaml(),
         )
-        version = (await client.version()).tag
+        running = await client.version()
+    version = running.tag
     system_disk = next((disk for disk in disks if disk.system_disk), None)
     selectors = (
         {"serial": system_disk.serial, "wwid": system_disk.wwid, "busPath": system_disk.bus_path} if system_disk else {}
@@ -86,4 +87,5 @@ async def _read_machine(name: str, ip: IPv4Address, credentials: Credentials) ->
         running_talos=parse_tag(version),
         running_tag=version,
         running_schematic=schematic_id,
+        architecture=running.arch,
     )

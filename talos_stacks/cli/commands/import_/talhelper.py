@@ -31,8 +31,10 @@ from talos_stacks.cli.commands.import_.variables import names_in, parse_variable
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import Parsers, add_command
 from talos_stacks.cli.project.texts import read_text_file
+from talos_stacks.findings import Path as KeyPath
 from talos_stacks.machineconfig.paths import leaves
 from talos_stacks.machinery.values import get
+from talos_stacks.machinery.yaml.editing import Comments, comments_of
 from talos_stacks.migration.talos import SourcePatch, images_in
 
 _ABOUT = """Run talhelper to render the machine configs of a talconfig.yaml, with the secrets and variables next to
@@ -83,33 +85,55 @@ def run(options: argparse.Namespace) -> int:
         texts = run_renderer(_TALHELPER, arguments, folder, bundles=bundles)
         hosts = {str(node.get("hostname")): str(node.get("ipAddress") or "") for node in nodes_in(config)}
         machines = machines_of_hosts(texts, hosts, [*images_in(config), *images_near(folder)], options.declared)
-    patches = _patches_by_host(template, config, sources)
-    settings = (SourcePatch("", read_text_file(options.file), "all"), *schematics_near(folder))
-    machines = [replace(machine, patches=(*patches.get(machine.label, ()), *settings)) for machine in machines]
+    text = read_text_file(options.file)
+    patches = _patches_by_host(template, config, sources, comments_of(text))
+    settings = (SourcePatch("", text, "all"), *schematics_near(folder))
+    architectures = {str(node.get("hostname")): _architecture(config, node) for node in nodes_in(config)}
+    machines = [
+        replace(
+            machine,
+            patches=(*patches.get(machine.label, ()), *settings),
+            architecture=architectures.get(machine.label, ""),
+        )
+        for machine in machines
+    ]
     used = [options.file, bundles[0], *(folder / file for file in sources)]
     return import_machines(options, machines, secrets, unused_files(folder, machines, used))
 
 
+def _architecture(config: Mapping[str, Any], node: Mapping[str, Any]) -> str:
+    role = config.get(_role_key(node))
+    return str(get(node, "machineSpec", "arch") or get(role, "machineSpec", "arch") or "")
+
+
+def _role_key(node: Mapping[str, Any]) -> str:
+    return "controlPlane" if node.get("controlPlane") else "worker"
+
+
 def _patches_by_host(
-    template: Mapping[str, Any], config: Mapping[str, Any], files: Mapping[str, SourceFile]
+    template: Mapping[str, Any],
+    config: Mapping[str, Any],
+    files: Mapping[str, SourceFile],
+    comments: Mapping[KeyPath, Comments],
 ) -> dict[str, tuple[SourcePatch, ...]]:
     """Return the patches of each node. Inline ones come from ``template``, whose variables show no secret."""
 
-    def patches(written: Any, section: Any, level: str) -> Iterator[SourcePatch]:
+    def patches(written: Any, section: Any, level: str, path: KeyPath) -> Iterator[SourcePatch]:
         entries = zip(get(written, "patches") or (), get(section, "patches") or (), strict=True)
-        for inline, entry in ((str(inline), str(entry)) for inline, entry in entries):
-            file = files.get(entry.removeprefix("@").strip())
-            yield file.as_patch(Path(entry).name.lstrip("@"), level) if file else SourcePatch("", inline, level)
+        for index, (inline, entry) in enumerate(entries):
+            if file := files.get(str(entry).removeprefix("@").strip()):
+                yield file.as_patch(Path(str(entry)).name.lstrip("@"), level)
+            else:
+                above = comments.get((*path, "patches", index), Comments()).above
+                yield SourcePatch("", "\n".join([*above, str(inline)]), level)
 
-    shared = tuple(patches(template, config, "all"))
-    roles = {key: tuple(patches(template.get(key), config.get(key), "role")) for key in ("controlPlane", "worker")}
+    shared = tuple(patches(template, config, "all", ()))
+    roles = {
+        key: tuple(patches(template.get(key), config.get(key), "role", (key,))) for key in ("controlPlane", "worker")
+    }
     return {
-        str(node.get("hostname")): (
-            *roles["controlPlane" if node.get("controlPlane") else "worker"],
-            *patches(written, node, "node"),
-            *shared,
-        )
-        for written, node in zip(nodes_in(template), nodes_in(config), strict=True)
+        str(node.get("hostname")): (*roles[_role_key(node)], *patches(written, node, "node", ("nodes", index)), *shared)
+        for index, (written, node) in enumerate(zip(nodes_in(template), nodes_in(config), strict=True))
     }
 
 
