@@ -4,6 +4,7 @@ import pytest
 
 from talos_stacks.machineconfig.checks.audit_rules import covers
 from tests.machineconfig.queries import document, findings_of
+from tests.machineconfig.stacks import errors_and_warnings
 
 SIGNED = "keyless: {issuer: 'https://example.net', subject: a}"
 IDENTITY, KEY = "{identity: {}}", "{aescbc: {keys: [{name: a, secret: \"{{ secret('a') }}\"}]}}"
@@ -119,7 +120,7 @@ def test_audit_rule_covers_only_narrower_rules(earlier, later, expected):
 
 
 def test_hidden_kubelet_subnet_is_reported_once_for_all_nodes(tmp_path):
-    link = SECOND_LINK.replace("10.7.0.5", "10.7.0.{{ 5 if node.is_controlplane else 6 }}")
+    link = SECOND_LINK.replace("10.7.0.1", "10.7.0.{{ 5 if node.is_controlplane else 6 }}")
     patch = link + document("KubeNodeConfig", "nodeIP: {validSubnets: [10.7.0.0/24]}")
     warnings = errors_and_warnings(tmp_path, {"all/70-x.yaml.j2": patch})[1]
     (line,) = (line for line in warnings if "never uses" in line)

@@ -120,7 +120,10 @@ secure_boot_beside_a_board:
       schematic:
         overlay: &board { image: siderolabs/sbc-raspberrypi, name: rpi_generic }
         customization: { extraKernelArgs: &arguments [net.ifnames=0, talos.platform=metal] }
-  has: { images: { default: { secureBoot: true }, rpi-generic: { overlay: *board, extraKernelArgs: *arguments } } }
+  has:
+    images:
+      default: { secureBoot: true }
+      rpi-generic: { overlay: *board, extraKernelArgs: *arguments, architecture: arm64 }
 extensions_that_are_not_sorted:
   cluster:
     worker: { schematic: { customization: { systemExtensions: { officialExtensions: [siderolabs/zfs, siderolabs/drbd] } } } }
