@@ -21,11 +21,13 @@ OTHER_COMMAND = re.compile(
 )
 ALLOWED = {
     "README.md": {"make lab", "make lab-down", "make test"},
+    "docs/how-to/ci.md": {"make setup"},
+    "docs/how-to/update.md": {"make setup"},
     "docs/how-to/deploy.md": {"pulumi preview", "pulumi up", "pulumi cancel", "pulumi install"},
     "docs/how-to/nodes.md": {"pulumi destroy"},
     "docs/how-to/troubleshooting.md": {"pulumi cancel"},
 }
-"""The quick start for a checkout, the section on plain Pulumi, and the warnings against two Pulumi commands."""
+"""The quick start for a checkout, the installation in CI, plain Pulumi, and the warnings against two of its commands."""
 MARKER = re.compile(r"\(extends:|tested with stack|<!--")
 COMMENT = re.compile(r"^ *<!--.*-->$", re.MULTILINE)
 

@@ -118,7 +118,7 @@ def _install(pulumi: Path, plugin: Plugin, host: str, report: Callable[[str], No
         except UnavailableError as error:
             report(_describe_failure(plugin, str(error)))
             return
-        arguments = ["plugin", "install", "resource", plugin.name, plugin.version, "--reinstall", "--file", archive]
+        arguments = ["plugin", "install", "resource", plugin.name, plugin.version, "--reinstall", f"--file={archive}"]
         variables = {**os.environ, "PULUMI_SKIP_UPDATE_CHECK": "true"}
         result = subprocess.run([pulumi, *arguments], env=variables, capture_output=True, text=True, check=False)
     if result.returncode:
