@@ -27,7 +27,7 @@ ALLOWED = {
     "docs/how-to/nodes.md": {"pulumi destroy"},
     "docs/how-to/troubleshooting.md": {"pulumi cancel"},
 }
-"""The quick start for a checkout, the installation in CI, plain Pulumi, and the warnings against two of its commands."""
+"""The quick start for a checkout, the installation in CI, plain Pulumi, and warnings against two of its commands."""
 MARKER = re.compile(r"\(extends:|tested with stack|<!--")
 COMMENT = re.compile(r"^ *<!--.*-->$", re.MULTILINE)
 
