@@ -7,9 +7,11 @@ from talos_stacks.findings import Finding, Location, Path
 from talos_stacks.lifecycle.snapshots.settings import IDENTITY
 from talos_stacks.machineconfig import Patch, Plan
 from talos_stacks.machineconfig.documents import PatchDocument, parse
-from talos_stacks.machineconfig.paths import without_indexes
+from talos_stacks.machineconfig.paths import is_within, setting_of, without_indexes
 from talos_stacks.machineconfig.placeholder import secrets_in
+from talos_stacks.machineconfig.redaction import looks_secret
 from talos_stacks.machinery import ConfigError
+from talos_stacks.machinery.fields import ANY
 from talos_stacks.machinery.yaml.entries import Entry
 from talos_stacks.migration.lost_state import RECOVERED_SECRETS_KEY
 from talos_stacks.migration.secrets_source import BOOTSTRAP_TOKEN_KEY, MACHINE_SECRETS_KEY
@@ -28,7 +30,8 @@ _ALWAYS_CREDENTIALS = frozenset(
         *(name for platform in PLATFORMS.values() for name in platform.secrets),
     )
 )
-_JSON_POINTERS = ("path", "from")
+_UNINTERPRETED = (("machine", "env"), ("cluster", "inlineManifests", ANY, "contents"))
+"""Other settings in which the checks judge only the form of a secret."""
 
 
 @dataclass(frozen=True)
@@ -36,8 +39,7 @@ class RestrictedUse:
     """One value of a patch that uses a secret. Uses are equal if they put the same text into the same field."""
 
     secret: str
-    is_credential: bool
-    """Whether the secret is a credential of the program. Otherwise, the use is in a map key or a document's name."""
+    """The secret's name. It is empty for a JSON patch that copies a value, which may be any secret."""
     document: str
     path: Path
     text: str = field(repr=False)
@@ -60,19 +62,20 @@ def credential_warnings(plan: Plan) -> Iterator[Finding]:
 
 
 def restricted_uses(plan: Plan, credentials: Collection[str]) -> Iterator[RestrictedUse]:
-    """Yield each use of one of these credentials, and of any secret in a map key or in a document's name.
+    """Yield each use of one of these credentials, and of any other secret outside the fields that are meant for one.
 
-    A preview shows keys and names. It hides those with a secret only by comparing them with the stack's secrets.
+    The checks run again with the real values, and some of them evaluate a field, such as a disk selector. With a secret
+    in such a field, the presence of an error would tell its value one character at a time.
     """
+    if not plan.secrets:
+        return
     of_nodes = (patch for patches in plan.patches.values() for patch in patches)
     for patch in dict.fromkeys((*of_nodes, *plan.secret_manifests)):
-        if not patch.is_secret:
-            continue
         uses = list(_uses_in(patch, credentials))
         yield from uses
         unplaced = patch.secrets.intersection(credentials) - {use.secret for use in uses}
         for name in sorted(unplaced):
-            yield RestrictedUse(name, True, "", (), patch.text, Location(patch.file))
+            yield RestrictedUse(name, "", (), patch.text, Location(patch.file))
 
 
 def _uses_in(patch: Patch, credentials: Collection[str]) -> Iterator[RestrictedUse]:
@@ -82,24 +85,27 @@ def _uses_in(patch: Patch, credentials: Collection[str]) -> Iterator[RestrictedU
         return
     for document in documents:
         for entry in document.entries:
-            in_names = secrets_in(str(entry.path[-1])) if entry.path else []
-            in_value = secrets_in(entry.text)
-            if _is_name(document, entry):
-                in_names += in_value
-            for name in dict.fromkeys((*in_names, *in_value)):
-                if name in patch.secrets and (name in credentials or name in in_names):
-                    yield RestrictedUse(
-                        name,
-                        name in credentials,
-                        document.qualified_name,
-                        without_indexes(entry.path),
-                        entry.text if name in in_value else "",
-                        Location(patch.file, patch.line(entry.line)),
-                    )
+            location = Location(patch.file, patch.line(entry.line))
+            if not document.is_mapping and len(entry.path) == 1 and (source := entry.get("from")):
+                target = entry.get("path")
+                yield RestrictedUse("", "", (source.text,), target.text if target else "", location)
+            for name in _restricted_names(document, entry, credentials):
+                if name in patch.secrets:
+                    text = entry.text if name in secrets_in(entry.text) else ""
+                    yield RestrictedUse(name, document.qualified_name, without_indexes(entry.path), text, location)
 
 
-def _is_name(document: PatchDocument, entry: Entry) -> bool:
-    """Return whether a value names a document or, in a JSON patch, the keys that an operation changes."""
-    if document.is_mapping:
-        return entry.path == ("name",)
-    return len(entry.path) == 2 and entry.path[-1] in _JSON_POINTERS
+def _restricted_names(document: PatchDocument, entry: Entry, credentials: Collection[str]) -> list[str]:
+    """Return the secrets in a value's key, and those in the value that a pull request may not put there."""
+    names = secrets_in(str(entry.path[-1])) if entry.path else []
+    for name in secrets_in(entry.text):
+        if name in credentials or not _is_meant_for_secrets(document, entry.path):
+            names.append(name)
+    return list(dict.fromkeys(names))
+
+
+def _is_meant_for_secrets(document: PatchDocument, path: Path) -> bool:
+    if not document.is_mapping:  # a JSON patch, whose paths say nothing about the field
+        return False
+    setting = setting_of(document.qualified_name, path)
+    return looks_secret(path, None) or looks_secret(setting, None) or is_within(setting, *_UNINTERPRETED)

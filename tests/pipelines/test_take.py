@@ -6,17 +6,16 @@ import shutil
 import subprocess
 import sys
 import tarfile
-from collections.abc import Mapping
 from pathlib import Path
 
 import pytest
 
-from talos_stacks.cli.main import main
 from talos_stacks.pulumi_cli.tools import PULUMI, ensure_tool
 from talos_stacks.topology import stackfile
 from tests.checkout import ROOT
 from tests.cli.hosts import serving
 from tests.pipelines.gitlab import clone, commit, git
+from tests.pipelines.pull_request import changed, propose, take
 from tests.projects import write_files
 
 FILE = "Pulumi.prod.yaml"
@@ -38,21 +37,6 @@ def project(tmp_path: Path) -> Path:
     (folder / ".venv").symlink_to(sys.prefix)
     clone(folder)
     return folder
-
-
-def propose(project: Path, files: Mapping[str, bytes]) -> None:
-    """Commit these files and all other changes on the branch `request`, and return to `main`."""
-    git(project, "checkout", "-b", "request")
-    commit(write_files(project, dict(files)))
-    git(project, "checkout", "main")
-
-
-def take(project: Path, request: str = "request") -> int:
-    return main(["take", "--yes", "--project", str(project), request])
-
-
-def changed(project: Path) -> list[str]:
-    return git(project, "status", "--short", "--untracked-files=all").splitlines()
 
 
 def test_only_stack_files_and_patches_are_taken(project: Path) -> None:

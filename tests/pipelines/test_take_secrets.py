@@ -7,7 +7,7 @@ from talos_stacks.cli.main import main
 from talos_stacks.machineconfig.placeholder import placeholder
 from talos_stacks.topology.platforms import PLATFORMS
 from tests.pipelines.gitlab import clone, commit
-from tests.pipelines.test_take import changed, propose, take
+from tests.pipelines.pull_request import changed, propose, take
 from tests.projects import write_files
 from tests.versions import DEFAULT
 
@@ -77,22 +77,34 @@ def test_credential_is_rejected_however_it_is_named(project, files, capsys):
     assert "a pull request cannot read snapshotIdentity" in capsys.readouterr().out
 
 
-@pytest.mark.parametrize(
-    ("patch", "code"),
-    [
-        (variable('{{ secret("password") | flow }}'), 0),
-        (variable('"user:{{ secret("password") }}"'), 0),
-        (variable("a", '{{ secret("password") }}'), 2),
-        (b'apiVersion: v1alpha1\nkind: RegistryAuthConfig\nname: {{ secret("password") }}\n', 2),
-        (b'kind: RegistryAuthConfig\nusername: &a {{ secret("password") }}\n<<: {name: *a}\n', 2),
-        (b'- {op: add, path: "/machine/env/{{ secret("password") }}", value: a}\n', 2),
-    ],
-    ids=["value", "part-of-value", "key", "name", "merged-name", "json-patch"],
-)
-def test_other_secret_needs_review_only_in_a_key_or_a_name(project, patch, code, capsys):
-    propose(project, {PATCH: patch})
-    assert take(project) == code and changed(project) == ([] if code else [f"?? {PATCH}"])
-    assert ("the secret password in a map key or a document's name" in capsys.readouterr().out) == bool(code)
+SECRET = '{{ secret("password") }}'
+ACCEPTED = {
+    "variable": variable('{{ secret("password") | flow }}').decode(),
+    "part-of-variable": f"machine: {{env: {{A: 'user:{SECRET}'}}}}",
+    "registry": f"kind: RegistryAuthConfig\nname: a\nusername: {SECRET}\npassword: {SECRET}",
+    "extension": f"kind: ExtensionServiceConfig\nname: a\nenvironment: ['A={SECRET}']",
+    "manifest": f"kind: KubeInlineManifestConfig\nname: a\nmanifest: 'a: {SECRET}'",
+    "manifest-field": f"cluster: {{inlineManifests: [{{name: a, contents: 'a: {SECRET}'}}]}}",
+}
+REVIEWED = {
+    "selector": f'kind: UserVolumeConfig\nname: a\nprovisioning: {{diskSelector: {{match: \'"{SECRET}" < "m"\'}}}}',
+    "disk": f"machine: {{install: {{diskSelector: {{serial: {SECRET} }}}}}}",
+    "key": variable("a", SECRET).decode(),
+    "name": f"kind: RegistryAuthConfig\nname: {SECRET}",
+    "merged-name": f"kind: RegistryAuthConfig\npassword: &a {SECRET}\n<<: {{name: *a}}",
+    "json-patch": f"- {{op: add, path: /machine/install, value: {{password: {SECRET} }}}}",
+    "copy": f"# {SECRET}\n- {{op: copy, from: /machine/env/A, path: /machine/install/disk}}",
+}
+
+
+@pytest.mark.parametrize("name", [*ACCEPTED, *REVIEWED])
+def test_other_secret_needs_review_outside_the_fields_for_secrets(project, name, capsys):
+    propose(project, {PATCH: (ACCEPTED | REVIEWED)[name].encode()})
+    if name in ACCEPTED:
+        assert take(project) == 0 and changed(project) == [f"?? {PATCH}"]
+    else:
+        assert take(project) == 2 and changed(project) == []
+        assert "needs review before a preview" in capsys.readouterr().out
 
 
 @pytest.mark.parametrize(("name", "code"), [("A", 0), ("B", 2)], ids=["same-field", "other-field"])

@@ -54,12 +54,14 @@ def _new_uses(target: Sequence[Plan], plan: Plan) -> Iterator[Finding]:
     for use in restricted_uses(plan, credentials):
         if use in trusted:
             continue
-        if use.is_credential:
+        if use.secret in credentials:
             message = f"a pull request cannot read {use.secret}, a credential that only talos-stacks needs"
             yield Finding(use.location, message, "create a credential for the cluster, and store it under another name")
-        else:
-            message = f"the secret {use.secret} in a map key or a document's name needs review before a preview"
+        elif use.secret:
+            message = f"the secret {use.secret} is not in a field for secrets, which needs review before a preview"
             yield Finding(use.location, message, REVIEW_HINT)
+        else:
+            yield Finding(use.location, "may copy a secret, which needs review before a preview", REVIEW_HINT)
 
 
 def _unchecked_templates(stack: str, changes: Mapping[str, bytes]) -> Iterator[Finding]:
