@@ -13,7 +13,6 @@ from pulumiverse_talos import cluster, machine
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.clients.talos.kubernetes import with_server
 from talos_stacks.deployed.state import MIGRATED, DeployedState, sent_config
-from talos_stacks.findings import Finding
 from talos_stacks.health.polling import WaitOptions
 from talos_stacks.lifecycle.node.task_inputs import ControlPlanes
 from talos_stacks.machine_identity import Roster
@@ -83,8 +82,6 @@ class BringUpArgs:
     """The steps of this update that an etcd snapshot must precede."""
     roster: Roster = field(default_factory=Roster)
     """What the machines must report before they are changed."""
-    unconfirmed_bmcs: Mapping[str, Finding] = field(default_factory=dict)
-    """Why a node's BMC must get no secret."""
 
     @property
     def topology(self) -> Topology:
@@ -135,7 +132,7 @@ class _Children:
         trust = NodeTrust(topology, deployed)
         relay = Relay(topology, args.credentials, args.authority, trust, args.recovery)
         self._endpoints = endpoints = RelayEndpoints(relay, trust, deployed)
-        self._servers = args.rollout.server_gate(trust, args.plan.config, args.unconfirmed_bmcs)
+        self._servers = args.rollout.server_gate(trust, args.plan.config)
         import_gate = self._import_gate()
         self._arrival_hooks = _merge_hooks(import_gate, self._servers.announce())
         self._apply_hooks = _merge_hooks(

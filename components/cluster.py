@@ -2,7 +2,7 @@
 
 import asyncio
 import os
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property
 from typing import Any, TypedDict
@@ -16,7 +16,6 @@ from talos_stacks.deployed.pending import PendingChanges
 from talos_stacks.deployed.roster import update_roster
 from talos_stacks.deployed.state import DeployedState
 from talos_stacks.deployed.zones import in_machine_zones
-from talos_stacks.findings import Finding
 from talos_stacks.internal_variables import CHECK_DELETION, ONLY_STATE
 from talos_stacks.lifecycle.address_move.spec import Move
 from talos_stacks.lifecycle.node.blank_machines import blank_machines
@@ -31,7 +30,6 @@ from talos_stacks.pulumi_state.begun_update import FINISHED
 from talos_stacks.pulumi_state.host_outage import HostOutage
 from talos_stacks.pulumi_state.inputs import reboot_causes
 from talos_stacks.topology import KubeadmNode, Node, Topology
-from talos_stacks.topology.bmc_trust import unconfirmed_bmcs
 from talos_stacks.topology.platform_trust import check_platform_trust, with_deployed_api
 
 from .bring_up import AdminConfigs, BringUpArgs, BringUpParent, register_bring_up
@@ -358,7 +356,6 @@ async def check_changes(cluster: Cluster, plan: Plan, module: PlatformModule, pr
     )
     guard = ReplacementGuard(resources, set(module.replaced_nodes(topology, resources)))
     platform_errors += check_ephemeral_disk(stack_change, guard.rejoining)
-    platform_errors += _check_bmcs(topology, previous, guard.rejoining)
     rebuilt = _rebuilt_nodes(topology, module, previous)
     platform_errors += check_rebuilds(stack_change, {*guard.rejoining, *deployed.reset_nodes}, rebuilt)
     check_change_rules(stack_change, [*platform_errors, *check_replacements(stack_change, guard.rejoining)])
@@ -373,13 +370,6 @@ async def check_changes(cluster: Cluster, plan: Plan, module: PlatformModule, pr
     check_invocation(stack_change.pending.moves, guard.rejoining)
     steps = irreversible_steps(stack_change, guard.rejoining)
     return CheckedChange(plan, module, previous, recovery, unprotected, guard, steps, stack_change.pending.moves)
-
-
-def _check_bmcs(topology: Topology, previous: Previous, rejoining: Collection[str]) -> list[Finding]:
-    """Reject an unconfirmed BMC that has to boot its server. The BMC of a running node is not contacted."""
-    deployed, unconfirmed = previous.deployed, unconfirmed_bmcs(topology, StateIndex(previous.resources), os.environ)
-    running = deployed.configured - {*rejoining, *deployed.reset_nodes}
-    return [unconfirmed[node.name] for node in topology.nodes if node.name in unconfirmed.keys() - running]
 
 
 def _rebuilt_nodes(topology: Topology, module: PlatformModule, previous: Previous) -> frozenset[str]:
@@ -613,7 +603,6 @@ def bring_up(parent: BringUpParent, change: CheckedChange, shared: SharedResourc
         secrets={**change.module.kubernetes_secrets(shared.platform), **filled_secrets(plan)},
         irreversible_steps=change.irreversible_steps,
         roster=change.roster,
-        unconfirmed_bmcs=unconfirmed_bmcs(plan.topology, StateIndex(change.previous.resources), os.environ),
     )
     return register_bring_up(parent, previous.deployed, args)
 

@@ -1,15 +1,13 @@
 """Bare metal: machines that the user has already booted from the image of their schematic."""
 
-import os
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
 
 import pulumi
 
-from talos_stacks.pulumi_state import StateIndex, tokens
+from talos_stacks.pulumi_state import tokens
 from talos_stacks.topology import Node as NodeModel
 from talos_stacks.topology import Topology
-from talos_stacks.topology.bmc_trust import bmc_outputs
 
 from .base import (
     NodeArgs,
@@ -27,10 +25,9 @@ class Platform(pulumi.ComponentResource):
     """Has no child resources. The user boots the machines, for example from USB or over PXE."""
 
     def __init__(self, name: str, args: PlatformArgs, opts: pulumi.ResourceOptions | None = None) -> None:
-        """Output the IDs of the schematics whose images the machines boot, and the accepted BMCs."""
+        """Output the IDs of the schematics whose images the machines boot."""
         super().__init__(tokens.BARE_METAL_PLATFORM, name, None, opts)
-        bmcs = bmc_outputs(args.topology, StateIndex(args.state), os.environ)
-        self.register_outputs({"schematics": list(args.registered.values()), **bmcs})
+        self.register_outputs({"schematics": list(args.registered.values())})
 
 
 def existing_machine(name: str, args: NodeArgs) -> ProvisionedNode:

@@ -15,7 +15,6 @@ import pulumi
 
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.deployed.state import DeployedState
-from talos_stacks.findings import Finding
 from talos_stacks.health.polling import WaitOptions
 from talos_stacks.lifecycle.node.blank_machines import blank_machines
 from talos_stacks.lifecycle.rollout.health import HealthProbe
@@ -141,9 +140,9 @@ class Rollout:
             on_error=[pulumi.ErrorHook("an upgrade failed", self._pairs.fail)],
         )
 
-    def server_gate(self, trust: NodeTrust, config: pulumi.Config, unconfirmed: Mapping[str, Finding]) -> ServerGate:
-        """Return the gate that boots servers through their BMCs, except for the ``unconfirmed`` ones."""
-        return ServerGate(self._context, self.probe, self._gates.hardware, trust, config, unconfirmed=unconfirmed)
+    def server_gate(self, trust: NodeTrust, config: pulumi.Config) -> ServerGate:
+        """Return the gate that boots servers through their BMCs."""
+        return ServerGate(self._context, self.probe, self._gates.hardware, trust, config)
 
     def kubeadm_removal_gate(self) -> pulumi.ResourceHookBinding:
         """Return the gate before a kubeadm node is removed, which is the first step if its address is reused."""

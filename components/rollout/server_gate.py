@@ -2,7 +2,7 @@
 
 import asyncio
 import contextlib
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -10,7 +10,6 @@ import pulumi
 
 from talos_stacks import progress
 from talos_stacks.clients.talos import NotReady
-from talos_stacks.findings import Finding
 from talos_stacks.health.polling import label
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.rollout.health import HealthProbe
@@ -41,12 +40,9 @@ class ServerGate(RolloutPart):
         hardware: HardwareGate,
         trust: NodeTrust,
         config: pulumi.Config,
-        *,
-        unconfirmed: Mapping[str, Finding],
     ) -> None:
-        """``config`` has the credentials of the BMCs. ``unconfirmed`` says, by node, why a BMC must not get them."""
+        """``config`` has the credentials of the BMCs."""
         super().__init__(context)
-        self._unconfirmed = unconfirmed
         self._probe, self._hardware, self._trust, self._config = probe, hardware, trust, config
         self._nodes = [node for node in self._topology.nodes if bmc_of(node)]
         new = [node for node in self._nodes if node.name not in self._state.configured]
@@ -118,10 +114,7 @@ class ServerGate(RolloutPart):
 
         credentials = await self._credentials()
         allowed = await asyncio.gather(*(self._trust.allows_unverified(node, credentials) for node in nodes))
-        try:
-            servers = {await self._control(node): bool(ok) for node, ok in zip(nodes, allowed, strict=True)}
-        except OperationError as error:
-            return str(error)
+        servers = {await self._control(node): bool(ok) for node, ok in zip(nodes, allowed, strict=True)}
         if failure := await boot_together(servers):
             return failure
         _, errors = await run_all(map(self._note_wipe, filter(self._trust.is_unconfigured, nodes)))
@@ -150,7 +143,5 @@ class ServerGate(RolloutPart):
     async def _control(self, node: Node) -> "ServerControl":
         from talos_stacks.lifecycle.servers.run import ServerControl
 
-        if finding := self._unconfirmed.get(node.name):
-            raise OperationError(f"{label(node)}: {finding}")
         secrets = {it: await self._config.require_secret(it).future() or "" for it in platform_secrets(self._topology)}
         return ServerControl(self._topology, node, secrets, await self._credentials(), self._wait_options)

@@ -81,11 +81,6 @@ def confirmation_hint(entry: str) -> str:
     )
 
 
-def is_deployed(state: StateIndex) -> bool:
-    """Return whether the state has a node or a foundation. Until then, nothing shows which servers to trust."""
-    return bool(state.recorded(tokens.MEMBERSHIP) or state.recorded(tokens.FOUNDATION))
-
-
 def with_deployed_api(topology: Topology, state: StateIndex) -> Topology:
     """Return a copy with the URL and the TLS setting in the state, for a command that reads, repairs or destroys."""
     location = PLATFORMS[topology.platform.kind].api
@@ -114,4 +109,5 @@ def _entry(url: str, *, insecure: bool) -> str:
 
 
 def _is_on_another_platform(state: StateIndex, package: str) -> bool:
-    return is_deployed(state) and not state.of_package(package)
+    is_deployed = state.recorded(tokens.MEMBERSHIP) or state.recorded(tokens.FOUNDATION)
+    return bool(is_deployed) and not state.of_package(package)

@@ -3,17 +3,12 @@
 import os
 from collections.abc import Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from talos_stacks.cli.deployed import backend
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.stackfile import StackFile, read
 from talos_stacks.findings import did_you_mean
 from talos_stacks.internal_variables import LAB_COPIES_VARIABLE
-from talos_stacks.pulumi_state import StateIndex
-
-if TYPE_CHECKING:
-    from talos_stacks.topology import Topology
 
 
 def stack_with_bmcs(stack: StackFile) -> StackFile:
@@ -22,18 +17,12 @@ def stack_with_bmcs(stack: StackFile) -> StackFile:
     return read(stack.name, Path(copies)) if copies else stack
 
 
-def read_secrets(stack: StackFile, topology: "Topology") -> dict[str, str]:
-    """Return the decrypted credentials of the BMCs. Raises CliError with each missing one, or each unconfirmed BMC."""
-    from talos_stacks.topology.bmc_trust import unconfirmed_bmcs  # these are slow to import, and rarely needed
-    from talos_stacks.topology.platforms import platform_secrets
-
-    names = platform_secrets(topology)
+def read_secrets(stack: StackFile, names: Sequence[str]) -> dict[str, str]:
+    """Return the decrypted credentials. Raises CliError with each missing one."""
     config = {} if any(map(stack.is_missing, names)) else {**stack.config, **backend.secret_config(stack)}
     if missing := [name for name in names if stack.is_missing(name) or (config and not config.get(name))]:
         command = f"talos-stacks pulumi config set --secret {{}} --stack {stack.name}"
         raise CliError("\n".join(f"the secret {name} is missing; run `{command.format(name)}`" for name in missing))
-    if unconfirmed := unconfirmed_bmcs(topology, StateIndex(backend.resources(stack)), os.environ):
-        raise CliError(stack.format_findings(list(unconfirmed.values())))
     return {name: str(config[name]) for name in names}
 
 

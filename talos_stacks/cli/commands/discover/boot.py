@@ -13,6 +13,7 @@ from talos_stacks.lifecycle.servers.spec import GUIDE, check_redfish_extra
 from talos_stacks.topology import Topology, TopologyError
 from talos_stacks.topology.loader import load_for_boot
 from talos_stacks.topology.node_ranges import expand_nodes, mapping
+from talos_stacks.topology.platforms import platform_secrets
 
 
 def boot_new_servers(stack: StackFile) -> None:
@@ -27,7 +28,7 @@ def boot_new_servers(stack: StackFile) -> None:
         raise CliError(f"--boot: no node of {stack.name} has a bmc and lacks an installDisk; see {GUIDE}")
     if problem := next(check_redfish_extra(topology), None):
         raise CliError(problem)
-    if errors := asyncio.run(_boot(topology, names, bmcs.read_secrets(stack, topology))):
+    if errors := asyncio.run(_boot(topology, names, bmcs.read_secrets(stack, platform_secrets(topology)))):
         raise CliError(errors)
 
 

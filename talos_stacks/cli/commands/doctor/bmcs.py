@@ -15,6 +15,7 @@ from talos_stacks.lifecycle.servers.spec import BootIso, check_redfish_extra
 from talos_stacks.ports import TALOS_API_PORT
 from talos_stacks.pulumi_cli.tools import PULUMI, find_tool
 from talos_stacks.topology import Bmc, Node, Topology
+from talos_stacks.topology.platforms import platform_secrets
 from talos_stacks.topology.platforms.bare_metal.node import bmc_of
 
 _TIMEOUT_SECONDS = 5.0
@@ -31,7 +32,7 @@ def check_bmcs(subject: CheckTarget) -> Iterator[Diagnosis]:
         if find_tool(PULUMI) is None:
             raise CliError("pulumi is not installed yet, so the secrets cannot be decrypted")
         topology = load_topology(stack_with_bmcs(subject.prepared.file))
-        secrets = read_secrets(subject.prepared.file, topology)
+        secrets = read_secrets(subject.prepared.file, platform_secrets(topology))
     except CliError as error:
         yield Diagnosis("bmc", "notice", f"not checked: {str(error).splitlines()[0]}")
         return
