@@ -169,7 +169,7 @@ def test_only_firmware_change_forces_replacement(resources: Requests) -> None:
         (
             "Server",
             [
-                *("image", "placementGroupId", "cloudInit", "userData", "adminPasswordEncryptionSshKeyId"),
+                *("image", "placementGroupId", "cloudInit", "adminPasswordEncryptionSshKeyId"),
                 *("enableDynamicIp", "ipId", "ipIds", "protected", "rootVolume.boot"),
             ],
         ),
