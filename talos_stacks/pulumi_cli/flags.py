@@ -10,7 +10,7 @@ _VALUE_FLAGS = frozenset(
         *STACK_FLAGS,
         *SELECTING_FLAGS,
         *("--client", "--replace", "--config", "-c", "--cwd", "-C", "--message", "-m"),
-        *("--parallel", "-p", "--verbose", "-v"),
+        *("--parallel", "-p", "--plan", "--verbose", "-v"),
     }
 )
 """The flags that require a value: all short ones, and the long ones that are read here or that take free text."""

@@ -135,6 +135,10 @@ def test_saved_plan_erases_only_what_it_lists(unplannable, run, updates, fake_pu
             prepare(fake_pulumi, "apply")
         code, _, err = run("up", "--all", "--plans", ".", "--yes")
         assert (code, updates.environments) == (1, []) and unlisted in err
+        code, _, err = run("up", "--stack", "prod", "--plan", "plan-prod.json", "--yes")
+        assert (code, updates.environments) == (1, []) and unlisted in err
+        code, _, err = run("up", "--stack", "prod", "--plan=plan-prod.json", "--skip-preview", "--yes")
+        assert (code, updates.environments) == (1, []) and "--plan needs the preview" in err
 
     observe(fake_pulumi, WITH_ANOTHER_DISK, unplannable=unplannable)
     assert_rejected("lvm:vm-121-9")

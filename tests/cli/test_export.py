@@ -10,6 +10,7 @@ from talos_stacks.cli.project import stackfile
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.deployed.state import AppliedConfig
 from tests.cli.states import deployed_state
+from tests.projects import files_added_by_git
 
 
 @pytest.fixture
@@ -33,6 +34,14 @@ def test_unfinished_rotation_is_rejected(run, checkout, deployed, monkeypatch, k
     )
     code, _, err = run("export", "--stack", "lab", "--out", "files")
     assert code == 1 and f"a rotation of lab is not complete ({kind})" in err and not (checkout / "files").exists()
+
+
+@pytest.mark.usefixtures("deployed")
+@pytest.mark.parametrize("command", [["export"], ["render", "--show-secrets"]])
+def test_files_with_secrets_cannot_be_committed(command, run, checkout):
+    before = files_added_by_git(checkout)
+    assert run(*command, "--stack", "lab", "--out", "files")[0] == 0
+    assert any((checkout / "files").rglob("*.yaml")) and files_added_by_git(checkout) == before
 
 
 @pytest.mark.usefixtures("deployed")

@@ -8,6 +8,7 @@ from talos_stacks.cli.deployed import backend
 from talos_stacks.cli.project.stackfile import read
 from talos_stacks.masking import MASK, mask
 from tests.cli.states import secret
+from tests.cli.updates import fake_updates
 from tests.documents import document
 
 CANARY = "canary-0f3c9a7b"
@@ -32,6 +33,23 @@ def test_preview_masks_a_secret_that_a_provider_has_quoted(output, run, checkout
     code, out, err = run("preview", "--stack", "lab", "--output", output)
     assert code == 1 and f"cannot use {MASK}" in out and CANARY not in out + err
     assert (fake_pulumi / "arguments").read_text().count("--show-secrets") == 2  # the state and the config, once each
+
+
+@pytest.mark.parametrize("options", [[], ["--skip-preview"]])
+def test_up_knows_the_secrets_after_a_failed_or_skipped_preview(options, run, checkout, fake_pulumi, monkeypatch):
+    with (checkout / "Pulumi.lab.yaml").open("a") as file:
+        file.write("  talos-stacks:unused:\n    secure: v1:AAAA\n")
+    outputs = {
+        "whoami": {"url": "gs://state"},
+        "stack": {},
+        "config": {"talos-stacks:unused": {"value": CANARY, "secret": True}},
+        "preview": {"diagnostics": [{"severity": "error", "message": f"error: cannot use {CANARY}"}]},
+    }
+    for name, output in outputs.items():
+        (fake_pulumi / name).write_text(json.dumps(output))
+    fake_updates(monkeypatch)
+    _, out, err = run("up", "--stack", "lab", "--yes", *options)
+    assert CANARY not in out + err and mask(CANARY) == MASK
 
 
 def test_only_the_credentials_in_a_state_are_masked(checkout, fake_pulumi):

@@ -168,6 +168,7 @@ def test_edited_and_copied_files_are_reported_until_they_have_the_fixes(released
     shipped["pipelines/gitlab.yml"] = b"job:\n  image: python:3@sha256:12ab\n"
     monkeypatch.setattr(missing_fixes, "DATA", write_files(tmp_path / "release", shipped))
     edited = ["Makefile", "pipelines/github/drift.yml", "pipelines/gitlab.yml", "pipelines/operator.yaml"]
+    edited.append("pipelines/run")
     write_files(released, {name: (released / name).read_bytes() + b"# ours\n" for name in edited})
     copy = ".github/workflows/preview.yml"
     write_files(released, {copy: (released / "pipelines/github/preview.yml").read_bytes()})

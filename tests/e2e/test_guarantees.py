@@ -10,7 +10,7 @@ import yaml
 from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
 from talos_stacks.simulator.rehearsal.replay import History
 from tests.e2e.support.killing import kill_and_recover, kill_when, recover
-from tests.e2e.support.leaks import leaks, leftover_files, secrets_of
+from tests.e2e.support.leaks import ProcessWatcher, leaks, leftover_files, secrets_of
 from tests.e2e.support.lost_state import DISRUPTIVE_EVENTS, LostState
 from tests.e2e.support.rehearsal import Rehearsal, next_patch
 from tests.e2e.support.small import small_cluster
@@ -128,13 +128,16 @@ def test_state_logs_and_output_have_no_plaintext_secret(cluster):
         patch.write_text(REGISTRY_PASSWORD.replace("username: lab", "username: other"))
     assert "unknownKey" in failed
     since = len(cluster.journal())
-    succeeded = cluster.up(*verbose)
+    with ProcessWatcher() as processes:
+        succeeded = cluster.up(*verbose)
     assert cluster.machines_with("configuration", since) == [WORKER]
 
     secrets = secrets_of(cluster)
     assert "talos-stacks:registryPassword" in secrets.values()
     exposed = [("the output", (failed + succeeded).encode()), *leftover_files(cluster.run.folder, cluster.project)]
-    assert leaks(secrets, exposed) == []
+    arguments = [(location, text) for location, text in processes.exposed() if location.startswith("the arguments")]
+    assert any(b"-v=9" in text for _, text in arguments)
+    assert leaks(secrets, [*exposed, *arguments]) == []
 
 
 def test_import_into_another_stack_changes_no_node(cluster, tmp_path):

@@ -43,6 +43,8 @@ class Bucket:
     """The number of transfers that still break off."""
     stalls: bool = False
     """Whether an interrupted download keeps its connection open."""
+    headers: list[str] = field(default_factory=list)
+    """The request line and headers of each request."""
 
     def interrupt(self) -> bool:
         self.interruptions -= 1
@@ -57,6 +59,7 @@ class _Handler(BaseHTTPRequestHandler):
     server: "_Server"
 
     def respond(self, status: int, body: bytes = b"", **headers: str) -> None:
+        self.server.bucket.headers.append(f"{self.requestline}\n{self.headers}")
         self.send_response(status)
         for name, value in {"ETag": '"tag"', "Content-Length": str(len(body)), **headers}.items():
             self.send_header(name, value)

@@ -58,6 +58,7 @@ def test_bucket_stores_the_file_under_its_prefix(data: bytes) -> None:
         with storage.reading(storage.location_of("one.db.age")) as file:
             file.seek(0)
             assert file.read() == data
+        assert all("Credential=one/" in request and "hunter2" not in request for request in s3.headers) and s3.headers
 
 
 @pytest.mark.usefixtures("credentials")

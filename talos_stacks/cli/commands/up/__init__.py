@@ -22,7 +22,7 @@ from talos_stacks.cli.options import (
 )
 from talos_stacks.cli.output.confirm import add_yes_option
 from talos_stacks.cli.project.stackfile import StackFile
-from talos_stacks.pulumi_cli.flags import flag_names
+from talos_stacks.pulumi_cli.flags import flag_names, flag_values
 from talos_stacks.pulumi_cli.stack_errors import precheck_error
 
 _SKIP_PREVIEW = {"-f", "--skip-preview"}
@@ -106,6 +106,9 @@ def update_request(stack: StackFile, options: argparse.Namespace) -> UpdateReque
     flags = [word for word in options.pulumi_options if word not in _SKIP_PREVIEW]
     has_preview = flags == options.pulumi_options
     _check_flags(flags, is_confirmable=has_preview or options.yes)
+    plans = flag_values(flags, "--plan")
+    if plans and not has_preview:
+        raise CliError("--plan needs the preview, which compares its erasures with the plan's; remove --skip-preview")
     repeated = ["--refresh", *flags] if options.refresh else flags
     repeated = [*repeated, *(f"--migrate={name}" for name in options.migrate)]
     return UpdateRequest(
@@ -118,6 +121,7 @@ def update_request(stack: StackFile, options: argparse.Namespace) -> UpdateReque
         verbose=options.verbose,
         skip_preview=not has_preview,
         warns_of_order=True,
+        saved_plan=stack.folder / plans[-1] if plans else None,
     )
 
 

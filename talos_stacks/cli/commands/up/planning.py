@@ -16,6 +16,7 @@ from talos_stacks.cli.commands.up.renaming import follow_new_name
 from talos_stacks.cli.deployed import backend
 from talos_stacks.cli.deployed.offline_hosts import revoke_unused_consent
 from talos_stacks.cli.deployed.pulumi import as_cli_error, reaching_reset_nodes
+from talos_stacks.cli.deployed.state import decrypt_for_masking
 from talos_stacks.cli.deployed.unfinished import wait_for_unfinished_nodes
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.output.terminal import colorize, print_result
@@ -123,6 +124,7 @@ def plan_update(request: UpdateRequest, state: StateIndex | None = None) -> Plan
     _follow_last_update(stack, state)
     plan = PlannedUpdate(request, flags, request.environment, Fingerprint.of(stack, state), is_resumed=is_resumed)
     if request.skip_preview:
+        decrypt_for_masking(stack)
         return plan
     print_result(f"==> previewing {stack.name}")
     sys.stdout.flush()
@@ -182,6 +184,7 @@ def _as_previewed(plan: PlannedUpdate, state: StateIndex, preview: PulumiPreview
 def _summarize(plan: PlannedUpdate, preview: PulumiPreview) -> Preview:
     stack = plan.request.stack
     if preview.errors:
+        decrypt_for_masking(stack)
         raise CliError("\n".join([*preview.errors, f"nothing was changed in {stack.name}"]))
     return summarize(stack, preview, query_nodes=plan.request.refresh, query_reapplied=True)
 

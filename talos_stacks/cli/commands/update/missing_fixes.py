@@ -14,6 +14,9 @@ from talos_stacks.findings import Finding, Location
 from talos_stacks.project import DATA
 
 _GITLAB, _OPERATOR = "pipelines/gitlab.yml", "pipelines/operator.yaml"
+_RUN = "pipelines/run"
+_SAVES_PLANS = re.compile(r"^[^#\n]*\bplan\b", re.M)
+_CHECKS_PLANS = re.compile(r"^[^#\n]*\bpreview\b.* --plans\b", re.M)
 _UNCHECKED_PIP = re.compile(r"^(?!.*--require-hashes)[^#\n]*\bpip3? install\b.* requirements\.txt", re.M)
 _STEP_WITH_SECRETS = re.compile(r"^[^#\n]*\bpipelines/run +(?!validate\b)", re.M)
 _SETUP_STEP = re.compile(r"^[^#\n]*\bmake\b.* setup\b", re.M)
@@ -21,7 +24,7 @@ _IMAGE_WITHOUT_DIGEST = re.compile(r"^ *image: (?!.*@sha256:)[^\s&*]", re.M)
 
 
 def find_missing_fixes(project: Path, changes: Sequence[FileChange]) -> Iterator[Finding]:
-    """Report each file that installs unverified code, or installs with secrets, after these changes."""
+    """Report each file that still installs unverified code, installs with secrets, or can hide an erasure."""
     planned = {change.name: change.new for change in changes}
 
     def text_of(name: str) -> str:
@@ -37,6 +40,9 @@ def find_missing_fixes(project: Path, changes: Sequence[FileChange]) -> Iterator
         if _STEP_WITH_SECRETS.search(text_of(name)) and not _SETUP_STEP.search(text_of(name)):
             hint = "in each job, add the step `- run: make setup` before the one with pipelines/run"
             yield Finding(Location(name), "installs packages in a step that has secrets", hint)
+    if _SAVES_PLANS.search(text_of(_RUN)) and not _CHECKS_PLANS.search(text_of(_RUN)):
+        hint = f"take the functions `plan` and `propose` from {DATA / _RUN}"
+        yield Finding(Location(_RUN), "does not check that the summary shows all that the plans erase", hint)
     if "kind: Stack" in text_of(_OPERATOR) and not _SETUP_STEP.search(text_of(_OPERATOR)):
         hint = f"take `workspaceTemplate` from {DATA / _OPERATOR}, and apply the file again"
         yield Finding(Location(_OPERATOR), "installs unverified packages and plugins with the stack's secrets", hint)

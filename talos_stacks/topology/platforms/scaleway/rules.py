@@ -14,6 +14,8 @@ _RESERVED_PER_END = 2
 """The number of addresses that Scaleway reserves at each end of a private network."""
 MAX_VOLUMES = 15
 """The number of volumes that an Instance takes besides its root volume, according to the Block Storage FAQ."""
+_PRIVATE_RANGES = tuple(map(IPv4Network, ("10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "100.64.0.0/10")))
+"""The ranges of RFC 1918 and RFC 6598. ``is_private`` would also match the addresses of examples and of the lab."""
 _ZONES_WITHOUT_GATEWAY = {"fr-par-3": "fr-par-1 or fr-par-2"}
 """The zones that ``Zones`` in scaleway-sdk-go's api/vpcgw/v2 leaves out, each with the others of its region."""
 
@@ -170,6 +172,17 @@ def check_unfiltered_forwards(topology: Topology) -> Iterator[Finding]:
             " new stack cannot be created"
         )
         hint = "set it and firewall.kubernetesApi to the public addresses that you connect from, as ADDRESS/32"
+        yield Finding.at(("firewall", "talosApi"), NOTHING, message, hint)
+
+
+def check_public_sources(topology: Topology) -> Iterator[Finding]:
+    """Warn if the firewall admits only private addresses, which no client of a port forward has."""
+    if not (_settings(topology).port_forward_mode and topology.firewall):
+        return
+    sources = [source for source in topology.firewall.talos_api if isinstance(source, IPv4Network)]
+    if all(any(map(source.subnet_of, _PRIVATE_RANGES)) for source in sources):
+        message = "has no public IPv4 address, so no node answers on its port forward"
+        hint = "add the address that this computer has on the Internet, as ADDRESS/32"
         yield Finding.at(("firewall", "talosApi"), NOTHING, message, hint)
 
 
