@@ -147,6 +147,7 @@ class DeployedState(DeployedCluster):
     rotated_talos_cas: Sequence[KeyPair] = field(default=(), repr=False)
     """Every Talos CA that the cluster has had, the newest last. Empty before the first rotation of any secret."""
     kubernetes_resource: StateResource | None = field(default=None, repr=False)
+    manifests_resource: StateResource | None = field(default=None, repr=False)
     member_addresses: Mapping[str, str] = field(default_factory=dict)
     """The address in each Membership, which is the first resource to record a move."""
     member_roles: Mapping[str, str] = field(default_factory=dict)
@@ -189,6 +190,7 @@ class DeployedState(DeployedCluster):
             kubeconfig=(kubeconfig.urn, _server_url(kubeconfig)) if kubeconfig else None,
             kubeconfig_resource=kubeconfig,
             kubernetes_resource=state.only(tokens.KUBERNETES),
+            manifests_resource=state.only(tokens.MANIFESTS),
             member_addresses={name: _string(item.input("address")) for name, item in memberships.items()},
             member_roles={name: _string(item.input("machineType")) for name, item in memberships.items()},
             creation_errors={name: machine.creation_error for name, machine in cluster.machines.items()},

@@ -24,6 +24,11 @@ _FROM_CONFIG = re.compile(r"99-|\d+-\w+://")
 """Matches the IDs of the manifests that are not built into Talos."""
 
 
+def is_built_in(manifest_id: str) -> bool:
+    """Return whether a manifest is one of Talos's own, and not one that the config declares."""
+    return not _FROM_CONFIG.match(manifest_id)
+
+
 async def manifest_faults(client: Client, shown: Container[str] | None = None) -> list[Unmet]:
     """Return the manifests that a control plane has not loaded or not applied, with Talos's errors.
 
@@ -88,7 +93,7 @@ def _may_be_outdated(resource: Resource, manifest: ExtraManifest | None, config:
     if not changed_since(config, resource.changed):
         return False
     if manifest is None:
-        return bool(_FROM_CONFIG.match(resource.id))
+        return not is_built_in(resource.id)
     if manifest.inline_manifest:
         return decode.manifest(resource.spec) != parse_objects(manifest.inline_manifest)
     return manifest.name != manifest.url

@@ -4,7 +4,7 @@ import json
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
-from unittest.mock import Mock
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 import yaml
@@ -19,6 +19,8 @@ from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.stackfile import read
 from talos_stacks.deployed.pending import PendingChanges
 from talos_stacks.deployed.state import DeployedState, InstalledTalos
+from talos_stacks.lifecycle.manifests.spec import Manifests
+from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.rollout.order import Group, RolloutOrder
 from talos_stacks.lifecycle.rollout.steps import RolloutPlan, StepKind
 from talos_stacks.lifecycle.rollout.steps import Step as NodeStep
@@ -26,6 +28,7 @@ from talos_stacks.machineconfig.impact import IMAGES, Impact
 from talos_stacks.machineconfig.paths import MAIN, ConfigPath
 from talos_stacks.program_report import ProgramReport
 from talos_stacks.program_report.machines import SYSTEM_DISK, Disk, Machine, MachineChange
+from talos_stacks.pulumi_state import StateResource
 from talos_stacks.pulumi_state.host_outage import HostOutage
 from talos_stacks.pulumi_state.vm_migrations import VmMigration
 from talos_stacks.topology.platforms import PLATFORMS
@@ -81,6 +84,20 @@ def nodes(fake_nodes: FakeNodes, monkeypatch: pytest.MonkeyPatch) -> FakeNodes:
     state = fake_nodes.state
     monkeypatch.setattr(fake_nodes, "state", lambda stack: with_configs(state(stack), recorded))
     return fake_nodes
+
+
+@pytest.mark.parametrize(
+    ("own", "syncs", "asks"), [({"cni": ""}, True, True), ({"cni": ""}, False, False), ({}, True, False)]
+)
+def test_preview_asks_for_takeovers_if_the_update_applies_own_manifests(nodes, monkeypatch, own, syncs, asks):
+    query = AsyncMock(return_value=["manifest cni is taken over by Flux"])
+    monkeypatch.setattr("talos_stacks.lifecycle.manifests.survey.describe_takeovers", query)
+    stack = read("lab", nodes.checkout)
+    inputs = Manifests((NodeRef("cp1", "127.0.10.11"),), own, 60).properties()
+    state = replace(nodes.state(stack), manifests_resource=StateResource.of({"inputs": inputs}))
+    step = Step("update", "talos-lifecycle", "Manifests", "manifests", ("settings",), {}, {})
+    summary = build_preview(stack, replace(NO_STEPS, steps=(step,) if syncs else ()), state)
+    assert list(summary.notes) == (query.return_value if asks else [])
 
 
 def test_refresh_is_summarized_as_version_changes_and_rejoining_nodes(

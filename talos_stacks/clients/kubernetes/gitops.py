@@ -1,11 +1,19 @@
 """Detect objects that were handed over to Argo CD, Flux or another inventory."""
 
-from talos_stacks.clients.kubernetes import inventory
+from talos_stacks.clients.kubernetes import inventory, managers
 from talos_stacks.clients.kubernetes.objects import Object
 
 _ANNOTATIONS = {"argocd.argoproj.io/tracking-id": "Argo CD"}
 _LABELS = {"kustomize.toolkit.fluxcd.io/name": "Flux", "helm.toolkit.fluxcd.io/name": "Flux"}
 """Each tool sets these on every object that it applies, even if it changes nothing else."""
+_MANAGERS = {"argocd-controller": "Argo CD", "helm-controller": "Flux", "kustomize-controller": "Flux", "helm": "Helm"}
+"""The field managers of the tools that deploy whole releases, and so also remove objects."""
+
+
+def deploying_tool(live: Object) -> str:
+    """Return the tool that claims an object or has written to it, or an empty string. A manual edit is no such tool."""
+    tools = (_MANAGERS[name] for name in managers.other_managers(live) if name in _MANAGERS)
+    return external_owner(live) or next(tools, "")
 
 
 def external_owner(live: Object) -> str:

@@ -2,7 +2,8 @@
 
 1. Read the manifests from all control planes, and wait until their lists are complete (``desired``).
 2. Add the objects to Talos's inventory, then apply them with server-side apply (``apply``). Objects that another tool
-   has taken over are skipped. Repeat from step 1 if the lists have changed meanwhile.
+   has taken over are skipped, and so are the missing objects of their manifest (``takeover``). Repeat from step 1 if
+   the lists have changed meanwhile.
 3. Delete the inventory's objects that no manifest has anymore (``prune``). This needs Talos 1.13 or later.
 4. Wait for the rollouts of the applied workloads.
 

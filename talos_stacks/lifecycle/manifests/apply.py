@@ -12,22 +12,14 @@ from talos_stacks.clients.kubernetes.gitops import external_owner
 from talos_stacks.clients.kubernetes.objects import Object, Objects, Reference, Resource
 from talos_stacks.lifecycle.manifests.errors import describe_rejection
 from talos_stacks.lifecycle.manifests.fixes import CORRECT, describe_fix
+from talos_stacks.lifecycle.manifests.takeover import DesiredObject as DesiredObject
+from talos_stacks.lifecycle.manifests.takeover import Takeover, find_takeovers
 
 _STAGES = {"Namespace": 0, "CustomResourceDefinition": 1, "ConfigMap": 2, "Secret": 2, "ServiceAccount": 2}
 """The apply order: kinds that other objects depend on come first."""
 _LAST = 3
 _REPLICAS = ".spec.replicas"
 """This field stays with whoever scales the workload, such as an autoscaler or `kubectl scale`."""
-
-
-@dataclass(frozen=True)
-class DesiredObject:
-    """An object from a manifest. ``resource`` is None if the API server does not know its kind."""
-
-    manifest: str
-    reference: Reference
-    resource: Resource | None
-    object: Object = field(repr=False)
 
 
 @dataclass
@@ -41,6 +33,8 @@ class Outcome:
     """The fix for each object that the API server has rejected."""
     taken_over: dict[Reference, str] = field(default_factory=dict)
     """The skipped objects, each with the tool that has taken it over."""
+    takeovers: list[Takeover] = field(default_factory=list)
+    """The manifests whose missing objects were not created."""
     live: dict[Reference, tuple[str, Object]] = field(default_factory=dict)
     """The applied objects, each as its API path and its live state."""
 
@@ -83,11 +77,14 @@ class Applier:
 
     async def run(self, desired: Mapping[Reference, DesiredObject]) -> Outcome:
         """Apply all objects. Raises KubernetesError if the API server is unreachable."""
-        outcome = Outcome()
+        outcome = Outcome(takeovers=await find_takeovers(self.objects, desired.values()))
+        removed = {reference for takeover in outcome.takeovers for reference in takeover.missing}
         new_kinds = {
             _defined_kind(item.object) for item in desired.values() if item.reference.kind == "CustomResourceDefinition"
         }
         for reference, item in desired.items():
+            if reference in removed:
+                continue
             resource = item.resource or (await self.objects.locate(item.object))[1]
             if resource is None:
                 errors = outcome.waiting if (reference.group, reference.kind) in new_kinds else outcome.rejected

@@ -123,7 +123,10 @@ class _Sync:
         return format_reasons(pending)
 
     def _report_taken_over(self) -> None:
-        """Report the objects that other tools have taken over, in one line for each manifest and tool."""
+        """Report the manifests that other tools have taken over, and the skipped objects of each manifest and tool."""
+        for takeover in self._outcome.takeovers:
+            line = takeover.describe(self._listing.display_name(takeover.manifest))
+            self._wait_options.report(progress.notice("", line))
         groups: defaultdict[tuple[str, str], list[str]] = defaultdict(list)
         for reference, by in self._outcome.taken_over.items():
             groups[self._listing.display_name(self._desired[reference].manifest), by].append(str(reference))

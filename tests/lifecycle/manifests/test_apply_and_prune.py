@@ -77,13 +77,16 @@ async def test_taken_over_objects_are_skipped_and_the_rest_applied() -> None:
     store.put(f"{MAPS}/theirs", "ConfigMap", "talos", "argocd-controller", data={"b": "theirs"})
     store.kept[f"{MAPS}/theirs"] = {".data.b": "argocd-controller"}
     store.put(f"{MAPS}/of-flux", "ConfigMap", metadata={"annotations": {inventory.ANNOTATION: "flux"}})
-    outcome = await applied(store, config_map("theirs", b="ours"), config_map("of-flux"), config_map("ours"))
+    store.put(f"{MAPS}/ours", "ConfigMap", "talos", data={"b": "old"})
+    objects = config_map("theirs", b="ours"), config_map("of-flux"), config_map("ours", b="new"), config_map("gone")
+    outcome = await applied(store, *objects)
     assert by_name(outcome.taken_over) == {
         "ConfigMap default/theirs": "argocd-controller",
         "ConfigMap default/of-flux": "the inventory flux",
     }
     assert store.objects[f"{MAPS}/theirs"]["data"] == {"b": "theirs"}
-    assert by_name(outcome.changed) == {"ConfigMap default/ours": "is missing"}
+    assert by_name(outcome.changed) == {"ConfigMap default/ours": "differs"}
+    assert f"{MAPS}/gone" not in store.objects
 
 
 @pytest.mark.parametrize(

@@ -10,7 +10,7 @@ import pytest
 import yaml
 
 from talos_stacks.clients.kubernetes import Client, inventory, rollouts
-from talos_stacks.clients.talos import Credentials
+from talos_stacks.clients.talos import Credentials, CredentialsError
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.health.conditions import API_RESPONDS, KUBELET, Condition, Unmet
 from talos_stacks.health.polling import Backoff
@@ -18,6 +18,7 @@ from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.manifests.run import sync_manifests
 from talos_stacks.lifecycle.manifests.secrets import write_secrets
 from talos_stacks.lifecycle.manifests.spec import Manifests, Secrets
+from talos_stacks.lifecycle.manifests.survey import UNCHECKED, describe_takeovers
 from talos_stacks.lifecycle.node.kubernetes_node import ready_api
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.provider import refresh
@@ -111,6 +112,7 @@ def cluster(monkeypatch: pytest.MonkeyPatch) -> Cluster:
     monkeypatch.setattr(ClientPool, "client", client)
     monkeypatch.setattr("talos_stacks.lifecycle.node.kubernetes_node.ready_api", api)
     monkeypatch.setattr("talos_stacks.lifecycle.provider.refresh.ready_api", api)
+    monkeypatch.setattr("talos_stacks.lifecycle.manifests.survey.ready_api", api)
     return fake
 
 
@@ -214,6 +216,45 @@ async def test_taken_over_object_is_reported_once_and_is_not_drift(cluster: Clus
     assert line.startswith("note: ConfigMap default/own of manifest own: skipped, because flux took over the fields")
     assert "remove it from the patch to hand it over permanently, or take it back (docs/" in line
     assert await refresh.manifests(cluster.manifests, NO_CREDENTIALS) == {"drift": None}
+
+
+FLUX = {"labels": {"helm.toolkit.fluxcd.io/name": "own"}}
+
+
+@pytest.mark.parametrize(
+    ("manager", "metadata", "tool"),
+    [("talos", FLUX, "Flux"), ("argocd-controller", {}, "Argo CD"), ("helm", {}, "Helm")],
+)
+async def test_missing_object_of_a_taken_over_manifest_is_neither_created_nor_drift(cluster, manager, metadata, tool):
+    unknown_kind = {"apiVersion": "example.net/v1", "kind": "Dropped", "metadata": {"name": "x"}}
+    cluster.control_planes["cp1"].lists |= {
+        "99-own": [config_map("dropped"), config_map("own"), unknown_kind],
+        "99-old": [config_map("other")],
+    }
+    cluster.store.put(f"{MAPS}/own", "ConfigMap", manager, metadata=metadata)
+    await cluster.sync()
+    assert config_maps(cluster) == {"own", "other"}
+    assert await refresh.manifests(cluster.manifests, NO_CREDENTIALS) == {"drift": None}
+    (line,) = await describe_takeovers(cluster.manifests.control_planes, NO_CREDENTIALS, {"own"})
+    assert line.startswith(f"manifest own is taken over by {tool}, so `up` does not create the missing ConfigMap")
+    assert f"note: {line}" in cluster.messages
+
+
+async def test_shared_namespace_and_manual_edit_do_not_take_over_a_manifest(cluster: Cluster) -> None:
+    cluster.control_planes["cp1"].lists["99-own"] = [NAMESPACE, config_map("own"), config_map("deleted")]
+    cluster.store.put("/api/v1/namespaces/web", "Namespace", metadata=FLUX)
+    cluster.store.put(f"{MAPS}/own", "ConfigMap", "kubectl-edit")
+    assert await describe_takeovers(cluster.manifests.control_planes, NO_CREDENTIALS, None) == []
+    await cluster.sync()
+    assert config_maps(cluster) == {"own", "deleted"}
+
+
+async def test_takeover_query_hides_secret_names_and_admits_a_failure(cluster: Cluster, monkeypatch) -> None:
+    cluster.store.put(f"{MAPS}/own", "ConfigMap", metadata=FLUX)
+    (line,) = await describe_takeovers(cluster.manifests.control_planes, NO_CREDENTIALS, set())
+    assert line.startswith("a manifest whose name is a secret is taken over by Flux")
+    monkeypatch.setattr(ControlPlane, "manifests", AsyncMock(side_effect=CredentialsError("expired")))
+    assert await describe_takeovers(cluster.manifests.control_planes, NO_CREDENTIALS, None) == [UNCHECKED]
 
 
 async def test_rollouts_are_only_awaited_with_a_ready_node(cluster: Cluster) -> None:

@@ -30,6 +30,9 @@ the Pulumi state and its passphrase or key.
 objects. A manually edited machine config is reverted by `up --refresh`, or when the files change it.
 Unreachable nodes are listed.
 
+With --refresh, or if the update applies the stack's manifests, a control plane is asked which manifests
+Argo CD, Flux or Helm has taken over. A note names each.
+
 --all previews every stack of the project concurrently, and states each change once, with the stacks that
 get it. A stack that cannot be read is listed with the reason.
 

@@ -12,7 +12,7 @@ from talos_stacks.cli.configs.compare import ComparableConfig, running_and_rende
 from talos_stacks.cli.configs.difference import cause_finder, format_change
 from talos_stacks.cli.configs.rendered_configs import PreparedStack, prepare
 from talos_stacks.cli.deployed import running_configs
-from talos_stacks.cli.deployed.cluster_context import accepted_credentials, load_topology
+from talos_stacks.cli.deployed.cluster_context import accepted_credentials, load_topology, run_async
 from talos_stacks.cli.deployed.state import read as read_state
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.stackfile import StackFile
@@ -20,6 +20,7 @@ from talos_stacks.deployed.found_work import with_found_work
 from talos_stacks.deployed.pending import PendingChanges
 from talos_stacks.deployed.state import DeployedState
 from talos_stacks.health.reconfigure import reconfigure_hint
+from talos_stacks.lifecycle.manifests.spec import Manifests
 from talos_stacks.lifecycle.node.routes import routes_during_moves, use_routes
 from talos_stacks.lifecycle.rollout.steps import RolloutPlan, StepKind
 from talos_stacks.machineconfig.impact import IMAGES, Effect, Impact, effects, with_apply_mode
@@ -305,7 +306,21 @@ def build_preview(
         compared = [answer for answer in answers if query_nodes or answer.error or answer.node.name in reapplied]
         summary = _with_manual_edits(summary, prepared, state, compared)
         running = {answer.node.name: answer.text for answer in answers if answer.text and answer.node.name in reapplied}
+    if query_nodes or (can_query and summary.manifests):
+        use_routes(topology)
+        summary = replace(summary, notes=(*summary.notes, *_query_takeovers(state, with_built_in=query_nodes)))
     return replace(summary, rollout=plan_of(digest, pending, running))
+
+
+def _query_takeovers(state: DeployedState, *, with_built_in: bool) -> list[str]:
+    """Describe the takeovers. Only ``with_built_in`` contacts a cluster that has nothing but Talos's own manifests."""
+    from talos_stacks.lifecycle.manifests.survey import describe_takeovers  # slow to import
+
+    stored = state.manifests_resource
+    if stored is None or not (with_built_in or stored.input("manifests")):
+        return []
+    manifests = Manifests.of({name: stored.input(name) for name in stored.inputs})
+    return run_async(lambda: describe_takeovers(manifests.control_planes, state.credentials, manifests.names))
 
 
 def _with_found_work(stack: StackFile, state: DeployedState, digest: PulumiPreview) -> DeployedState:

@@ -45,6 +45,8 @@ has the reason.
 A note says when the Talos that the nodes run is out of community support. It does not affect the exit
 code. In JSON, `talosSupport` is active, ended or probably-ended (docs/reference/versions.md).
 
+A note also names each manifest that Argo CD, Flux or Helm has taken over.
+
 If etcd runs but no member has a leader, the summary reads "etcd has lost quorum" (`quorum` is false in
 JSON). A finding names the control planes to bring back, and the command to restore etcd if they are lost.
 

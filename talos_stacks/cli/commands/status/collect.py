@@ -19,9 +19,11 @@ from talos_stacks.health.node_status import NodeReport
 from talos_stacks.health.polling import WaitOptions
 from talos_stacks.lifecycle.inspection.effects import Inspection, inspect_node
 from talos_stacks.lifecycle.inspection.probes import RunningNode
+from talos_stacks.lifecycle.manifests.survey import describe_takeovers
+from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.machinery import ConfigError, Configuration, parse_configuration
 from talos_stacks.machinery.contract import DEFAULT_RELEASE
-from talos_stacks.pulumi_state import StateIndex
+from talos_stacks.pulumi_state import StateIndex, tokens
 from talos_stacks.topology import Node, Topology
 
 _STATUS_PROBE = WaitOptions(timeout=12, call_timeout=3, attempts=1)
@@ -48,6 +50,8 @@ class ClusterObservation:
     cut_off: frozenset[str] = frozenset()
     """The names of the nodes that respond, but whose kubelet has stopped renewing its Lease."""
     stale_vms: StaleVmReport = field(default_factory=StaleVmReport)
+    takeovers: tuple[str, ...] = ()
+    """A line for each manifest that another tool has taken over."""
 
     @property
     def is_unreachable(self) -> bool:
@@ -108,7 +112,20 @@ async def observe_cluster(
     if isinstance(kubernetes, str):
         return replace(observed, kubernetes_error=kubernetes)
     foreign = frozenset(node.name for node in listed if "Talos" not in node.system)
-    return replace(observed, foreign=foreign, cut_off=frozenset(cut_off))
+    takeovers = await _query_takeovers(topology, reports, credentials, resources)
+    return replace(observed, foreign=foreign, cut_off=frozenset(cut_off), takeovers=tuple(takeovers))
+
+
+async def _query_takeovers(
+    topology: Topology, reports: Mapping[str, NodeReport], credentials: Credentials, resources: StateIndex | None
+) -> list[str]:
+    """A held control plane is asked last, because it may list outdated manifests."""
+    responding = [node for node in topology.controlplanes if not reports[node.name].unknown]
+    control_planes = [NodeRef.of(node) for node in sorted(responding, key=lambda node: node.hold)]
+    stored = resources.only(tokens.MANIFESTS) if resources else None
+    return await describe_takeovers(
+        control_planes, credentials, set(stored.input("manifests") or ()) if stored else None
+    )
 
 
 async def _is_cut_off(client_pool: ClientPool, node: Node, report: NodeReport, heartbeat: Heartbeat) -> bool:

@@ -83,6 +83,7 @@ class Status:
                 *notes,
                 *_held_notes(desired, observed),
                 *_secure_boot_notes(observed),
+                *observed.takeovers,
                 *observed.stale_vms.notes,
                 *support.notes,
             ),
