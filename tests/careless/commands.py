@@ -16,7 +16,7 @@ LEFT_OUT = {
     ),
     "It changes only the project's files, which reach a cluster through `up`": (
         *("new", "discover", "raise-contract", "update", "manifests update", "take", "etcd key"),
-        *("import cluster", "import talosctl", "import talhelper", "import topf", "import tofu"),
+        *("import cluster", "import talosctl", "import talhelper", "import topf", "import tofu", "import pulumi"),
         *("kubeadm transcribe", "kubeadm import"),
     ),
     "It changes only a lab": (

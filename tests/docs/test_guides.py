@@ -24,10 +24,11 @@ ALLOWED = {
     "docs/how-to/ci.md": {"make setup"},
     "docs/how-to/update.md": {"make setup"},
     "docs/how-to/deploy.md": {"pulumi preview", "pulumi up", "pulumi cancel", "pulumi install"},
+    "docs/how-to/import-talos-cluster.md": {"pulumi destroy", "pulumi stack", "pulumi state", "pulumi up"},
     "docs/how-to/nodes.md": {"pulumi destroy"},
     "docs/how-to/troubleshooting.md": {"pulumi cancel"},
 }
-"""The quick start for a checkout, the installation in CI, plain Pulumi, and warnings against two of its commands."""
+"""The quick start for a checkout, the installation in CI, plain Pulumi, another program of it, and warnings."""
 MARKER = re.compile(r"\(extends:|tested with stack|<!--")
 COMMENT = re.compile(r"^ *<!--.*-->$", re.MULTILINE)
 

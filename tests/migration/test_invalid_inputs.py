@@ -89,7 +89,7 @@ def test_invalid_kubernetes_object(text: str, expected: str, tmp_path: Path, cap
 
 
 @pytest.mark.parametrize("errors", ["strict", "surrogateescape"])
-@pytest.mark.parametrize("command", ["kubeadm transcribe", "import tofu"])
+@pytest.mark.parametrize("command", ["kubeadm transcribe", "import tofu", "import pulumi"])
 def test_binary_standard_input(command: str, errors: str, capsys: Capture, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("sys.stdin", io.TextIOWrapper(io.BytesIO("{}".encode("utf-16")), "utf-8", errors))
     assert "standard input is not UTF-8 text" in error_of(capsys, *command.split(), "-")

@@ -37,6 +37,8 @@ class VirtualMachine:
     """The VM's settings that no key expresses. The VM keeps them, but a new one would not get them."""
     overwritten: tuple[str, ...] = ()
     """The VM's settings that the stack replaces with its own."""
+    name: str = ""
+    """The VM's name on its platform."""
 
 
 @dataclass(frozen=True)

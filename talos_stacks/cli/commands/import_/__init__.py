@@ -1,10 +1,10 @@
 """`talos-stacks import`: create a stack from an existing Talos cluster."""
 
-from talos_stacks.cli.commands.import_ import cluster, talhelper, talosctl, tofu, topf
+from talos_stacks.cli.commands.import_ import cluster, pulumi, talhelper, talosctl, tofu, topf
 from talos_stacks.cli.commands.import_.common import EXIT_CODES
 from talos_stacks.cli.options import Parsers, add_command_group
 
-_COMMANDS = (cluster, talosctl, talhelper, topf, tofu)
+_COMMANDS = (cluster, talosctl, talhelper, topf, tofu, pulumi)
 _ABOUT = """Create a stack from an existing Talos cluster: a stack file, patches for settings that have no key in
 it, and encrypted secrets. The new stack is then rendered and compared with the nodes' machine configs,
 and every difference is listed. Nothing is written without --out. No node is changed."""
@@ -14,6 +14,7 @@ _EPILOG = f"""examples:
   talos-stacks import talhelper talconfig.yaml --stack prod --out .
   talos-stacks import topf . --stack prod --out ../talos-stacks
   tofu state pull | talos-stacks import tofu - --stack prod --out .
+  pulumi stack export --show-secrets --cwd ../old | talos-stacks import pulumi - --stack prod --out .
   talos-stacks import cluster --help
 
 {EXIT_CODES}"""

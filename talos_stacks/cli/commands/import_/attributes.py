@@ -25,7 +25,9 @@ class _Instance(dict[str, Any]):
 
 
 def address_of(resource: Attributes, instance: Attributes) -> str:
-    """Return the address of a resource instance, without its module."""
+    """Return the address of a resource instance, without its module. One from a Pulumi state has a URN."""
+    if "urn" in resource:
+        return str(resource["urn"])
     key = f"[{json.dumps(instance['index_key'])}]" if "index_key" in instance else ""
     return f"{resource['type']}.{resource['name']}{key}"
 

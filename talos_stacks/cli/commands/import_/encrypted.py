@@ -102,11 +102,16 @@ def documents_in(text: str) -> list[Any]:
 
 
 def _protected_values(path: Path, stored: str, text: str) -> Iterator[Secret]:
-    """Yield the name and text of each value that the stored file does not have in plaintext."""
+    """Return the name and text of each value that the stored file does not have in plaintext."""
     try:
         documents = list(load(text))
     except ConfigError:  # the parser's message may quote a secret
         raise CliError(f"{path} is not valid YAML after decryption") from None
+    return protected_values(documents, stored)
+
+
+def protected_values(documents: list[Any], stored: str = "") -> Iterator[Secret]:
+    """Yield the name and text of each value of the documents, except syntax and what ``stored`` has in plaintext."""
     plaintext = dict(leaves(documents_in(stored)))
     for key_path, value in leaves(documents):
         if value in (None, [], {}) or plaintext.get(key_path) == value:

@@ -70,6 +70,7 @@ def virtual(machine: Machine, resources: Sequence[Attributes]) -> VirtualMachine
         without_none(platform),
         without_none(node),
         without_none({"gateway": gateway, "vip": machine.vip if vip_port else None}),
+        name=str(server["name"]),
     )
 
 

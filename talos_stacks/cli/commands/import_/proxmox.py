@@ -23,6 +23,7 @@ SHAPES: Shape = {
         "disk": [{"interface": str, "datastore_id": str, "cache": str, "serial": str}],
         "network_device": [{"bridge": str}],
         "smbios": [{}],
+        "initialization": [{"ip_config": [{"ipv4": [{"address": str}]}]}],
         "hostpci": [{"mapping": str}],
         "ipv4_addresses": [[str]],
     }
@@ -49,6 +50,8 @@ def virtual(machine: Machine, resources: Sequence[Attributes]) -> VirtualMachine
     vms = instances_of(KIND, resources)
     match = next((vm for vm in vms if vm.get("name") == machine.name or str(machine.address) in _addresses(vm)), None)
     if match is None:
+        match = next((vm for vm in vms if str(machine.address) in _cloud_init_addresses(vm)), None)
+    if match is None:
         return None
     vm = VmSettings(match, machine)
     node = {
@@ -69,8 +72,8 @@ def virtual(machine: Machine, resources: Sequence[Attributes]) -> VirtualMachine
         node["scsiController"] = vm.take("scsi_hardware")
     if first_block(match, "smbios").get("serial") == smbios_serial(machine.name, match["vm_id"]):
         node["smbiosSerial"] = bool(vm.take("smbios", 0, "serial"))
-    platform = {"kind": "proxmox", "endpoint": _ENDPOINT}
-    return VirtualMachine(platform, without_none(node), kept=vm.kept(), overwritten=vm.overwritten())
+    platform, name = {"kind": "proxmox", "endpoint": _ENDPOINT}, str(match.get("name", ""))
+    return VirtualMachine(platform, without_none(node), kept=vm.kept(), overwritten=vm.overwritten(), name=name)
 
 
 def with_common_values(machines: Sequence[Machine]) -> list[Machine]:
@@ -139,3 +142,9 @@ def _pci_devices(vm: VmSettings) -> list[dict[str, Any]]:
 def _addresses(vm: Attributes) -> list[str]:
     """Return the addresses that the guest agent reported."""
     return [address for interface in vm.get("ipv4_addresses") or () for address in interface]
+
+
+def _cloud_init_addresses(vm: Attributes) -> list[str]:
+    """Return the static addresses. They identify a VM without a guest agent whose name Pulumi has generated."""
+    configs = first_block(vm, "initialization").get("ip_config") or ()
+    return [(first_block(config, "ipv4").get("address") or "").partition("/")[0] for config in configs]

@@ -61,7 +61,7 @@ def virtual(machine: Machine, resources: Sequence[Attributes]) -> VirtualMachine
             "address": _bare_id(reserved.get(address) or _addresses(server).get(address)) or _ADDRESS,
         },
     }
-    return VirtualMachine(without_none(platform), without_none(node))
+    return VirtualMachine(without_none(platform), without_none(node), name=str(server["name"]))
 
 
 def _addresses(server: Attributes) -> dict[str, str]:

@@ -2,7 +2,8 @@
 
 import argparse
 import json
-from collections.abc import Iterator, Sequence
+import re
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
@@ -10,13 +11,16 @@ from talos_stacks.cli.commands.import_ import openstack, proxmox, scaleway, talo
 from talos_stacks.cli.commands.import_.attributes import MissingAttributeError, address_of, instances_of
 from talos_stacks.cli.commands.import_.common import EXIT_CODES, add_import_options, import_machines
 from talos_stacks.cli.commands.import_.rendered import with_declared
+from talos_stacks.cli.commands.import_.source_secrets import SourceSecrets
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import Parsers, add_command
 from talos_stacks.cli.project.texts import read_input
 from talos_stacks.findings import format_path
 from talos_stacks.migration.shapes import Shape, shape_errors
-from talos_stacks.migration.talos import Machine
+from talos_stacks.migration.talos import Machine, VirtualMachine, node_name
 from talos_stacks.migration.talos.stack import check_machines
+from talos_stacks.topology.types import LABEL
+from talos_stacks.trees import values_under
 
 _NODES = " or ".join(talos_provider.NODE_KINDS)
 _PLATFORMS = (openstack, proxmox, scaleway)
@@ -40,30 +44,67 @@ def add(parsers: Parsers) -> None:
     parser = add_command(
         parsers, "tofu", run, summary="import from an OpenTofu or Terraform state", about=_ABOUT, epilog=_EPILOG
     )
+    add_state_options(parser)
+    add_import_options(parser)
+
+
+def add_state_options(parser: argparse.ArgumentParser) -> None:
+    """Add the arguments of every import from a state."""
     parser.add_argument("file", metavar="FILE", help="the state file, or - for standard input")
     parser.add_argument("--adopt", action="store_true", help="also manage the existing VMs in the new stack")
-    add_import_options(parser)
 
 
 def run(options: argparse.Namespace) -> int:
     """Read the state and create the stack."""
-    try:
-        state = json.loads(read_input(options.file))
-    except (ValueError, RecursionError):
-        state = None
+    state = read_state(options.file)
+    if isinstance(state, dict) and ("deployment" in state or "checkpoint" in state):
+        raise CliError(f"{options.file} is a Pulumi state; {pulumi_hint(options, state)}")
     if any(shape_errors(state, _STATE)):
         raise CliError(f"{options.file} is not a state with resources; {_HINT}")
-    resources = state["resources"]
-    if errors := [f"{options.file}: {error}; {_HINT}" for error in _attribute_errors(resources, adopt=options.adopt)]:
-        raise CliError("\n".join(errors))
-    machines = [with_declared(machine, options.declared) for machine in talos_provider.machines_in(resources)]
-    if not machines:
-        raise CliError(f"{options.file} has no {_NODES}, so it lacks the nodes' configs; {talos_provider.FROM_NODES}")
+    return import_resources(options, state["resources"], _HINT, SourceSecrets(), {})
+
+
+def read_state(file: str) -> Any:
+    """Return the JSON data in a file or on standard input, or None if it is not JSON."""
     try:
-        machines = _add_vms(options.file, machines, resources) if options.adopt else machines
-    except MissingAttributeError as error:
-        raise CliError(f"{options.file}: {error}; {_HINT}") from None
-    return import_machines(options, machines)
+        return json.loads(read_input(file))
+    except (ValueError, RecursionError):
+        return None
+
+
+def pulumi_hint(options: argparse.Namespace, state: Any) -> str:
+    """Return how to import a Pulumi stack without writing its secrets to a file."""
+    urn = re.match(r"urn:pulumi:([\w.-]+)::", str(next(values_under("urn", state), "")))
+    old_stack = urn[1] if urn else "OLD_STACK"
+    adopt = " --adopt" if options.adopt else ""
+    return (
+        f"run `pulumi stack export --show-secrets --stack {old_stack} --cwd OLD_PROGRAM_FOLDER"
+        f" | talos-stacks import pulumi - --stack {options.name}{adopt}`"
+    )
+
+
+def import_resources(
+    options: argparse.Namespace,
+    resources: Sequence[dict[str, Any]],
+    hint: str,
+    secrets: SourceSecrets,
+    type_names: Mapping[str, str],
+) -> int:
+    """Create the stack from the resources of a state. Messages call a resource type by its entry in ``type_names``."""
+    if errors := [f"{options.file}: {error}; {hint}" for error in _attribute_errors(resources, adopt=options.adopt)]:
+        raise CliError("\n".join(errors))
+    with secrets.masked_errors():
+        machines = [with_declared(machine, options.declared) for machine in talos_provider.machines_in(resources)]
+        if not machines:
+            nodes = " or ".join(type_names[kind] for kind in talos_provider.NODE_KINDS if kind in type_names) or _NODES
+            raise CliError(
+                f"{options.file} has no {nodes}, so it lacks the nodes' configs; {talos_provider.FROM_NODES}"
+            )
+        try:
+            machines = _add_vms(options.file, machines, resources, type_names) if options.adopt else machines
+        except MissingAttributeError as error:
+            raise CliError(f"{options.file}: {error}; {hint}") from None
+    return import_machines(options, machines, secrets)
 
 
 def _attribute_errors(resources: Sequence[dict[str, Any]], *, adopt: bool) -> Iterator[str]:
@@ -75,13 +116,28 @@ def _attribute_errors(resources: Sequence[dict[str, Any]], *, adopt: bool) -> It
                 yield f"{address_of(resource, instance)}: {format_path(path)} {problem}"
 
 
-def _add_vms(file: str, machines: Sequence[Machine], resources: Sequence[dict[str, Any]]) -> list[Machine]:
+def _add_vms(
+    file: str, machines: Sequence[Machine], resources: Sequence[dict[str, Any]], type_names: Mapping[str, str]
+) -> list[Machine]:
     """Add each machine's VM settings. Raises CliError if a VM is not in the state."""
     check_machines(machines)
+    names = {module: type_names.get(module.KIND, module.KIND) for module in _PLATFORMS}
     platform = next((module for module in _PLATFORMS if instances_of(module.KIND, resources)), None)
     if platform is None:
-        raise CliError(f"{file} has none of {', '.join(module.KIND for module in _PLATFORMS)}; omit --adopt")
-    with_vms = [replace(machine, virtual=platform.virtual(machine, resources)) for machine in machines]
+        raise CliError(f"{file} has none of {', '.join(names.values())}; omit --adopt")
+    named = [_named_after(platform.virtual(machine, resources), machine) for machine in machines]
+    with_vms = [replace(machine, virtual=platform.virtual(machine, resources)) for machine in named]
     if unknown := [machine.name or machine.source for machine in with_vms if machine.virtual is None]:
-        raise CliError(f"{file} has no {platform.KIND} with the name or address of {', '.join(unknown)}")
+        raise CliError(f"{file} has no {names[platform]} with the name or address of {', '.join(unknown)}")
     return proxmox.with_common_values(with_vms) if platform is proxmox else with_vms
+
+
+def _named_after(vm: VirtualMachine | None, machine: Machine) -> Machine:
+    """Give a node without a hostname the name of its VM.
+
+    The stack renames each VM after its node, and Talos may take its hostname from the VM's name. With the name of a
+    resource, the node would rejoin the cluster as another Node after its next reboot.
+    """
+    if vm is None or machine.configuration.hostname or not re.fullmatch(LABEL, node_name(vm.name)):
+        return machine
+    return replace(machine, label=vm.name)

@@ -1,0 +1,115 @@
+"""Convert the resources of a Pulumi state to those of the Terraform providers that Pulumi's providers wrap."""
+
+import re
+from collections.abc import Iterator
+from typing import Any
+
+from talos_stacks.cli.commands.import_ import openstack, proxmox, scaleway
+from talos_stacks.cli.commands.import_.encrypted import documents_in, protected_values
+from talos_stacks.cli.commands.import_.source_secrets import Secret
+from talos_stacks.findings import format_path
+from talos_stacks.pulumi_state import StateResource, is_secret, reveal, tokens
+from talos_stacks.trees import children, walk
+
+TOKENS = {
+    "talos_machine_configuration_apply": tokens.CONFIGURATION_APPLY,
+    "talos_image_factory_schematic": "talos:imageFactory/schematic:Schematic",
+    openstack.KIND: tokens.OPENSTACK_SERVER,
+    "openstack_compute_volume_attach_v2": "openstack:compute/volumeAttach:VolumeAttach",
+    "openstack_networking_port_v2": "openstack:networking/port:Port",
+    "openstack_networking_subnet_v2": "openstack:networking/subnet:Subnet",
+    proxmox.KIND: tokens.PROXMOX_VM,
+    scaleway.KIND: tokens.SCALEWAY_SERVER,
+    "scaleway_instance_private_nic": "scaleway:instance/privateNic:PrivateNic",
+    "scaleway_ipam_ip": "scaleway:ipam/ip:Ip",
+    "scaleway_vpc_public_gateway_ip": "scaleway:network/publicGatewayIp:PublicGatewayIp",
+}
+"""The current type token of each Terraform resource type that the import reads."""
+_KINDS = {
+    **{token: kind for kind, token in TOKENS.items()},
+    # Before version 8, the Proxmox VE provider had these tokens.
+    "proxmoxve:VM/virtualMachine:VirtualMachine": proxmox.KIND,
+    "proxmoxve:vm/virtualMachine:VirtualMachine": proxmox.KIND,
+}
+_PLURALS = (
+    *("block_devices", "boot_orders", "disks", "fixed_ips", "hostpcis", "ip_configs", "network_devices", "networks"),
+    *("numas", "private_networks", "rngs", "serial_devices", "usbs"),
+)
+"""The lists that the import reads and whose name is singular in Terraform. Pulumi's bridge adds the "s"."""
+
+
+def kind_of(token: str) -> str:
+    """Return the Terraform resource type for a type token, or the token itself if the type is not known.
+
+    A token in the module ``index`` spells out its type. Older Scaleway providers have such tokens, and so does every
+    provider from `pulumi package add terraform-provider`.
+    """
+    if token in _KINDS:
+        return _KINDS[token]
+    match = re.fullmatch(r"(\w+):index/(\w+):\w+", token)
+    return f"{match[1]}_{_snake_case(match[2])}" if match else token
+
+
+def convert(resource: StateResource) -> dict[str, Any]:
+    """Return a resource as a Terraform state has it. A secret patch is left out, so that it lends no comment."""
+    outputs = reveal(resource.outputs)
+    if secret_patches := _secret_patches(resource):
+        outputs["configPatches"] = [
+            text for _, text in children(outputs.get("configPatches")) if text not in secret_patches
+        ]
+    return {
+        "mode": "data" if resource.is_external else "managed",
+        "type": kind_of(resource.type),
+        "name": resource.name,
+        "urn": resource.urn,
+        "instances": [{"attributes": {"id": resource.id, **_attributes(outputs)}}],
+    }
+
+
+def secrets_of(resource: StateResource) -> Iterator[Secret]:
+    """Yield the secrets of a resource that the program may have put into a machine config.
+
+    Pulumi does not record which part of a patch made it secret, so all of its values count. A text of several lines,
+    such as a kubeconfig or user data, does not count, because it shares ordinary lines with the machine configs.
+    """
+    for patch in _secret_patches(resource):
+        yield from ((f"{resource.name}:{name}", value) for name, value in protected_values(documents_in(patch)))
+    for values in (resource.inputs, resource.outputs):
+        for path, value in walk(values):
+            text = reveal(value) if is_secret(value) else None
+            is_line = isinstance(text, str) and "\n" not in text.strip()
+            # The other secrets of the Talos provider are the machine secrets, which every import encrypts.
+            if is_line and (resource.package != "talos" or path == ("node",)):
+                yield f"{resource.name}:{format_path(path)}", str(text)
+
+
+def _secret_patches(resource: StateResource) -> list[str]:
+    """Return the patches that are secret themselves, or that are in a secret list."""
+    lists = (resource.inputs.get("configPatches"), resource.outputs.get("configPatches"))
+    secrets = [reveal(value) for _, value in walk(list(lists)) if is_secret(value)]
+    return [text for _, text in walk(secrets) if isinstance(text, str)]
+
+
+def _attributes(properties: dict[str, Any]) -> dict[str, Any]:
+    """Undo the bridge's renaming, and put each object back into a list, as a block that can occur only once.
+
+    That is wrong for a map with keys of the user's choice, such as ``metadata``, but the import reads none.
+    """
+    attributes = {}
+    for key, value in properties.items():
+        if key.startswith("__"):  # the bridge's own data
+            continue
+        name = _snake_case(key)
+        if name in _PLURALS:
+            name = name.removesuffix("s")
+        if isinstance(value, dict):
+            attributes[name] = [_attributes(value)]
+        elif isinstance(value, list):
+            attributes[name] = [_attributes(item) if isinstance(item, dict) else item for item in value]
+        else:
+            attributes[name] = value
+    return attributes
+
+
+def _snake_case(name: str) -> str:
+    return re.sub("(?<=.)(?=[A-Z])", "_", name).lower()
