@@ -194,7 +194,7 @@ def _encryption_changes(kind: str, location: ConfigPath, before: Any, after: Any
         yield ImmutableChange(location, (kind, "encryption"), _ENCRYPTED, locks_out=True)
     elif before.get("keys") != after.get("keys"):
         keys = ConfigPath(location.title, (*location.keys, "keys"))
-        locks_out = not _keeps_a_key(before["keys"], after["keys"])
+        locks_out = not _keeps_a_key(before.get("keys") or [], after.get("keys") or [])
         yield ImmutableChange(keys, (kind, "encryption", "keys"), _KEYS, locks_out=locks_out)
 
 

@@ -111,6 +111,13 @@ def test_encryption_changes_explain_wipe_and_key_rules() -> None:
     assert str(keys).endswith("one of the old keys must stay") and "hunter2" not in str(keys)
 
 
+def test_first_key_of_an_encryption_without_keys_is_reported() -> None:
+    without_keys = "machine: {systemDiskEncryption: {state: {options: []}}}\n"
+    with_key = "machine: {systemDiskEncryption: {state: {keys: [{slot: 0, nodeID: {}}]}}}\n"
+    (keys,) = changed_bootstrap_fields(configuration(without_keys), configuration(with_key))
+    assert keys.locks_out
+
+
 def test_invalid_config_reports_nothing() -> None:
     assert changed_paths("a: [", configuration()) == []
 

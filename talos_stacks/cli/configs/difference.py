@@ -98,28 +98,24 @@ def cause_finder(new: Callable[[], OriginsTable], old: Callable[[], OriginsTable
     after, before = cache(new), cache(old or dict)
 
     def cause(change: Change) -> str:
-        display_path = format_config_path(change.document, change.path)  # the key of origins.json
         if change.kind != "removed":
-            return _newest_origin(after().get("set", {}), display_path)
-        if deleted := after().get("removed", {}).get(display_path):
+            return _newest_origin(after().get("set", {}), change)
+        if deleted := after().get("removed", {}).get(format_config_path(change.document, change.path)):
             return deleted[0]
-        old_origin = _newest_origin(before().get("set", {}), display_path)
+        old_origin = _newest_origin(before().get("set", {}), change)
         return f"was set by {old_origin}" if old_origin else "no file sets it"
 
     return cause
 
 
-def _newest_origin(table: Mapping[str, Sequence[str]], display_path: str) -> str:
-    if display_path in table:
-        return table[display_path][0]
-    return next(
-        (
-            steps[0]
-            for path, steps in table.items()
-            if path.startswith((f"{display_path}[", f"{display_path}.", f"{display_path}:"))
-        ),
-        "",
-    )
+def _newest_origin(table: Mapping[str, Sequence[str]], change: Change) -> str:
+    path = format_config_path(change.document, change.path)
+    if path in table:
+        return table[path][0]
+    origins = [steps[0] for below, steps in table.items() if below.startswith((f"{path}[", f"{path}.", f"{path}:"))]
+    if _is_redacted(change.old) or _is_redacted(change.new):
+        origins.sort()  # The table has the order of the keys, so its first origin would tell where a secret key sorts.
+    return origins[0] if origins else ""
 
 
 def one_sided_nodes(stack: str, old: Mapping[str, object], new: Mapping[str, object]) -> Iterator[NodeDifference]:

@@ -16,4 +16,5 @@ def check_secret_values(topology: Topology, patches: Mapping[str, Sequence[Patch
     errors = check_all(topology, patches, complete=False).errors
     causes = [error for error in errors if not error.location.is_in_stack_file] or errors
     all_patches = [patch for node_patches in patches.values() for patch in node_patches]
-    return [redact_finding(error, message, all_patches) for error in causes]
+    redacted = (redact_finding(error, message, all_patches) for error in causes)
+    return sorted(redacted, key=str)  # The checks follow the order of map keys, which would reveal a secret one.

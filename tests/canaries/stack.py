@@ -1,0 +1,231 @@
+"""A stack of one node, for which the program runs against Pulumi's mocks and the commands against a fake backend."""
+
+import asyncio
+import io
+import json
+import os
+import re
+import shutil
+from contextlib import ExitStack, redirect_stderr, redirect_stdout
+from dataclasses import dataclass, field
+from unittest.mock import patch
+
+import pulumi
+import yaml
+from google.protobuf.json_format import MessageToDict
+from pulumi.runtime import mocks
+from pulumi.runtime._callbacks import _CallbackServicer
+from talos_stacks.components.state.previous import StateReader
+
+from talos_stacks import masking
+from talos_stacks.cli.commands import diff, preview
+from talos_stacks.cli.commands.preview import changes, pulumi_preview
+from talos_stacks.cli.commands.preview.pulumi_preview import PulumiPreview
+from talos_stacks.cli.deployed import backend, running_configs
+from talos_stacks.cli.main import main
+from talos_stacks.cli.output.html_report import Page, html
+from talos_stacks.cli.output.html_report.changes import grouped
+from talos_stacks.components import project_folder
+from talos_stacks.deployed.state import DeployedState
+from talos_stacks.program_report import report_file
+from talos_stacks.pulumi_cli.preview import _parse_step
+from talos_stacks.pulumi_cli.stack import PulumiStack
+from talos_stacks.pulumi_state import StateIndex, is_secret
+from talos_stacks.simulator.fake_providers.values import UNKNOWN, decode
+from tests.checkout import ROOT
+from tests.components.mocked import RecordingMonitor, run_program, standard_program
+from tests.components.platforms.engine import _call_hook
+
+NODE = "cp-1"
+
+
+@dataclass
+class Update:
+    """One run of the program."""
+
+    state: dict = field(default_factory=dict)
+    """The decrypted resources by URN."""
+    public: dict = field(default_factory=dict)
+    """What Pulumi does not encrypt of each resource, in its state and in a saved plan."""
+    logs: list = field(default_factory=list)
+    error: str = ""
+    report: object = None
+
+    def log(self, request):
+        if request.severity:  # not the SDK's debug messages, which the program turns off
+            self.logs.append(request.message)
+
+    @property
+    def outputs(self):
+        return {
+            "the unencrypted state": json.dumps(self.public, indent=1, sort_keys=True),
+            "the program's log": "\n".join(sorted(self.logs)),
+            "the program's error": self.error,
+            # The digest of the config changes with any secret. Only the command that runs the program gets it.
+            "the program's report": re.sub(r"config=\w{64}", "config", repr(self.report)),
+        }
+
+
+class Stack:
+    """The project in the current directory."""
+
+    def __init__(self, folder, versions):
+        self.folder = folder
+        self.cluster = {
+            "name": "own",
+            "versions": dict(versions),
+            "secrets": {"generate": True},
+            "network": {"nodes": "192.0.2.0/24", "gateway": "192.0.2.1", "interface": "eth0"},
+            "platform": {"kind": "bare-metal"},
+            "nodes": [{"name": NODE, "role": "controlplane", "address": "192.0.2.11", "installDisk": {"serial": "S1"}}],
+        }
+        shutil.copy(ROOT / "Pulumi.yaml", folder)
+        shutil.copytree(ROOT / "provider", folder / "provider")
+        (folder / "talos-stacks.json").write_text("{}")
+
+    def write(self, fields, waived=()):
+        """Give the stack the patches of these fields. Like a pull request, it may waive any check."""
+        shutil.rmtree(self.folder / "patches", ignore_errors=True)
+        (self.folder / "patches/controlplane").mkdir(parents=True)
+        for item in fields:
+            (self.folder / item.file).write_text(item.patch)
+        self.cluster["waivers"] = [{"check": check, "reason": "a test"} for check in sorted(waived)]
+        secrets = {f"talos-stacks:{name}": {"secure": "v1:AAAA"} for name in ("unused", *(f.secret for f in fields))}
+        config = {"talos-stacks:cluster": self.cluster, **secrets}
+        (self.folder / "Pulumi.own.yaml").write_text(yaml.safe_dump({"config": config}))
+
+    def run_program(self, secrets, previous=None):
+        """Preview the program, with the hooks that report changes."""
+        update, old, hooks = Update(), previous.state if previous else {}, {}
+        masking._registry = masking._Registry()  # as in a new process
+
+        class Monitor(RecordingMonitor):
+            def make_urn(self, parent, type_, name):
+                """Name all ancestors, as Pulumi does. The mock names only the parent."""
+                ancestors = f"{parent.split('::')[2]}$" if parent else ""
+                return f"urn:pulumi:own::talos-stacks::{ancestors}{type_}::{name}"
+
+            def RegisterResource(self, request):  # noqa: N802 - the gRPC method name
+                response = super().RegisterResource(request)
+                urn, values = response.urn, {"inputs": request.object, "outputs": response.object}
+                new = {"urn": urn, "type": request.type, "id": response.id, "parent": request.parent}
+                update.state[urn] = new = new | {name: _known(value) for name, value in values.items()}
+                update.public[urn] = {"inputs": _without_secrets(MessageToDict(request.object))}
+                is_update = urn in old and old[urn]["inputs"] != new["inputs"]
+                for name in request.hooks.before_update if is_update else ():
+                    hook, loop = hooks[name]
+                    if name.startswith("report "):
+                        asyncio.run_coroutine_threadsafe(_call_hook(hook, new, old[urn]), loop).result()
+                return response
+
+            def RegisterResourceOutputs(self, request):  # noqa: N802 - the gRPC method name
+                if request.urn in update.state:
+                    update.state[request.urn]["outputs"] = _known(request.outputs)
+                    update.public[request.urn]["outputs"] = _without_secrets(MessageToDict(request.outputs))
+                return super().RegisterResourceOutputs(request)
+
+        def keep_hook(_, hook):
+            hooks[hook.name] = hook, asyncio.get_running_loop()
+
+        with (
+            report_file() as file,
+            patch.dict(os.environ, file.environment),
+            patch.object(project_folder, "PROJECT", self.folder),
+            patch.object(StateReader, "resources", list(old.values())),
+            patch.object(_CallbackServicer, "register_resource_hook", keep_hook),
+            patch.object(_CallbackServicer, "register_error_hook", keep_hook),
+            patch.object(mocks.MockEngine, "Log", update.log),
+        ):
+            try:
+                run_program(
+                    standard_program,
+                    config={"talos-stacks:cluster": self.cluster},
+                    secrets={f"talos-stacks:{name}": value for name, value in secrets.items()},
+                    stack="own",
+                    preview=True,
+                    engine=Monitor,
+                )
+            except pulumi.RunError as error:
+                update.error = str(error)
+            update.report = file.read(has_failed=True)
+        return update
+
+    def run_commands(self, secrets, previous, update):
+        """Return the output of `preview` and `diff` for an update, in each format."""
+        masking._registry = masking._Registry()
+        resources = list(previous.state.values()) if previous else []
+        applied = DeployedState.of(StateIndex(resources)).configurations
+        errors = (update.error,) if update.error else ()
+        digest = PulumiPreview(
+            tuple(_steps(previous or Update(), update)), (), errors, tuple(sorted(update.logs)), update.report
+        )
+        replacements = (
+            (backend, "decrypted_resources", lambda _: resources),
+            (pulumi_preview, "pulumi_executable", lambda: self.folder / "no-pulumi"),
+            (PulumiStack, "deployment", lambda _: {"resources": resources}),
+            (backend, "secret_config", lambda _: secrets),
+            (changes, "preview_update", lambda *_: digest),
+            (
+                running_configs,
+                "fetch_configs",
+                lambda nodes, _: [running_configs.RunningConfig(nodes[0], applied[NODE])],
+            ),
+            (preview, "preview_stack", _once(preview.preview_stack)),
+            (diff, "_compare_nodes", _once(diff._compare_nodes)),
+        )
+        commands = [f"preview --refresh --output {output}" for output in ("text", "markdown", "json")]
+        commands += ["diff", "diff --output json"] if previous else []
+        with ExitStack() as patches:
+            for replacement in replacements:
+                patches.enter_context(patch.object(*replacement))
+            outputs = {command: run(*command.split()) for command in commands}
+        if previous and not errors:
+            nodes = json.loads(outputs["diff --output json"])["nodes"]
+            outputs["the HTML report"] = html(Page("", True, "", {"name": "own"}, changes=grouped(nodes)))
+        return outputs
+
+
+def run(*arguments):
+    """Return all that a command prints."""
+    output = io.StringIO()
+    with redirect_stdout(output), redirect_stderr(output):
+        main([*arguments, "--stack", "own"])
+    assert "internal error" not in output.getvalue(), output.getvalue()
+    return output.getvalue()
+
+
+def _once(function):
+    """Compute a command's result for its first format only."""
+    results = []
+
+    def first_result(*arguments, **keywords):
+        if not results:
+            results.append(function(*arguments, **keywords))
+        return results[0]
+
+    return first_result
+
+
+def _steps(previous, update):
+    for urn, new in sorted(update.state.items()):
+        old = previous.state.get(urn)
+        if old is None:
+            yield _parse_step({"urn": urn, "op": "create", "newState": update.public[urn]})
+        elif reasons := [name for name, value in new["inputs"].items() if old["inputs"].get(name) != value]:
+            states = {"oldState": previous.public[urn], "newState": update.public[urn]}
+            yield _parse_step({"urn": urn, "op": "update", "diffReasons": sorted(reasons), **states})
+
+
+def _known(values):
+    """Decode the values that a preview knows."""
+    return {name: value for name, value in decode(values).items() if value is not UNKNOWN}
+
+
+def _without_secrets(value):
+    if is_secret(value):
+        return "(encrypted)"
+    if isinstance(value, dict):
+        return {key: _without_secrets(item) for key, item in value.items()}
+    if isinstance(value, list):
+        return [_without_secrets(item) for item in value]
+    return int(value) if isinstance(value, float) else value
