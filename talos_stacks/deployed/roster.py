@@ -9,6 +9,8 @@ from talos_stacks.machine_identity import MachineIdentity, Roster
 from talos_stacks.machineconfig import Plan
 from talos_stacks.machineconfig.final_config import FinalConfig, build_shared_config
 from talos_stacks.machineconfig.model import Patch
+from talos_stacks.machineconfig.placeholder import has_placeholder
+from talos_stacks.masking import is_secret_name
 from talos_stacks.topology import Node
 
 _IDENTITY_FIELDS = re.compile(r"clusterName|HostnameConfig|(?<!kubernetes\.io/)hostname\b")
@@ -28,11 +30,26 @@ def desired_roster(plan: Plan) -> Roster:
 
 def update_roster(plan: Plan, state: DeployedState) -> Roster:
     """Return what machines may report during an update: their applied identity, or the one that it gives them."""
-    recorded = recorded_roster(state)
+    desired = desired_roster(plan)
+    recorded = _without_secrets(recorded_roster(state), desired)
     # A retiring node gets no config, so its entry in the stack file adds nothing to the state.
     retiring = [node.name for node in plan.topology.retiring if node.name in state.nodes]
-    desired = desired_roster(plan).without(retiring)
-    return recorded | desired | _renamed_workers(plan, state, recorded)
+    return recorded | desired.without(retiring) | _renamed_workers(plan, state, recorded)
+
+
+def _without_secrets(recorded: Roster, desired: Roster) -> Roster:
+    """Treat a name that a patch has taken from a secret as unknown, because the state has the roster in plaintext."""
+
+    def public(applied: str, wanted: str) -> str:
+        is_secret = has_placeholder(wanted) or (applied != wanted and is_secret_name(applied))
+        return "" if is_secret else applied
+
+    identities = {}
+    for name, (old,) in recorded.identities.items():
+        (new,) = desired.identities.get(name, (MachineIdentity(hostname=name),))
+        cluster, hostname = public(old.cluster, new.cluster), public(old.hostname, new.hostname)
+        identities[name] = (MachineIdentity(cluster, hostname, old.role),)
+    return Roster(identities, recorded.unclaimed)
 
 
 def _renamed_workers(plan: Plan, state: DeployedState, recorded: Roster) -> Roster:

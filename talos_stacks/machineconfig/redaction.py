@@ -230,6 +230,10 @@ class _SecretMatcher:
     def __init__(self, secrets: Iterable[str]) -> None:
         self._secrets = {spelling for secret in secrets if secret for spelling in as_talos_writes(secret)}
 
+    def is_in(self, name: str) -> bool:
+        """Return whether a key or a name contains a secret. A test for the reverse would reveal words in a secret."""
+        return any(secret == name or (len(secret) >= MIN_LENGTH_IN_NAME and secret in name) for secret in self._secrets)
+
     def __call__(self, value: object) -> bool:
         text = str(value)
         pairs = (sorted((text, secret), key=len) for secret in self._secrets)
@@ -239,7 +243,7 @@ class _SecretMatcher:
 class _LiveClassifier:
     """Decides which values of a node's config to redact, by comparing them with the desired config."""
 
-    def __init__(self, ours: Documents, matches_secret: Callable[[object], bool]) -> None:
+    def __init__(self, ours: Documents, matches_secret: _SecretMatcher) -> None:
         self._matches_secret = matches_secret
         everything = [*_all_values(ours)]
         secret = {(title, without_indexes(path)) for title, path, value in everything if isinstance(value, Redacted)}
@@ -254,11 +258,11 @@ class _LiveClassifier:
     def classify(self, title: str, path: Path, value: Any) -> tuple[DocumentPath, bool] | None:
         """Return the path to redact and whether it is known to be secret, or None if the value may be shown."""
         kind, _, name = title.partition("/")
-        if (title, ()) not in self._secret_paths and (kind in self._kinds or self._matches_secret(name)):
+        if (title, ()) not in self._secret_paths and (kind in self._kinds or self._matches_secret.is_in(name)):
             return (title, ()), True
         for depth, part in enumerate(path):
             is_new = isinstance(part, str) and (title, without_indexes(path[: depth + 1])) not in self._secret_paths
-            if is_new and self._matches_secret(part):  # the key itself is a secret, so redact the whole map
+            if is_new and self._matches_secret.is_in(str(part)):  # the key itself is a secret, so redact the whole map
                 return (title, path[:depth]), True
         if self._overlaps_a_secret(title, without_indexes(path)) or is_hidden(title, path, value):
             return (title, path), True

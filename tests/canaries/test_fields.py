@@ -27,7 +27,7 @@ VERSIONS = {"documents": DEFAULT, "v1alpha1": CONTRACT_1_13}
 EXPOSED = re.compile(
     r"KubeSchedulerConfig\.image|KubeletConfig\.image|KubeNodeConfig\.labels|SysctlConfig|EnvironmentConfig"
     r"|(RegistryAuth|KubeInlineManifest|DummyLink|KernelModule)Config\.name|TimeSyncConfig\.bootTimeout"
-    r"|the (name|value)"
+    r"|HostnameConfig\.hostname|the (name|value)"
 )
 UNUSED = {"unused": "canary-that-no-patch-uses"}
 

@@ -93,7 +93,11 @@ def check_disk_selectors(final: FinalConfig) -> Iterator[Finding]:
             yield final.finding(message, hint, title=volume.title, path=_MATCH)
     for title, path, disk in final.all_at("machine", "disks", "*"):
         device = disk.get("device")
-        if disk.get("partitions") and device in (node.system.get("dev_path"), *node.system.get("symlinks", ())):
+        if (
+            device
+            and disk.get("partitions")
+            and device in (node.system.get("dev_path"), *node.system.get("symlinks", ()))
+        ):
             message = f"machine.disks lists the system disk {device}, and would mount Talos's own partitions"
             hint = "use another disk, or a UserVolumeConfig, which allocates free space on the system disk"
             yield final.finding(message, hint, title=title, path=(*path, "device"), value=device)
