@@ -16,27 +16,29 @@ from talos_stacks.deployed.state import MIGRATED, DeployedState, sent_config
 from talos_stacks.health.polling import WaitOptions
 from talos_stacks.lifecycle.node.task_inputs import ControlPlanes
 from talos_stacks.machine_identity import Roster
+from talos_stacks.machineconfig.bootstrap_manifests import bootstrap_objects
 from talos_stacks.machineconfig.provenance.lookup import SourceLookup
 from talos_stacks.machinery import KeyPair, talosconfig
 from talos_stacks.machinery.sections import parse_shared
 from talos_stacks.pulumi_state import tokens
-from talos_stacks.pulumi_state.cluster import CONTRACT, STOP_FOR_EARLIER_RELEASES
+from talos_stacks.pulumi_state.cluster import CONTRACT, IS_NEW, STOP_FOR_EARLIER_RELEASES
 from talos_stacks.topology import KubeadmNode, Node, Topology
 from talos_stacks.topology.port_forwards import talosctl_endpoints
 
 from .changes.config_impact import ConfigImpactReporter
-from .changes.manifests import manifest_hooks, secret_hooks
+from .changes.manifests import bootstrap_hooks, manifest_hooks, secret_hooks
 from .changes.node_removal import replacement_hooks
 from .nodes.base import ProvisionedNode, SecretInputs
-from .plan import Plan
+from .plan import Plan, filled_bootstrap_manifests
 from .recovery import Recovery
 from .relay.endpoints import RelayEndpoints
 from .relay.server import Relay
 from .relay.trust import NodeTrust, may_find_running_nodes
+from .resources.bootstrap_manifests import BootstrapManifests
 from .resources.kubernetes import Kubernetes, public_images
 from .resources.manifests import Manifests, visible_manifests
 from .resources.node import LifecycleProvider, Membership, Release, machine_input
-from .resources.secrets import ManifestSecrets
+from .resources.secrets import ManifestSecrets, secret_origins
 from .resources.talos_access import TalosAccess
 from .rollout.apply_mode import choose_apply_mode
 from .rollout.dependencies import Dependencies, NodeOrder
@@ -160,6 +162,7 @@ class _Children:
         resources = self._add_migrating_nodes(order) if isinstance(order, MigrationOrder) else self._add_nodes(order)
         self._reporter.summarize_after(registry.applies.values())
         bootstrap_id = registry.applies[topology.controlplanes[0].name].id.apply(lambda _: MIGRATED)
+        is_new: pulumi.Input[bool] = False
         # During a migration the manifests are not synced, because kubeadm's objects have the same names as Talos's.
         if self._migration is None:
             bootstraps = [] if deployed.is_migrated else [self._add_bootstrap()]
@@ -167,9 +170,13 @@ class _Children:
             control_planes = [registry.applies[node.name] for node in topology.controlplanes]
             # The Secrets wait for one control plane only, because the others may need them to become healthy.
             current = [machine_input(args.machines[node.name]) for node in self._changing.controlplanes]
-            secrets = self._add_secrets(current, depends_on=bootstraps or control_planes[:1])
-            manifests = self._add_manifests(after=[*bootstraps, *control_planes, *secrets])
-            resources += [*bootstraps, *secrets, manifests]
+            is_new = self._is_new_cluster(bootstrap_id) if topology.manifests.bootstrap_only else False
+            texts = {} if is_new is False else filled_bootstrap_manifests(args.plan)
+            # Neither waits for the other, because an object may need a webhook whose pod needs a Secret.
+            secrets = self._add_secrets(current, list(texts.values()), depends_on=bootstraps or control_planes[:1])
+            created = self._add_bootstrap_manifests(texts, is_new, after=bootstraps)
+            manifests = self._add_manifests(after=[*bootstraps, *control_planes, *secrets, *created])
+            resources += [*bootstraps, *secrets, *created, manifests]
             if topology.talos_access:
                 resources.append(self._add_talos_access(manifests))
         kubeconfig = self._add_kubeconfig([*resources, *registry.applies.values(), *registry.memberships.values()])
@@ -179,6 +186,7 @@ class _Children:
                 **STOP_FOR_EARLIER_RELEASES,
                 CONTRACT: str(topology.versions.contract),
                 "bootstrap": bootstrap_id,
+                **({} if is_new is False else {IS_NEW: is_new}),
                 "recoverFrom": args.recovery.source if args.recovery else "",
                 "importFrom": topology.secrets.import_from or "",
                 "architecture": (deployed.is_bootstrapped and deployed.architecture) or topology.architecture,
@@ -348,7 +356,36 @@ class _Children:
             begun=begun,
         )
 
-    def _add_secrets(self, control_planes: ControlPlanes, **options: Any) -> list[ManifestSecrets]:
+    def _is_new_cluster(self, bootstrap_id: pulumi.Output[str]) -> pulumi.Input[bool]:
+        """Return whether the cluster starts with an empty etcd, and its first update has not finished."""
+        args, deployed = self._args, self._deployed
+        if deployed.kubeconfig or deployed.is_migrated or deployed.recover_from or args.recovery:
+            return False
+        if not (args.topology.secrets.import_from or deployed.import_from):
+            return True
+        if deployed.is_bootstrapped:  # The nodes can no longer tell whether this stack has started their etcd.
+            return deployed.is_new
+
+        async def has_started_etcd(_: str) -> bool:
+            return not await args.rollout.etcd_exists()
+
+        # The ID is unknown in a preview, which therefore contacts no node for this.
+        return bootstrap_id.apply(has_started_etcd)
+
+    def _add_bootstrap_manifests(
+        self, texts: Mapping[str, pulumi.Output[str]], is_new: pulumi.Input[bool], *, after: Sequence[pulumi.Resource]
+    ) -> list[BootstrapManifests]:
+        """They wait only for the bootstrap, because the nodes may need a CNI from them to become healthy."""
+        topology = self._args.topology
+        if not topology.manifests.bootstrap_only:
+            return []
+        control_plane = machine_input(self._args.machines[self._changing.bootstrap.name])
+        options = self._lifecycle_options(depends_on=list(after), hooks=bootstrap_hooks())
+        return [BootstrapManifests(topology, control_plane, texts, is_new, options)]
+
+    def _add_secrets(
+        self, control_planes: ControlPlanes, unlisted: Sequence[pulumi.Output[str]] = (), **options: Any
+    ) -> list[ManifestSecrets]:
         """A stack without Secrets has no such resource."""
         args = self._args
         if not args.secrets:
@@ -357,7 +394,11 @@ class _Children:
         reports = secret_hooks(is_new_cluster=not self._deployed.is_bootstrapped)
         hooks = _merge_hooks(options.pop("hooks", None), reports)
         opts = self._lifecycle_options(hooks=hooks, **options)
-        return [ManifestSecrets(args.secrets, config, control_planes, timeout, opts)]
+        # During a migration, there may be no Talos control plane yet to list the manifests.
+        origins = {} if self._migration else secret_origins(args.plan)
+        return [
+            ManifestSecrets(args.secrets, config, control_planes, timeout, opts, origins=origins, unlisted=unlisted)
+        ]
 
     def _add_talos_access(self, manifests: Manifests) -> TalosAccess:
         """It needs the CRD from the manifests. A destroy deletes those too, and then does not wait for the cluster."""
@@ -432,7 +473,9 @@ class _Children:
         shown = visible_manifests(args.plan)
         await wait_for_first_manifests(args.topology.controlplanes, shown, credentials, wait_options)
         if is_first:
-            await usable_cluster.wait_until_usable(self._changing, credentials, wait_options)
+            manifests = bootstrap_objects(args.plan.bootstrap_manifests, {})
+            unlisted = [item for objects in manifests.values() for item in objects]
+            await usable_cluster.wait_until_usable(self._changing, credentials, wait_options, unlisted)
 
     def _build_talosconfig(self) -> pulumi.Output[str]:
         topology = self._args.topology

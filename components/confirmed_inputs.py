@@ -65,7 +65,7 @@ def _digest_patches(plan: Plan) -> list[tuple[str, str, str]]:
     """Return the node, source and digest of each rendered patch, which contains the files that it includes."""
     digests: dict[str, str] = {}  # nodes share most texts, and a manifest can be large
     rows = []
-    for node, patches in (*plan.patches.items(), ("", plan.secret_manifests)):
+    for node, patches in (*plan.patches.items(), ("", plan.withheld)):
         for patch in patches:
             if patch.text not in digests:
                 digests[patch.text] = hashlib.sha256(patch.text.encode(errors="replace")).hexdigest()

@@ -1,7 +1,8 @@
 """Read and validate a cluster's config and render its patches, before any resource is registered."""
 
+import json
 import os
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
@@ -11,8 +12,9 @@ from talos_stacks.findings import Finding, FindingsError, plural
 from talos_stacks.lifecycle.servers.spec import check_redfish_extra
 from talos_stacks.lifecycle.snapshots.settings import IDENTITY
 from talos_stacks.machineconfig import PlanError, make_plan, plan
+from talos_stacks.machineconfig.bootstrap_manifests import bootstrap_objects
 from talos_stacks.machineconfig.checks.secret_values import check_secret_values
-from talos_stacks.machineconfig.kubernetes_secrets import Secrets, secret_objects
+from talos_stacks.machineconfig.kubernetes_secrets import secret_objects
 from talos_stacks.machineconfig.model import Patch
 from talos_stacks.machineconfig.orphaned_patches import find_orphaned_patches
 from talos_stacks.machineconfig.placeholder import resolve_patch_secrets
@@ -91,17 +93,27 @@ class Plan(plan.Plan):
 
 def filled_secrets(stack_plan: Plan) -> SecretInputs:
     """Return the Kubernetes Secrets of a plan with the secret values filled in."""
-    patches = stack_plan.secret_manifests
+    return _fill(stack_plan, stack_plan.secret_manifests, secret_objects)
 
-    def fill(values: Mapping[str, Any]) -> Secrets:
+
+def filled_bootstrap_manifests(stack_plan: Plan) -> dict[str, pulumi.Output[str]]:
+    """Return the objects of each manifest that belongs to the bootstrap only, as secret JSON."""
+    filled = _fill(stack_plan, stack_plan.bootstrap_manifests, bootstrap_objects)
+    return {name: pulumi.Output.secret(objects.apply(json.dumps)) for name, objects in filled.items()}
+
+
+def _fill(
+    stack_plan: Plan, patches: Sequence[Patch], parse: Callable[[Sequence[Patch], Mapping[str, str]], Mapping[str, Any]]
+) -> dict[str, pulumi.Output[Any]]:
+    def fill(values: Mapping[str, Any]) -> Mapping[str, Any]:
         try:
-            return secret_objects(patches, values)
+            return parse(patches, values)
         except FindingsError as error:
             raise pulumi.RunError("\n".join(error.lines)) from None
 
     secrets = {key: stack_plan.config.require_secret(key) for patch in patches for key in patch.secrets}
     filled = pulumi.Output.from_input(secrets).apply(fill)
-    return {key: filled[key] for key in secret_objects(patches, {})}
+    return {key: filled[key] for key in parse(patches, {})}
 
 
 def default_config() -> pulumi.Config:
@@ -166,6 +178,7 @@ def prepare(
         config,
         source,
         secret_manifests=rendered.secret_manifests,
+        bootstrap_manifests=rendered.bootstrap_manifests,
     )
 
 

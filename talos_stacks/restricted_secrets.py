@@ -70,7 +70,7 @@ def restricted_uses(plan: Plan, credentials: Collection[str]) -> Iterator[Restri
     if not plan.secrets:
         return
     of_nodes = (patch for patches in plan.patches.values() for patch in patches)
-    for patch in dict.fromkeys((*of_nodes, *plan.secret_manifests)):
+    for patch in dict.fromkeys((*of_nodes, *plan.withheld)):
         uses = list(_uses_in(patch, credentials))
         yield from uses
         unplaced = patch.secrets.intersection(credentials) - {use.secret for use in uses}

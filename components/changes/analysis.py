@@ -10,6 +10,7 @@ from talos_stacks.machineconfig.checks.waivers import is_waived
 
 from . import (
     address_changes,
+    bootstrap_only,
     cluster_settings,
     contract,
     create_only,
@@ -59,6 +60,7 @@ ERRORS: tuple[ChangeRule[Finding], ...] = (
     ChangeRule(migration.check_vip_handover, before_bootstrap=True),
     ChangeRule(held_nodes.check_deployed),
     ChangeRule(held_nodes.check_lockout),
+    ChangeRule(bootstrap_only.check_handover),
     ChangeRule(node_changes.check_missing_nodes, guards_memberships=True),
     ChangeRule(node_changes.check_retiring_nodes),
     ChangeRule(node_changes.check_roles, guards_memberships=True),

@@ -1,5 +1,6 @@
 """Report what a change of the bootstrap manifests will do in Kubernetes."""
 
+import json
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
@@ -8,6 +9,7 @@ import pulumi
 from talos_stacks.clients.talos.manifests import objects_of
 from talos_stacks.findings import join_names
 from talos_stacks.lifecycle.manifests.spec import ADDED, REMOVED, UNLISTED, changes, released_control_planes
+from talos_stacks.machineconfig.kubernetes_secrets import secret_key
 from talos_stacks.releases.talos_features import has_manifest_inventory
 from talos_stacks.releases.versions import parse_tag
 
@@ -37,6 +39,23 @@ def secret_hooks(*, is_new_cluster: bool) -> pulumi.ResourceHookBinding:
     return pulumi.ResourceHookBinding(before_create=[] if is_new_cluster else [hook], before_update=[hook])
 
 
+def bootstrap_hooks() -> pulumi.ResourceHookBinding:
+    """Return the hook that says what a change of ``manifests.bootstrapOnly`` does. It also runs in a preview."""
+    options = pulumi.ResourceHookOptions(on_dry_run=True, ignore_errors=True)
+    hook = pulumi.ResourceHook("report bootstrap-only manifests", _report_bootstrap_only, options)
+    return pulumi.ResourceHookBinding(before_create=[hook], before_update=[hook])
+
+
+async def _report_bootstrap_only(args: pulumi.ResourceHookArgs) -> None:
+    old, new = args.old_inputs or {}, args.new_inputs or {}
+    added = [name for name in new["names"] if name not in old.get("names", ())]
+    if added and new.get("isNew") is False:
+        pulumi.log.warn(
+            f"manifests.bootstrapOnly: {join_names(added)}: this cluster is not new, so `up` neither creates nor"
+            " changes these objects; if they were never installed, first run `up` without that entry"
+        )
+
+
 async def _report_secrets(args: pulumi.ResourceHookArgs) -> None:
     old = (await _resolve(args.old_inputs)).get("secrets") or {}
     new = (await _resolve(args.new_inputs)).get("secrets") or {}
@@ -63,9 +82,17 @@ async def _report(args: pulumi.ResourceHookArgs, held: Sequence[str] = ()) -> No
     outcome = _PRUNED if has_inventory else _ORPHANED
     old_secrets, secrets = (set(inputs.get("secrets") or ()) for inputs in (old, new))
     hidden = "its objects other than the stack's Secrets" if secrets else "its objects"
-    for line in _describe_changes(old.get("manifests") or {}, new.get("manifests") or {}, outcome, hidden):
+    released = {name: json.loads(text) for name, text in (new.get("released") or {}).items()}
+    for name in sorted(released.keys() & (old.get("manifests") or {}).keys()):
+        pulumi.log.info(f"manifest {name}: leaves the machine config; its objects stay in Kubernetes as they are")
+    old = {
+        **old,
+        "manifests": {name: text for name, text in (old.get("manifests") or {}).items() if name not in released},
+    }
+    for line in _describe_changes(old["manifests"], new.get("manifests") or {}, outcome, hidden):
         pulumi.log.info(line)
-    for name in sorted(old_secrets - secrets):
+    kept = {secret_key(item) for objects in released.values() for item in objects if item["kind"] == "Secret"}
+    for name in sorted(old_secrets - secrets - kept):
         pulumi.log.info(f"Secret {name}: removed; {_PRUNED} or a manifest has it")
     for name, drift in (outputs.get("drift") or {}).items():
         pulumi.log.info(f"{name} {drift}")

@@ -1,6 +1,7 @@
 """The resource that syncs the bootstrap manifests to Kubernetes."""
 
 import hashlib
+import json
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from functools import partial
@@ -11,6 +12,7 @@ from talos_stacks.clients.talos.manifests import declared
 from talos_stacks.lifecycle.manifests import spec
 from talos_stacks.lifecycle.provider.inputs import REPEAT
 from talos_stacks.machineconfig import Plan
+from talos_stacks.machineconfig.bootstrap_manifests import bootstrap_objects, identity_of
 from talos_stacks.machineconfig.final_config import FinalConfig, build_final_config
 from talos_stacks.machineconfig.placeholder import with_all_markers
 from talos_stacks.machineconfig.redaction import looks_secret, manifest_looks_secret
@@ -57,6 +59,10 @@ class Manifests(pulumi.CustomResource):
             talos=str(topology.versions.talos),
             settings=deferred(settings),
             cluster_exists=is_bootstrapped,
+            released={
+                name: json.dumps([identity_of(item) for item in objects])
+                for name, objects in bootstrap_objects(plan.bootstrap_manifests, {}).items()
+            },
         )
         properties = inputs.properties()
         if begun:

@@ -66,6 +66,11 @@ def secret_objects(patches: Iterable[Patch], values: Mapping[str, str]) -> Secre
     return secrets
 
 
+def secret_key(secret: Mapping[str, Any]) -> str:
+    """Return a Secret's ``namespace/name``."""
+    return f"{secret['metadata'].get('namespace') or 'default'}/{secret['metadata']['name']}"
+
+
 def listed_objects(root: Entry) -> tuple[Entry, ...]:
     """Return the items of a List document, or the document itself."""
     return root.items_at("items") if _text(root, "kind").endswith("List") and root.get("items") else (root,)

@@ -2,10 +2,11 @@
 
 import json
 import re
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field, replace
 
-from talos_stacks.findings import Finding, Location, nearest
+from talos_stacks.findings import NOTHING, Finding, Location, nearest
+from talos_stacks.machineconfig.bootstrap_manifests import SECRETS_SUFFIX, check_identities
 from talos_stacks.machineconfig.charts import (
     chart_path,
     check_skipped_hooks,
@@ -38,6 +39,8 @@ class ManifestPatches:
 
     inline: list[Patch] = field(default_factory=list)
     secrets: list[Patch] = field(default_factory=list)
+    bootstrap: list[Patch] = field(default_factory=list)
+    """The manifests that belong to the bootstrap only, and their Secrets."""
     errors: list[Finding] = field(default_factory=list)
     warnings: list[Finding] = field(default_factory=list)
 
@@ -45,33 +48,57 @@ class ManifestPatches:
 def build_manifest_patches(topology: Topology, sources: Sources, *, inline_secrets: bool) -> ManifestPatches:
     """Return an inline manifest patch for each chart and each file in a manifest folder, and their errors."""
     patches = ManifestPatches()
-    for result in (*_chart_manifests(topology, sources, patches.warnings), *_folder_manifests(topology, sources)):
+    manifests = topology.manifests
+    for name in manifests.charts:
+        results = _chart_manifests(topology, sources, name, patches.warnings)
+        _add(patches, results, inline_secrets=inline_secrets, is_bootstrap_only=name in manifests.bootstrap_only)
+    for index, name in enumerate(manifests.folders):
+        results = _folder_manifests(topology, sources, index, name)
+        _add(patches, results, inline_secrets=inline_secrets, is_bootstrap_only=name in manifests.bootstrap_only)
+    if inline_secrets and manifests.bootstrap_only:
+        message = "needs the Cluster component, because these manifests are in no machine config"
+        patches.errors.append(Finding.at(("manifests", "bootstrapOnly"), NOTHING, message, "use Cluster, or remove it"))
+    return patches
+
+
+def _add(
+    patches: ManifestPatches,
+    results: Iterable[tuple[str, Patch] | Finding],
+    *,
+    inline_secrets: bool,
+    is_bootstrap_only: bool,
+) -> None:
+    for result in results:
         if isinstance(result, Finding):
             patches.errors.append(result)
             continue
         name, manifest = result
         others, secrets = (manifest, None) if inline_secrets else split_manifest(manifest)
-        patches.inline += [_as_inline_manifest(name, others)] if others else []
-        patches.secrets += [_as_inline_manifest(f"{name}.secrets", secrets)] if secrets else []
-    return patches
+        inline = [_as_inline_manifest(name, others)] if others else []
+        withheld = [_as_inline_manifest(f"{name}{SECRETS_SUFFIX}", secrets)] if secrets else []
+        if is_bootstrap_only:
+            patches.bootstrap += [*inline, *withheld]
+            patches.errors += check_identities(manifest)
+        else:
+            patches.inline += inline
+            patches.secrets += withheld
 
 
 def _chart_manifests(
-    topology: Topology, sources: Sources, warnings: list[Finding]
+    topology: Topology, sources: Sources, name: str, warnings: list[Finding]
 ) -> Iterator[tuple[str, Patch] | Finding]:
     renderings = sources.own_files(f"{MANIFESTS}/{topology.name}")
-    for name, chart in topology.manifests.charts.items():
-        source = chart_path(topology, name)
-        try:
-            text = sources.text(renderings[source]) if source in renderings else None
-        except TemplateRenderError as error:
-            yield Finding(Location(project_path(source), error.line), error.message, error.hint)
-            continue
-        yield from check_stale(topology, name, text)
-        if text is not None:
-            warnings.extend(check_skipped_hooks(topology, name, text))
-            for title, objects, lines in _split_off_secrets(name, text):
-                yield title, Patch(source, markers_to_placeholders(objects, chart.secrets), chart.secrets, lines)
+    chart, source = topology.manifests.charts[name], chart_path(topology, name)
+    try:
+        text = sources.text(renderings[source]) if source in renderings else None
+    except TemplateRenderError as error:
+        yield Finding(Location(project_path(source), error.line), error.message, error.hint)
+        return
+    yield from check_stale(topology, name, text)
+    if text is not None:
+        warnings.extend(check_skipped_hooks(topology, name, text))
+        for title, objects, lines in _split_off_secrets(name, text):
+            yield title, Patch(source, markers_to_placeholders(objects, chart.secrets), chart.secrets, lines)
 
 
 def _split_off_secrets(name: str, rendering: str) -> Iterator[tuple[str, str, tuple[int, ...]]]:
@@ -90,21 +117,22 @@ def _split_off_secrets(name: str, rendering: str) -> Iterator[tuple[str, str, tu
         yield title, "---\n".join(texts), (*lines, lines[-1])
 
 
-def _folder_manifests(topology: Topology, sources: Sources) -> Iterator[tuple[str, Patch] | Finding]:
-    for index, name in enumerate(topology.manifests.folders):
-        folder = f"{MANIFESTS}/{name}"
-        yield from sources.findings_in(folder)
-        if not sources.files(folder):
-            yield Finding.at(("manifests", "folders", index), name, *_empty_folder_error(name, sources))
-        for path, source in sources.files(folder):
-            try:
-                patch = TemplateFile(sources, path, source).patch({"cluster": topology})
-            except TemplateRenderError as error:
-                uses_node = error.message.startswith(_NODE_VARIABLE_ERRORS)
-                message, hint = _NO_NODE_VARIABLES if uses_node else (error.message, error.hint)
-                yield Finding(Location(project_path(source), error.line), message, hint)
-            else:
-                yield f"{name}-{path.name.partition('.')[0]}", patch
+def _folder_manifests(
+    topology: Topology, sources: Sources, index: int, name: str
+) -> Iterator[tuple[str, Patch] | Finding]:
+    folder = f"{MANIFESTS}/{name}"
+    yield from sources.findings_in(folder)
+    if not sources.files(folder):
+        yield Finding.at(("manifests", "folders", index), name, *_empty_folder_error(name, sources))
+    for path, source in sources.files(folder):
+        try:
+            patch = TemplateFile(sources, path, source).patch({"cluster": topology})
+        except TemplateRenderError as error:
+            uses_node = error.message.startswith(_NODE_VARIABLE_ERRORS)
+            message, hint = _NO_NODE_VARIABLES if uses_node else (error.message, error.hint)
+            yield Finding(Location(project_path(source), error.line), message, hint)
+        else:
+            yield f"{name}-{path.name.partition('.')[0]}", patch
 
 
 def _empty_folder_error(name: str, sources: Sources) -> tuple[str, str]:

@@ -22,7 +22,7 @@ class Patch:
     is_built_in: bool = False
     """Whether the file is in the package rather than in the project."""
     is_withheld: bool = False
-    """Whether no node gets the patch, because its Secrets are written through the Kubernetes API."""
+    """Whether no node gets the patch, because its objects are written through the Kubernetes API."""
 
     @property
     def file(self) -> str:

@@ -29,6 +29,13 @@ class Plan:
     """The warnings about patches and machine configs."""
     secret_manifests: tuple[Patch, ...] = field(default=(), kw_only=True)
     """The patches with the Secrets that are written through the Kubernetes API. No node gets them."""
+    bootstrap_manifests: tuple[Patch, ...] = field(default=(), kw_only=True)
+    """The patches with the charts and folders in ``manifests.bootstrapOnly``. No node gets them."""
+
+    @property
+    def withheld(self) -> tuple[Patch, ...]:
+        """All patches that no node gets."""
+        return (*self.secret_manifests, *self.bootstrap_manifests)
 
     @property
     def warnings(self) -> tuple[str, ...]:
@@ -40,7 +47,7 @@ class Plan:
         """The name of each secret that a patch uses, with the first file that uses it."""
         files: dict[str, str] = {}
         of_nodes = (patch for node in self.topology.nodes for patch in self.patches.get(node.name, ()))
-        for patch in (*of_nodes, *self.secret_manifests):
+        for patch in (*of_nodes, *self.withheld):
             for name in sorted(patch.secrets):
                 files.setdefault(name, patch.file)
         return files
@@ -126,12 +133,14 @@ def _render(topology: Topology, sources: Sources, *, inline_secrets: bool = Fals
                 from talos_stacks.machineconfig.talos_access import with_talos_access  # imports the slow checks
 
                 patches[node.name] = with_talos_access(topology, node, patches[node.name])
-    warnings += tuple(
-        dict.fromkeys(warning for patch in (*manifests.inline, *manifests.secrets) for warning in patch.deprecations)
-    )
+    rendered = (*manifests.inline, *manifests.secrets, *manifests.bootstrap)
+    warnings += tuple(dict.fromkeys(warning for patch in rendered for warning in patch.deprecations))
     warnings += tuple(manifests.warnings)
     withheld = tuple(replace(patch, is_withheld=True) for patch in (*keys, *manifests.secrets))
-    plan = Plan(topology, schematics, patches, warned=warnings, secret_manifests=withheld)
+    bootstrap = tuple(replace(patch, is_withheld=True) for patch in manifests.bootstrap)
+    plan = Plan(
+        topology, schematics, patches, warned=warnings, secret_manifests=withheld, bootstrap_manifests=bootstrap
+    )
     return plan, (*findings, *manifests.errors)
 
 
@@ -140,7 +149,7 @@ def _check(plan: Plan, findings: tuple[Finding, ...], sources: Sources) -> Plan:
 
     topology = plan.topology
     # The checks also cover the withheld patches, and verify the stack keys that only those apply.
-    withheld = {node.name: plan.secret_manifests for node in topology.controlplanes}
+    withheld = {node.name: plan.withheld for node in topology.controlplanes}
     patches = {name: (*own, *withheld.get(name, ())) for name, own in plan.patches.items()}
     checked = check_all(topology, patches, complete=not findings, sources=sources)
     warnings = (*sources.warnings, *plan.warned, *checked.warnings, *find_unused_data(topology, sources))

@@ -37,6 +37,7 @@ _REPEATABLE = {
     "pulumi",
     "talos",
     "talos-stacks",
+    tokens.BOOTSTRAP_MANIFESTS,
     tokens.DEPARTURE,
     tokens.GUARD,
     tokens.IMAGE_FILE,

@@ -11,6 +11,8 @@ MIGRATED = "kubeadm"
 """The ``bootstrap`` output of ``BringUp`` for a cluster that was migrated from kubeadm, and so never bootstrapped."""
 CONTRACT = "configContract"
 """The output of ``BringUp`` with the Talos version contract. Releases before 0.8.0 had it in ``contract``."""
+IS_NEW = "isNew"
+"""The output of ``BringUp`` that says that this update, or an unfinished one before it, has started an empty etcd."""
 STOP_FOR_EARLIER_RELEASES = {"contract": "v0.8"}
 """The output of ``BringUp`` that keeps releases before 0.8.0 from updating the stack.
 
@@ -39,6 +41,8 @@ class DeployedCluster:
     """Those of ``machines`` whose VM is protected."""
     is_bootstrapped: bool = False
     """Whether etcd was bootstrapped. ``BringUp`` records this too, because the bootstrap node may be retired."""
+    is_new: bool = False
+    """The output ``IS_NEW``. Only a stack with ``manifests.bootstrapOnly`` records it."""
     is_migrated: bool = False
     """Whether the cluster was created by kubeadm, so that this program never bootstrapped it."""
     bootstrap_address: str = ""
@@ -80,6 +84,7 @@ class DeployedCluster:
             machines=frozenset(machines),
             protected_machines=frozenset(name for name, machine in machines.items() if machine.is_protected),
             is_bootstrapped="bootstrap" in facts or any(item.type == tokens.BOOTSTRAP for item in state),
+            is_new=facts.get(IS_NEW) is True,
             is_migrated=facts.get("bootstrap") == MIGRATED,
             bootstrap_address=(bootstrap.input("node") or "") if bootstrap else "",
             contract=facts.get(CONTRACT) or facts.get("contract", ""),

@@ -25,6 +25,7 @@ SECRETS_ROTATION = "talos-stacks:index:SecretsRotation"
 NODES = (BARE_METAL_NODE, OPENSTACK_NODE, PROXMOX_NODE, SCALEWAY_NODE)
 
 # The talos-lifecycle provider
+BOOTSTRAP_MANIFESTS = "talos-lifecycle:index:BootstrapManifests"
 DEPARTURE = "talos-lifecycle:index:Departure"
 GUARD = "talos-lifecycle:index:Guard"
 IMAGE_FILE = "talos-lifecycle:index:ImageFile"

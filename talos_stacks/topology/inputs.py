@@ -608,6 +608,9 @@ class ManifestsArgs:
     """Helm charts, keyed by release name."""
     folders: Sequence[str] | None = None
     """Directories under patches/manifests/ whose YAML files and templates are applied."""
+    bootstrap_only: Sequence[str] | None = field(default=None, metadata={"key": "bootstrapOnly"})
+    """The charts and folders that only a new cluster gets. Afterward, neither an update nor Talos changes, deletes
+    or recreates their objects, so that Argo CD or Flux can manage them."""
     gitops: GitopsArgs | None = None
     """Bootstrap Argo CD or Flux from a Git repository."""
 

@@ -116,6 +116,9 @@ class Manifests(Model):
     """Helm charts, keyed by release name."""
     folders: Annotated[tuple[Name, ...], AfterValidator(distinct)] = ()
     """Directories under patches/manifests/ whose YAML files and templates are applied."""
+    bootstrap_only: Annotated[tuple[Name, ...], AfterValidator(distinct)] = ()
+    """The charts and folders that only a new cluster gets. Afterward, neither an update nor Talos changes, deletes or
+    recreates their objects, so that Argo CD or Flux can manage them."""
     gitops: Gitops | None = None
     """Bootstrap Argo CD or Flux from a Git repository."""
 

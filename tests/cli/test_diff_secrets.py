@@ -5,6 +5,7 @@ from pathlib import Path
 
 import pytest
 
+from talos_stacks.cli.configs.secrets_file import diff_secrets
 from tests.cli.fake_nodes import FakeNodes
 from tests.cli.support import Run
 from tests.machineconfig.queries import document
@@ -185,3 +186,9 @@ def test_plain_values_are_shown_between_renderings(run: Run, checkout: Path) -> 
     assert run("render", "--stack", "lab", "--out", "b")[0] == 0
     _, out, _ = run("diff", *NODE, "--from", "a", "--to", "b")
     assert "~ KubeNodeConfig:labels.tier: gold -> silver" in out and "- machine.env.no_proxy: a.example" in out
+
+
+def test_secret_of_a_bootstrap_only_manifest_is_not_reported_as_removed() -> None:
+    secret = {"kind": "Secret", "metadata": {"name": "kept"}}
+    differences = diff_secrets("lab", {"default/kept": secret, "default/gone": {}}, {}, [secret])
+    assert list(map(str, differences)) == ["lab: Secret default/gone: removed"]

@@ -334,6 +334,7 @@ elsewhere:
   roles.*.taints: as above
   roles.*.workersAtOnce: as above
   manifests.folders: the GitOps handoff requires a folder; see tests/machineconfig/test_manifests.py
+  manifests.bootstrapOnly: takes the manifests out of the config; see tests/components/test_bootstrap_manifests.py
   manifests.charts.*.apiVersions: each value needs its own rendered chart; see tests/machineconfig/test_manifests.py
   manifests.charts.*.chart: as above
   manifests.charts.*.digest: as above

@@ -12,6 +12,7 @@ import yaml
 from talos_stacks.clients.talos.manifests import declared, objects_of
 from talos_stacks.findings import FindingsError
 from talos_stacks.machineconfig import Plan, PlanError, make_plan
+from talos_stacks.machineconfig.bootstrap_manifests import bootstrap_objects
 from talos_stacks.machineconfig.charts import with_header
 from talos_stacks.machineconfig.final_config import FinalConfig, build_final_config
 from talos_stacks.machineconfig.kubernetes_secrets import secret_objects
@@ -67,6 +68,35 @@ def test_only_control_planes_get_the_same_manifests(tmp_path: Path) -> None:
         "runtime-classes-gvisor": ["RuntimeClass gvisor"],
         "runtime-classes-kata": ["RuntimeClass kata"],
     }
+
+
+def test_bootstrap_only_manifests_are_in_no_machine_config(tmp_path: Path) -> None:
+    text = OBJECT.format("ConfigMap", "c") + 'data: {a: {{ secret("own") | flow }}}\n---\n' + SECRET
+    files = {"manifests/own/one.yaml.j2": text, "manifests/own/empty.yaml.j2": ""}
+    plan = plan_with(tmp_path, files, {"folders": ["own", "runtime-classes"], "bootstrapOnly": ["own"]})
+    assert set(manifests(plan, "cp1")) == {"runtime-classes-gvisor", "runtime-classes-kata"} and written(plan) == {}
+    assert "own" in plan.secrets
+    config_map, secret = bootstrap_objects(plan.bootstrap_manifests, {"own": KEY})["own-one"]
+    assert config_map["data"] == {"a": KEY} and secret["stringData"] == {"a": KEY, "b": "007"}
+
+
+@pytest.mark.parametrize(
+    ("text", "error"),
+    [
+        ('{{ secret("own") }}\n', "has a secret as a document"),
+        (OBJECT.format("ConfigMap", '{{ secret("own") }} '), "has a secret as a document"),
+        ("kind: ConfigMap\n", "missing apiVersion and metadata.name"),
+    ],
+)
+def test_bootstrap_only_objects_need_a_public_name(tmp_path: Path, text: str, error: str) -> None:
+    (line,) = errors(tmp_path, {"manifests/own/one.yaml.j2": text}, {"folders": ["own"], "bootstrapOnly": ["own"]})
+    assert line.startswith("patches/manifests/own/one.yaml.j2") and error in line
+
+
+def test_bootstrap_only_needs_a_cluster() -> None:
+    marked = {"folders": ["runtime-classes"], "bootstrapOnly": ["runtime-classes"]}
+    with pytest.raises(PlanError, match="needs the Cluster component"):
+        make_plan(raw(manifests=marked), patches=PATCHES, inline_secrets=True)
 
 
 def test_manifest_can_consist_of_secrets(tmp_path: Path) -> None:
@@ -156,7 +186,7 @@ def test_rendered_chart_must_match_the_stack_file(tmp_path: Path) -> None:
 def test_manual_examples_are_valid_and_matched_by_renovate() -> None:
     manual = (PATCHES.parent / "docs/how-to/manifests.md").read_text()
     examples = [yaml.safe_load(item.partition("```")[0]) for item in manual.split("```yaml\n")[1:]]
-    assert len(examples) == 3
+    assert len(examples) == 4
     for item in examples:
         assert load(raw(manifests=item["manifests"])).manifests.charts
     managers = json.loads((PATCHES.parent / "renovate.json").read_text())["customManagers"]

@@ -38,6 +38,7 @@ NOT_IN_MACHINE_CONFIG = (
         "bootstrapNode",
         "imported",
         "kubeadm.*",
+        "manifests.bootstrapOnly",
         "roles.*.workersAtOnce",
         "rollout.*",
         "secrets.*",

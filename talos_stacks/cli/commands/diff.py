@@ -114,7 +114,7 @@ def _compare_folders(options: argparse.Namespace) -> Comparison:
         left, right = old.get(stack, RenderedStack.empty()), new.get(stack, RenderedStack.empty())
         if left.nodes and right.nodes and left.secrets != right.secrets:
             raise CliError(f"{stack}: only one rendering shows secrets; use --show-secrets for both or for neither")
-        secrets += diff_secrets(stack, left.kubernetes_secrets, right.kubernetes_secrets)
+        secrets += diff_secrets(stack, left.kubernetes_secrets, right.kubernetes_secrets, right.bootstrap_objects)
         diffs += one_sided_nodes(stack, left.nodes, right.nodes)
         for name in sorted(left.nodes.keys() & right.nodes.keys()):
             before, after = left.nodes[name], right.nodes[name]
@@ -141,11 +141,10 @@ def _compare_revisions(options: argparse.Namespace) -> Comparison:
         ]
         if options.stack and pairs == [(None, None)]:
             raise CliError(f"neither revision has a stack {options.stack}")
-        secrets = [
-            diff
-            for name, pair in zip(names, pairs, strict=True)
-            for diff in diff_secrets(name, *(side.kubernetes_secrets() if side else {} for side in pair))
-        ]
+        secrets: list[SecretDifference] = []
+        for name, (left, right) in zip(names, pairs, strict=True):
+            before, after = (side.kubernetes_secrets() if side else {} for side in (left, right))
+            secrets += diff_secrets(name, before, after, right.bootstrap_objects() if right else ())
         return _filter_nodes(options, [diff for pair in pairs for diff in _compare_stacks(*pair)]), secrets, []
 
 

@@ -7,7 +7,7 @@ from pathlib import Path
 from talos_stacks.cli.commands.render import patch_files
 from talos_stacks.cli.configs.compare import running_and_rendered
 from talos_stacks.cli.configs.rendered_configs import PreparedStack, prepare
-from talos_stacks.cli.configs.secrets_file import SECRETS_FILE, format_secrets
+from talos_stacks.cli.configs.secrets_file import BOOTSTRAP_FILE, SECRETS_FILE, format_objects, format_secrets
 from talos_stacks.cli.deployed import state
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, selected_stack
@@ -38,6 +38,9 @@ The Secrets of the manifests are in Kubernetes, but in no machine config. To cha
 ```console
 kubectl apply --server-side --field-manager talos --filename {SECRETS_FILE}
 ```
+"""
+_BOOTSTRAP_HELP = f"""
+`{BOOTSTRAP_FILE}` has the objects that only a new cluster needs. They are in no machine config.
 """
 _PENDING_HELP = """
 The project had changes that were not deployed. The configs of the deployed nodes in `machines/` do not have them, but
@@ -121,6 +124,8 @@ def _files(
     yield "talosconfig", talosconfig(topology.name, ca.crt, client_certificate(ca), endpoints, addresses)
     if secrets := prepared.kubernetes_secrets():
         yield SECRETS_FILE, format_secrets(secrets)
+    if created := prepared.bootstrap_objects():
+        yield BOOTSTRAP_FILE, format_objects(created)
     for name, text in configs.items():
         yield f"machines/{name}.yaml", text
     for node in topology.nodes:
@@ -177,4 +182,5 @@ talosctl gen config {topology.name} {topology.endpoint.url} --with-secrets secre
   --output-types controlplane --output new.yaml \\
   $(printf -- '--config-patch @%s ' patches/{node.name}/*)
 ```
-{_SECRETS_HELP if prepared.plan.secret_manifests else ""}"""
+{_SECRETS_HELP if prepared.plan.secret_manifests else ""}\
+{_BOOTSTRAP_HELP if prepared.plan.bootstrap_manifests else ""}"""

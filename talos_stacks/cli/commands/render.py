@@ -10,7 +10,7 @@ from typing import Any
 
 from talos_stacks.cli.configs.render_output import FINAL, MANIFEST, ORIGINS, SECRETS, Rendering, write
 from talos_stacks.cli.configs.rendered_configs import PreparedStack, prepare
-from talos_stacks.cli.configs.secrets_file import SECRETS_FILE, format_secrets
+from talos_stacks.cli.configs.secrets_file import BOOTSTRAP_FILE, SECRETS_FILE, format_objects, format_secrets
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import (
     Parsers,
@@ -42,6 +42,7 @@ credentials or network access, and the same input always gives the same bytes.
   <node>/final.yaml                  the machine config that the node receives
   <node>/origins.json                the file and line that set each value
   kubernetes-secrets.json            the Secrets of the manifests, which no node receives
+  bootstrap-manifests.json           the objects of manifests.bootstrapOnly, which no node receives
 
 Either everything is written or nothing. Unchanged files are not touched, and obsolete files are
 removed. With --node, the files of other nodes are kept.
@@ -149,6 +150,8 @@ def _render_files(prepared: PreparedStack, options: argparse.Namespace) -> dict[
     files = {MANIFEST: _json(manifest)}
     if objects := prepared.kubernetes_secrets():
         files[SECRETS_FILE] = hide(format_secrets(objects))
+    if created := prepared.bootstrap_objects():
+        files[BOOTSTRAP_FILE] = hide(format_objects(created))
     for node in prepared.nodes(options.node):
         for name, patch in patch_files(prepared.patches(node)):
             files[f"{node.name}/patches/{name}"] = hide(patch.text)

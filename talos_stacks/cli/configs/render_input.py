@@ -1,14 +1,14 @@
 """Read the directories that `render` wrote."""
 
 import json
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
 from talos_stacks.cli.configs.compare import ComparableConfig, with_secret_paths
 from talos_stacks.cli.configs.render_output import FINAL, MANIFEST, ORIGINS, SECRETS
-from talos_stacks.cli.configs.secrets_file import SECRETS_FILE, parse_secrets
+from talos_stacks.cli.configs.secrets_file import BOOTSTRAP_FILE, SECRETS_FILE, parse_secrets
 from talos_stacks.cli.errors import CliError
 from talos_stacks.machineconfig.diff import parse_documents
 from talos_stacks.machineconfig.paths import Documents, all_paths, format_config_path
@@ -31,6 +31,7 @@ class RenderedStack:
     secrets: str
     nodes: Mapping[str, RenderedConfig]
     kubernetes_secrets: Mapping[str, Any] = field(default_factory=dict, repr=False)
+    bootstrap_objects: Sequence[Mapping[str, Any]] = field(default=(), repr=False)
 
     @classmethod
     def empty(cls) -> "RenderedStack":
@@ -60,7 +61,9 @@ def _read_rendering(folder: Path) -> tuple[str, RenderedStack]:
         }
         file = folder / SECRETS_FILE
         objects = parse_secrets(file.read_text(encoding="utf-8")) if file.exists() else {}
-        return str(manifest["stack"]), RenderedStack(secrets, nodes, objects)
+        file = folder / BOOTSTRAP_FILE
+        created = json.loads(file.read_text(encoding="utf-8"))["items"] if file.exists() else ()
+        return str(manifest["stack"]), RenderedStack(secrets, nodes, objects, created)
     except (OSError, ValueError, LookupError, TypeError, RecursionError, ConfigError):
         raise CliError(f"the rendering in {folder} cannot be read; render it again") from None
 

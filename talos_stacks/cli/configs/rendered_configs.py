@@ -4,13 +4,14 @@ import difflib
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.deployed.zones import in_machine_zones
 from talos_stacks.findings import FindingsError, plural
 from talos_stacks.machineconfig import Patch, Plan, PlanError
+from talos_stacks.machineconfig.bootstrap_manifests import bootstrap_objects
 from talos_stacks.machineconfig.generation import argument_sources, generate_args
 from talos_stacks.machineconfig.kubernetes_secrets import Secrets, secret_objects
 from talos_stacks.machineconfig.placeholder import (
@@ -85,6 +86,11 @@ class PreparedStack:
     def kubernetes_secrets(self) -> Secrets:
         """Return the Secrets that are written through the Kubernetes API. Raises FindingsError."""
         return secret_objects(self.plan.secret_manifests, self.values or {})
+
+    def bootstrap_objects(self) -> list[dict[str, Any]]:
+        """Return the objects that only a new cluster gets. Raises FindingsError."""
+        manifests = bootstrap_objects(self.plan.bootstrap_manifests, self.values or {})
+        return [item for objects in manifests.values() for item in objects]
 
     def final(self, node: Node) -> str:
         """Return a node's final machine config. Raises CliError."""

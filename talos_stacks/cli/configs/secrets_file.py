@@ -1,14 +1,15 @@
-"""The file with a stack's Kubernetes Secrets, which `render` and `export` write and `diff` compares."""
+"""The files with the objects that no node gets, which `render` and `export` write. `diff` compares the Secrets."""
 
 import json
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
 from talos_stacks.lifecycle.manifests.spec import changes
-from talos_stacks.machineconfig.kubernetes_secrets import Secrets
+from talos_stacks.machineconfig.kubernetes_secrets import Secrets, secret_key
 
 SECRETS_FILE = "kubernetes-secrets.json"
+BOOTSTRAP_FILE = "bootstrap-manifests.json"
 
 
 @dataclass(frozen=True)
@@ -26,17 +27,23 @@ class SecretDifference:
 
 def format_secrets(secrets: Secrets) -> str:
     """Return the Secrets as a manifest for `kubectl apply`."""
-    return json.dumps({"apiVersion": "v1", "kind": "List", "items": list(secrets.values())}, indent=2) + "\n"
+    return format_objects(secrets.values())
+
+
+def format_objects(objects: Iterable[Mapping[str, Any]]) -> str:
+    """Return the objects as one List."""
+    return json.dumps({"apiVersion": "v1", "kind": "List", "items": list(objects)}, indent=2) + "\n"
 
 
 def parse_secrets(text: str) -> Secrets:
     """Read the result of `format_secrets`. Raises ValueError, LookupError and TypeError."""
-    return {
-        f"{item['metadata'].get('namespace') or 'default'}/{item['metadata']['name']}": item
-        for item in json.loads(text)["items"]
-    }
+    return {secret_key(item): item for item in json.loads(text)["items"]}
 
 
-def diff_secrets(stack: str, old: Mapping[str, Any], new: Mapping[str, Any]) -> list[SecretDifference]:
-    """Compare two versions of a stack's Secrets."""
+def diff_secrets(
+    stack: str, old: Mapping[str, Any], new: Mapping[str, Any], bootstrap_objects: Iterable[Mapping[str, Any]] = ()
+) -> list[SecretDifference]:
+    """Compare two versions of a stack's Secrets. One that is now among the ``bootstrap_objects`` is not removed."""
+    released = {secret_key(item) for item in bootstrap_objects if item.get("kind") == "Secret"} - new.keys()
+    old = {key: secret for key, secret in old.items() if key not in released}
     return [SecretDifference(stack, name, kind) for name, kind in sorted(changes(old, new).items())]

@@ -87,12 +87,7 @@ def _always_empty_patches(plans: Collection[Plan], root: Path) -> Iterator[Findi
     """Report patches that apply to some node but render empty for all. Skipped if any plan is incomplete."""
     if not all(plan.is_complete for plan in plans):
         return
-    used = {
-        patch.source
-        for plan in plans
-        for patches in (*plan.patches.values(), plan.secret_manifests)
-        for patch in patches
-    }
+    used = {patch.source for plan in plans for patches in (*plan.patches.values(), plan.withheld) for patch in patches}
     folders = {
         folder for plan in plans for node in plan.topology.nodes for folder in layer_folders(plan.topology, node)
     }

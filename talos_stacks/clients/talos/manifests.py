@@ -124,12 +124,11 @@ def parse_objects(text: str) -> list[Any] | None:
 def objects_of(text: str) -> list[str]:
     """Return ``Kind namespace/name`` for each object of an inline manifest; nothing if the YAML is invalid."""
     objects = parse_objects(text) or ()
-    return [
-        _display_name(item) for item in objects if isinstance(item, dict) and isinstance(item.get("metadata"), dict)
-    ]
+    return [display_name(item) for item in objects if isinstance(item, dict) and isinstance(item.get("metadata"), dict)]
 
 
-def _display_name(manifest: Mapping[str, Any]) -> str:
+def display_name(manifest: Mapping[str, Any]) -> str:
+    """Return an object's ``Kind namespace/name``."""
     metadata = manifest["metadata"]
     return (
         f"{manifest.get('kind')} {'/'.join(str(metadata[key]) for key in ('namespace', 'name') if metadata.get(key))}"

@@ -8,4 +8,6 @@
 4. Wait for the rollouts of the applied workloads.
 
 The stack's Secrets are in no manifest. They are written before all this (``secrets``), and pruned in step 3.
+
+The manifests that belong to the bootstrap only are created once (``bootstrap``). No step touches them (``released``).
 """

@@ -31,6 +31,8 @@ class Outcome:
     rejected: dict[Reference, str] = field(default_factory=dict)
     fixes: dict[Reference, str] = field(default_factory=dict)
     """The fix for each object that the API server has rejected."""
+    not_found: set[Reference] = field(default_factory=set)
+    """The rejected objects whose kind or namespace does not exist."""
     taken_over: dict[Reference, str] = field(default_factory=dict)
     """The skipped objects, each with the tool that has taken it over."""
     takeovers: list[Takeover] = field(default_factory=list)
@@ -89,6 +91,8 @@ class Applier:
             if resource is None:
                 errors = outcome.waiting if (reference.group, reference.kind) in new_kinds else outcome.rejected
                 errors[reference] = f"Kubernetes has no kind {reference.kind} in {item.object.get('apiVersion')}"
+                if reference in outcome.rejected:
+                    outcome.not_found.add(reference)
                 continue
             try:
                 await self._apply_object(item, resource, outcome)
@@ -96,6 +100,8 @@ class Applier:
                 if error.status is None:
                     raise
                 (outcome.waiting if error.is_transient else outcome.rejected)[reference] = describe_rejection(error)
+                if error.status == HTTPStatus.NOT_FOUND:
+                    outcome.not_found.add(reference)
                 if not error.is_transient:
                     live = await self._read_rejected(resource.path(reference.namespace, reference.name), error)
                     outcome.fixes[reference] = describe_fix(reference, error, item.object, live)

@@ -1,7 +1,7 @@
 """Sync the manifests that the control planes list to Kubernetes. Every retry starts from the live state."""
 
 from collections import defaultdict
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence, Set
 
 from talos_stacks import progress
 from talos_stacks.clients.kubernetes import Client, KubernetesError, inventory, rollouts
@@ -15,6 +15,7 @@ from talos_stacks.lifecycle.manifests.apply import Applier, DesiredObject, Outco
 from talos_stacks.lifecycle.manifests.desired import DesiredManifests, read_desired_manifests, secret_references
 from talos_stacks.lifecycle.manifests.errors import describe_rejection
 from talos_stacks.lifecycle.manifests.prune import Pruner
+from talos_stacks.lifecycle.manifests.released import Released
 from talos_stacks.lifecycle.manifests.spec import STAGED, UNLISTED, Manifests
 from talos_stacks.lifecycle.node.kubernetes_node import operation_context, poll_api
 from talos_stacks.lifecycle.node.spec import NodeRef
@@ -44,6 +45,7 @@ class _Sync:
         self._wait_options = wait_options
         self._listing = DesiredManifests({}, prunes=False)
         self._desired: Mapping[Reference, DesiredObject] = {}
+        self._released: Set[Reference] = set()
         self._outcome = Outcome()
         self._changed: set[Reference] = set()
         self._drift: dict[str, str] = {}
@@ -74,7 +76,10 @@ class _Sync:
 
     async def _apply(self, api: Client) -> str:
         applying = Applier(api, inventory_name=self._listing.inventory_name)
-        self._desired = await applying.resolve(self._listing.manifests, self._secrets)
+        released = await Released.read(api, self._manifests, self._listing)
+        await released.leave_inventories(api)
+        self._released = released.references
+        self._desired = await applying.resolve(released.others, self._secrets)
         if self._listing.prunes:
             # Update the inventory first, so that an interrupted update leaves no untracked object.
             known = {item.reference for item in self._desired.values() if item.resource}
@@ -88,7 +93,8 @@ class _Sync:
         return "" if self._outcome.rejected else format_reasons(self._outcome.waiting)
 
     def _pruner(self, api: Client) -> Pruner:
-        return Pruner(api, Objects(api), {*self._desired, *self._secrets}, self._listing.pruned_inventories)
+        kept = {*self._desired, *self._secrets, *self._released}
+        return Pruner(api, Objects(api), kept, self._listing.pruned_inventories)
 
     async def _prune(self, api: Client) -> str:
         unlisted = await self._pruner(api).run()

@@ -4,19 +4,24 @@ They have an inventory of their own, because `talosctl upgrade-k8s` deletes what
 manifest. It stops at an object that is annotated with another inventory (go-kubernetes, ssa/apply.go).
 """
 
+import json
+from collections import defaultdict
 from collections.abc import Mapping
 
 from talos_stacks import progress
 from talos_stacks.clients.kubernetes import Client, inventory, managers
 from talos_stacks.clients.kubernetes.objects import Object, Objects, Reference
-from talos_stacks.clients.talos import Credentials
+from talos_stacks.clients.talos import Credentials, TalosError
+from talos_stacks.clients.talos.manifests import name_of
 from talos_stacks.clients.talos.pool import ClientPool, has_talos
+from talos_stacks.findings import join_names
 from talos_stacks.health.polling import Report, WaitOptions
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.manifests.apply import Applier, DesiredObject, Outcome
 from talos_stacks.lifecycle.manifests.desired import DesiredManifests, read_desired_manifests
 from talos_stacks.lifecycle.manifests.run import MANUAL, format_reasons, retry_with_api
 from talos_stacks.lifecycle.manifests.spec import Manifests, Secrets
+from talos_stacks.lifecycle.manifests.takeover import HANDOVER, Takeover, find_takeovers
 from talos_stacks.lifecycle.node.kubernetes_node import operation_context
 
 _NO_NAMESPACE = "is not written, because its namespace does not exist yet"
@@ -28,6 +33,25 @@ async def write_secrets(secrets: Secrets, credentials: Credentials, report: Repo
         return await _Writer(secrets, client_pool, wait_options).run()
 
 
+async def find_removed_secrets(
+    secrets: Secrets, applier: Applier, client_pool: ClientPool
+) -> dict[Reference, Takeover]:
+    """Return the missing Secrets whose manifest another tool has taken over. Raises KubernetesError and TalosError."""
+    manifests: defaultdict[str, list[Object]] = defaultdict(list)
+    for key, manifest in (secrets.origins or {}).items():
+        manifests[manifest].append(json.loads(secrets.texts[key]))
+    own = await applier.resolve(manifests)
+    paths = (f"/api/v1/namespaces/{reference.namespace}/secrets/{reference.name}" for reference in own)
+    if all([await applier.objects.get(path) for path in paths]):
+        return {}
+    if node := next(filter(has_talos, secrets.control_planes), None):
+        for manifest, objects in (await (await client_pool.client(node)).manifests()).items():
+            if name_of(manifest) in manifests:
+                manifests[name_of(manifest)] += objects
+    takeovers = await find_takeovers(applier.objects, (await applier.resolve(manifests)).values())
+    return {reference: takeover for takeover in takeovers for reference in takeover.missing if reference in own}
+
+
 class _Writer:
     """Writes the Secrets of one cluster, and holds the results of its latest attempt."""
 
@@ -37,6 +61,7 @@ class _Writer:
         self._wait_options = wait_options
         self._outcome = Outcome()
         self._postponed: list[Reference] = []
+        self._removed: dict[Reference, Takeover] = {}
 
     async def run(self) -> dict[str, str]:
         control_planes, report = self._secrets.control_planes, self._wait_options.report
@@ -49,6 +74,9 @@ class _Writer:
                     "", f"{reference}: skipped, because {by} took it over; remove it or take it back ({MANUAL})"
                 )
             )
+        for reference, takeover in self._removed.items():
+            reason = f"manifest {takeover.manifest} is taken over by {join_names(takeover.tools)}"
+            report(progress.notice("", f"{reference}: not created, because {reason} ({HANDOVER})"))
         if self._outcome.rejected:
             raise OperationError(self._outcome.describe_rejections())
         for reference in self._postponed:
@@ -57,7 +85,11 @@ class _Writer:
 
     async def _write(self, api: Client) -> str:
         applying = Applier(api, inventory_name=inventory.SECRETS)
-        desired = await applying.resolve({"": self._secrets.objects})
+        try:
+            self._removed = await find_removed_secrets(self._secrets, applying, self._client_pool)
+        except TalosError as error:
+            return error.message
+        desired = await applying.resolve({"": self._secrets.objects}, self._removed)
         await inventory.move(api, desired.keys(), source=inventory.NAME, target=inventory.SECRETS)
         self._postponed = await self._create_namespaces(api, desired)
         self._outcome = await applying.run({key: item for key, item in desired.items() if key not in self._postponed})

@@ -1,4 +1,4 @@
-"""Inputs of the Manifests and ManifestSecrets resources, and how they are compared with the state."""
+"""Inputs of the resources that write manifests, and how they are compared with the state."""
 
 import json
 from collections.abc import Mapping, Sequence
@@ -13,6 +13,7 @@ from talos_stacks.lifecycle.provider.unknown import UNKNOWN
 ADDED, CHANGED, REMOVED = "added", "changed", "removed"
 # Descriptions in the ``drift`` output, of an object and of a node.
 UNLISTED = "is no longer in any manifest and will be deleted"
+INVENTORIED = "belongs to the bootstrap only and will leave the inventory, but not the cluster"
 STAGED = "has different manifests staged for its next boot"
 HELD = "held"
 """The property with the held nodes."""
@@ -31,6 +32,7 @@ class Manifests(ResourceInputs):
         settings: The digest of the settings that Talos builds its own manifests from.
         cluster_exists: Whether the cluster was bootstrapped before this update.
         held: The held nodes. A DaemonSet's rolling update can stop at one that is dead.
+        released: The manifests that belong to the bootstrap only, each as a JSON list of its objects' identities.
     """
 
     control_planes: tuple[NodeRef, ...] = field(metadata=CONTROL_PLANES)
@@ -41,6 +43,12 @@ class Manifests(ResourceInputs):
     settings: str = field(default="", repr=False, metadata=wire("settings", str))
     cluster_exists: bool = field(default=True, metadata=wire("living", bool))
     held: Sequence[str] = field(default=(), metadata=wire(HELD, list, optional=True))
+    released: Mapping[str, str] | None = field(default=None, metadata=wire("released", dict, optional=True))
+
+    @property
+    def released_objects(self) -> dict[str, list[Mapping[str, Any]]]:
+        """The kind and name of each object in ``released``, by manifest."""
+        return {name: json.loads(text) for name, text in (self.released or {}).items()}
 
     @property
     def names(self) -> frozenset[str]:
@@ -50,12 +58,16 @@ class Manifests(ResourceInputs):
 
 @dataclass(frozen=True)
 class Secrets(ResourceInputs):
-    """The Secrets to write by ``namespace/name``, and the list of their Namespaces. Both are JSON."""
+    """The Secrets to write by ``namespace/name``, and the list of their Namespaces. Both are JSON.
+
+    ``origins`` has the manifest that a Secret was split from, if there is one.
+    """
 
     control_planes: tuple[NodeRef, ...] = field(metadata=CONTROL_PLANES)
     texts: Mapping[str, str] = field(repr=False, metadata=wire("secrets", dict))
     namespaces_text: str = field(repr=False, metadata=wire("namespaces", str))
     timeout: float = field(metadata=wire_seconds("timeout"))
+    origins: Mapping[str, str] | None = field(default=None, metadata=wire("origins", dict, optional=True))
 
     @property
     def objects(self) -> list[Mapping[str, Any]]:
@@ -68,11 +80,36 @@ class Secrets(ResourceInputs):
         return list(json.loads(self.namespaces_text))
 
 
+@dataclass(frozen=True)
+class BootstrapManifests(ResourceInputs):
+    """The manifests that belong to the bootstrap only.
+
+    Attributes:
+        control_planes: The node on which etcd was bootstrapped.
+        names: The charts and folders.
+        texts: The JSON list of each manifest's objects.
+        is_new: Whether the cluster started with an empty etcd, and its first update has not finished.
+        timeout: The seconds to wait for the objects.
+    """
+
+    control_planes: tuple[NodeRef, ...] = field(metadata=CONTROL_PLANES)
+    names: Sequence[str] = field(metadata=wire("names", list))
+    texts: Mapping[str, str] = field(repr=False, metadata=wire("manifests", dict))
+    is_new: bool = field(metadata=wire("isNew", bool))
+    timeout: float = field(metadata=wire_seconds("timeout"))
+
+    @property
+    def objects(self) -> dict[str, list[Mapping[str, Any]]]:
+        """The objects by manifest."""
+        return {name: json.loads(text) for name, text in sorted(self.texts.items())}
+
+
 _COMPARED = ("talos", "settings", "secrets")
 
 failures = partial(check_inputs, kinds=Manifests.property_types(), resource="Manifests")
 """Yields the property and the reason for each invalid input."""
 secrets_failures = partial(check_inputs, kinds=Secrets.property_types(), resource="ManifestSecrets")
+bootstrap_failures = partial(check_inputs, kinds=BootstrapManifests.property_types(), resource="BootstrapManifests")
 
 
 def changed(state: Mapping[str, Any], inputs: Mapping[str, Any]) -> dict[str, str]:

@@ -18,7 +18,9 @@ from talos_stacks.lifecycle.kubernetes_upgrade.spec import KubernetesTarget, Nod
 from talos_stacks.lifecycle.manifests.apply import Applier, Outcome
 from talos_stacks.lifecycle.manifests.desired import read_desired_manifests, secret_references
 from talos_stacks.lifecycle.manifests.prune import Pruner
-from talos_stacks.lifecycle.manifests.spec import STAGED, UNLISTED, Manifests, Secrets
+from talos_stacks.lifecycle.manifests.released import Released
+from talos_stacks.lifecycle.manifests.secrets import find_removed_secrets
+from talos_stacks.lifecycle.manifests.spec import INVENTORIED, STAGED, UNLISTED, Manifests, Secrets
 from talos_stacks.lifecycle.node.etcd_member import EtcdMembership
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode, ready_api
 from talos_stacks.lifecycle.node.spec import MAINTENANCE, NodeRef
@@ -127,9 +129,12 @@ async def manifests(spec: Manifests, credentials: Credentials) -> dict[str, Any]
             if desired.manifests:
                 api = await ready_api(client_pool, control_planes, control_planes[-1], QUICK_PROBE)
                 applying = Applier(api, inventory_name=desired.inventory_name, dry_run=True)
-                resolved = await applying.resolve(desired.manifests, written)
+                released = await Released.read(api, spec, desired)
+                drift |= dict.fromkeys(map(str, released.inventoried), INVENTORIED)
+                resolved = await applying.resolve(released.others, written)
                 drift |= _drift(await applying.run(resolved))
-                pruner = Pruner(api, applying.objects, {*resolved, *written}, desired.pruned_inventories)
+                kept = {*resolved, *written, *released.references}
+                pruner = Pruner(api, applying.objects, kept, desired.pruned_inventories)
                 drift |= dict.fromkeys(map(str, await pruner.dry_run()), UNLISTED)
     except (NotReady, TalosError, CredentialsError, KubernetesError):
         return {}
@@ -142,7 +147,8 @@ async def secrets(spec: Secrets, credentials: Credentials) -> dict[str, Any]:
         async with QUICK_PROBE.client_pool(credentials) as client_pool:
             api = await ready_api(client_pool, spec.control_planes, spec.control_planes[-1], QUICK_PROBE)
             applying = Applier(api, inventory_name=inventory.SECRETS, dry_run=True)
-            resolved = await applying.resolve({"": spec.objects})
+            removed = await find_removed_secrets(spec, applying, client_pool)
+            resolved = await applying.resolve({"": spec.objects}, removed)
             untracked = resolved.keys() - await inventory.read(api, inventory.SECRETS)  # as in an older etcd snapshot
             drift = dict.fromkeys(map(str, untracked), "is not in the inventory") | _drift(await applying.run(resolved))
     except (NotReady, TalosError, CredentialsError, KubernetesError):

@@ -8,6 +8,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
 from talos_stacks.clients.kubernetes import Client, KubernetesError, nodes, pods
+from talos_stacks.clients.kubernetes.objects import Object
 from talos_stacks.clients.talos import Credentials, NotReady, TalosError, address_map
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.findings import join_names
@@ -31,13 +32,18 @@ _MAX_PODS = 3
 _MAX_NAMES = 5
 
 
-async def wait_until_usable(topology: Topology, credentials: Credentials, wait_options: WaitOptions) -> None:
-    """Wait for the Nodes, and then for the endpoint. Raises NotReady, which names the pods that fail."""
+async def wait_until_usable(
+    topology: Topology, credentials: Credentials, wait_options: WaitOptions, unlisted: Sequence[Object] = ()
+) -> None:
+    """Wait for the Nodes, and then for the endpoint. Raises NotReady, which names the pods that fail.
+
+    ``unlisted`` has the stack's objects that are in none of Talos's manifests.
+    """
     if is_skipped():
         warn(wait_options.report, f"not waiting for the Nodes or the endpoint, because {SKIP} is set")
         return
     async with wait_options.client_pool(credentials) as client_pool:
-        gate = _NodeGate(topology, client_pool)
+        gate = _NodeGate(topology, client_pool, unlisted)
         control_planes = [NodeRef.of(node) for node in topology.controlplanes]
         found = await poll_api(client_pool, control_planes, control_planes[0], wait_options, gate.poll)
         if uninitialized := [name for name, node in found.items() if not node.is_initialized]:
@@ -60,8 +66,9 @@ async def warn_unless_usable(topology: Topology, credentials: Credentials, wait_
 class _NodeGate:
     """Compares the Nodes with what the manifests install."""
 
-    def __init__(self, topology: Topology, client_pool: ClientPool) -> None:
+    def __init__(self, topology: Topology, client_pool: ClientPool, unlisted: Sequence[Object] = ()) -> None:
         self._topology = topology
+        self._unlisted = unlisted
         self._client_pool = client_pool
         self._addons: NodeAddons | None = None
         self._registers: dict[str, bool] = {}
@@ -103,7 +110,7 @@ class _NodeGate:
     async def _read_addons(self) -> NodeAddons:
         if self._addons is None:
             client = await self._client_pool.client(self._topology.bootstrap)
-            objects = []
+            objects = list(self._unlisted)
             for manifest in (await client.manifests()).values():
                 objects += manifest
             self._addons = NodeAddons.of(objects)

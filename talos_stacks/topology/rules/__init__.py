@@ -120,6 +120,7 @@ RULES: tuple[Rule[Topology], ...] = (
     Rule(talos_access.check_reachable_api, warning=True),
     Rule(talos_access.check_after_migration),
     Rule(manifests.check_folder_names, reads=(("name",),)),
+    Rule(manifests.check_bootstrap_only, reads=(("manifests", "charts", "*"), ("manifests", "folders", "*"))),
     Rule(manifests.check_chart_secrets),
     Rule(manifests.check_pod_security_conflicts),
     Rule(manifests.check_pod_security_namespace),

@@ -3,7 +3,7 @@
 import re
 from collections.abc import Iterator
 
-from talos_stacks.findings import NOTHING, Finding
+from talos_stacks.findings import NOTHING, Finding, nearest
 from talos_stacks.topology.manifests import BUILT_IN_NAMESPACES, INSTALLERS, SECRET_REFERENCE, iter_strings
 from talos_stacks.topology.topology import Topology
 
@@ -14,6 +14,18 @@ def check_folder_names(topology: Topology) -> Iterator[Finding]:
         if folder == topology.name:
             message = "is the directory that this cluster's charts are rendered into"
             yield Finding.at(("manifests", "folders", index), folder, message, "use another name")
+
+
+def check_bootstrap_only(topology: Topology) -> Iterator[Finding]:
+    """Require each name in `bootstrapOnly` to be a chart or a folder."""
+    manifests = topology.manifests
+    known = {*manifests.charts, *manifests.folders}
+    for index, name in enumerate(manifests.bootstrap_only):
+        if name not in known:
+            suggestion = nearest(name, known)
+            hint = f'did you mean "{suggestion}"?' if suggestion else "add it there, or remove it here"
+            message = "is in neither manifests.charts nor manifests.folders"
+            yield Finding.at(("manifests", "bootstrapOnly", index), name, message, hint)
 
 
 def check_chart_secrets(topology: Topology) -> Iterator[Finding]:

@@ -101,7 +101,7 @@ _CLUSTER = _keys(
     ),
     kubelet=_keys(servingCertificates=_keys("approver metricsServer")),
     manifests=_keys(
-        "folders",
+        "folders bootstrapOnly",
         # A preview reads the rendered charts in patches/. It neither downloads them nor runs Helm.
         charts={ANY_NAME: _keys("repository chart version digest namespace podSecurity apiVersions hooks values")},
         gitops=_keys("tool repository path revision knownHosts prune"),

@@ -37,6 +37,14 @@ async def test_preview_lists_changed_manifests_and_pruned_objects(logged):
     ]
 
 
+async def test_handover_is_not_reported_as_a_deletion(logged):
+    secret = '[{"kind": "Secret", "metadata": {"name": "key"}}]'
+    old = {"talos": TALOS, "manifests": {"a": CONFIG_MAP}, "secrets": ["default/key"]}
+    new = {"talos": TALOS, "manifests": {}, "released": {"a": secret}}
+    await _report(SimpleNamespace(old_inputs=old, new_inputs=new, old_outputs=old))
+    assert logged == ["manifest a: leaves the machine config; its objects stay in Kubernetes as they are"]
+
+
 async def test_objects_from_before_talos_1_13_are_reported_as_kept(logged):
     await report({"b": CONFIG_MAP}, {}, old_talos="v1.12.4")
     reason = "Talos before 1.13 kept no inventory, so this stays in Kubernetes"

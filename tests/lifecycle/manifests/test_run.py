@@ -1,5 +1,6 @@
 """Syncing manifests from the control planes' lists to Kubernetes, and the cases in which nothing may be pruned."""
 
+import copy
 import json
 from dataclasses import dataclass, field, replace
 from types import SimpleNamespace
@@ -15,13 +16,16 @@ from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.health.conditions import API_RESPONDS, KUBELET, Condition, Unmet
 from talos_stacks.health.polling import Backoff
 from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.lifecycle.manifests.bootstrap import create_bootstrap_objects
 from talos_stacks.lifecycle.manifests.run import sync_manifests
 from talos_stacks.lifecycle.manifests.secrets import write_secrets
-from talos_stacks.lifecycle.manifests.spec import Manifests, Secrets
+from talos_stacks.lifecycle.manifests.spec import INVENTORIED, BootstrapManifests, Manifests, Secrets
 from talos_stacks.lifecycle.manifests.survey import UNCHECKED, describe_takeovers
 from talos_stacks.lifecycle.node.kubernetes_node import ready_api
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.provider import refresh
+from talos_stacks.lifecycle.provider.resources.base import Call
+from talos_stacks.lifecycle.provider.resources.bootstrap_manifests import BootstrapManifestsResource
 from tests.clients.kubernetes.store import Json, Store
 
 MAPS = "/api/v1/namespaces/default/configmaps"
@@ -78,6 +82,7 @@ class Cluster:
     control_planes: dict[str, ControlPlane]
     messages: list[str] = field(default_factory=list)
     secrets: tuple[str, ...] = ()
+    released: dict[str, str] | None = None
 
     @property
     def manifests(self) -> Manifests:
@@ -87,6 +92,7 @@ class Cluster:
             {"own": "", "old": ""},
             timeout=60,
             secrets=self.secrets,
+            released=self.released,
         )
 
     async def sync(self, *, prunes: bool = True) -> dict[str, str]:
@@ -362,6 +368,76 @@ async def test_refresh_finds_a_secret_that_a_restore_has_lost(cluster: Cluster) 
     assert await refresh.secrets(secrets(cluster), NO_CREDENTIALS) == {"drift": None}
     del cluster.store.objects[SECRET]
     assert await refresh.secrets(secrets(cluster), NO_CREDENTIALS) == {"drift": {"Secret web/key": "is missing"}}
+
+
+async def test_missing_secret_of_a_taken_over_manifest_is_not_written(cluster: Cluster) -> None:
+    spec = replace(secrets(cluster, NAMESPACE), origins={"web/key": "own"})
+    cluster.store.put(f"{MAPS}/own", "ConfigMap", metadata=FLUX)
+    await write_secrets(spec, NO_CREDENTIALS, cluster.messages.append)
+    assert SECRET not in cluster.store.objects and "own is taken over by Flux" in cluster.messages[-1]
+    assert await refresh.secrets(spec, NO_CREDENTIALS) == {"drift": None}
+    cluster.store.put(f"{MAPS}/own", "ConfigMap", "talos")
+    await write_secrets(spec, NO_CREDENTIALS, cluster.messages.append)
+    assert SECRET in cluster.store.objects
+
+
+async def test_released_objects_are_neither_changed_nor_pruned_nor_recreated(cluster: Cluster) -> None:
+    node, objects = cluster.control_planes["cp1"], cluster.store.objects
+    node.lists["99-own"] = [config_map("own", a="b"), config_map("removed")]
+    await write(cluster, NAMESPACE)
+    await cluster.sync()
+    snapshot = copy.deepcopy(objects[INVENTORY])
+    del objects[f"{MAPS}/removed"]
+    objects[f"{MAPS}/own"]["data"] = {"a": "newer"}
+    cluster.secrets, cluster.released = (), {"own": json.dumps([*node.lists["99-own"], secret("")])}
+
+    node.staged = ["other"]
+    await cluster.sync()
+    assert objects[INVENTORY] == snapshot  # or else Talos would create the removed object at the next boot
+
+    cluster.control_planes["cp1"] = ControlPlane(BUILT_IN)
+    for _ in ("the handover", "a restore of etcd"):
+        objects[INVENTORY] = copy.deepcopy(snapshot)
+        drift = (await refresh.manifests(cluster.manifests, NO_CREDENTIALS))["drift"]
+        assert set(drift.values()) == {INVENTORIED}
+        assert await cluster.sync() == {} and objects[INVENTORY]["data"] == {}
+    cluster.released = None
+    await cluster.sync()
+    assert config_maps(cluster) == {"own"} and objects[f"{MAPS}/own"]["data"] == {"a": "newer"} and SECRET in objects
+
+
+def bootstrap_only(cluster: Cluster, *objects: Json, is_new: bool = True) -> BootstrapManifests:
+    return BootstrapManifests(cluster.manifests.control_planes, ["cni"], {"cni": json.dumps(objects)}, is_new, 60)
+
+
+async def test_bootstrap_objects_enter_no_inventory_and_are_left_to_their_new_owner(cluster: Cluster) -> None:
+    spec, objects = bootstrap_only(cluster, config_map("agent"), config_map("proxy")), cluster.store.objects
+    await create_bootstrap_objects(spec, NO_CREDENTIALS, cluster.messages.append)
+    assert cluster.store.calls == [f"PATCH {MAPS}/agent", f"PATCH {MAPS}/proxy"]
+    assert inventory.owner(objects[f"{MAPS}/agent"]) == ""
+    del objects[f"{MAPS}/proxy"]
+    objects[f"{MAPS}/agent"]["metadata"] |= FLUX
+    await create_bootstrap_objects(spec, NO_CREDENTIALS, cluster.messages.append)
+    assert len(cluster.store.calls) == 2
+
+
+async def test_bootstrap_objects_wait_for_an_unknown_kind_but_not_after_a_rejection(cluster: Cluster) -> None:
+    custom = {"apiVersion": "example.net/v1", "kind": "Pool", "metadata": {"name": "x"}}
+    spec = bootstrap_only(cluster, custom, config_map("agent"))
+    with pytest.raises(OperationError, match=r"waited .* Kubernetes has no kind Pool"):
+        await create_bootstrap_objects(spec, NO_CREDENTIALS, cluster.messages.append)
+    cluster.store.fixed.add(f"{MAPS}/agent")
+    with pytest.raises(OperationError, match=r"^ConfigMap default/agent of manifest cni: .* immutable"):
+        await create_bootstrap_objects(spec, NO_CREDENTIALS, cluster.messages.append)
+
+
+@pytest.mark.parametrize("is_new", [True, False])
+async def test_bootstrap_objects_change_only_during_the_first_update(cluster: Cluster, is_new: bool) -> None:
+    resource, state = BootstrapManifestsResource(), bootstrap_only(cluster).properties()
+    inputs = bootstrap_only(cluster, config_map("agent"), is_new=is_new).properties()
+    assert resource.diff(state, inputs).changes is is_new
+    await resource.update(state, inputs, Call(lambda: NO_CREDENTIALS, cluster.messages.append))
+    assert ("agent" in config_maps(cluster)) is is_new
 
 
 async def test_rejected_secret_is_named_without_its_value(cluster: Cluster) -> None:

@@ -1,6 +1,7 @@
 """A new cluster passes its last gate only if it can run pods, as far as the stack installs what that takes."""
 
 import uuid
+from functools import partial
 
 import pytest
 import yaml
@@ -183,6 +184,9 @@ async def test_real_kubernetes_waits_for_what_the_manifests_install(cluster):
     await cluster.start(NO_CNI, CLOUD, worker=[CLOUD], platform="scaleway", zone="fr-par-1")
     await cluster.gate()
     assert cluster.has_warned("until you install a cloud controller manager")
+
+    bootstrap_only = partial(wait_until_usable, unlisted=[CONTROLLER, cni()])
+    await cluster.fails_with("the cloud controller manager has not initialized", run=bootstrap_only)
 
     controller = [CONTROLLER, *yaml.safe_load_all((SCALEWAY / "rights.yaml").read_text())]
     await cluster.install(*controller, cni(nodeSelector={"kubernetes.io/hostname": "cp1"}))

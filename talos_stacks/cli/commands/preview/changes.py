@@ -36,7 +36,7 @@ from talos_stacks.topology import Node
 
 _RELEASE, _KUBERNETES, _APPLY, _MANIFESTS = "Release", "Kubernetes", "ConfigurationApply", "Manifests"
 _SECRETS, _TALOS_ACCESS = "ManifestSecrets", "TalosAccess"
-_MEMBERSHIP = "Membership"
+_MEMBERSHIP, _BOOTSTRAP_MANIFESTS = "Membership", "BootstrapManifests"
 
 
 @dataclass(frozen=True)
@@ -122,7 +122,7 @@ class Preview:
             tuple(step.name for step in applies if step.op == "create"),
             tuple(step.name for step in applies if step.op == "replace"),
             tuple(sorted(leaving)),
-            manifests=any(step.kind in (_MANIFESTS, _SECRETS) for step in digest.steps),
+            manifests=any(step.kind in (_MANIFESTS, _SECRETS, _BOOTSTRAP_MANIFESTS) for step in digest.steps),
             resources=tuple(step for step in digest.steps if step.package not in tokens.NODE_PACKAGES),
             changes_own_manifests=any(map(_changes_own_manifests, digest.steps)),
             notes=digest.notes,
@@ -416,7 +416,7 @@ def _rows(
 
 
 def _changes_own_manifests(step: Step) -> bool:
-    return step.kind == _SECRETS or (
+    return step.kind in (_SECRETS, _BOOTSTRAP_MANIFESTS) or (
         step.kind == _MANIFESTS and not {"talos", "settings"}.issuperset(step.diff_reasons)
     )
 

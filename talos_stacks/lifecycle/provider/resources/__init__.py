@@ -4,6 +4,7 @@ from collections.abc import Mapping
 
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.provider.resources.base import Resource
+from talos_stacks.lifecycle.provider.resources.bootstrap_manifests import BootstrapManifestsResource
 from talos_stacks.lifecycle.provider.resources.departure import DepartureResource
 from talos_stacks.lifecycle.provider.resources.guard import GuardResource
 from talos_stacks.lifecycle.provider.resources.image_file import ImageFileResource
@@ -19,6 +20,7 @@ from talos_stacks.lifecycle.provider.resources.talos_access import TalosAccessRe
 from talos_stacks.pulumi_state import tokens
 
 RESOURCES: Mapping[str, Resource] = {
+    tokens.BOOTSTRAP_MANIFESTS: BootstrapManifestsResource(),
     tokens.DEPARTURE: DepartureResource(),
     tokens.GUARD: GuardResource(),
     tokens.IMAGE_FILE: ImageFileResource(),

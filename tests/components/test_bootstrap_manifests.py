@@ -1,0 +1,78 @@
+"""Which cluster gets the objects of manifests.bootstrapOnly, and which handovers are rejected."""
+
+import json
+from types import SimpleNamespace
+from unittest.mock import AsyncMock
+
+import pulumi
+import pytest
+from talos_stacks.components.bring_up import _Children
+from talos_stacks.components.changes.bootstrap_only import check_handover
+from talos_stacks.components.changes.change import StackChange
+
+from talos_stacks.deployed.state import AppliedConfig, DeployedState
+from talos_stacks.lifecycle.manifests.spec import bootstrap_failures
+from talos_stacks.machineconfig import make_plan
+from talos_stacks.machineconfig.final_config import build_final_config
+from tests.components.mocked import plain, run_program, standard_program
+from tests.machineconfig.stacks import BARE_METAL, PATCHES, raw
+
+FOLDER = "runtime-classes"
+MARKED = {"folders": [FOLDER], "bootstrapOnly": [FOLDER]}
+RESOURCE = ("BootstrapManifests", "bootstrap-manifests")
+
+
+def test_new_cluster_gets_the_objects_after_the_bootstrap_and_before_its_last_gate():
+    monitor = run_program(
+        standard_program, config={"talos-stacks:cluster": raw(**BARE_METAL | {"manifests": MARKED})}, preview=True
+    )
+    inputs = plain(monitor.registered[RESOURCE])
+    assert list(bootstrap_failures(inputs)) == [] and inputs["isNew"] is True
+    assert json.loads(inputs["manifests"][f"{FOLDER}-kata"])[0]["kind"] == "RuntimeClass"
+    assert [urn.rpartition("::")[2] for urn in monitor.requests[RESOURCE].dependencies] == ["bootstrap"]
+    assert any(urn.endswith(RESOURCE[1]) for urn in monitor.requests["Kubeconfig", "kubeconfig"].dependencies)
+    sync = plain(monitor.registered["Manifests", "manifests"])
+    assert set(sync["released"]) == {f"{FOLDER}-gvisor", f"{FOLDER}-kata"}
+
+
+@pytest.mark.parametrize(
+    ("state", "import_from", "recovery", "etcd_exists", "expected"),
+    [
+        pytest.param({}, None, None, None, True, id="new"),
+        pytest.param({"is_bootstrapped": True}, None, None, True, True, id="interrupted"),
+        pytest.param({"is_bootstrapped": True, "kubeconfig": ("urn", "url")}, None, None, True, False, id="finished"),
+        pytest.param({}, "secrets.yaml", None, False, True, id="rebuilt with its secrets"),
+        pytest.param({"is_bootstrapped": True, "is_new": True}, "secrets.yaml", None, True, True, id="rebuild resumed"),
+        pytest.param({}, "secrets.yaml", None, True, False, id="imported"),
+        pytest.param({"is_bootstrapped": True}, "secrets.yaml", None, True, False, id="import resumed"),
+        pytest.param({}, "secrets.yaml", "snapshot", False, False, id="from a snapshot"),
+        pytest.param({"is_bootstrapped": True, "is_migrated": True}, None, None, True, False, id="from kubeadm"),
+    ],
+)
+async def test_only_a_cluster_that_starts_empty_is_new(state, import_from, recovery, etcd_exists, expected):
+    args = SimpleNamespace(
+        topology=SimpleNamespace(secrets=SimpleNamespace(import_from=import_from)),
+        recovery=recovery,
+        rollout=SimpleNamespace(etcd_exists=AsyncMock(return_value=etcd_exists)),
+    )
+    children = SimpleNamespace(_args=args, _deployed=DeployedState(**state))
+    result = _Children._is_new_cluster(children, pulumi.Output.from_input("id"))
+    assert await pulumi.Output.from_input(result).future() is expected
+
+
+def handover_errors(edit=lambda text: text, *, hold=False):
+    before = make_plan(raw(manifests={"folders": [FOLDER]}), patches=PATCHES)
+    node = before.topology.controlplanes[0]
+    text = edit(build_final_config(before.topology, node, before.patches[node.name]).text)
+    plan = make_plan(raw(manifests=MARKED), patches=PATCHES)
+    change = StackChange(DeployedState(), plan, None)
+    vars(change)["existing_nodes"] = [(AppliedConfig("urn", "", text), node.model_copy(update={"hold": hold}))]
+    return list(map(str, check_handover(change)))
+
+
+def test_handover_is_rejected_if_it_drops_an_object_or_a_held_control_plane_keeps_it():
+    assert handover_errors() == []
+    (dropped,) = handover_errors(lambda text: text.replace("kind: RuntimeClass", "kind: Older"))
+    assert f"{FOLDER}-kata" in dropped and "would be deleted" in dropped
+    (held,) = handover_errors(hold=True)
+    assert "once cp1 is no longer held" in held
