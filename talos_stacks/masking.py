@@ -33,6 +33,10 @@ _CREDENTIAL_PATTERNS = (
     re.compile(r"^[a-z0-9]{6}\.([a-z0-9]{16})$"),
 )
 """The credential in a line of YAML, JSON or variables, in a Proxmox VE API token, and in a bootstrap token."""
+_STRUCTURE = re.compile(r"-----|.*:$|(?:- )?(?:apiVersion|kind|name|namespace|type): ")
+"""The lines that a secret shares with public files: the frame of PEM, a section of YAML, and a Kubernetes header."""
+_OWN_NAME = "talos-stacks"
+"""A likely user name for a BMC. Masking it would break every command in a hint, and the marker of a comment."""
 _GO_JSON = str.maketrans({character: f"\\u{ord(character):04x}" for character in "<>&"})
 _JINJA_HTML = str.maketrans({"&": "&amp;", "<": "&lt;", ">": "&gt;", '"': "&#34;", "'": "&#39;"})
 
@@ -153,11 +157,11 @@ def _parts(value: str) -> set[str]:
     for text in texts:
         parts.add(" ".join(text.split()))
         for line in map(str.strip, text.splitlines()):
-            if not line.startswith("-----") and not line.endswith(":"):  # the frame of PEM, and a section of YAML
+            if not _STRUCTURE.match(line):
                 parts.add(line)
             if not line.startswith("#"):  # an age identity names its public key in a comment
                 parts.update(match[1] for pattern in _CREDENTIAL_PATTERNS for match in pattern.finditer(line))
-    return {part for part in parts if len(part) >= MIN_LENGTH}
+    return {part for part in parts if len(part) >= MIN_LENGTH and part != _OWN_NAME}
 
 
 def _spellings(text: str) -> Iterator[str]:

@@ -21,12 +21,21 @@ EXEMPT = {
     "talos_stacks/simulator/lab/plugins.py",
 }
 """The modules that define or install the aliases, and a generator that only developers run."""
+ALLOWED = {
+    "talos_stacks/cli/commands/import_/pulumi.py": "`pulumi refresh` and `pulumi up`",
+    "talos_stacks/cli/commands/import_/tofu.py": "`pulumi stack export",
+    "talos_stacks/cli/commands/new/requirements.py": "make setup",
+    "talos_stacks/cli/commands/update/missing_fixes.py": "make setup",
+    "talos_stacks/pulumi_cli/downloads.py": "make setup",
+}
+"""The commands for another Pulumi program, and the one that installs a project's own talos-stacks."""
 TEMPLATES = ("talos_stacks/**/*.j2", "talos_stacks/cli/commands/new/project/*.md", "patches/**/*.*")
 STACK_FILES = ("Pulumi.*.yaml", "docs/examples/*/Pulumi.*.yaml")
 
 
 def test_messages_advise_only_talos_stacks() -> None:
-    found = [str(text) for text in source_strings() if text.file not in EXEMPT and ADVICE.search(text.text)]
+    texts = (text for text in source_strings() if text.file not in EXEMPT)
+    found = [str(text) for text in texts if ADVICE.search(text.text.replace(ALLOWED.get(text.file, ""), ""))]
     assert found == []
 
 

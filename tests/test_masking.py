@@ -171,3 +171,9 @@ def test_provider_masks_its_credentials_in_errors(kind):
     with pytest.raises(kind):
         asyncio.run(_plain_errors(fail(), context))
     assert context.abort.call_args.args[1] == f"region-one has rejected {MASK} and {MASK}"
+
+
+def test_text_that_public_output_shares_with_a_secret_is_not_masked():
+    add_secrets(["talos-stacks", "apiVersion: v1\nkind: Config\nusers:\n- name: administrator\n  note: canary-0f3c"])
+    public = "run `talos-stacks up`\napiVersion: v1alpha1\nkind: ConfigMap\n- name: administrator"
+    assert mask(f"{public}\nnote: canary-0f3c") == f"{public}\n{MASK}"

@@ -104,9 +104,9 @@ def check_ids(case: dict[str, Any]) -> set[str]:
 
 
 def _subnets(stack: Topology) -> Iterator[str]:
-    """Yield patches that keep the kubelet and etcd off the VIP, if there is one."""
-    if stack.network.vip is not None:
-        subnets = f'["{stack.network.nodes[0]}", "!{stack.network.vip}/32"]'
+    """Yield patches that keep the kubelet and etcd off a floating address, as the built-in patches do."""
+    if floating := stack.network.vip or stack.unexplained_endpoint:
+        subnets = f'["{stack.network.nodes[0]}", "!{floating}/32"]'
         yield f"machine: {{kubelet: {{nodeIP: {{validSubnets: {subnets}}}}}}}\n"
         if stack.node("cp-01").is_controlplane:
             yield f"cluster: {{etcd: {{advertisedSubnets: {subnets}}}}}\n"

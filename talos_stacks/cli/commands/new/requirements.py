@@ -107,7 +107,7 @@ def unverified_entries(text: str) -> Iterator[Finding]:
         if package_of(entry) != PROJECT:
             yield Finding(location, "has no hash", "add one as in docs/how-to/install.md#add-a-package")
         elif "@ git+" not in entry and ("@ file:" not in entry or UNKNOWN_SOURCE in entry):
-            hint = "enter `talos-stacks @ URL#sha256=HASH` for the release's wheel, and run `talos-stacks update`"
+            hint = "name the release's wheel as talos-stacks @ URL#sha256=HASH, and run `talos-stacks update`"
             yield Finding(location, "does not name a wheel of talos-stacks with its hash", hint)
 
 
