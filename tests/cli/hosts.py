@@ -39,14 +39,15 @@ class Api:
     texts: dict[str, list[dict[str, Any]]] = field(default_factory=dict)
     calls: list[tuple[str, str]] = field(default_factory=list)
     tokens: set[str] = field(default_factory=set)
-    viewer: dict[str, Any] = field(default_factory=lambda: {"data": {"viewer": {"databaseId": OWN_USER}}})
-    """The answer of GitHub's GraphQL API."""
+    viewer: dict[str, Any] | None = field(default_factory=lambda: {"data": {"viewer": {"databaseId": OWN_USER}}})
+    """The answer of GitHub's GraphQL API, or None if a proxy does not pass it."""
 
     def add(self, path: str, user: int | None, **fields: Any) -> dict[str, Any]:
         """Store an item that this user wrote. GitLab does not show the token one that is ``internal``."""
         number = 7 + sum(map(len, self.texts.values()))
         author_key, number_key = ("author", "iid") if host_of(path) == "gitlab" else ("user", "number")
-        item = {"id": number, author_key: {"id": user} if user else None, **fields}
+        author = {"id": user, "login": "github-actions[bot]" if user == OWN_USER else "github-actions"}
+        item = {"id": number, author_key: author if user else None, **fields}
         if path.endswith("/issues"):
             item |= {"id": 90_000 + number, number_key: number}
         self.texts.setdefault(path, []).append(item)
@@ -62,7 +63,7 @@ class Api:
         if path == "/user":
             return Answer({"message": "Resource not accessible by integration"}, 403)
         if (method, path) == ("POST", "/graphql"):
-            return Answer(self.viewer)
+            return Answer(self.viewer) if self.viewer else Answer({"message": "Not Found"}, 404)
         if len(body.get("body") or body.get("description") or "") > _MAX_LENGTH[host_of(path)]:
             return Answer({"message": "Body is too long"}, 422)
         if method == "GET":

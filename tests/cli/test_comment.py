@@ -46,8 +46,8 @@ def test_second_comment_updates_the_first(pipeline: str, api: Api, tmp_path: Pat
     path = COMMENTS[pipeline]
     assert [item["body"] for item in api.texts[path]] == ["<!-- prod -->\ntwo"]
     update = {"github": ("PATCH", "/repos/we/clusters/issues/comments/7"), "gitlab": ("PUT", f"{path}/7")}[pipeline]
-    user = {"github": ("POST", "/graphql"), "gitlab": ("GET", "/user")}[pipeline]
-    assert api.calls == [user, ("GET", path), ("POST", path), user, ("GET", path), update]
+    user = [("GET", "/user"), *([("POST", "/graphql")] if pipeline == "github" else [])]
+    assert api.calls == [*user, ("GET", path), ("POST", path), *user, ("GET", path), update]
     assert api.tokens == {TOKEN}
 
 
@@ -96,6 +96,14 @@ def test_nothing_is_written_if_the_tokens_user_is_unknown(pipeline, api, tmp_pat
     api.viewer = {"data": None, "errors": [{"message": "API rate limit exceeded"}]}
     assert main(["comment", write_text(tmp_path, "text")]) == 1
     assert api.texts == {} and "rate limit exceeded" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize("pipeline", ["github"], indirect=True)
+def test_jobs_token_finds_its_comment_without_graphql(pipeline, api, tmp_path):
+    api.viewer = None
+    comments = [api.add(COMMENTS[pipeline], user, body="prod\nold") for user in (OTHER_USER, OWN_USER)]
+    assert main(["comment", write_text(tmp_path, "prod\nnew")]) == 0
+    assert [item["body"] for item in comments] == ["prod\nold", "prod\nnew"]
 
 
 @pytest.mark.parametrize("options", [[], ["--issue", "Drift of prod"]])

@@ -4,12 +4,15 @@ import json
 import ssl
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from http import HTTPStatus
 from pathlib import Path
 from typing import Any, Self
 from urllib.parse import quote
 
 import httpx
 
+_JOB_ACCOUNT = "github-actions[bot]"
+"""The author of everything that a workflow writes with its own token. No user can have that name."""
 _PAGE_SIZE = 100  # the maximum that both APIs allow
 _MAX_ERROR_LENGTH = 200  # characters of an error response to show
 
@@ -94,7 +97,7 @@ class GitHostClient:
 
     def _list_own(self, collection: Collection) -> Iterator[Mapping[str, Any]]:
         """Yield the items that the token's user wrote. Any other author could rewrite or close theirs."""
-        user = self._user_id()
+        key, user = self._identity()
         query = httpx.QueryParams(per_page=_PAGE_SIZE)
         if collection.open_state:
             query = query.set("state", collection.open_state)
@@ -102,33 +105,42 @@ class GitHostClient:
             response = self._call("GET", collection.list_path, params=query)
             for item in response.json():
                 author = item[self._dialect.author_key]  # null for a deleted account
-                if author and author["id"] == user:
+                if author and author.get(key) == user:
                     yield item
             # A short page need not be the last: GitLab removes the notes that the token cannot read from each page.
             if "next" not in response.links:
                 return
             query = httpx.URL(response.links["next"]["url"]).params
 
-    def _user_id(self) -> int:
-        """Return the ID of the account that the token acts as."""
-        if not self._dialect.graphql_url:
-            return int(self._call("GET", "/user").json()["id"])
-        # GitHub rejects `GET /user` for the token of a job or an app. `viewer` is their bot account, and its
+    def _identity(self) -> tuple[str, int | str]:
+        """Return a key of an item's author, and its value for the account that the token acts as."""
+        response = self._send("GET", "/user")
+        if not self._dialect.graphql_url or response.status_code != HTTPStatus.FORBIDDEN:
+            return "id", int(_require_success("GET", "/user", response).json()["id"])
+        # GitHub rejects that request for the token of a job or an app. `viewer` is their bot account, and its
         # `databaseId` is the ID that the REST API shows as the author.
-        response = self._call("POST", self._dialect.graphql_url, json={"query": "query { viewer { databaseId } }"})
+        response = self._send("POST", self._dialect.graphql_url, json={"query": "query { viewer { databaseId } }"})
+        if response.status_code in (HTTPStatus.FORBIDDEN, HTTPStatus.NOT_FOUND):  # a proxy may pass only the REST API
+            return "login", _JOB_ACCOUNT
         try:
-            return int(response.json()["data"]["viewer"]["databaseId"])
+            return "id", int(response.json()["data"]["viewer"]["databaseId"])
         except (ValueError, LookupError, TypeError):  # GraphQL reports errors with the status 200
             raise GitHostError(f"cannot find out whose token this is: {_excerpt(response)}") from None
 
     def _call(self, method: str, path: str, **options: Any) -> httpx.Response:
+        return _require_success(method, path, self._send(method, path, **options))
+
+    def _send(self, method: str, path: str, **options: Any) -> httpx.Response:
         try:
-            response = self._http.request(method, path, **options)
+            return self._http.request(method, path, **options)
         except httpx.HTTPError as error:
             raise GitHostError(f"cannot reach {self._http.base_url}: {type(error).__name__}") from None
-        if response.is_error:
-            raise GitHostError(f"{method} {path}: {response.status_code} {_excerpt(response)}")
-        return response
+
+
+def _require_success(method: str, path: str, response: httpx.Response) -> httpx.Response:
+    if response.is_error:
+        raise GitHostError(f"{method} {path}: {response.status_code} {_excerpt(response)}")
+    return response
 
 
 def first_line(text: str) -> str:
