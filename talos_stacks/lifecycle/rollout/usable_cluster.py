@@ -110,8 +110,10 @@ class _NodeGate:
     async def _read_addons(self) -> NodeAddons:
         if self._addons is None:
             client = await self._client_pool.client(self._topology.bootstrap)
-            objects = list(self._unlisted)
-            for manifest in (await client.manifests()).values():
+            listed = await client.manifests()
+            # The unlisted objects are not created either if the node lists no manifests, as in the default lab.
+            objects = list(self._unlisted) if listed else []
+            for manifest in listed.values():
                 objects += manifest
             self._addons = NodeAddons.of(objects)
         return self._addons

@@ -173,6 +173,9 @@ async def test_every_node_must_register_and_the_endpoint_must_answer(cluster, mo
 async def test_without_a_cni_a_worker_must_register_only_if_talos_serves_the_endpoint(cluster):
     await cluster.start(NO_CNI, worker=['cluster: {token: "abcdef.0123456789abcdef"}'])
     await cluster.fails_with("no Node is registered for w1")
+    # Without a real Kubernetes, a bootstrap-only CNI is not created, so the gate must not wait for it.
+    bootstrap_only = partial(wait_until_usable, unlisted=[cni()])
+    await cluster.gate(endpoint=f"https://{cluster.lab.vip}:6443", run=bootstrap_only)
     await cluster.gate(endpoint=f"https://{cluster.lab.vip}:6443")
     assert cluster.has_warned("is not verified")
 
