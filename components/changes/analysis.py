@@ -9,6 +9,7 @@ from talos_stacks.findings import Finding
 from talos_stacks.machineconfig.checks.waivers import is_waived
 
 from . import (
+    added_links,
     address_changes,
     bootstrap_only,
     cluster_settings,
@@ -91,6 +92,7 @@ WARNINGS: tuple[ChangeRule[Finding], ...] = (
     ChangeRule(cluster_settings.check_name),
     ChangeRule(address_changes.check_untried_moves),
     ChangeRule(node_changes.check_renamed_workers),
+    ChangeRule(added_links.check_static_address),
     ChangeRule(node_changes.check_retiring_before_import, before_bootstrap=True),
     ChangeRule(talos_upgrade.check_unknown_versions),
     ChangeRule(version_changes.check_version_changes),

@@ -1,30 +1,18 @@
 """Machines run what another tool rendered. After the import, the first update changes none of them."""
 
-import json
-import shutil
-import sys
 from collections.abc import Sequence
 from pathlib import Path
-from typing import Any
 
 import pytest
-import yaml
 
-from talos_stacks.cli.main import main
-from talos_stacks.machineconfig.diff import normalize_configs
-from talos_stacks.machinery import parse_configuration
-from talos_stacks.machinery.secrets import write_secrets_yaml
+from tests.e2e.support.foreign_cluster import STACK, ForeignCluster
 from tests.e2e.support.rehearsal import Rehearsal
-from tests.e2e.support.talos_api import create_cluster_from, read_machines
-from tests.migration.talos.clusters import EXAMPLES, MACHINES, bundle, configurations
+from tests.migration.talos.clusters import EXAMPLES, MACHINES, configurations
 from tests.migration.talos.projects import PROJECTS, addresses_in, write_project
-from tests.waiting import eventually
 
 pytestmark = pytest.mark.stack
 
 Capture = pytest.CaptureFixture[str]
-STACK = ("--stack", "imported")
-DISRUPTIVE_EVENTS = {"etcd-bootstrap", "etcd-left", "cordoned", "install", "reboot", "boot", "reset", "wiped"}
 UPGRADED = ("talhelper", "encrypted_values_everywhere")
 IN_CI = {("topf", "no_host_names_and_one_host_that_ends_like_another")}
 
@@ -48,44 +36,9 @@ def assert_first_update_changes_nothing(
     rehearsal: Rehearsal, arguments: Sequence[str], configs: dict[str, str], capsys: Capture
 ) -> None:
     """Build a cluster from ``configs``, import it with ``arguments``, and run the first update."""
-    capsys.readouterr()
-    assert main([*arguments, "--name=draft", "--output=json"]) == 0  # tells the lab which hardware to provide
-    draft = json.loads(capsys.readouterr().out)["files"]["Pulumi.draft.yaml"]
-    rehearsal.topology = yaml.safe_load(draft)["config"]["talos-stacks:cluster"]
-    # The other tool has uploaded its schematics. The lab's factory has those that a patch mentions.
-    installers = {parse_configuration(text).find("machine", "install", "image") for text in configs.values()}
-    rehearsal.patch("all/69-uploaded.yaml.j2", f"{{# {' '.join(installers)} #}}")
-    rehearsal.write()
-    rehearsal.start()
-    talosconfig = rehearsal.call(create_cluster_from, write_secrets_yaml(bundle()), configs)
-    eventually(lambda: all(machine["joined"] for machine in rehearsal.machines().values()), what="every Node")
-    before, since = observe(rehearsal, talosconfig, configs), len(rehearsal.journal())
-
-    out = rehearsal.run.project  # Pulumi reads stack files from here in a lab, but patches from the project.
-    options = ("--name=imported", f"--project={rehearsal.project}", f"--out={out}")
-    rehearsal.command(sys.executable, "-m", "talos_stacks.cli", *arguments, *options)
-    if (out / "patches").exists():
-        shutil.copytree(out / "patches", rehearsal.project / "patches", dirs_exist_ok=True)
-    output = rehearsal.up(*STACK)
-
-    assert observe(rehearsal, talosconfig, configs) == before
-    assert [entry for entry in rehearsal.journal()[since:] if entry["event"] in DISRUPTIVE_EVENTS] == []
-    assert rehearsal.journal("violation") == []
-    written = (file.read_text() for file in out.rglob("*.y*ml*"))
-    assert not [text for text in (output, *written) if "hush" in text]
-
-
-def observe(rehearsal: Rehearsal, talosconfig: str, configs: dict[str, str]) -> dict[str, Any]:
-    """Return each machine's config as Talos decodes it, its boot ID, hostname, version and schematic."""
-    read = rehearsal.call(read_machines, talosconfig, list(configs))
-    return {
-        machine["address"]: {
-            "config": normalize_configs([read[machine["address"]]["config"]], machine["talos"])[0],
-            "boot": read[machine["address"]]["boot"],
-            **{key: machine[key] for key in ("hostname", "talos", "schematic")},
-        }
-        for machine in rehearsal.machines().values()
-    }
+    cluster = ForeignCluster.build(rehearsal, arguments, configs, capsys)
+    cluster.import_with(arguments)
+    cluster.assert_first_update_changes_nothing()
 
 
 @pytest.mark.exhaustive

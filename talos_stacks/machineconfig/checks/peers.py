@@ -22,7 +22,7 @@ def check_setup_of_peers(finals: Sequence[FinalConfig]) -> Iterator[Finding]:
     patches = {final.node.name: final.patches for final in finals}
     for final in finals:
         topology, node = final.topology, final.node
-        peers = [peer for peer in _peers(topology, node) if peer.name in patches]
+        peers = [peer for peer in peers_of(topology, node) if peer.name in patches]
         if not topology.is_taken_over or not peers:
             continue
         if lacks_custom_links(topology, node):
@@ -33,11 +33,11 @@ def check_setup_of_peers(finals: Sequence[FinalConfig]) -> Iterator[Finding]:
 
 def lacks_custom_links(topology: Topology, node: Node) -> bool:
     """Return whether all peers of a node have ``customLinks``, and its own entry does not mention the key."""
-    peers = _peers(topology, node)
+    peers = peers_of(topology, node)
     return bool(peers) and all(peer.custom_links for peer in peers) and "custom_links" not in node.model_fields_set
 
 
-def _peers(topology: Topology, node: Node) -> list[Node]:
+def peers_of(topology: Topology, node: Node) -> list[Node]:
     """Return the other nodes of the same type, or all others if there are none."""
     others = [other for other in topology.nodes if other.name != node.name]
     return [other for other in others if other.machine_type == node.machine_type] or others

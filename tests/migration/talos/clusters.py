@@ -223,15 +223,20 @@ def _installation(example: ExampleCluster) -> tuple[str, ...]:
     return (document("UnattendedInstallConfig", installer={"image": example.image}, provisioning=selector),)
 
 
+def own_patches(example: ExampleCluster, name: str) -> list[str]:
+    """Return the patches that only one node has."""
+    address, more = MACHINES[name]
+    vip = "---\n" + document("Layer2VIPConfig", name="10.1.0.10", link="eth0") if more else ""
+    return [patch.format(name=name, address=address, more=more, vip=vip) for patch in example.own]
+
+
 def configurations(example: ExampleCluster) -> dict[str, str]:
     """Return the machine config of each node, by name."""
     configs = {}
-    for name, (address, more) in MACHINES.items():
+    for name in MACHINES:
         kind = "worker" if "worker" in name else "controlplane"
-        vip = "---\n" + document("Layer2VIPConfig", name="10.1.0.10", link="eth0") if more else ""
-        own = [patch.format(name=name, address=address, more=more, vip=vip) for patch in example.own]
         of_role = example.worker if kind == "worker" else example.controlplane
-        patches = (*_installation(example), *own, *example.all, *of_role)
+        patches = (*_installation(example), *own_patches(example, name), *example.all, *of_role)
         configs[name] = generate_configuration(
             GenerateArgs(
                 "prod", "https://10.1.0.10:6443", kind, bundle(), example.contract, example.kubernetes, patches

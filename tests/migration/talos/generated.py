@@ -108,9 +108,8 @@ _WORKER = (
 )
 
 
-def random_configs(seed: int) -> dict[str, str]:
-    """Return the configs of a cluster on Talos 1.14 with an older contract, by node name."""
-    chance = random.Random(seed)
+def random_cluster(chance: random.Random) -> OlderCluster:
+    """Return a cluster on Talos 1.14 with an older contract. Its ``own`` has the links, and then any hostname."""
     minor = chance.choice((10, 11, 12, 13, 13))
     hostname = NAME if minor >= 12 else "machine: {{network: {{hostname: {name}}}}}"
     own = [chance.choice(_LINKS), *chance.choice(([hostname], [hostname], []))]
@@ -119,7 +118,13 @@ def random_configs(seed: int) -> dict[str, str]:
     )
     shared, control_plane, worker = groups
     image = f"factory.talos.dev/metal-installer/{PLAIN}:v1.14.1"
-    texts = configurations(OlderCluster(own, shared, control_plane, worker, f"v1.{minor}", image))
+    return OlderCluster(own, shared, control_plane, worker, f"v1.{minor}", image)
+
+
+def random_configs(seed: int) -> dict[str, str]:
+    """Return the configs of a random cluster with two nodes, by node name."""
+    chance = random.Random(seed)
+    texts = configurations(random_cluster(chance))
     del texts[chance.choice(("cp-2", "cp-2", "worker-1"))]
     return {name: _with_documents(text) for name, text in texts.items()} if seed % 4 == 3 else texts
 
