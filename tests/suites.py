@@ -34,6 +34,8 @@ IN_EVERY_CI_RUN = (
     "tests/compatibility/",
     "tests/docs/",
     "tests/e2e/test_released_states.py",
+    # What users bring: a cluster from each source of an import.
+    "tests/migration/talos/test_journey.py",
 )
 """The paths whose tests never wait for their shard, however slow they are, unless they are marked as exhaustive."""
 

@@ -18,12 +18,11 @@ from tests.projects import read_files
 CI_SEEDS = {"cluster": 5, "talosctl": 9, "talhelper": 0, "topf": 6, "tofu": 24, "pulumi": 25}
 
 
-def cases():
-    for index, source in enumerate(SOURCES):
-        needs = [pytest.mark.needs("talhelper")] if source == "talhelper" else []
-        yield pytest.param(source, CI_SEEDS[source], marks=needs)
-        for seed in range(100 + index, 130, len(SOURCES)):
-            yield pytest.param(source, seed, marks=[*needs, pytest.mark.exhaustive])
+def cases(*sources):
+    for source in sources:
+        yield source, CI_SEEDS[source]
+        for seed in range(100 + SOURCES.index(source), 130, len(SOURCES)):
+            yield pytest.param(source, seed, marks=pytest.mark.exhaustive)
 
 
 def answer_for_nodes(configs, monkeypatch):
@@ -44,8 +43,7 @@ def answer_for_nodes(configs, monkeypatch):
     return ["import", "cluster", next(iter(configs)), "--talosconfig=talosconfig"]
 
 
-@pytest.mark.parametrize(("source", "seed"), list(cases()))
-def test_each_step_after_an_import_changes_only_what_it_should(source, seed, tmp_path, monkeypatch):
+def assert_journey(source, seed, tmp_path, monkeypatch):
     monkeypatch.delenv("LAB_IMPORT", raising=False)
     written = write_source(source, seed, tmp_path, monkeypatch)
     arguments = answer_for_nodes(written.configs, monkeypatch) if source == "cluster" else written.arguments
@@ -61,3 +59,15 @@ def test_each_step_after_an_import_changes_only_what_it_should(source, seed, tmp
     for text in journey.configs.values():
         assert CERTIFICATE_NAME in parse_configuration(text).find("machine", "certSANs")
     assert b"hush" not in b"".join(read_files(journey.project).values())
+
+
+@pytest.mark.parametrize(("source", "seed"), list(cases(*(name for name in SOURCES if name != "talhelper"))))
+def test_each_step_after_an_import_changes_only_what_it_should(source, seed, tmp_path, monkeypatch):
+    assert_journey(source, seed, tmp_path, monkeypatch)
+
+
+@pytest.mark.needs("talhelper")
+@pytest.mark.parametrize(("source", "seed"), list(cases("talhelper")))
+def test_each_step_after_an_import_from_talhelper_changes_only_what_it_should(source, seed, tmp_path, monkeypatch):
+    """This test is apart, because it skips if talhelper cannot be built, and the test of a guarantee must not."""
+    assert_journey(source, seed, tmp_path, monkeypatch)
