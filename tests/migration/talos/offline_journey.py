@@ -1,5 +1,6 @@
 """The steps of an imported stack without a lab. The change rules judge each one against the previous step's state."""
 
+import shutil
 from ipaddress import IPv4Address
 from pathlib import Path
 from subprocess import CompletedProcess
@@ -87,6 +88,7 @@ class OfflineJourney:
     def add(self, node) -> None:
         """Add a node, which changes no other one, and takes the address of none."""
         with editing(self.file) as cluster:
+            self._copy_links(cluster["nodes"][-1]["name"], node["name"])
             cluster["nodes"].append(node)
         old, new = self._update()
         added = parse_configuration(new[node["address"]])
@@ -95,6 +97,14 @@ class OfflineJourney:
         addresses = Machine("added", added, said_address=IPv4Address(node["address"])).addresses
         assert set(addresses).isdisjoint(old)
         validate(added, "metal")
+
+    def _copy_links(self, peer: str, name: str) -> None:
+        """Copy the links that a peer has in its own folder, as the manual says."""
+        folders = self.project / "patches/node"
+        for file in (folders / peer).glob("*"):
+            if "facts.address_with_prefix" in file.read_text():
+                (folders / name).mkdir(exist_ok=True)
+                shutil.copy(file, folders / name)
 
     def _update(self):
         """Check the files, and the change from the previous step. Return the old and the new configs."""
