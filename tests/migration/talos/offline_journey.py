@@ -5,6 +5,7 @@ from ipaddress import IPv4Address
 from pathlib import Path
 from subprocess import CompletedProcess
 
+from talos_stacks.components.changes.added_links import check_static_address
 from talos_stacks.components.changes.change import StackChange
 
 from talos_stacks.cli.commands.raise_contract.files import write
@@ -109,7 +110,8 @@ class OfflineJourney:
     def _update(self):
         """Check the files, and the change from the previous step. Return the old and the new configs."""
         plan, old = prepare(read(STACK, self.project)).plan, self.configs
-        assert errors(StackChange(read_state(deployed_resources(self.plan)), plan, PLATFORM)) == []
+        change = StackChange(read_state(deployed_resources(self.plan)), plan, PLATFORM)
+        assert [*errors(change), *check_static_address(change)] == []
         self.plan, self.configs = plan, _render(plan, self.bundle, self.secrets)
         return old, self.configs
 
