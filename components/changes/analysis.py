@@ -101,6 +101,7 @@ WARNINGS: tuple[ChangeRule[Finding], ...] = (
     ChangeRule(pinned_images.check_schematic_kept),
     ChangeRule(pinned_images.check_own_installers),
     ChangeRule(cluster_settings.check_endpoint),
+    ChangeRule(cluster_settings.check_excluded_endpoint),
     ChangeRule(volume_selectors.check_repaired_selectors),
     ChangeRule(token_issuer.check_new_issuer),
     ChangeRule(etcd_upgrade.check_patch_release),

@@ -1,10 +1,11 @@
 """Rules for adding a deployed chart or folder to ``manifests.bootstrapOnly``."""
 
-from collections.abc import Iterator
+from collections.abc import Container, Iterable, Iterator
 
 from talos_stacks.clients.talos.manifests import declared, display_name, objects_of
 from talos_stacks.findings import NOTHING, Finding, join_names
 from talos_stacks.machineconfig.bootstrap_manifests import bootstrap_objects
+from talos_stacks.machineconfig.kubernetes_secrets import secret_objects
 
 from .change import StackChange
 
@@ -17,11 +18,26 @@ def check_handover(change: StackChange) -> Iterator[Finding]:
     if not released:
         return
     kept = {display_name(item) for objects in released.values() for item in objects}
-    reduced: set[str] = set()
-    for applied, node in change.existing_nodes:
-        if not node.is_controlplane:
-            continue
-        deployed = {name: text for name, text in declared(applied.text).manifests.items() if name in released}
+    control_planes = [
+        (declared(old.text).manifests, node) for old, node in change.existing_nodes if node.is_controlplane
+    ]
+    origins, written = change.state.secret_origins, secret_objects(change.plan.secret_manifests, {})
+    leaving = released.keys() & set(origins.values()).union(*(manifests for manifests, _ in control_planes))
+    sources = [
+        source
+        for source in change.topology.manifests.bootstrap_only
+        if any(_comes_from(manifest, [source]) for manifest in leaving)
+    ]
+    reduced = {
+        origin
+        for key, origin in origins.items()
+        if _comes_from(origin, sources) and key not in written and not _has_secret(kept, key)
+    }
+    for manifests, node in control_planes if sources else ():
+        remaining = declared(change.render_text(node)).manifests
+        deployed = {
+            name: text for name, text in manifests.items() if name not in remaining and _comes_from(name, sources)
+        }
         reduced |= {name for name, text in deployed.items() if not kept.issuperset(objects_of(text))}
         if deployed and node.hold:
             message = f"cannot take {join_names(deployed)} out of the machine config of {node.name}, which is held"
@@ -30,3 +46,13 @@ def check_handover(change: StackChange) -> Iterator[Finding]:
         message = f"hands over {join_names(sorted(reduced))} without some deployed objects, which would be deleted"
         hint = "undo the change of the chart or folder, and make it after this update"
         yield Finding.at(_PATH, NOTHING, message, hint)
+
+
+def _comes_from(manifest: str, sources: Iterable[str]) -> bool:
+    """Return whether a manifest comes from one of these charts or folders, whose name it starts with."""
+    return any(f"{manifest}-".startswith(f"{source}-") for source in sources)
+
+
+def _has_secret(objects: Container[str], key: str) -> bool:
+    """Return whether the objects include a Secret. Its key has a namespace, even if its manifest names none."""
+    return f"Secret {key}" in objects or f"Secret {key.removeprefix('default/')}" in objects

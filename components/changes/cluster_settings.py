@@ -60,3 +60,17 @@ def check_endpoint(change: StackChange) -> Iterator[Finding]:
         if final and old not in ("", new, final.configuration.endpoint):
             message = f"is not the endpoint in the kubeconfig output ({old}), which this update changes"
             yield Finding.at(("endpoint",), new, message, "export it again afterward, because copies keep the old one")
+
+
+def check_excluded_endpoint(change: StackChange) -> Iterator[Finding]:
+    """Warn before the reboots that keep etcd off the endpoint's address. An external load balancer needs none."""
+    address = change.topology.unexplained_endpoint
+    if address is None:
+        return
+    exclusion = f"!{address}/{address.max_prefixlen}"
+    for old, node in change.existing_nodes:
+        if node.is_controlplane and exclusion not in old.text and exclusion in change.render_text(node):
+            message = "may move between nodes, so this update keeps etcd off it, which reboots the control plane nodes"
+            hint = "if another machine holds the address, list it in apiServer.loadBalancers to avoid that"
+            yield Finding.at(("endpoint",), change.topology.endpoint.url, message, hint)
+            return

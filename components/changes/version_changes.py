@@ -108,7 +108,10 @@ def _audience(change: StackChange, case: _Case) -> set[str]:
 
 
 def _hint(case: _Case, audience: set[str]) -> str:
-    action = case.row.advice or f"to keep the old behavior, {_patch_step(case, audience)}, together with the upgrade"
+    action = case.row.advice
+    if not action:
+        action = f"to keep the old behavior, {_patch_step(case, audience)}, together with the upgrade"
+        action += ", and keep that patch from the project's stacks that stay on the old version"
     return f"{action}; to accept the change, waive it ({_MANUAL})"
 
 

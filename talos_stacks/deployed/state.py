@@ -166,6 +166,8 @@ class DeployedState(DeployedCluster):
     """The decrypted secrets in the stack's config, by key."""
     admin_kubeconfig: str = field(default="", repr=False)
     """The kubeconfig from the last update."""
+    secret_origins: Mapping[str, str] = field(default_factory=dict, kw_only=True)
+    """The manifest that each Secret of a chart or folder was split from, by ``namespace/name``."""
 
     @classmethod
     def of(cls, state: StateIndex, platform: StateIndex | None = None) -> "DeployedState":
@@ -191,6 +193,7 @@ class DeployedState(DeployedCluster):
             kubeconfig_resource=kubeconfig,
             kubernetes_resource=state.only(tokens.KUBERNETES),
             manifests_resource=state.only(tokens.MANIFESTS),
+            secret_origins=(state.only(tokens.MANIFEST_SECRETS) or _NO_RESOURCE).input("origins") or {},
             member_addresses={name: _string(item.input("address")) for name, item in memberships.items()},
             member_roles={name: _string(item.input("machineType")) for name, item in memberships.items()},
             creation_errors={name: machine.creation_error for name, machine in cluster.machines.items()},

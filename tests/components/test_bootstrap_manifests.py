@@ -60,12 +60,12 @@ async def test_only_a_cluster_that_starts_empty_is_new(state, import_from, recov
     assert await pulumi.Output.from_input(result).future() is expected
 
 
-def handover_errors(edit=lambda text: text, *, hold=False):
+def handover_errors(edit=lambda text: text, *, hold=False, **state):
     before = make_plan(raw(manifests={"folders": [FOLDER]}), patches=PATCHES)
     node = before.topology.controlplanes[0]
     text = edit(build_final_config(before.topology, node, before.patches[node.name]).text)
     plan = make_plan(raw(manifests=MARKED), patches=PATCHES)
-    change = StackChange(DeployedState(), plan, None)
+    change = StackChange(DeployedState(**state), plan, None)
     vars(change)["existing_nodes"] = [(AppliedConfig("urn", "", text), node.model_copy(update={"hold": hold}))]
     return list(map(str, check_handover(change)))
 
@@ -74,5 +74,10 @@ def test_handover_is_rejected_if_it_drops_an_object_or_a_held_control_plane_keep
     assert handover_errors() == []
     (dropped,) = handover_errors(lambda text: text.replace("kind: RuntimeClass", "kind: Older"))
     assert f"{FOLDER}-kata" in dropped and "would be deleted" in dropped
+    (deleted_file,) = handover_errors(lambda text: text.replace("kata", "deleted"))
+    assert f"{FOLDER}-deleted" in deleted_file and "would be deleted" in deleted_file
+    (secret,) = handover_errors(secret_origins={"kube-system/key": f"{FOLDER}-kata", "a/b": "another"})
+    assert f"hands over {FOLDER}-kata without" in secret
+    assert handover_errors(lambda text: text.replace(f"{FOLDER}-", f"{FOLDER}-unrelated-").replace("kata", "a")) == []
     (held,) = handover_errors(hold=True)
     assert "once cp1 is no longer held" in held

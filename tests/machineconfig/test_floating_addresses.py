@@ -1,9 +1,12 @@
 """The kubelet and etcd do not pick an address that moves between nodes."""
 
 import pytest
+from talos_stacks.components.changes.change import StackChange
+from talos_stacks.components.changes.cluster_settings import check_excluded_endpoint
 
 from talos_stacks.machineconfig import make_plan
 from talos_stacks.machineconfig.final_config import build_shared_config
+from tests.components.changes.support import PLATFORM, deployed_resources, read_state
 from tests.machineconfig.stacks import IN_FIELDS, errors_and_warnings, raw
 from tests.versions import DEFAULT
 
@@ -33,6 +36,19 @@ def test_filters_leave_out_an_endpoint_without_a_known_owner(versions, changes, 
     assert final.find("machine", "kubelet", "nodeIP", "validSubnets") == expected
     assert final.find("cluster", "etcd", "advertisedSubnets") == expected
     assert not [line for line in plan.warnings if "floating-endpoint" in line]
+
+
+def test_preview_names_the_way_to_avoid_the_reboots(tmp_path):
+    (tmp_path / "talos-stacks.json").write_text("{}")
+    floating = make_plan(raw(**FLOATING), patches=tmp_path / "patches")
+    balanced = make_plan(raw(**FLOATING, apiServer={"loadBalancers": ["192.168.1.5"]}), patches=tmp_path / "patches")
+
+    def hints(deployed, plan):
+        change = StackChange(read_state(deployed_resources(deployed)), plan, PLATFORM)
+        return [finding.hint for finding in check_excluded_endpoint(change)]
+
+    (hint,) = hints(balanced, floating)
+    assert "apiServer.loadBalancers" in hint and hints(balanced, balanced) == hints(floating, floating) == []
 
 
 def test_patch_that_removes_the_exclusion_gets_a_warning(tmp_path):

@@ -10,10 +10,15 @@ _MANAGERS = {"argocd-controller": "Argo CD", "helm-controller": "Flux", "kustomi
 """The field managers of the tools that deploy whole releases, and so also remove objects."""
 
 
-def deploying_tool(live: Object) -> str:
-    """Return the tool that claims an object or has written to it, or an empty string. A manual edit is no such tool."""
-    tools = (_MANAGERS[name] for name in managers.other_managers(live) if name in _MANAGERS)
-    return external_owner(live) or next(tools, "")
+def deploying_tool(live: Object, desired: Object) -> str:
+    """Return the tool that claims an object or has written to it, or an empty string. A manual edit is no such tool.
+
+    A claim does not count if ``desired`` has it too, as a manifest does that was copied from another cluster.
+    """
+    owner = external_owner(live)
+    if owner and owner != external_owner(desired):
+        return owner
+    return next((_MANAGERS[name] for name in managers.other_managers(live) if name in _MANAGERS), "")
 
 
 def external_owner(live: Object) -> str:

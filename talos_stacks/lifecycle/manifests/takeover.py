@@ -68,7 +68,7 @@ async def find_takeovers(objects: Objects, desired: Iterable[DesiredObject]) -> 
         if live is None:
             missing.add(reference)
         else:
-            tools[item.manifest][reference] = deploying_tool(live)
+            tools[item.manifest][reference] = deploying_tool(live, item.object)
 
     items = [item for item in desired if item.manifest]
     await all_of(map(read, items))

@@ -461,3 +461,13 @@ async def test_wait_for_an_api_server_names_what_the_best_control_plane_lacks(cl
     assert cluster.messages == [
         "cp2 (cp2): waiting for a ready Kubernetes API server, which needs kubelet to be healthy on cp2"
     ]
+
+
+async def test_marker_of_another_tool_in_our_own_manifest_is_no_takeover(cluster):
+    copied = config_map("copied")
+    copied["metadata"]["annotations"] = {"argocd.argoproj.io/tracking-id": "of another cluster"}
+    cluster.control_planes["cp1"].lists["99-own"] = [copied, config_map("deleted")]
+    await cluster.sync()
+    del cluster.store.objects[f"{MAPS}/deleted"]
+    await cluster.sync()
+    assert f"{MAPS}/deleted" in cluster.store.objects
