@@ -114,12 +114,12 @@ async def test_openstack_errors_do_not_show_the_secret(folder: Path) -> None:
     async with cloud(folder, {ID: old}, old.stop, region="RegionTwo") as (config, _):
         with pytest.raises(CloudError, match="has no compute service in the region RegionTwo"):
             await server_of(config).stop()
-    async with cloud(folder, {ID: old}, old.stop, auth={"identity": {"methods": ["token"]}}) as (config, _):
-        with pytest.raises(CloudError, match=r"failed to log in: The request .* requires authentication"):
-            await server_of(config).stop()
     with pytest.raises(CloudError, match=r"OpenStack at 127\.0\.0\.1: ") as caught:
         await server_of(config).running_evidence()
     assert "hunter2" not in str(caught.value) + repr(Cloud.of(config))
+    async with cloud(folder, {ID: old}, old.stop, auth={"identity": {"methods": ["token"]}}) as (config, _):
+        with pytest.raises(CloudError, match=r"failed to log in: The request .* requires authentication"):
+            await server_of(config).stop()
 
 
 async def test_expired_token_is_renewed(folder: Path) -> None:
