@@ -10,6 +10,8 @@ from talos_stacks.machineconfig.immutable_fields import changed_bootstrap_fields
 
 from .change import StackChange
 
+_ETCD_SUBNETS = ("cluster", "etcd", "advertisedSubnets")
+
 
 def check_subnets(change: StackChange) -> Iterator[Finding]:
     """Reject a change of the pod or service subnets."""
@@ -69,7 +71,11 @@ def check_excluded_endpoint(change: StackChange) -> Iterator[Finding]:
         return
     exclusion = f"!{address}/{address.max_prefixlen}"
     for old, node in change.existing_nodes:
-        if node.is_controlplane and exclusion not in old.text and exclusion in change.render_text(node):
+        final = change.render(node) if node.is_controlplane else None
+        if final is None:
+            continue
+        before, after = (config.find(*_ETCD_SUBNETS) or () for config in (old.configuration, final.configuration))
+        if exclusion in after and exclusion not in before:
             message = "may move between nodes, so this update keeps etcd off it, which reboots the control plane nodes"
             hint = "if another machine holds the address, list it in apiServer.loadBalancers to avoid that"
             yield Finding.at(("endpoint",), change.topology.endpoint.url, message, hint)

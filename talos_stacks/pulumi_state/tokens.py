@@ -47,6 +47,7 @@ MACHINES = (OPENSTACK_SERVER, PROXMOX_VM, SCALEWAY_SERVER)
 
 # Other providers
 BOOTSTRAP = "talos:machine/bootstrap:Bootstrap"
+SCHEMATIC = "talos:imageFactory/schematic:Schematic"
 CONFIGURATION_APPLY = "talos:machine/configurationApply:ConfigurationApply"
 KUBECONFIG = "talos:cluster/kubeconfig:Kubeconfig"
 SCALEWAY_DATABASE = "scaleway:databases/instance:Instance"

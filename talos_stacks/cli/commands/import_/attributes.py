@@ -26,8 +26,8 @@ class _Instance(dict[str, Any]):
 
 def address_of(resource: Attributes, instance: Attributes) -> str:
     """Return the address of a resource instance, without its module. One from a Pulumi state has a URN."""
-    if "urn" in resource:
-        return str(resource["urn"])
+    if "pulumi_address" in resource:
+        return str(resource["pulumi_address"])
     key = f"[{json.dumps(instance['index_key'])}]" if "index_key" in instance else ""
     return f"{resource['type']}.{resource['name']}{key}"
 

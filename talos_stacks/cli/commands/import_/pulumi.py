@@ -52,7 +52,8 @@ def run(options: argparse.Namespace) -> int:
     try:
         state = _checked_state(options.file, export["deployment"], hint)
         # The outputs of the stack and of components may name an image that no node runs.
-        components = {entry["urn"] for entry in export["deployment"]["resources"] if entry.get("custom") is False}
+        entries = export["deployment"]["resources"]
+        components = {StateResource.of(entry).urn for entry in entries if entry.get("custom") is False}
         resources = [pulumi_resources.convert(one) for one in state if one.exists and one.urn not in components]
         secrets = [secret for one in state for secret in pulumi_resources.secrets_of(one)]
     except (ValueError, TypeError, RecursionError):  # the parser's message may quote a secret

@@ -13,7 +13,7 @@ from talos_stacks.trees import children, walk
 
 TOKENS = {
     "talos_machine_configuration_apply": tokens.CONFIGURATION_APPLY,
-    "talos_image_factory_schematic": "talos:imageFactory/schematic:Schematic",
+    "talos_image_factory_schematic": tokens.SCHEMATIC,
     openstack.KIND: tokens.OPENSTACK_SERVER,
     "openstack_compute_volume_attach_v2": "openstack:compute/volumeAttach:VolumeAttach",
     "openstack_networking_port_v2": "openstack:networking/port:Port",
@@ -61,7 +61,7 @@ def convert(resource: StateResource) -> dict[str, Any]:
         "mode": "data" if resource.is_external else "managed",
         "type": kind_of(resource.type),
         "name": resource.name,
-        "urn": resource.urn,
+        "pulumi_address": resource.urn,
         "instances": [{"attributes": {"id": resource.id, **_attributes(outputs)}}],
     }
 
