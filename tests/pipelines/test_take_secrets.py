@@ -68,8 +68,13 @@ def test_every_credential_of_the_program_is_rejected_and_the_checkout_is_restore
             b'stringData: {a: {{ secret("snapshotIdentity") | flow }}}\n',
             FILE: stack(manifests={"folders": ["a"]}),
         },
+        {
+            "patches/manifests/a/a.yaml.j2": b"apiVersion: v1\nkind: ConfigMap\nmetadata: {name: a}\n"
+            b'data: {a: {{ secret("snapshotIdentity") | flow }}}\n',
+            FILE: stack(manifests={"folders": ["a"], "bootstrapOnly": ["a"]}),
+        },
     ],
-    ids=["computed", "renamed-function", "not-written", "from-data", "stack-key", "manifest"],
+    ids=["computed", "renamed-function", "not-written", "from-data", "stack-key", "manifest", "bootstrap-only"],
 )
 def test_credential_is_rejected_however_it_is_named(project, files, capsys):
     propose(project, files)
