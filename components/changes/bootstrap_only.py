@@ -1,11 +1,11 @@
 """Rules for adding a deployed chart or folder to ``manifests.bootstrapOnly``."""
 
-from collections.abc import Container, Iterable, Iterator
+from collections.abc import Iterable, Iterator
 
 from talos_stacks.clients.talos.manifests import declared, display_name, objects_of
 from talos_stacks.findings import NOTHING, Finding, join_names
 from talos_stacks.machineconfig.bootstrap_manifests import bootstrap_objects
-from talos_stacks.machineconfig.kubernetes_secrets import secret_objects
+from talos_stacks.machineconfig.kubernetes_secrets import secret_key, secret_objects
 
 from .change import StackChange
 
@@ -17,7 +17,9 @@ def check_handover(change: StackChange) -> Iterator[Finding]:
     released = bootstrap_objects(change.plan.bootstrap_manifests, {})
     if not released:
         return
-    kept = {display_name(item) for objects in released.values() for item in objects}
+    objects = [item for items in released.values() for item in items]
+    kept = set(map(display_name, objects))
+    kept_secrets = {secret_key(item) for item in objects if item.get("kind") == "Secret"}
     control_planes = [
         (declared(old.text).manifests, node) for old, node in change.existing_nodes if node.is_controlplane
     ]
@@ -31,7 +33,7 @@ def check_handover(change: StackChange) -> Iterator[Finding]:
     reduced = {
         origin
         for key, origin in origins.items()
-        if _comes_from(origin, sources) and key not in written and not _has_secret(kept, key)
+        if _comes_from(origin, sources) and key not in written and key not in kept_secrets
     }
     for manifests, node in control_planes if sources else ():
         remaining = declared(change.render_text(node)).manifests
@@ -51,8 +53,3 @@ def check_handover(change: StackChange) -> Iterator[Finding]:
 def _comes_from(manifest: str, sources: Iterable[str]) -> bool:
     """Return whether a manifest comes from one of these charts or folders, whose name it starts with."""
     return any(f"{manifest}-".startswith(f"{source}-") for source in sources)
-
-
-def _has_secret(objects: Container[str], key: str) -> bool:
-    """Return whether the objects include a Secret. Its key has a namespace, even if its manifest names none."""
-    return f"Secret {key}" in objects or f"Secret {key.removeprefix('default/')}" in objects
