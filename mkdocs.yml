@@ -5,8 +5,9 @@ use_directory_urls: false # so that links also work without a web server
 exclude_docs: |
   /examples/
   /talos-stacks.1
-not_in_nav: |
-  /explanation/decisions/0*.md
+not_in_nav: | # docs/maintainers/index.md lists these pages
+  /explanation/decisions/
+  /maintainers/
 validation:
   omitted_files: warn
   absolute_links: warn
@@ -30,41 +31,50 @@ markdown_extensions:
 
 nav:
   - Overview: index.md
-  - Tutorial:
+  - Start:
       - tutorial/first-cluster.md
-  - How-to guides:
       - how-to/install.md
-      - how-to/update.md
+      - how-to/deploy.md
+  - Build:
       - how-to/bare-metal.md
       - how-to/redfish.md
       - how-to/proxmox.md
       - how-to/openstack.md
       - how-to/scaleway.md
-      - how-to/deploy.md
-      - how-to/state.md
-      - how-to/rehearse.md
-      - how-to/networking.md
-      - how-to/network-changes.md
-      - how-to/change-address.md
-      - how-to/remote-access.md
+  - Configure:
       - how-to/patches.md
       - how-to/patch-recipes.md
       - how-to/manifests.md
+      - how-to/networking.md
+      - how-to/network-changes.md
+      - how-to/remote-access.md
+      - how-to/secrets.md
+      - how-to/single-sign-on.md
+  - Operate:
+      - how-to/rehearse.md
       - how-to/nodes.md
+      - how-to/change-address.md
       - how-to/upgrade.md
       - how-to/raise-contract.md
       - how-to/health-checks.md
       - how-to/rollout-order.md
       - how-to/many-clusters.md
+      - how-to/ci.md
+      - how-to/update.md
+      - how-to/library.md
+  - Emergencies:
+      - how-to/troubleshooting.md
       - how-to/etcd.md
       - how-to/lost-state.md
-      - how-to/secrets.md
-      - how-to/single-sign-on.md
+      - how-to/state.md
+  - Migrate:
       - how-to/migrate-from-kubeadm.md
       - how-to/import-talos-cluster.md
-      - how-to/ci.md
-      - how-to/library.md
-      - how-to/troubleshooting.md
+  - Concepts:
+      - explanation/architecture.md
+      - explanation/rollouts.md
+      - explanation/security.md
+      - explanation/comparison.md
   - Reference:
       - Stack file:
           - reference/stack-file.md
@@ -74,7 +84,9 @@ nav:
           - reference/stack-file-scaleway.md
           - reference/stack-file-foundation.md
           - reference/extends.md
-      - reference/example-stacks.md
+          - reference/templates.md
+          - reference/example-stacks.md
+          - reference/limits.md
       - Commands:
           - reference/cli.md
           - reference/cli-deploy.md
@@ -83,30 +95,18 @@ nav:
           - reference/cli-migrate.md
           - reference/cli-project.md
           - reference/cli-pipeline.md
-      - reference/python-api.md
-      - reference/checks.md
-      - reference/changes.md
-      - reference/templates.md
-      - reference/import.md
-      - reference/lab.md
-      - reference/proxmox-checks.md
-      - reference/versions.md
-      - reference/limits.md
-      - reference/performance.md
+      - Platforms:
+          - reference/proxmox-checks.md
+      - Checks and errors:
+          - reference/checks.md
+          - reference/changes.md
+      - Details by topic:
+          - reference/lab.md
+          - reference/import.md
+          - reference/python-api.md
+      - Releases:
+          - reference/changelog.md
+          - reference/upgrade-notes.md
+          - reference/versions.md
+          - reference/performance.md
       - reference/glossary.md
-  - Explanation:
-      - explanation/architecture.md
-      - explanation/rollouts.md
-      - explanation/security.md
-      - explanation/comparison.md
-      - explanation/decisions/index.md
-  - Releases:
-      - reference/changelog.md
-      - reference/upgrade-notes.md
-  - For maintainers:
-      - maintainers/verification.md
-      - maintainers/guarantees.md
-      - maintainers/unfinished-work.md
-      - maintainers/test-suites.md
-      - maintainers/test-on-real-machines.md
-      - maintainers/build.md
