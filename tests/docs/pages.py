@@ -13,6 +13,7 @@ from tools.docs.formatting import anchor
 
 _FENCE = re.compile(r"^( *)```(\w*)\n(.*?)^\1```$", re.MULTILINE | re.DOTALL)
 _TESTED_WITH = re.compile(r"<!-- tested with stack ([\w-]+) -->\n\n\Z")
+_OUTPUT = re.compile(r"<!-- output: ([\w-]+) -->\n\n?\Z")
 _CODE_SPAN = re.compile(r"`([^`]+)`")
 _LINK = re.compile(r"\]\(([^)\s]+)\)|^\[[^]]+\]: (\S+)", re.MULTILINE)
 
@@ -27,6 +28,8 @@ class Block:
     text: str
     stack: str | None
     """The stack that a comment before the block names."""
+    output: str | None
+    """The name under which a test compares the block with real output."""
 
     def __str__(self) -> str:
         return f"{self.page}:{self.line}"
@@ -50,7 +53,9 @@ def blocks(page: str, *languages: str) -> list[Block]:
             before = text[: match.start()]
             comment = _TESTED_WITH.search(before)
             stack = comment[1] if comment else None
-            result.append(Block(page, before.count("\n") + 1, match[2], textwrap.dedent(match[3]), stack))
+            comment = _OUTPUT.search(before)
+            output = comment[1] if comment else None
+            result.append(Block(page, before.count("\n") + 1, match[2], textwrap.dedent(match[3]), stack, output))
     return result
 
 

@@ -13,6 +13,7 @@ import yaml
 from talos_stacks.pulumi_cli.entrypoint import INTERRUPTED
 from talos_stacks.pulumi_cli.processes import wait_until
 from tests.docs.examples import EXCERPT, STACK_FILE, merge
+from tests.docs.outputs import assert_quotes
 from tests.docs.pages import blocks
 from tests.e2e.support.installation import install_wheel
 from tests.e2e.support.rehearsal import LONGEST_RUN
@@ -102,8 +103,7 @@ def test_tutorial_works_as_written(terminal: Terminal) -> None:
             if "lab run -- talos-stacks up" in step.text:
                 terminal.run("""echo 'ls "$KUBECONFIG" "$TALOSCONFIG"' | SHELL=/bin/sh talos-stacks lab shell""")
         elif step.language == "text":
-            quoted = ".*".join(re.escape(part.strip()) for part in step.text.split("  ...\n"))
-            assert re.search(quoted, output, re.DOTALL), f"{step} is not in the output:\n{output}"
+            assert_quotes(step, output)
         elif excerpt := EXCERPT.match(step.text):
             file = terminal.directory / f"Pulumi.{step.stack}.yaml"
             change = {"config": {excerpt["key"]: yaml.safe_load(step.text)}}
