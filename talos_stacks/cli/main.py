@@ -26,6 +26,7 @@ COMMAND_GROUPS = {
     "Deploy": ("new", "check", "rehearse", "preview", "up", "status", "recover", "lab"),
     "Inspect": ("doctor", "discover", "render", "explain", "diff", "draw", "cost"),
     "Operate": (
+        "kubeconfig",
         "access",
         "login",
         "etcd",
@@ -53,7 +54,7 @@ _SYNONYMS = {
     **{name: f"lab {name}" for name in ("shell", "fault", "power")},
     **{f"lab-{name}": f"lab {name}" for name in ("shell", "status", "down")},
     **{name: f"pulumi {name}" for name in ("config", "refresh", "stack", "state")},
-    **{name: f"pulumi stack output {name} --show-secrets" for name in ("kubeconfig", "talosconfig")},
+    "talosconfig": "pulumi stack output talosconfig --show-secrets",
     "version": "--version",
     "plan": "preview",
     "scan": "discover",

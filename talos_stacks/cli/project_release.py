@@ -8,7 +8,10 @@ from talos_stacks.cli.output.terminal import warn
 from talos_stacks.project.release import describe_newer_project
 
 _ALLOWED = frozenset(
-    {"access", "doctor", "export", "lab", "login", "stacks", "status", "etcd decrypt", "etcd snapshot", "etcd status"}
+    {
+        *("access", "doctor", "export", "kubeconfig", "lab", "login", "stacks", "status"),
+        *("etcd decrypt", "etcd snapshot", "etcd status"),
+    }
 )
 """The commands that change no state, no real node and no file of the project, and that an emergency may need."""
 

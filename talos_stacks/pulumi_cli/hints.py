@@ -1,7 +1,8 @@
 """Make the commands that a message suggests address the stack, and the lab, that the message is about.
 
 Messages are written as if the project had one real stack. Whatever prints one passes it through ``address_hints``.
-If Pulumi prints it, ``plain_hints`` does that.
+If Pulumi prints it, ``plain_hints`` does that. It recognizes a command by its backticks, so code that prints one
+without them calls ``address_command``.
 """
 
 import os
@@ -15,7 +16,7 @@ from talos_stacks.pulumi_cli.organization import qualify_hints
 
 STACK_COMMANDS = (
     *("access", "destroy", "diff", "discover", "doctor", "etcd", "export", "kubeadm finish", "kubeadm import"),
-    *("preview", "raise-contract", "reboot", "recover", "replace", "reset", "rotate-ca", "rotate-token"),
+    *("kubeconfig", "preview", "raise-contract", "reboot", "recover", "replace", "reset", "rotate-ca", "rotate-token"),
     *("status", "up", "wipe"),
 )
 """The commands that work on the state or the machines of one stack."""
@@ -67,6 +68,11 @@ def address_hints(text: str) -> str:
     if prefix := os.environ.get(LAB_PREFIX):
         text = _enter_lab(prefix, text)
     return qualify_hints(text)
+
+
+def address_command(command: str) -> str:
+    """Address a command that is printed without backticks, such as one on a line of its own."""
+    return address_hints(f"`{command}`")[1:-1]
 
 
 def _enter_lab(prefix: str, text: str) -> str:

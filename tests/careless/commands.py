@@ -23,6 +23,7 @@ LEFT_OUT = {
         *("rehearse", "lab start", "lab add", "lab status", "lab shell", "lab run", "lab fault", "lab power"),
         *("lab join", "lab down", "lab host", "lab migrate"),
     ),
+    "It contacts no machine, and only copies a value from the state into the user's own file": ("kubeconfig",),
     "It reads neither a stack file nor a state": ("login",),
     "It needs a migrated kubeadm cluster, which cannot share a lab": ("kubeadm finish",),
 }

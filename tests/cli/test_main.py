@@ -26,7 +26,7 @@ def test_help_lists_the_commands_by_group(run: Run) -> None:
     assert re.findall(r"^  (\w+):\n    (\S+)", out, re.M) == [
         ("Deploy", "new"),
         ("Inspect", "doctor"),
-        ("Operate", "access"),
+        ("Operate", "kubeconfig"),
         ("Migrate", "import"),
         ("Project", "update"),
         ("Pipeline", "take"),
@@ -48,7 +48,7 @@ def test_help_names_every_command_and_fits_on_one_screen(run: Run) -> None:
         ("stauts", "status"),
         ("apply", "up"),
         ("lab-down", "lab down"),
-        ("kubeconfig", "pulumi stack output kubeconfig --show-secrets"),
+        ("talosconfig", "pulumi stack output talosconfig --show-secrets"),
         ("lab up", "rehearse"),
         ("lab stop", "lab down"),
         ("etcd snapshots", "etcd snapshot"),

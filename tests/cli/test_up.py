@@ -285,6 +285,24 @@ def test_failure_names_the_progress_the_cause_and_the_next_command(run: Run, upd
     assert cause == "error: w3: is down" and resume.endswith("resume with: talos-stacks up --stack lab --refresh")
 
 
+def test_first_update_ends_with_the_command_for_a_kubeconfig(run, checkout, monkeypatch):
+    assert run("up", "--yes")[1].endswith("\nTo use the cluster with kubectl, run: talos-stacks kubeconfig\n")
+    monkeypatch.chdir(checkout.parent)
+    monkeypatch.setenv("PULUMI_STACK", "other")
+    _, out, _ = run("up", "--yes", "--stack", "lab", "--project", str(checkout))
+    assert out.endswith(f"run: talos-stacks kubeconfig --project {checkout} --stack lab\n")
+
+
+def test_failed_or_later_update_does_not_suggest_a_kubeconfig(run, updates, fake_pulumi):
+    updates.results.append(UpdateResult(1, cause="failed"))
+    assert "talos-stacks kubeconfig" not in run("up", "--yes")[1]
+    urn = f"urn:pulumi:lab::talos-stacks::{tokens.CLUSTER}${tokens.KUBECONFIG}::kubeconfig"
+    resources = [{"urn": urn, "type": tokens.KUBECONFIG, "id": "lab", "custom": True}]
+    (fake_pulumi / "stack").write_text(json.dumps({"deployment": {"resources": resources}}))
+    code, out, _ = run("up", "--yes")
+    assert code == 0 and "succeeded" in out and "talos-stacks kubeconfig" not in out
+
+
 def test_resume_command_of_a_lab_never_names_the_real_stack(
     run: Run, updates: Updates, monkeypatch: pytest.MonkeyPatch
 ) -> None:

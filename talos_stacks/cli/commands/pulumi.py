@@ -17,7 +17,7 @@ reviewed preview, and `apply` runs only that plan. For Pulumi's own help, run `t
 _EPILOG = """examples:
   talos-stacks pulumi login --local
   talos-stacks pulumi config set --secret proxmoxApiToken --stack prod
-  talos-stacks pulumi stack output kubeconfig --show-secrets --stack prod
+  talos-stacks pulumi stack output talosconfig --show-secrets --stack prod
 
 exit codes:
   0  success

@@ -74,6 +74,8 @@ class PlannedUpdate:
     """The machines and volumes that the update may erase. They are shown first, and again above the question."""
     is_resumed: bool = False
     """Whether the last update did not finish."""
+    is_first: bool = False
+    """Whether the stack has a cluster whose first update has not finished."""
     cautions: Sequence[str] = ()
     """Those of ``lines`` that a summary of several stacks does not have."""
 
@@ -122,7 +124,10 @@ def plan_update(request: UpdateRequest, state: StateIndex | None = None) -> Plan
     if request.refresh or needs_refresh(state):
         flags.append("--refresh")
     _follow_last_update(stack, state)
-    plan = PlannedUpdate(request, flags, request.environment, Fingerprint.of(stack, state), is_resumed=is_resumed)
+    is_first = stack.has_cluster and not state.cluster.only(tokens.KUBECONFIG)
+    plan = PlannedUpdate(
+        request, flags, request.environment, Fingerprint.of(stack, state), is_resumed=is_resumed, is_first=is_first
+    )
     if request.skip_preview:
         decrypt_for_masking(stack)
         return plan

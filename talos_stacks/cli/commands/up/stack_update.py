@@ -95,6 +95,8 @@ def apply_update(plan: PlannedUpdate, on_unverified: Callable[[], object] = lamb
         lines = [*summary.lines(stack.name, result, time.monotonic() - started, log, request.command, held)]
     else:
         lines = [summary.without_changes(stack.name, result)]
+    if plan.is_first and plan.has_steps and not result.code:
+        lines += ["", summary.kubeconfig_hint(stack.folder)]
     if plan.preview and (plan.preview.outage.given_up or plan.is_resumed):
         lines += fence_lines(stack, plan.preview.outage)
     for line in lines:

@@ -1,5 +1,6 @@
 """Describe how an update ended: what it finished, what it did not, and what to do next."""
 
+import shlex
 from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 
@@ -8,7 +9,9 @@ from talos_stacks.cli.output.html_report import format_seconds
 from talos_stacks.cli.output.terminal import colorize, printable
 from talos_stacks.cli.output.wrapping import wrap
 from talos_stacks.findings import join_names
+from talos_stacks.project import find_project
 from talos_stacks.pulumi_cli.entrypoint import INTERRUPTED
+from talos_stacks.pulumi_cli.hints import address_command
 from talos_stacks.pulumi_cli.offline_hosts import next_steps
 
 _TITLE_WIDTH = 14
@@ -43,6 +46,13 @@ def without_changes(stack: str, result: UpdateResult) -> str:
     if problems := result.report.unverified:
         return wrap(printable(f"{stack} has nothing to apply, but {'; '.join(problems)}."))
     return f"{stack} is up to date."
+
+
+def kubeconfig_hint(project: Path) -> str:
+    """Return the last line of a cluster's first update."""
+    selection = [] if project.resolve() == find_project().resolve() else ["--project", str(project)]
+    command = address_command(shlex.join(["talos-stacks", "kubeconfig", *selection]))
+    return _with_command("To use the cluster with kubectl, run:", command)
 
 
 def _with_command(text: str, command: str) -> str:

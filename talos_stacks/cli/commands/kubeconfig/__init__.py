@@ -1,0 +1,71 @@
+"""`talos-stacks kubeconfig`: add the cluster's admin context to the user's kubeconfig."""
+
+import argparse
+import os
+import shlex
+from pathlib import Path
+
+from talos_stacks.cli.commands.kubeconfig.merging import merge_kubeconfig
+from talos_stacks.cli.deployed import state
+from talos_stacks.cli.errors import CliError
+from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, selected_stack
+from talos_stacks.cli.output.terminal import print_result, print_unmasked
+from talos_stacks.cli.output.wrapping import wrap
+
+_STDOUT = "-"
+_ABOUT = """Add the cluster's admin credentials to your kubeconfig, and make their context the current one. Your other
+contexts stay as they are.
+
+The credentials come from the Pulumi state. The file is created if it does not exist, and afterward only you can read
+it. Like kubectl, the command does not keep comments in the file. In a lab, the default is the lab's own kubeconfig.
+
+Run the command again after the endpoint has changed or the certificate was renewed. If the kubeconfig uses the same
+names for a cluster with another CA, nothing is written unless you pass --force. You need that option after you have
+rotated the Kubernetes CA, or have destroyed the cluster and created it again."""
+_EPILOG = """examples:
+  talos-stacks kubeconfig --stack homelab
+  talos-stacks kubeconfig --stack homelab --out homelab.kubeconfig"""
+
+
+def add(parsers: Parsers) -> None:
+    """Register the command."""
+    parser = add_command(
+        parsers, "kubeconfig", run, summary="add the cluster to your kubeconfig", about=_ABOUT, epilog=_EPILOG
+    )
+    add_stack_option(parser, SINGLE_STACK)
+    parser.add_argument(
+        "--out",
+        metavar="FILE",
+        help="the kubeconfig to create or update, or - to print the credentials"
+        " (default: the first file in $KUBECONFIG, or ~/.kube/config)",
+    )
+    parser.add_argument("--force", action="store_true", help="replace another cluster's entries of the same name")
+
+
+def run(options: argparse.Namespace) -> int:
+    """Read the admin kubeconfig from the state, and merge it into the user's."""
+    if options.out == "":
+        raise CliError("--out is empty; name a file, or omit it for the default")
+    stack = selected_stack(options)
+    if not stack.has_cluster:
+        raise CliError(f"stack {stack.name} has no cluster, so it has no kubeconfig; name another one with --stack")
+    admin = state.read(stack).admin_kubeconfig
+    if not admin:
+        raise CliError(
+            f"{stack.name} has no kubeconfig yet, because its first update has not finished; run `talos-stacks up`"
+        )
+    if options.out == _STDOUT:
+        print_unmasked(admin.removesuffix("\n"))
+        return 0
+    path, *later_paths = [Path(options.out)] if options.out else _default_paths()
+    context = merge_kubeconfig(admin, path, later_paths, force=options.force)
+    selection = ["--kubeconfig", str(path)] if options.out else []
+    print_result(wrap(f"{context} is now the current context in {path}."))
+    print_result(wrap(f"Try it with `{shlex.join(['kubectl', *selection, 'get', 'nodes'])}`."))
+    return 0
+
+
+def _default_paths() -> list[Path]:
+    """Return the files that kubectl reads, in its order."""
+    listed = [Path(name) for name in os.environ.get("KUBECONFIG", "").split(os.pathsep) if name]
+    return listed or [Path.home() / ".kube" / "config"]
