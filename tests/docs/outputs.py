@@ -2,7 +2,8 @@
 
 An output block is a ``text`` fence after the comment ``<!-- output: NAME -->``. It quotes whole, consecutive lines
 from anywhere in the output. A line with only ``...`` omits any number of lines, and ``...`` within a line omits a part
-of that line. Durations, dates, IDs, colors, padding, blank lines and the places where a long line wraps may differ.
+of that line. Durations, dates, IDs, loopback networks, colors, padding and blank lines may differ, and a long line may
+wrap at other places.
 """
 
 import re
@@ -16,6 +17,8 @@ _TIME_SPAN = r"\d+(?:\.\d+)? ?(?:ms|s|min|m|h|d|(?:second|minute|hour|day)s?)"
 _VARYING = {
     "<date>": re.compile(r"\d{4}-\d\d-\d\d(?:[T ]\d\d:\d\d(?::\d\d(?:\.\d+)?)?Z?)?|\d{8}T\d{6}(?:\.\d+)?Z"),
     "<id>": re.compile(r"\b[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}\b|\b[0-9a-f]{8,}\b"),
+    # Tests that run at the same time put their simulated machines on different loopback networks.
+    "<loopback>.": re.compile(r"\b127\.\d+\.\d+\."),
     "<duration>": re.compile(
         rf"(?<![\w.:/-])(?:{_TIME_SPAN}(?: ?{_TIME_SPAN})*|\d{{1,2}}(?::\d\d){{1,2}})(?!\w|:\w)",
     ),

@@ -17,6 +17,7 @@ cp-2    10.0.0.12  down
 [1:07] removed member 8e9e05c52164694d after 1m 5s
 saved prod-20260102T030405Z.db at 2026-01-02 03:04:05
 https://10.0.0.10:6443 runs v1.14.9 on 3 nodes
+w-1 is at 127.9.3.21
 """
 
 
@@ -57,8 +58,9 @@ def test_every_output_comment_precedes_a_text_block_that_quotes_something():
         "[12:30] removed member 91bc3c398fb3c146 after 0.4 seconds",
         "saved prod-20271231T235959Z.db at 2027-12-31 23:59:59",
         "https://10.0.0.10:6443 runs\n  v1.14.9 on 3 nodes",
+        "w-1 is at 127.0.10.21",
     ],
-    ids=["padding", "omitted-lines", "nothing-omitted", "omitted-parts", "durations-and-ids", "dates", "wrapped"],
+    ids=["padding", "lines", "no-lines", "parts", "durations-and-ids", "dates", "wrapped", "loopback"],
 )
 def test_faithful_quote_matches(quoted: str):
     assert first_missing_line(quoted, OUTPUT) is None
@@ -77,8 +79,9 @@ def test_faithful_quote_matches(quoted: str):
         "https://10.0.0.10:6444 runs v1.14.9 on 3 nodes",
         "https://10.0.0.10:6443 runs v1.14.8 on 3 nodes",
         "https://10.0.0.10:6443 runs v1.14.9 on 2 nodes",
+        "w-1 is at 127.9.3.22",
     ],
-    ids=["word", "address", "end", "start", "across-lines", "gap", "order", "port", "version", "count"],
+    ids=["word", "address", "end", "start", "across-lines", "gap", "order", "port", "version", "count", "host"],
 )
 def test_unfaithful_quote_is_detected_at_its_line(quoted: str):
     assert first_missing_line(quoted, OUTPUT) == quoted.splitlines()[-1]
