@@ -122,7 +122,7 @@ _PUBLIC_TEXTS = """
     cluster.clusterName cluster.controlPlane.endpoint cluster.network.dnsDomain cluster.network.podSubnets.*
     cluster.network.serviceSubnets.* cluster.network.cni.name cluster.proxy.mode cluster.proxy.image
     cluster.etcd.image cluster.etcd.advertisedSubnets.* cluster.etcd.listenSubnets.*
-    cluster.apiServer.image cluster.controllerManager.image cluster.scheduler.image
+    cluster.apiServer.image cluster.controllerManager.image cluster.scheduler.image cluster.coreDNS.image
     BondConfig.links.* VLANConfig.parent Layer2VIPConfig.link"""
 """The settings with strings whose format Talos, the topology or the kernel determines."""
 _PUBLIC = frozenset(tuple(path.split(".")) for path in _PUBLIC_TEXTS.split())

@@ -39,6 +39,12 @@ def load_for_boot(raw: object) -> Topology:
     return _load(raw, is_complete=False)
 
 
+def find_invalid_values(cluster: dict[str, Any]) -> list[Finding]:
+    """Return the errors of single values in a cluster that is still being written. No rule runs."""
+    errors, _ = parse(Draft(cluster), topology_model(_kind(cluster)))
+    return errors
+
+
 def _load(raw: object, *, is_complete: bool) -> Topology:
     raw, deprecated = rename_deprecated_keys(raw)
     kind, expanded = _kind(raw), expand_nodes(raw)

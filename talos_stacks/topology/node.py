@@ -148,7 +148,7 @@ class Platform(Model):
     """The system disk, unless a node selects one."""
     has_security_groups: ClassVar[bool] = False
     """Whether the platform blocks all inbound traffic that the stack's security groups do not allow."""
-    route_hint: ClassVar[str] = "add a route or VPN to network.nodes, or run talos-stacks in that network"
+    route_hint: ClassVar[str] = "set up a route or VPN to the nodes' network, or run talos-stacks inside that network"
     """What to do if this computer cannot reach the nodes."""
 
     kind: str

@@ -92,7 +92,7 @@ def test_invalid_project_file_is_rejected(text: str, message: str, checkout: Pat
 
 def test_binary_project_file_is_rejected(checkout: Path, run: Run) -> None:
     (checkout / "Pulumi.yaml").write_bytes(b"\xff\xfename")
-    assert run("check") == (1, "", "error: Pulumi.yaml: is not UTF-8 text\n")
+    assert run("check") == (1, "", "error: Pulumi.yaml: is not UTF-8 text; save it as UTF-8\n")
 
 
 def test_deleted_current_directory_is_reported(checkout: Path, run: Run, monkeypatch: pytest.MonkeyPatch) -> None:

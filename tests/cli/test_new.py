@@ -281,7 +281,7 @@ def _written(tmp_path: Path) -> dict[str, Any]:
 def test_openstack_stack_gets_a_resolver_and_says_what_up_must_reach(run: Run, tmp_path: Path) -> None:
     _, out, _ = run("new", "mine", *arguments("openstack"))
     assert _written(tmp_path)["network"]["nameservers"] == ["1.1.1.1", "8.8.8.8"]
-    assert "10.20.0.0/24. Otherwise: from outside the cloud, set platform.talosApi.open" in out
+    assert "10.20.0.0/24.\nIf this one cannot: from outside the cloud, set platform.talosApi.open" in out
 
 
 def test_openstack_user_outside_the_cloud_gets_restricted_port_forwards(
@@ -293,7 +293,7 @@ def test_openstack_user_outside_the_cloud_gets_restricted_port_forwards(
     keyboard.isatty = lambda: True
     monkeypatch.setattr(sys, "stdin", keyboard)
     code, out, err = run("new", "mine", "--platform", "openstack")
-    assert code == 0 and "Where `talos-stacks up` will run" in err and "Otherwise" not in out
+    assert code == 0 and "Where `talos-stacks up` will run" in err and "If this one cannot" not in out
     cluster = _written(tmp_path)
     assert cluster["network"]["nameservers"] == ["9.9.9.9"]
     assert cluster["platform"]["gateway"] == {"address": GATEWAY} and cluster["platform"]["talosApi"] == {"open": True}
@@ -312,3 +312,16 @@ def test_openstack_user_inside_the_cloud_gets_the_existing_network(run: Run, tmp
 def test_floating_ip_needs_the_addresses_that_may_use_it(run: Run) -> None:
     code, _, err = run("new", "mine", *arguments("openstack", **{"platform.gateway.address": GATEWAY}))
     assert code == 1 and "--set firewall.talosApi=…: the public addresses" in err
+
+
+def test_invalid_value_is_asked_again_before_the_next_question(run, monkeypatch):
+    urls = ["pve.example.net:8006", "", "https://pve.example.net:8006"]
+    typed = ["My Cluster", "mine", "10.0.0.11", "", "10.0.0.0", "10.0.0.0/24", "", "10.0.0.5", *urls, "", "", "", ""]
+    keyboard = io.StringIO("".join(f"{line}\n" for line in typed))
+    keyboard.isatty = lambda: True
+    monkeypatch.setattr(sys, "stdin", keyboard)
+    code, out, err = run("new", "mine", "--platform", "proxmox")
+    assert code == 0 and "The stack is invalid" not in err
+    assert err.partition("The Proxmox node")[0].count("is not an https:// URL") == 2
+    assert "is not a valid name" in err and "has no prefix length" in err
+    assert "can reach the nodes in 10.0.0.0/24.\nIf this one cannot: set up a route or VPN to the nodes' network" in out

@@ -229,7 +229,7 @@ def test_every_format_shows_the_values_of_a_vm_that_has_a_step():
     step = Step("update", "proxmoxve", "VmLegacy", "w1", ("disks",), {}, {})
     report = ProgramReport(machines={"w1": GROWN, "not-targeted": GROWN})
     summary = Preview.of("lab", PulumiPreview((step,), (), (), report=report))
-    assert list(lines(summary))[1:] == ["   update VmLegacy w1 (disks)", *(f"     {row}" for row in GROWN_ROWS)]
+    assert list(lines(summary))[1:] == ["   update VM w1 (disks)", *(f"     {row}" for row in GROWN_ROWS)]
     assert {f"     - `{row}`" for row in GROWN_ROWS} <= set(markdown.lines(summary))
     (vm,) = json_format.to_json(summary)["vms"]
     assert (vm["node"], vm["from"]["memory"], vm["to"]["memory"], vm["deleted"]) == ("w1", 4096, 8192, [])
@@ -519,3 +519,38 @@ def test_nodes_join_in_the_plan_when_they_do_in_the_update():
         ("Nodes that rejoin after being reset or recreated", ["reset"]),
     ]
     assert dict(sections(replace(summary, kubernetes=())))["Nodes that join"] == ["new, third"]
+
+
+def test_first_proxmox_plan_uses_the_terms_of_the_platform():
+    steps = (
+        Step("create", "proxmoxve", "PoolLegacy", "pool", (), {}, {"poolId": "home"}),
+        Step("create", "proxmoxve", "File", "pve-talos.qcow2", (), {}, {}),
+        Step("create", "proxmoxve", "VmLegacy", "w1", (), {}, {}),
+        Step("create", "talos-lifecycle", "Manifests", "manifests", (), {}, {}),
+    )
+    report = ProgramReport(machines={"w1": MachineChange(new=GROWN.new)})
+    summary = Preview.of("lab", PulumiPreview(steps, (), (), report=report))
+    assert list(lines(summary)) == [
+        "1. Platform resources",
+        "   create resource pool home",
+        "   create boot image pve-talos.qcow2",
+        "   create VM w1",
+        "     VM 121 on pve: 2 cores, 8192 MiB of memory",
+        "     system disk at scsi0: new, 640 GiB on ssd",
+        "2. Manifests",
+        "   apply Talos's manifests, such as CoreDNS, and any of your own",
+    ]
+    assert "Legacy" not in "".join(merged_lines([summary]))
+
+
+def test_resumed_upgrade_announces_no_upgrade_of_a_node_that_has_it(nodes):
+    file = nodes.checkout / "Pulumi.lab.yaml"
+    file.write_text(file.read_text().replace(TALOS, NEXT_TALOS_PATCH))
+    old, new = ({"version": version, "schematic": "a" * 64} for version in (TALOS, NEXT_TALOS_PATCH))
+    digest = PulumiPreview((Step("update", "talos-lifecycle", "Release", "lab-worker-02", (), old, new),), (), ())
+    stack = read("lab", nodes.checkout)
+    summary = build_preview(stack, digest, nodes.state(stack))
+    text = "\n".join(lines(summary))
+    assert text.startswith("Drained and rebooted: lab-worker-02\n") and Impact.UPGRADE.value not in text
+    assert f":{TALOS} -> " in text and "(not shown)" not in text
+    assert [change.machines for change in summary.changed if change.impact is Impact.UPGRADE] == [("lab-worker-02",)]

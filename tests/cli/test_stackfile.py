@@ -161,7 +161,7 @@ def test_invalid_file_is_reported_in_one_line(tmp_path: Path, text: str, message
 
 def test_binary_file_is_reported(tmp_path: Path) -> None:
     (tmp_path / "Pulumi.a.yaml").write_bytes(b"config: \xff\xfe")
-    with pytest.raises(StackFileError, match="is not UTF-8"):
+    with pytest.raises(StackFileError, match="is not UTF-8 text; save it as UTF-8"):
         read("a", tmp_path)
 
 

@@ -102,7 +102,7 @@ async def test_healthy_cluster_has_every_column_filled(commands: Commands, monke
     code, out, _ = await commands.run("status")
     assert code == 2 and out.splitlines()[0].split() == [
         *("NAME", "ROLE", "VERSION", "SCHEMATIC", "STAGE", "READY", "ETCD", "TIME", "KUBELET", "CORDONED"),
-        *("CONFIGURATION", "CERTIFICATE", "UNTIL"),
+        "CONFIGURATION",
     ]
     assert f"\nTalos {CONTRACT} is out of community support; upgrade to " in out
 

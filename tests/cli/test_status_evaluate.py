@@ -4,6 +4,8 @@ from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
+import pytest
+
 from talos_stacks.cli.commands.status.collect import ClusterObservation
 from talos_stacks.cli.commands.status.desired import DesiredState
 from talos_stacks.cli.commands.status.evaluate import (
@@ -12,6 +14,7 @@ from talos_stacks.cli.commands.status.evaluate import (
     _expiry_findings,
     _file_findings,
     _pending_changes,
+    _renewal_notes,
     _version_findings,
     rollout_blockers,
 )
@@ -183,3 +186,13 @@ def test_node_without_secure_boot_is_a_note_and_blocks_nothing() -> None:
     assert note.startswith(f"{name}: secureBoot: Talos reports that Secure Boot is off")
     assert replace(status, notes=tuple(other_notes)) == Status.of("lab", desired, on)
     assert list(rollout_blockers(desired, off)) == list(rollout_blockers(desired, on))
+
+
+@pytest.mark.parametrize(("hours", "is_overdue"), [(24, False), (12, False), (6, True)])
+def test_certificate_of_a_node_is_mentioned_only_if_its_renewal_is_overdue(hours, is_overdue):
+    report = NodeReport(version=TALOS, certificate_until=datetime.now(UTC) + timedelta(hours=hours))
+    observed = ClusterObservation({"cp-01": report}, EtcdReport(EtcdCluster.of([]), {}, None), {})
+    notes = list(_renewal_notes(observed))
+    assert [note.partition(",")[0] for note in notes] == [
+        "cp-01 has not renewed its Talos API certificate"
+    ] * is_overdue

@@ -126,6 +126,11 @@ def test_secret_key_or_name_redacts_its_whole_container() -> None:
         ("UserVolumeConfig/local", "name"),
         ("UserVolumeConfig/local", "provisioning.minSize"),
         ("HostnameConfig", "hostname"),
+        ("UnattendedInstallConfig", "installer.image"),
+        ("KubeletConfig", "image"),
+        ("KubeAPIServerConfig", "image"),
+        ("KubeCoreDNSConfig", "image"),
+        ("KubeNetworkConfig", "dnsDomain"),
     ],
 )
 def test_public_paths(title: str, path: str) -> None:

@@ -116,3 +116,15 @@ def test_failure_ends_with_cause_and_next_step(tmp_path: Path) -> None:
         NEXT_STEP,
     ]
     assert "is up after" not in text
+
+
+def test_color_terminal_gets_a_bold_table_header(summary, monkeypatch):
+    monkeypatch.setattr("talos_stacks.cli.output.terminal.supports_color", lambda _: True)
+    text = summary()
+    assert "\x1b[1mNAME" in text and "?[" not in text
+
+
+@pytest.mark.usefixtures("summary")
+def test_change_does_not_claim_to_have_brought_the_cluster_up(tmp_path):
+    text = report.summary(lab_with(tmp_path, JOURNAL[:KUBERNETES]), change(TALOS))
+    assert "and the lab is still running. Next:" in text and "is up after" not in text

@@ -66,3 +66,8 @@ def test_unfinished_cluster_of_other_files_is_no_base() -> None:
 def test_origin_survives_only_rejected_and_resumed_updates(attempt: str, event: str, expected: Deployment) -> None:
     entries = [{"event": "configuration"}, {"event": event}]
     assert Deployment("committed", 1, attempt).begin("edited", entries) == expected
+
+
+def test_lab_that_up_has_deployed_is_not_said_to_differ_from_the_base():
+    (warning,) = choose("trial", "edited", HEAD, RunningLab(True), is_explicit=False).outcome.warnings
+    assert "revision is unknown" in warning and "is not at" not in warning

@@ -23,7 +23,7 @@ def check(folder: Path) -> None:
         (problem,) = error.problems
         raise CliError(f"{Location(FILE, problem.line)}: is not valid YAML: {problem.message}") from None
     except UnicodeDecodeError:
-        raise CliError(f"{FILE}: is not UTF-8 text") from None
+        raise CliError(f"{FILE}: is not UTF-8 text; save it as UTF-8") from None
     except OSError as error:
         raise CliError(f"{FILE}: cannot be read: {error.strerror}") from None
     if problems := list(_find_problems(keys)):

@@ -61,10 +61,10 @@ def summary(run: Run, outcome: Outcome | float, page: Path | None = None) -> str
     else:
         machines = control.list_machines(at=run.socket)
         paragraphs = [
-            [printable(_table(machines))] if machines else [],
+            [_table(machines)] if machines else [],
             [colorize(printable(narrative.headline(outcome, history)), "bold"), *figures],
             _format_files({name: run.folder / name for name in CREDENTIALS} | files),
-            _format_next_steps(run, outcome.seconds, has_machines=bool(machines)),
+            _format_next_steps(run, outcome, has_machines=bool(machines)),
         ]
     paragraphs.insert(0, format_erasures({"": outcome.erasures}))
     return "\n" + "\n\n".join("\n".join(lines) for lines in paragraphs if lines)
@@ -127,11 +127,15 @@ def _format_failure(outcome: Outcome, failure: Failure) -> list[str]:
     return [colorize(sentence, "bold"), *cause, printable(failure.next_step)]
 
 
-def _format_next_steps(run: Run, seconds: float, *, has_machines: bool) -> list[str]:
+def _format_next_steps(run: Run, outcome: Outcome, *, has_machines: bool) -> list[str]:
     """Suggest commands, each on a line of its own so that it can be pasted."""
     lab = f"{_spell_program()} lab"
     stack = f"--stack {run.stack}"
-    lines = [f"The {'cluster' if has_machines else 'foundation'} of {run.stack} is up after {seconds:.0f} s. Next:"]
+    if outcome.kind is Kind.CHANGE:
+        lines = [f"The rehearsal took {outcome.seconds:.0f} s, and the lab is still running. Next:"]
+    else:
+        subject = "cluster" if has_machines else "foundation"
+        lines = [f"The {subject} of {run.stack} is up after {outcome.seconds:.0f} s. Next:"]
     if has_machines:
         lines += ["  # check the cluster", f"  {lab} run {stack} -- talos-stacks status {stack}"]
     lines += [
@@ -177,7 +181,7 @@ def format_machine(machine: Mapping[str, Any]) -> str:
 
 def _row(machine: Mapping[str, Any]) -> dict[str, str]:
     etcd = machine["etcd"] or {}
-    return {
+    cells = {
         "name": machine["name"],
         "address": machine["address"],
         "state": machine["stage"],
@@ -186,6 +190,7 @@ def _row(machine: Mapping[str, Any]) -> dict[str, str]:
         "etcd": "healthy" if etcd.get("healthy") else etcd.get("state", "-"),
         "vip": " ".join(machine["vips"]) or "-",
     }
+    return {name: printable(text) for name, text in cells.items()}
 
 
 def format_faults(machine: str, active: Mapping[str, Mapping[str, Any]]) -> str:

@@ -41,7 +41,7 @@ def choose(stack: str, files: str, base: Base | NoBase, lab: RunningLab | None, 
         if isinstance(base, Base) and lab.files == base.files:
             return StartingPoint(_change_from(base))
         if not is_explicit:
-            return StartingPoint(_change_from_lab(stack, base))
+            return StartingPoint(_change_from_lab(stack, base, lab))
     # An unfinished creation resumes. Without a base, it also takes the edits that are meant to repair it.
     replaces_lab = bool(lab and (lab.is_deployed or ((has_base or is_explicit) and lab.attempt not in ("", first))))
     if isinstance(base, NoBase):
@@ -56,11 +56,18 @@ def _change_from(base: Base) -> Outcome:
     return Outcome(Kind.CHANGE, base.name, base.commit, warnings=base.warnings)
 
 
-def _change_from_lab(stack: str, base: Base | NoBase) -> Outcome:
+def _change_from_lab(stack: str, base: Base | NoBase, lab: RunningLab) -> Outcome:
     if isinstance(base, NoBase):
         return Outcome(Kind.CHANGE, "the running lab")
-    warning = (
-        f"The running lab is not at {base.name}, so only the difference from the lab's cluster is rehearsed."
-        f" To rehearse the whole change: talos-stacks rehearse --stack {stack} --from-rev HEAD"
-    )
+    command = f"talos-stacks rehearse --stack {stack} --from-rev HEAD"
+    if lab.files:
+        warning = (
+            f"The running lab is not at {base.name}, so only the difference from the lab's cluster is rehearsed."
+            f" To rehearse the whole change: {command}"
+        )
+    else:
+        warning = (
+            "The rehearsal starts from the lab's cluster, whose revision is unknown."
+            f" If that cluster was not deployed from {base.name}, rehearse the whole change: {command}"
+        )
     return Outcome(Kind.CHANGE, "the running lab", base.commit, warnings=(warning,))

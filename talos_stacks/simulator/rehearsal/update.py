@@ -7,6 +7,7 @@ from collections.abc import Callable
 from dataclasses import replace
 
 from talos_stacks.cli.deployed.update import PULUMI_WRAPPER, UpdateResult, run_update
+from talos_stacks.cli.output.terminal import print_result
 from talos_stacks.pulumi_cli.erasure_text import Descriptions
 from talos_stacks.pulumi_cli.hints import address_hints
 from talos_stacks.simulator import journal
@@ -52,6 +53,8 @@ def _preview_plan(run: Run, stack: StackFile, on_erasures: Callable[[Description
     """Return the plan of `talos-stacks preview`, or None if no node runs yet. A failed preview plans nothing."""
     if not any(entry["event"] == JournalEvent.RUNNING for entry in journal.read(run.journal)):
         return None
+    print_result(f"==> previewing {stack.name}")
+    sys.stdout.flush()
     command = [sys.executable, "-P", "-m", "talos_stacks.cli", "preview", "--output", "json"]
     command += ["--project", str(stack.path.parent), "--stack", stack.name]
     result = subprocess.run(wrap_command(run, command), env=run.environment(), capture_output=True, check=False)

@@ -40,7 +40,7 @@ def decode_text(file: str, content: bytes) -> str:
     try:
         return re.sub(r"\r\n?", "\n", content.decode("utf-8-sig"))
     except UnicodeDecodeError:
-        raise StackFileError(file, None, "is not UTF-8 text") from None
+        raise StackFileError(file, None, "is not UTF-8 text", "save it as UTF-8") from None
 
 
 def parse_root(file: str, content: bytes) -> tuple[Entry, MappingNode]:

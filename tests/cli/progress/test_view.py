@@ -16,8 +16,9 @@ import pytest
 from talos_stacks.cli.commands.up import summary
 from talos_stacks.cli.deployed.update import UpdateResult
 from talos_stacks.cli.output.progress import View, follow
+from talos_stacks.cli.output.progress.live import LiveDisplay
 from talos_stacks.cli.output.progress.plain import PlainDisplay
-from talos_stacks.cli.output.progress.rows import Progress
+from talos_stacks.cli.output.progress.rows import Progress, Row
 from talos_stacks.cli.output.wrapping import wrap
 from talos_stacks.lifecycle.rollout.steps import RolloutPlan, Step, StepKind
 from talos_stacks.progress import activity, importing, still_waiting
@@ -228,3 +229,14 @@ def test_kubernetes_upgrade_finishes_that_step_of_every_node() -> None:
     for event in ({"resourcePreEvent": step}, {"resOutputsEvent": step}):
         list(progress.observe(event, 0))
     assert before.difference(progress.rows["w1"].queued) == {"upgrading Kubernetes"}
+
+
+def test_name_of_a_boot_image_does_not_widen_the_rows_of_nodes(monkeypatch):
+    image = Row("pve-talos-v1.14.9-ce4c9805-nocloud-amd64.qcow2", done=["boot image created"])
+    rows = [Row("home-worker-01", done=["runs Talos v1.14.10", "reconfigured"]), image]
+    terminal = Terminal(monkeypatch, 80, 24)
+    display = LiveDisplay(terminal, brief=False)
+    display.refresh(rows, "", 0)
+    assert terminal.rows[0] == "    home-worker-01  runs Talos v1.14.10, reconfigured"
+    display.finish(rows)
+    assert terminal.rows[0] == "    home-worker-01  runs Talos v1.14.10, reconfigured"

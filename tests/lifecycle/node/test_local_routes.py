@@ -29,8 +29,8 @@ def warning(monkeypatch: pytest.MonkeyPatch, kind: str, source: str | None, **pl
     [
         ("openstack", HOME, "platform.talosApi.open"),
         ("scaleway", HOME, "platform.talosApi.open"),
-        ("proxmox", HOME, "route or VPN to network.nodes"),
-        ("bare-metal", None, "route or VPN to network.nodes"),
+        ("proxmox", HOME, "route or VPN to the nodes' network"),
+        ("bare-metal", None, "route or VPN to the nodes' network"),
     ],
 )
 def test_missing_route_is_reported_with_its_fix(

@@ -2,6 +2,8 @@
 
 import pytest
 
+from talos_stacks.machinery.errors import ConfigError
+from talos_stacks.machinery.yaml.entries import parse_entries
 from talos_stacks.machinery.yaml.indentation import indentation_error
 
 MISALIGNED = "the indentation does not match the lines above"
@@ -27,3 +29,19 @@ MISALIGNED = "the indentation does not match the lines above"
 )
 def test_indentation_errors_are_diagnosed(text: str, line: int | None, fault: str | None) -> None:
     assert indentation_error(text, line) == fault
+
+
+@pytest.mark.parametrize(
+    ("text", "line", "cause"),
+    [
+        ("a:\n  b: 1\n<<<<<<< HEAD\n  c: 2\n=======\n  c: 3\n>>>>>>> main\n", 3, "Git conflict marker"),
+        ("a:\n  b: 1\n  c: 3\n>>>>>>> main\n  d: 4\n", 4, "Git conflict marker"),
+        ("a:\n  b:\n\u00a0\u00a0\u00a0\u00a0c: 1\n    d: 2\n", 3, "no-break"),
+        ("a:\n  b:\n    c: 1\n  \u2003\u2003d: 2\n    e: 3\n", 4, "no-break"),
+    ],
+)
+def test_merged_or_pasted_text_is_named_as_the_cause(text, line, cause):
+    with pytest.raises(ConfigError) as caught:
+        parse_entries(text)
+    (problem,) = caught.value.problems
+    assert problem.line == line and cause in problem.message

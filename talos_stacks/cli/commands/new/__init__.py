@@ -7,7 +7,7 @@ from pathlib import Path
 
 from talos_stacks.cli.commands.discover.nodes import Completion, nodes_by_address
 from talos_stacks.cli.commands.discover.write import without_blanks
-from talos_stacks.cli.commands.new.corrections import error_lines, unaffected_keys
+from talos_stacks.cli.commands.new.corrections import error_lines, unaffected_keys, value_error
 from talos_stacks.cli.commands.new.discovery import Discovery
 from talos_stacks.cli.commands.new.files import stack_file, write_project
 from talos_stacks.cli.commands.new.questions import (
@@ -22,6 +22,7 @@ from talos_stacks.cli.commands.new.questions import (
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import Parsers, add_command
 from talos_stacks.cli.output.terminal import print_progress, print_result, warn
+from talos_stacks.cli.output.wrapping import wrap
 from talos_stacks.cli.project.environment import link_environment
 from talos_stacks.cli.project.inventory import write_inventory
 from talos_stacks.cli.project.stack import StackRef
@@ -121,7 +122,7 @@ def _collect_answers(
     previous_lines: list[str] = []
     while True:
         if is_interactive:
-            answers = prompt(answers, skipped, None if by_hand else discovery.read)
+            answers = prompt(answers, skipped, None if by_hand else discovery.read, value_error)
         elif errors := list(answer_errors(answers)):
             raise CliError("\n".join(["these values are missing or invalid:", *errors]))
         _warn_of_unused(given, answers)
@@ -176,4 +177,5 @@ def _next_steps(folder: Path, name: str, topology: Topology) -> Iterator[str]:
     yield from (f"  {command:{width}}  {purpose}".rstrip() for command, purpose in steps.items())
     if not topology.platform.port_forward_mode:
         networks = join_names(topology.network.nodes)
-        yield f"`up` must reach the nodes at their addresses in {networks}. Otherwise: {topology.platform.route_hint}"
+        yield wrap(f"`up` must run on a computer that can reach the nodes in {networks}.")
+        yield wrap(f"If this one cannot: {topology.platform.route_hint}")

@@ -5,6 +5,8 @@ from dataclasses import replace
 
 from talos_stacks.cli.commands.new.questions import Answers, build_cluster, questions
 from talos_stacks.findings import Finding, Path
+from talos_stacks.topology.loader import find_invalid_values
+from talos_stacks.topology.platforms import PLATFORMS
 
 _MAX_ERRORS = 12
 
@@ -14,6 +16,16 @@ def error_lines(findings: Sequence[Finding]) -> list[str]:
     lines = list(dict.fromkeys(str(_under_shared_key(finding)) for finding in findings))
     omitted = len(lines) - _MAX_ERRORS
     return [*lines[:_MAX_ERRORS], *([f"and {omitted} more"] if omitted > 0 else [])]
+
+
+def value_error(answers: Answers, key: str) -> str:
+    """Return why the stack file would reject one answer, whatever the other answers are, or else ""."""
+    if answers.get("platform.kind") not in PLATFORMS:
+        return ""
+    for finding in find_invalid_values(build_cluster(answers)):
+        if not finding.also and _key_of(finding.location.path, answers) == key:
+            return str(_under_shared_key(finding))
+    return ""
 
 
 def unaffected_keys(answers: Answers, findings: Sequence[Finding]) -> frozenset[str]:

@@ -277,11 +277,15 @@ def answer_errors(answers: Answers) -> Iterator[str]:
 
 
 def prompt(
-    answers: Answers, skipped: Collection[str], discover: Callable[[str], Answers] | None = None
+    answers: Answers,
+    skipped: Collection[str],
+    discover: Callable[[str], Answers] | None = None,
+    check: Callable[[Answers, str], str] = lambda *_: "",
 ) -> dict[str, str]:
     """Prompt for every key that is not ``skipped``. An empty line keeps the previous answer or the default.
 
     On bare metal, a subnet in place of the control plane addresses is passed to ``discover``, which gives answers.
+    ``check`` gets the answers so far and the key of the latest, and returns its error or "".
     """
     result = dict(answers)
     done: set[str] = set()
@@ -293,6 +297,9 @@ def prompt(
         can_discover = question.key == "controlplanes" and result.get("platform.kind") == "bare-metal"
         if not (discover and can_discover and FOUND not in result):
             result[question.key] = _read_answer(question, default)
+            if error := check(result, question.key):
+                sys.stderr.write(f"  {error}\n")
+                done.remove(question.key)
         elif "/" not in (answer := _read_answer(_offer_discovery(question), default)):
             result[question.key] = answer
         else:

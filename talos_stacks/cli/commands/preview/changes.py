@@ -284,8 +284,11 @@ def build_preview(
     summary = replace(summary, moving={**summary.moving, **moved_back}, is_incomplete=is_incomplete)
     nodes = [node for node in topology.nodes if node.name in state.configurations and not node.hold]
     reapplied = {step.name for step in digest.steps if step.kind == _APPLY and step.op == "update"}
+    # A node that already runs the new version, as after an interrupted update, gets only the new installer image.
+    releases = {step.name for step in digest.steps if step.kind == _RELEASE}
+    upgraded = {node.name for node in nodes if node.name in releases and topology.installs(node)}
     planned = {
-        node.name: _config_changes(prepared, node, state.configurations[node.name], upgrades=topology.installs(node))
+        node.name: _config_changes(prepared, node, state.configurations[node.name], upgrades=node.name in upgraded)
         for node in nodes
         if node.name in reapplied or not digest.is_partial
     }

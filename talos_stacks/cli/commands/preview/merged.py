@@ -4,6 +4,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
+from talos_stacks.cli.output.resource_kinds import describe_kind
 from talos_stacks.machineconfig.impact import Impact
 from talos_stacks.pulumi_cli.hints import address_hints_to
 from talos_stacks.pulumi_state.vm_migrations import VmMigration
@@ -30,6 +31,7 @@ TITLES = {
     "other": "Other changes",
 }
 """The heading for each kind of change. A kind is a key in the JSON of one stack's preview."""
+APPLIES_MANIFESTS = "apply Talos's manifests, such as CoreDNS, and any of your own"
 
 
 @dataclass
@@ -76,7 +78,7 @@ def _changes(preview: Json) -> Iterator[tuple[str, str, Json]]:
     """Yield the kind, text and details of each change. Equal changes have the same text in every stack."""
     for step in preview["resources"]:
         reasons = f" ({', '.join(step['because'])})" if step["because"] else ""
-        yield "resources", f"{step['op']} {step['kind']}{reasons}", {"machines": [step["name"]]}
+        yield "resources", f"{step['op']} {describe_kind(step['kind'])}{reasons}", {"machines": [step["name"]]}
     for vm in preview["vms"]:
         name = f"{vm['node']}, once it is no longer held" if vm["held"] else vm["node"]
         yield from (("vms", f"{name}: {line}", {}) for line in vm["description"])
@@ -88,7 +90,7 @@ def _changes(preview: Json) -> Iterator[tuple[str, str, Json]]:
         yield from ((kind, f"{change['change']}  ({_effect(change)})", change) for change in preview[kind])
     yield from _node_steps(preview)
     if preview["manifests"]:
-        yield "manifests", "objects that differ from the manifests are applied", {}
+        yield "manifests", APPLIES_MANIFESTS, {}
     for kind in ("talosAccess", "silent"):
         yield from ((kind, text, {}) for text in preview[kind])
 

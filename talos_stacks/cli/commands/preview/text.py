@@ -4,8 +4,11 @@ import re
 from collections.abc import Iterator, Sequence
 
 from talos_stacks.cli.commands.preview.changes import Preview, ValueChange, VersionChange
+from talos_stacks.cli.commands.preview.merged import APPLIES_MANIFESTS
+from talos_stacks.cli.commands.preview.pulumi_preview import Step
 from talos_stacks.cli.output.batches import format_batches
 from talos_stacks.cli.output.erasures import leading_erasures
+from talos_stacks.cli.output.resource_kinds import POOL, describe_kind
 from talos_stacks.cli.output.terminal import colorize, printable
 from talos_stacks.clients.talos.errors import NO_ENDPOINT
 from talos_stacks.findings import join_names
@@ -94,7 +97,6 @@ def sections(preview: Preview) -> Iterator[tuple[str, Sequence[str | ValueChange
     order = f"control planes one at a time, then workers, {plan.order.describe_workers()}"
     batches = {kind: _batch_rows(plan.batches(kind)) for kind in StepKind}
     changed = [change for change in preview.changed if not _repeats_upgrade(change, preview)]
-    manifests = ["objects that differ from them are applied after the control planes"]
     is_upgrade_only = (preview.talos or preview.kubernetes) and not (changed or preview.changes_own_manifests)
     choices = [describe_choices("NODE")] if any(NO_ENDPOINT not in row for row in preview.unreachable) else []
     arriving = (*preview.rejoining, *preview.joining)
@@ -130,7 +132,7 @@ def sections(preview: Preview) -> Iterator[tuple[str, Sequence[str | ValueChange
             "Edited on the nodes, and reverted by this update: to keep an edit, add it to a patch",
             preview.edits(overwritten=True),
         ),
-        ("Manifests", manifests if preview.manifests and not is_upgrade_only else ()),
+        ("Manifests", [APPLIES_MANIFESTS] if preview.manifests and not is_upgrade_only else ()),
         ("Talos API access", preview.talos_access),
         ("Nodes that leave", _erased_rows(preview.leaving)),
         ("VM changes that wait until their nodes are no longer held", list(_held_rows(preview))),
@@ -153,9 +155,16 @@ def _resource_rows(preview: Preview) -> Iterator[str]:
     machines = preview.machines
     last_steps = {step.node_name: step for step in preview.resources}
     for step in preview.resources:
-        yield f"{step.op} {step.kind} {step.name}{_format_reasons(step.diff_reasons)}"
+        yield f"{step.op} {describe_kind(step.kind)} {_name_of(step)}{_format_reasons(step.diff_reasons)}"
         if step.node_name in machines and last_steps[step.node_name] is step:
             yield from (f"{DETAIL}{line}" for line in describe_change(machines[step.node_name]))
+
+
+def _name_of(step: Step) -> str:
+    """Return a resource's name. Pulumi calls every pool "pool", so that gets its name in Proxmox VE."""
+    if step.kind == POOL:
+        return str((step.new or step.old).get("poolId", step.name))
+    return step.name
 
 
 def _held_rows(preview: Preview) -> Iterator[str]:

@@ -28,7 +28,7 @@ from talos_stacks.topology.platforms import PLATFORMS
 
 _COLUMNS = (
     *("name", "role", "version", "schematic", "stage", "ready", "etcd", "time", "kubelet", "cordoned"),
-    *("configuration", "certificateUntil"),
+    "configuration",
 )
 _ENDPOINT_STATES = {True: "is reachable", False: "is unreachable", None: "was not checked"}
 

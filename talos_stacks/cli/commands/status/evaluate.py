@@ -20,6 +20,8 @@ from talos_stacks.lifecycle.rotation.spec import KINDS
 from talos_stacks.topology import Node, Topology
 
 _EXPIRY_WARNING = timedelta(days=30)
+_RENEWAL_OVERDUE = timedelta(hours=11)
+"""A node's API certificate lasts 24 hours, and Talos renews it every 12 (controllers/secrets/api.go)."""
 
 
 @dataclass(frozen=True)
@@ -83,6 +85,7 @@ class Status:
                 *notes,
                 *_held_notes(desired, observed),
                 *_secure_boot_notes(observed),
+                *_renewal_notes(observed),
                 *observed.takeovers,
                 *observed.stale_vms.notes,
                 *support.notes,
@@ -135,6 +138,16 @@ def _secure_boot_notes(observed: ClusterObservation) -> Iterator[str]:
     for name, inspection in observed.inspections.items():
         if SECURE_BOOT_OFF in inspection.all_faults:
             yield f"{name}: {SECURE_BOOT_OFF}"
+
+
+def _renewal_notes(observed: ClusterObservation) -> Iterator[str]:
+    for name, report in observed.machines.items():
+        expiry = report.certificate_until
+        if expiry and expiry - datetime.now(UTC) < _RENEWAL_OVERDUE:
+            yield (
+                f"{name} has not renewed its Talos API certificate, which expires at {expiry:%Y-%m-%d %H:%M} UTC;"
+                " check the node's clock"
+            )
 
 
 def _held_notes(desired: DesiredState, observed: ClusterObservation) -> Iterator[str]:

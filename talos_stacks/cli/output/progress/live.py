@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from typing import IO
 
 from talos_stacks.cli.output.html_report import format_duration
-from talos_stacks.cli.output.progress.rows import Row
+from talos_stacks.cli.output.progress.rows import Row, name_width
 from talos_stacks.cli.output.terminal import colorize, printable
 from talos_stacks.cli.output.wrapping import terminal_size, wrap
 from talos_stacks.pulumi_cli.hints import address_hints
@@ -50,7 +50,7 @@ class LiveDisplay:
     def finish(self, rows: Sequence[Row]) -> None:
         """Replace the table with the finished steps of each node."""
         changed = [] if self._brief else [row for row in rows if row.done]
-        width = max((len(row.name) for row in changed), default=0)
+        width = name_width(row.name for row in changed)
         table = "".join(f"{_INDENT}{row.name:{width}}  {', '.join(row.done)}\n" for row in changed)
         self._draw([], above=wrap(printable(table, self._stream), self._stream, hanging=len(_INDENT)))
 
@@ -68,10 +68,10 @@ class LiveDisplay:
 
 def _select(rows: Sequence[Row], elapsed: float, columns: int, free_lines: int) -> dict[str, list[str]]:
     """Return the lines of the most urgent rows, by name. A row is shown whole or not at all, except for the first."""
-    name_width = min(max((len(row.name) for row in rows), default=0), columns // 2)
+    width = min(name_width(row.name for row in rows), columns // 2)
     shown: dict[str, list[str]] = {}
     for row in sorted(rows, key=lambda row: (not row.current, not row.unfinished, not row.queued)):
-        text = f"{_cut_start(row.name, name_width):{name_width}}  {_describe(row, elapsed)}"
+        text = f"{_cut_start(row.name, columns // 2):{width}}  {_describe(row, elapsed)}"
         lines = _wrap(text, columns, None if shown else max(free_lines, 1))
         if len(lines) > free_lines:
             break

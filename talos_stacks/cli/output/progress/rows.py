@@ -4,11 +4,12 @@ The events are those of ``pulumi up --event-log``. Source: Pulumi v3.274.1, sdk/
 """
 
 import math
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from talos_stacks.cli.output.progress.engine_output import Event, is_consequence, is_from_gate, message_of
+from talos_stacks.cli.output.resource_kinds import describe_kind
 from talos_stacks.health.polling import HEARTBEAT_INTERVAL
 from talos_stacks.lifecycle.rollout.steps import RolloutPlan, StepKind
 from talos_stacks.progress import EventKind, ProgressEvent
@@ -69,6 +70,7 @@ _VERBS = {
 _ROW_EVENTS = (EventKind.ACTIVITY, EventKind.STEP, EventKind.WAIT, EventKind.HEARTBEAT)
 _SILENT_WAIT = 1.5 * HEARTBEAT_INTERVAL
 """Seconds without a heartbeat after which a wait has ended. A wait reports no end, because it can also be canceled."""
+_NAME_WIDTH = 30
 
 
 @dataclass
@@ -166,7 +168,7 @@ class Progress:
         elif not (step := _NODE_STEPS.get((token, operation))):
             if operation not in _VERBS or not state.get("custom") or token.partition(":")[0] in tokens.NODE_PACKAGES:
                 return
-            kind, (running, done) = token.rpartition(":")[2].removesuffix("Legacy"), _VERBS[operation]
+            kind, (running, done) = describe_kind(token.rpartition(":")[2]), _VERBS[operation]
             step = Step(f"{running} the {kind}", f"{kind} {done}")
         row = self._owners[urn] = self._row(name)
         if step is _PLANNED_STEPS[StepKind.CONFIG] and name in self._only_new_images:
@@ -218,6 +220,11 @@ class Progress:
         if text != row.activity:
             row.activity, row.since = text, now
             yield row, row.wait, None
+
+
+def name_width(names: Iterable[str]) -> int:
+    """Return the width of the column of names. A very long one, such as a boot image's, does not widen it."""
+    return max((len(name) for name in names if len(name) <= _NAME_WIDTH), default=0)
 
 
 def _describe_failure(row: Row, step: Step, error: str) -> str:

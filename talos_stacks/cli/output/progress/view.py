@@ -13,7 +13,7 @@ from talos_stacks.cli.output.html_report import format_seconds
 from talos_stacks.cli.output.progress.engine_output import EngineOutput, Notice
 from talos_stacks.cli.output.progress.live import LiveDisplay
 from talos_stacks.cli.output.progress.plain import PlainDisplay
-from talos_stacks.cli.output.progress.rows import Progress, Row
+from talos_stacks.cli.output.progress.rows import Progress, Row, name_width
 from talos_stacks.cli.output.terminal import colorize, printable
 from talos_stacks.cli.output.wrapping import wrap
 from talos_stacks.findings import WARNING_PREFIX
@@ -21,8 +21,6 @@ from talos_stacks.lifecycle.rollout.steps import RolloutPlan
 from talos_stacks.private_keys import redact_keys
 
 _REFRESH_SECONDS = 0.2
-_NAME_WIDTH = 30
-"""Longer names, such as those of firewall rules, do not widen the column."""
 
 
 class View:
@@ -87,7 +85,7 @@ class View:
                 for row, text, seconds in self._progress.observe(event, elapsed):
                     if not self._verbose:
                         duration = "" if seconds is None else f" ({format_seconds(seconds)})"
-                        width = min(max(map(len, self._progress.rows)), _NAME_WIDTH)
+                        width = name_width(self._progress.rows)
                         self._display.observe(f"{row.name:{width}}  {text}{duration}", elapsed)
             self._progress.clear_ended_waits(elapsed)
             if is_last:
