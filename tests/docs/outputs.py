@@ -30,11 +30,14 @@ def output_blocks() -> list[Block]:
     return [block for page in PAGES for block in blocks(page, "text") if block.output]
 
 
-def _normalized_lines(text: str) -> list[str]:
-    text = _COLOR.sub("", text)
+def _lines(text: str) -> list[str]:
+    return [" ".join(line.split()) for line in _COLOR.sub("", text).splitlines() if line.strip()]
+
+
+def _with_placeholders(text: str) -> str:
     for placeholder, pattern in _VARYING.items():
         text = pattern.sub(placeholder, text)
-    return [" ".join(line.split()) for line in text.splitlines() if line.strip()]
+    return text
 
 
 def _line_pattern(line: str) -> str:
@@ -46,11 +49,11 @@ def _line_pattern(line: str) -> str:
 
 def first_missing_line(quoted: str, output: str) -> str | None:
     """Return the first quoted line that the output lacks at its place, or None if the output has them all."""
-    actual = "".join(f"{line}\n" for line in _normalized_lines(output))
-    lines = _normalized_lines(quoted)
+    actual = "".join(f"{_with_placeholders(line)}\n" for line in _lines(output))
+    lines = _lines(quoted)
     pattern = "^"
     for line in lines:
-        pattern += _line_pattern(line)
+        pattern += _line_pattern(_with_placeholders(line))
         if not re.search(pattern, actual, re.MULTILINE):
             return line
     if not re.search(pattern + r"(?<=\n)", actual, re.MULTILINE):
