@@ -1,0 +1,39 @@
+"""The checker of terminal output finds what it should, and nothing else."""
+
+import sys
+
+import pytest
+
+from tests.terminal import layout_problems, on_terminal
+
+PROSE = "word " * 17
+
+
+@pytest.mark.parametrize(
+    "text",
+    [PROSE, f"{PROSE}`talos-stacks up`", f"{PROSE}a/b", "?[1mNAME?[0m", "\x1b[1mNAME\x1b[0\nm", "\x1b[31merror"],
+)
+def test_problem_is_found(text):
+    assert layout_problems(text)
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        f"\x1b[1m{'x' * 80}\x1b[0m",
+        f"  log  {'/folder' * 12}",
+        f"  resume with   talos-stacks {PROSE}",
+        f"  `kubectl {PROSE}`.",
+        f"\x1b[?7l{PROSE}\x1b[?7h",
+        f"{'x' * 50}\r{'x' * 50}",
+    ],
+)
+def test_commands_paths_and_redrawn_lines_are_accepted(text):
+    assert layout_problems(text) == []
+
+
+def test_both_streams_are_one_terminal():
+    with on_terminal() as screen:
+        sys.stdout.write(f"{sys.stdout.isatty()}\n")
+        sys.stderr.write("x" * 100_000)
+    assert screen.text == "True\n" + "x" * 100_000
