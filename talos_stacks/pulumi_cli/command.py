@@ -37,7 +37,7 @@ def main(arguments: Sequence[str], recover_nodes: recover.NodeRecovery = lambda 
     if [*arguments] in ([], ["-h"], ["--help"], ["help"]):
         print(_ADDED_COMMANDS, flush=True)  # noqa: T201
     if reason := logflow_error(arguments, os.environ):  # The added commands start Pulumi several times.
-        sys.stderr.write(f"{reason}\n")
+        sys.stderr.write(address_hints(f"{reason}\n"))
         return 1
     try:
         executable = ensure_tool(PULUMI, lambda line: print(line, file=sys.stderr))  # noqa: T201

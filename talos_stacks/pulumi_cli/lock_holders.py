@@ -9,6 +9,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import datetime
 
+from talos_stacks.pulumi_cli.hints import address_command
 from talos_stacks.pulumi_cli.processes import (
     ProcessStart,
     command_line,
@@ -110,10 +111,10 @@ def require_dead_holders(
             )
     remote = [holder.text for holder in holders if holder.is_alive() is None]
     if remote and not force:
+        command = address_command(f"talos-stacks recover --stack {stack.name} --force")
         raise PulumiError(
             f"{stack.name} is locked ({'; '.join(remote)}), and this host cannot check whether that update is still"
-            f" running; {consequence}. Wait for it. Only if it has stopped, run:"
-            f" talos-stacks recover --stack {stack.name} --force"
+            f" running; {consequence}. Wait for it. Only if it has stopped, run: {command}"
         )
 
 

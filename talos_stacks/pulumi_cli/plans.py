@@ -17,6 +17,7 @@ from talos_stacks.internal_variables import CONFIRMED_ERASURES
 from talos_stacks.project import find_project
 from talos_stacks.pulumi_cli.erasure_text import describe_erasures
 from talos_stacks.pulumi_cli.erasures import Erasure, confirmed_keys, descriptions_of, find_erasures
+from talos_stacks.pulumi_cli.hints import address_hints
 from talos_stacks.pulumi_cli.preview import PulumiPreview, run_preview
 from talos_stacks.pulumi_cli.saved_erasures import require_saved, save_erasures
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack
@@ -149,7 +150,7 @@ def _require_same(stack: PulumiStack, file: Path, planned: Mapping[str, Any], cu
 
 
 def _print_progress(line: str) -> None:
-    sys.stderr.write(f"{line}\n")
+    sys.stderr.write(address_hints(f"{line}\n"))
 
 
 def _read_summary(file: Path) -> dict[str, Any] | None:

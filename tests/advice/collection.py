@@ -62,7 +62,7 @@ def source_strings() -> list[Text]:
     for package in _PACKAGES:
         for path in sorted((ROOT / package).rglob("*.py")):
             file = path.relative_to(ROOT).as_posix()
-            for line, text in _strings(ast.parse(path.read_text(encoding="utf-8"))):
+            for line, text in strings_in(ast.parse(path.read_text(encoding="utf-8"))):
                 if re.search("[ =]|talos-stacks-", text):
                     found.append(Text(file, line, text))
     return found
@@ -84,7 +84,7 @@ def guide_steps() -> list[Text]:
     return [text for text in found if text.is_advice]
 
 
-def _strings(tree: ast.AST) -> Iterator[tuple[int, str]]:
+def strings_in(tree: ast.AST) -> Iterator[tuple[int, str]]:
     pending = [tree]
     while pending:
         node = pending.pop()

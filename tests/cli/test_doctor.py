@@ -13,6 +13,7 @@ from typing import Any
 
 import pytest
 
+from talos_stacks.cli.commands.doctor.backend import check_backend
 from talos_stacks.cli.commands.doctor.machine import check_namespaces, check_plugins, check_pulumi, check_virtualenv
 from talos_stacks.cli.commands.doctor.network import check_factory_and_clock
 from talos_stacks.cli.commands.doctor.proxy import check_proxy
@@ -63,6 +64,13 @@ def test_failed_checks_include_a_hint(checkout: Path, run: Run) -> None:
         "cure": "talos-stacks update",
     }
     assert results["image factory"]["says"] == "cannot reach https://factory.talos.dev: no route"
+
+
+def test_local_state_of_a_lab_needs_no_other_backend(checkout, tmp_path, monkeypatch):
+    monkeypatch.setenv("PULUMI_BACKEND_URL", f"file://{tmp_path}")
+    monkeypatch.setenv("LAB_STACK", "lab")
+    (backend,) = check_backend(CheckTarget(checkout, None, None))
+    assert (backend.state, backend.hint) == ("good", "")
 
 
 def test_missing_stack_is_reported_once(

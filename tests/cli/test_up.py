@@ -11,7 +11,7 @@ import pytest
 
 from talos_stacks.cli.deployed.update import UpdateResult
 from talos_stacks.cli.output.progress.rows import Row
-from talos_stacks.internal_variables import CONFIRMED_ERASURES, CONFIRMED_INPUTS
+from talos_stacks.internal_variables import CONFIRMED_ERASURES, CONFIRMED_INPUTS, LAB_PREFIX
 from talos_stacks.program_report import ProgramReport
 from talos_stacks.program_report.machines import Disk, Machine, MachineChange
 from talos_stacks.pulumi_cli.processes import current_user
@@ -306,7 +306,7 @@ def test_failed_or_later_update_does_not_suggest_a_kubeconfig(run, updates, fake
 def test_resume_command_of_a_lab_never_names_the_real_stack(
     run: Run, updates: Updates, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("talos_stacks.cli.deployed.labs.simulated_stack", lambda: "lab")
+    monkeypatch.setenv(LAB_PREFIX, "talos-stacks lab run --stack lab --")
     updates.results.append(UpdateResult(130))
     assert run("up", "--yes")[1].endswith("run: talos-stacks lab run --stack lab -- talos-stacks up --stack lab\n")
 

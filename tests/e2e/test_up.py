@@ -9,6 +9,7 @@ from contextlib import contextmanager, suppress
 
 import pytest
 
+from talos_stacks.internal_variables import LAB_PREFIX
 from tests.e2e.support.killing import kill_and_recover, orphaned_processes
 from tests.e2e.support.rehearsal import LONGEST_RUN, Rehearsal
 from tests.e2e.support.upgrades import CONTROL_PLANES, assert_converged, installations, reboot_order, set_talos_version
@@ -49,8 +50,11 @@ def start(cluster: Rehearsal, *names: str) -> None:
     cluster.start()
 
 
-def test_upgrade_is_finished_after_a_failure_an_interruption_and_a_kill(cluster: Rehearsal) -> None:
+def test_upgrade_is_finished_after_a_failure_an_interruption_and_a_kill(
+    cluster: Rehearsal, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """Pulumi is killed at each step of a control plane's upgrade, and the command while the worker reboots."""
+    monkeypatch.setenv(LAB_PREFIX, "talos-stacks lab run --stack lab --")  # as `lab run` does
     nodes = [*CONTROL_PLANES, WORKER]
     start(cluster, *nodes)
     assert f"{WORKER}: configured" in cluster.cli("up", "--yes")

@@ -29,7 +29,7 @@ from talos_stacks.cli.options import (
     resolve_project,
     selected_stack,
 )
-from talos_stacks.cli.output.terminal import colorize, print_json, print_result, print_verbatim, warn
+from talos_stacks.cli.output.terminal import colorize, print_json, print_progress, print_result, print_verbatim, warn
 from talos_stacks.cli.project import revisions
 from talos_stacks.cli.project.stackfile import StackFile, read
 from talos_stacks.deployed.state import DeployedState
@@ -251,7 +251,7 @@ def _report(
                 f"{len(differing)} of {len(diffs)} nodes differ" if differing or secrets else f"no difference ({total})"
             )
     for error in errors:
-        sys.stderr.write(f"{colorize('error:', 'red', sys.stderr)} {error}\n")
+        print_progress(f"{colorize('error:', 'red', sys.stderr)} {error}")
     if errors:
         return 1
     return 2 if differing or secrets else 0

@@ -9,6 +9,7 @@ from pathlib import Path
 from talos_stacks.cli.project.stack import StackRef
 from talos_stacks.internal_variables import LAB_COPIES_VARIABLE
 from talos_stacks.project import simulated_stack
+from talos_stacks.pulumi_cli.hints import address_command
 from talos_stacks.pulumi_cli.processes import command_line
 
 
@@ -26,10 +27,7 @@ def pulumi_config_file(stack: StackRef) -> Path:
 def resume_command(stack: StackRef, project: Path | None, command: Sequence[str], flags: Sequence[str] = ()) -> str:
     """Return the line that runs a command on this stack again. Pasted outside a lab, it still means the lab."""
     selection = ["--stack", stack.name, *(["--project", str(project)] if project else [])]
-    words = ["talos-stacks", *command, *selection, *flags]
-    if is_inside_lab(stack):
-        words = ["talos-stacks", "lab", "run", *selection, "--", *words]
-    return shlex.join(words)
+    return address_command(shlex.join(["talos-stacks", *command, *selection, *flags]))
 
 
 def running_lab_hint(stack: StackRef) -> str:

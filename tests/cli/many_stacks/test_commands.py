@@ -8,6 +8,7 @@ import pytest
 from talos_stacks.cli.commands.up import all_stacks, order_gate
 from talos_stacks.cli.commands.up.readiness import Readiness
 from talos_stacks.cli.deployed.update import UpdateResult
+from talos_stacks.internal_variables import LAB_PREFIX
 from tests.checkout import ROOT
 from tests.cli.many_stacks.support import write_stacks
 from tests.cli.updates import Keyboard, fake_updates
@@ -105,6 +106,14 @@ def test_first_failure_stops_even_unrelated_stacks(code, run, updates, checkout)
         "at east.\n  updated       canary\n  not finished  east\n  not started   west\n"
         "  resume with   talos-stacks up --all\n"
     )
+
+
+def test_rollout_that_fails_in_a_lab_is_resumed_in_the_lab(run, updates, monkeypatch):
+    prefix = "talos-stacks lab run --stack canary --"
+    monkeypatch.setenv(LAB_PREFIX, prefix)
+    updates.results.append(UpdateResult(1, "cause"))
+    out = run("up", "--all", "--yes")[1]
+    assert out.count("talos-stacks up --all") == out.count(f"{prefix} talos-stacks up --all") == 2
 
 
 def test_rejected_change_of_the_last_stack_changes_none(run, updates, fake_pulumi):

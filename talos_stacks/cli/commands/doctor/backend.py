@@ -8,6 +8,8 @@ from talos_stacks.cli.deployed.backend import pulumi_executable, run_in_project,
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.findings import plural
+from talos_stacks.project import is_simulated
+from talos_stacks.pulumi_cli.hints import address_command
 from talos_stacks.pulumi_cli.organization import qualify
 from talos_stacks.pulumi_cli.stack import PulumiStack, project_name
 from talos_stacks.pulumi_cli.stack_errors import explain_other_organization
@@ -27,7 +29,9 @@ def check_backend(subject: CheckTarget) -> Iterator[Diagnosis]:
         yield Diagnosis("backend", "bad", lines[-1].removeprefix("error: "), hint)
         return
     url = str(json.loads(result.stdout)["url"]).partition("?")[0]
-    if url.startswith("file:"):
+    if is_simulated():
+        yield Diagnosis("backend", "good", f"the lab has its own state in {url}")
+    elif url.startswith("file:"):
         message = f"{url} is local to this machine, so colleagues and pipelines cannot see the state"
         yield Diagnosis(
             "backend", "notice", message, "for a production cluster, run `talos-stacks pulumi login s3://BUCKET`"
@@ -51,7 +55,8 @@ def _check_stack(subject: CheckTarget, name: str) -> Diagnosis:
     stacks = {entry["name"]: entry for entry in json.loads(result.stdout)}
     entry = stacks.get(qualify(name)) or stacks.get(name)  # Pulumi omits the default organization
     if entry is None:
-        hint = f"log in to its backend, or only if the cluster is new: talos-stacks pulumi stack init {name}"
+        command = address_command(f"talos-stacks pulumi stack init {name}")
+        hint = f"log in to its backend, or only if the cluster is new: {command}"
         return Diagnosis("stack", "bad", f"the backend has no stack {name}", hint)
     count = entry.get("resourceCount")
     return Diagnosis("stack", "good", f"{name}, {plural(count, 'resource') if count else 'not deployed yet'}")
@@ -64,9 +69,8 @@ def _check_secrets(subject: CheckTarget, stack: StackFile, *, can_be_read: bool)
     missing = [name for name in required if stack.is_missing(name)]
     for name in missing:
         message = f"{name} is missing, and the platform {kind} needs it"
-        yield Diagnosis(
-            "secrets", "bad", message, f"talos-stacks pulumi config set --secret {name} --stack {stack.name}"
-        )
+        command = address_command(f"talos-stacks pulumi config set --secret {name} --stack {stack.name}")
+        yield Diagnosis("secrets", "bad", message, command)
     if not can_be_read:
         return
     try:

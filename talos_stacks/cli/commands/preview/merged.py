@@ -52,7 +52,7 @@ def merge_changes(previews: Iterable[Json]) -> list[SharedChange]:
     for preview in previews:
         changes = list(_changes(preview))
         if preview["state"] == "pending" and not changes:
-            changes = [("other", f"see talos-stacks preview --stack {preview['stack']}", {})]
+            changes = [("other", f"see `talos-stacks preview --stack {preview['stack']}`", {})]
         for kind, text, details in changes:
             shared = merged.setdefault((kind, text), SharedChange(kind, text))
             shared.stacks.setdefault(preview["stack"], []).extend(details.get("machines", ()))

@@ -20,6 +20,7 @@ from talos_stacks.machineconfig.placeholder import with_all_markers
 from talos_stacks.machineconfig.provenance.trace import MISSING
 from talos_stacks.machineconfig.redaction import is_hidden, is_machine_secret
 from talos_stacks.machineconfig.secret_detection import find_plaintext_secrets
+from talos_stacks.pulumi_cli.hints import address_command
 
 _GUIDE = "docs/how-to/raise-contract.md"
 _HIDDEN = "***"
@@ -79,7 +80,8 @@ def _verdict(plan: RaisePlan, acceptable: list[Difference]) -> str:
         return verdict
     names = sorted({*plan.accepted_names, *map(_name_of, acceptable)})
     flags = " ".join(f"--accept {shlex.quote(name)}" for name in names)
-    return f"{verdict}; to accept these changes, run\n  talos-stacks raise-contract --stack {plan.stack} {flags}"
+    command = address_command(f"talos-stacks raise-contract --stack {plan.stack} {flags}")
+    return f"{verdict}; to accept these changes, run\n  {command}"
 
 
 def _edit_lines(edit: Edit) -> Iterator[str]:

@@ -25,7 +25,7 @@ from talos_stacks.cli.project.stackfile import read
 from talos_stacks.findings import join_names
 from talos_stacks.pulumi_cli.entrypoint import INTERRUPTED
 from talos_stacks.pulumi_cli.erasures import descriptions_of
-from talos_stacks.pulumi_cli.hints import address_hints, hints_for
+from talos_stacks.pulumi_cli.hints import address_command, address_hints, hints_for
 from talos_stacks.pulumi_cli.plans import enforcing_options
 from talos_stacks.pulumi_cli.saved_erasures import plan_file
 
@@ -192,7 +192,7 @@ class _ProjectRollout:
         for flag, path in (("--plans", self._options.plans), ("--project", self._options.project)):
             if path:
                 words += [flag, str(path)]
-        return shlex.join(words)
+        return address_command(shlex.join(words))
 
     def _summarize(self, done: int, *, is_interrupted: bool) -> Iterator[str]:
         yield ""

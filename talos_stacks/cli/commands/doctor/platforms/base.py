@@ -7,6 +7,7 @@ from typing import Any, Literal
 
 from talos_stacks.cli.commands.doctor.results import Diagnosis
 from talos_stacks.findings import did_you_mean, join_names, plural
+from talos_stacks.pulumi_cli.hints import address_command
 from talos_stacks.pulumi_state import Resource, StateIndex
 from talos_stacks.topology import Node
 
@@ -30,7 +31,7 @@ class Access:
 
     def secret_hint(self, key: str) -> str:
         """Return the command that corrects a secret."""
-        return f"talos-stacks pulumi config set --secret {key} --stack {self.stack}"
+        return address_command(f"talos-stacks pulumi config set --secret {key} --stack {self.stack}")
 
 
 @dataclass(frozen=True)
