@@ -74,6 +74,7 @@ nav:
       - explanation/architecture.md
       - explanation/rollouts.md
       - explanation/security.md
+      - explanation/kubeadm-migration.md
       - explanation/comparison.md
   - Reference:
       - Stack file:
@@ -103,6 +104,11 @@ nav:
       - Details by topic:
           - reference/lab.md
           - reference/import.md
+          - reference/kubeadm-migration.md
+          - reference/recipes.md
+          - reference/manifests.md
+          - reference/networking.md
+          - reference/secrets.md
           - reference/python-api.md
       - Releases:
           - reference/changelog.md

@@ -23,6 +23,7 @@ from tests.advice.following import option_in
 from tests.checkout import ROOT
 from tests.cli.states import deployed_state
 from tests.compatibility.pins import assert_pinned_keys
+from tests.docs.outputs import assert_documented
 from tests.projects import files_added_by_git
 
 SECRETS = generate_secrets("v1.6")
@@ -103,7 +104,9 @@ def test_output_file_is_readable_only_by_its_owner(folder: Path, capsys: pytest.
     assert main(["access", "--stack", "homelab", "--out", str(out)]) == 0
     assert out.stat().st_mode & 0o777 == 0o600
     assert certificate(out.read_text()).subject.rfc4514_string() == "O=os:reader"
-    assert capsys.readouterr().out == ""
+    printed = capsys.readouterr()
+    assert printed.out == ""
+    assert_documented("access", printed.err)
     assert list(folder.glob(".*")) == []
 
 

@@ -10,6 +10,7 @@ from talos_stacks.cli.project import stackfile
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.deployed.state import AppliedConfig
 from tests.cli.states import deployed_state
+from tests.docs.outputs import assert_documented
 from tests.projects import files_added_by_git
 
 
@@ -46,8 +47,9 @@ def test_files_with_secrets_cannot_be_committed(command, run, checkout):
 
 @pytest.mark.usefixtures("deployed")
 def test_deployed_stack_has_no_warning(run, checkout):
-    code, _, err = run("export", "--stack", "lab", "--out", "files")
+    code, out, err = run("export", "--stack", "lab", "--out", "files")
     assert code == 0 and "not deployed" not in err + (checkout / "files/README.md").read_text()
+    assert_documented("export", out + err)
 
 
 @pytest.mark.usefixtures("deployed")

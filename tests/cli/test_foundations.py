@@ -42,7 +42,7 @@ def test_uncommented_charts_match_the_manual_and_need_one_update(checkout: Path,
     assert dict(commands) == dict.fromkeys(("cilium", "scaleway-csi"), "talos-stacks manifests update")
     cluster = yaml.safe_load(file.read_text())["config"]["talos-stacks:cluster"]
     documented = yaml.safe_load(
-        (ROOT / "docs/how-to/manifests.md").read_text().rpartition("```yaml\n")[2].partition("```")[0]
+        (ROOT / "docs/reference/manifests.md").read_text().rpartition("```yaml\n")[2].partition("```")[0]
     )
     assert (cluster["manifests"], cluster["network"]["cni"]) == (documented["manifests"], "none")
 

@@ -23,6 +23,7 @@ from tests.cli.states import deployed_state, with_configs
 from tests.cli.support import Run
 from tests.clients.kubernetes.store import Store
 from tests.compatibility.pins import assert_pinned_keys
+from tests.docs.outputs import assert_documented
 from tests.migration.kubeadm import leftovers
 
 CONTROL_PLANES = ("lab-controlplane-01", "lab-controlplane-02", "lab-controlplane-03")
@@ -109,6 +110,7 @@ def test_advice_revokes_admin_conf_and_stays_silent_afterward(cluster: Cluster, 
 def test_unused_objects_are_deleted_once(cluster: Cluster, run: Run) -> None:
     code, out, err = run("kubeadm", "finish", "--stack", "lab", "--yes")
     assert code == 0 and "Secret kube-system/kubeadm-certs was deleted" in err
+    assert_documented("kubeadm-finish", err + out)
     assert (
         out.splitlines()[-1]
         == "nothing else is left of kubeadm; `talos-stacks preview --stack lab` should show no changes"

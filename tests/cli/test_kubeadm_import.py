@@ -10,6 +10,7 @@ import pytest
 
 from talos_stacks.machinery import read_secrets_yaml
 from tests.cli.support import Run
+from tests.docs.outputs import assert_documented
 from tests.migration.kubeadm.fake_pki import TOKEN, packed, pki, write
 
 Secrets = dict[str, str]
@@ -41,6 +42,7 @@ def set_stdin(monkeypatch: pytest.MonkeyPatch, content: bytes) -> None:
 def test_folder_is_imported_once_as_a_stack_secret(secrets: Secrets, files: Mapping[str, str], run: Run) -> None:
     code, out, err = run("kubeadm", "import", "pki", "--token", "token")
     assert code == 0 and list(secrets) == ["machineSecrets"]
+    assert_documented("kubeadm-import", out + err)
     bundle = read_secrets_yaml(secrets["machineSecrets"])
     assert (bundle.etcd.key, bundle.bootstrap_token) == (files["etcd/ca.key"], TOKEN)
     assert [line.partition(", expires 20")[0] for line in out.splitlines()] == [

@@ -24,6 +24,7 @@ from talos_stacks.machinery.yaml.load import load
 from talos_stacks.migration.kubeadm.preflight import LISTS
 from tests.cli.support import Run
 from tests.compatibility.pins import assert_pinned_keys
+from tests.docs.outputs import assert_documented
 from tests.migration.kubeadm import golden
 from tests.migration.kubeadm.clusters import configuration
 
@@ -34,6 +35,7 @@ def test_realistic_cluster_matches_the_golden_report(checkout: Path, run: Run) -
     code, out, _ = run("kubeadm", "preflight", str(golden.CORP), "--waive", "local-volume@scratch=a cache")
     assert code == 2
     assert out.replace(f"{golden.CORP}/", "") == (golden.FOLDER / "preflight.txt").read_text()
+    assert_documented("kubeadm-preflight", out)
 
 
 def test_json_has_severity_location_and_hint(checkout: Path, run: Run) -> None:
@@ -65,6 +67,7 @@ def test_exit_code_is_0_when_everything_is_waived(checkout: Path, run: Run) -> N
     waivers = [word for name in sorted(names) for word in ("--waive", f"{name}=seen by hand")]
     code, out, _ = run("kubeadm", "preflight", "kubeadm.yaml", *waivers)
     assert code == 0 and out.endswith("the first node can be migrated\n")
+    assert_documented("kubeadm-preflight-passed", out)
 
 
 def test_token_file_is_private_and_the_token_is_not_printed(

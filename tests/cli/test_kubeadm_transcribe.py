@@ -13,6 +13,7 @@ from talos_stacks.clients.kubernetes import Client
 from talos_stacks.migration.kubeadm.encryption_steps import read_entries
 from tests.cli.support import Run
 from tests.compatibility.pins import assert_pinned_keys
+from tests.docs.outputs import assert_documented
 from tests.migration.kubeadm import golden
 from tests.migration.kubeadm.clusters import arguments, configuration
 from tests.migration.kubeadm.encrypted import ENCRYPTED_CLUSTER, encryption_file, parse_entries
@@ -91,7 +92,8 @@ def test_output_passes_check_once_the_blanks_are_filled_in(texts: Mapping[str, s
 def test_realistic_cluster_matches_the_golden_files_and_passes_check(checkout: Path, run: Run) -> None:
     for path, text in golden.generate().items():
         assert path.read_text() == text, f"{path.name} differs: make golden, and read the difference"
-    code, _, err = run("kubeadm", "transcribe", str(golden.CORP), "--name", "corp", "--out", ".")
+    code, out, err = run("kubeadm", "transcribe", str(golden.CORP), "--name", "corp", "--out", ".")
+    assert_documented("kubeadm-transcribe", out + err)
     assert (code, err) == (0, "wrote 5 files to .; next: `talos-stacks check --stack corp`\n")
     file = checkout / "Pulumi.corp.yaml"
     assert "kind: # fill in: one of bare-metal, " in file.read_text()

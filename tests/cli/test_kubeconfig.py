@@ -13,6 +13,7 @@ from talos_stacks.internal_variables import LAB_PREFIX
 from talos_stacks.machinery import generate_secrets
 from talos_stacks.machinery.clients import kubeconfig
 from tests.cli.states import deployed_state
+from tests.docs.outputs import assert_documented
 from tests.projects import files_added_by_git
 
 SECRETS = generate_secrets("v1.6")
@@ -47,6 +48,7 @@ def test_default_file_is_created_for_its_owner_only(run, tmp_path, monkeypatch):
     path = tmp_path / "home/.kube/config"
     expected = f"admin@lab is now the current context in {path}.\nTry it with `kubectl get nodes`.\n"
     assert run("kubeconfig") == (0, expected, "")
+    assert_documented("secrets-kubeconfig", expected)
     assert yaml.safe_load(path.read_text()) == yaml.safe_load(ADMIN)
     assert path.stat().st_mode & 0o777 == 0o600 and list(path.parent.iterdir()) == [path]
 

@@ -22,6 +22,7 @@ from tests.cli.support import Run
 from tests.clients.talos.machines import server_context
 from tests.clients.talos.pki import Authority
 from tests.compatibility.pins import assert_pinned_keys
+from tests.docs.outputs import assert_documented
 from tests.programs import find_program
 from tests.serving import serve_in_thread
 
@@ -133,6 +134,7 @@ def cluster(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Cluster
 def test_highest_role_is_saved_with_the_cluster_addresses(cluster: Cluster, run: Run) -> None:
     code, out, err = run("login")
     assert (code, err) == (0, "") and cluster.requested == ["operator"]
+    assert_documented("login", out)
     assert out.startswith("os:operator of lab until 20") and f"as context sso@lab in {cluster.talosconfig}" in out
     issued = yaml.safe_load(base64.b64decode(cluster.objects[f"{OBJECTS}/secrets/operator"]["data"]["config"]))
     context = issued["contexts"]["default"] | {"endpoints": ["fd00::1"], "nodes": ["fd00::1", "fd00::2"]}

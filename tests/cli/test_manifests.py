@@ -15,6 +15,7 @@ from talos_stacks.machineconfig.kubernetes_secrets import secret_objects
 from talos_stacks.machineconfig.placeholder import placeholder
 from tests.cli.charts import Charts
 from tests.cli.support import ROOT, Run
+from tests.docs.outputs import assert_documented
 from tests.versions import kubernetes_release
 
 pytestmark = pytest.mark.needs("helm")
@@ -84,6 +85,14 @@ def test_rendered_chart_is_used_until_its_settings_change(run: Run, checkout: Pa
     hint = "run `talos-stacks manifests update`"
     assert code == 2 and f"{RENDERED}/hello.yaml was rendered with different settings: values; {hint}" in output
     assert "hunter2" not in output
+
+
+def test_manual_shows_both_runs_for_a_new_chart(run: Run, checkout: Path, charts: Charts) -> None:
+    cilium = charts.add("cilium", one=CONFIG_MAP)
+    set_charts(checkout, cilium={**cilium, "digest": None})
+    assert_documented("chart-digest", run("manifests", "update", "--stack", "lab")[2])
+    set_charts(checkout, cilium=cilium)
+    assert_documented("chart-rendered", run("manifests", "update", "--stack", "lab")[1])
 
 
 def test_chart_requires_a_matching_digest(run: Run, checkout: Path, charts: Charts) -> None:

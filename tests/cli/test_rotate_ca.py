@@ -23,6 +23,7 @@ from talos_stacks.topology import Node
 from tests.cli.states import exported, secret
 from tests.cli.support import Run
 from tests.cli.updates import Keyboard, Updates, fake_updates
+from tests.docs.outputs import assert_documented
 
 APPLIED = {"type": "talos:machine/configurationApply:ConfigurationApply", "urn": "a::cp", "inputs": {}}
 
@@ -136,6 +137,8 @@ def test_counter_is_incremented_only_after_the_last_rotation_completes(
     output = capsys.readouterr().err
     assert ("set secrets.rotations.talos to 2 in Pulumi.lab.yaml" in output) is increments
     assert ("has a rotation that is not complete yet; resuming it" in output) is not increments
+    if increments:
+        assert_documented("rotate-ca", output)
     calls = (fake_pulumi / "arguments").read_text().splitlines()
     runs = [line for line in calls if line.startswith("config set")]
     increment = "config set --path talos-stacks:cluster.secrets.rotations.talos 2 --stack lab --non-interactive"

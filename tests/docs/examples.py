@@ -3,6 +3,8 @@
 import re
 from typing import Any
 
+RECIPES = ("docs/how-to/patch-recipes.md", "docs/reference/recipes.md")
+"""The pages that tests/machineconfig/test_recipes.py checks."""
 STACK_FILE = re.compile(r"# Pulumi\.(?P<stack>[\w-]+)\.yaml\n")
 EXCERPT = re.compile(r"# in (?P<key>talos-stacks:(?:cluster|foundation))\n")
 PATCH = re.compile(r"# (?P<path>patches/\S+)\n")

@@ -9,13 +9,11 @@ import yaml
 
 from talos_stacks.cli.main import main
 from tests.checkout import ROOT
-from tests.docs.examples import EXCERPT, OTHER_FILE, PATCH, STACK_FILE, merge
+from tests.docs.examples import EXCERPT, OTHER_FILE, PATCH, RECIPES, STACK_FILE, merge
 from tests.docs.pages import PAGES, Block, blocks
 from tests.projects import write_files
 
-RECIPES = "docs/how-to/patch-recipes.md"
-"""tests/machineconfig/test_recipes.py checks this page."""
-EXAMPLES = [block for page in PAGES if page != RECIPES for block in blocks(page, "yaml")]
+EXAMPLES = [block for page in PAGES if page not in RECIPES for block in blocks(page, "yaml")]
 
 
 def examples(header):

@@ -24,7 +24,7 @@ ALLOWED = {
     "docs/how-to/ci.md": {"make setup"},
     "docs/how-to/update.md": {"make setup"},
     "docs/how-to/deploy.md": {"pulumi preview", "pulumi up", "pulumi cancel", "pulumi install"},
-    "docs/how-to/import-talos-cluster.md": {"pulumi destroy", "pulumi stack", "pulumi state", "pulumi up"},
+    "docs/how-to/import-talos-cluster.md": {"pulumi destroy", "pulumi stack"},
     "docs/how-to/nodes.md": {"pulumi destroy"},
     "docs/how-to/troubleshooting.md": {"pulumi cancel"},
 }

@@ -1,4 +1,4 @@
-"""Every patch in docs/how-to/patch-recipes.md passes the checks and Talos's own validation without warnings."""
+"""Every patch recipe in the manual passes the checks and Talos's own validation without warnings."""
 
 import base64
 import re
@@ -14,12 +14,12 @@ import pytest
 from talos_stacks.machineconfig.generation import generate_args
 from talos_stacks.machineconfig.placeholder import placeholder_bundle, resolve_patch_secrets
 from talos_stacks.machinery import generate_configuration
+from tests.docs.examples import RECIPES
+from tests.docs.pages import blocks
 from tests.machineconfig.stacks import BARE_METAL, OLD, PATCHES, errors_and_warnings, rendered, stack, write
 from tests.oracle.library import query_library
 from tests.versions import CONTRACT_1_13, DEFAULT
 
-PAGE = PATCHES.parent / "docs" / "how-to" / "patch-recipes.md"
-_BLOCK = re.compile(r"```yaml\n(.*?)```", re.DOTALL)
 _HEADER = re.compile(r"# patches/(\S+?)(, up to contract v1\.13|, from contract v1\.14 on|)\n")
 _VERSIONS = {"v1.11": OLD, "v1.13": CONTRACT_1_13, "v1.14": DEFAULT}
 _CONTRACTS = {
@@ -46,7 +46,7 @@ class Recipe:
 
 
 def recipes() -> Iterator[Recipe]:
-    for text in _BLOCK.findall(PAGE.read_text(encoding="utf-8")):
+    for text in (block.text for page in RECIPES for block in blocks(page, "yaml")):
         header = _HEADER.match(text)
         assert header, f"a recipe must start with a comment naming its file and contract: {text[:80]}"
         yield from (Recipe(header[1], text, contract) for contract in _CONTRACTS[header[2]])

@@ -14,6 +14,7 @@ from talos_stacks.machineconfig.network_changes import network_changes
 from talos_stacks.machineconfig.provenance.lookup import SourceLookup
 from talos_stacks.machinery import parse_configuration
 from tests.components.changes.support import lab_plan
+from tests.docs.outputs import assert_documented
 from tests.versions import CONTRACT
 
 NODE = "lab-worker-01"
@@ -87,3 +88,5 @@ def test_preview_says_whether_a_change_is_protected(monkeypatch, patches, rollou
     links = "VLANConfig/eth0.20 and VLANConfig/eth0.21"
     assert logged[level][-1].startswith(f"the network change of {NODE} ({links}) is ")
     assert text in logged[level][-1]
+    if level == "info":
+        assert_documented("network-change-protected", logged[level][-1])

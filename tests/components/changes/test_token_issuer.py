@@ -14,6 +14,7 @@ from tests.components.changes.support import (
     warnings,
     warnings_for,
 )
+from tests.docs.outputs import assert_documented
 from tests.documents import document
 from tests.versions import CONTRACT_1_13, DEFAULT
 
@@ -52,6 +53,7 @@ def test_new_endpoint_is_rejected_with_a_document_that_works(patches):
     (error,) = errors_for(NEW_VIP)
     assert error.startswith(f"endpoint: https://127.0.10.6:6443 replaces {OLD} as the issuer and audience of tokens")
     assert f'a KubeServiceAccountConfig with issuer: {{issuerURL: "{OLD}"}}' in error
+    assert_documented("endpoint-change-rejected", error)
     write_document(patches, issuer={"issuerURL": OLD})
     assert errors_for(NEW_VIP, patches=patches) == []
 

@@ -12,6 +12,7 @@ from talos_stacks.clients.talos import Client, NotReady
 from talos_stacks.health.polling import Backoff, WaitOptions
 from talos_stacks.lifecycle.rollout.health import HealthProbe
 from tests.components.rollout.support import CONTROL_PLANES, lab_topology
+from tests.docs.outputs import assert_documented
 from tests.documents import document
 from tests.simulator.machine.lab import cancel_when, etcd, running, until
 from tests.simulator.machine.patches import route
@@ -81,8 +82,11 @@ async def test_working_change_is_tried_once_and_kept(site, lost):
 
 @pytest.mark.parametrize("patches", [[VLAN_FIELD], VLAN_DOCUMENTS, [BLOCK]], ids=["field", "documents", "firewall"])
 async def test_change_that_cuts_the_node_off_is_reverted(site, patches):
-    with pytest.raises(pulumi.RunError, match=f"was not kept: no new connection reached the node: .*{REVERTED}"):
+    with pytest.raises(
+        pulumi.RunError, match=f"was not kept: no new connection reached the node: .*{REVERTED}"
+    ) as error:
         await site.update(*patches, seconds=2)
+    assert_documented("network-change-reverted", str(error.value))
     assert site.runs(site.before) and site.modes == ["TRY"] and await site.lab.is_reachable(site.machine)
 
 

@@ -31,6 +31,7 @@ from talos_stacks.lifecycle.snapshots.create import take_snapshot
 from talos_stacks.lifecycle.snapshots.keys import new_identity, recipient_of
 from talos_stacks.lifecycle.snapshots.storage import SnapshotStorage
 from talos_stacks.machinery import client_certificate
+from tests.docs.outputs import assert_documented
 from tests.lifecycle.kubeadm_removal.fake_openstack import cloud
 from tests.lifecycle.kubeadm_removal.support import kube_vip_pod
 from tests.lifecycle.stuck import stuck_on
@@ -120,6 +121,7 @@ async def test_control_plane_leaves_etcd_only_after_power_off(cluster: Lab) -> N
         lambda: task.done() or any("ready for shutdown: power it off" in line for line in messages), "the request"
     )
     assert not cluster.events("etcd-left", "cp3"), "it stays a member until it is off"
+    assert_documented("kubeadm-shutdown", "\n".join(messages))
     task.cancel()
     with contextlib.suppress(asyncio.CancelledError):
         await task

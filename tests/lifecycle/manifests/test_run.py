@@ -27,6 +27,7 @@ from talos_stacks.lifecycle.provider import refresh
 from talos_stacks.lifecycle.provider.resources.base import Call
 from talos_stacks.lifecycle.provider.resources.bootstrap_manifests import BootstrapManifestsResource
 from tests.clients.kubernetes.store import Json, Store
+from tests.docs.outputs import assert_documented
 
 MAPS = "/api/v1/namespaces/default/configmaps"
 INVENTORY = f"/api/v1/namespaces/kube-system/configmaps/{inventory.NAME}"
@@ -244,6 +245,8 @@ async def test_missing_object_of_a_taken_over_manifest_is_neither_created_nor_dr
     (line,) = await describe_takeovers(cluster.manifests.control_planes, NO_CREDENTIALS, {"own"})
     assert line.startswith(f"manifest own is taken over by {tool}, so `up` does not create the missing ConfigMap")
     assert f"note: {line}" in cluster.messages
+    if tool == "Flux":
+        assert_documented("manifest-taken-over", line)
 
 
 async def test_shared_namespace_and_manual_edit_do_not_take_over_a_manifest(cluster: Cluster) -> None:
