@@ -13,7 +13,7 @@ from unittest.mock import patch
 import pulumi
 import yaml
 from google.protobuf.json_format import MessageToDict
-from pulumi.runtime import mocks
+from pulumi.runtime import mocks, settings
 from pulumi.runtime._callbacks import _CallbackServicer
 from talos_stacks.components.state.previous import StateReader
 
@@ -127,6 +127,7 @@ class Stack:
         def keep_hook(_, hook):
             hooks[hook.name] = hook, asyncio.get_running_loop()
 
+        errors = set()
         with (
             report_file() as file,
             patch.dict(os.environ, file.environment),
@@ -138,7 +139,7 @@ class Stack:
         ):
             try:
                 run_program(
-                    standard_program,
+                    lambda: run_to_the_end(standard_program, errors),
                     config={"talos-stacks:cluster": self.cluster},
                     secrets={f"talos-stacks:{name}": value for name, value in secrets.items()},
                     stack="own",
@@ -146,8 +147,11 @@ class Stack:
                     engine=Monitor,
                 )
             except pulumi.RunError as error:
-                update.error = str(error)
+                errors.add(str(error))
+            # Pulumi registers resources and calls their hooks in several threads, so nothing may keep their order.
+            file.path.write_text("".join(sorted(file.path.read_text().splitlines(keepends=True))))
             update.report = file.read(has_failed=True)
+        update.state, update.error = dict(sorted(update.state.items())), "\n".join(sorted(errors))
         return update
 
     def run_commands(self, secrets, previous, update):
@@ -183,6 +187,31 @@ class Stack:
             nodes = json.loads(outputs["diff --output json"])["nodes"]
             outputs["the HTML report"] = html(Page("", True, "", {"name": "own"}, changes=grouped(nodes)))
         return outputs
+
+
+async def run_to_the_end(program, errors):
+    """Run a program until all its calls and outputs have ended, and add the message of each failed task to ``errors``.
+
+    Pulumi's SDK stops at the first error that it notices, and the remaining tasks are then canceled. Timing would
+    decide which error that is, and which of the unaffected resources and log messages arrive before it.
+    """
+    try:
+        await program()
+    finally:
+        await asyncio.sleep(0)  # A call is tracked only once its task has started.
+        while pending := [task for task in _tracked_tasks() if not task.done()]:
+            await asyncio.wait(pending)
+        for task in _tracked_tasks():
+            try:
+                await task
+            except pulumi.RunError as error:
+                errors.add(str(error))
+
+
+def _tracked_tasks():
+    """Return the SDK's calls, and its outputs that are pending or have failed."""
+    with settings.SETTINGS.lock:
+        return [*settings.SETTINGS.rpc_manager.rpcs, *settings.SETTINGS.outputs]
 
 
 def run(*arguments):
