@@ -138,13 +138,28 @@ def test_saved_plan_erases_only_what_it_lists(unplannable, run, updates, fake_pu
         code, _, err = run("up", "--stack", "prod", "--plan", "plan-prod.json", "--yes")
         assert (code, updates.environments) == (1, []) and unlisted in err
         code, _, err = run("up", "--stack", "prod", "--plan=plan-prod.json", "--skip-preview", "--yes")
-        assert (code, updates.environments) == (1, []) and "--plan needs the preview" in err
+        assert (code, updates.environments) == (1, []) and unlisted in err
 
     observe(fake_pulumi, WITH_ANOTHER_DISK, unplannable=unplannable)
     assert_rejected("lvm:vm-121-9")
     observe(fake_pulumi, VM, unplannable=unplannable)
     supersede(fake_pulumi)
     assert_rejected(SUPERSEDED_ROW)
+
+
+@pytest.mark.parametrize("plan", [["--plan", "plan-prod.json"], ["--plan=plan-prod.json"]])
+@pytest.mark.parametrize("options", [[], ["--skip-preview"]])
+def test_plan_flag_holds_the_update_to_the_list_and_reaches_no_preview(
+    plan, options, run, updates, fake_pulumi, checkout
+):
+    observe(fake_pulumi, VM, unplannable=[])
+    save_plan(fake_pulumi, checkout)
+    (saved,) = json.loads((checkout / "plan-prod.json").read_text())["talosStacksErasures"]
+    (fake_pulumi / "arguments").unlink()
+    assert run("up", "--stack", "prod", *plan, *options, "--yes")[0] == 0
+    assert updates.options == [["--stack", "prod", *plan]]
+    assert updates.environments[0][CONFIRMED_ERASURES] == saved["key"]
+    assert "plan-prod.json" not in (fake_pulumi / "arguments").read_text(), "`pulumi preview` has no flag --plan"
 
 
 def test_plan_of_an_earlier_release_erases_nothing(run, updates, fake_pulumi, checkout):

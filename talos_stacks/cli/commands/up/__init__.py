@@ -107,8 +107,8 @@ def update_request(stack: StackFile, options: argparse.Namespace) -> UpdateReque
     has_preview = flags == options.pulumi_options
     _check_flags(flags, is_confirmable=has_preview or options.yes)
     plans = flag_values(flags, "--plan")
-    if plans and not has_preview:
-        raise CliError("--plan needs the preview, which compares its erasures with the plan's; remove --skip-preview")
+    if plans:  # Pulumi's plan does not limit the erasures, so a preview must compare them with the saved list.
+        has_preview = True
     repeated = ["--refresh", *flags] if options.refresh else flags
     repeated = [*repeated, *(f"--migrate={name}" for name in options.migrate)]
     return UpdateRequest(

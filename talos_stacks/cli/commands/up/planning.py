@@ -28,7 +28,7 @@ from talos_stacks.pulumi_cli.saved_erasures import require_saved
 from talos_stacks.pulumi_state import StateIndex, tokens
 from talos_stacks.pulumi_state.begun_update import has_unfinished_update, needs_refresh
 
-_NOT_IN_PREVIEW = {"--continue-on-error", "--strict", "--suppress-outputs"}
+_NOT_IN_PREVIEW = {"--continue-on-error", "--plan", "--strict", "--suppress-outputs"}
 _SETS_CONFIG = re.compile(r"-c.*|--config(=.*)?", re.DOTALL)
 
 
@@ -89,7 +89,13 @@ class PlannedUpdate:
     @property
     def preview_flags(self) -> list[str]:
         """The options that Pulumi accepts for a preview too."""
-        return [flag for flag in self.flags if flag not in _NOT_IN_PREVIEW]
+        flags, words = [], iter(self.flags)
+        for word in words:
+            if word == "--plan":
+                next(words, None)  # the file
+            elif word.partition("=")[0] not in _NOT_IN_PREVIEW:
+                flags.append(word)
+        return flags
 
     def open_ports(self) -> AbstractContextManager[object]:
         """Return the context in which the refresh of a preview reaches all nodes."""
