@@ -180,6 +180,20 @@ async def open_since(topology: Topology, secrets: Mapping[str, str], state: Stat
     return {address: since for address, since in exposed.items() if address in addresses}
 
 
+def may_need_open_ports(raw_cluster: object) -> bool:
+    """Return False if ``run_with_open_ports`` certainly has nothing to do for the ``cluster`` of a stack file."""
+    try:
+        return _gateway_type(load(raw_cluster), ["during-up"]) is not None
+    except TopologyError:
+        return True
+
+
+def _gateway_type(topology: Topology, modes: Sequence[PortForwardMode]) -> type[Gateway] | None:
+    """Return the platform's gateway if a command for these ``modes`` must open or close its forwards."""
+    kind = _GATEWAYS.get(topology.platform.kind)
+    return kind if kind and kind.has_unmanaged_forwards(topology, modes) else None
+
+
 def _load_forwards(
     stack: PulumiStack, modes: Sequence[PortForwardMode], *, is_update: bool = False
 ) -> PortForwards | None:
@@ -191,8 +205,8 @@ def _load_forwards(
         topology = load(stack.config().get(_CLUSTER_CONFIG, {}).get("objectValue"))
     except TopologyError:
         return None
-    kind = _GATEWAYS.get(topology.platform.kind)
-    if kind is None or not kind.has_unmanaged_forwards(topology, modes):
+    kind = _gateway_type(topology, modes)
+    if kind is None:
         return None
     key = stack.config("--show-secrets").get(f"{PROJECT}:{kind.secret_name}", {}).get("value")
     if not key:

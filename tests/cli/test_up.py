@@ -9,8 +9,11 @@ from pathlib import Path
 
 import pytest
 
-from talos_stacks.cli.deployed.update import UpdateResult
+from talos_stacks.cli.deployed.pulumi import prepare_update
+from talos_stacks.cli.deployed.update import PULUMI_WRAPPER, UpdateResult
+from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.output.progress.rows import Row
+from talos_stacks.cli.project.stackfile import read
 from talos_stacks.internal_variables import CONFIRMED_ERASURES, CONFIRMED_INPUTS, LAB_PREFIX
 from talos_stacks.program_report import ProgramReport
 from talos_stacks.program_report.machines import Disk, Machine, MachineChange
@@ -19,8 +22,10 @@ from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack
 from talos_stacks.pulumi_state import SIGNATURE_KEY, StateIndex, tokens
 from talos_stacks.pulumi_state.begun_update import BEGUN, begun_output
 from talos_stacks.pulumi_state.erasures import erasure_key
+from talos_stacks.topology import load
 from tests.cli.support import Run
 from tests.cli.updates import Keyboard, Updates, during_preview, fake_updates, step
+from tests.e2e.support.small import small_cluster
 from tests.reports import fake_report
 
 JOIN = {"op": "create", "urn": f"urn:pulumi:lab::talos-stacks::{tokens.CONFIGURATION_APPLY}::lab-worker-01"}
@@ -200,6 +205,27 @@ def test_machine_that_an_import_never_configured_is_not_listed(run: Run, fake_pu
 def test_only_an_update_without_a_preview_may_erase_what_no_plan_listed(run: Run, updates: Updates) -> None:
     assert run("up", "--yes")[0] == run("up", "--yes", "--skip-preview")[0] == 0
     assert [variables.get(CONFIRMED_ERASURES) for variables in updates.environments] == ["", None]
+
+
+def test_only_a_stack_that_may_have_a_gateway_is_updated_through_the_wrapper(
+    run: Run, updates: Updates, checkout: Path, fake_pulumi: Path
+) -> None:
+    for kind in ("openstack", "scaleway"):
+        cluster = small_cluster(kind)
+        if kind == "openstack":
+            cluster["platform"]["gateway"] = {"address": "203.0.113.20"}
+        cluster["platform"]["talosApi"] = {"open": "during-up"}
+        cluster["firewall"] = {"talosApi": "198.51.100.7/32", "kubernetesApi": "198.51.100.7/32"}
+        load(cluster)  # an invalid stack gets the wrapper too
+        (checkout / f"Pulumi.{kind}.yaml").write_text(json.dumps({"config": {"talos-stacks:cluster": cluster}}))
+    for options in (["lab"], ["lab", "--config-file=other.yaml"], ["openstack"], ["scaleway"]):
+        assert run("up", "--yes", "--skip-preview", "--stack", *options)[0] == 0
+    assert updates.commands == [[str(fake_pulumi / "pulumi")], *[PULUMI_WRAPPER] * 3]
+
+
+def test_update_without_the_wrapper_does_not_start_plugins_that_log_secrets(checkout: Path) -> None:
+    with pytest.raises(CliError, match="logflow"):
+        prepare_update(read("lab", checkout), ["--stack", "lab", "--logflow"], {})
 
 
 def test_first_update_warns_of_names_and_addresses_that_another_stack_has(

@@ -19,8 +19,10 @@ class Updates:
     options: list[Sequence[str]] = field(default_factory=list)
     results: list[UpdateResult] = field(default_factory=list)
     environments: list[Mapping[str, str]] = field(default_factory=list)
+    commands: list[Sequence[str]] = field(default_factory=list)
 
-    def run(self, _: object, options: Sequence[str], *arguments: Any, **__: object) -> UpdateResult:
+    def run(self, command: Sequence[str], options: Sequence[str], *arguments: Any, **_: object) -> UpdateResult:
+        self.commands.append(command)
         self.options.append(options)
         self.environments.append(arguments[-1])
         return self.results.pop(0) if self.results else UpdateResult(0)

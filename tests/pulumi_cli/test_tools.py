@@ -138,3 +138,13 @@ def test_compatible_cached_release_is_preferred_to_a_build(home: Path) -> None:
     assert ensure_tool(PULUMI) == tools.find_tool(PULUMI) == release
     on_path = script(home / "bin" / "pulumi", "echo v3.280.0")
     assert ensure_tool(PULUMI) == on_path
+
+
+def test_version_is_queried_until_it_is_known_and_again_for_another_file(home: Path) -> None:
+    program = script(home / "bin" / "pulumi", f"echo >> {home}/calls; [ -e {home}/works ] && echo v3.280.1")
+    assert tools.version_of(PULUMI, program) is None
+    (home / "works").touch()
+    assert ensure_tool(PULUMI) == ensure_tool(PULUMI) == program
+    assert (home / "calls").read_text() == "\n\n"
+    script(program, "echo v3.281.0")
+    assert tools.version_of(PULUMI, program) == (3, 281, 0)

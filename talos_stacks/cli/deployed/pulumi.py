@@ -1,16 +1,18 @@
-"""Run Pulumi interactively, with its output going straight to the user."""
+"""Start the Pulumi commands that may change a stack, with the checks and the open ports that they need."""
 
 import os
 import subprocess
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 
 from talos_stacks.cli.deployed.backend import pulumi_executable
+from talos_stacks.cli.deployed.update import PULUMI_WRAPPER
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.output.terminal import print_progress
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.pulumi_cli import migrations, port_forwards
 from talos_stacks.pulumi_cli.command import NODE_COMMANDS
+from talos_stacks.pulumi_cli.flags import flag_names
 from talos_stacks.pulumi_cli.lock_holders import require_unlocked
 from talos_stacks.pulumi_cli.organization import qualify
 from talos_stacks.pulumi_cli.shims import with_language_host
@@ -18,6 +20,7 @@ from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack, prepare_run
 from talos_stacks.topology.node_ranges import mapping
 
 _NO_VARIABLES: Mapping[str, str] = {}
+_CONFIG_FLAGS = frozenset({"-c", "--config", "--config-file"})
 
 
 def pulumi_stack(stack: StackFile) -> PulumiStack:
@@ -52,6 +55,25 @@ def run(stack: StackFile, *arguments: str, environment: Mapping[str, str] = _NO_
         raise CliError(
             f"`pulumi {arguments[0]}` exited with code {code}; fix the error above and run this command again"
         )
+
+
+def prepare_update(
+    stack: StackFile, options: Sequence[str], environment: Mapping[str, str]
+) -> tuple[Sequence[str], dict[str, str]]:
+    """Return the command that starts Pulumi for ``up OPTIONS``, and its whole environment. Raises CliError.
+
+    The wrapper costs another Python and three calls of Pulumi, so only a stack that may have a gateway gets it.
+    """
+    variables = {**os.environ, **environment}
+    has_other_config = stack.has_environment or not _CONFIG_FLAGS.isdisjoint(flag_names(options))
+    if has_other_config or port_forwards.may_need_open_ports(stack.config.get("cluster")):
+        return PULUMI_WRAPPER, variables
+    target, arguments = pulumi_stack(stack), ["up", *options]
+    variables = {"PULUMI_SKIP_UPDATE_CHECK": "true", **with_language_host(variables, target.executable)}
+    with as_cli_error():
+        target.require_safe_start(arguments, variables)
+        variables |= prepare_run(target.executable, arguments, stack.folder)
+    return [str(target.executable)], variables
 
 
 def migrate_state(stack: StackFile) -> None:

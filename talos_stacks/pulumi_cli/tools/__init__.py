@@ -28,6 +28,8 @@ __all__ = ["HELM", "PULUMI", "Tool", "ToolError", "ensure_tool"]
 Version = tuple[int, int, int]
 _TIMEOUT_BEFORE_BUILD, _TIMEOUT_BEFORE_ERROR = 5.0, 30.0
 """How many seconds a download may stall, depending on what follows if it fails."""
+_versions: dict[tuple[object, ...], Version] = {}
+"""The version of each file that has reported one. A command asks several times, and Pulumi is slow to start."""
 
 
 @dataclass(frozen=True)
@@ -220,6 +222,17 @@ def version_output(program: Path, arguments: Sequence[str]) -> str | None:
 
 def version_of(tool: Tool, program: Path) -> Version | None:
     """Return the version that a program prints, or else the one in its Go build information, or else None."""
+    try:
+        status = program.stat()
+    except OSError:
+        return None
+    key = (tool.name, program, status.st_ino, status.st_size, status.st_mtime_ns)
+    if key not in _versions and (version := _query_version(tool, program)):
+        _versions[key] = version
+    return _versions.get(key)
+
+
+def _query_version(tool: Tool, program: Path) -> Version | None:
     output = version_output(program, tool.version_arguments)
     if output is None:
         return None

@@ -4,7 +4,6 @@ A command for several stacks calls the parts itself: ``plan_update`` and ``show_
 and then ``require_unchanged`` and ``apply_update`` for each.
 """
 
-import os
 import sys
 import time
 from collections.abc import Callable
@@ -17,8 +16,8 @@ from talos_stacks.cli.commands.up.order_gate import with_order_warnings
 from talos_stacks.cli.commands.up.planning import PlannedUpdate, UpdateRequest, plan_again, plan_update
 from talos_stacks.cli.commands.up.preparation import recover_dead_update
 from talos_stacks.cli.deployed.offline_hosts import fence_lines, give_up
-from talos_stacks.cli.deployed.pulumi import as_cli_error, pulumi_stack
-from talos_stacks.cli.deployed.update import PULUMI_WRAPPER, run_update
+from talos_stacks.cli.deployed.pulumi import as_cli_error, prepare_update, pulumi_stack
+from talos_stacks.cli.deployed.update import run_update
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.output.terminal import print_result
 from talos_stacks.cli.project.stackfile import StackFile
@@ -66,16 +65,18 @@ def apply_update(plan: PlannedUpdate, on_unverified: Callable[[], object] = lamb
                 f"the last update of {stack.name} did not finish; to check its nodes and finish it, add --yes"
             )
         return 0
+    options = ["--stack", qualify(stack.name), *plan.flags]
+    pulumi, environment = prepare_update(stack, options, plan.update_environment)
     if plan.preview:
         give_up(stack, plan.preview.outage)
     # An update without steps still lifts leftover cordons, and saves refreshed values and the stack's outputs.
     log, started = _new_log(stack), time.monotonic()
     result = run_update(
-        PULUMI_WRAPPER,
-        ["--stack", qualify(stack.name), *plan.flags],
+        pulumi,
+        options,
         f"==> {'updating' if plan.has_steps else 'checking the nodes and saving the outputs of'} {stack.name}",
         log,
-        {**os.environ, **plan.update_environment},
+        environment,
         folder=stack.folder,
         verbose=request.verbose or "--diff" in plan.flags,  # that flag asks for Pulumi's own output
         known_warnings=plan.preview.warnings if plan.preview else (),
