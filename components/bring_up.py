@@ -16,7 +16,6 @@ from talos_stacks.deployed.state import MIGRATED, DeployedState, sent_config
 from talos_stacks.health.polling import WaitOptions
 from talos_stacks.lifecycle.node.task_inputs import ControlPlanes
 from talos_stacks.machine_identity import Roster
-from talos_stacks.machineconfig.bootstrap_manifests import bootstrap_objects
 from talos_stacks.machineconfig.provenance.lookup import SourceLookup
 from talos_stacks.machinery import KeyPair, talosconfig
 from talos_stacks.machinery.sections import parse_shared
@@ -473,8 +472,7 @@ class _Children:
         shown = visible_manifests(args.plan)
         await wait_for_first_manifests(args.topology.controlplanes, shown, credentials, wait_options)
         if is_first:
-            manifests = bootstrap_objects(args.plan.bootstrap_manifests, {})
-            unlisted = [item for objects in manifests.values() for item in objects]
+            unlisted = [item for objects in args.plan.bootstrap_objects.values() for item in objects]
             await usable_cluster.wait_until_usable(self._changing, credentials, wait_options, unlisted)
 
     def _build_talosconfig(self) -> pulumi.Output[str]:

@@ -93,27 +93,34 @@ class Plan(plan.Plan):
 
 def filled_secrets(stack_plan: Plan) -> SecretInputs:
     """Return the Kubernetes Secrets of a plan with the secret values filled in."""
-    return _fill(stack_plan, stack_plan.secret_manifests, secret_objects)
+    return _fill(
+        stack_plan, stack_plan.secret_manifests, secret_objects, secret_objects(stack_plan.secret_manifests, {})
+    )
 
 
 def filled_bootstrap_manifests(stack_plan: Plan) -> dict[str, pulumi.Output[str]]:
     """Return the objects of each manifest that belongs to the bootstrap only, as secret JSON."""
-    filled = _fill(stack_plan, stack_plan.bootstrap_manifests, bootstrap_objects)
+    filled = _fill(stack_plan, stack_plan.bootstrap_manifests, bootstrap_objects, stack_plan.bootstrap_objects)
     return {name: pulumi.Output.secret(objects.apply(json.dumps)) for name, objects in filled.items()}
 
 
 def _fill(
-    stack_plan: Plan, patches: Sequence[Patch], parse: Callable[[Sequence[Patch], Mapping[str, str]], Mapping[str, Any]]
+    stack_plan: Plan,
+    patches: Sequence[Patch],
+    parse: Callable[[Sequence[Patch], Mapping[str, str]], Mapping[str, Any]],
+    unfilled: Mapping[str, Any],
 ) -> dict[str, pulumi.Output[Any]]:
+    """Parse patches with the values of their secrets. ``unfilled`` is the result of ``parse`` without values."""
+
     def fill(values: Mapping[str, Any]) -> Mapping[str, Any]:
         try:
-            return parse(patches, values)
+            return parse(patches, values) if values else unfilled
         except FindingsError as error:
             raise pulumi.RunError("\n".join(error.lines)) from None
 
     secrets = {key: stack_plan.config.require_secret(key) for patch in patches for key in patch.secrets}
     filled = pulumi.Output.from_input(secrets).apply(fill)
-    return {key: filled[key] for key in parse(patches, {})}
+    return {key: filled[key] for key in unfilled}
 
 
 def default_config() -> pulumi.Config:

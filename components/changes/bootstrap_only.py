@@ -4,7 +4,6 @@ from collections.abc import Iterable, Iterator
 
 from talos_stacks.clients.talos.manifests import declared, display_name, objects_of
 from talos_stacks.findings import NOTHING, Finding, join_names
-from talos_stacks.machineconfig.bootstrap_manifests import bootstrap_objects
 from talos_stacks.machineconfig.kubernetes_secrets import secret_key, secret_objects
 
 from .change import StackChange
@@ -14,7 +13,7 @@ _PATH = ("manifests", "bootstrapOnly")
 
 def check_handover(change: StackChange) -> Iterator[Finding]:
     """Reject a handover after which an object would be pruned, or a held control plane would create it again."""
-    released = bootstrap_objects(change.plan.bootstrap_manifests, {})
+    released = change.plan.bootstrap_objects
     if not released:
         return
     objects = [item for items in released.values() for item in items]

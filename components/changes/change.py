@@ -7,7 +7,7 @@ from functools import cached_property
 from talos_stacks.deployed.pending import PendingChanges
 from talos_stacks.deployed.state import AppliedConfig, DeployedState
 from talos_stacks.machineconfig import Plan
-from talos_stacks.machineconfig.final_config import FinalConfig, build_final_config
+from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.migration.secrets_source import SecretsSource
 from talos_stacks.topology import Node, Topology
 
@@ -27,7 +27,6 @@ class StackChange:
     """The host of each node that is held only because that host is offline."""
     rebuild_obstacles: Mapping[str, str] = field(default_factory=dict, kw_only=True)
     """Why such a node cannot be rebuilt on another host, and what helps instead."""
-    _rendered: dict[str, FinalConfig | None] = field(default_factory=dict, init=False, repr=False, compare=False)
 
     @property
     def topology(self) -> Topology:
@@ -46,10 +45,7 @@ class StackChange:
 
     def render(self, node: Node) -> FinalConfig | None:
         """Return the node's new config, with placeholders for secrets, or None if it cannot be rendered."""
-        if node.name not in self._rendered:
-            config = build_final_config(self.topology, node, self.plan.patches[node.name])
-            self._rendered[node.name] = config if isinstance(config, FinalConfig) else None
-        return self._rendered[node.name]
+        return self.plan.final_config(node)
 
     def render_text(self, node: Node) -> str:
         """Return the text of the node's new config, or an empty string if it cannot be rendered."""

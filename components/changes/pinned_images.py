@@ -6,7 +6,6 @@ from collections.abc import Iterator
 from talos_stacks.deployed.state import ConfigImages, kubernetes_images
 from talos_stacks.findings import NOTHING, Finding, Path, join_names
 from talos_stacks.machineconfig import NodeFacts, Plan
-from talos_stacks.machineconfig.final_config import FinalConfig, build_final_config
 from talos_stacks.machineconfig.schematic import FactoryInstaller, Schematic
 from talos_stacks.releases.versions import image_version
 from talos_stacks.topology import Node
@@ -20,10 +19,8 @@ _PINNING_CHECK = "topology-owned"
 
 def effective_installer(plan: Plan, node: Node) -> str:
     """Return the installer image in a node's config. A waiver lets a patch pin another than the stack file's."""
-    if not plan.topology.installs(node):
-        config = build_final_config(plan.topology, node, plan.patches[node.name])
-        if isinstance(config, FinalConfig):
-            return ConfigImages.of(config.text).installer
+    if not plan.topology.installs(node) and (config := plan.final_config(node)):
+        return ConfigImages.of(config.text).installer
     return NodeFacts(plan.topology, node).installer
 
 

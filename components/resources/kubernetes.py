@@ -10,7 +10,6 @@ from talos_stacks.lifecycle.kubernetes_upgrade.spec import KubernetesTarget, Nod
 from talos_stacks.lifecycle.provider.inputs import REPEAT
 from talos_stacks.lifecycle.rollout.order import RolloutOrder
 from talos_stacks.machineconfig import Plan
-from talos_stacks.machineconfig.final_config import FinalConfig, build_shared_config
 from talos_stacks.pulumi_state import tokens
 from talos_stacks.topology import Topology
 
@@ -63,7 +62,7 @@ def public_images(plan: Plan, state: DeployedState) -> dict[str, dict[str, str]]
     for node in plan.topology.nodes:
         if node.hold and node.name in state.nodes:
             images[node.name] = kubernetes_images(state.nodes[node.name].text)
-        elif isinstance(config := build_shared_config(plan.topology, node, plan.patches[node.name]), FinalConfig):
+        elif config := plan.final_config(node):
             images[node.name] = kubernetes_images(config.text)
     return images
 

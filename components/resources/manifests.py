@@ -12,8 +12,7 @@ from talos_stacks.clients.talos.manifests import declared
 from talos_stacks.lifecycle.manifests import spec
 from talos_stacks.lifecycle.provider.inputs import REPEAT
 from talos_stacks.machineconfig import Plan
-from talos_stacks.machineconfig.bootstrap_manifests import bootstrap_objects, identity_of
-from talos_stacks.machineconfig.final_config import FinalConfig, build_final_config
+from talos_stacks.machineconfig.bootstrap_manifests import identity_of
 from talos_stacks.machineconfig.placeholder import with_all_markers
 from talos_stacks.machineconfig.redaction import looks_secret, manifest_looks_secret
 from talos_stacks.pulumi_state import tokens
@@ -61,7 +60,7 @@ class Manifests(pulumi.CustomResource):
             cluster_exists=is_bootstrapped,
             released={
                 name: json.dumps([identity_of(item) for item in objects])
-                for name, objects in bootstrap_objects(plan.bootstrap_manifests, {}).items()
+                for name, objects in plan.bootstrap_objects.items()
             },
         )
         properties = inputs.properties()
@@ -79,8 +78,8 @@ def visible_manifests(plan: Plan) -> dict[str, str]:
     """Return the text of each manifest whose name may be shown. A text that must stay hidden is an empty string."""
     visible: dict[str, str] = {}
     for node in plan.topology.controlplanes:
-        config = build_final_config(plan.topology, node, plan.patches[node.name])
-        for name, text in declared(config.text).manifests.items() if isinstance(config, FinalConfig) else ():
+        config = plan.final_config(node)
+        for name, text in declared(config.text).manifests.items() if config else ():
             if _can_show_line(name):
                 visible[name] = text if _can_show_manifest(text) else ""
     return visible

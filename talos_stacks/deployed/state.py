@@ -161,11 +161,13 @@ class DeployedState(DeployedCluster):
     ahead: Ahead = field(default_factory=Ahead)
     """Where the other fields have what the nodes report, in place of what Pulumi has stored."""
     secrets: DeployedSecrets | None = field(default=None, repr=False)
-    """Only commands read this and the next two fields. The program has them as outputs of its resources."""
+    """Only commands read this and the next three fields. The program has them as outputs of its resources."""
     config: Mapping[str, str] = field(default_factory=dict, repr=False)
     """The decrypted secrets in the stack's config, by key."""
     admin_kubeconfig: str = field(default="", repr=False)
     """The kubeconfig from the last update."""
+    resources: StateIndex | None = field(default=None, repr=False, compare=False, kw_only=True)
+    """All resources of the stack, also those outside the cluster."""
     secret_origins: Mapping[str, str] = field(default_factory=dict, kw_only=True)
     """The manifest that each Secret of a chart or folder was split from, by ``namespace/name``."""
 

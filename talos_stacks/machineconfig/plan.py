@@ -2,9 +2,12 @@
 
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field, replace
+from functools import cached_property
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from talos_stacks.findings import Finding, FindingsError
+from talos_stacks.machineconfig.bootstrap_manifests import ObjectsByManifest, bootstrap_objects
 from talos_stacks.machineconfig.contracts.defaults import without_defaults
 from talos_stacks.machineconfig.kubernetes_secrets import is_gitops_key
 from talos_stacks.machineconfig.manifests import build_manifest_patches
@@ -13,7 +16,10 @@ from talos_stacks.machineconfig.render import render_nodes
 from talos_stacks.machineconfig.schematic import Schematic
 from talos_stacks.machineconfig.sources import Sources
 from talos_stacks.machineconfig.unused_data import find_unused_data
-from talos_stacks.topology import Topology, TopologyError, load
+from talos_stacks.topology import Node, Topology, TopologyError, load
+
+if TYPE_CHECKING:
+    from talos_stacks.machineconfig.final_config import FinalConfig
 
 
 @dataclass(frozen=True)
@@ -51,6 +57,24 @@ class Plan:
             for name in sorted(patch.secrets):
                 files.setdefault(name, patch.file)
         return files
+
+    @cached_property
+    def bootstrap_objects(self) -> ObjectsByManifest:
+        """The objects of ``bootstrap_manifests``, with placeholders for secrets. They must not be modified."""
+        return bootstrap_objects(self.bootstrap_manifests, {})
+
+    def final_config(self, node: Node) -> "FinalConfig | None":
+        """Return a node's config with placeholders, or None if it cannot be built. It must not be modified."""
+        from talos_stacks.machineconfig.final_config import FinalConfig, build_shared_config  # slow to import
+
+        if node.name not in self._final_configs:
+            config = build_shared_config(self.topology, node, self.patches[node.name])
+            self._final_configs[node.name] = config if isinstance(config, FinalConfig) else None
+        return self._final_configs[node.name]
+
+    @cached_property
+    def _final_configs(self) -> "dict[str, FinalConfig | None]":
+        return {}
 
     @property
     def is_complete(self) -> bool:

@@ -14,6 +14,7 @@ from talos_stacks.cli.project.stackfile import read
 from talos_stacks.machinery import client_certificate, generate_secrets
 from talos_stacks.pulumi_cli.tools import PULUMI, cache_folder
 from tests.cli.states import exported
+from tests.reports import fake_report
 
 
 def test_secrets_and_credentials_come_from_the_state(fake_pulumi: Path, checkout: Path) -> None:
@@ -144,3 +145,12 @@ def test_corrupt_secrets_are_reported_but_not_shown(fake_pulumi: Path, checkout:
     with pytest.raises(CliError, match="cannot be read") as caught:
         state.read(read("lab", checkout))
     assert "hunter2" not in str(caught.value)
+
+
+def test_preview_exports_the_state_of_a_cluster_once(run, fake_pulumi: Path, checkout: Path) -> None:
+    bundle = generate_secrets("v1.6")
+    (fake_pulumi / "stack").write_text(json.dumps(exported(bundle, client_certificate(bundle.os))))
+    (fake_pulumi / "preview").write_text("{}")
+    fake_report(fake_pulumi)
+    assert run("preview", "--output", "json")[0] in (0, 2)
+    assert (fake_pulumi / "arguments").read_text().count("stack export") == 1

@@ -79,7 +79,8 @@ class Applier:
 
     async def run(self, desired: Mapping[Reference, DesiredObject]) -> Outcome:
         """Apply all objects. Raises KubernetesError if the API server is unreachable."""
-        outcome = Outcome(takeovers=await find_takeovers(self.objects, desired.values()))
+        read: dict[Reference, Object] = {}
+        outcome = Outcome(takeovers=await find_takeovers(self.objects, desired.values(), read.__setitem__))
         removed = {reference for takeover in outcome.takeovers for reference in takeover.missing}
         new_kinds = {
             _defined_kind(item.object) for item in desired.values() if item.reference.kind == "CustomResourceDefinition"
@@ -95,7 +96,7 @@ class Applier:
                     outcome.not_found.add(reference)
                 continue
             try:
-                await self._apply_object(item, resource, outcome)
+                await self._apply_object(item, resource, outcome, read.get(reference))
             except KubernetesError as error:
                 if error.status is None:
                     raise
@@ -111,10 +112,16 @@ class Applier:
         """Return the live object if Kubernetes has rejected fields of it. Other errors may be those of reading it."""
         return await self.objects.get(path) if error.causes else None
 
-    async def _apply_object(self, desired: DesiredObject, resource: Resource, outcome: Outcome) -> None:
+    async def _apply_object(
+        self, desired: DesiredObject, resource: Resource, outcome: Outcome, before: Object | None
+    ) -> None:
+        """Apply one object. ``before`` is its state at the start of the run, if that is known."""
         reference = desired.reference
         path = resource.path(reference.namespace, reference.name)
-        before = await self.objects.get(path)
+        # A controller may have reacted to a change of this run. A dry run would report its work as drift, and the
+        # conversion of the managers needs the latest resourceVersion.
+        if before is None or outcome.changed or self._dry_run or managers.upgrade_managed_fields(before) is not None:
+            before = await self.objects.get(path)
         if before and (other := external_owner(before)):
             outcome.taken_over[reference] = other
             return

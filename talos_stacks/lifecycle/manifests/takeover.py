@@ -2,7 +2,7 @@
 
 import asyncio
 from collections import defaultdict
-from collections.abc import Container, Iterable, Sequence
+from collections.abc import Callable, Container, Iterable, Sequence
 from dataclasses import dataclass, field
 
 from talos_stacks.clients.kubernetes import KubernetesError
@@ -50,8 +50,13 @@ class Takeover:
         )
 
 
-async def find_takeovers(objects: Objects, desired: Iterable[DesiredObject]) -> list[Takeover]:
-    """Return the manifests that are taken over. Raises KubernetesError if the API server is unreachable."""
+async def find_takeovers(
+    objects: Objects, desired: Iterable[DesiredObject], on_read: Callable[[Reference, Object], object] = lambda *_: None
+) -> list[Takeover]:
+    """Return the manifests that are taken over. Raises KubernetesError if the API server is unreachable.
+
+    ``on_read`` gets each object that exists.
+    """
     slots = asyncio.Semaphore(_CONCURRENCY)
     tools: defaultdict[str, dict[Reference, str]] = defaultdict(dict)
     missing: set[Reference] = set()
@@ -68,6 +73,7 @@ async def find_takeovers(objects: Objects, desired: Iterable[DesiredObject]) -> 
         if live is None:
             missing.add(reference)
         else:
+            on_read(reference, live)
             tools[item.manifest][reference] = deploying_tool(live, item.object)
 
     items = [item for item in desired if item.manifest]

@@ -11,6 +11,7 @@ import pytest
 import yaml
 
 from talos_stacks.clients.kubernetes import Client, inventory, rollouts
+from talos_stacks.clients.kubernetes.objects import Objects
 from talos_stacks.clients.talos import Credentials, CredentialsError
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.health.conditions import API_RESPONDS, KUBELET, Condition, Unmet
@@ -474,3 +475,11 @@ async def test_marker_of_another_tool_in_our_own_manifest_is_no_takeover(cluster
     del cluster.store.objects[f"{MAPS}/deleted"]
     await cluster.sync()
     assert f"{MAPS}/deleted" in cluster.store.objects
+
+
+async def test_sync_without_changes_reads_each_object_once(cluster: Cluster, monkeypatch) -> None:
+    await cluster.sync()
+    paths, get = [], Objects.get
+    monkeypatch.setattr(Objects, "get", lambda self, path: paths.append(path) or get(self, path))
+    await cluster.sync()
+    assert paths.count(f"{MAPS}/own") == 1

@@ -214,13 +214,14 @@ class Preview:
 def preview_stack(stack: StackFile, *, refresh: bool) -> Preview:
     """Run a preview and summarize it. It refreshes the state where ``up`` will. Raises CliError."""
     digest = preview_update(stack, "--refresh") if refresh else preview_update(stack)
-    summary = summarize(stack, digest, query_nodes=refresh)
+    state = _read_cluster(stack)  # A preview does not change the state, so one export serves all that follows.
+    summary = _summarize(stack, digest, state, query_nodes=refresh)
     if summary.is_resumed and not refresh and "--refresh" not in digest.options:
         digest = preview_update(stack, "--refresh")
-        summary = summarize(stack, digest)
+        summary = _summarize(stack, digest, state)
     if summary.errors:
         return summary
-    return replace(summary, erasures=tuple(erasures_of(stack, digest)))
+    return replace(summary, erasures=tuple(erasures_of(stack, digest, state.resources if state else None)))
 
 
 def check_saved_plan(summary: Preview, folder: Path) -> Preview:
@@ -239,9 +240,25 @@ def summarize(
     stack: StackFile, digest: PulumiPreview, *, query_nodes: bool = False, query_reapplied: bool = False
 ) -> Preview:
     """Create a preview, with the machine config changes if the stack has a cluster in its state."""
+    return _summarize(stack, digest, _read_cluster(stack), query_nodes=query_nodes, query_reapplied=query_reapplied)
+
+
+def _read_cluster(stack: StackFile) -> DeployedState | None:
     try:
-        state = read_state(stack)
+        return read_state(stack)
     except CliError:  # a new stack has no state, and a failed preview has the reason in its diagnostics
+        return None
+
+
+def _summarize(
+    stack: StackFile,
+    digest: PulumiPreview,
+    state: DeployedState | None,
+    *,
+    query_nodes: bool = False,
+    query_reapplied: bool = False,
+) -> Preview:
+    if state is None:
         return _first_preview(stack, digest)
     return build_preview(stack, digest, state, query_nodes=query_nodes, query_reapplied=query_reapplied)
 

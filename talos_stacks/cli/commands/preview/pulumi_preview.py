@@ -31,10 +31,11 @@ def preview_update(
         )
 
 
-def erasures_of(stack: StackFile, digest: PulumiPreview) -> list[Erasure]:
-    """Return what the update of a successful preview erases."""
-    with as_cli_error():
-        state = StateIndex.of_deployment(_target(stack).deployment())
+def erasures_of(stack: StackFile, digest: PulumiPreview, state: StateIndex | None = None) -> list[Erasure]:
+    """Return what the update of a successful preview erases. ``state`` saves its export."""
+    if state is None:
+        with as_cli_error():
+            state = StateIndex.of_deployment(_target(stack).deployment())
     return find_erasures(digest.steps, state, digest.report)
 
 
