@@ -8,8 +8,9 @@ from typing import ClassVar, Self
 
 from talos_stacks.clients.scaleway.gateway import PortForward
 from talos_stacks.clients.talos import Client, TalosError
+from talos_stacks.clients.talos.tls import demands_certificate
 from talos_stacks.ports import TALOS_API_PORT
-from talos_stacks.pulumi_cli.stack import PulumiStack
+from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack
 from talos_stacks.pulumi_state import StateIndex, tokens
 from talos_stacks.topology import Topology
 from talos_stacks.topology.node import PortForwardMode
@@ -37,7 +38,11 @@ class Gateway(ABC):
     closed_message: ClassVar[str]
     """Says that the leftover ports of ``{stack}`` were closed."""
 
-    def __init__(self, topology: Topology) -> None:
+    def __init__(self, topology: Topology, stack: PulumiStack | None = None) -> None:
+        """Only ``close`` needs the ``stack``, and only with ``open: true``."""
+        self._stack = stack
+        self.unchecked: list[PortForward] = []
+        """The forwards that the last ``close`` has left open without knowing what answers behind them."""
         self._address = str(topology.platform.gateway_addresses[0])
         self.resetting: set[str] = set()
         """The addresses of the nodes that may be rebooting into maintenance mode, where no probe finds them yet."""
@@ -72,26 +77,41 @@ class Gateway(ABC):
     async def keep_existing(self) -> None:  # noqa: B027 - by default, no forward is meant to stay open
         """Let ``close`` leave the forwards that exist now and are meant to stay open. A lost state knows no node."""
 
-    async def _unprotected(self, forwards: Collection[PortForward], state: StateIndex) -> list[PortForward]:
-        """Return the forwards that may lead to a machine that asks for no client certificate."""
+    async def _read_state(self) -> StateIndex:
+        assert self._stack  # noqa: S101 - ``of`` passes it
+        try:
+            return StateIndex.of_deployment(await asyncio.to_thread(self._stack.deployment))
+        except PulumiError as error:
+            raise PortForwardError(f"cannot read the state: {error}") from None
+
+    async def _unprotected(self, forwards: Collection[PortForward]) -> list[PortForward]:
+        """Return the forwards that may lead to a machine that asks for no client certificate.
+
+        The forward to a configured node that does not answer is not among them, because its repair needs the forward.
+        """
+        state = await self._read_state()
         configured = {apply.input("node") for apply in state.existing(tokens.CONFIGURATION_APPLY).values()}
         if not configured:
             return list(forwards)
         talos = [forward for forward in forwards if forward.private == TALOS_API_PORT]
         # The state does not know of a reset until the next refresh.
         answers = await asyncio.gather(*map(self._is_in_maintenance, talos))
-        return [
-            forward
-            for forward, is_in_maintenance in zip(talos, answers, strict=True)
-            if is_in_maintenance or forward.address not in configured - self.resetting
-        ]
+        unprotected, self.unchecked = [], []
+        for forward, is_in_maintenance in zip(talos, answers, strict=True):
+            if is_in_maintenance or forward.address not in configured - self.resetting:
+                unprotected.append(forward)
+            elif is_in_maintenance is None:
+                self.unchecked.append(forward)
+        return unprotected
 
-    async def _is_in_maintenance(self, forward: PortForward) -> bool:
+    async def _is_in_maintenance(self, forward: PortForward) -> bool | None:
+        """Return whether the machine accepts a call without a client certificate, or None if it does not answer."""
         try:
             async with Client(self._address, None, port=forward.public, timeout=_PROBE_SECONDS) as client:
                 await client.version()
         except TalosError:
-            return False
+            # A configured node may reject the call by closing the connection, which looks like no connection.
+            return False if await demands_certificate(self._address, forward.public) else None
         return True
 
 

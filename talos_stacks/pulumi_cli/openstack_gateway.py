@@ -1,6 +1,5 @@
 """The port forwards of an OpenStack stack. Only those to configured nodes may stay open after an update."""
 
-import asyncio
 import contextlib
 from collections.abc import Collection, Iterator
 from typing import Self, cast
@@ -12,7 +11,7 @@ from talos_stacks.machineconfig.security_groups import security_group_rules
 from talos_stacks.platform_clients import openstack_login, platform_client
 from talos_stacks.ports import KUBERNETES_API_PORT, TALOS_API_PORT
 from talos_stacks.pulumi_cli.gateway import Gateway, PortForwardError, as_forwards
-from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack
+from talos_stacks.pulumi_cli.stack import PulumiStack
 from talos_stacks.pulumi_state import StateIndex
 from talos_stacks.topology import OpenStackSettings, Topology
 from talos_stacks.topology.node import PortForwardMode
@@ -60,8 +59,7 @@ class OpenStackGateway(Gateway):
     closed_message = "closed the port forwards of {stack} that only an update needs"
 
     def __init__(self, stack: PulumiStack, topology: Topology, secret: str, state: StateIndex) -> None:
-        super().__init__(topology)
-        self._stack = stack
+        super().__init__(topology, stack)
         self._restricted_ports = {TALOS_API_PORT, KUBERNETES_API_PORT} - _public_ports(topology)
         self._obsolete = set(as_forwards(obsolete_ports(topology)))
         self._kept: set[PortForward] = set()
@@ -120,7 +118,7 @@ class OpenStackGateway(Gateway):
     async def close(self, forwards: Collection[PortForward]) -> int:
         """Delete the forwards that must not outlast an update, and return how many existed."""
         if self._settings.port_forward_mode is True and not await self._find_open_rule():
-            forwards = set(await self._unprotected(forwards, await self._read_state())) - self._kept
+            forwards = set(await self._unprotected(forwards)) - self._kept
         else:
             forwards = {*forwards, *self._obsolete}
         # Unless `open` has run, no update of this process can have created a subnet.
@@ -154,9 +152,3 @@ class OpenStackGateway(Gateway):
         elif new:  # A copy of the stack is being created at the same time.
             self._subnet = _deployed_subnet(await self._read_state())
         return self._subnet
-
-    async def _read_state(self) -> StateIndex:
-        try:
-            return StateIndex.of_deployment(await asyncio.to_thread(self._stack.deployment))
-        except PulumiError as error:
-            raise CloudError(f"cannot read the state: {error}") from None

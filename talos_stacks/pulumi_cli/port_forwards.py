@@ -85,15 +85,26 @@ class PortForwards:
             await asyncio.sleep(_POLL_SECONDS if attempt else 0)
             try:
                 with self.gateway.translate_errors():
-                    return await self.gateway.close(self.ports)
+                    count = await self.gateway.close(self.ports)
             except PortForwardError as error:
                 last_error = error
                 if error.is_permanent:
                     break
+            else:
+                self._warn_of_unchecked()
+                return count
         raise PortForwardError(
             f"THE NODES OF {self.stack} MAY STILL BE OPEN TO {self.gateway.audience}: {last_error};"
             f" run `talos-stacks recover --stack {self.stack}` to try closing the ports again"
         )
+
+    def _warn_of_unchecked(self) -> None:
+        for forward in sorted(self.gateway.unchecked, key=lambda forward: forward.public):
+            _print(
+                f"warning: port {forward.public} of the gateway stays open, but {forward.address} did not answer"
+                " through it, so it is not known to be configured. In maintenance mode, it would accept a config from"
+                f" anyone who reaches that port. If it was reset, run `talos-stacks up --stack {self.stack} --refresh`"
+            )
 
     async def keep_existing(self) -> None:
         """Never close a forward that is meant to stay open and exists now."""

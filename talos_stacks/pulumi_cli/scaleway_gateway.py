@@ -1,6 +1,5 @@
 """The port forwards of a Scaleway stack. An open one exposes its node to the Internet."""
 
-import asyncio
 import contextlib
 from collections.abc import AsyncIterator, Collection, Iterator
 from http import HTTPStatus
@@ -12,7 +11,7 @@ from talos_stacks.clients.scaleway.gateway import PortForward
 from talos_stacks.platform_clients import ScalewayLogin, platform_client
 from talos_stacks.ports import TALOS_API_PORT
 from talos_stacks.pulumi_cli.gateway import Gateway, PortForwardError
-from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack
+from talos_stacks.pulumi_cli.stack import PulumiStack
 from talos_stacks.pulumi_state import StateIndex
 from talos_stacks.topology import ScalewaySettings, Topology
 from talos_stacks.topology.node import PortForwardMode
@@ -29,9 +28,7 @@ class ScalewayGateway(Gateway):
     closed_message = "the nodes of {stack} were still open to the Internet; closed their ports"
 
     def __init__(self, topology: Topology, key: str, stack: PulumiStack | None = None) -> None:
-        """Only ``close`` needs the ``stack``, and only with ``open: true``."""
-        super().__init__(topology)
-        self._stack = stack
+        super().__init__(topology, stack)
         self._settings = cast(ScalewaySettings, topology.platform)
         self._key = key
 
@@ -79,14 +76,7 @@ class ScalewayGateway(Gateway):
             talos = [port for port in await client.ports() if port in forwards and port.private == TALOS_API_PORT]
             if not talos:  # After a destroy, the stack may be gone too.
                 return 0
-            return await client.suspend(await self._unprotected(talos, await self._read_state()))
-
-    async def _read_state(self) -> StateIndex:
-        assert self._stack  # noqa: S101 - ``of`` passes it
-        try:
-            return StateIndex.of_deployment(await asyncio.to_thread(self._stack.deployment))
-        except PulumiError as error:
-            raise PortForwardError(f"cannot read the state: {error}") from None
+            return await client.suspend(await self._unprotected(talos))
 
     @contextlib.asynccontextmanager
     async def _connect(self) -> AsyncIterator[api.Gateway]:

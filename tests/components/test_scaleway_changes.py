@@ -5,11 +5,14 @@ from collections import Counter
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
+from unittest.mock import AsyncMock
 
 import httpx
 import pulumi
 import pytest
 
+from talos_stacks.clients.scaleway import ScalewayError
+from talos_stacks.clients.scaleway.gateway import Gateway
 from talos_stacks.pulumi_cli.scaleway_orphans import delete_orphan
 from talos_stacks.pulumi_state import resource_kind
 from tests.advice.reading import named_in, replaced_urns
@@ -371,7 +374,9 @@ def test_recovery_deletes_the_twin_of_an_interrupted_instance(
     assert inventory(stack) == before
 
 
-def test_port_forwards_need_the_gateway_of_an_existing_network_in_the_zone(stack: Deployment) -> None:
+def test_port_forwards_need_the_gateway_of_an_existing_network_in_the_zone(
+    stack: Deployment, warnings: list[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
     network = stack.resource("PrivateNetwork", "network")["id"].rpartition("/")[2]
     raw = cluster({"privateNetwork": network, "gateway": {"address": "203.0.113.10"}})
     raw["platform"]["talosApi"] = {"open": "during-up"}
@@ -381,3 +386,5 @@ def test_port_forwards_need_the_gateway_of_an_existing_network_in_the_zone(stack
     raw["platform"]["zone"] = "fr-par-2"
     with pytest.raises(pulumi.RunError, match=r"gateway\.address: 203\.0\.113\.10 belongs to no gateway in fr-par-2"):
         other.preview(raw)
+    monkeypatch.setattr(Gateway, "exists", AsyncMock(side_effect=ScalewayError(None, "no response")))
+    assert other.preview(raw) and "could not check the gateway: Scaleway: no response" in warnings

@@ -7,7 +7,8 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 
 from talos_stacks.clients.scaleway.gateway import PortForward
-from talos_stacks.pulumi_cli import port_forwards
+from talos_stacks.clients.talos import Code, TalosError
+from talos_stacks.pulumi_cli import gateway, port_forwards
 from talos_stacks.pulumi_cli.scaleway_gateway import ScalewayGateway
 from talos_stacks.pulumi_state import tokens
 from talos_stacks.simulator.fake_providers.store import Store
@@ -89,3 +90,13 @@ def test_suspended_forward_is_deleted_with_the_others(api):
     port_forwards.close_leftover_ports(stack(FIRST))
     port_forwards.close_leftover_ports(stack(FIRST, mode=False))
     assert rules(api) == []
+
+
+def test_forward_that_stays_open_without_an_answer_gets_a_warning(api, monkeypatch, capsys):
+    monkeypatch.setattr(ScalewayGateway, "_is_in_maintenance", gateway.Gateway._is_in_maintenance)
+    monkeypatch.setattr(gateway, "Client", Mock(side_effect=TalosError("gateway", Code.UNAVAILABLE, "closed")))
+    monkeypatch.setattr(gateway, "demands_certificate", AsyncMock(side_effect=lambda _, port: port == FIRST.public))
+    assert port_forwards.close_leftover_ports(stack(FIRST, SECOND)) == 0
+    assert reachable(api) == {40111, 50111, 50121}
+    (warning,) = capsys.readouterr().err.splitlines()
+    assert warning.startswith("warning: port 50121 of the gateway stays open, but 10.30.0.121 did not answer")

@@ -74,7 +74,7 @@ class QuotaCheck:
             if any(server.boot_volume for server in self._servers):
                 limits |= await session.limits(session.volume_service)
         except (CloudError, LookupError) as error:
-            pulumi.log.info(f"could not check the quota for the replaced servers: {error}")
+            pulumi.log.warn(f"could not check the quota for the replaced servers: {error}")
         return _Project(flavors, quotas(limits))
 
 

@@ -89,7 +89,7 @@ class Preflight:
             return check()
         except QueryError as error:
             if not at_risk:
-                pulumi.log.info(f"could not check the VM IDs and datastores: {error}")
+                pulumi.log.warn(f"could not check the VM IDs and datastores: {error}")
             hint = "run the same command again once Proxmox VE answers, or set `hold: true` to continue without it"
             return [
                 Finding.at(self._topology.place_of(node), NOTHING, f"cannot check {node.name}: {error}", hint)

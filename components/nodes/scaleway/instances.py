@@ -26,7 +26,7 @@ async def query(key: pulumi.Output[str], subject: str, request: Callable[[Client
         async with platform_client(ScalewayLogin(str(await key.future()), LOOKUP_TIMEOUT)) as client:
             return await request(client)
     except ScalewayError as error:
-        pulumi.log.info(f"could not check the {subject}: {error}")
+        pulumi.log.warn(f"could not check the {subject}: {error}")
         return None
 
 
@@ -124,7 +124,7 @@ class Instances:
         try:
             return await self._read(name)
         except ScalewayError as error:
-            pulumi.log.info(f"could not check the Instance of {name}: {error}")
+            pulumi.log.warn(f"could not check the Instance of {name}: {error}")
             return None
 
     async def _read(self, name: str) -> Server | None:

@@ -1,7 +1,7 @@
 """Check before an update that Scaleway can make its changes to the Instances.
 
 Scaleway is queried only if an Instance is created or changed, or if an existing gateway must forward ports.
-If it does not respond, the update continues.
+If it does not respond, the update continues with a warning.
 """
 
 from collections.abc import Collection, Iterable, Iterator, Mapping

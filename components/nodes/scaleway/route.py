@@ -27,7 +27,7 @@ async def _warn_if_no_route(values: list[str]) -> None:
         async with platform_client(ScalewayLogin(key, LOOKUP_TIMEOUT)) as client:
             routes = await default_routes(client, zone, network)
     except ScalewayError as error:
-        pulumi.log.info(f"{location}: could not check the default route of the private network: {error}")
+        pulumi.log.warn(f"{location}: could not check the default route of the private network: {error}")
         return
     if not any(routes.values()):
         change = f"update {min(routes)}" if routes else f"create gateway-id=GATEWAY private-network-id={network}"
