@@ -151,6 +151,10 @@ class Finding:
     """The id of the reporting check, which a waiver can name. Empty if the finding cannot be waived."""
     also: tuple[Path, ...] = ()
     """Other paths that the finding depends on, such as the second of two conflicting values, or a document's title."""
+    is_fatal: bool = False
+    """Whether a component cannot start or a node cannot boot, so that no running cluster has this problem."""
+    is_secret_image: bool = False
+    """Whether the problem is a secret in the image of a Kubernetes component."""
 
     @classmethod
     def at(cls, path: Path, value: object, message: str, hint: str, also: tuple[Path, ...] = ()) -> Finding:

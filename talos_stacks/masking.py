@@ -79,7 +79,12 @@ def known_secrets() -> frozenset[str]:
 
 def is_secret_name(name: str) -> bool:
     """Return whether a map key or the name of a document is a secret, or contains one."""
-    return any(value == name or (len(value) >= MIN_LENGTH_IN_NAME and value in name) for value in known_secrets())
+    return contains_secret(name, known_secrets())
+
+
+def contains_secret(name: str, secrets: Iterable[str]) -> bool:
+    """Return whether a name contains one of these secrets. A test for the reverse would reveal words in a secret."""
+    return any(secret == name or (len(secret) >= MIN_LENGTH_IN_NAME and secret in name) for secret in secrets)
 
 
 def mask(text: str) -> str:

@@ -2,7 +2,6 @@
 
 import hashlib
 import json
-import re
 from collections.abc import Iterable, Mapping, Sequence
 from functools import partial
 
@@ -14,15 +13,12 @@ from talos_stacks.lifecycle.provider.inputs import REPEAT
 from talos_stacks.machineconfig import Plan
 from talos_stacks.machineconfig.bootstrap_manifests import identity_of
 from talos_stacks.machineconfig.placeholder import with_all_markers
-from talos_stacks.machineconfig.redaction import looks_secret, manifest_looks_secret
+from talos_stacks.machineconfig.redaction import has_secret_kind, looks_secret, manifest_looks_secret
 from talos_stacks.pulumi_state import tokens
 
 from ..nodes.base import ProvisionedNode
 from ..providers import deferred
 from .node import machine_input
-
-_SECRET_KIND = re.compile(r"(?:^|[{,])[\s-]*[\"']?kind[\"']?\s*:\s*[\"']?Secret\b", re.MULTILINE)
-"""Matches a Secret object, which is hidden whatever its values look like."""
 
 
 class Manifests(pulumi.CustomResource):
@@ -92,8 +88,8 @@ def _can_show_line(text: str) -> bool:
 def _can_show_manifest(text: str) -> bool:
     """Return whether an inline manifest or a manifest URL neither references nor contains a secret."""
     if "\n" not in text:
-        return _can_show_line(text) and not _SECRET_KIND.search(text)
-    return with_all_markers(text) == text and not _SECRET_KIND.search(text) and not manifest_looks_secret(text)
+        return _can_show_line(text) and not has_secret_kind(text)
+    return with_all_markers(text) == text and not has_secret_kind(text) and not manifest_looks_secret(text)
 
 
 def _manifest_inputs(visible: Mapping[str, str], configs: Sequence[str]) -> dict[str, str]:

@@ -24,7 +24,7 @@ from talos_stacks.machinery.fields import ANY
 from talos_stacks.machinery.scalars import KINDS
 from talos_stacks.machinery.structure import DOCUMENTS, V1ALPHA1, Scalar, Type
 from talos_stacks.machinery.yaml.load import PLAIN, ScalarNode
-from talos_stacks.masking import MIN_LENGTH_IN_NAME
+from talos_stacks.masking import contains_secret
 
 MACHINE_SECRET_PATHS: dict[tuple[str, ...], str] = {
     ("machine", "token"): "trustdinfo.token",
@@ -231,13 +231,12 @@ class _SecretMatcher:
         self._secrets = {spelling for secret in secrets if secret for spelling in as_talos_writes(secret)}
 
     def is_in(self, name: str) -> bool:
-        """Return whether a key or a name contains a secret. A test for the reverse would reveal words in a secret."""
-        return any(secret == name or (len(secret) >= MIN_LENGTH_IN_NAME and secret in name) for secret in self._secrets)
+        """Return whether a key or a name contains a secret."""
+        return contains_secret(name, self._secrets)
 
     def __call__(self, value: object) -> bool:
         text = str(value)
-        pairs = (sorted((text, secret), key=len) for secret in self._secrets)
-        return any(short == long or (len(short) >= MIN_LENGTH_IN_NAME and short in long) for short, long in pairs)
+        return self.is_in(text) or any(contains_secret(secret, [text]) for secret in self._secrets)
 
 
 class _LiveClassifier:
@@ -321,9 +320,14 @@ def manifest_looks_secret(text: str) -> bool:
     return _has_secret_format(_REFERENCE.sub("", text))
 
 
+def has_secret_kind(text: str) -> bool:
+    """Return whether a text may have a Kubernetes Secret, with or without data."""
+    return bool(_SECRET_KIND.search(text))
+
+
 def has_secret_object(text: str) -> bool:
     """Return whether a text may have a Kubernetes Secret with data, whose keys and values can look like any others."""
-    return bool(_SECRET_KIND.search(text) and _SECRET_DATA.search(text))
+    return has_secret_kind(text) and bool(_SECRET_DATA.search(text))
 
 
 def is_machine_secret(path: Path) -> bool:

@@ -1,6 +1,7 @@
 """Small, complete stacks for rendering tests, and helpers to vary them."""
 
 import copy
+import re
 import shutil
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
@@ -202,4 +203,6 @@ def errors_and_warnings(folder: Path, files: dict[str, str], **changes: Any) -> 
     try:
         return (), make_plan(raw(**changes), patches=write(root, files)).warnings
     except PlanError as error:
+        for finding in error.findings:  # An import must not waive these.
+            assert finding.is_fatal or not re.search(r"will not (start|boot)\b", finding.message), finding
         return error.lines, error.plan.warnings if error.plan else ()

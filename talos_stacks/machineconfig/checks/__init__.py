@@ -98,6 +98,8 @@ class Check(Generic[S]):
     """Whether the check judges each patch alone, and reads nothing of the node but its machine type and Talos version.
 
     A patch that passes is then not checked again for the next such node."""
+    fatal: bool = False
+    """Whether every finding ``is_fatal``. A check that also has other findings sets that field itself."""
 
     @property
     def summary(self) -> str:
@@ -107,7 +109,7 @@ class Check(Generic[S]):
     def findings(self, target: S) -> Iterator[Finding]:
         """Run the check and tag each finding with the check id."""
         for finding in self.find(target):
-            yield finding_with_markers(replace(finding, check=self.id))
+            yield finding_with_markers(replace(finding, check=self.id, is_fatal=self.fatal or finding.is_fatal))
 
 
 def docstring_summary(function: Callable[..., object]) -> str:
@@ -150,7 +152,7 @@ PATCH_CHECKS: tuple[Check[NodePatches], ...] = (
     Check("machine-secrets", secrets.check_machine_secrets, per_patch=True),
     Check("kernel-arguments", machine.check_kernel_arguments),
     Check("worker-label", machine.check_worker_labels, per_patch=True),
-    Check("kubelet-label", machine.check_kubelet_labels, per_patch=True),
+    Check("kubelet-label", machine.check_kubelet_labels, per_patch=True, fatal=True),
     Check("worker-taint", machine.check_worker_taints),
     Check("worker-etcd", machine.check_worker_etcd, per_patch=True),
     Check("control-plane-only", machine.check_control_plane_settings, per_patch=True),
@@ -213,24 +215,24 @@ FINAL_CHECKS: tuple[Check[FinalConfig], ...] = (
     Check("mirror-path", registries.check_missing_mirror_path, ignores_placeholders=True),
     Check("mirror-path-twice", registries.check_doubled_mirror_path, warning=True, ignores_placeholders=True),
     Check("unused-credential", registries.check_unused_credentials, warning=True),
-    Check("own-argument", components.check_reserved_arguments),
-    Check("argument", components.check_argument_syntax),
-    Check("unknown-argument", arguments.check_known_arguments, ignores_placeholders=True),
+    Check("own-argument", components.check_reserved_arguments, fatal=True),
+    Check("argument", components.check_argument_syntax, fatal=True),
+    Check("unknown-argument", arguments.check_known_arguments, ignores_placeholders=True, fatal=True),
     Check("unverified-argument", arguments.check_unverified_arguments, warning=True, ignores_placeholders=True),
-    Check("argument-conflict", argument_conflicts.check_conflicting_arguments, ignores_placeholders=True),
+    Check("argument-conflict", argument_conflicts.check_conflicting_arguments, ignores_placeholders=True, fatal=True),
     Check("overridden-argument", argument_conflicts.check_overridden_arguments, warning=True),
     Check("health-probe", probes.check_health_probes, ignores_placeholders=True),
-    Check("etcd-image", arguments.check_etcd_image, ignores_placeholders=True),
+    Check("etcd-image", arguments.check_etcd_image, ignores_placeholders=True, fatal=True),
     Check("runtime-value", runtime_values.check_fixed_sets, ignores_placeholders=True),
     Check("resource-quantity", runtime_values.check_resource_quantities, ignores_placeholders=True),
     Check("authorization", components.check_authorization_mode, ignores_placeholders=True),
     Check("etcd-members", components.check_etcd_arguments, ignores_placeholders=True),
-    Check("kubelet-setting", components.check_kubelet_settings, ignores_placeholders=True),
+    Check("kubelet-setting", components.check_kubelet_settings, ignores_placeholders=True, fatal=True),
     Check("registered-taint", components.check_registration_taints, ignores_placeholders=True),
-    Check("file-outside-var", files.check_file_locations, ignores_placeholders=True),
-    Check("unseen-file", files.check_file_access, ignores_placeholders=True),
-    Check("authentication-twice", files.check_authentication_config, ignores_placeholders=True),
-    Check("unwritten-file", files.check_missing_files, warning=True, ignores_placeholders=True),
+    Check("file-outside-var", files.check_file_locations, ignores_placeholders=True, fatal=True),
+    Check("unseen-file", files.check_file_access, ignores_placeholders=True, fatal=True),
+    Check("authentication-twice", files.check_authentication_config, ignores_placeholders=True, fatal=True),
+    Check("unwritten-file", files.check_missing_files, warning=True, ignores_placeholders=True, fatal=True),
     Check("file-syntax", file_syntax.check_file_syntax),
     Check("file-syntax-guess", file_syntax.check_other_file_syntax, warning=True, ignores_placeholders=True),
     Check("audit-policy", policies.check_audit_policy),
@@ -250,7 +252,7 @@ FINAL_CHECKS: tuple[Check[FinalConfig], ...] = (
     Check("empty-unsets-nothing", ignored_empty_values.check_empty_values),
     Check("delete-misses", contract_format.check_ineffective_deletes, warning=True),
     Check("list-doubles", lists.check_list_duplicates),
-    Check("free-list-doubles", lists.check_free_form_duplicates),
+    Check("free-list-doubles", lists.check_free_form_duplicates, fatal=True),
     Check("free-list-repeats", lists.check_ignored_duplicates, warning=True),
     Check("talos-warns", final.check_talos_warnings, warning=True, ignores_placeholders=True),
 )

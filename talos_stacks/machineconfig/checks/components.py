@@ -1,6 +1,7 @@
 """Check the arguments and settings of the kubelet, etcd and the control plane components."""
 
 from collections.abc import Iterator
+from dataclasses import replace
 
 from talos_stacks.findings import Finding, Path, did_you_mean, show
 from talos_stacks.machineconfig.final_config import FinalConfig
@@ -98,7 +99,7 @@ def check_etcd_arguments(final: FinalConfig) -> Iterator[Finding]:
         name = next(name for name, _ in (_ELECTION, _HEARTBEAT) if name in arguments)
         message = f"etcd will not start: election-timeout {election} is too short for heartbeat-interval {heartbeat}"
         hint = f"set election-timeout to at least {5 * int(heartbeat)}"
-        yield final.finding(message, hint, path=(*_ETCD, name))
+        yield replace(final.finding(message, hint, path=(*_ETCD, name)), is_fatal=True)
 
 
 def _argument_value(value: object) -> str:

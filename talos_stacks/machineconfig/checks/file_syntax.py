@@ -9,7 +9,7 @@ import posixpath
 import re
 import tomllib
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import lru_cache
 from typing import Any
 
@@ -54,6 +54,8 @@ class _File:
     path: Path
     consequence: str = ""
     """What certainly happens if the text does not parse. Empty if its reader is unknown or tolerant."""
+    is_fatal: bool = False
+    """Whether the consequence is that a component does not start."""
 
 
 def check_file_syntax(final: FinalConfig) -> Iterator[Finding]:
@@ -81,7 +83,7 @@ def containerd_settings(final: FinalConfig) -> Iterator[tuple[str, Path, dict[st
 
 def _finding(final: FinalConfig, file: _File, problem: str) -> Finding:
     message = f"{file.name} is not valid {file.format}: {problem}"
-    return final.finding(message, "fix the syntax", title=file.title, path=file.path)
+    return replace(final.finding(message, "fix the syntax", title=file.title, path=file.path), is_fatal=file.is_fatal)
 
 
 def _files(final: FinalConfig) -> Iterator[_File]:
@@ -120,7 +122,7 @@ def _containerd_parts(final: FinalConfig) -> Iterator[_File]:
     parts += (("this content", *match) for match in final.all_at("content", kinds=("CRICustomizationConfig",)))
     for name, title, path, text in parts:
         may_parse = reads_newer_toml(final.configuration.release) and _NEWER_TOML.search(text)
-        yield _File(name, "TOML", text, title, path, "" if may_parse else _NO_CRI)
+        yield _File(name, "TOML", text, title, path, "" if may_parse else _NO_CRI, is_fatal=not may_parse)
 
 
 def _machine_files(final: FinalConfig) -> Iterator[_File]:
@@ -134,7 +136,7 @@ def _machine_files(final: FinalConfig) -> Iterator[_File]:
         if posixpath.dirname(name) == _MANIFESTS and not posixpath.basename(name).startswith("."):
             yield _File(name, "YAML", text, title, path, "the kubelet will not run this pod")
         elif _YAML_ARGUMENT.search(argument):
-            yield _File(name, "YAML", text, title, path, f"{component} will not start")
+            yield _File(name, "YAML", text, title, path, f"{component} will not start", is_fatal=True)
         elif _PEM_ARGUMENT.search(argument):
             yield _File(name, "PEM", text, title, path)
         else:

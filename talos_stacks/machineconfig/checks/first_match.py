@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import replace
 from ipaddress import IPv4Address, IPv6Address, ip_network
 from typing import Any
 
@@ -51,7 +52,8 @@ def check_fatal_first_matches(final: FinalConfig) -> Iterator[Finding]:
     for (title, path, name), (_, earlier, wildcard) in _hidden(resources, _masks_resource):
         source = final.source_of(earlier, title)
         message = f"the API server will not start: {wildcard} in {source} comes first and masks {name}"
-        yield final.finding(message, "move it before the wildcard", title=title, path=path, value=str(name))
+        finding = final.finding(message, "move it before the wildcard", title=title, path=path, value=str(name))
+        yield replace(finding, is_fatal=True)
     rules = list(final.all_at("rules", "*", kinds=(_IMAGE_RULES,)))
     denied: dict[tuple[str, Path], str] = {}
     for image in _system_images(final) if rules else ():

@@ -2,7 +2,7 @@
 
 import re
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from talos_stacks.findings import Finding, Path, join_names, show
 from talos_stacks.machineconfig.final_config import FinalConfig
@@ -14,6 +14,10 @@ _VOLUMES = ("VolumeConfig", "UserVolumeConfig", "RawVolumeConfig", "SwapVolumeCo
 _NO_VOLUME = "Talos cannot open the volume"
 _NO_KUBELET = "the kubelet will not start"
 _NO_API = "the API server will not start"
+_NO_BOOT = "the node will not boot"
+_NO_PROXY = "kube-proxy will not start"
+_NO_FLANNEL = "Flannel will not start"
+_FATAL_CONSEQUENCES = frozenset({_NO_KUBELET, _NO_API, _NO_BOOT, _NO_PROXY, _NO_FLANNEL})
 _EVICTION_SIGNALS = """
     memory.available allocatableMemory.available pid.available nodefs.available nodefs.inodesFree imagefs.available
     imagefs.inodesFree containerfs.available containerfs.inodesFree"""
@@ -57,7 +61,7 @@ def _authorizer(key: str) -> tuple[str, ...]:
 
 _CHOICES = (
     # Talos: WriteUserFiles in the boot sequence.
-    _Choice(("machine.files.*.op",), "create append overwrite", "the node will not boot", is_required=True),
+    _Choice(("machine.files.*.op",), "create append overwrite", _NO_BOOT, is_required=True),
     # Talos: EncryptionConfig.Provider reads an unknown provider as none.
     _Choice(
         ("machine.systemDiskEncryption.*.provider",), "luks2 none", "the partition is not encrypted", ignores_case=True
@@ -80,13 +84,13 @@ _CHOICES = (
     _Choice(
         ("cluster.proxy.mode", "cluster.proxy.extraArgs.proxy-mode", "KubeProxyConfig:config.mode"),
         "nftables iptables ipvs",
-        "kube-proxy will not start",
+        _NO_PROXY,
         applies=lambda final: not final.find("cluster", "proxy", "disabled"),
     ),
     _Choice(
         ("KubeFlannelCNIConfig:backendType",),
         "vxlan host-gw wireguard udp ipip ipsec alloc extension tencent-vpc",
-        "Flannel will not start",
+        _NO_FLANNEL,
         ignores_case=True,
     ),
     _kubelet("cpuManagerPolicy", "none static", "cpu-manager-policy"),
@@ -154,7 +158,8 @@ def check_fixed_sets(final: FinalConfig) -> Iterator[Finding]:
                 name = format_config_path(title, path[:-1]) + ": a key" if choice.of_keys else None
                 message = f"{name or format_config_path(title, path)} {problem}: {choice.consequence}"
                 hint = f"use {join_names(valid, conjunction='or')}"
-                yield final.finding(message, hint, title=title, path=path, value=text)
+                finding = final.finding(message, hint, title=title, path=path, value=text)
+                yield replace(finding, is_fatal=choice.consequence in _FATAL_CONSEQUENCES)
 
 
 def check_resource_quantities(final: FinalConfig) -> Iterator[Finding]:

@@ -10,7 +10,6 @@ from typing import Any
 from talos_stacks.findings import Finding, FindingsError, Location
 from talos_stacks.machineconfig import Plan, PlanError, make_plan
 from talos_stacks.machineconfig.checks.peers import UNLIKE_PEERS, lacks_custom_links
-from talos_stacks.machineconfig.checks.public_images import IMAGES_ARE_PUBLIC
 from talos_stacks.machineconfig.impact import IMAGES
 from talos_stacks.machineconfig.link_settings import INTERFACES, LINK_KINDS
 from talos_stacks.machineconfig.paths import MAIN, Documents, kind_of
@@ -171,7 +170,7 @@ class _Import:
         hint = "correct this machine config first"
         if not can_waive(finding, self._machines):
             hint = f"no node works this way, so the config is wrong or outdated; {hint}"
-        if finding.message.endswith(IMAGES_ARE_PUBLIC) and (names := self._encrypted_in_images()):
+        if finding.is_secret_image and (names := self._encrypted_in_images()):
             hint = f"if you can commit it, pass {' '.join(f'--plaintext {name}' for name in names)}"
         return replace(finding, location=Location(source), hint=hint)
 

@@ -1,6 +1,5 @@
 """Write a waiver for each finding that an imported cluster already has, and for nothing else."""
 
-import re
 from collections.abc import Iterator, Sequence
 from typing import Any
 
@@ -16,10 +15,6 @@ _UNWAIVABLE = frozenset(
     )
 )
 """Checks that cannot be waived, because no node could run with a config that fails them."""
-_FATAL = re.compile(r"will not (start|boot)\b")
-"""How the checks say that a component or a node cannot run. Several checks also report harmless findings."""
-_FATAL_CHECKS = ("unseen-file", "free-list-doubles")
-"""Checks whose findings keep a component from starting, although their messages do not say so."""
 _IMAGE_CHECKS = ("missing-extension", "tpm-key")
 """Checks that depend on a node's image. Their waivers name the node, because another node's image may change."""
 _REASON = "the cluster was configured this way before the import"
@@ -32,7 +27,7 @@ def can_waive(finding: Finding, machines: Sequence[Machine]) -> bool:
     on_control_plane = any(machine.is_control_plane for machine in machines if machine.name in finding.location.nodes)
     if finding.location.path[:1] == ("cluster",) and not on_control_plane:  # a worker runs none of those components
         return True
-    return finding.check not in _FATAL_CHECKS and not _FATAL.search(finding.message)
+    return not finding.is_fatal
 
 
 def waivers_for(finding: Finding, machines: Sequence[Machine], known: KnownSecrets) -> Iterator[dict[str, Any]]:

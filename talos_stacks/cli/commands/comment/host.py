@@ -11,6 +11,8 @@ from urllib.parse import quote
 
 import httpx
 
+from talos_stacks.masking import masked_line
+
 _JOB_ACCOUNT = "github-actions[bot]"
 """The author of everything that a workflow writes with its own token. No user can have that name."""
 _PAGE_SIZE = 100  # the maximum that both APIs allow
@@ -125,7 +127,9 @@ class GitHostClient:
         try:
             return "id", int(response.json()["data"]["viewer"]["databaseId"])
         except (ValueError, LookupError, TypeError):  # GraphQL reports errors with the status 200
-            raise GitHostError(f"cannot find out whose token this is: {_excerpt(response)}") from None
+            raise GitHostError(
+                f"cannot find out whose token this is: {masked_line(response.text, _MAX_ERROR_LENGTH)}"
+            ) from None
 
     def _call(self, method: str, path: str, **options: Any) -> httpx.Response:
         return _require_success(method, path, self._send(method, path, **options))
@@ -139,17 +143,13 @@ class GitHostClient:
 
 def _require_success(method: str, path: str, response: httpx.Response) -> httpx.Response:
     if response.is_error:
-        raise GitHostError(f"{method} {path}: {response.status_code} {_excerpt(response)}")
+        raise GitHostError(f"{method} {path}: {response.status_code} {masked_line(response.text, _MAX_ERROR_LENGTH)}")
     return response
 
 
 def first_line(text: str) -> str:
     """Return the line that identifies a comment. The hosts may remove the white space around a text."""
     return text.strip().partition("\n")[0].strip()
-
-
-def _excerpt(response: httpx.Response) -> str:
-    return " ".join(response.text.split())[:_MAX_ERROR_LENGTH]
 
 
 def _has_title(issue: Mapping[str, Any], title: str) -> bool:
