@@ -21,7 +21,7 @@ def pytest_addoption(parser):
     parser.addoption("--keep-order", action="store_true")
 """
 OUTLASTS_THE_SHARD = """
-import threading, time
+import signal, threading, time
 from pathlib import Path
 import pytest
 
@@ -35,9 +35,13 @@ def test_during_which_the_deadline_passes(lab, pytestconfig):
 
 def test_after_the_deadline(lab, pytestconfig):
     Path("continued").touch()
-    pytestconfig.option.stop_at = time.time() + 0.2
+    pytestconfig.option.stop_at = time.time() + 50
 
-def test_that_never_ends(lab):
+def test_that_never_ends(lab, pytestconfig):
+    assert 0 < signal.getitimer(signal.ITIMER_REAL)[0] <= 50, "the timeout is the time that the shard has left"
+    # Skip to the end of that time. A timer that is short from the start could expire before this test begins.
+    pytestconfig.option.stop_at = time.time()
+    signal.setitimer(signal.ITIMER_REAL, 0.001)
     threading.Event().wait()
 
 def test_after_the_stop(lab):
