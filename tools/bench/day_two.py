@@ -1,4 +1,4 @@
-"""Benchmark day-2 operations: upgrades of Talos and Kubernetes, the writes of the state, and `talos-stacks status`."""
+"""Benchmark day-2 operations: everyday commands, upgrades of Talos and Kubernetes, and the writes of the state."""
 
 import argparse
 import signal
@@ -9,6 +9,7 @@ from pathlib import Path
 from talos_stacks.simulator.journal import Entry, JournalEvent, read
 from tools.bench import peer
 from tools.bench.chain import cordoned_seconds, kubelet_seconds, upgrade_path_seconds
+from tools.bench.commands import measure_commands
 from tools.bench.day_two_report import write
 from tools.bench.day_two_results import KubernetesResult, KubernetesTimes, Result, UpgradeResult
 from tools.bench.outages import measure_outages
@@ -17,7 +18,7 @@ from tools.bench.stage import BenchLab, bench_lab
 from tools.bench.state_writes import measure_state
 from tools.bench.status import measure_status
 
-PARTS = ("state", "kubernetes", "talos", "talos-slow", "outages", "status")
+PARTS = ("commands", "state", "kubernetes", "talos", "talos-slow", "outages", "status")
 NEXT_TALOS, PEER_TALOS = "v1.13.10", "v1.13.11"
 NEXT_KUBERNETES = ("v1.36.3", "v1.36.4")
 """The patch releases after the ones that a generated cluster starts with."""
@@ -27,6 +28,8 @@ WORKERS_AT_ONCE, KUBELETS_AT_ONCE = 5, 10
 
 def measure(parts: Sequence[str], options: argparse.Namespace) -> Iterator[tuple[str, Result]]:
     """Yield the result of each part. Talos is upgraded last, because talosctl leaves the stack file behind."""
+    if "commands" in parts:
+        yield "commands", measure_commands(options.rounds, options.against)
     if set(parts) & {"state", "kubernetes", "talos"}:
         with bench_lab(options.upgrade) as stage:
             if "state" in parts:
@@ -84,8 +87,10 @@ def main(arguments: Sequence[str] | None = None) -> int:
     parser.add_argument("--slow-upgrade", type=int, default=13, metavar="NODES", help="the size for talos-slow")
     parser.add_argument("--slow-speed", type=float, default=2.0, metavar="SPEED", help="LAB_SPEED for talos-slow")
     parser.add_argument("--status", type=int, default=200, metavar="NODES")
-    parser.add_argument("--rounds", type=int, default=5, help="status calls per median (default: 5)")
-    parser.add_argument("--against", metavar="REVISION", help="also measure `status` of this Git revision")
+    parser.add_argument("--rounds", type=int, default=5, help="runs of a command per median (default: 5)")
+    parser.add_argument(
+        "--against", metavar="REVISION", help="also measure the commands and `status` of this Git revision"
+    )
     parser.add_argument("--output", type=Path, default=DOCUMENT, help="the Markdown file to update")
     options = parser.parse_args(arguments)
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))  # unwind, so that the lab is stopped

@@ -1,6 +1,6 @@
 """The results of the day-2 benchmark. Times are in real seconds, and sizes in bytes."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Protocol
 
@@ -113,3 +113,19 @@ class StatusResult:
         if earlier := self.earlier:
             ratio = self.wall / earlier.wall
             yield f"the same with {earlier.tool}", f"{earlier.wall:.2f} s; this one takes **{ratio:.2f}** times as long"
+
+
+@dataclass(frozen=True)
+class CommandsResult:
+    """The CPU time of each command: in this checkout, and then in the earlier one if there is one."""
+
+    seconds: Mapping[str, Sequence[float]]
+    earlier_version: str = ""
+
+    def rows(self) -> Rows:
+        """Yield the name and the value of each figure."""
+        for title, (own, *earlier) in self.seconds.items():
+            value = f"{own:.2f} s of CPU time"
+            if earlier:
+                value += f", **{own / earlier[0]:.2f}** times the {earlier[0]:.2f} s of version {self.earlier_version}"
+            yield title, value

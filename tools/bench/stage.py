@@ -27,15 +27,17 @@ _QUIET = ("--non-interactive", "--suppress-outputs", "--suppress-progress", "--c
 class BenchLab:
     """A lab with the machines of one topology. Each measurement includes the simulator's processes."""
 
-    def __init__(self, folder: Path, topology: dict[str, Any], speed: float | None = None) -> None:
-        """Write the project. ``speed`` replaces LAB_SPEED."""
+    def __init__(
+        self, folder: Path, topology: dict[str, Any], speed: float | None = None, checkout: Path = ROOT
+    ) -> None:
+        """Write the project. ``speed`` replaces LAB_SPEED, and ``checkout`` has the simulator and the program."""
         self.folder = folder
         self.topology = topology
         self.project = folder / "project"
-        topologies.write(self.project, topology)
+        topologies.write(self.project, topology, checkout)
         self.run = Run(topologies.STACK, folder / "runs")
         self._engine = str(ensure_tool(PULUMI, lambda _: None))
-        self._variables = {"LAB_HOME": str(self.run.home)}
+        self._variables = {"LAB_HOME": str(self.run.home), "PYTHONPATH": str(checkout)}
         if speed:
             self._variables["LAB_SPEED"] = str(speed)
 
@@ -71,6 +73,10 @@ class BenchLab:
         """Stop the simulator and remove its files."""
         self._lab("down", topologies.STACK)
 
+    def output_of(self, *command: str) -> str:
+        """Run a command in the project, inside the lab, and return its standard output."""
+        return self._lab("run", topologies.STACK, "--", *command)
+
     def preview(self, project: Path | None = None) -> Cost:
         """Run a preview as `make preview` does."""
         return self.pulumi("preview", *_QUIET, project=project, variables=WITHOUT_CHECKPOINTS)
@@ -99,12 +105,14 @@ class BenchLab:
         pid = self.run.settings().get("pid")
         return (int(pid),) if pid else ()
 
-    def _lab(self, *arguments: str) -> None:
-        command = [sys.executable, "-m", "talos_stacks.simulator", "--project", str(self.project), *arguments]
+    def _lab(self, *arguments: str) -> str:
+        command = [sys.executable, "-P", "-m", "talos_stacks.simulator", "--project", str(self.project), *arguments]
         environment = os.environ | self._variables
-        result = subprocess.run(command, cwd=ROOT, env=environment, capture_output=True, text=True, check=False)
+        environment.pop("PYTHONDONTWRITEBYTECODE", None)
+        result = subprocess.run(command, cwd=self.project, env=environment, capture_output=True, text=True, check=False)
         if result.returncode:
             raise processes.CommandError(f"lab {' '.join(arguments)}:\n{result.stdout}{result.stderr}")
+        return result.stdout
 
 
 def bench_lab(nodes: int, speed: float | None = None) -> AbstractContextManager[BenchLab]:

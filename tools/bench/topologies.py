@@ -52,14 +52,14 @@ def _node(role: str, number: int) -> dict[str, Any]:
     return {"name": f"bench-{role}-{number:03}", "role": role, "address": address, "installDisk": _DISK}
 
 
-def write(folder: Path, topology: dict[str, Any]) -> None:
-    """Write a project that runs this checkout's program."""
-    project = yaml.safe_load((ROOT / "Pulumi.yaml").read_text())
-    project["main"] = str(ROOT)
+def write(folder: Path, topology: dict[str, Any], checkout: Path = ROOT) -> None:
+    """Write a project that runs a checkout's program."""
+    project = yaml.safe_load((checkout / "Pulumi.yaml").read_text())
+    project["main"] = str(checkout)
     project["runtime"]["options"]["virtualenv"] = sys.prefix
     folder.mkdir(parents=True)
     (folder / "Pulumi.yaml").write_text(yaml.safe_dump(project))
-    (folder / "patches").symlink_to(ROOT / "patches")  # `talos-stacks` expects them next to the stack file
+    (folder / "patches").symlink_to(checkout / "patches")  # `talos-stacks` expects them next to the stack file
     write_stack(folder, topology)
 
 

@@ -10,11 +10,11 @@ from talos_stacks.machineconfig import make_plan
 from talos_stacks.pulumi_cli import language_host
 from talos_stacks.topology import load
 from tests.e2e.support.rehearsal import CHECKOUT
-from tools.bench import report, topologies
+from tools.bench import cpu_time, report, topologies
 from tools.bench.chain import CriticalPath, cordoned_seconds, creation_path, kubelet_seconds, upgrade_path_seconds
 from tools.bench.day_two import PARTS
 from tools.bench.day_two_report import section, write
-from tools.bench.day_two_results import PeerResult, StatusResult, UpgradeResult
+from tools.bench.day_two_results import CommandsResult, PeerResult, StatusResult, UpgradeResult
 from tools.bench.measurements import Creation, Measurement, Previews, StateSize
 from tools.bench.processes import Cost, Usage, classify
 
@@ -137,6 +137,20 @@ def test_day_two_section_notes_high_load_and_is_replaced(tmp_path: Path) -> None
     text = document.read_text()
     assert text.startswith(PROSE) and "**1.20**" not in text and "**1.10**" in text
     assert "**2.00** times as long" in text and "**2.50 s**" in text
+
+
+def test_commands_are_compared_with_the_earlier_revision() -> None:
+    assert list(CommandsResult({"`up`": [2.0]}).rows()) == [("`up`", "2.00 s of CPU time")]
+    ((_, value),) = CommandsResult({"`up`": [2.0, 2.5]}, "0.7.0").rows()
+    assert value == "2.00 s of CPU time, **0.80** times the 2.50 s of version 0.7.0"
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="only Linux lets a process adopt its descendants")
+def test_cpu_time_includes_a_process_that_outlives_the_command() -> None:
+    work = "import time\nwhile time.process_time() < 0.2: pass"
+    command = [sys.executable, "-P", cpu_time.__file__, "sh", "-c", f"'{sys.executable}' -c '{work}' & exit 3"]
+    result = subprocess.run(command, capture_output=True, text=True, check=False)
+    assert result.returncode == 3 and float(result.stdout) >= 0.19
 
 
 @pytest.mark.exhaustive
