@@ -102,6 +102,17 @@ nav:
           - reference/checks.md
           - reference/changes.md
       - Details by topic:
+          - reference/nodes.md
+          - reference/moves.md
+          - reference/upgrades.md
+          - reference/talos-changes.md
+          - reference/contracts.md
+          - reference/rollouts.md
+          - reference/health-checks.md
+          - reference/many-clusters.md
+          - reference/pipelines.md
+          - reference/project-updates.md
+          - reference/library.md
           - reference/lab.md
           - reference/import.md
           - reference/kubeadm-migration.md

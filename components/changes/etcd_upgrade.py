@@ -22,7 +22,7 @@ from talos_stacks.topology import Node, Topology
 from .change import StackChange
 
 _IMAGE = ("cluster", "etcd", "image")
-_MANUAL = "docs/how-to/upgrade.md#etcd-versions"
+_MANUAL = "docs/reference/upgrades.md#etcd-versions"
 
 
 @dataclass(frozen=True)

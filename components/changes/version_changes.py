@@ -19,7 +19,7 @@ from talos_stacks.topology import Node
 from ..messages import node_list
 from .change import StackChange
 
-_MANUAL = "docs/how-to/upgrade.md#what-a-new-talos-version-changes"
+_MANUAL = "docs/reference/talos-changes.md"
 
 
 @dataclass(frozen=True)

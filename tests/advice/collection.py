@@ -14,7 +14,9 @@ VALUE = "VALUE"
 _PACKAGES = ("components", "talos_stacks")
 _WITHOUT_ADVICE = re.compile(r"talos_stacks/(clients/talos/gen|simulator/(machine|fake_providers|cloud|kubeadm))/")
 """Generated code, and fakes, whose messages are those of the programs that they imitate."""
-_GUIDES = ("docs/how-to/*.md", "docs/tutorial/*.md", "docs/reference/upgrade-notes.md")
+_GUIDES = ("docs/how-to/*.md", "docs/tutorial/*.md", "docs/reference/*.md")
+_GENERATED = "<!-- Generated from the talos-stacks source"
+"""Marks the reference pages that only repeat help texts, docstrings and the changelog."""
 _PROGRAM = rf"(?:\w+=\S* )*(?:talos-stacks|{'|'.join(CLIENTS)})"
 _QUOTED_COMMAND = re.compile(rf"`({_PROGRAM} [^`\n]+)`")
 _BARE_COMMAND = re.compile(rf"(?:^ *|: )({_PROGRAM} (?!is |has |does |was |cannot )[a-z-][^`\n]*)$", re.MULTILINE)
@@ -75,11 +77,14 @@ def messages() -> list[Text]:
 
 @cache
 def guide_steps() -> list[Text]:
-    """Return the lines of the guides that tell the user to run or to edit something."""
+    """Return the lines of the guides and reference pages that tell the user to run or to edit something."""
     found = []
     for pattern in _GUIDES:
         for path in sorted(ROOT.glob(pattern)):
-            for number, line in enumerate(path.read_text(encoding="utf-8").splitlines(), 1):
+            page = path.read_text(encoding="utf-8")
+            if _GENERATED in page:
+                continue
+            for number, line in enumerate(page.splitlines(), 1):
                 found.append(Text(path.relative_to(ROOT).as_posix(), number, line))
     return [text for text in found if text.is_advice]
 

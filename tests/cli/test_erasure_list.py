@@ -20,6 +20,7 @@ from talos_stacks.pulumi_cli.stack import PulumiError
 from talos_stacks.pulumi_state import tokens
 from tests.cli.many_stacks.support import write_stacks
 from tests.cli.updates import fake_updates, step
+from tests.docs.outputs import assert_documented
 from tests.reports import fake_report
 
 CHANGES = tuple(ValueChange("", f"+ machine.sysctls.own{number}: 1", Impact.NOTHING, "") for number in range(3000))
@@ -76,6 +77,12 @@ def test_every_format_starts_with_a_vm_that_has_no_step(selection, run, updates,
     listed = json.loads(run("preview", *selection, "--output", "json")[1])["erasures"]
     assert (listed["prod"] if selection == ["--all"] else listed) == [{"node": "w-3", "description": SUPERSEDED_ROW}]
     assert run("up", *selection)[1].startswith(f"==> previewing prod\n{title}\n   {SUPERSEDED_ROW}\n\n")
+
+
+def test_guide_shows_the_list(run, updates, fake_pulumi):
+    (fake_pulumi / "preview").write_text("{}")
+    supersede(fake_pulumi)
+    assert_documented("erasure-list", run("preview", "--all")[1])
 
 
 @pytest.mark.parametrize("count", [1, 3000])

@@ -8,7 +8,9 @@ from talos_stacks.machinery import client_certificate, generate_secrets
 from talos_stacks.project import is_project
 from talos_stacks.pulumi_cli.stack import project_name
 from talos_stacks.pulumi_state import StateIndex
+from tests.checkout import ROOT
 from tests.cli.states import exported, secret
+from tests.docs.outputs import assert_documented
 
 STACK = SimpleNamespace(name="lab")
 CLUSTER = "example:index:Site$talos-stacks:index:Cluster"
@@ -53,3 +55,9 @@ def test_project_may_have_any_name(tmp_path):
     (tmp_path / "Pulumi.yaml").write_text('runtime: python\nname: "my-infra" # a comment\n')
     projectfile.check(tmp_path)
     assert project_name(tmp_path / "subfolder") == "my-infra"
+
+
+def test_check_accepts_the_example_project(run):
+    code, out, _ = run("check", "--project", str(ROOT / "docs/examples/library"))
+    assert code == 0
+    assert_documented("library-check", out)

@@ -12,6 +12,7 @@ from talos_stacks.cli.errors import CliError
 from talos_stacks.project import release
 from talos_stacks.pulumi_state import tokens
 from talos_stacks.pulumi_state.release import WRITTEN_BY
+from tests.docs.outputs import assert_documented
 
 ADVICE = f"9.0.0, but this is {version('talos-stacks')}; install 9.0.0 or newer, and then run `talos-stacks update`"
 
@@ -61,6 +62,10 @@ def test_command_rejects_the_state_of_a_newer_release(command, run, newer_state,
     code, _, err = run(*command.split(), "--stack", "lab")
     assert code == 1 and "the state of lab was written by talos-stacks 9.0.0" in unwrapped(err)
     assert changing_calls(fake_pulumi) == []
+
+
+def test_guide_shows_the_error_of_an_older_release(run, newer_state, fake_pulumi, fake_nodes):
+    assert_documented("newer-release", run("up", "--yes", "--stack", "lab")[2])
 
 
 def test_interrupted_update_of_a_newer_release_is_not_recovered(run, newer_state, fake_pulumi):

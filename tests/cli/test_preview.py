@@ -36,6 +36,8 @@ from tests.cli.fake_nodes import FakeNodes
 from tests.cli.states import with_configs
 from tests.compatibility.pins import assert_pinned_keys
 from tests.components.rollout.support import WORKERS, lab_topology, zoned_topology
+from tests.docs.examples import merge
+from tests.docs.outputs import assert_documented
 from tests.examples import lab_stack_file
 from tests.reports import fake_report
 from tests.topology.stacks import valid
@@ -276,6 +278,7 @@ def test_each_change_lists_its_batches_unless_an_upgrade_makes_it() -> None:
         "batches in zone a: [a1]",
     ]
     assert " |\n\n   - `batches in zone b: [b3] (soak 60 s)`" in "\n".join(markdown.lines(summary))
+    assert_documented("plan-batches", "\n".join(text))
 
 
 MANY_CHANGES = tuple(ValueChange("", f"+ machine.sysctls.own{number}: 1", Impact.NOTHING, "") for number in range(3000))
@@ -486,6 +489,63 @@ def test_kubernetes_upgrade_covers_nodes_that_joined_since_the_last(nodes):
     stack = read("lab", nodes.checkout)
     summary = build_preview(stack, PulumiPreview((step,), (), ()), nodes.state(stack))
     assert summary.rollout.nodes_with(StepKind.KUBERNETES) == tuple(nodes.texts)
+
+
+def shown_plan(nodes, change, steps):
+    """Return the plan of a running cluster after a change of its stack file, for which Pulumi has these steps."""
+    file = nodes.checkout / "Pulumi.lab.yaml"
+    cluster = yaml.safe_load(file.read_text())["config"]["talos-stacks:cluster"]
+    members = {node["name"]: node["address"] for node in cluster["nodes"]}
+    state = replace(
+        nodes.state(read("lab", nodes.checkout)),
+        memberships=set(members),
+        member_addresses=members,
+        is_bootstrapped=True,
+        releases=dict.fromkeys(members, InstalledTalos(TALOS, "")),
+    )
+    file.write_text(yaml.safe_dump({"config": {"talos-stacks:cluster": merge(cluster, change)}}, sort_keys=False))
+    digest = PulumiPreview(tuple(steps), (), ())
+    return "\n".join(lines(build_preview(read("lab", nodes.checkout), digest, state, query_nodes=False)))
+
+
+def talos_upgrades(names):
+    old, new = ({"version": version, "schematic": "a" * 64} for version in (TALOS, NEXT_TALOS_PATCH))
+    return [Step("update", "talos-lifecycle", "Release", name, (), old, new) for name in names]
+
+
+def test_guide_shows_the_plan_for_a_new_node(nodes):
+    node = {"name": "lab-worker-03", "role": "worker", "address": "127.0.10.23", "installDisk": {"serial": "S3"}}
+    step = Step("create", "talos", "ConfigurationApply", node["name"], (), {}, {})
+    assert_documented("plan-add-node", shown_plan(nodes, {"nodes": [node]}, [step]))
+
+
+def test_guide_shows_the_plan_for_a_retiring_node(nodes):
+    step = Step("delete", "talos-lifecycle", "Membership", "lab-worker-02", (), {}, {})
+    assert_documented("plan-retire-node", shown_plan(nodes, {"nodes": [{"name": step.name, "retire": True}]}, [step]))
+
+
+def test_guide_shows_the_plan_of_a_move(nodes):
+    old, new = {"address": "127.0.10.21"}, {"address": "127.0.10.31"}
+    step = Step("update", "talos-lifecycle", "Membership", "lab-worker-01", (), old, new)
+    assert_documented("plan-move-node", shown_plan(nodes, {"nodes": [{"name": step.name, **new}]}, [step]))
+
+
+def test_guide_shows_what_a_held_node_misses(nodes):
+    change = {"versions": {"talos": NEXT_TALOS_PATCH}, "nodes": [{"name": "lab-worker-02", "hold": True}]}
+    steps = talos_upgrades(name for name in nodes.texts if name != "lab-worker-02")
+    assert_documented("plan-hold-node", shown_plan(nodes, change, steps))
+
+
+def test_guide_shows_the_plan_of_a_talos_upgrade(nodes):
+    change = {"versions": {"talos": NEXT_TALOS_PATCH}}
+    assert_documented("plan-talos-upgrade", shown_plan(nodes, change, talos_upgrades(nodes.texts)))
+
+
+def test_guide_shows_the_plan_of_a_kubernetes_upgrade(nodes):
+    old, new = ({"version": version} for version in (KUBERNETES, NEXT_KUBERNETES_PATCH))
+    step = Step("update", "talos-lifecycle", "Kubernetes", "kubernetes", (), old, new)
+    change = {"versions": {"kubernetes": NEXT_KUBERNETES_PATCH}}
+    assert_documented("plan-kubernetes-upgrade", shown_plan(nodes, change, [step]))
 
 
 def test_move_is_one_tried_reboot_and_erases_nothing(nodes: FakeNodes) -> None:

@@ -24,6 +24,7 @@ from talos_stacks.pulumi_cli.statefiles import lock_folder
 from talos_stacks.pulumi_state import DeployedCluster, StateIndex
 from tests.cli.machines import Commands, add_data_disk
 from tests.clients.kubernetes.server import pod
+from tests.docs.outputs import assert_documented
 from tests.lifecycle.kubernetes_upgrade.support import api
 from tests.simulator.machine.lab import Lab, until
 
@@ -73,6 +74,11 @@ async def test_nothing_is_rebooted_without_valid_names_and_confirmation(commands
     before = reboots(commands.lab)
     code, _, err = await commands.run("reboot", *arguments)
     assert code == 1 and message in err and reboots(commands.lab) == before
+
+
+async def test_guide_shows_the_batches_of_a_reboot(commands: Commands) -> None:
+    _, _, err = await commands.run("reboot", "--all")
+    assert_documented("reboot-all", err)
 
 
 async def test_held_node_is_left_out_and_cannot_be_named(commands: Commands) -> None:

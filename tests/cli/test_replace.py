@@ -18,6 +18,7 @@ from talos_stacks.pulumi_cli.stack import PulumiStack, Result
 from talos_stacks.pulumi_state import StateIndex, tokens
 from tests.cli.support import Run
 from tests.cli.updates import Updates, fake_updates
+from tests.docs.outputs import assert_documented
 
 NODE = "lab-worker-01"
 URN = f"urn:pulumi:lab::talos-stacks::{tokens.MEMBERSHIP}::{NODE}"
@@ -82,6 +83,7 @@ def test_unconfirmed_replacement_shows_its_losses_and_leaves_no_trace(backend: B
     code, out, err = run("replace", NODE)
     assert (code, backend.erasures, backend.tags) == (1, [], {})
     assert "pods and local volumes" in out and "confirm with --yes" in err
+    assert_documented("plan-replace-node", out)
 
 
 def test_failed_platform_change_is_refreshed(backend: Backend, run: Run) -> None:

@@ -21,6 +21,7 @@ from talos_stacks.machineconfig.final_config import build_final_config
 from talos_stacks.project.lock import ProjectLock, digest
 from talos_stacks.topology import stackfile
 from tests.cli.support import Run
+from tests.docs.outputs import assert_documented
 from tests.projects import copied_checkout, old_project, read_files, released_files, write_files
 
 TIME, DISCOVERY = "patches/all/26-time.yaml.j2", "patches/all/35-discovery.yaml.j2"
@@ -84,6 +85,7 @@ def test_update_from_another_version_names_the_changelog(update: Update, run: Ru
     assert code == 0 and json.loads(lock.read_text())["version"] == VERSION
     changelog = Path(out.partition(f"what changed from 0.0.9 to {VERSION}: ")[2].splitlines()[0])
     assert changelog.read_text().startswith("# Changelog")
+    assert_documented("project-update", out)
 
 
 def test_dry_run_shows_the_diff_and_writes_nothing(project: Path, update: Update) -> None:

@@ -22,10 +22,8 @@ OTHER_COMMAND = re.compile(
 ALLOWED = {
     "README.md": {"make lab", "make lab-down", "make test"},
     "docs/how-to/ci.md": {"make setup"},
-    "docs/how-to/update.md": {"make setup"},
     "docs/how-to/deploy.md": {"pulumi preview", "pulumi up", "pulumi cancel", "pulumi install"},
     "docs/how-to/import-talos-cluster.md": {"pulumi destroy", "pulumi stack"},
-    "docs/how-to/nodes.md": {"pulumi destroy"},
     "docs/how-to/troubleshooting.md": {"pulumi cancel"},
 }
 """The quick start for a checkout, the installation in CI, plain Pulumi, another program of it, and warnings."""

@@ -12,7 +12,6 @@ from tests.docs.pages import anchors
 from tools.docs.cli import PROJECT_MAKEFILES, make_targets
 from tools.docs.formatting import prose, table
 from tools.docs.pages import FOLDER, PAGES, page_text
-from tools.docs.upgrade_guide import GUIDE, guide_text
 
 
 def pages_text(prefix: str) -> str:
@@ -22,10 +21,6 @@ def pages_text(prefix: str) -> str:
 @pytest.mark.parametrize("name", PAGES)
 def test_generated_page_is_current(name: str):
     assert (FOLDER / name).read_text().splitlines() == page_text(name).splitlines(), "run `make reference`"
-
-
-def test_tables_of_the_upgrade_guide_are_current():
-    assert GUIDE.read_text().splitlines() == guide_text().splitlines(), "run `make reference`"
 
 
 @pytest.mark.parametrize("name", PAGES)

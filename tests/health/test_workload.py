@@ -6,14 +6,17 @@ from typing import Any, cast, get_args
 
 import pytest
 
+from talos_stacks import progress
 from talos_stacks.clients.kubernetes import Client, KubernetesError
 from talos_stacks.clients.kubernetes.volumes import volumes_to_detach
 from talos_stacks.health.workload.presets import PRESETS, find_unchecked
 from talos_stacks.health.workload.probe import NO_MATCH_SECONDS, UNPROVEN_SECONDS, WorkloadProbe
 from talos_stacks.health.workload.spec import Check, HealthChecks
+from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.simulator.machine.mini_apiserver.objects import merge_patch
 from talos_stacks.simulator.settings import STORAGE_SYSTEMS
 from talos_stacks.topology.health_checks import Preset
+from tests.docs.outputs import assert_documented
 
 Json = dict[str, Any]
 CEPH, LONGHORN, POSTGRES = "/apis/ceph.rook.io/v1", "/apis/longhorn.io/v1beta2", "/apis/postgresql.cnpg.io/v1"
@@ -77,6 +80,7 @@ async def test_ceph_passes_only_with_a_healthy_report_from_after_the_start() -> 
         "CephCluster data/ceph to be healthy (status.ceph.health is HEALTH_WARN (OSD_DOWN), not HEALTH_OK)",
         "",
     ]
+    assert_documented("health-check-wait", progress.wait(NodeRef("worker-01", "10.0.0.21"), results[2]))
 
 
 @pytest.mark.parametrize(

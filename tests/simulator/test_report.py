@@ -13,6 +13,7 @@ from talos_stacks.simulator import control
 from talos_stacks.simulator.rehearsal import report
 from talos_stacks.simulator.rehearsal.outcome import Kind, Outcome
 from talos_stacks.simulator.run import Run
+from tests.docs.outputs import assert_documented
 from tests.simulator.recorded import FAILURE, JOURNAL, KUBERNETES, NEXT_STEP, TALOS, change, lab_with
 
 PROGRAM = Path(sys.executable).with_name("talos-stacks")
@@ -100,6 +101,7 @@ def test_summary_of_a_change_has_its_figures(tmp_path: Path, monkeypatch: pytest
         "",
         f"Pulumi's log  {run.engine_log}",
     ]
+    assert_documented("rehearsal-summary", report.summary(run, change(TALOS)))
 
 
 @pytest.mark.usefixtures("summary")

@@ -4,7 +4,7 @@ from collections.abc import Callable, Iterator, Mapping
 from functools import partial
 
 from tools import ROOT
-from tools.docs import changelog, checks, cli, example_stacks, python_api, stack_file
+from tools.docs import changelog, checks, cli, example_stacks, python_api, stack_file, talos_changes
 
 FOLDER = ROOT / "docs/reference"
 PAGES: Mapping[str, Callable[[], Iterator[str]]] = {
@@ -15,6 +15,7 @@ PAGES: Mapping[str, Callable[[], Iterator[str]]] = {
     "example-stacks.md": example_stacks.blocks,
     "python-api.md": python_api.blocks,
     **{page: partial(stack_file.blocks, scope) for scope, page in stack_file.SCOPE_PAGES.items()},
+    "talos-changes.md": talos_changes.blocks,
 }
 """By file name, the function that yields a page's Markdown blocks."""
 _NOTICE = "<!-- Generated from the talos-stacks source by `make reference`. Do not edit. -->"

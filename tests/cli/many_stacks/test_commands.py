@@ -12,6 +12,7 @@ from talos_stacks.internal_variables import LAB_PREFIX
 from tests.checkout import ROOT
 from tests.cli.many_stacks.support import write_stacks
 from tests.cli.updates import Keyboard, fake_updates
+from tests.docs.outputs import assert_documented
 
 STEP = {"op": "update", "urn": "urn:pulumi:any::talos-stacks::cloud:index:Network::net", "diffReasons": ["mtu"]}
 NO_PASSPHRASE = "error: passphrase must be set with PULUMI_CONFIG_PASSPHRASE or PULUMI_CONFIG_PASSPHRASE_FILE"
@@ -53,6 +54,10 @@ def test_all_plans_are_shown_and_confirmed_once(answer, expected, run, updates, 
     assert (code, updated(updates)) == (0 if expected else 1, expected)
     assert "update Network (mtu): canary (net), west (net), east (net)\n" in out and out.count("update Network") == 1
     assert err.count("[y/N]") == 1
+
+
+def test_guide_shows_the_ordered_update(run):
+    assert_documented("up-all", run("up", "--all", "--yes")[1])
 
 
 def test_verbose_shows_each_plan_in_full(run):

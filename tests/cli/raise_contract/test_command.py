@@ -23,6 +23,7 @@ from tests.cli.raise_contract.support import (
     versions_of,
 )
 from tests.cli.support import Run
+from tests.docs.outputs import assert_documented
 from tests.projects import read_files
 
 Raise = Callable[..., tuple[int, str]]
@@ -61,6 +62,7 @@ def test_dry_run_shows_the_diff_and_writes_nothing(tmp_path: Path, raise_: Raise
     assert (code, read_files(tmp_path)) == (0, before)
     assert "update patches/all/70-pods.yaml\n" in output
     assert "  +kind: KubeletConfig\n" in output
+    assert_documented("contract-proven", output)
 
 
 def test_default_that_cannot_be_declined_must_be_accepted(tmp_path: Path, raise_: Raise) -> None:
@@ -68,6 +70,7 @@ def test_default_that_cannot_be_declined_must_be_accepted(tmp_path: Path, raise_
     code, output = raise_()
     assert (code, read_files(tmp_path)) == (2, before)
     assert output.endswith(" --stack main --accept kube-proxy-config --accept no-default-dhcp\n")
+    assert_documented("contract-not-proven", output)
 
 
 def test_accepted_default_is_not_declined(tmp_path: Path, raise_: Raise) -> None:

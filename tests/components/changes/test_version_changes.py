@@ -16,6 +16,7 @@ from talos_stacks.machineconfig import make_plan
 from talos_stacks.machineconfig.version_changes.table import SUMMARIES, VERSION_CHANGES
 from talos_stacks.releases.compatibility import NEWEST_TALOS, NEXT_TALOS, OLDEST_TALOS, SUPPORT
 from tests.components.changes.support import PLATFORM, deployed_resources, read_state, warnings
+from tests.docs.outputs import assert_documented
 from tests.documents import document
 from tests.machineconfig.stacks import BARE_METAL, PATCHES, raw, write
 
@@ -178,6 +179,7 @@ def test_advised_patch_works_as_pasted_under_the_old_and_the_new_contract(upgrad
 def test_cleared_search_domains_keep_the_nameservers_of_the_stack_file(upgrade):
     (warning,) = found(upgrade(Stack(DHCP)), "dhcp-search-domains")
     assert str(warning).startswith("versions.talos: v1.14.2 changes cp1 and w1: the search domains from DHCP are")
+    assert_documented("talos-version-warning", str(warning))
     change = upgrade(pasted(Stack(DHCP), warning.hint))
     (resolver,) = change.render(change.topology.node("w1")).configuration.of_kind("ResolverConfig")
     assert resolver.values["searchDomains"] == {"domains": []}

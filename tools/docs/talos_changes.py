@@ -1,0 +1,60 @@
+"""The reference of what each Talos minor version changes."""
+
+from collections.abc import Iterator
+
+from talos_stacks.machineconfig.version_changes.model import VersionChange
+from talos_stacks.machineconfig.version_changes.table import INSECURE_MOUNT, VERSION_CHANGES
+from talos_stacks.releases.compatibility import SUPPORT
+from tools.docs.formatting import code_block, sentence, table
+
+_INTRODUCTION = """# What each Talos version changes
+
+Some behavior comes with the Talos version, whatever your contract is. `preview`, `up` and `rehearse` warn about each
+change that affects a node which the update upgrades. A held node gets its warnings when you end the hold.
+The warning disappears once you have either kept the old behavior or accepted the change.
+
+## Keep the old behavior
+
+Add the patch from the warning in the same update as the upgrade. Do not add it earlier, because the old Talos version
+may reject or drop it.
+
+All stacks of a project share the patch folders. If other stacks stay on the old version, add `.j2` to the file's name,
+and put the patch between `{% if cluster.name == "staging" %}` and `{% endif %}`, with your cluster's name.
+
+A node gets the patch after its upgrade, unless the row below says that it gets it before its reboot. If pods depend on
+the patch and have started in between, restart them.
+
+## Accept the change
+
+[Waive](../how-to/patches.md#waive-a-finding) the ID of the change, and remove the waiver after the upgrade. To limit
+the waiver to one node, set its `node`. To limit it to one volume, set its `value`."""
+_WITHOUT_CHANGES = "Apart from [etcd](upgrades.md#etcd-versions), this version has no change that needs a decision."
+_UNTESTED = "This version is [untested](../how-to/upgrade.md#run-an-untested-version), and its list may be incomplete."
+
+
+def blocks() -> Iterator[str]:
+    """Yield the blocks of the page."""
+    yield _INTRODUCTION
+    for talos, rows in reversed(list(VERSION_CHANGES.items())):
+        yield f"## Talos {talos.major}.{talos.minor}"
+        if talos not in SUPPORT:
+            yield _UNTESTED
+        if rows:
+            cells = ((f"`{row.id}`", row.affects, sentence(row.effect), _remedy(row)) for row in rows)
+            yield table(("ID", "Affects", "Change", "What to do"), cells)
+            for row in rows:
+                if row.volumes:
+                    yield f"For `{row.id}` and a volume of the stack file, add this template to `patches/role/ROLE/`:"
+                    yield code_block("text", row.patch)
+        else:
+            yield _WITHOUT_CHANGES
+
+
+def _remedy(row: VersionChange) -> str:
+    if row.advice:
+        text = sentence(row.advice)
+    elif row.volumes:
+        text = f"To keep the old behavior, set `{INSECURE_MOUNT}` in the volume's document."
+    else:
+        text = f"To keep the old behavior, add the patch `{row.patch}`."
+    return f"{text} Nodes get this before their reboot." if row.before_boot else text
