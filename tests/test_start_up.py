@@ -31,6 +31,17 @@ def test_entry_point_imports_no_other_slow_library(code: str, expected: set[str]
     assert SLOW.intersection(modules) == expected
 
 
+@pytest.mark.parametrize("arguments", [[], ["--help"], ["--help-all"], ["stauts"], ["--stack", "lab", "up"]], ids=str)
+def test_help_and_typing_errors_import_no_command(arguments):
+    report = "import atexit, sys; atexit.register(lambda: print('MODULES', *sys.modules))"
+    command = [sys.executable, "-c", f"{report}; import talos_stacks; talos_stacks.command()", *arguments]
+    result = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
+    printed, _, modules = result.stdout.partition("MODULES")
+    assert "talos-stacks --help" in printed + result.stderr or "COMMAND --help" in printed
+    assert "talos_stacks.cli.main" in modules and "talos_stacks.cli.commands" not in modules
+    assert SLOW.isdisjoint(modules.split())
+
+
 def test_building_every_parser_does_not_import_the_simulator() -> None:
     code = "from talos_stacks.cli.main import parser; parser(); import sys; print(*sys.modules)"
     modules = subprocess.run([sys.executable, "-c", code], cwd=ROOT, capture_output=True, text=True, check=True).stdout

@@ -1,52 +1,28 @@
-"""The command table, the top-level parser and error reporting of `talos-stacks`."""
+"""The top-level parser and error reporting of `talos-stacks`."""
 
 import argparse
 import importlib
 import re
 import shlex
 import sys
-import textwrap
 from collections.abc import Sequence
 from contextlib import ExitStack
 from keyword import iskeyword
 from types import ModuleType
 from typing import Any, NoReturn
 
+from talos_stacks.cli.command_table import COMMAND_GROUPS, COMMANDS
 from talos_stacks.cli.errors import describe_error
 from talos_stacks.cli.options import selected_organization, stack_for_hints
-from talos_stacks.cli.output.terminal import colorize, print_result
+from talos_stacks.cli.output.terminal import colorize, print_result, print_verbatim
 from talos_stacks.cli.output.wrapping import wrap
 from talos_stacks.cli.project_release import check_project_release
 from talos_stacks.findings import nearest
 from talos_stacks.masking import masked_streams
+from talos_stacks.pulumi_cli.help_page import HelpParser, format_row, format_text
 from talos_stacks.pulumi_cli.hints import hints_for
 from talos_stacks.pulumi_cli.organization import use_organization
 
-COMMAND_GROUPS = {
-    "Deploy": ("new", "check", "rehearse", "preview", "up", "status", "recover", "lab"),
-    "Inspect": ("doctor", "discover", "render", "explain", "diff", "draw", "cost"),
-    "Operate": (
-        "kubeconfig",
-        "access",
-        "login",
-        "etcd",
-        "reboot",
-        "reset",
-        "replace",
-        "wipe",
-        "raise-contract",
-        "rotate-ca",
-        "rotate-token",
-        "destroy",
-    ),
-    "Migrate": ("import", "export", "kubeadm"),
-    "Project": ("update", "manifests", "pulumi", "schema", "completion"),
-    "Pipeline": ("take", "comment", "stacks", "approval"),
-}
-"""The commands, under their headings in `--help`, which describes only those of the first group.
-
-Each names a module whose `add(parsers)` registers a parser with `run(options) -> int` as a default."""
-COMMANDS = tuple(name for names in COMMAND_GROUPS.values() for name in names)
 _SYNONYMS = {
     **dict.fromkeys(("apply", "deploy", "upgrade"), "up"),
     **dict.fromkeys(("create", "init"), "new"),
@@ -89,41 +65,40 @@ exit codes:
 Run `talos-stacks COMMAND --help` for details. Set NO_COLOR to disable colored output."""
 _FOOTER = """exit codes: 0 success, 1 error, 2 differences or findings
 More: `talos-stacks COMMAND --help`, `talos-stacks --help-all` and `--version`."""
-_WIDTH = 80
 _POSITIONAL_STACK = re.compile(r"(?:STACK=)?(\w[\w.-]*)")
-
-
-class _HelpFormatter(argparse.RawDescriptionHelpFormatter):
-    """Lists the commands by group, which argparse has no option for."""
-
-    def _format_action(self, action: argparse.Action) -> str:
-        if not isinstance(action, argparse._SubParsersAction):
-            return super()._format_action(action)
-        summaries = {choice.dest: choice.help for choice in action._choices_actions}
-        width = max(map(len, COMMANDS))
-        return "\n".join(
-            f"  {heading}:\n"
-            + "".join(f"    {name:{width}}  {summaries[name]}\n" for name in names if name in summaries)
-            for heading, names in COMMAND_GROUPS.items()
-        )
 
 
 class _PrintOverview(argparse.Action):
     """Prints help that fits on one screen."""
 
     def __call__(self, parser: argparse.ArgumentParser, *_: Any, **__: Any) -> NoReturn:
-        (commands,) = (action for action in parser._actions if isinstance(action, argparse._SubParsersAction))
-        summaries = {choice.dest: choice.help for choice in commands._choices_actions}
         (first, described), *others = COMMAND_GROUPS.items()
-        lines = [f"usage: {parser.prog} COMMAND [--stack NAME] [OPTIONS]", _ABOUT, "", f"{first}:"]
-        lines += [*(f"  {name:10}{summaries[name]}" for name in described), ""]
-        for heading, names in others:
-            label = f"{f'{heading}:':12}"
-            lines += textwrap.wrap(
-                ", ".join(names), _WIDTH, initial_indent=label, subsequent_indent=" " * 12, break_on_hyphens=False
-            )
-        print_result("\n".join([*lines, "", _FOOTER]))
-        parser.exit()
+        rows = [format_row(f"  {name:10}", summary) for name, summary in described.items()]
+        groups = [format_row(f"{f'{heading}:':12}", ", ".join(names)) for heading, names in others]
+        _print_help(
+            parser,
+            "\n".join([f"{first}:", *rows]),
+            "\n".join(groups),
+            "\n".join(map(format_text, _FOOTER.splitlines())),
+        )
+
+
+class _PrintAllCommands(argparse.Action):
+    """Prints the summary of every command, by group."""
+
+    def __call__(self, parser: argparse.ArgumentParser, *_: Any, **__: Any) -> NoReturn:
+        width = max(map(len, COMMANDS))
+        groups = []
+        for heading, commands in COMMAND_GROUPS.items():
+            rows = [format_row(f"    {name:{width}}  ", summary) for name, summary in commands.items()]
+            groups.append("\n".join([f"  {heading}:", *rows]))
+        _print_help(parser, *groups, *map(format_text, _EPILOG.split("\n\n")))
+
+
+def _print_help(parser: argparse.ArgumentParser, *blocks: str) -> NoReturn:
+    heading = f"usage: {parser.prog} COMMAND [--stack NAME] [OPTIONS]\n{format_text(_ABOUT)}"
+    print_verbatim("\n\n".join([heading, *blocks]))
+    parser.exit()
 
 
 class _PrintVersion(argparse.Action):
@@ -136,11 +111,11 @@ class _PrintVersion(argparse.Action):
         parser.exit()
 
 
-class _Parser(argparse.ArgumentParser):
+class _Parser(HelpParser):
     """Exits with 1 for invalid arguments. The default of 2 is reserved for findings."""
 
     def error(self, message: str) -> NoReturn:
-        self.exit(1, f"{self.prog}: {message}; see `{self.prog} --help`\n")
+        self.exit(1, wrap(f"{self.prog}: {message}; see `{self.prog} --help`\n", sys.stderr))
 
     def _check_value(self, action: argparse.Action, value: Any) -> None:
         """Suggest a command for an unknown one, instead of listing them all."""
@@ -172,10 +147,8 @@ def main(arguments: Sequence[str] | None = None) -> int:
 
 
 def import_commands(arguments: Sequence[str]) -> Sequence[str]:
-    """Import the modules that the arguments need, and return their command names. Help and errors need them all."""
-    if arguments and arguments[0] == "--version":
-        return ()
-    names = arguments[:1] if arguments and arguments[0] in COMMANDS else COMMANDS
+    """Import the modules that the arguments need, and return their command names. Only a command needs one."""
+    names = arguments[:1] if arguments and arguments[0] in COMMANDS else ()
     for name in names:
         _import_command(name)
     return names
@@ -188,7 +161,7 @@ def _import_command(name: str) -> ModuleType:
 
 def _parse_arguments(arguments: Sequence[str]) -> argparse.Namespace:
     """Parse the arguments. If options precede the command, the error shows the corrected command line."""
-    if arguments and arguments[0] == "help":
+    if not arguments or arguments[0] == "help":
         arguments = [*arguments[1:], "--help"]
     root = parser(import_commands(arguments))
     position = next((index for index, word in enumerate(arguments) if word in COMMANDS), 0)
@@ -211,21 +184,24 @@ def _parse_arguments(arguments: Sequence[str]) -> argparse.Namespace:
 
 
 def parser(commands: Sequence[str] = COMMANDS) -> argparse.ArgumentParser:
-    """Build the top-level parser with the given commands."""
+    """Build the top-level parser with the given commands. Without any, it only knows the names of all."""
     root = _Parser(
         prog="talos-stacks",
         description=_ABOUT,
         epilog=_EPILOG,
-        formatter_class=_HelpFormatter,
+        formatter_class=argparse.RawDescriptionHelpFormatter,
         allow_abbrev=False,
         add_help=False,
     )
     root.add_argument("-h", "--help", action=_PrintOverview, nargs=0, help="list the commands and exit")
-    root.add_argument("--help-all", action="help", help="describe every command and exit")
+    root.add_argument("--help-all", action=_PrintAllCommands, nargs=0, help="describe every command and exit")
     root.add_argument("--version", action=_PrintVersion, nargs=0, help="show the version and exit")
     parsers = root.add_subparsers(title="commands", metavar="COMMAND", dest="command", required=True)
     for name in commands:
         _import_command(name).add(parsers)
+    if not commands:
+        for name in COMMANDS:
+            parsers.add_parser(name, add_help=False)
     return root
 
 

@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterable
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeAlias
 
+from talos_stacks.cli.command_table import SUMMARIES, manual_section
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.environment import restore_environment
 from talos_stacks.cli.project.stack import StackRef
@@ -35,13 +36,14 @@ def add_command(
     name: str,
     run: Callable[[argparse.Namespace], int],
     *,
-    summary: str,
+    summary: str = "",
     about: str,
     epilog: str,
     with_project: bool = True,
 ) -> argparse.ArgumentParser:
-    """Register a command and return its parser. `about` and `epilog` keep their line breaks.
+    """Register a command and return its parser. Only a subcommand has a `summary`; the table has the others.
 
+    The help shows the first paragraph of `about`, and the manual all of it.
     The default exit codes are appended to an `epilog` that lists none.
     """
     parser = _add_parser(parsers, name, summary, about, epilog)
@@ -57,11 +59,9 @@ def add_command(
     return parser
 
 
-def add_command_group(
-    parsers: Parsers, name: str, modules: Iterable[Any], *, summary: str, about: str, epilog: str
-) -> None:
+def add_command_group(parsers: Parsers, name: str, modules: Iterable[Any], *, about: str, epilog: str) -> None:
     """Register a command with subcommands, which the `add` function of each module provides."""
-    subparsers = _add_parser(parsers, name, summary, about, epilog).add_subparsers(
+    subparsers = _add_parser(parsers, name, "", about, epilog).add_subparsers(
         metavar="COMMAND", dest=name, required=True
     )
     for module in modules:
@@ -71,7 +71,8 @@ def add_command_group(
 def _add_parser(parsers: Parsers, name: str, summary: str, about: str, epilog: str) -> argparse.ArgumentParser:
     return parsers.add_parser(
         name,
-        help=summary,
+        help=summary or SUMMARIES[name],
+        manual=manual_section(f"{parsers._prog_prefix} {name}"),
         description=about,
         epilog=epilog if "exit codes:" in epilog else f"{epilog.rstrip()}\n\n{EXIT_CODES}",
         formatter_class=argparse.RawDescriptionHelpFormatter,

@@ -17,6 +17,7 @@ from talos_stacks.internal_variables import CONFIRMED_ERASURES
 from talos_stacks.project import find_project
 from talos_stacks.pulumi_cli.erasure_text import describe_erasures
 from talos_stacks.pulumi_cli.erasures import Erasure, confirmed_keys, descriptions_of, find_erasures
+from talos_stacks.pulumi_cli.help_page import HelpParser
 from talos_stacks.pulumi_cli.hints import address_hints
 from talos_stacks.pulumi_cli.preview import PulumiPreview, run_preview
 from talos_stacks.pulumi_cli.saved_erasures import require_saved, save_erasures
@@ -30,18 +31,31 @@ _STEPS_KEY = "talosStacksSteps"
 _EDITOR_FILE = re.compile(r"\..*\.sw[a-p]|.*~|#.*#")
 """The swap and backup files that an editor rewrites while a patch is open."""
 _ABOUT = {
-    "plan": "Save what the next update will do. Normally this is Pulumi's own update plan. Pulumi rejects such a plan"
-    " for a state migration, for the import of the machine secrets and for a rotation. The file then lists the steps of"
-    " a preview instead. Either file has the list of what the update erases, which is also printed first.",
-    "apply": "Run exactly the update that `plan` saved, without asking for confirmation. If the file lists the steps of"
-    " a preview, the update runs only if a new preview has the same steps and the stack's files are unchanged. It"
-    " erases only what the file lists.",
+    "plan": """Save what the next update will do, so that `apply` can run it after a review. The machines and disks that
+the update erases are printed first, and are listed in the file.
+
+Normally the file is Pulumi's own update plan. Pulumi rejects such a plan for a state migration, for the import of the
+machine secrets and for a rotation. The file then lists the steps of a preview instead.""",
+    "apply": """Run exactly the update that `plan` saved, without asking for confirmation. It erases the machines and
+disks that the file lists, and no others.
+
+If the file lists the steps of a preview, the update runs only if a new preview has the same steps and the stack's files
+are unchanged.""",
+}
+_MANUAL = {
+    "plan": "docs/reference/cli-project.md#talos-stacks-pulumi-plan",
+    "apply": "docs/reference/cli-project.md#talos-stacks-pulumi-apply",
 }
 
 
 def parser(name: str) -> argparse.ArgumentParser:
     """Build the argument parser of ``plan`` or ``apply``."""
-    command = argparse.ArgumentParser(prog=f"talos-stacks pulumi {name}", description=_ABOUT[name])
+    command = HelpParser(
+        prog=f"talos-stacks pulumi {name}",
+        description=_ABOUT[name],
+        epilog=f"examples:\n  talos-stacks pulumi {name} --stack prod plan.json",
+        manual=_MANUAL[name],
+    )
     command.add_argument("--stack", required=True, help="the stack to update")
     command.add_argument("file", type=Path, help="the plan file that `plan` writes and `apply` reads")
     return command

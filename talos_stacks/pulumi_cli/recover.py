@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from talos_stacks.findings import join_names
+from talos_stacks.pulumi_cli.help_page import HelpParser
 from talos_stacks.pulumi_cli.hints import address_hints
 from talos_stacks.pulumi_cli.lock_holders import LockHolder, holders_in_error, holders_in_files, require_dead_holders
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack, combined_output, project_name
@@ -21,16 +22,18 @@ from talos_stacks.pulumi_state.leftovers import Leftovers
 if TYPE_CHECKING:
     from talos_stacks.pulumi_cli.state_backups import StateBackup
 
-ABOUT = """Make a stack usable again after an interrupted update.
+ABOUT = """Make a stack usable again after an interrupted update. This deletes any VM that the update created but did
+not store in the state, and removes the update's lock. It stops if the update may still be running.
 
-Removes the stale lock, clears pending operations and closes gateway ports that were left open. No resource is dropped
-from the state. A VM that the update created but did not record is deleted. Aborts if the lock is, or may be,
-held by a running update. In CI, removing a lock always needs --force. Then uncordons the healthy nodes that an
+The command also clears pending operations, and closes gateway ports that were left open. No resource is dropped from
+the state. In CI, removing a lock always needs --force. At the end, it uncordons the healthy nodes that an
 interrupted update or command left cordoned.
 
-If a replacement has left outdated or duplicate entries, copies the state to .engine/states/ and repairs them.
+If a replacement has left outdated or duplicate entries, the command copies the state to .engine/states/ and then
+repairs them.
 
-If the state is corrupt or missing, lists the backups that Pulumi kept; --restore restores one."""
+If the state is corrupt or missing, the command lists the backups that Pulumi kept, and --restore restores one of
+them."""
 NodeRecovery = Callable[[PulumiStack], list[str]]
 """Cleans up on the nodes of a stack, and returns one line per action."""
 _REPEATABLE = {
@@ -262,8 +265,11 @@ def _handle_orphan(stack: PulumiStack, entry: Resource) -> str:
 
 def parser(default_stack: str | None) -> argparse.ArgumentParser:
     """Build the argument parser. Without a default, --stack is required."""
-    command = argparse.ArgumentParser(
-        prog="talos-stacks pulumi recover", description=ABOUT, formatter_class=argparse.RawDescriptionHelpFormatter
+    command = HelpParser(
+        prog="talos-stacks pulumi recover",
+        description=ABOUT,
+        epilog="examples:\n  talos-stacks pulumi recover --stack prod",
+        manual="docs/reference/cli-deploy.md#talos-stacks-recover",
     )
     command.add_argument(
         "--stack",

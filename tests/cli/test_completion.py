@@ -5,7 +5,8 @@ from pathlib import Path
 
 import pytest
 
-from talos_stacks.cli.main import COMMANDS, parser
+from talos_stacks.cli.command_table import COMMANDS
+from talos_stacks.cli.main import parser
 from tests.cli.support import ROOT, Run
 
 

@@ -7,7 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from talos_stacks.cli.main import COMMAND_GROUPS, COMMANDS, parser
+from talos_stacks.cli.command_table import COMMAND_GROUPS, COMMANDS
+from talos_stacks.cli.main import parser
 from tests.cli.support import ROOT, Run
 from tests.versions import CONTRACT
 
@@ -59,7 +60,7 @@ def test_mistyped_command_gets_a_suggestion(typed: str, meant: str, run: Run) ->
     assert (code, out) == (1, "") and f"(did you mean `talos-stacks {meant}`?)" in err
 
 
-@pytest.mark.parametrize(("typed", "meant"), [("help", "--help"), ("help lab down", "lab down --help")])
+@pytest.mark.parametrize(("typed", "meant"), [("", "--help"), ("help", "--help"), ("help lab down", "lab down --help")])
 def test_help_is_also_a_command(typed: str, meant: str, run: Run) -> None:
     assert run(*typed.split()) == run(*meant.split())
 
@@ -118,7 +119,7 @@ def test_every_option_has_help() -> None:
 
 
 @pytest.mark.parametrize(
-    "arguments", [(), ("nothing",), ("render", "--colour"), ("explain", "a"), ("render", "--st", "lab")]
+    "arguments", [("nothing",), ("-x", "check"), ("render", "--colour"), ("explain", "a"), ("render", "--st", "lab")]
 )
 def test_invalid_arguments_exit_with_1_and_point_to_help(arguments: tuple[str, ...], run: Run) -> None:
     code, out, err = run(*arguments)

@@ -6,6 +6,7 @@ from collections.abc import Iterable, Iterator
 from pathlib import Path
 
 from talos_stacks.cli import main
+from talos_stacks.cli.command_table import COMMAND_GROUPS, GROUP_PAGES
 from talos_stacks.pulumi_cli import plans, recover
 from talos_stacks.pulumi_cli.tools import PULUMI
 from tools import ROOT
@@ -14,7 +15,6 @@ from tools.docs.help_text import help_blocks, subcommands
 
 PROJECT_MAKEFILES = (ROOT / "talos_stacks/cli/commands/new/project/Makefile", ROOT / "stacks.mk")
 CHECKOUT_MAKEFILE = ROOT / "Makefile"
-GROUP_PAGES = {group: f"cli-{group.lower()}.md" for group in main.COMMAND_GROUPS}
 _OVERVIEW = Path(__file__).with_name("cli.md.template")
 _SEE_OVERVIEW = "[Commands](cli.md) describes the common options and exit codes."
 
@@ -38,7 +38,7 @@ def blocks() -> Iterator[str]:
     commands = subcommands(main.parser())
     rows = (
         row
-        for group, names in main.COMMAND_GROUPS.items()
+        for group, names in COMMAND_GROUPS.items()
         for row in _summary_rows((commands[name] for name in names), GROUP_PAGES[group])
     )
     index = table(("Command", "Description"), rows)
@@ -50,7 +50,7 @@ def group_blocks(group: str) -> Iterator[str]:
     commands = subcommands(main.parser())
     yield f"# Commands: {group}"
     yield _SEE_OVERVIEW
-    for name in main.COMMAND_GROUPS[group]:
+    for name in COMMAND_GROUPS[group]:
         yield from _command_blocks(commands[name][1], level=2)
         if name == "pulumi":
             for added in ("plan", "apply"):

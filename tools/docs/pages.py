@@ -3,6 +3,7 @@
 from collections.abc import Callable, Iterator, Mapping
 from functools import partial
 
+from talos_stacks.cli.command_table import GROUP_PAGES
 from tools import ROOT
 from tools.docs import changelog, checks, cli, example_stacks, python_api, stack_file, talos_changes
 
@@ -11,7 +12,7 @@ PAGES: Mapping[str, Callable[[], Iterator[str]]] = {
     "changelog.md": changelog.blocks,
     "checks.md": checks.blocks,
     "cli.md": cli.blocks,
-    **{page: partial(cli.group_blocks, group) for group, page in cli.GROUP_PAGES.items()},
+    **{page: partial(cli.group_blocks, group) for group, page in GROUP_PAGES.items()},
     "example-stacks.md": example_stacks.blocks,
     "python-api.md": python_api.blocks,
     **{page: partial(stack_file.blocks, scope) for scope, page in stack_file.SCOPE_PAGES.items()},

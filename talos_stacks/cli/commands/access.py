@@ -33,9 +33,10 @@ from talos_stacks.topology.talos_access import ROLES_HELP
 MIN_LIFETIME, MAX_LIFETIME = timedelta(minutes=1), timedelta(days=7)
 STDOUT = "-"
 _UNITS = {"m": "minutes", "h": "hours", "d": "days"}
-_ABOUT = """Issue a talosconfig for an operator. Its certificate has one Talos role and expires on its own. The only
-way to revoke it earlier is to rotate the Talos CA. It is signed with the CA in the Pulumi state,
-which is decrypted in memory. The talosconfig goes to stdout unless you pass --out.
+_ABOUT = """Issue a talosconfig that has one Talos role and expires on its own. The only way to revoke it earlier is
+to rotate the Talos CA. It goes to stdout unless you pass --out.
+
+Its certificate is signed with the CA in the Pulumi state, which is decrypted in memory.
 
 Each certificate is logged in talos-stacks/audit.jsonl under $XDG_STATE_HOME (default:
 ~/.local/state) with its user, role, nodes, lifetime, serial number and fingerprint, but no secret.
@@ -53,14 +54,7 @@ examples:
 
 def add(parsers: Parsers) -> None:
     """Register the command."""
-    parser = add_command(
-        parsers,
-        "access",
-        run,
-        summary="issue a short-lived talosconfig with one role",
-        about=_ABOUT,
-        epilog=_EPILOG,
-    )
+    parser = add_command(parsers, "access", run, about=_ABOUT, epilog=_EPILOG)
     add_stack_option(parser, SINGLE_STACK)
     add_node_option(parser)
     parser.add_argument("--role", choices=ROLES, default="os:reader", help="the Talos role (default: os:reader)")

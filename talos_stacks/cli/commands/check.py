@@ -31,7 +31,9 @@ from talos_stacks.topology.stackfile import StackFileError, project_file_errors
 from talos_stacks.validation import validate_stack
 
 _ABOUT = """Validate stacks as a preview would, but from their files alone. All findings are reported at once, each
-with its file, line, node, value and fix. This covers:
+with its file, line, node, value and fix.
+
+The command checks:
 
   - the stack file: invalid values, misspelled keys, and values that Pulumi reads differently from
     how they are written (010, 1.10, dates)
@@ -67,9 +69,7 @@ _EXIT_FINDINGS = 2
 
 def add(parsers: Parsers) -> None:
     """Register the command."""
-    parser = add_command(
-        parsers, "check", run, summary="validate stack files, patches and machine configs", about=_ABOUT, epilog=_EPILOG
-    )
+    parser = add_command(parsers, "check", run, about=_ABOUT, epilog=_EPILOG)
     add_stack_option(parser)
     add_output_option(parser)
     parser.add_argument(

@@ -32,9 +32,7 @@ _EPILOG = """examples:
 
 def add(parsers: Parsers) -> None:
     """Register the command."""
-    parser = add_command(
-        parsers, "completion", run, summary="print a shell completion script", about=_ABOUT, epilog=_EPILOG
-    )
+    parser = add_command(parsers, "completion", run, about=_ABOUT, epilog=_EPILOG)
     parser.add_argument(
         "shell", choices=shtab.SUPPORTED_SHELLS, metavar="SHELL", help=f"one of {', '.join(shtab.SUPPORTED_SHELLS)}"
     )

@@ -32,15 +32,17 @@ from talos_stacks.pulumi_state.host_outage import HostOutage, stale_vms
 from talos_stacks.pulumi_state.release import stored_releases
 from talos_stacks.topology import Topology
 
-_ABOUT = """Destroy a cluster. This resets every reachable node, without draining it or checking etcd quorum. It
-then deletes the platform's resources, such as VMs, and removes the secrets from the state. Bare-metal
-nodes return to maintenance mode, or power off if the stack file says so. Unreachable nodes, and machines
-that are not the nodes in the state, are listed and left as they are. On Proxmox VE, nothing is destroyed
-if another guest has the ID of a node's VM, or if that cannot be checked.
+_ABOUT = """Destroy a cluster and its data. This resets every reachable node, deletes the platform's resources, such
+as VMs, and removes the secrets from the state. It cannot be undone, so save an etcd snapshot and a talosconfig
+first.
 
-The data cannot be recovered, so save an etcd snapshot and a talosconfig first. Without --yes, you must
-type the stack's name. Plain `pulumi destroy` is rejected. After a failure or an interruption, run the
-same command again to resume.
+The nodes are reset without a drain and without a check of etcd's quorum. Bare-metal nodes return to maintenance
+mode, or power off if the stack file says so. Unreachable nodes, and machines that are not the nodes in the state,
+are listed and left as they are. On Proxmox VE, nothing is destroyed if another guest has the ID of a node's VM, or
+if that cannot be checked.
+
+Without --yes, you must type the stack's name. Plain `pulumi destroy` is rejected. After a failure or an
+interruption, run the same command again to resume.
 
 For a foundation, the database and the buckets are kept, along with what they depend on. Nothing is
 deleted while a cluster still uses the foundation."""
@@ -59,8 +61,7 @@ _UNATTENDED = ("--run-program=false", "--yes", "--skip-preview", "--non-interact
 
 def add(parsers: Parsers) -> None:
     """Register the command."""
-    summary = "destroy a cluster or a foundation"
-    parser = add_command(parsers, "destroy", run, summary=summary, about=_ABOUT, epilog=_EPILOG)
+    parser = add_command(parsers, "destroy", run, about=_ABOUT, epilog=_EPILOG)
     add_stack_option(parser, SINGLE_STACK)
     parser.add_argument(
         "--delete-unchecked-vms",

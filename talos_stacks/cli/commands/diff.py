@@ -39,8 +39,10 @@ from talos_stacks.lifecycle.node.routes import use_routes
 from talos_stacks.pulumi_cli.hints import address_hints
 from talos_stacks.topology import Node, stackfile
 
-_ABOUT = """Compare each node's running machine config with the one that the files produce now. Differences are
-listed by document, removals first, each with the file that causes it. A line that starts with !
+_ABOUT = """Compare each node's running machine config with the one that your files produce now. You can also compare
+two Git revisions or two renderings. Nothing is changed.
+
+Differences are listed by document, removals first, each with the file that causes it. A line that starts with !
 (`readOnce` in JSON) warns that a running node or cluster does not read that field again.
 
 Every value is compared, but it is only shown if it cannot come from a secret:
@@ -70,9 +72,7 @@ exit codes:
 
 def add(parsers: Parsers) -> None:
     """Register the command."""
-    parser = add_command(
-        parsers, "diff", run, summary="compare running and rendered machine configs", about=_ABOUT, epilog=_EPILOG
-    )
+    parser = add_command(parsers, "diff", run, about=_ABOUT, epilog=_EPILOG)
     add_stack_option(parser, f"all stacks; for running nodes, {SINGLE_STACK}")
     add_node_option(parser)
     add_talosconfig_option(parser)

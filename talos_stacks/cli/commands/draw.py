@@ -27,7 +27,7 @@ The stacks of this project, drawn from their stack files by `talos-stacks draw -
 
 def add(parsers: Parsers) -> None:
     """Register the command."""
-    parser = add_command(parsers, "draw", run, summary="draw a stack's topology", about=_ABOUT, epilog=_EPILOG)
+    parser = add_command(parsers, "draw", run, about=_ABOUT, epilog=_EPILOG)
     add_stack_option(parser)
     parser.add_argument(
         "--output", choices=("mermaid", "text", "json"), default="mermaid", help="output format (default: mermaid)"

@@ -30,7 +30,7 @@ from talos_stacks.topology.node_ranges import expand_nodes
 from talos_stacks.trees import map_strings, walk
 
 _ABOUT = """Show which file and line set a value in a node's machine config, and which values it overrode, newest
-first. For a map or a list, every value in it is explained. So are values that a patch deleted.
+first. For a map or a list, every value in it is explained, including those that a patch deleted.
 
 Write the path as in the machine config, with list items by index. For a document with a kind, put the
 kind first: UserVolumeConfig/local:provisioning.minSize. A key that contains dots can go in brackets.
@@ -49,9 +49,7 @@ HIDDEN = "(hidden)"
 
 def add(parsers: Parsers) -> None:
     """Register the command."""
-    parser = add_command(
-        parsers, "explain", run, summary="show where a machine config value comes from", about=_ABOUT, epilog=_EPILOG
-    )
+    parser = add_command(parsers, "explain", run, about=_ABOUT, epilog=_EPILOG)
     parser.add_argument("node", metavar="NODE", help="the node's name")
     parser.add_argument("path", metavar="PATH", help="the path of the value, such as machine.certSANs")
     add_stack_option(parser, "the one that has this node")

@@ -53,9 +53,7 @@ _EPILOG = """examples:
 
 def add(parsers: Parsers) -> None:
     """Register the command."""
-    parser = add_command(
-        parsers, "export", run, summary="export a cluster for management with talosctl", about=_ABOUT, epilog=_EPILOG
-    )
+    parser = add_command(parsers, "export", run, about=_ABOUT, epilog=_EPILOG)
     add_stack_option(parser, SINGLE_STACK)
     parser.add_argument("--out", type=Path, metavar="DIR", required=True, help="the directory to write to")
     parser.add_argument("--force", action="store_true", help="overwrite existing files that differ")

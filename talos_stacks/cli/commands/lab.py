@@ -126,12 +126,10 @@ ACTIONS = (
     Action("host", "take a Proxmox VE host down, or bring it back", "pve2 down", _add_host),
     Action("migrate", "migrate a VM outside Pulumi, as Proxmox VE's HA does", "worker-01 pve2", _add_migrate),
     Action("join", "reinstall a kubeadm machine and rejoin it with kubeadm join", "worker-01", _add_machine),
-    Action("down", "stop a lab and delete its files", "", _add_keep, takes_all=True),
+    Action("down", "stop a lab, and delete its state and its other files", "", _add_keep, takes_all=True),
 )
 
 
 def add(parsers: Parsers) -> None:
     """Register the command and its subcommands."""
-    add_command_group(
-        parsers, "lab", ACTIONS, summary="control the simulated machines of a rehearsal", about=_ABOUT, epilog=_EPILOG
-    )
+    add_command_group(parsers, "lab", ACTIONS, about=_ABOUT, epilog=_EPILOG)

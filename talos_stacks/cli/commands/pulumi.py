@@ -9,11 +9,12 @@ from talos_stacks.cli.project.environment import restore_environment
 from talos_stacks.project import find_project
 from talos_stacks.pulumi_cli import command
 
-_ABOUT = """Run Pulumi with your own backend and credentials, also if it is not on PATH. Use this for what
-talos-stacks has no command for, such as logging in to a backend or setting a secret.
+_ABOUT = """Run Pulumi with your own backend and credentials, even if it is not on PATH. Use this for what
+talos-stacks has no command for, such as logging in to a backend or setting a secret. For Pulumi's own help, run
+`talos-stacks pulumi help`.
 
 All arguments go to Pulumi, which also selects the stack. Two commands are added for pipelines: `plan` saves a
-reviewed preview, and `apply` runs only that plan. For Pulumi's own help, run `talos-stacks pulumi help`."""
+reviewed preview, and `apply` runs only that plan."""
 _EPILOG = """examples:
   talos-stacks pulumi login --local
   talos-stacks pulumi config set --secret proxmoxApiToken --stack prod
@@ -26,8 +27,7 @@ exit codes:
 
 def add(parsers: Parsers) -> None:
     """Register the command."""
-    summary = "run Pulumi, for example to log in or to set a secret"
-    parser = add_command(parsers, "pulumi", run, summary=summary, about=_ABOUT, epilog=_EPILOG, with_project=False)
+    parser = add_command(parsers, "pulumi", run, about=_ABOUT, epilog=_EPILOG, with_project=False)
     parser.add_argument(
         "words",
         nargs=argparse.REMAINDER,

@@ -19,9 +19,11 @@ from talos_stacks.findings import did_you_mean, plural
 from talos_stacks.lifecycle.rollout.order import RolloutOrder
 from talos_stacks.lifecycle.rollout.reboot import RollingReboot
 
-_ABOUT = """Reboot nodes in the order of a rollout and through its gates: control planes one at a time, if etcd
-keeps quorum, then the workers zone by zone. Each node is drained first, and must be healthy again before
-the next one starts. The settings under `rollout` apply, including the health checks and the soak.
+_ABOUT = """Drain and reboot nodes as a rollout does. Control plane nodes go one at a time, and only if etcd keeps
+quorum. The workers follow zone by zone.
+
+Each node is drained first, and must be healthy again before the next one starts. The settings under `rollout` apply,
+including the health checks and the soak.
 
 The command holds the stack's lock in a directory or S3 backend, so no update runs beside it. After a
 failure, it names the nodes that are left. After an interruption, the same command resumes."""
@@ -33,8 +35,7 @@ _STOPPED = "no further node is rebooted"
 
 def add(parsers: Parsers) -> None:
     """Register the command."""
-    summary = "drain and reboot nodes, in rollout order"
-    parser = add_command(parsers, "reboot", run, summary=summary, about=_ABOUT, epilog=_EPILOG)
+    parser = add_command(parsers, "reboot", run, about=_ABOUT, epilog=_EPILOG)
     parser.add_argument("nodes", metavar="NODE", nargs="*", help="a node's name in the stack file")
     parser.add_argument("--all", action="store_true", help="reboot every node")
     add_stack_option(parser, SINGLE_STACK)

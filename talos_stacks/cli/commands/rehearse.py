@@ -6,12 +6,12 @@ from pathlib import Path
 from talos_stacks.cli.commands import lab
 from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option
 
-_ABOUT = """Deploy a stack as committed on simulated machines, then apply the working tree to that cluster and
-report what happened to each node. Nothing real is changed, and no credentials are needed.
+_ABOUT = """Try a change on simulated machines. This deploys the stack as it is committed, applies your working tree
+to that cluster, and reports what happened to each node. Nothing real is changed, and you need no credentials.
 
 The lab keeps running, and the next rehearsal starts from its cluster. `talos-stacks lab down` stops it.
 
-With --snapshot, create the cluster from an etcd snapshot instead, and read the restored data."""
+With --snapshot, the command creates the cluster from an etcd snapshot instead, and reads the restored data."""
 _EPILOG = """examples:
   talos-stacks rehearse
   talos-stacks rehearse --stack prod --from-rev main
@@ -24,9 +24,7 @@ exit codes:
 
 def add(parsers: Parsers) -> None:
     """Register the command."""
-    parser = add_command(
-        parsers, "rehearse", lab.run, summary="try a change on simulated machines", about=_ABOUT, epilog=_EPILOG
-    )
+    parser = add_command(parsers, "rehearse", lab.run, about=_ABOUT, epilog=_EPILOG)
     parser.set_defaults(action="rehearse", all=False)
     add_stack_option(parser, SINGLE_STACK)
     add_base_option(parser)

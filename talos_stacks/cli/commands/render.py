@@ -35,8 +35,10 @@ from talos_stacks.machineconfig.redaction import DocumentPath, placeholder_paths
 from talos_stacks.project.git_ignore import keep_out_of_git
 from talos_stacks.sharing import once_per_object
 
-_ABOUT = """Write each node's rendered patches and final machine config to a directory. This needs no Pulumi,
-credentials or network access, and the same input always gives the same bytes.
+_ABOUT = """Write each node's rendered patches and final machine config to a directory, and remove the obsolete files
+of an earlier rendering there. This needs no Pulumi, credentials or network access.
+
+The same input always gives the same bytes. The directory has these files:
 
   <node>/patches/NN-<level>-<file>   the patches, in the order in which they apply
   <node>/final.yaml                  the machine config that the node receives
@@ -59,9 +61,7 @@ _EPILOG = """examples:
 
 def add(parsers: Parsers) -> None:
     """Register the command."""
-    parser = add_command(
-        parsers, "render", run, summary="write rendered patches and machine configs", about=_ABOUT, epilog=_EPILOG
-    )
+    parser = add_command(parsers, "render", run, about=_ABOUT, epilog=_EPILOG)
     add_stack_option(parser)
     add_node_option(parser)
     parser.add_argument(

@@ -17,8 +17,9 @@ from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.internal_variables import WITHOUT_ETCD
 from talos_stacks.pulumi_state import DeployedCluster, StateIndex
 
-_ABOUT = """Replace a node's machine in one update. Like `up`, this shows the plan, which includes all other
-pending changes, and asks for confirmation. The node keeps its name and address.
+_ABOUT = """Erase a node's machine, including its local data, and give the node a new one with the same name and
+address. Like `up`, this shows the plan and asks for confirmation. All other pending changes are applied in the same
+update.
 
 The old machine leaves the cluster first: it is drained, leaves etcd if it is a control plane and the
 others keep quorum, and is reset. Its Kubernetes Node is deleted. A dead machine is removed through
@@ -34,7 +35,7 @@ _EPILOG = """examples:
 
 def add(parsers: Parsers) -> None:
     """Register the command."""
-    parser = add_command(parsers, "replace", run, summary="replace a node's machine", about=_ABOUT, epilog=_EPILOG)
+    parser = add_command(parsers, "replace", run, about=_ABOUT, epilog=_EPILOG)
     parser.add_argument("node", metavar="NODE", help="the node's name in the stack file")
     add_stack_option(parser, SINGLE_STACK)
     add_yes_option(parser)

@@ -26,12 +26,15 @@ from talos_stacks.lifecycle.node_removal.spec import Membership
 from talos_stacks.lifecycle.snapshots.precaution import describe_missing_backup, snapshot_before
 from talos_stacks.topology import Node, Topology
 
-_ABOUT = """Remove a node from the cluster and reset it, as when it retires. The node is drained within its
-PodDisruptionBudgets. A control plane leaves etcd if the others keep quorum. The system partitions are
-wiped, and the Kubernetes Node is deleted. The last control plane cannot be reset; use `destroy`.
+_ABOUT = """Erase a node's system partitions, including the local volumes in /var, and remove the node from the
+cluster, as when it retires. Its machine then waits in maintenance mode.
 
-The machine then waits in maintenance mode, and `talos-stacks up --refresh` configures it again. After an
-interruption, run the same command again to resume.
+The node is drained within its PodDisruptionBudgets. A control plane leaves etcd if the others keep quorum. The
+system partitions are wiped, and the Kubernetes Node is deleted. The last control plane cannot be reset; use
+`destroy`.
+
+`talos-stacks up --refresh` configures the machine again. After an interruption, run the same `reset` command again
+to resume.
 
 The EPHEMERAL partition is /var. Wiping it erases the node's local volumes (hostPath, local-path,
 Longhorn's default directory)."""
@@ -42,9 +45,7 @@ _EPILOG = """examples:
 
 def add(parsers: Parsers) -> None:
     """Register the command."""
-    parser = add_command(
-        parsers, "reset", run, summary="remove a node from the cluster and reset it", about=_ABOUT, epilog=_EPILOG
-    )
+    parser = add_command(parsers, "reset", run, about=_ABOUT, epilog=_EPILOG)
     parser.add_argument("node", metavar="NODE", help="the node's name in the stack file")
     add_stack_option(parser, SINGLE_STACK)
     add_talosconfig_option(parser)

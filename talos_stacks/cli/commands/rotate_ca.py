@@ -18,8 +18,10 @@ from talos_stacks.deployed.pending import PendingChanges
 from talos_stacks.deployed.state import DeployedState
 from talos_stacks.lifecycle.rotation.spec import CA_KINDS
 
-_ABOUT = """Rotate a CA of a running cluster. This increments `secrets.rotations` in the stack file and runs
-`up`, which shows the plan and asks for confirmation. You can also edit the counter yourself.
+_ABOUT = """Revoke all talosconfigs or all kubeconfigs that a cluster's CA has signed, by rotating that CA. Nothing
+reboots. The command shows the plan and asks for confirmation.
+
+It increments `secrets.rotations` in the stack file and runs `up`. You can also edit the counter yourself.
 
 The new CA is saved in the state before any node sees it. All nodes then trust both CAs, switch to the
 new one, and drop the old one. Each phase is verified on all nodes before the next. Nothing reboots.
@@ -34,9 +36,7 @@ _EPILOG = """examples:
 
 def add(parsers: Parsers) -> None:
     """Register the command."""
-    parser = add_command(
-        parsers, "rotate-ca", run, summary="rotate the Talos or Kubernetes CA", about=_ABOUT, epilog=_EPILOG
-    )
+    parser = add_command(parsers, "rotate-ca", run, about=_ABOUT, epilog=_EPILOG)
     parser.add_argument("ca", choices=CA_KINDS, help="the CA to rotate")
     add_stack_option(parser, SINGLE_STACK)
     add_yes_option(parser)

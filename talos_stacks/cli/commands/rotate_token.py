@@ -7,9 +7,10 @@ from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_sta
 from talos_stacks.cli.output.confirm import add_yes_option
 from talos_stacks.lifecycle.rotation.spec import TOKEN
 
-_ABOUT = """Rotate the bootstrap token of a running cluster. This increments `secrets.rotations.token` in the stack
-file and runs `up`, which shows the plan and asks for confirmation. You can also edit the
-counter yourself.
+_ABOUT = """Revoke the bootstrap token of a running cluster, and give all nodes a new one. The command shows the plan
+and asks for confirmation.
+
+It increments `secrets.rotations.token` in the stack file and runs `up`. You can also edit the counter yourself.
 
 The new token's Secret is created, all nodes receive the token, and the old Secret is deleted. Kubelets
 restart, and pods keep running. After a failure or an interruption, resume with `talos-stacks up`."""
@@ -20,8 +21,7 @@ _EPILOG = """examples:
 
 def add(parsers: Parsers) -> None:
     """Register the command."""
-    summary = "rotate the bootstrap token"
-    parser = add_command(parsers, "rotate-token", run, summary=summary, about=_ABOUT, epilog=_EPILOG)
+    parser = add_command(parsers, "rotate-token", run, about=_ABOUT, epilog=_EPILOG)
     add_stack_option(parser, SINGLE_STACK)
     add_yes_option(parser)
 

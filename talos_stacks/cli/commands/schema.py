@@ -19,9 +19,7 @@ _EPILOG = """examples:
 
 def add(parsers: Parsers) -> None:
     """Register the command."""
-    parser = add_command(
-        parsers, "schema", run, summary="print the JSON schema of stack files", about=_ABOUT, epilog=_EPILOG
-    )
+    parser = add_command(parsers, "schema", run, about=_ABOUT, epilog=_EPILOG)
     parser.add_argument("--write", action="store_true", help=f"write the schema to {FILE} instead")
 
 

@@ -23,8 +23,7 @@ exit codes:
 
 def add(parsers: Parsers) -> None:
     """Register the command."""
-    summary = "list the stacks in the order of their rollout"
-    parser = add_command(parsers, "stacks", run, summary=summary, about=_ABOUT, epilog=_EPILOG)
+    parser = add_command(parsers, "stacks", run, about=_ABOUT, epilog=_EPILOG)
     parser.add_argument("--with-backup", action="store_true", help="list only the clusters that have `backup`")
     add_output_option(parser)
 

@@ -16,8 +16,8 @@ from talos_stacks.lifecycle.node.task_inputs import outage_fields
 from talos_stacks.lifecycle.node.wipe import Wipe, plan_wipe, wipe
 from talos_stacks.lifecycle.node.wipe_plan import WipePlan
 
-_ABOUT = """Wipe data disks on a running node. The system disk is not touched; use `talos-stacks reset` for that.
-All data on the named disks is lost.
+_ABOUT = """Wipe data disks on a running node. All data on the named disks is lost, and the node reboots. The system
+disk is not touched; use `talos-stacks reset` for that.
 
 The node is drained within its PodDisruptionBudgets, and the disks are wiped while it reboots. A control
 plane reboots only if etcd keeps quorum without it. The node is uncordoned once it is healthy again.
@@ -30,9 +30,7 @@ _EPILOG = """examples:
 
 def add(parsers: Parsers) -> None:
     """Register the command."""
-    parser = add_command(
-        parsers, "wipe", run, summary="wipe data disks on a running node", about=_ABOUT, epilog=_EPILOG
-    )
+    parser = add_command(parsers, "wipe", run, about=_ABOUT, epilog=_EPILOG)
     parser.add_argument("node", metavar="NODE", help="the node's name in the stack file")
     parser.add_argument(
         "disks",

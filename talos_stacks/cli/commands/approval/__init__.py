@@ -31,8 +31,7 @@ _EPILOG = """examples:
 
 def add(parsers: Parsers) -> None:
     """Register the command."""
-    summary = "name or fetch the plans to approve on GitHub"
-    parser = add_command(parsers, "approval", run, summary=summary, about=_ABOUT, epilog=_EPILOG)
+    parser = add_command(parsers, "approval", run, about=_ABOUT, epilog=_EPILOG)
     add_stack_option(parser)
     parser.add_argument("--fetch", metavar="ID", help="check the approval of these plans, and download them")
 

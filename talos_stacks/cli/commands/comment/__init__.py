@@ -32,9 +32,7 @@ _TOO_LONG = "**This text is too long to post, so none of it is shown here. Read 
 
 def add(parsers: Parsers) -> None:
     """Register the command."""
-    parser = add_command(
-        parsers, "comment", run, summary="post a comment on a merge request from CI", about=_ABOUT, epilog=_EPILOG
-    )
+    parser = add_command(parsers, "comment", run, about=_ABOUT, epilog=_EPILOG)
     parser.add_argument("file", metavar="FILE", help="the file with the text, or - for standard input")
     parser.add_argument("--issue", metavar="TITLE", help="write to the issue with this title instead")
 

@@ -15,9 +15,11 @@ from talos_stacks.cli.output.terminal import print_json, print_result
 from talos_stacks.cli.project.foundations import read_foundation
 from talos_stacks.cli.project.stackfile import StackFile
 
-_ABOUT = """List the billable resources that `up` creates, with their monthly list prices. The prices come from
-dated tables that ship with talos-stacks; so far these cover Scaleway Instances in fr-par-1. A price
-that is not in a table is shown as unknown (null in JSON), and the total names it.
+_ABOUT = """List the billable resources that `up` creates, with their monthly list prices. So far, there are prices
+only for Scaleway Instances in fr-par-1.
+
+The prices come from dated tables that ship with talos-stacks. A price that is not in a table is shown as unknown
+(null in JSON), and the total names it.
 
 The total excludes tax, usage-based charges such as traffic and object storage, and existing resources
 that the stack file references by id."""
@@ -28,7 +30,7 @@ _EPILOG = """examples:
 
 def add(parsers: Parsers) -> None:
     """Register the command."""
-    parser = add_command(parsers, "cost", run, summary="estimate a stack's monthly cost", about=_ABOUT, epilog=_EPILOG)
+    parser = add_command(parsers, "cost", run, about=_ABOUT, epilog=_EPILOG)
     add_stack_option(parser)
     add_output_option(parser)
 

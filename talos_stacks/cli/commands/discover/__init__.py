@@ -35,9 +35,11 @@ from talos_stacks.topology import TopologyError, load
 from talos_stacks.topology.node_ranges import mapping
 from talos_stacks.topology.role import ROLES
 
-_ABOUT = """Show the model, CPU, memory, architecture, firmware, TPM, disks and links of booted Talos machines. Only the
-given addresses and subnets are contacted, and no machine is changed. Machines in maintenance mode need no credentials.
-The stack's nodes are read with its credentials.
+_ABOUT = """Show the hardware of booted Talos machines, and with --write, add them to the stack file. Only the given
+addresses and subnets are contacted. No machine is changed, except that --boot powers servers on.
+
+The output has each machine's model, CPU, memory, architecture, firmware, TPM, disks and links. Machines in
+maintenance mode need no credentials. The stack's own nodes are read with the stack's credentials.
 
 --write adds the new machines to the stack file, and fills in the install disk, the volumes' disks and the interface
 where a node lacks them. It keeps your values and comments. If several disks are possible, it asks; without a terminal,
@@ -59,8 +61,7 @@ exit codes:
 
 def add(parsers: Parsers) -> None:
     """Register the command."""
-    summary = "read the hardware of booted machines into the stack file"
-    parser = add_command(parsers, "discover", run, summary=summary, about=_ABOUT, epilog=_EPILOG)
+    parser = add_command(parsers, "discover", run, about=_ABOUT, epilog=_EPILOG)
     parser.add_argument(
         "targets", metavar="ADDRESS", nargs="*", help="an IP address or a subnet (default: the stack's nodes)"
     )

@@ -54,9 +54,11 @@ _CHECKS = (
     check_workload,
 )
 """Functions that yield diagnoses. They run concurrently, and are reported in this order."""
-_ABOUT = """Check what an update needs besides the stack file: Pulumi, its language host and provider plugins, the
-virtual environment, the state backend, secrets, proxy variables, the Image Factory, the clock, and
-connectivity to bare-metal nodes. Nothing is changed. Use `check` to validate the stack file itself.
+_ABOUT = """Check the tools, the state backend, the secrets and the connections that an update needs. Nothing is
+changed. Use `check` to validate the stack file itself.
+
+The checks cover Pulumi, its language host and provider plugins, the virtual environment, the state backend, secrets,
+proxy variables, the Image Factory, the clock, and connectivity to bare-metal nodes.
 
 On bare metal, it compares the config of each machine in maintenance mode with its disks and links, as `up` does
 before it erases a disk. The dry run of that config has none of the stack's secrets. It logs in to each BMC, and checks
@@ -82,9 +84,7 @@ _MARKS = {"good": ("✓", "green"), "notice": ("!", "yellow"), "bad": ("✗", "r
 
 def add(parsers: Parsers) -> None:
     """Register the command."""
-    parser = add_command(
-        parsers, "doctor", run, summary="check tools, backend and connectivity", about=_ABOUT, epilog=_EPILOG
-    )
+    parser = add_command(parsers, "doctor", run, about=_ABOUT, epilog=_EPILOG)
     add_stack_option(parser, "PULUMI_STACK, or the project's only stack")
     add_output_option(parser)
 

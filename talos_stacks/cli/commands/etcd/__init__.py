@@ -19,11 +19,4 @@ _EPILOG = f"""examples:
 
 def add(parsers: Parsers) -> None:
     """Register the command and its subcommands."""
-    add_command_group(
-        parsers,
-        "etcd",
-        _COMMANDS,
-        summary="inspect, back up, defragment and restore etcd",
-        about=_ABOUT,
-        epilog=_EPILOG,
-    )
+    add_command_group(parsers, "etcd", _COMMANDS, about=_ABOUT, epilog=_EPILOG)

@@ -14,11 +14,13 @@ from talos_stacks.health.etcd_maintenance import EtcdReport
 from talos_stacks.health.members import NodeView
 from talos_stacks.health.polling import label
 
-_ABOUT = """Defragment the etcd members one at a time, the leader last. A member serves no requests meanwhile, so
-each starts only when etcd keeps quorum without it, and must be healthy again before the next starts.
-During a NOSPACE alarm, etcd rejects writes anyway, so members that are down are skipped instead.
+_ABOUT = """Reclaim the free space in etcd's database. The members are defragmented one at a time, the leader last,
+and each serves no requests meanwhile.
 
-Aborts if a member has a CORRUPT alarm. A NOSPACE alarm is only cleared with --disarm. After an
+A member starts only when etcd keeps quorum without it, and must be healthy again before the next one starts. During
+a NOSPACE alarm, etcd rejects writes anyway, so members that are down are skipped instead.
+
+The command stops if a member has a CORRUPT alarm. It clears a NOSPACE alarm only with --disarm. After an
 interruption, it is safe to run the same command again; it starts over."""
 _EPILOG = """examples:
   talos-stacks etcd defragment --stack prod

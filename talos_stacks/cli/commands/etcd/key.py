@@ -10,9 +10,11 @@ from talos_stacks.lifecycle.snapshots import keys
 from talos_stacks.lifecycle.snapshots.settings import IDENTITY
 from talos_stacks.project import is_simulated
 
-_ABOUT = f"""Create the age key that encrypts a stack's snapshots. Its private half, the identity, is stored
-encrypted in the stack file as the secret {IDENTITY}. Its public half, the recipient, is printed;
-add it to `backup.recipients` in the stack file. If the key exists, its recipient is printed again.
+_ABOUT = f"""Create the age key that encrypts a stack's snapshots, and print its public half, the recipient. Add that
+to `backup.recipients` in the stack file.
+
+The private half, the identity, is stored encrypted in the stack file as the secret {IDENTITY}. If the key
+exists, its recipient is printed again.
 
 --rotate replaces the recipient with a new one, and keeps the old identity for older snapshots.
 Consider a second recipient whose identity is stored elsewhere, in case the passphrase is lost."""

@@ -34,11 +34,13 @@ from talos_stacks.lifecycle.snapshots.settings import IDENTITY, storage_for
 from talos_stacks.lifecycle.snapshots.storage import SnapshotStorage
 from talos_stacks.topology import Node, Topology
 
-_ABOUT = """Replace all etcd data with a snapshot: after a permanent quorum loss, after a CORRUPT alarm, or with
---discard-current to go back in time. The snapshot is decrypted and verified, and every control plane is
-queried. Aborts without changes if one is unreachable, or if the snapshot is another cluster's. Use --lost
-for a node that will never return with its data. The current data is saved first, if the stack has a key
-for snapshots.
+_ABOUT = """Erase /var on the control plane nodes, including their local volumes, and replace all etcd data with a
+snapshot. Everything written to Kubernetes since the snapshot is lost.
+
+Use this after a permanent quorum loss, after a CORRUPT alarm, or with --discard-current to go back in time. The
+snapshot is decrypted and verified, and every control plane is queried. The command stops without changes if one is
+unreachable, or if the snapshot is another cluster's. Use --lost for a node that will never return with its data. The
+current data is saved first, if the stack has a key for snapshots.
 
 All control planes that have etcd data are then reset at once: each erases its whole EPHEMERAL partition
 and reboots with its machine config. That partition is /var, so local volumes on the control planes

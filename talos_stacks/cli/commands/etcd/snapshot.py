@@ -25,9 +25,12 @@ from talos_stacks.lifecycle.snapshots.settings import IDENTITY, check_own_recipi
 from talos_stacks.lifecycle.snapshots.storage import SnapshotStorage
 from talos_stacks.topology.settings import Backup
 
-_ABOUT = """Take a snapshot from a healthy voting member, trying the leader last. If the stream fails, the next
-member is tried. The snapshot is verified against its SHA-256 hash and encrypted to `backup.recipients`
-while it streams, so it is never on disk in plaintext. Any age tool can decrypt it.
+_ABOUT = """Save an encrypted snapshot of etcd in the place that `backup.to` names. It is encrypted to
+`backup.recipients`, and any age tool can decrypt it.
+
+The snapshot comes from a healthy voting member, and the leader is tried last. If the stream fails, the next member
+is tried. The snapshot is verified against its SHA-256 hash and encrypted while it streams, so it is never on disk in
+plaintext.
 
 It is saved in `backup.to`, named after the cluster and the time, and only appears there once it is
 complete. The Talos role os:etcd:backup is sufficient. A bucket's credentials come from the same

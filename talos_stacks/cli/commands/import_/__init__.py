@@ -5,9 +5,10 @@ from talos_stacks.cli.commands.import_.common import EXIT_CODES
 from talos_stacks.cli.options import Parsers, add_command_group
 
 _COMMANDS = (cluster, talosctl, talhelper, topf, tofu, pulumi)
-_ABOUT = """Create a stack from an existing Talos cluster: a stack file, patches for settings that have no key in
-it, and encrypted secrets. The new stack is then rendered and compared with the nodes' machine configs,
-and every difference is listed. Nothing is written without --out. No node is changed."""
+_ABOUT = """Create a stack from an existing Talos cluster. No node is changed, and nothing is written without --out.
+
+The stack has a stack file, patches for the settings that have no key in it, and encrypted secrets. The new stack is
+then rendered and compared with the nodes' machine configs, and every difference is listed."""
 _EPILOG = f"""examples:
   talos-stacks import cluster 10.0.0.11 --talosconfig talosconfig --stack prod --out .
   talos-stacks import talosctl configs/ --stack prod --out .
@@ -22,11 +23,4 @@ _EPILOG = f"""examples:
 
 def add(parsers: Parsers) -> None:
     """Register the command and its subcommands."""
-    add_command_group(
-        parsers,
-        "import",
-        _COMMANDS,
-        summary="create a stack from an existing Talos cluster",
-        about=_ABOUT,
-        epilog=_EPILOG,
-    )
+    add_command_group(parsers, "import", _COMMANDS, about=_ABOUT, epilog=_EPILOG)

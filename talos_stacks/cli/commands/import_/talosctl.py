@@ -24,10 +24,11 @@ from talos_stacks.machinery import ConfigError, Configuration
 from talos_stacks.migration.talos import machines_in
 from talos_stacks.migration.talos.files import settings_of
 
-_ABOUT = """Read a directory of machine configs, with its subdirectories. A config or a patch belongs to one
-node if it sets a hostname or a static address, or has the node's name. Any other config, such as
-controlplane.yaml or worker.yaml from `talosctl gen config`, applies to all nodes of its type. The
-report names each Talos file that is not used.
+_ABOUT = """Create a stack from a directory of machine configs, including its subdirectories. The report names each
+Talos file that is not used.
+
+A config or a patch belongs to one node if it sets a hostname or a static address, or has the node's name. Any other
+config, such as controlplane.yaml or worker.yaml from `talosctl gen config`, applies to all nodes of its type.
 
 If the files do not name every node and its address, add them with --control-plane and --worker."""
 _EPILOG = f"""examples:

@@ -15,6 +15,4 @@ _EPILOG = """examples:
 
 def add(parsers: Parsers) -> None:
     """Register the command and its subcommands."""
-    add_command_group(
-        parsers, "kubeadm", _COMMANDS, summary="migrate a kubeadm cluster to Talos", about=_ABOUT, epilog=_EPILOG
-    )
+    add_command_group(parsers, "kubeadm", _COMMANDS, about=_ABOUT, epilog=_EPILOG)

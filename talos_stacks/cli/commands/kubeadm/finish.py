@@ -29,8 +29,8 @@ from talos_stacks.migration.kubeadm.leftovers import ADMINISTRATORS
 from talos_stacks.migration.secrets_source import BOOTSTRAP_TOKEN_KEY, MACHINE_SECRETS_KEY
 
 _EXIT_FINDINGS = 2
-_ABOUT = """List the remaining steps after all nodes of a kubeadm cluster run Talos, in order and each with its fix.
-Without --yes, nothing is changed.
+_ABOUT = """With --yes, delete kubeadm's unused objects and replace its bootstrap token, once all nodes run Talos.
+Without --yes, nothing is changed: the command lists the remaining steps in order, each with its fix.
 
 With --yes, the command:
   1. replaces kubeadm's bootstrap token in one `pulumi up`, which starts only if the stack has no other

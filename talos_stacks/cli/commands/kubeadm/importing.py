@@ -20,10 +20,11 @@ from talos_stacks.machinery.secrets import KEY_WITHOUT_CERTIFICATE, write_secret
 from talos_stacks.migration.kubeadm.pki import CAS, CREATE_TOKEN, FILES, import_pki
 from talos_stacks.migration.secrets_source import MACHINE_SECRETS_KEY, pki_files
 
-_ABOUT = f"""Validate the CAs and keys of a kubeadm cluster, and create a stack's machine secrets from them. They
-are stored encrypted in the stack file as the secret {MACHINE_SECRETS_KEY}. The first `talos-stacks up` copies them
-into the state; after that, you can remove the secret. Repeating an import changes nothing, and
-different machine secrets are never overwritten. No key is printed.
+_ABOUT = f"""Validate the CAs and keys of a kubeadm cluster, and store them encrypted in the stack file as the secret
+{MACHINE_SECRETS_KEY}. No key is printed.
+
+The first `talos-stacks up` copies these machine secrets into the state; after that, you can remove the secret.
+Repeating an import changes nothing, and different machine secrets are never overwritten.
 
 DIR is a copy of a control plane's /etc/kubernetes/pki. These files are read:
 {", ".join(FILES)}.

@@ -24,7 +24,9 @@ from talos_stacks.topology.platforms import PLATFORMS
 
 _EXIT_FINDINGS = 2
 _ABOUT = """Convert a kubeadm cluster's configuration to a stack file and patches, so that Talos nodes can join it.
-The cluster is not changed. These are read from files, directories or the API:
+The cluster is not changed.
+
+The command reads the following from files, directories or the API:
 
   - ClusterConfiguration (v1beta3, v1beta4), KubeletConfiguration, KubeProxyConfiguration, the Corefile
   - the static pods in /etc/kubernetes/manifests; manual edits are detected and carried over

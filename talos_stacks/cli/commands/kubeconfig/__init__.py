@@ -29,9 +29,7 @@ _EPILOG = """examples:
 
 def add(parsers: Parsers) -> None:
     """Register the command."""
-    parser = add_command(
-        parsers, "kubeconfig", run, summary="add the cluster to your kubeconfig", about=_ABOUT, epilog=_EPILOG
-    )
+    parser = add_command(parsers, "kubeconfig", run, about=_ABOUT, epilog=_EPILOG)
     add_stack_option(parser, SINGLE_STACK)
     parser.add_argument(
         "--out",

@@ -26,15 +26,7 @@ examples:
 
 def add(parsers: Parsers) -> None:
     """Register the command."""
-    parser = add_command(
-        parsers,
-        "login",
-        run,
-        summary="get a talosconfig through single sign-on",
-        about=_ABOUT,
-        epilog=_EPILOG,
-        with_project=False,
-    )
+    parser = add_command(parsers, "login", run, about=_ABOUT, epilog=_EPILOG, with_project=False)
     parser.add_argument(
         "--role", choices=TALOS_ROLES, help="the Talos role (default: the first of these that you may have)"
     )

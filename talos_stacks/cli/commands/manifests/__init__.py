@@ -12,6 +12,4 @@ _EPILOG = """examples:
 
 def add(parsers: Parsers) -> None:
     """Register the command and its subcommands."""
-    add_command_group(
-        parsers, "manifests", _COMMANDS, summary="render a stack's Helm charts", about=_ABOUT, epilog=_EPILOG
-    )
+    add_command_group(parsers, "manifests", _COMMANDS, about=_ABOUT, epilog=_EPILOG)

@@ -33,11 +33,11 @@ from talos_stacks.project import is_project
 from talos_stacks.topology import Topology
 from talos_stacks.topology.platforms import PLATFORMS
 
-_SUMMARY = "create a project or add a stack"
-_ABOUT = """Create a project folder with everything that Pulumi needs to run a cluster, and its first stack file. In an
-existing project, add another stack file. Prompts for the values that --set does not give, and validates the stack
-before writing anything. On bare metal, it offers to read the disks and interfaces from the booted machines.
-"""
+_ABOUT = """Create a project folder with everything that Pulumi needs to run a cluster, and its first stack file. In
+an existing project, add another stack file. The command asks for the values that --set does not give.
+
+It validates the stack before it writes anything. On bare metal, it offers to read the disks and interfaces from the
+booted machines."""
 _EPILOG = """examples:
   talos-stacks new homelab
   talos-stacks new homelab --platform proxmox
@@ -54,7 +54,7 @@ exit codes:
 
 def add(parsers: Parsers) -> None:
     """Register the command."""
-    parser = add_command(parsers, "new", run, summary=_SUMMARY, about=_ABOUT, epilog=_EPILOG)
+    parser = add_command(parsers, "new", run, about=_ABOUT, epilog=_EPILOG)
     parser.add_argument("folder", type=Path, metavar="DIR", help="the project folder")
     parser.add_argument(
         "--set",

@@ -21,17 +21,19 @@ from talos_stacks.cli.output.terminal import print_json, print_result
 from talos_stacks.cli.output.wrapping import wrap
 
 _FORMATTERS = {"text": text.lines, "markdown": markdown.lines}
-_ABOUT = """Run `pulumi preview` and summarize it in rollout order: which nodes get a new Talos or Kubernetes version,
-which join or leave, and which machine config values change, each with its file, line and effect on a
-running node. Pulumi's errors, warnings and notes are included. Secrets are hidden as in `diff`. This needs
-the Pulumi state and its passphrase or key.
+_ABOUT = """Show what the next `up` will do, in the order of its rollout, without changing a node. This needs the
+Pulumi state and its passphrase or key.
+
+The command runs `pulumi preview` and summarizes it. It shows which nodes get a new Talos or Kubernetes version, and
+which join or leave. Each machine config value that changes is listed with its file, its line and its effect on a
+running node. Pulumi's errors, warnings and notes are included. Secrets are hidden as in `diff`.
 
 --refresh also reports drift. The next `up` reverts changed versions, reset nodes and changed Kubernetes
 objects. A manually edited machine config is reverted by `up --refresh`, or when the files change it.
 Unreachable nodes are listed.
 
-With --refresh, or if the update applies the stack's manifests, a control plane is asked which manifests
-Argo CD, Flux or Helm has taken over. A note names each.
+With --refresh, or if the update applies the stack's manifests, the command asks a control plane node which manifests
+Argo CD, Flux or Helm has taken over. It prints a note for each of them.
 
 --all previews every stack of the project concurrently, and states each change once, with the stacks that
 get it. A stack that cannot be read is listed with the reason.
@@ -51,9 +53,7 @@ exit codes:
 
 def add(parsers: Parsers) -> None:
     """Register the command."""
-    parser = add_command(
-        parsers, "preview", run, summary="summarize what the next `up` will do", about=_ABOUT, epilog=_EPILOG
-    )
+    parser = add_command(parsers, "preview", run, about=_ABOUT, epilog=_EPILOG)
     add_stack_option(parser, SINGLE_STACK)
     add_all_option(parser, "preview all stacks of the project")
     parser.add_argument("--refresh", action="store_true", help="query the nodes and the platform for drift")

@@ -13,7 +13,6 @@ from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_sta
 from talos_stacks.cli.output.confirm import add_yes_option, confirm
 from talos_stacks.cli.output.terminal import print_result
 
-_SUMMARY = "move a stack to the next contract"
 _ABOUT = """Raise versions.contract by one minor version. This changes the stack file and your patches, and needs no
 state and no network. Commit the result, and roll it out with `up`.
 
@@ -38,7 +37,7 @@ _NOT_PROVEN = 2
 
 def add(parsers: Parsers) -> None:
     """Register the command."""
-    parser = add_command(parsers, "raise-contract", run, summary=_SUMMARY, about=_ABOUT, epilog=_EPILOG)
+    parser = add_command(parsers, "raise-contract", run, about=_ABOUT, epilog=_EPILOG)
     add_stack_option(parser, SINGLE_STACK)
     parser.add_argument(
         "--to", metavar="CONTRACT", help="the next contract, such as v1.14; a stack that has it already keeps it"

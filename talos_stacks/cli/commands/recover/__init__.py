@@ -29,8 +29,7 @@ _EPILOG = """examples:
 
 def add(parsers: Parsers) -> None:
     """Register the command."""
-    summary = "unlock, restore or rebuild the state"
-    parser = add_command(parsers, "recover", run, summary=summary, about=_ABOUT, epilog=_EPILOG)
+    parser = add_command(parsers, "recover", run, about=_ABOUT, epilog=_EPILOG)
     add_stack_option(parser, SINGLE_STACK)
     recover.add_options(parser)
     parser.add_argument(

@@ -22,9 +22,10 @@ from talos_stacks.cli.options import (
 )
 from talos_stacks.project import stack_names
 
-_ABOUT = """Query all nodes, etcd and the Kubernetes API concurrently, and show their current state. Only the last
-applied machine configs come from the Pulumi state. A node that does not respond within three seconds is
-reported as unknown, never as gone.
+_ABOUT = """Show the current state of all nodes, etcd and the Kubernetes API, and what is wrong with them. Nothing is
+changed. A node that does not respond within three seconds is reported as unknown, never as gone.
+
+All of them are queried concurrently. Only the last applied machine configs come from the Pulumi state.
 
 columns:
   VERSION, SCHEMATIC  the running Talos version and image schematic
@@ -70,9 +71,7 @@ exit codes:
 
 def add(parsers: Parsers) -> None:
     """Register the command."""
-    parser = add_command(
-        parsers, "status", run, summary="show node, etcd and Kubernetes health", about=_ABOUT, epilog=_EPILOG
-    )
+    parser = add_command(parsers, "status", run, about=_ABOUT, epilog=_EPILOG)
     add_stack_option(parser, SINGLE_STACK)
     add_all_option(parser, "show one row for each stack of the project")
     add_talosconfig_option(parser)

@@ -16,9 +16,11 @@ from talos_stacks.cli.output.terminal import print_result
 from talos_stacks.findings import FindingsError
 from talos_stacks.topology.stackfile import StackFileError
 
-_ABOUT = """Overwrite the stack files and patches with the result of merging a pull request into HEAD. A CI job
-runs this in a fresh checkout of the target branch, before a preview with credentials. It needs Git 2.38.
-The files that a stack extends are taken too, and each stack is judged by its merged settings.
+_ABOUT = """Overwrite the stack files and patches with the result of merging a pull request into HEAD. A CI job runs
+this in a fresh checkout of the target branch, before a preview with credentials.
+
+The command needs Git 2.38. The files that a stack extends are taken too, and each stack is judged by its merged
+settings.
 
 The checkout stays as it is if the request changes something that needs review first, such as a secret
 or the platform's URL, or if one of its patches reads the platform's credential. A changed stack file
@@ -35,8 +37,7 @@ exit codes:
 
 def add(parsers: Parsers) -> None:
     """Register the command."""
-    summary = "overwrite stack files and patches with a pull request's, in CI"
-    parser = add_command(parsers, "take", run, summary=summary, about=_ABOUT, epilog=_EPILOG)
+    parser = add_command(parsers, "take", run, about=_ABOUT, epilog=_EPILOG)
     parser.add_argument("request", metavar="REQUEST", help="the request's commit, or a .tar.gz to take without merging")
     parser.add_argument("--comment-for", metavar="STACK", help="print a rejection as the preview comment of this stack")
     add_yes_option(parser)

@@ -34,14 +34,17 @@ _REJECTED = {
     **dict.fromkeys(("--dry-run", "--preview-only"), "run `talos-stacks preview`"),
     "--show-secrets": "the log file must not contain secrets",
 }
-_ABOUT = """Create or update a stack. This shows which nodes are created, removed, upgraded or rebooted, asks once,
-and then shows each node's step and what it waits for. Pulumi's output goes to a log file.
+_ABOUT = """Create or update a stack. A change can erase machines and disks, and the plan lists those first. The
+command shows which nodes it will create, remove, upgrade or reboot, asks once, and then shows each node's progress.
+If it stops, run it again to resume.
+
+While the update runs, you see each node's step and what it waits for. Pulumi's output goes to a log file.
 
 The plan starts and ends with every machine and disk that the update erases. The update stops if it would
 erase anything else, or if a file has changed since the preview.
 
-It offers to create a missing stack, and recovers from an update that was killed on this machine. Ctrl-C
-stops the update; run the same command to resume. To undo a failed update, revert the files and run it.
+The command offers to create a missing stack, and recovers from an update that was killed on this machine. Ctrl-C
+stops the update; run the same command to resume. To undo a failed update, revert the files and run `up` again.
 
 --all shows the plans of all stacks, asks once, and updates one stack at a time. A stack changes only while
 its foundation and the stacks in its `rollout.after` are up to date and healthy. The first failure stops
@@ -61,7 +64,7 @@ exit codes:
 
 def add(parsers: Parsers) -> None:
     """Register the command."""
-    parser = add_command(parsers, "up", run, summary="create or update a stack", about=_ABOUT, epilog=_EPILOG)
+    parser = add_command(parsers, "up", run, about=_ABOUT, epilog=_EPILOG)
     add_stack_option(parser, SINGLE_STACK)
     add_all_option(parser, "update all stacks of the project, in their order")
     parser.add_argument(

@@ -21,14 +21,16 @@ from talos_stacks.cli.output.terminal import print_progress, print_result, warn
 from talos_stacks.cli.project.workflows import unguarded_workflows
 from talos_stacks.project.install_packages import HASHES
 
-_SUMMARY = "update a project to the installed release"
-_ABOUT = """Update a project to the installed release of talos-stacks: the pins in requirements.txt, the Makefile and
-stacks.mk, the provider launcher, __main__.py, Pulumi.yaml, pipelines/, renovate.json, docs/ and .venv. Unmodified
-copies of built-in patches are deleted, because the package has them.
+_ABOUT = """Update a project's own files to the installed release of talos-stacks. The command shows the diff and
+asks first. It keeps the files that you changed, and touches neither stack files nor clusters.
 
-Prints the diff and the effect on each node's machine config, then asks for confirmation. Files that you changed are
-kept, and their new versions go to out/talos-stacks-update/. Stack files and clusters are not touched. If the update
-is interrupted, the project still works; run the command again to finish."""
+It updates the pins in requirements.txt, the Makefile and stacks.mk, the provider launcher, __main__.py, Pulumi.yaml,
+pipelines/, renovate.json, docs/ and .venv. Unmodified copies of built-in patches are deleted, because the package
+has them.
+
+Before it asks, the command also prints the effect on each node's machine config. The new versions of the files that
+you changed go to out/talos-stacks-update/. If the update is interrupted, the project still works; run the command
+again to finish."""
 _EPILOG = """examples:
   pipx install --force URL_OF_THE_NEW_WHEEL && talos-stacks update
   talos-stacks update --dry-run
@@ -43,7 +45,7 @@ _CONFLICT = 2
 
 def add(parsers: Parsers) -> None:
     """Register the command."""
-    parser = add_command(parsers, "update", run, summary=_SUMMARY, about=_ABOUT, epilog=_EPILOG)
+    parser = add_command(parsers, "update", run, about=_ABOUT, epilog=_EPILOG)
     parser.add_argument("--dry-run", action="store_true", help="print the changes and write nothing")
     add_yes_option(parser)
 
