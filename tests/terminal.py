@@ -73,6 +73,11 @@ def plain(text):
     return _ESCAPE_CODE.sub("", text).replace("\r", "\n")
 
 
+def final_text(text):
+    """Return what stays on the terminal: no escape codes, no frame of the progress table, and no overwritten line."""
+    return re.sub(r"(?m)^.*\r", "", _ESCAPE_CODE.sub("", _CLIPPED.sub("", text)))
+
+
 def layout_problems(text):
     """Return the lines that have a broken escape code, or that are too wide apart from a command or a path."""
     problems = [f"broken escape code: {line!r}" for line in plain(text).splitlines() if _REMNANT.search(line)]

@@ -39,6 +39,7 @@ def test_help_and_typing_errors_import_no_command(arguments):
     printed, _, modules = result.stdout.partition("MODULES")
     assert "talos-stacks --help" in printed + result.stderr or "COMMAND --help" in printed
     assert "talos_stacks.cli.main" in modules and "talos_stacks.cli.commands" not in modules
+    assert "talos_stacks.cli.options" not in modules
     assert SLOW.isdisjoint(modules.split())
 
 

@@ -4,7 +4,7 @@ import sys
 
 import pytest
 
-from tests.terminal import layout_problems, on_terminal
+from tests.terminal import final_text, layout_problems, on_terminal
 
 PROSE = "word " * 17
 
@@ -30,6 +30,10 @@ def test_problem_is_found(text):
 )
 def test_commands_paths_and_redrawn_lines_are_accepted(text):
     assert layout_problems(text) == []
+
+
+def test_erased_lines_are_not_in_the_final_text():
+    assert final_text("a\n\r\x1b[Kclock\r\x1b[K\x1b[?7lrow\n\x1b[?7h\r\x1b[1A\x1b[J\x1b[1mb\x1b[0m\n") == "a\nb\n"
 
 
 def test_both_streams_are_one_terminal():

@@ -13,10 +13,8 @@ from typing import Any, NoReturn
 
 from talos_stacks.cli.command_table import COMMAND_GROUPS, COMMANDS
 from talos_stacks.cli.errors import describe_error
-from talos_stacks.cli.options import selected_organization, stack_for_hints
 from talos_stacks.cli.output.terminal import colorize, print_result, print_verbatim
 from talos_stacks.cli.output.wrapping import wrap
-from talos_stacks.cli.project_release import check_project_release
 from talos_stacks.findings import nearest
 from talos_stacks.masking import masked_streams
 from talos_stacks.pulumi_cli.help_page import HelpParser, format_row, format_text
@@ -135,15 +133,24 @@ def main(arguments: Sequence[str] | None = None) -> int:
     with masked_streams(), ExitStack() as selection:  # the hints of an error need the stack too
         try:
             options = _parse_arguments(sys.argv[1:] if arguments is None else arguments)
-            selection.enter_context(use_organization(selected_organization(options)))
-            selection.enter_context(hints_for(stack_for_hints(options)))
-            check_project_release(options)
+            _select_stack(options, selection)
             code: int = options.run(options)
             return code
         except BrokenPipeError:  # the reader is gone, so the entry point exits silently
             raise
         except Exception as error:  # unexpected errors also get one line instead of a traceback
             return _report_error(error)
+
+
+def _select_stack(options: argparse.Namespace, selection: ExitStack) -> None:
+    """Check the project, and select the organization and the stack of the options until ``selection`` closes."""
+    # These modules take longer to import than all that the list of commands or a usage error needs.
+    from talos_stacks.cli.options import selected_organization, stack_for_hints
+    from talos_stacks.cli.project_release import check_project_release
+
+    selection.enter_context(use_organization(selected_organization(options)))
+    selection.enter_context(hints_for(stack_for_hints(options)))
+    check_project_release(options)
 
 
 def import_commands(arguments: Sequence[str]) -> Sequence[str]:

@@ -36,7 +36,6 @@ columns:
   CONFIGURATION       "applied" if the node runs the last applied config, "staged" until the next
                       reboot, "tried" in try mode, or "differs" after a change outside Pulumi;
                       `configState` in JSON
-  CERTIFICATE UNTIL   expiry of the Talos API certificate, which the node renews itself
 
 Below the table are the expiry dates of the CAs and stored credentials, any findings, and the changes
 that `up` still has to make. With an os:reader or os:operator talosconfig, machine configs and Kubernetes
