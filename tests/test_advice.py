@@ -10,7 +10,8 @@ from tools.docs.cli import CHECKOUT_MAKEFILE, PROJECT_MAKEFILES, make_targets
 
 TARGETS = "|".join(make_targets(CHECKOUT_MAKEFILE, *PROJECT_MAKEFILES))
 ADVICE = re.compile(
-    rf"(?:^|`|: |-- |  )make (?:{TARGETS})(?![\w-])|talos-stacks-(?:lab|pulumi)\b|\b(?:STACK|TARGET|FORCE)=(?!\)\S)"
+    rf"(?:^|`|: |-- |  )make (?:{TARGETS})(?![\w-])|(?<!#)talos-stacks-(?:lab|pulumi)\b"
+    r"|\b(?:STACK|TARGET|FORCE)=(?!\)\S)"
     r"|(?<!talos-stacks )\bpulumi (?:(?:up|preview) --(?!json)|login\b(?! s3)|config |refresh|state )"
     r"|\b(?:run|use|with) `pulumi "
 )
