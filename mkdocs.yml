@@ -96,12 +96,20 @@ nav:
           - reference/cli-migrate.md
           - reference/cli-project.md
           - reference/cli-pipeline.md
+          - reference/up.md
+          - reference/plain-pulumi.md
       - Platforms:
+          - reference/bare-metal.md
+          - reference/redfish.md
+          - reference/proxmox.md
           - reference/proxmox-checks.md
+          - reference/openstack.md
+          - reference/scaleway.md
       - Checks and errors:
           - reference/checks.md
           - reference/changes.md
       - Details by topic:
+          - reference/installation.md
           - reference/nodes.md
           - reference/moves.md
           - reference/upgrades.md

@@ -27,6 +27,32 @@ GATEWAY = "203.0.113.20"
 OUTSIDE = {"platform.gateway.address": GATEWAY, "firewall.talosApi": "198.51.100.7"}
 """The further answers of an OpenStack user outside the cloud."""
 
+_LAN = {
+    "controlplanes": "192.168.1.121 192.168.1.122 192.168.1.123",
+    "workers": "192.168.1.131",
+    "network.vip": "192.168.1.120",
+}
+GUIDES = {
+    "bare-metal": {"name": "office", **_LAN},
+    "proxmox": {"name": "home", **_LAN, "nodes.memory": "8192"},
+    "openstack": {
+        "name": "cloud",
+        "controlplanes": "10.20.0.11 10.20.0.12 10.20.0.13",
+        "workers": "10.20.0.21",
+        "platform.applicationCredential": "0d5c1f6be2a44d7c8f0f3c9a7b6e5d41",
+        "platform.externalNetwork": "5f0e7c52-3b1d-4d43-9c55-2f1d8c1e7a90",
+        **OUTSIDE,
+    },
+    "scaleway": {
+        "name": "paris",
+        "controlplanes": "172.16.20.11 172.16.20.12 172.16.20.13",
+        "workers": "172.16.20.21",
+        "apiServer.loadBalancers": "172.16.20.5",
+        "platform.gateway.ip": "9d3e5a72-1c48-4b6f-b0d9-e27a6c8f4513",
+    },
+}
+"""The answers with which each platform's guide differs from the ones above."""
+
 
 def arguments(platform: str, **overrides: str) -> list[str]:
     answers = {**MACHINES, **PLATFORMS[platform], **overrides}

@@ -18,8 +18,10 @@ import yaml
 from talos_stacks.cli.commands.new.files import project_files
 from talos_stacks.cli.commands.new.questions import all_keys, prompt
 from talos_stacks.cli.options import selected_stack
-from tests.cli.new_answers import DISK, GATEWAY, ID, PLATFORMS, arguments
+from tests.cli.new_answers import DISK, GATEWAY, GUIDES, ID, PLATFORMS, arguments
 from tests.cli.support import ROOT, Run
+from tests.docs.examples import guide_cluster
+from tests.docs.outputs import assert_documented
 from tests.pipelines.gitlab import commit, git
 from tests.topology.stacks import CLUSTER_KEY
 
@@ -47,6 +49,24 @@ def test_new_project_is_valid_and_prints_next_steps(platform: str, tmp_path: Pat
     ]
     assert os.access(project / "provider/pulumi-resource-talos-lifecycle", os.X_OK)
     assert {path.name for path in (project / "patches").rglob("*")} == {"README.md", "all", "controlplane", "worker"}
+
+
+@pytest.mark.parametrize(
+    ("platform", "new", "check"),
+    [
+        ("proxmox", "proxmox-new", "proxmox-check"),
+        ("openstack", "openstack-new", "openstack-check"),
+        ("scaleway", "scaleway-new", "scaleway-check"),
+    ],
+    ids=["proxmox", "openstack", "scaleway"],
+)
+def test_guide_shows_what_new_writes_and_prints(platform: str, new: str, check: str, run: Run) -> None:
+    name = GUIDES[platform]["name"]
+    assert_documented(new, run("new", name, *arguments(platform, **GUIDES[platform]))[1])
+    assert yaml.safe_load(Path(name, f"Pulumi.{name}.yaml").read_text())["config"][CLUSTER_KEY] == guide_cluster(
+        platform
+    )
+    assert_documented(check, run("check", "--project", name)[1])
 
 
 @pytest.mark.parametrize(

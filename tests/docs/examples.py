@@ -3,12 +3,22 @@
 import re
 from typing import Any
 
+import yaml
+
+from tests.docs.pages import blocks
+
 RECIPES = ("docs/how-to/patch-recipes.md", "docs/reference/recipes.md")
 """The pages that tests/machineconfig/test_recipes.py checks."""
 STACK_FILE = re.compile(r"# Pulumi\.(?P<stack>[\w-]+)\.yaml\n")
 EXCERPT = re.compile(r"# in (?P<key>talos-stacks:(?:cluster|foundation))\n")
 PATCH = re.compile(r"# (?P<path>patches/\S+)\n")
 OTHER_FILE = re.compile(r"# (?!Pulumi\.[\w-]+\.yaml|patches/)[\w./-]+\.ya?ml\b")
+
+
+def guide_cluster(platform: str) -> Any:
+    """Return the cluster that a platform's guide builds."""
+    (block,) = (it for it in blocks(f"docs/how-to/{platform}.md", "yaml") if STACK_FILE.match(it.text))
+    return yaml.safe_load(block.text)["config"]["talos-stacks:cluster"]
 
 
 def merge(base: Any, excerpt: Any) -> Any:

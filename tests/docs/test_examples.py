@@ -21,8 +21,12 @@ def examples(header):
 
 
 def stack_files(page: str) -> dict[str, str]:
-    """Return the text of the example stacks and of the page's own stack files, by stack name."""
-    own = ((STACK_FILE.match(block.text), block.text) for block in EXAMPLES if block.page == page)
+    """Return the text of the example stacks and of the page's own stack files, by stack name.
+
+    A reference page also has the stack files of the guide with the same file name.
+    """
+    pages = (page, page.replace("docs/reference/", "docs/how-to/"))
+    own = ((STACK_FILE.match(block.text), block.text) for block in EXAMPLES if block.page in pages)
     return {
         **{path.name.split(".")[1]: path.read_text() for path in ROOT.glob("Pulumi.*.yaml")},
         **{header["stack"]: text for header, text in own if header},

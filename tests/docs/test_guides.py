@@ -22,11 +22,10 @@ OTHER_COMMAND = re.compile(
 ALLOWED = {
     "README.md": {"make lab", "make lab-down", "make test"},
     "docs/how-to/ci.md": {"make setup"},
-    "docs/how-to/deploy.md": {"pulumi preview", "pulumi up", "pulumi cancel", "pulumi install"},
     "docs/how-to/import-talos-cluster.md": {"pulumi destroy", "pulumi stack"},
     "docs/how-to/troubleshooting.md": {"pulumi cancel"},
 }
-"""The quick start for a checkout, the installation in CI, plain Pulumi, another program of it, and warnings."""
+"""The quick start for a checkout, the installation in CI, another Pulumi program, and warnings."""
 MARKER = re.compile(r"\(extends:|tested with stack|<!--")
 COMMENT = re.compile(r"^ *<!--.*-->$", re.MULTILINE)
 

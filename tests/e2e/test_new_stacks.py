@@ -14,8 +14,9 @@ import pytest
 import yaml
 
 from talos_stacks.clients.talos import tls
-from tests.cli.new_answers import GATEWAY, OUTSIDE, PLATFORMS, arguments
-from tests.e2e.support.rehearsal import Rehearsal
+from tests.cli.new_answers import GATEWAY, GUIDES, OUTSIDE, PLATFORMS, arguments
+from tests.docs.outputs import assert_documented
+from tests.e2e.support.rehearsal import Rehearsal, next_patch
 from tests.waiting import eventually
 
 pytestmark = [pytest.mark.stack, pytest.mark.exhaustive]
@@ -29,12 +30,13 @@ NOT_IN_THE_LAB = ("rehearse", "pulumi login", "pulumi stack init", "pulumi confi
 @contextmanager
 def new_stack(folder: Path, platform: str, **answers: str) -> Iterator[tuple[Rehearsal, list[list[str]]]]:
     """Run `new`, start a lab for its stack, and yield the lab with the printed commands that remain."""
-    project = folder / "mine"
-    words = arguments(platform, controlplanes="10.20.0.111", **answers)
+    name = answers.get("name", "mine")
+    project = folder / name
+    words = arguments(platform, **{"controlplanes": "10.20.0.111", **answers})
     command = [sys.executable, "-m", "talos_stacks.cli", "new", str(project), *words]
     printed = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=True).stdout
-    steps = re.findall(r"^  talos-stacks (.+?) --stack mine", printed, re.MULTILINE)
-    lab = Rehearsal(folder / "lab", "mine", project)
+    steps = re.findall(rf"^  talos-stacks (.+?) --stack {name}", printed, re.MULTILINE)
+    lab = Rehearsal(folder / "lab", name, project)
     lab.start()
     try:
         yield lab, [shlex.split(step) for step in steps if not step.startswith(NOT_IN_THE_LAB)]
@@ -61,19 +63,34 @@ def open_ports(lab: Rehearsal) -> set[int]:
 
 
 @pytest.mark.parametrize(
-    ("platform", "answers", "is_outside"),
-    [("bare-metal", {}, False), ("proxmox", {}, False), ("openstack", OUTSIDE, True), ("scaleway", {}, True)],
+    ("platform", "is_outside", "plan", "summary", "status"),
+    [
+        ("bare-metal", False, "bare-metal-plan", "bare-metal-up", "bare-metal-status"),
+        ("proxmox", False, "proxmox-plan", "proxmox-up", "proxmox-status"),
+        ("openstack", True, "openstack-plan", "openstack-up", "openstack-status"),
+        ("scaleway", True, "scaleway-plan", "scaleway-up", None),
+    ],
     ids=["bare-metal", "proxmox", "openstack", "scaleway"],
 )
-def test_printed_steps_lead_to_a_working_cluster(
-    platform: str, answers: dict[str, str], is_outside: bool, tmp_path: Path
+def test_printed_steps_lead_to_the_cluster_in_the_guide(
+    platform: str, is_outside: bool, plan: str, summary: str, status: str | None, tmp_path: Path
 ) -> None:
-    with new_stack(tmp_path, platform, **answers) as (lab, steps):
+    with new_stack(tmp_path, platform, **GUIDES[platform]) as (lab, steps):
         assert steps == [["up"]]
-        lab.cli("up", "--yes")
-        assert [machine["joined"] for machine in lab.machines().values()] == [True, True]
-        assert lab.call(is_reachable, "10.20.0.111", 50000) is not is_outside
+        if platform == "bare-metal":
+            assert_documented("bare-metal-doctor", lab.cli_result("doctor").stdout)
+        output = lab.cli("up", "--yes")
+        assert_documented(plan, output)
+        assert_documented(summary, output)
+        assert [machine["joined"] for machine in lab.machines().values()] == [True] * 4
+        assert lab.call(is_reachable, lab.topology["nodes"][0]["address"], 50000) is not is_outside
         assert lab.journal("violation") == []
+        if status:  # On Scaleway, the gateway has closed its ports again, so `status` would reach no node.
+            assert_documented(status, lab.cli("status"))
+        if platform == "bare-metal":
+            lab.topology["versions"]["talos"] = next_patch(lab.topology["versions"]["talos"])
+            lab.write()
+            assert_documented("deploy-preview", lab.cli_result("preview").stdout)
 
 
 def test_scaleway_node_in_maintenance_mode_admits_no_stranger(tmp_path: Path) -> None:

@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.docs.outputs import assert_documented
 from tests.e2e.support.killing import kill_and_recover
 from tests.e2e.support.leaks import encodings, leaks, leftover_files
 from tests.e2e.support.rehearsal import CHECKOUT, LONGEST_RUN, Rehearsal
@@ -111,10 +112,11 @@ def test_discover_boots_servers_and_doctor_checks_their_bmcs(stack: Rehearsal) -
     assert stack.journal("bmc-action") == []
 
     stack.power(WORKER, "off")
-    stack.cli("discover", "--boot", "--write")
+    assert_documented("redfish-discover", stack.cli("discover", "--boot", "--write"))
     assert actions(stack, CONTROL_PLANE) == actions(stack, WORKER) == BOOT
     assert stack.machines_with("wiped", 0) == stack.machines_with("configuration", 0) == []
     stack.cli("check")
+    assert_documented("redfish-doctor", stack.cli_result("doctor").stdout)
 
 
 @pytest.mark.exhaustive

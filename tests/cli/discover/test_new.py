@@ -1,7 +1,12 @@
 """`talos-stacks new` takes the disks and interfaces from booted machines."""
 
+from dataclasses import replace
+
 from talos_stacks.topology import load
-from tests.cli.discover.support import NET, Keyboard, cluster_in, disk, inventory_in, machine
+from tests.cli.discover.support import NET, Keyboard, cluster_in, content, disk, inventory_in, machine
+from tests.cli.new_answers import GUIDES
+from tests.docs.examples import guide_cluster
+from tests.docs.outputs import assert_documented
 
 OPTIONS = ("--discover", f"{NET}.0/24", "--set", f"network.vip={NET}.5")
 
@@ -31,3 +36,25 @@ def test_without_a_terminal_an_open_choice_is_left_for_check(run, booted, tmp_pa
     assert code == 2 and "installDisk is left empty" in err
     assert "installDisk: # fill in" in (tmp_path / "office/Pulumi.office.yaml").read_text()
     assert run("check", "--project", "office")[0] != 0
+
+
+def in_the_office(octet, *disks, **values):
+    address = f"192.168.1.{octet}"
+    found = machine(octet, *disks, **values)
+    return replace(found, address=address, addresses={("eno1", f"{address}/24")}, routes={("", "192.168.1.1")})
+
+
+def test_guide_shows_what_new_asks_and_writes(run, booted, tmp_path, monkeypatch):
+    bus_path = "/pci0000:00/0000:00:17.0/ata1/host0/target0:0:0/0:0:0:0"
+    for number in (1, 2, 3):
+        empty = disk("sda", bus_path=bus_path, serial=f"S45PNA0M10000{number}")
+        used = disk("nvme0n1", size=2000 << 30, transport="nvme", serial=f"S64GNE0R10000{number}")
+        booted.append(in_the_office(120 + number, empty, used, contents=[content("/dev/nvme0n1", "xfs")]))
+    booted.append(in_the_office(131, disk("sda", serial="S4EWNX0R100004")))
+    answers = GUIDES["bare-metal"]
+    monkeypatch.setattr("sys.stdin", Keyboard("", answers["controlplanes"], "", "", "", answers["network.vip"], "2"))
+    code, _, err = run("new", "office", "--discover", "192.168.1.0/24")
+    assert code == 0, err
+    assert_documented("bare-metal-new", err)
+    assert cluster_in(tmp_path / "office/Pulumi.office.yaml") == guide_cluster("bare-metal")
+    assert_documented("bare-metal-check", run("check", "--project", "office")[1])

@@ -9,6 +9,7 @@ from typing import Any
 import httpx
 import pytest
 
+from talos_stacks.cli.commands.doctor import _format_results
 from talos_stacks.cli.commands.doctor.platforms import check_platform
 from talos_stacks.cli.commands.doctor.results import CheckTarget, Diagnosis
 from talos_stacks.cli.project.stackfile import StackFile
@@ -44,6 +45,11 @@ def problems(results: Sequence[Diagnosis], state: str = "bad") -> list[str]:
     """Return the messages in one state, without the fixed list of unchecked things. Every failure must have a fix."""
     assert all(result.hint for result in results if result.state == "bad")
     return [result.message for result in results if result.state == state and result.name != "not checked"]
+
+
+def printed(results: Sequence[Diagnosis]) -> str:
+    """Return the lines that `doctor` prints for these results."""
+    return "\n".join(_format_results(results))
 
 
 def deployed_state(cluster: Any, folder: Path) -> list[Any]:

@@ -5,8 +5,9 @@ import re
 
 import pytest
 
-from tests.cli.doctor_platforms.support import deployed_state, diagnose, problems
+from tests.cli.doctor_platforms.support import deployed_state, diagnose, printed, problems
 from tests.contract.openstack.recordings import load, response_of
+from tests.docs.outputs import assert_documented
 from tests.e2e.support.small import small_cluster
 
 PUBLIC, UNKNOWN = "68644713-51bd-4ea6-a6c4-2a857d9c210b", "8d1f3a50-7c46-4b0e-9d0e-0d6f5f0b7c13"
@@ -139,3 +140,7 @@ def test_quota_counts_only_what_the_stack_lacks(api, tmp_path):
     assert added(state) == []
     cluster["nodes"][1] |= {"flavor": "m1.xlarge", "volumes": {"data": {"size": 150}}}
     assert added(state) == ["4 cores", "8192 MiB of memory", "50 GiB of volumes"]
+
+
+def test_guide_shows_the_results_for_a_prepared_project(api):
+    assert_documented("openstack-doctor", printed(diagnose(api, with_new_network())))

@@ -5,9 +5,11 @@ import re
 import httpx
 import pytest
 
-from tests.cli.doctor_platforms.support import deployed_state, diagnose, problems
+from tests.cli.doctor_platforms.support import deployed_state, diagnose, printed, problems
 from tests.cli.support import ROOT
 from tests.components.platforms.sites import SECRETS
+from tests.docs.examples import guide_cluster
+from tests.docs.outputs import assert_documented
 from tests.e2e.support.small import small_cluster
 
 GIB = 2**30
@@ -203,3 +205,7 @@ def test_privileges_for_moving_the_cloud_init_drive_are_required(api, cluster):
     api.acl["/"] -= {"VM.Config.CDROM", "VM.Config.Cloudinit"}
     (problem,) = problems(diagnose(api, cluster))
     assert problem.startswith("the token lacks VM.Config.CDROM and VM.Config.Cloudinit on /vms/111")
+
+
+def test_guide_shows_the_results_for_its_cluster(api):
+    assert_documented("proxmox-doctor", printed(diagnose(api, guide_cluster("proxmox"))))

@@ -3,7 +3,9 @@
 import httpx
 import pytest
 
-from tests.cli.doctor_platforms.support import deployed_state, diagnose, problems
+from tests.cli.doctor_platforms.support import deployed_state, diagnose, printed, problems
+from tests.docs.examples import guide_cluster
+from tests.docs.outputs import assert_documented
 from tests.e2e.support.small import small_cluster
 
 DENIED = {"message": "insufficient permissions", "type": "permissions_denied"}
@@ -142,3 +144,8 @@ def test_foundation_needs_only_the_permissions_of_its_parts(api, cluster):
     foundation = {"name": "small", "network": {"subnet": "10.30.0.0/24"}}
     foundation |= {key: cluster["platform"][key] for key in ("project", "zone")}
     assert problems(diagnose(api, foundation, part="foundation")) == ["the key lacks IPAMFullAccess in the project"]
+
+
+def test_guide_shows_the_results_for_its_cluster(api):
+    api.types["DEV1-M"], api.denied = {"arch": "x86_64", "ncpus": 3, "ram": 2**32}, {"account", "iam"}
+    assert_documented("scaleway-doctor", printed(diagnose(api, guide_cluster("scaleway"))))

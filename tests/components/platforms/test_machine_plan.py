@@ -7,6 +7,7 @@ from tests.components.platforms import proxmox as support
 from tests.components.platforms.deployment import Deployment
 from tests.components.platforms.proxmox import CSI_DISK, VOLUMES, WORKER, cluster, worker_vm
 from tests.components.platforms.sites import Site
+from tests.docs.outputs import assert_documented
 from tests.reports import reported, request_report
 
 deployed = support.deployed
@@ -41,6 +42,7 @@ def test_only_a_changed_vm_is_read_and_shown_with_old_and_new_values(stack, prev
     removed = volume_at(stack, "scsi2")
     machines = preview(stack, cluster(cores=6, cpu="x86-64-v3", diskSize=640, volumes=LOGS))
     assert list(machines) == [WORKER]
+    assert_documented("proxmox-change", "\n".join(describe_change(machines[WORKER])))
     assert describe_change(machines[WORKER]) == [
         "VM 121 on pve: 3 -> 6 cores, 5000 MiB of memory",
         "cpu: x86-64-v2-AES -> x86-64-v3",
