@@ -88,8 +88,8 @@ def test_unfaithful_quote_is_detected_at_its_line(quoted: str):
 
 
 def test_failure_names_the_page_and_shows_the_output():
-    block = Block("docs/page.md", 7, "text", "cp-3 is down\n", stack=None, output="example")
-    with pytest.raises(AssertionError, match=r"(?s)docs/page\.md:7 .*cp-3 is down.*cp-2 +10\.0\.0\.12"):
+    block = Block("page.md", 7, "text", "cp-3 is down\n", stack=None, output="example")
+    with pytest.raises(AssertionError, match=r"(?s)page\.md:7 .*cp-3 is down.*cp-2 +10\.0\.0\.12"):
         assert_quotes(block, OUTPUT)
 
 
