@@ -7,6 +7,8 @@ from typing import Any
 
 SETTINGS_BYTES = 4 << 20
 """A file that a person writes, such as a stack file."""
+CONFIG_BYTES = 128 << 10
+"""The variable with a stack's configuration. This is Linux's limit for one variable."""
 DATA_BYTES = 64 << 20
 """A file that a program writes, such as the hardware inventory or the source of an import."""
 DEPTH = 100

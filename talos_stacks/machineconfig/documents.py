@@ -32,6 +32,11 @@ class PatchDocument:
         """Whether the document is a mapping, as a strategic merge patch must be."""
         return isinstance(self.root.node, MappingNode)
 
+    @property
+    def lacks_kind(self) -> bool:
+        """Whether the document has an apiVersion, but no kind to say what its other keys mean."""
+        return not self.kind and self.root.get("apiVersion") is not None
+
     @cached_property
     def is_main(self) -> bool:
         """Whether the document patches the v1alpha1 ``machine`` and ``cluster`` sections."""

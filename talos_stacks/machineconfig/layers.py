@@ -22,8 +22,8 @@ ANY_ROLE_FOLDERS = ("all", "zone", "platform")
 _LAYERS = "all/, controlplane/, worker/, role/<role>/, zone/<zone>/, platform/<kind>/ or node/<name>/"
 _PATCH_NAME = re.compile(r"[0-9]{2}-[a-z0-9]+(?:-[a-z0-9]+)*\.yaml(?:\.j2)?")
 _PATCH_NAME_HINT = "name it NN-name.yaml or NN-name.yaml.j2, such as 20-network.yaml"
-_IGNORED = re.compile(r"\..*|__pycache__.*|.*~|#.*#", re.DOTALL)
-"""Hidden files, and the backups and autosave files of editors."""
+_IGNORED = re.compile(r"\..*|__pycache__.*|.*~|#.*#|(?i:Thumbs\.db|desktop\.ini|.*:Zone\.Identifier)", re.DOTALL)
+"""Hidden files, the backups and autosave files of editors, and the files that Windows and WSL leave in folders."""
 _MANIFEST_NAME = re.compile(r"[a-z0-9][a-z0-9-]*\.yaml(?:\.j2)?")
 _MANIFEST_NAME_HINT = "name it name.yaml or name.yaml.j2"
 _EARLIER_IMPORTED_PATCH = re.compile(r"(?:70-.+-without|71-.+-imported)\.yaml\.j2")

@@ -14,6 +14,7 @@ from talos_stacks.topology.key_tree import KeyTree, key_tree
 from talos_stacks.topology.misplaced_keys import find_misplaced, with_misplaced
 from talos_stacks.topology.node_ranges import NodeList, expand_nodes
 from talos_stacks.topology.parsing import parse, run_rules
+from talos_stacks.topology.pasted_text import warn_of_pasted_text
 from talos_stacks.topology.platforms import PLATFORMS, bare_metal
 from talos_stacks.topology.platforms.bare_metal.rules import check_vip_interface, check_volume_disks
 from talos_stacks.topology.rules import RULES
@@ -62,7 +63,7 @@ def _load(raw: object, *, is_complete: bool) -> Topology:
     misplaced = [key for key in find_misplaced(raw, cluster_keys(raw)) if not key.in_data]
     if errors or expanded.errors or misplaced or topology is None:
         raise TopologyError(with_misplaced(misplaced, (*expanded.errors, *_map_to_file(expanded, errors))))
-    topology._warnings = (*deprecated, *_map_to_file(expanded, warnings))
+    topology._warnings = (*deprecated, *warn_of_pasted_text(raw), *_map_to_file(expanded, warnings))
     topology._node_paths = tuple(expanded.file_path(("nodes", index)) for index in range(len(topology.nodes)))
     return topology.without_inactive_nodes()
 

@@ -81,7 +81,8 @@ def test_values_that_pulumi_misreads_show_their_lines(checkout: Path, run: Run) 
     assert code == 2
     assert out.splitlines() == [
         "lab: 2 findings",
-        '  Pulumi.lab.yaml:7: data.rack: 010 is read by Pulumi as 8; use 8, or "010" in quotes if it is a string',
+        "  Pulumi.lab.yaml:7: data.rack: 010 is read by Pulumi as 8; remove the leading zero: 10,"
+        ' or write "010" in quotes if it is a string',
         "  Pulumi.lab.yaml:7: data.since: 2024-01-02 is read by Pulumi as a date, and gains a time of day;"
         " put it in quotes",
     ]
@@ -96,7 +97,7 @@ def test_misread_value_is_reported_once(checkout: Path, run: Run) -> None:
     assert code == 2
     assert out.splitlines()[1:] == [
         f"  Pulumi.lab.yaml:{len(file.read_text().splitlines())}: rollout.timeout: 0600 is read by Pulumi as 384;"
-        ' use 384, or "0600" in quotes if it is a string'
+        ' remove the leading zero: 600, or write "0600" in quotes if it is a string'
     ]
 
 

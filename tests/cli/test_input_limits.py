@@ -3,6 +3,7 @@
 import json
 import os
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
@@ -85,3 +86,12 @@ def test_manual_states_every_limit():
     for name in filter(str.isupper, vars(limits)):
         value = getattr(limits, name)
         assert (f" {value >> 20} MiB" if name.endswith("BYTES") else f" {value:,} ") in page, name
+
+
+@pytest.mark.parametrize(("platform", "size", "code"), [("linux", 120, 0), ("linux", 128, 2), ("darwin", 128, 0)])
+def test_check_reports_a_configuration_that_pulumi_cannot_pass(platform, size, code, checkout, run, monkeypatch):
+    monkeypatch.setattr("talos_stacks.cli.commands.check.sys", SimpleNamespace(platform=platform))
+    file = checkout / "Pulumi.lab.yaml"
+    file.write_text(f"{file.read_text()}    data: {{ note: {'a' * size * 1024} }}\n")
+    result, out, err = run("check", "--stack", "lab")
+    assert result == code and ("which Linux limits to 128 KiB" in out + err) is (size == 128)

@@ -49,10 +49,17 @@ def test_value_is_parsed_as_pulumi_parses_it(tmp_path: Path, text: str, expected
 def test_value_that_pulumi_misreads_is_rejected_with_its_line(tmp_path: Path, text: str, number: str) -> None:
     with pytest.raises(CliError) as caught:
         value(tmp_path, text)
+    is_padded = text.lstrip("+-").isdecimal() and text.lstrip("+-").startswith("0")
+    fix = f"remove the leading zero: {int(text)}, or write" if is_padded else f"use {number}, or"
     assert str(caught.value) == (
-        f"Pulumi.a.yaml:5: x: {text} is read by Pulumi as {number};"
-        f' use {number}, or "{text}" in quotes if it is a string'
+        f'Pulumi.a.yaml:5: x: {text} is read by Pulumi as {number}; {fix} "{text}" in quotes if it is a string'
     )
+
+
+@pytest.mark.parametrize(("text", "fix"), [("{vlan: 020}", "leading zero: 20,"), ("{fileMode: 0644}", "use 420,")])
+def test_leading_zero_means_octal_only_in_a_file_mode(tmp_path, text, fix):
+    with pytest.raises(CliError, match=fix):
+        value(tmp_path, text)
 
 
 @pytest.mark.parametrize("text", ["2024-01-02", "2024-1-2", "2024-01-02T00:00:00Z", "2024-01-02 10:00:00"])

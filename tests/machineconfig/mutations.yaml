@@ -111,8 +111,8 @@
 - rule: read-differently
   versions: fields
   line: >-
-    patches/worker/70-x.yaml:5 (w1): machine.network.interfaces[0].vlans[0].vlanId: Talos reads 010 as 8; use 8,
-    or "010" for a string [read-differently]
+    patches/worker/70-x.yaml:5 (w1): machine.network.interfaces[0].vlans[0].vlanId: Talos reads 010 as 8; remove
+    the leading zero: 10, or write "010" for a string [read-differently]
   files:
     worker/70-x.yaml: |
       machine:

@@ -59,6 +59,9 @@ def test_built_in_patches_have_no_findings(tmp_path: Path) -> None:
         ("machine:\n\tenv: {}\n", "2 (cp1, w1): is not valid YAML: the line is indented with a tab"),
         ("- a\n", "1 (cp1, w1): is not a mapping"),
         ("apiVersion: v1alpha1\n", "1 (cp1, w1): has an apiVersion but no kind"),
+        ("machine: {}\n---\napiVersion: v1alpha1\nlabels: {a: b}\n", "3 (cp1, w1): has an apiVersion but no kind; add"),
+        ("apiVersion: v1alpha1\nkind:\nlabels: {a: b}\n", "1 (cp1, w1): has an apiVersion but no kind; add"),
+        ("apiVersion: v1alpha1\nmachine: {}\n", "1 (cp1, w1): has an apiVersion but no kind; remove apiVersion"),
         ("a: &x\n  b: *x\n", "1 (cp1, w1): is not valid YAML: the document is nested too deeply"),
     ],
 )

@@ -185,7 +185,18 @@ def test_numbers_and_booleans_render_as_yaml(tmp_path: Path) -> None:
     assert [patch.text for patch in rendered(stack(), "cp1", tmp_path)] == ["a: 4\nb: 1.5\nc: true\n"]
 
 
-@pytest.mark.parametrize("name", ["10-a.yaml~", "10-a.yaml.~1~", "#10-a.yaml#", ".10-a.yaml.swp"])
+@pytest.mark.parametrize(
+    "name",
+    [
+        "10-a.yaml~",
+        "10-a.yaml.~1~",
+        "#10-a.yaml#",
+        ".10-a.yaml.swp",
+        "Thumbs.db",
+        "Desktop.ini",
+        "10-a.yaml:Zone.Identifier",
+    ],
+)
 def test_editor_backup_is_ignored(tmp_path: Path, name: str) -> None:
     write(tmp_path, {f"all/{name}": "old: 1\n", name: "old: 1\n", "all/10-a.yaml": "machine: {}\n"})
     assert [patch.text for patch in rendered(stack(), "cp1", tmp_path)] == ["machine: {}\n"]

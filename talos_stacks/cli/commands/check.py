@@ -1,6 +1,7 @@
 """`talos-stacks check`: validate stacks without Pulumi, credentials or network access."""
 
 import argparse
+import sys
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -15,7 +16,9 @@ from talos_stacks.cli.options import (
     selected_stack_names,
 )
 from talos_stacks.cli.output.terminal import colorize, print_json, print_result, warn
+from talos_stacks.cli.output.wrapping import wrap
 from talos_stacks.cli.project.all_stacks import cross_stack_warnings, orphaned_patches, shared_findings
+from talos_stacks.cli.project.config_size import check_config_size
 from talos_stacks.cli.project.foundations import check_cluster_foundation, foundation_findings
 from talos_stacks.cli.project.keys import key_errors, key_warnings, missing_secrets
 from talos_stacks.cli.project.stack_order import check_stack_order
@@ -106,7 +109,7 @@ def run(options: argparse.Namespace) -> int:
         if project_findings or project_warnings:
             results.append(_StackResult("project", project_findings, warnings=project_warnings))
         for line in _format_results(results):
-            print_result(line)
+            print_result(wrap(line))
     return _EXIT_FINDINGS if project_findings or any(result.findings for result in results) else 0
 
 
@@ -182,6 +185,11 @@ def _finish_result(
     file: StackFile, plan: Plan | None, warnings: Iterable[Finding], findings: Iterable[Finding]
 ) -> _StackResult:
     """Print the warnings, and add line numbers to all findings."""
+    too_large = tuple(check_config_size(file))
+    if sys.platform == "linux":
+        findings = (*too_large, *findings)
+    else:  # The stack may work here, but it would fail in a pipeline.
+        warnings = (*too_large, *warnings)
     all_warnings = tuple(warnings)
     for warning in all_warnings:
         is_inherited = file.locate(warning).location.file != file.path.name

@@ -67,9 +67,14 @@ class NodePatches:
     _fields: dict[tuple[str, ...], list[tuple[PatchPart, Entry]]] = field(default_factory=dict, init=False, repr=False)
 
     @cached_property
-    def parts(self) -> tuple[PatchPart, ...]:
+    def all_parts(self) -> tuple[PatchPart, ...]:
         """Every document that can be parsed."""
         return tuple(part for patch in self.patches for part in _parts_of(patch))
+
+    @cached_property
+    def parts(self) -> tuple[PatchPart, ...]:
+        """The documents to check. One that lacks its kind would be mistaken for the v1alpha1 document."""
+        return tuple(part for part in self.all_parts if not part.document.lacks_kind)
 
     @property
     def v1alpha1_parts(self) -> Iterator[PatchPart]:

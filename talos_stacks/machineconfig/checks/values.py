@@ -22,10 +22,12 @@ def check_misread_values(node_patches: NodePatches) -> Iterator[Finding]:
     """Reject a value that Talos silently changes: leading zeros mean octal, trailing zeros drop, dates gain a time."""
     for part in node_patches.parts:
         for entry, decoded in _changed_values(part.patch.text, part.index):
-            message = f"{format_path(entry.path)}: Talos reads {part.format_value(entry)} as {decoded}"
-            yield node_patches.finding(
-                part, entry, message, f'use {decoded}, or "{part.format_value(entry)}" for a string'
-            )
+            written = part.format_value(entry)
+            message = f"{format_path(entry.path)}: Talos reads {written} as {decoded}"
+            hint = f'use {decoded}, or "{written}" for a string'
+            if entry.unpadded_number and written == entry.text:  # a hidden value must not appear in the hint
+                hint = f'remove the leading zero: {entry.unpadded_number}, or write "{written}" for a string'
+            yield node_patches.finding(part, entry, message, hint)
 
 
 def check_null_values(node_patches: NodePatches) -> Iterator[Finding]:

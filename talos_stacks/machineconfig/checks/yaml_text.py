@@ -76,13 +76,16 @@ def check_json_patch(node_patches: NodePatches) -> Iterator[Finding]:
 
 def check_kind_and_version(node_patches: NodePatches) -> Iterator[Finding]:
     """Reject a document that has only one of kind and apiVersion."""
-    for part in node_patches.parts:
+    for part in node_patches.all_parts:
         kind, version = part.document.root.get("kind"), part.document.root.get("apiVersion")
         if kind is not None and version is None:
             message = f"{part.title} has no apiVersion"
             yield node_patches.finding(part, kind, message, "add apiVersion: v1alpha1")
-        elif version is not None and kind is None:
-            yield node_patches.finding(part, version, "has an apiVersion but no kind", "add the document's kind")
+        elif part.document.lacks_kind:
+            hint = "add the document's kind"
+            if part.document.root.get("machine") or part.document.root.get("cluster"):
+                hint = "remove apiVersion, which a patch of machine or cluster does not have"
+            yield node_patches.finding(part, version, "has an apiVersion but no kind", hint)
 
 
 @lru_cache(maxsize=8192)

@@ -22,6 +22,8 @@ from talos_stacks.machinery.yaml.load import (
 
 PATCH = "$patch"
 """The key of a patch directive, as in ``$patch: delete``."""
+_PADDED_NUMBER = re.compile(r"([-+]?)0+([0-9]+)")
+_FILE_MODE = re.compile(r"(mode|permissions?|umask)$", re.IGNORECASE)
 _FOREIGN_TEXT = {
     r"^```": "``` is a Markdown code fence, which is not part of the YAML; delete its lines",
     r"^(<{7} |={7}$|>{7} )": "the line is a Git conflict marker; resolve the conflict, and delete its markers",
@@ -44,6 +46,14 @@ class Entry:
     def text(self) -> str:
         """The text of a scalar without quotes. Empty for a list or a map."""
         return str(self.node.value) if isinstance(self.node, ScalarNode) else ""
+
+    @property
+    def unpadded_number(self) -> str:
+        """The number that was meant by one with leading zeros, or else "". In a file mode, they do mean octal."""
+        padded = _PADDED_NUMBER.fullmatch(self.text)
+        if not padded or (self.path and _FILE_MODE.search(str(self.path[-1]))):
+            return ""
+        return padded[1] + padded[2]
 
     @property
     def is_empty(self) -> bool:

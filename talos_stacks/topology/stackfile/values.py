@@ -89,7 +89,7 @@ class Reader:
             self._report(loc, text, "is a number that Pulumi cannot store", "put it in quotes if it is a string")
         elif _AMBIGUOUS.fullmatch(text) or abs(decoded) > _MAX_EXACT_INTEGER:
             shown = str(_json_number(float(decoded) if abs(decoded) > _MAX_EXACT_INTEGER else decoded))
-            self._report(loc, text, f"is read by Pulumi as {shown}", _number_hint(loc, text, shown))
+            self._report(loc, text, f"is read by Pulumi as {shown}", _number_hint(loc, entry, shown))
         else:
             return _json_number(decoded)
         return text
@@ -141,10 +141,13 @@ def _format_key(key: str) -> str:
     return key if re.fullmatch(r"[\w.:/@-]{1,64}", key) else json.dumps(key[:64])
 
 
-def _number_hint(loc: Path, text: str, shown: str) -> str:
+def _number_hint(loc: Path, entry: Entry, shown: str) -> str:
+    text = entry.text
     if loc[:1] == ("versions",) and re.fullmatch(r"[0-9]+\.[0-9]+", text):
         patch = "" if loc[1:] == ("contract",) else ".0"
         return f"use the full version with a leading v, such as v{text}{patch}"
+    if decimal := entry.unpadded_number:
+        return f'remove the leading zero: {decimal}, or write "{text}" in quotes if it is a string'
     return f'use {shown}, or "{text}" in quotes if it is a string'
 
 

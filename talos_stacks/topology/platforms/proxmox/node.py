@@ -8,7 +8,8 @@ from pydantic import AfterValidator, Field
 from talos_stacks.findings import Path, did_you_mean
 from talos_stacks.topology.model import Model, reject
 from talos_stacks.topology.node import Node
-from talos_stacks.topology.types import Flag, Integer, Interface, Mac, Text, matching, text, typed
+from talos_stacks.topology.pasted_text import AsciiName, Bridge
+from talos_stacks.topology.types import Flag, Integer, Mac, matching, text, typed
 from talos_stacks.topology.volume import VolumeName
 
 # CPU types below x86-64-v2. Talos checks for that level at boot and halts without it.
@@ -110,7 +111,7 @@ class VmDisk(Model):
     """The disk's SCSI slot, which cannot change later. The system disk uses slot 0."""
     size: Annotated[Integer, Field(ge=1)] = Field(examples=[100])
     """The disk size in GiB. It can be increased later."""
-    datastore: Text | None = None
+    datastore: AsciiName | None = None
     """The datastore for the disk. Defaults to the node's `datastore`."""
     cache: CacheMode | None = None
     """The disk's cache mode. Defaults to the node's `diskCache`."""
@@ -128,7 +129,7 @@ class DataDisk(VmDisk):
 class NetworkDevice(Model):
     """An additional network device, after the primary one. Configure its addresses in `otherLinks`."""
 
-    bridge: Interface | None = Field(default=None, examples=["vmbr1"])
+    bridge: Bridge | None = Field(default=None, examples=["vmbr1"])
     """The bridge to attach the device to. Defaults to the node's `bridge`."""
     vlan: Vlan | None = None
     """The VLAN tag. By default, the device is untagged."""
@@ -178,7 +179,7 @@ class ProxmoxNode(Node):
     """The system disk size in GiB. Talos needs at least 10, or 5 with `ephemeral`. The disk can only grow."""
     vm_id: Annotated[Integer, Field(ge=100, le=999_999_999)] = Field(default_factory=_last_octet)
     """The VM ID, at least 100. Defaults to the last octet of the address that the node was created with."""
-    host: Text | None = None
+    host: AsciiName | None = None
     """The VM's Proxmox host. Defaults to `platform.host`. Changing it migrates the VM."""
     bios: Literal["ovmf", "seabios"] = "ovmf"
     """The firmware: ovmf (UEFI) or seabios (legacy BIOS). Changing it replaces the VM."""
@@ -195,9 +196,9 @@ class ProxmoxNode(Node):
     one."""
     network_devices: Annotated[tuple[NetworkDevice, ...], Field(max_length=31)] = ()
     """Additional network devices, which become eth1, eth2 and so on. They can be changed while the VM runs."""
-    datastore: Text | None = None
+    datastore: AsciiName | None = None
     """The datastore for the VM's disks. Defaults to `platform.datastore`."""
-    bridge: Interface | None = None
+    bridge: Bridge | None = None
     """The bridge for the primary network device. Defaults to `platform.bridge`."""
     vlan: Annotated[Integer, Field(ge=0, le=4094)] | None = None
     """The VLAN tag for the primary network device, or 0 for none. Defaults to `platform.vlan`."""

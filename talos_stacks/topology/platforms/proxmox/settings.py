@@ -8,6 +8,7 @@ from pydantic import AfterValidator, Field
 
 from talos_stacks.topology.model import reject
 from talos_stacks.topology.node import Node, Platform
+from talos_stacks.topology.pasted_text import AsciiName, Bridge
 from talos_stacks.topology.platforms.proxmox.node import (
     EPHEMERAL,
     CacheMode,
@@ -19,7 +20,7 @@ from talos_stacks.topology.platforms.proxmox.node import (
     VmDisk,
     serial_of,
 )
-from talos_stacks.topology.types import Flag, Https, Interface, Text, distinct, text, typed
+from talos_stacks.topology.types import Flag, Https, distinct, text, typed
 from talos_stacks.topology.volume import LocalVolume, SlottedDisk
 
 
@@ -62,19 +63,21 @@ class ProxmoxSettings(Platform):
     """The URL of the Proxmox VE API."""
     insecure: Flag = False
     """Skip TLS certificate verification for the Proxmox VE API."""
-    host: Text = Field(examples=["pve"])
+    host: AsciiName = Field(examples=["pve"])
     """The default Proxmox host. A node can override it. Changing it migrates the other VMs that are on the old one,
     unless that host is offline."""
-    datastore: Text = Field(examples=["local-lvm"])
+    datastore: AsciiName = Field(examples=["local-lvm"])
     """The datastore for the VM disks. A node can override it."""
-    image_datastore: Text = "local"
+    image_datastore: AsciiName = "local"
     """The datastore that boot images are downloaded to. It must allow the content type import."""
-    shared_datastores: Annotated[tuple[Text, ...], AfterValidator(distinct)] = Field(default=(), examples=[["nfs"]])
+    shared_datastores: Annotated[tuple[AsciiName, ...], AfterValidator(distinct)] = Field(
+        default=(), examples=[["nfs"]]
+    )
     """Which of the stack's datastores all hosts share, such as over NFS. An image on a shared datastore is
     downloaded only once."""
     image_format: ImageFormat = "qcow2"
     """The format of the boot images."""
-    bridge: Interface = "vmbr0"
+    bridge: Bridge = "vmbr0"
     """The bridge for each VM's primary network device. A node can override it."""
     vlan: Vlan | None = None
     """The VLAN tag for each VM's primary network device. By default, it is untagged. A node can override it."""

@@ -7,7 +7,8 @@ from pydantic import Field
 from talos_stacks.findings import Path
 from talos_stacks.topology.model import Model
 from talos_stacks.topology.node import Node
-from talos_stacks.topology.types import Integer, Text, matching, typed
+from talos_stacks.topology.pasted_text import AsciiName
+from talos_stacks.topology.types import Integer, matching, typed
 from talos_stacks.topology.volume import VolumeName
 
 _ID = r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}"
@@ -57,7 +58,7 @@ class Instance(Model):
 class ScalewayNode(Node):
     """A Scaleway Instance without a public address."""
 
-    type: Text = Field(examples=["PRO2-XXS"])
+    type: AsciiName = Field(examples=["PRO2-XXS"])
     """The Instance type. Talos needs 2 vCPUs and 2 GB of memory on a control plane node, and 1 GB on a worker."""
     root_volume: RootVolume | None = None
     """The volume that the Instance boots from. Defaults to `platform.rootVolume`."""

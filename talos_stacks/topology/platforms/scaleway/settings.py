@@ -9,9 +9,10 @@ from pydantic import Field
 
 from talos_stacks.topology.model import Model
 from talos_stacks.topology.node import Node, Platform, PortForwardMode
+from talos_stacks.topology.pasted_text import AsciiName
 from talos_stacks.topology.platforms.scaleway.node import BlockVolume, FilesystemVolume, Id, RootVolume, ScalewayNode
 from talos_stacks.topology.role import MachineType
-from talos_stacks.topology.types import Address, StackName, Text, matching, typed
+from talos_stacks.topology.types import Address, StackName, matching, typed
 from talos_stacks.topology.volume import LocalVolume, SizedDisk, Volume
 
 _ZONE = r"[a-z]{2}-[a-z]{3}-[1-9]"
@@ -44,7 +45,7 @@ class Gateway(Model):
     ip: Id | None = None
     """The ID of the public address, from `scw vpc-gw ip create`. Required to create a gateway, and not allowed with
     `platform.foundation` or `platform.privateNetwork`."""
-    type: Text = "VPC-GW-S"
+    type: AsciiName = "VPC-GW-S"
     """The Scaleway gateway type, if the stack creates the gateway."""
     id: Id | None = None
     """The ID of the existing gateway of `platform.privateNetwork`. Required for `talosApi.open: true`."""
@@ -101,7 +102,7 @@ class ScalewaySettings(Platform):
     """The public gateway of the private network."""
     talos_api: TalosApi = TalosApi()
     """Gateway port forwards for reaching the nodes from outside the private network. They are closed by default."""
-    load_balancer: Text | None = Field(default=None, examples=["LB-S"])
+    load_balancer: AsciiName | None = Field(default=None, examples=["LB-S"])
     """The type of private load balancer to create for the Kubernetes API, at the address in `apiServer.loadBalancers`.
     If omitted, none is created."""
     placement_groups: PlacementGroups = PlacementGroups()

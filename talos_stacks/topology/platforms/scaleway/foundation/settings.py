@@ -7,11 +7,12 @@ from typing import Annotated, ClassVar, Literal
 from pydantic import AfterValidator, Field
 
 from talos_stacks.topology.model import Model, reject
+from talos_stacks.topology.pasted_text import AsciiName
 from talos_stacks.topology.platforms.scaleway import PLATFORM
 from talos_stacks.topology.platforms.scaleway.node import Id
 from talos_stacks.topology.platforms.scaleway.settings import Bucket as BucketName
 from talos_stacks.topology.platforms.scaleway.settings import Zone, region_of
-from talos_stacks.topology.types import Address, Flag, Integer, Name, Network, Text, matching, typed
+from talos_stacks.topology.types import Address, Flag, Integer, Name, Network, matching, typed
 
 SECRETS = PLATFORM.secrets
 """The stack secrets that a foundation needs."""
@@ -64,7 +65,7 @@ class PublicGateway(Part):
     inside: Address | None = Field(default=None, examples=["172.16.20.2"])
     """The gateway's address in the private network, which becomes the nodes' default route. Omit it if an existing
     gateway is already attached to the network."""
-    type: Text = "VPC-GW-S"
+    type: AsciiName = "VPC-GW-S"
     """The Scaleway gateway type to create."""
 
 
@@ -102,7 +103,7 @@ class Database(Part):
 
     address: Address | None = None
     """A fixed address in the private network, which Scaleway's IPAM does not reserve. Omit it to get a free one."""
-    type: Text = "DB-DEV-S"
+    type: AsciiName = "DB-DEV-S"
     """The Scaleway node type of the database."""
     postgresql: Annotated[Integer, Field(ge=13)] = 16
     """The PostgreSQL major version."""
