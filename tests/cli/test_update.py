@@ -65,7 +65,9 @@ def append(path: Path, text: str) -> None:
 def test_unmodified_project_becomes_a_new_one(project: Path, update: Update, run: Run, tmp_path: Path) -> None:
     before = configs(project)
     code, out, _ = update("--yes")
-    assert code == 0 and "no machine config changes" in out and "left to you" not in out
+    assert code == 0 and "the patch files change no machine config" in out
+    (note,) = out.partition("left to you:\n")[2].partition("\nupdated to")[0].splitlines()
+    assert note.startswith("  follow the upgrade notes") and "`talos-stacks preview` shows every change" in out
     assert configs(project) == before
     run("new", str(tmp_path / "new"), "--empty")
     updated = read_files(project)
@@ -114,7 +116,7 @@ def test_patches_newer_than_the_project_are_enabled(stack: str, update: Update, 
     before = configs(project)
     code, out, _ = update("--yes")
     assert code == 0 and own_patches(project) == set()
-    assert "no machine config changes" in out and configs(project) == before
+    assert "the patch files change no machine config" in out and configs(project) == before
     assert os.access(project / "provider/pulumi-resource-talos-lifecycle", os.X_OK)
     assert "talos-lifecycle" in (project / "Pulumi.yaml").read_text()
 
@@ -164,7 +166,8 @@ def test_changed_and_deleted_files_are_left_alone(project: Path, update: Update)
     assert plan_update(project).is_empty and "\n  Makefile: runs pip with all variables" in update()[1]
 
 
-def test_lock_file_identifies_the_files_of_another_release(update: Update, run: Run, tmp_path: Path) -> None:
+def test_lock_file_identifies_the_files_of_another_release(update, run, tmp_path, monkeypatch):
+    monkeypatch.delenv("LAB_HOME", raising=False)
     project = tmp_path / "project"
     run("new", str(project), "--empty")
     write_files(project, {"Pulumi.lab.yaml": released_files("f5a527b9")["Pulumi.lab.yaml"]})
@@ -175,10 +178,18 @@ def test_lock_file_identifies_the_files_of_another_release(update: Update, run: 
     lock["files"] |= {name: digest(content) for name, content in earlier.items()}
     lock["pins"].append("dropped==1.0")
     lock["builtInPatches"]["controlplane/50-etcd.yaml.j2"] = "0"
+    lock["builtInPatches"]["all/26-time.yaml.j2"] = "0"
     lock["version"] = "0.0.9"
     (project / "talos-stacks.json").write_text(json.dumps(lock))
+    write_files(project, {".lab/lab/run.json": json.dumps({"pid": os.getpid()}).encode()})
     code, out, _ = update("--yes")
-    assert code == 0 and "no machine config changes" not in out and f"read what changed from 0.0.9 to {VERSION}" in out
+    assert "26-time.yaml.j2 has changed" not in out, "it renders to nothing for this stack"
+    assert "stop the lab of lab with `talos-stacks lab down --all`" in out and "upgrade-notes.md" in out
+    assert (
+        code == 0
+        and "the patch files change no machine config" not in out
+        and f"read what changed from 0.0.9 to {VERSION}" in out
+    )
     assert "the built-in patches/controlplane/50-etcd.yaml.j2 has changed; it applies to lab-controlplane-01" in out
     files = read_files(project)
     assert all(files[name] == content for name, content in release_files.project_files().items())

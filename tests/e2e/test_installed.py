@@ -101,7 +101,7 @@ def test_fresh_clone_installs_the_release_that_created_it(wheel: Path, tmp_path:
 
 def test_update_moves_an_old_project_to_the_wheel(wheel: Path, tmp_path: Path) -> None:
     project = old_project(tmp_path / "old")
-    assert "no machine config changes" in run(wheel, "talos-stacks", "update", "--yes", cwd=project)
+    assert "the patch files change no machine config" in run(wheel, "talos-stacks", "update", "--yes", cwd=project)
     assert not list(project.glob("patches/**/*.yaml*"))
     check = run(wheel, ".venv/bin/talos-stacks", "check", "--without-secrets", cwd=project)
     assert check.startswith("homelab: no findings")

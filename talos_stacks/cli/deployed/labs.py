@@ -32,7 +32,7 @@ def resume_command(stack: StackRef, project: Path | None, command: Sequence[str]
 
 def running_lab_hint(stack: StackRef) -> str:
     """Return a hint to append to an error about the state, or "" if no lab is running or this runs inside it."""
-    if is_inside_lab(stack) or not _is_lab_running(stack):
+    if is_inside_lab(stack) or not is_lab_running(stack):
         return ""
     return (
         f". A lab of {stack.name} is running with its own state; to use that, run this command in"
@@ -41,7 +41,7 @@ def running_lab_hint(stack: StackRef) -> str:
     )
 
 
-def _is_lab_running(stack: StackRef) -> bool:
+def is_lab_running(stack: StackRef) -> bool:
     """Return whether the process that the lab recorded in its folder is still running."""
     home = Path(os.environ.get("LAB_HOME") or stack.folder / ".lab")
     try:

@@ -12,6 +12,7 @@ from contextlib import AbstractContextManager
 from pathlib import Path
 
 from talos_stacks.findings import join_names, plural
+from talos_stacks.project.release import installed_release
 from talos_stacks.pulumi_cli import processes
 from talos_stacks.pulumi_cli.locks import hold
 from talos_stacks.pulumi_cli.tools import PULUMI, ensure_tool
@@ -121,6 +122,7 @@ def _create(run: Run, stack: StackFile, log: Log, snapshot: str, upcoming: Stack
     run.create()
     run.save(
         format=FORMAT,
+        release=installed_release(),
         stack=run.stack,
         root=str(stack.path.parent),
         upcoming=str(upcoming.path.parent) if upcoming else "",
@@ -265,8 +267,14 @@ def is_running(run: Run) -> bool:
 
 
 def version_error(run: Run) -> str:
-    """Return an error message if an incompatible version started the running lab, and "" otherwise."""
-    if not _has_simulator(run) or run.settings().get("format") == FORMAT:
+    """Return an error message if another version started the running lab, and "" otherwise.
+
+    The lab's providers stay at the release that started it, and would reject what a newer program sends them.
+    """
+    if not _has_simulator(run):
+        return ""
+    settings = run.settings()
+    if settings.get("format") == FORMAT and settings.get("release") == installed_release():
         return ""
     return (
         f"{run} was started by another version of talos-stacks; stop it with"

@@ -62,7 +62,11 @@ def spawn(tmp_path: Path) -> Iterator[Spawn]:
         yield start
 
 
-@pytest.mark.parametrize("settings", [{}, {"format": FORMAT + 1}], ids=["no format", "newer format"])
+@pytest.mark.parametrize(
+    "settings",
+    [{}, {"format": FORMAT + 1}, {"format": FORMAT}, {"format": FORMAT, "release": "0.3.0"}],
+    ids=["no format", "newer format", "no release", "older release"],
+)
 def test_every_command_names_lab_down_and_changes_nothing(
     run: Run, spawn: Spawn, capsys: pytest.CaptureFixture[str], settings: dict[str, int]
 ) -> None:

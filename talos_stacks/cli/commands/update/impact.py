@@ -11,7 +11,7 @@ from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.stackfile import StackFile, read
 from talos_stacks.findings import Finding, FindingsError, join_names
 from talos_stacks.machineconfig import Plan, PlanError
-from talos_stacks.machineconfig.layers import MANIFESTS, layer_folders
+from talos_stacks.machineconfig.layers import MANIFESTS
 from talos_stacks.machineconfig.model import project_path
 from talos_stacks.machineconfig.placeholder import placeholder_bundle
 from talos_stacks.machineconfig.plan import plan_from_sources
@@ -100,6 +100,8 @@ def _configs(stack: StackFile, plan: Plan | None) -> dict[str, ComparableConfig]
 def _built_in_changes(plan: Plan, sources: Sources, changed: Sequence[str]) -> Iterator[str]:
     topology = plan.topology
     manifests = [f"{MANIFESTS}/{folder}" for folder in topology.manifests.folders]
+    # The plan does not have the patches that render to nothing.
+    rendered = {name: {patch.source for patch in patches} for name, patches in plan.patches.items()}
     for source in changed:
         folder = source.rpartition("/")[0]
         if sources.is_replaced(source):
@@ -107,7 +109,7 @@ def _built_in_changes(plan: Plan, sources: Sources, changed: Sequence[str]) -> I
         nodes = [
             node.name
             for node in topology.nodes
-            if folder in layer_folders(topology, node) or (node.is_controlplane and folder in manifests)
+            if source in rendered.get(node.name, ()) or (node.is_controlplane and folder in manifests)
         ]
         if nodes:
             yield f"the built-in {project_path(source)} has changed; it applies to {join_names(nodes, limit=5)}"

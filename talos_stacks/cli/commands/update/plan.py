@@ -10,10 +10,13 @@ from talos_stacks.cli.commands.update.environment import EnvironmentAction, plan
 from talos_stacks.cli.commands.update.impact import UpdateImpact, assess
 from talos_stacks.cli.commands.update.managed_files import plan_managed_files
 from talos_stacks.cli.commands.update.patch_copies import plan_patch_copies
+from talos_stacks.cli.deployed.labs import is_lab_running
+from talos_stacks.cli.project.stack import StackRef
+from talos_stacks.findings import join_names
 from talos_stacks.machineconfig.built_in import DISABLED, changed_since
 from talos_stacks.machineconfig.model import project_path
 from talos_stacks.machineconfig.sources import Sources
-from talos_stacks.project import DATA, LOCK_FILE
+from talos_stacks.project import DATA, LOCK_FILE, stack_names
 from talos_stacks.project.lock import ProjectLock, digest, read_lock
 
 
@@ -52,7 +55,7 @@ def plan_update(project: Path) -> UpdatePlan:
     if conflicts:
         lock = converting = replace(lock, uses_built_in_patches=before.inherits)
         patches, impact = Changes(), assess(project, before, Sources(root, lock=lock), changed_built_ins)
-    notes = [*_version_notes(old_lock, lock), *managed.notes, *patches.notes]
+    notes = [*_version_notes(project, old_lock, lock), *managed.notes, *patches.notes]
     files = _in_safe_order(project, [*managed.files, *patches.files], converting, lock)
     environment = plan_environment(project, requirements_change=any(file.name == requirements.FILE for file in files))
     return UpdatePlan(lock.version, files, environment, notes, impact, conflicts)
@@ -81,7 +84,16 @@ def _in_safe_order(
     return [*early, *first, *filter(must_follow_lock, changes), *second]
 
 
-def _version_notes(old: ProjectLock | None, new: ProjectLock) -> list[str]:
-    if old is None or old.version == new.version:
+def _version_notes(project: Path, old: ProjectLock | None, new: ProjectLock) -> list[str]:
+    if old and old.version == new.version:
         return []
-    return [f"read what changed from {old.version} to {new.version}: {DATA / 'docs/reference/changelog.md'}"]
+    notes = [f"follow the upgrade notes up to {new.version}: {DATA / 'docs/reference/upgrade-notes.md'}"]
+    if old:
+        notes.append(f"read what changed from {old.version} to {new.version}: {DATA / 'docs/reference/changelog.md'}")
+    labs = [name for name in stack_names(project) if is_lab_running(StackRef(name, project / f"Pulumi.{name}.yaml"))]
+    if labs:
+        notes.append(
+            f"stop the lab of {join_names(labs)} with `talos-stacks lab down --all`,"
+            " because a release cannot use the labs of another"
+        )
+    return notes

@@ -64,7 +64,9 @@ def _impact_lines(impact: UpdateImpact) -> Iterator[str]:
     heading = "machine configs may change; compare them with the running nodes using `talos-stacks diff`:"
     yield from section(heading, impact.possible)
     if not (impact.differences or impact.possible or impact.conflicts):
-        yield f"\n{colorize('no machine config changes', 'green')}"
+        yield "\nthe patch files change no machine config"
+    # Both sides are rendered by this release, so a change in what it passes to the templates does not show here.
+    yield "a new release can also change machine configs in other ways; `talos-stacks preview` shows every change"
     yield from section("`talos-stacks check` reports these errors:", (*impact.errors, *impact.conflicts))
 
 
