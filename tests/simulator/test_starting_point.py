@@ -39,7 +39,7 @@ def test_lab_at_the_base_revision_is_reused(is_explicit: bool) -> None:
 def test_lab_with_other_files_is_kept_with_a_warning() -> None:
     assert steps(HEAD, ELSEWHERE) == steps(NO_GIT, ELSEWHERE) == ["change the running lab"]
     (warning,) = choose("trial", "edited", HEAD, ELSEWHERE, is_explicit=False).outcome.warnings
-    assert warning.endswith("talos-stacks rehearse --stack trial --from-rev HEAD")
+    assert warning.endswith("`talos-stacks rehearse --stack trial --from-rev HEAD`")
 
 
 def test_explicit_target_replaces_a_lab_with_other_files() -> None:

@@ -59,7 +59,7 @@ def _change_from(base: Base) -> Outcome:
 def _change_from_lab(stack: str, base: Base | NoBase, lab: RunningLab) -> Outcome:
     if isinstance(base, NoBase):
         return Outcome(Kind.CHANGE, "the running lab")
-    command = f"talos-stacks rehearse --stack {stack} --from-rev HEAD"
+    command = f"`talos-stacks rehearse --stack {stack} --from-rev HEAD`"
     if lab.files:
         warning = (
             f"The running lab is not at {base.name}, so only the difference from the lab's cluster is rehearsed."

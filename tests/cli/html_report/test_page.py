@@ -162,6 +162,11 @@ def test_failure_without_a_lab_still_gets_a_page(tmp_path: Path) -> None:
     assert "<pre>no disk; add one</pre>" in page and "<pre>To retry: talos-stacks rehearse --stack lab</pre>" in page
 
 
+def test_commands_in_findings_are_shown_as_code(tmp_path):
+    text = report_page(tmp_path, JOURNAL, change(TALOS, warnings=("run `a <b>` or `c`; a lone ` stays",)))
+    assert "<li>run <code>a &lt;b&gt;</code> or <code>c</code>; a lone ` stays</li>" in text
+
+
 def test_page_escapes_input_and_loads_nothing_external(tmp_path: Path) -> None:
     bad = '"><script>alert(1)</script>'
     entries = renamed([entry | {"fault": bad} for entry in JOURNAL], "lab", bad)

@@ -1,7 +1,9 @@
 """The content of the report, and its rendering."""
 
-from collections.abc import Mapping, Sequence
+import re
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
+from itertools import zip_longest
 from pathlib import Path
 from typing import Any
 
@@ -69,5 +71,13 @@ def html(page: Page) -> str:
         lstrip_blocks=True,
     )
     template = environment.get_template("page.html.j2")
-    text = template.render(page=page, timeline=Timeline(page.lanes), erasure_title=erasure_title(page.erasures))
+    text = template.render(
+        page=page, timeline=Timeline(page.lanes), erasure_title=erasure_title(page.erasures), split_code=_split_code
+    )
     return mask(text) + "\n"
+
+
+def _split_code(message: str) -> Iterable[tuple[str, str]]:
+    """Return each piece of prose with the code in backticks that follows it. A split secret could not be masked."""
+    parts = re.split(r"`([^`\n]+)`", mask(message))
+    return zip_longest(parts[::2], parts[1::2], fillvalue="")
