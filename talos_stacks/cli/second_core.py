@@ -5,10 +5,12 @@ import os
 import signal
 import sys
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager, suppress
+from contextlib import ExitStack, contextmanager, suppress
 from multiprocessing.connection import Connection
 from pathlib import Path
 from typing import TypeVar
+
+from talos_stacks import terminal_clock
 
 T = TypeVar("T")
 
@@ -20,6 +22,14 @@ def computing(function: Callable[[], T]) -> Iterator[Callable[[], T]]:
     If no fork is possible, or the fork fails in any way, the function runs in this process when its result is needed.
     So it raises its own exceptions. Leaving the block stops the fork.
     """
+    with ExitStack() as cleanup:
+        with terminal_clock.paused():  # The clock has a thread, which would prevent the fork.
+            result = cleanup.enter_context(_forked(function))
+        yield result
+
+
+@contextmanager
+def _forked(function: Callable[[], T]) -> Iterator[Callable[[], T]]:
     if not _can_fork():
         yield function
         return

@@ -11,6 +11,7 @@ import sys
 from collections.abc import Callable, Sequence
 from pathlib import Path
 
+from talos_stacks import terminal_clock
 from talos_stacks.pulumi_cli import recover, shims
 from talos_stacks.pulumi_cli.hints import address_hints
 from talos_stacks.pulumi_cli.lock_holders import require_unlocked
@@ -83,10 +84,11 @@ def _run_checked(executable: Path, arguments: Sequence[str]) -> int:
 
 
 def _run(executable: Path, arguments: Sequence[str], on_success: Callable[[], None] | None) -> int:
-    if on_success is None:
-        return os.execv(executable, [str(executable), *arguments])  # noqa: S606
-    with subprocess.Popen([str(executable), *arguments]) as process, forward_signals_to(process):
-        code = process.wait()
+    with terminal_clock.paused():
+        if on_success is None:
+            return os.execv(executable, [str(executable), *arguments])  # noqa: S606
+        with subprocess.Popen([str(executable), *arguments]) as process, forward_signals_to(process):
+            code = process.wait()
     if code == 0:
         on_success()
     return code if code >= 0 else 128 - code

@@ -8,6 +8,7 @@ import traceback
 from collections.abc import Callable, Iterator
 from typing import TypeAlias
 
+from talos_stacks import terminal_clock
 from talos_stacks.masking import masked_streams
 from talos_stacks.process import DEBUG_VARIABLE, tune_garbage_collector
 
@@ -28,7 +29,7 @@ def run(load: Callable[[], Command]) -> int:
     if sys.stdout is None:
         sys.stderr.write("standard output is closed; nothing was done\n")
         return 1
-    with masked_streams():
+    with terminal_clock.running(), masked_streams():
         return _run(load)
 
 

@@ -17,6 +17,7 @@ from dataclasses import dataclass
 from ipaddress import IPv4Address
 from pathlib import Path
 
+from talos_stacks import terminal_clock
 from talos_stacks.clients.scaleway.gateway import PortForward
 from talos_stacks.internal_variables import MANAGED_PORT_FORWARDS
 from talos_stacks.platform_clients import UntrustedError
@@ -58,7 +59,7 @@ class PortForwards:
         """
         last_message = await self.open_or_close()
         process = subprocess.Popen(command, cwd=folder, env={**os.environ, **variables, MANAGED_PORT_FORWARDS: "yes"})
-        with forward_signals_to(process):
+        with terminal_clock.paused(), forward_signals_to(process):
             keep_open = asyncio.create_task(self._keep_open(last_message))
             code = await asyncio.to_thread(process.wait)
             keep_open.cancel()

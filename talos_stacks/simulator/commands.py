@@ -9,6 +9,7 @@ from pathlib import Path
 
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import project_folder, selected_stack_ref
+from talos_stacks.cli.output.wrapping import wrap
 from talos_stacks.cli.project.environment import restore_environment
 from talos_stacks.findings import join_names
 from talos_stacks.project import stack_names
@@ -45,6 +46,8 @@ def run_in_project(options: argparse.Namespace) -> int:
 
 
 def _print(line: str) -> None:
+    if line.startswith("==> "):  # The other lines have tables, or commands to paste.
+        line = wrap(line, hanging=4)
     sys.stdout.write(f"{line}\n")
     sys.stdout.flush()
 

@@ -24,7 +24,6 @@ NOT_ADVICE = {
 RAW_OUTPUT = {
     "talos_stacks/cli/commands/access.py": "The role and the expiry of a certificate",
     "talos_stacks/cli/commands/login/kubectl.py": "The output of kubectl",
-    "talos_stacks/cli/commands/new/questions.py": "Questions about a stack that does not exist yet",
     "talos_stacks/cli/commands/up/preparation.py": "A question",
     "talos_stacks/cli/output/confirm.py": "A question",
     "talos_stacks/cli/output/terminal.py": "Data, which must stay as it is",

@@ -15,6 +15,7 @@ from talos_stacks.simulator.rehearsal.outcome import Kind, Outcome
 from talos_stacks.simulator.run import Run
 from tests.docs.outputs import assert_documented
 from tests.simulator.recorded import FAILURE, JOURNAL, KUBERNETES, NEXT_STEP, TALOS, change, lab_with
+from tests.terminal import layout_problems, on_terminal
 
 PROGRAM = Path(sys.executable).with_name("talos-stacks")
 MACHINE: dict[str, Any] = {"name": "cp-1", "address": "127.0.0.1", "stage": "running", "role": "controlplane"}
@@ -130,3 +131,12 @@ def test_color_terminal_gets_a_bold_table_header(summary, monkeypatch):
 def test_change_does_not_claim_to_have_brought_the_cluster_up(tmp_path):
     text = report.summary(lab_with(tmp_path, JOURNAL[:KUBERNETES]), change(TALOS))
     assert "and the lab is still running. Next:" in text and "is up after" not in text
+
+
+@pytest.mark.usefixtures("summary")
+@pytest.mark.parametrize("outcome", [change(TALOS), Outcome(Kind.CREATION, reason="the stack's files do not differ")])
+def test_summary_fits_a_terminal(outcome, tmp_path):
+    run = lab_with(tmp_path, JOURNAL[:KUBERNETES])
+    with on_terminal() as screen:
+        sys.stdout.write(report.summary(run, outcome))
+    assert "Next:" in screen.text and layout_problems(screen.text) == []

@@ -5,6 +5,7 @@ import subprocess
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 
+from talos_stacks import terminal_clock
 from talos_stacks.cli.deployed.backend import pulumi_executable
 from talos_stacks.cli.deployed.update import PULUMI_WRAPPER
 from talos_stacks.cli.errors import CliError
@@ -50,7 +51,8 @@ def run(stack: StackFile, *arguments: str, environment: Mapping[str, str] = _NO_
     if arguments[0] in NODE_COMMANDS:
         code = port_forwards.run_with_open_ports(executable, command, stack.folder, variables)
     if code is None:
-        code = subprocess.run([str(executable), *command], cwd=stack.folder, env=variables, check=False).returncode
+        with terminal_clock.paused():
+            code = subprocess.run([str(executable), *command], cwd=stack.folder, env=variables, check=False).returncode
     if code:
         raise CliError(
             f"`pulumi {arguments[0]}` exited with code {code}; fix the error above and run this command again"

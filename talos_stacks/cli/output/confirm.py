@@ -3,6 +3,7 @@
 import argparse
 import sys
 
+from talos_stacks import terminal_clock
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.output.terminal import print_progress
 
@@ -21,5 +22,5 @@ def confirm(options: argparse.Namespace, description: str, name: str) -> None:
         raise CliError("nothing was done; confirm it with --yes")
     sys.stderr.write(f"Type {name} to continue: ")
     sys.stderr.flush()
-    if sys.stdin.readline().strip() != name:
+    if terminal_clock.read_answer().strip() != name:
         raise CliError("nothing was done")

@@ -8,6 +8,7 @@ import sys
 from collections.abc import Iterator
 from typing import IO
 
+from talos_stacks.cli.output.wrapping import wrap
 from talos_stacks.masking import mask_json, unmasked
 from talos_stacks.pulumi_cli.hints import address_hints
 
@@ -43,7 +44,7 @@ def print_verbatim(text: str) -> None:
 
 def warn(text: str) -> None:
     """Print a warning to stderr."""
-    sys.stderr.write(f"{colorize('warning:', 'yellow', sys.stderr)} {address_hints(text)}\n")
+    sys.stderr.write(wrap(f"{colorize('warning:', 'yellow', sys.stderr)} {text}\n", sys.stderr))
 
 
 def print_progress(text: str) -> None:

@@ -3,7 +3,7 @@
 import sys
 from pathlib import Path
 
-from talos_stacks import limits
+from talos_stacks import limits, terminal_clock
 from talos_stacks.cli.errors import CliError
 
 
@@ -20,7 +20,8 @@ def read_input(name: str) -> str:
     if name != "-":
         return read_text_file(Path(name))
     try:
-        text = sys.stdin.read(limits.DATA_BYTES + 1)
+        with terminal_clock.paused():
+            text = sys.stdin.read(limits.DATA_BYTES + 1)
         limits.require_size("standard input", len(text), limits.DATA_BYTES)
         return text.encode().decode("utf-8-sig")  # depending on the locale, any step can fail
     except UnicodeError:

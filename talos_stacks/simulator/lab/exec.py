@@ -5,6 +5,7 @@ import sys
 from collections.abc import Sequence
 from pathlib import Path
 
+from talos_stacks import terminal_clock
 from talos_stacks.pulumi_cli.processes import forward_signals_to
 from talos_stacks.simulator.errors import LabError
 from talos_stacks.simulator.run import Run
@@ -37,9 +38,10 @@ def wrap_command(run: Run, command: Sequence[str]) -> list[str]:
 
 def execute(run: Run, command: list[str]) -> int:
     """Run a command in the lab's namespace and environment, and return its exit code."""
-    process = _spawn(run, command)
-    with forward_signals_to(process):
-        return _wait(process)
+    with terminal_clock.paused():
+        process = _spawn(run, command)
+        with forward_signals_to(process):
+            return _wait(process)
 
 
 def _spawn(run: Run, command: list[str]) -> subprocess.Popen[bytes]:

@@ -7,6 +7,7 @@ import time
 from dataclasses import dataclass, replace
 from shlex import quote
 
+from talos_stacks import terminal_clock
 from talos_stacks.cli.deployed.update import PULUMI_WRAPPER, UpdateResult
 from talos_stacks.findings import join_names
 from talos_stacks.internal_variables import LAB_PREFIX
@@ -221,7 +222,9 @@ def check(stack: StackFile) -> None:
     command = [sys.executable, "-P", "-m", "talos_stacks.cli", "check", "--without-secrets"]
     command += ["--project", str(stack.path.parent), "--stack", stack.name]
     outside_lab = {name: value for name, value in os.environ.items() if name != LAB_PREFIX}  # it checks the real files
-    if subprocess.run(command, env=outside_lab, check=False).returncode:
+    with terminal_clock.paused():
+        result = subprocess.run(command, env=outside_lab, check=False)
+    if result.returncode:
         raise LabError("nothing was started")
 
 

@@ -14,6 +14,7 @@ from typing import Any
 from talos_stacks.cli.output.erasures import format_erasures
 from talos_stacks.cli.output.table import format_table
 from talos_stacks.cli.output.terminal import colorize, printable
+from talos_stacks.cli.output.wrapping import wrap
 from talos_stacks.findings import join_names, plural
 from talos_stacks.simulator import control, journal
 from talos_stacks.simulator.rehearsal import narrative
@@ -62,11 +63,11 @@ def summary(run: Run, outcome: Outcome | float, page: Path | None = None) -> str
         machines = control.list_machines(at=run.socket)
         paragraphs = [
             [_table(machines)] if machines else [],
-            [colorize(printable(narrative.headline(outcome, history)), "bold"), *figures],
+            [colorize(wrap(printable(narrative.headline(outcome, history)), hanging=0), "bold"), *figures],
             _format_files({name: run.folder / name for name in CREDENTIALS} | files),
             _format_next_steps(run, outcome, has_machines=bool(machines)),
         ]
-    paragraphs.insert(0, format_erasures({"": outcome.erasures}))
+    paragraphs.insert(0, [*map(wrap, format_erasures({"": outcome.erasures}))])
     return "\n" + "\n\n".join("\n".join(lines) for lines in paragraphs if lines)
 
 
@@ -124,7 +125,7 @@ def _format_failure(outcome: Outcome, failure: Failure) -> list[str]:
     cause = (
         [] if failure.cause == narrative.INTERRUPTED else [f"{colorize('error:', 'red')} {printable(failure.cause)}"]
     )
-    return [colorize(sentence, "bold"), *cause, printable(failure.next_step)]
+    return [colorize(wrap(sentence, hanging=0), "bold"), *map(wrap, cause), printable(failure.next_step)]
 
 
 def _format_next_steps(run: Run, outcome: Outcome, *, has_machines: bool) -> list[str]:

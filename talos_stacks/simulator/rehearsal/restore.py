@@ -5,6 +5,7 @@ import subprocess
 import sys
 from pathlib import Path
 
+from talos_stacks import terminal_clock
 from talos_stacks.project.git_ignore import keep_out_of_git
 from talos_stacks.simulator.errors import LabError
 from talos_stacks.simulator.lab import lifecycle
@@ -45,5 +46,7 @@ def _decrypt(stack: StackFile, snapshot: str, identity: Path | None, target: Pat
     command = [sys.executable, "-P", "-m", "talos_stacks.cli", "etcd", "decrypt", snapshot, str(target)]
     command += ["--project", str(stack.path.parent), "--stack", stack.name]
     command += ["--identity", str(identity)] if identity else []
-    if subprocess.run(command, stdout=subprocess.DEVNULL, check=False).returncode:
+    with terminal_clock.paused():
+        result = subprocess.run(command, stdout=subprocess.DEVNULL, check=False)
+    if result.returncode:
         raise LabError("nothing was started")

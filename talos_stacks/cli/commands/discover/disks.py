@@ -4,6 +4,7 @@ import re
 import sys
 from collections.abc import Iterator, Sequence
 
+from talos_stacks import terminal_clock
 from talos_stacks.cli.commands.discover.machine import NOT_LOCAL, Machine
 from talos_stacks.cli.output.terminal import print_progress
 from talos_stacks.clients.talos.hardware import Disk
@@ -61,7 +62,7 @@ def ask_for_disk(question: str, options: Sequence[str]) -> int | None:
     while True:
         sys.stderr.write("Its number, or nothing to decide later: ")
         sys.stderr.flush()
-        if not (line := sys.stdin.readline()):
+        if not (line := terminal_clock.read_answer()):
             raise KeyboardInterrupt
         if not (answer := line.strip()) or answer in numbers:
             return numbers.index(answer) if answer else None

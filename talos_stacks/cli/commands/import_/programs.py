@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
+from talos_stacks import terminal_clock
 from talos_stacks.cli.errors import CliError
 
 _TIMEOUT_SECONDS = 120.0
@@ -33,17 +34,19 @@ class Program:
         if not executable:
             raise CliError(f"{self.name} is needed to {self.purpose} but is not on PATH; run `{self.install}`")
         try:
-            result = subprocess.run(
-                [os.path.abspath(executable), *arguments],  # noqa: PTH100 - a version manager's symlink must stay
-                cwd=folder,
-                env={name: value for name, value in os.environ.items() if name not in self.unset} | {"NO_COLOR": "1"},
-                input=stdin,
-                capture_output=True,
-                encoding="utf-8",
-                errors="replace",
-                timeout=_TIMEOUT_SECONDS,
-                check=False,
-            )
+            with terminal_clock.paused():  # sops, also inside another tool, may ask for a passphrase
+                result = subprocess.run(
+                    [os.path.abspath(executable), *arguments],  # noqa: PTH100 - a version manager's symlink must stay
+                    cwd=folder,
+                    env={name: value for name, value in os.environ.items() if name not in self.unset}
+                    | {"NO_COLOR": "1"},
+                    input=stdin,
+                    capture_output=True,
+                    encoding="utf-8",
+                    errors="replace",
+                    timeout=_TIMEOUT_SECONDS,
+                    check=False,
+                )
         except subprocess.TimeoutExpired:
             raise CliError(f"{self.name} timed out and may be waiting for input; run it manually in {folder}") from None
         if result.returncode:

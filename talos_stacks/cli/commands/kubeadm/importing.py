@@ -6,7 +6,7 @@ import sys
 import tarfile
 from pathlib import Path, PurePosixPath
 
-from talos_stacks import limits
+from talos_stacks import limits, terminal_clock
 from talos_stacks.cli.deployed import backend
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, selected_stack
@@ -81,7 +81,7 @@ def _read_archive() -> dict[str, str]:
     files: dict[str, str] = {}
     links: list[str] = []
     try:
-        with tarfile.open(fileobj=sys.stdin.buffer, mode="r|*") as archive:
+        with terminal_clock.paused(), tarfile.open(fileobj=sys.stdin.buffer, mode="r|*") as archive:
             for member in archive:
                 *folders, name = PurePosixPath(member.name).parts or ("",)
                 name = f"etcd/{name}" if folders[-1:] == ["etcd"] else name
@@ -104,7 +104,8 @@ def _read_archive() -> dict[str, str]:
 
 def _read_token(source: str) -> str:
     if source == "-":
-        return getpass.getpass("bootstrap token: ") if sys.stdin.isatty() else read_input(source)
+        with terminal_clock.paused():
+            return getpass.getpass("bootstrap token: ") if sys.stdin.isatty() else read_input(source)
     if not Path(source).exists():  # the argument may be the token itself, so it is not shown
         raise CliError(
             "the file named by --token does not exist; if you passed the token itself, it is now in the shell's"

@@ -13,6 +13,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
+from talos_stacks import terminal_clock
 from talos_stacks.cli.errors import CliError
 
 ACCESS_HINT = "without Kubernetes, someone with the Pulumi state can issue a talosconfig with `talos-stacks access`"
@@ -96,7 +97,8 @@ class Kubectl:
         forwarder.start()
         with os.fdopen(write_end, "wb") as stderr:
             command = [*self._command, *arguments]
-            result = subprocess.run(command, stdout=subprocess.PIPE, stderr=stderr, check=False)  # noqa: S603
+            with terminal_clock.paused():
+                result = subprocess.run(command, stdout=subprocess.PIPE, stderr=stderr, check=False)  # noqa: S603
         forwarder.join(_STDERR_TIMEOUT)
         try:
             response = json.loads(result.stdout) if result.returncode == 0 else None

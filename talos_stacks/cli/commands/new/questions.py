@@ -7,7 +7,9 @@ from functools import partial
 from ipaddress import IPv4Address, IPv4Network, ip_network
 from typing import Any, TypeAlias
 
+from talos_stacks import terminal_clock
 from talos_stacks.cli.errors import CliError
+from talos_stacks.cli.output.wrapping import wrap
 from talos_stacks.releases.compatibility import DEFAULT_VERSIONS
 from talos_stacks.topology.platforms import PLATFORMS
 from talos_stacks.topology.port_forwards import SPAN
@@ -298,7 +300,7 @@ def prompt(
         if not (discover and can_discover and FOUND not in result):
             result[question.key] = _read_answer(question, default)
             if error := check(result, question.key):
-                sys.stderr.write(f"  {error}\n")
+                sys.stderr.write(wrap(f"  {error}\n", sys.stderr))
                 done.remove(question.key)
         elif "/" not in (answer := _read_answer(_offer_discovery(question), default)):
             result[question.key] = answer
@@ -307,12 +309,13 @@ def prompt(
             try:
                 result |= discover(answer)
             except CliError as error:
-                sys.stderr.write(f"  {error}\n")
+                sys.stderr.write(wrap(f"  {error}\n", sys.stderr))
     return result
 
 
 def _offer_discovery(question: Question) -> Question:
-    sys.stderr.write("If the machines have booted Talos, enter their subnet to discover their disks and interfaces.\n")
+    offer = "If the machines have booted Talos, enter their subnet to discover their disks and interfaces.\n"
+    sys.stderr.write(wrap(offer, sys.stderr))
     return replace(
         question,
         text=f"{question.text}, or a subnet such as 192.168.1.0/24",
@@ -323,16 +326,16 @@ def _offer_discovery(question: Question) -> Question:
 def _read_answer(question: Question, default: str) -> str:
     text = question.text
     while True:
-        sys.stderr.write(f"{text[0].upper()}{text[1:]}{f' [{default}]' if default else ''}: ")
+        sys.stderr.write(wrap(f"{text[0].upper()}{text[1:]}{f' [{default}]' if default else ''}:", sys.stderr) + " ")
         sys.stderr.flush()
-        line = sys.stdin.readline()
+        line = terminal_clock.read_answer()
         if not line:
             raise KeyboardInterrupt
         answer = line.strip() or default
         error = question.validate(answer) if answer else "a value is required"
         if not error:
             return answer
-        sys.stderr.write(f"  {error}\n")
+        sys.stderr.write(wrap(f"  {error}\n", sys.stderr))
 
 
 def _default(question: Question, answers: Answers) -> str:

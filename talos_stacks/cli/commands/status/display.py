@@ -9,6 +9,7 @@ from dataclasses import asdict, replace
 from pathlib import Path
 from typing import Any
 
+from talos_stacks import terminal_clock
 from talos_stacks.cli.commands.status.collect import observe_cluster
 from talos_stacks.cli.commands.status.desired import DesiredState
 from talos_stacks.cli.commands.status.evaluate import Status
@@ -19,6 +20,7 @@ from talos_stacks.cli.deployed.unfinished import with_unfinished_work
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.output.table import format_cell, format_table
 from talos_stacks.cli.output.terminal import colorize, print_json, print_result, supports_color
+from talos_stacks.cli.output.wrapping import wrap
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.findings import plural
@@ -80,7 +82,8 @@ async def _poll_and_print(
         sys.stdout.flush()
         if not options.watch:
             break
-        await asyncio.sleep(options.interval)
+        with terminal_clock.paused():
+            await asyncio.sleep(options.interval)
     if observed.is_unreachable:
         raise CliError(f"no node of {stack.name} is reachable")
     return 2 if status.findings or status.todo else 0
@@ -88,8 +91,12 @@ async def _poll_and_print(
 
 def _format_status(status: Status) -> Iterator[str]:
     yield from format_table([{name: _format_cell(name, row) for name in _COLUMNS} for row in status.nodes])
-    cluster = status.cluster
     yield ""
+    yield from map(wrap, _describe_cluster(status))
+
+
+def _describe_cluster(status: Status) -> Iterator[str]:
+    cluster = status.cluster
     yield (
         f"{cluster['name']}: Talos {cluster['talos']}, Kubernetes {cluster['kubernetes']}; {_etcd_summary(cluster)};"
         f" {cluster['endpoint']} {_ENDPOINT_STATES[cluster['endpointAnswers']]}"

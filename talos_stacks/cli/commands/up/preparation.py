@@ -4,6 +4,7 @@ import getpass
 import os
 import sys
 
+from talos_stacks import terminal_clock
 from talos_stacks.cli.commands.up.existing_cluster import sign_of_existing_cluster
 from talos_stacks.cli.deployed import backend, labs
 from talos_stacks.cli.deployed.pulumi import as_cli_error, pulumi_stack
@@ -72,14 +73,15 @@ def ask(question: str, refusal: str, *, yes: bool) -> None:
         sys.stdout.flush()
         sys.stderr.write(f"{question} [y/N] ")
         sys.stderr.flush()
-        if sys.stdin.readline().strip().lower() not in ("y", "yes"):
+        if terminal_clock.read_answer().strip().lower() not in ("y", "yes"):
             raise CliError(refusal)
 
 
 def ask_for_passphrase(stack: StackFile, target: PulumiStack) -> None:
     """Ask once, as Pulumi would, because none of the Pulumi commands that follow can."""
     if sys.stdin.isatty() and target.setting("encryptionsalt") and not _has_passphrase():
-        os.environ[_PASSPHRASE] = getpass.getpass(f"Passphrase of {stack.name}: ")
+        with terminal_clock.paused():
+            os.environ[_PASSPHRASE] = getpass.getpass(f"Passphrase of {stack.name}: ")
 
 
 def _has_passphrase() -> bool:

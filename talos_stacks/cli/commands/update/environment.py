@@ -11,10 +11,11 @@ import subprocess
 import sys
 import tempfile
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 from enum import Enum
 from pathlib import Path
 
+from talos_stacks import terminal_clock
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.environment import runs_in_virtualenv
 from talos_stacks.machineconfig.built_in import built_in_patches
@@ -85,9 +86,14 @@ def _build(project: Path, environment: Path, requirements: Path, hashes: Path | 
     def run(*command: str | Path) -> int:
         return subprocess.run(command, cwd=project, stdout=subprocess.DEVNULL, check=False).returncode  # noqa: S603
 
+    def run_pip() -> int:
+        may_ask_for_login = b"git+" in requirements.read_bytes()
+        with terminal_clock.paused() if may_ask_for_login else nullcontext():
+            return install(environment / "bin/python", requirements, hashes, project)
+
     steps: dict[str, Callable[[], int]] = {
         "python -m venv": lambda: run(sys.executable, "-m", "venv", environment),
-        "pip install": lambda: install(environment / "bin/python", requirements, hashes, project),
+        "pip install": run_pip,
         "the new talos-stacks": lambda: run(environment / "bin/talos-stacks", "update", "--help"),
     }
     for name, step in steps.items():

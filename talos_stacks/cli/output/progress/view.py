@@ -119,7 +119,7 @@ def follow(
         plan: The nodes, their order and their steps. Without it, a node appears when Pulumi begins its step.
     """
     stream, done = sys.stdout, threading.Event()
-    stream.write(f"{printable(title, stream)}\n")
+    stream.write(f"{wrap(printable(title, stream), stream, hanging=4)}\n")
     stream.flush()
     view = View(events, stream, verbose=verbose, brief=brief, plan=plan)
 
