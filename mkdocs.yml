@@ -58,15 +58,19 @@ nav:
       - how-to/raise-contract.md
       - how-to/health-checks.md
       - how-to/rollout-order.md
+      - how-to/etcd.md
+      - how-to/state.md
       - how-to/many-clusters.md
       - how-to/ci.md
       - how-to/update.md
       - how-to/library.md
   - Emergencies:
       - how-to/troubleshooting.md
-      - how-to/etcd.md
+      - how-to/failed-update.md
+      - how-to/dead-node.md
+      - how-to/dead-host.md
+      - how-to/restore-etcd.md
       - how-to/lost-state.md
-      - how-to/state.md
   - Migrate:
       - how-to/migrate-from-kubeadm.md
       - how-to/import-talos-cluster.md
@@ -106,6 +110,7 @@ nav:
           - reference/openstack.md
           - reference/scaleway.md
       - Checks and errors:
+          - reference/errors.md
           - reference/checks.md
           - reference/changes.md
       - Details by topic:
@@ -121,6 +126,7 @@ nav:
           - reference/pipelines.md
           - reference/project-updates.md
           - reference/library.md
+          - reference/recovery.md
           - reference/lab.md
           - reference/import.md
           - reference/kubeadm-migration.md

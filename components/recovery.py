@@ -64,7 +64,7 @@ class Recovery:
         if problem := _describe_other_secrets(snapshot.cas, secrets):
             hint = (
                 "import the machine secrets of the snapshot's cluster, or Kubernetes cannot decrypt its Secrets"
-                " (docs/how-to/etcd.md#create-a-cluster-from-a-snapshot)"
+                " (docs/reference/recovery.md#create-a-cluster-from-a-snapshot)"
             )
             pulumi.log.warn(str(Finding.at(("bootstrap", "recoverFrom"), self.source, problem, hint)))
 

@@ -5,7 +5,7 @@ import os
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import astuple, dataclass, field
 
-MANUAL = "docs/how-to/troubleshooting.md#another-machine"
+MANUAL = "docs/reference/errors.md#another-machine"
 ACCEPT_MACHINE = "TALOS_STACKS_ACCEPT_MACHINE"
 """The environment variable that names, separated by commas, the nodes whose machines an update may reconfigure whatever
 they report. No error suggests it, because pasting it would defeat the check."""

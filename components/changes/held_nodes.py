@@ -14,8 +14,8 @@ from .change import StackChange
 from .token_issuer import rejects_new_tokens
 
 _MANUAL = "docs/how-to/nodes.md#hold-a-node"
-_HOST_MANUAL = "docs/how-to/proxmox.md#if-a-host-is-down"
-_RESTORE_MANUAL = "docs/how-to/etcd.md#restore-to-new-machines"
+_HOST_MANUAL = "docs/how-to/dead-host.md"
+_RESTORE_MANUAL = "docs/how-to/restore-etcd.md#restore-to-new-machines"
 
 
 def check_deployed(change: StackChange) -> Iterator[Finding]:

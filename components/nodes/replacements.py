@@ -17,7 +17,7 @@ from talos_stacks.pulumi_state.inputs import DEFAULTS, diff_inputs
 
 from .rejections import Rejections
 
-_MANUAL = "docs/how-to/troubleshooting.md#a-provider-wants-to-replace-a-machine"
+_MANUAL = "docs/reference/errors.md#a-provider-wants-to-replace-a-machine"
 
 
 class ReplacementGuard:

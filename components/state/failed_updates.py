@@ -30,8 +30,7 @@ def require_refresh_after_failure(resources: Sequence[Resource], outage: HostOut
         host = outage.held.get(item.name) or item.outputs.get("nodeName")
         if host in outage.offline:
             hint = outage.rebuild_obstacles.get(item.name) or (
-                "wait for it, or give up the VM by another `host` and a free `vmId`"
-                " (docs/how-to/proxmox.md#if-a-host-is-down)"
+                "wait for it, or give up the VM by another `host` and a free `vmId` (docs/how-to/dead-host.md)"
             )
             failures.append(f"  {host} is offline, so no refresh can read that; {hint}")
     message = "\n".join(
@@ -39,7 +38,7 @@ def require_refresh_after_failure(resources: Sequence[Resource], outage: HostOut
             "an earlier update failed, and left values in the state that the platform may not have:",
             *failures,
             "fix the cause or revert the change, then run `talos-stacks up --refresh`"
-            " (docs/how-to/troubleshooting.md#the-platform-rejected-a-change)",
+            " (docs/reference/errors.md#the-platform-rejected-a-change)",
         ]
     )
     if not pulumi.runtime.is_dry_run():

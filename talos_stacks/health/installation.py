@@ -14,7 +14,7 @@ from talos_stacks.clients.talos.models import Stage
 from talos_stacks.health.reconfigure import reconfigure_hint
 from talos_stacks.health.unmet import Unmet
 
-GUIDE = "docs/how-to/troubleshooting.md#a-failed-installation"
+GUIDE = "docs/reference/errors.md#a-failed-installation"
 SILENT_HINT = f"check its console: the machine halts if the installer failed after partitioning the disk ({GUIDE})"
 LEAVES_MAINTENANCE = 10.0
 """Seconds for which a machine may still answer in maintenance mode after it has accepted a config."""

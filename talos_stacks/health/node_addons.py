@@ -6,7 +6,7 @@ from typing import Any
 
 PodSpec = Mapping[str, Any]
 
-NOT_USABLE = "docs/how-to/troubleshooting.md#a-new-cluster-runs-no-pods"
+NOT_USABLE = "docs/reference/errors.md#a-new-cluster-runs-no-pods"
 
 _CHAINED_PLUGINS = ("multus", "istio", "linkerd", "whereabouts", "kuma", "consul", "sriov")
 """These write to the CNI's directory too, but they need a primary CNI."""

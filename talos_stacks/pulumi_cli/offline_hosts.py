@@ -13,7 +13,7 @@ NO_ROUTE = "HTTP 595"
 _NEXT_STEP = (
     "HTTP 595 means that a Proxmox VE host is down or cut off. `talos-stacks up` holds its nodes until it returns, and"
     " offers to give up the VM of a node that retires, or that has another `host` and a free `vmId`"
-    " (docs/how-to/proxmox.md#if-a-host-is-down)."
+    " (docs/how-to/dead-host.md)."
 )
 
 

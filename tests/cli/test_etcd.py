@@ -9,9 +9,10 @@ from talos_stacks.clients.talos.models import ClusterMember
 from talos_stacks.lifecycle.snapshots import keys
 from talos_stacks.lifecycle.snapshots.encryption import SnapshotFile
 from tests.advice.reading import arguments_of, named_in
-from tests.cli.machines import IDENTITY, Commands, is_healthy, is_leaderless, member
+from tests.cli.machines import IDENTITY, Commands, is_healthy, is_leaderless, member, succeed
 from tests.compatibility.pins import assert_pinned_keys
 from tests.components.changes.support import warnings_for
+from tests.docs.outputs import assert_documented
 from tests.simulator.machine.lab import Lab, until
 from tests.simulator.machine.support import state as etcd_state
 
@@ -130,6 +131,7 @@ async def test_defragment_does_the_leader_last_and_disarms_on_request(commands: 
     order = [entry["machine"] for entry in commands.lab.journal.events("etcd-defragmented")[since:]]
     assert sorted(order) == ["cp1", "cp2", "cp3"] and order[-1] == leader["member"]
     assert [line.split(":")[0] for line in out.splitlines()] == order
+    assert_documented("etcd-defragment", out)
     after = await commands.json("etcd", "status", code=2)
     assert all(row["dbSize"] < leader["dbSize"] / 2 for row in after["members"])
     assert (await commands.run("etcd", "defragment", "--disarm"))[0] == 0
@@ -153,7 +155,7 @@ async def test_member_down_blocks_defragment_but_not_snapshot(commands: Commands
     result = await commands.json("etcd", "status", code=2)
     assert [row["dbSize"] for row in result["members"] if row["member"] == "cp3"] == [None]
     assert any(line.startswith("the state of cp3 is unknown") for line in result["findings"])
-    assert (await commands.run("etcd", "snapshot"))[0] == 0
+    assert_documented("etcd-snapshot", await succeed(commands, "etcd", "snapshot"))
     since = len(commands.lab.journal.events("etcd-defragmented"))
     code, _, err = await commands.run("etcd", "defragment")
     assert code == 1 and "cp3 is unknown" in err
@@ -239,6 +241,7 @@ async def assert_status_reports_lost_quorum(commands):
     )
     code, out, _ = await commands.run("status", "--talosconfig", str(await commands.write_talosconfig()))
     assert code == 2 and "; etcd has lost quorum;" in out and f"etcd: {advice}" in out
+    assert_documented("status-lost-quorum", out)
 
 
 async def test_interrupted_restore_resumes_and_recovers_every_key(
@@ -259,6 +262,7 @@ async def test_interrupted_restore_resumes_and_recovers_every_key(
     code, _, err = await commands.run("etcd", "restore", str(good), "--lost", "cp3")
     assert code == 1 and "all of these nodes will lose their etcd data" in err and "confirm it with --yes" in err
     assert "all of /var (the EPHEMERAL partition) is erased on cp1" in err and "run workloads" not in err
+    assert_documented("etcd-restore-question", err)
 
     with monkeypatch.context() as patch, pytest.raises(KeyboardInterrupt):
         patch.setattr("talos_stacks.cli.commands.etcd.restore._Checkpoint.write", interrupt)
@@ -272,6 +276,7 @@ async def test_interrupted_restore_resumes_and_recovers_every_key(
     code, out, err = await commands.run(*arguments_of(advice, "etcd restore"), option, "cp3", "--yes")
     assert code == 0, err
     assert "must never come back with its old data; rebuild it with `talos-stacks replace cp3 --stack" in out
+    assert_documented("etcd-restore-done", out)
     result = await member(commands.lab, "cp1").range("canary/")
     assert result == {f"canary/{number}": str(number).encode() for number in range(100)}
     assert sorted(item.name for item in await member(commands.lab, "cp2").members()) == ["cp1", "cp2"]

@@ -13,6 +13,7 @@ from talos_stacks.simulator.machine.etcd_client import EtcdError, to_base64
 from talos_stacks.simulator.machine.mini_apiserver.server import KubeApi
 from talos_stacks.simulator.machine.services import status
 from tests.cli.machines import IDENTITY, Commands, fail, is_healthy, member, raise_alarm, succeed
+from tests.docs.outputs import assert_documented
 from tests.simulator.machine.lab import until
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module")]
@@ -37,6 +38,7 @@ async def plaintext(path: Path) -> bytes:
 async def test_full_database_is_defragmented_although_a_member_is_dead(commands):
     lab = commands.lab
     await raise_alarm(lab, "NOSPACE", "cp1")
+    assert_documented("etcd-full", (await commands.run("etcd", "status"))[1])
     leader = int((await member(lab, "cp1").status())["leader"])
     dead = next(machine for machine in map(lab.named, ("cp2", "cp3")) if machine.member != leader)
     await dead.power_off()
@@ -90,11 +92,13 @@ async def test_rejoin_repairs_the_corrupt_member_and_no_other(commands):
     lab, old = commands.lab, commands.lab.named("cp2").member
     await member(lab, "cp1").put("kept", b"yes")
     await raise_alarm(lab, "CORRUPT", "cp2")
+    assert_documented("etcd-corrupt-member", (await commands.run("etcd", "status"))[1])
     assert "runs no etcd" in await fail(commands, "etcd", "rejoin", "w1", "--yes")
     assert "run `talos-stacks etcd rejoin cp2`" in await fail(commands, "etcd", "rejoin", "cp3", "--yes")
     assert "repairs nothing" in await fail(commands, "etcd", "disarm")
     output = await succeed(commands, "etcd", "rejoin", "cp2", "--yes")
     assert "cleared the CORRUPT alarm" in output and "etcd snapshot from cp2" not in output
+    assert_documented("etcd-rejoin", output)
     assert lab.named("cp2").member != old and await member(lab, "cp2").get("kept") == b"yes"
     for event in ("node-cordoned", "reset", "node-uncordoned"):
         assert [entry["machine"] for entry in lab.events(event)] == ["cp2"], event

@@ -24,6 +24,7 @@ from tests.cli.machines import Commands
 from tests.cli.states import with_configs
 from tests.cli.support import ROOT
 from tests.compatibility.pins import assert_pinned_keys
+from tests.docs.outputs import assert_documented
 from tests.documents import document
 from tests.lifecycle.kubernetes_upgrade.support import MACHINES, api
 from tests.simulator.machine.lab import Lab, bring_up, etcd, running, until
@@ -104,6 +105,7 @@ async def test_healthy_cluster_has_every_column_filled(commands: Commands, monke
         *("NAME", "ROLE", "VERSION", "SCHEMATIC", "STAGE", "READY", "ETCD", "TIME", "KUBELET", "CORDONED"),
         "CONFIGURATION",
     ]
+    assert_documented("status-healthy", out)
     assert f"\nTalos {CONTRACT} is out of community support; upgrade to " in out
 
 
@@ -190,8 +192,10 @@ async def test_powered_off_node_is_unknown_and_others_are_reported(commands: Com
     assert (row["version"], row["stage"], row["configuration"], row["time"]) == (None, None, None, None)
     assert any(line.startswith("w1 is unknown: no connection to ") for line in result["findings"])
     assert not any(line.startswith("cp") for line in result["findings"])
+    _, out, _ = await commands.run("status")
     await commands.lab.named("w1").power_on()
     await until(lambda: ready(commands.lab, "w1"), "w1 is back")
+    assert_documented("status-dead-node", out)
 
 
 async def test_no_reachable_node_is_an_error(commands: Commands) -> None:

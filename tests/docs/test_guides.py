@@ -23,7 +23,7 @@ ALLOWED = {
     "README.md": {"make lab", "make lab-down", "make test"},
     "docs/how-to/ci.md": {"make setup"},
     "docs/how-to/import-talos-cluster.md": {"pulumi destroy", "pulumi stack"},
-    "docs/how-to/troubleshooting.md": {"pulumi cancel"},
+    "docs/how-to/failed-update.md": {"pulumi cancel"},
 }
 """The quick start for a checkout, the installation in CI, another Pulumi program, and warnings."""
 MARKER = re.compile(r"\(extends:|tested with stack|<!--")

@@ -9,6 +9,7 @@ import yaml
 
 from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
 from talos_stacks.simulator.rehearsal.replay import History
+from tests.docs.outputs import assert_documented
 from tests.e2e.support.killing import kill_and_recover, kill_when, recover
 from tests.e2e.support.leaks import ProcessWatcher, leaks, leftover_files, secrets_of
 from tests.e2e.support.lost_state import DISRUPTIVE_EVENTS, LostState
@@ -164,10 +165,13 @@ def test_import_into_another_stack_changes_no_node(cluster, tmp_path):
 def test_lost_state_is_rebuilt_and_a_node_that_is_left_out_after_a_rejected_attempt_is_not_erased(cluster):
     """This test leaves the worker out of the stack, so it comes last."""
     lost, since = LostState(cluster), len(cluster.journal())
+    assert_documented("status-lost-state", cluster.cli("status", fails=True))
     cluster.patch("worker/90-pending.yaml", SYSCTL)
     assert "has another config" in lost.recover(fails=True)
     cluster.topology["nodes"].remove(cluster.node(WORKER))
     cluster.write()
-    assert "rebuilt the state" in lost.recover()
+    output = lost.recover()
+    assert "rebuilt the state" in output
+    assert_documented("state-rebuilt", output)
     assert cluster.steps() == {}
     assert disruptions(cluster, since) == []

@@ -3,6 +3,7 @@
 import pytest
 
 from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
+from tests.docs.outputs import assert_documented
 from tests.e2e.support.rehearsal import Json, Rehearsal
 from tests.e2e.support.small import small_cluster
 from tests.versions import NEXT_KUBERNETES_PATCH
@@ -24,9 +25,12 @@ def two_host_topology() -> Json:
     return topology
 
 
-def run(rehearsal: Rehearsal, *arguments: str, fails: bool = False) -> str:
+def run(rehearsal: Rehearsal, *arguments: str, fails: bool = False, documented_as: str = "") -> str:
     """Run a command, and return its output on one line."""
-    return " ".join(rehearsal.cli(*arguments, fails=fails).split())
+    output = rehearsal.cli(*arguments, fails=fails)
+    if documented_as:
+        assert_documented(documented_as, output)
+    return " ".join(output.split())
 
 
 def test_nodes_of_a_dead_host_are_held_and_rebuilt_and_their_stale_vms_are_stopped(rehearsal: Rehearsal) -> None:
@@ -44,7 +48,7 @@ def test_nodes_of_a_dead_host_are_held_and_rebuilt_and_their_stale_vms_are_stopp
         rehearsal.save()
         rehearsal.patch("all/90-sysctl.yaml", "machine:\n  sysctls:\n    vm.max_map_count: '123456'\n")
         since = len(rehearsal.journal())
-        output = run(rehearsal, "up", "--yes", "--refresh")
+        output = run(rehearsal, "up", "--yes", "--refresh", documented_as="host-down")
         assert "cp-3 is held, because its host pve2 is offline" in output and "`vmId: 1113`" in output
         assert set(rehearsal.machines_with("configuration", since)) == {"cp-1", "cp-2"}
 
@@ -55,7 +59,7 @@ def test_nodes_of_a_dead_host_are_held_and_rebuilt_and_their_stale_vms_are_stopp
         rehearsal.save()
         assert "can only give up" in rehearsal.up(fails=True)
         since = len(rehearsal.journal())
-        output = run(rehearsal, "up", "--yes")
+        output = run(rehearsal, "up", "--yes", documented_as="host-rebuild")
         configured = [entry["machine"] for entry in rehearsal.journal()[since:] if entry["event"] == "configuration"]
         assert list(dict.fromkeys(configured))[:2] == list(LOST)
         assert "the VM with the ID 121 is given up" in output and "/etc/pve/nodes/pve2/qemu-server/121.conf" in output
@@ -64,7 +68,7 @@ def test_nodes_of_a_dead_host_are_held_and_rebuilt_and_their_stale_vms_are_stopp
 
         run(rehearsal, "lab", "host", "pve2", "up")
         assert "small-worker: its stale VM 121 runs on pve2" in rehearsal.cli_result("status").stdout
-        output = run(rehearsal, "up", "--yes")
+        output = run(rehearsal, "up", "--yes", documented_as="host-returned")
         assert "qm destroy 121 --purge" in output and "qm destroy 1121" not in output
         running = {int(number) for number, vm in store.read()["vms"].items() if vm["running"]}
         assert running == {111, 112, 1113, 1121}

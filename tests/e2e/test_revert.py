@@ -8,6 +8,7 @@ import pytest
 
 from talos_stacks.simulator import control
 from talos_stacks.simulator.rehearsal.replay import History
+from tests.docs.outputs import assert_documented
 from tests.e2e.support.killing import Progress, kill_and_recover, kill_when, recover
 from tests.e2e.support.rehearsal import Rehearsal
 from tests.e2e.support.talos_api import read_machines
@@ -176,12 +177,12 @@ def test_update_names_a_dead_node_and_fails_only_for_one_that_it_took_down(lab: 
     lab.write()
     lab.patch(PATCH.replace("all", "worker"), REBOOTS)
     lab.fault(WORKER, "never-back")
-    lab.up(fails=True)
+    assert_documented("update-failed", lab.cli("up", "--yes", fails=True))
     (lab.project / "patches" / PATCH.replace("all", "worker")).unlink()
     assert f"{WORKER} has not returned from a step that an earlier run began" in lab.up(fails=True)
 
     control.clear_fault(WORKER, at=lab.run.socket)
     lab.power(WORKER, "cycle")
     revert(lab, files)
-    lab.up()
+    assert_documented("update-after-failure", lab.cli("up", "--yes"))
     assert_matches_files(lab)

@@ -16,10 +16,11 @@ from talos_stacks.cli.errors import CliError
 from talos_stacks.lifecycle.provider.resources import RESOURCES
 from talos_stacks.pulumi_cli import lock_holders, state_store, statefiles
 from talos_stacks.pulumi_cli.processes import User, current_user
-from talos_stacks.pulumi_cli.recover import clean_up_operation, recover
+from talos_stacks.pulumi_cli.recover import clean_up_operation, recover, run
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack
 from talos_stacks.pulumi_cli.stack_errors import explain_error
 from talos_stacks.pulumi_cli.state_backups import newest_backups
+from tests.docs.outputs import assert_documented
 from tests.lifecycle.snapshots.files import bucket
 from tests.pulumi_state.replacement import membership, release
 from tests.serving import serve_in_thread
@@ -143,6 +144,16 @@ def test_damaged_state_is_restored_only_when_its_lock_holder_is_dead(stack, monk
     monkeypatch.delenv("CI")
     removed, restored = recover(stack, force=False, restore="yes")
     assert removed.startswith("lock removed") and restored.startswith("restored the state") and not lock.exists()
+
+
+def test_damaged_state_lists_its_backups_and_is_restored_only_on_request(stack, capsys):
+    write_backup(stack)
+    (stack.folder / STATE).write_text("{")
+    assert run(stack, force=False, restore="") == 1
+    assert (stack.folder / STATE).read_text() == "{"
+    assert_documented("state-backups", capsys.readouterr().err)
+    assert run(stack, force=False, restore="yes") == 0
+    assert_documented("state-restored", capsys.readouterr().out)
 
 
 def write_state(stack, *resources):

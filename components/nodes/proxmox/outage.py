@@ -26,8 +26,8 @@ from .provider import settings_of, vm_of
 from .queries import open_client
 from .stale import StaleVms, describe_fence, fence_command, handle_stale_vms
 
-MANUAL = "docs/how-to/proxmox.md#if-a-host-is-down"
-_ETCD_MANUAL = "docs/how-to/etcd.md"
+MANUAL = "docs/how-to/dead-host.md"
+_ETCD_MANUAL = "docs/how-to/restore-etcd.md"
 _NO_QUORUM_HINT = f"bring a host back, or make sure that the others are off and run `pvecm expected 1` ({MANUAL})"
 
 

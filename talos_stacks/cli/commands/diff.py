@@ -201,7 +201,7 @@ def _describe_error(answer: RunningConfig, stack: StackFile, stack_state: Deploy
             if was_configured
             else f"run `talos-stacks up --stack {stack.name}`"
         )
-        error += f"; {fix} to configure it (docs/how-to/nodes.md#reconfigure-a-node-that-was-reset)"
+        error += f"; {fix} to configure it (docs/how-to/dead-node.md#reconfigure-a-node-that-was-reset)"
     return f"{name}: {error}"
 
 

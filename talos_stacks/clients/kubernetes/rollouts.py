@@ -40,7 +40,7 @@ async def read_pending_reason(client: Client, path: str, *, down: int, require_a
         return reason
     return (
         f"{reason}, and a pod on a dead Node counts against its maxUnavailable: repair {join_names(dead, limit=5)},"
-        " or set `retire: true`, which gives up the node's local data (docs/how-to/nodes.md#if-the-machine-is-dead)"
+        " or set `retire: true`, which gives up the node's local data (docs/how-to/dead-node.md)"
     )
 
 

@@ -24,7 +24,7 @@ SECURE_BOOT_OFF = Fault(
     "Talos reports that Secure Boot is off",
     "enroll the image's keys and turn it on in the firmware (docs/how-to/bare-metal.md#secure-boot)",
 )
-_VOLUME_HINT = "see docs/how-to/troubleshooting.md#a-failed-volume"
+_VOLUME_HINT = "see docs/reference/errors.md#a-failed-volume"
 _STARTUP_TAINTS = ("not-ready", "uninitialized")
 """How the keys of taints end that a CNI or a cloud controller removes once it runs."""
 

@@ -10,7 +10,7 @@ from talos_stacks.pulumi_state import StateIndex
 from talos_stacks.pulumi_state.host_outage import stale_vms
 from talos_stacks.pulumi_state.vm_uuids import stale_uuids
 
-_MANUAL = "docs/how-to/proxmox.md#if-a-host-is-down"
+_MANUAL = "docs/how-to/dead-host.md"
 
 
 @dataclass
