@@ -19,9 +19,10 @@ _REMNANT = re.compile(r"\x1b|\[[0-9]+(?:;[0-9]+)*m|\?\[[0-9;?]")
 """What is left of an escape code that was cut, or whose first character was replaced."""
 _CLIPPED = re.compile(r"\x1b\[\?7l.*?\x1b\[\?7h", re.DOTALL)
 """The progress table turns off the terminal's wrapping."""
-_PATH = re.compile(r"\S*/\S+")
-_COMMAND = re.compile(r"^ *\(?`[^`]*`\S*$|(?:^ *|: |  )(?:\S*/)?talos-stacks (?: ?\S)+")
-"""A command in backticks that fills a line, or one without them, up to a description beside it."""
+_PATH = re.compile(r"(?<!\S)(?:/\S+|(?=\S{40})\S*/\S+)")
+"""An absolute path, or a long relative one or URL."""
+_COMMAND = re.compile(r"^ *\(?`[^`]*`\S*$|(?:^ *|: |  )(?:\S*/)?talos-stacks (?: ?\S)+$")
+"""A command in backticks that fills a line, or one without them that ends a line."""
 
 
 class Screen:

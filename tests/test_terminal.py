@@ -11,7 +11,16 @@ PROSE = "word " * 17
 
 @pytest.mark.parametrize(
     "text",
-    [PROSE, f"{PROSE}`talos-stacks up`", f"{PROSE}a/b", "?[1mNAME?[0m", "\x1b[1mNAME\x1b[0\nm", "\x1b[31merror"],
+    [
+        PROSE,
+        f"{PROSE}`talos-stacks up`",
+        f"{PROSE}a/b",
+        f"  talos-stacks up  {PROSE}",
+        f"{'x' * 75} s3://BUCKET",
+        "?[1mNAME?[0m",
+        "\x1b[1mNAME\x1b[0\nm",
+        "\x1b[31merror",
+    ],
 )
 def test_problem_is_found(text):
     assert layout_problems(text)
@@ -22,7 +31,7 @@ def test_problem_is_found(text):
     [
         f"\x1b[1m{'x' * 80}\x1b[0m",
         f"  log  {'/folder' * 12}",
-        f"  resume with   talos-stacks {PROSE}",
+        f"  resume with   talos-stacks {PROSE}--all",
         f"  `kubectl {PROSE}`.",
         f"\x1b[?7l{PROSE}\x1b[?7h",
         f"{'x' * 50}\r{'x' * 50}",

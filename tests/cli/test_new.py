@@ -17,12 +17,14 @@ import yaml
 
 from talos_stacks.cli.commands.new.files import project_files
 from talos_stacks.cli.commands.new.questions import all_keys, prompt
+from talos_stacks.cli.main import main
 from talos_stacks.cli.options import selected_stack
 from tests.cli.new_answers import DISK, GATEWAY, GUIDES, ID, PLATFORMS, arguments
 from tests.cli.support import ROOT, Run
 from tests.docs.examples import guide_cluster
 from tests.docs.outputs import assert_documented
 from tests.pipelines.gitlab import commit, git
+from tests.terminal import layout_problems, on_terminal
 from tests.topology.stacks import CLUSTER_KEY
 
 
@@ -258,6 +260,14 @@ def test_interactive_user_can_correct_an_invalid_stack(tmp_path: Path) -> None:
         "interface": "eth0",
         "nameservers": ["10.0.0.1"],
     }
+
+
+@pytest.mark.parametrize("platform", ["bare-metal", "proxmox"])
+def test_next_steps_fit_a_terminal(platform):
+    with on_terminal() as screen:
+        assert main(["new", "mine", *arguments(platform)]) == 0
+    assert layout_problems(screen.text) == []
+    assert "  # try the cluster on simulated machines\n  talos-stacks rehearse --stack mine\n" in screen.text
 
 
 def test_only_the_wrong_answer_is_asked_again(run: Run, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:

@@ -174,7 +174,14 @@ def _next_steps(folder: Path, name: str, topology: Topology) -> Iterator[str]:
     }
     width = max(len(command) for command, purpose in steps.items() if purpose)
     yield f"wrote {folder / f'Pulumi.{name}.yaml'}; next, in that folder:"
-    yield from (f"  {command:{width}}  {purpose}".rstrip() for command, purpose in steps.items())
+    rows = {command: f"  {command:{width}}  {purpose}".rstrip() for command, purpose in steps.items()}
+    if all("\n" not in wrap(rows[command]) for command, purpose in steps.items() if purpose):
+        yield from rows.values()
+    else:  # The terminal is too narrow for two columns, and a wrapped command could not be pasted.
+        for command, purpose in steps.items():
+            if purpose:
+                yield f"  # {purpose}"
+            yield f"  {command}"
     if not topology.platform.port_forward_mode:
         networks = join_names(topology.network.nodes)
         yield wrap(f"`up` must run on a computer that can reach the nodes in {networks}.")
