@@ -111,6 +111,8 @@ class ConfigHooks(NodeHooks):
 
     async def _hand_off_vip(self, node: Node, config: str) -> None:
         """Move the VIP to another control plane if this config can restart the API server, or cut etcd off."""
+        from talos_stacks.lifecycle.node.config_change import has_config
+
         applied = self._state.nodes.get(node.name)
         peers = [
             peer for peer in self._topology.controlplanes if peer.name != node.name and peer.name in self._state.nodes
@@ -120,6 +122,10 @@ class ConfigHooks(NodeHooks):
         effects = effects_of_texts(applied.text, config, self._topology.talos_of(node).minor)
         restarts = any(effect.can_restart_api_server for effect in effects)
         cuts_off = can_break_connections(parse_documents(applied.text), parse_documents(config))
-        if restarts or cuts_off or is_revert_requested(node.name):
-            async with self._wait_options.client_pool(await self._credentials()) as client_pool:
-                await vip.hand_off(client_pool, node, self._wait_options, peers)
+        if not (restarts or cuts_off or is_revert_requested(node.name)):
+            return
+        # After a rotation, only the state has the old config. A handover would break the clients' connections in vain.
+        if await has_config(NodeRef.of(node), config, await self._credentials()):
+            return
+        async with self._wait_options.client_pool(await self._credentials()) as client_pool:
+            await vip.hand_off(client_pool, node, self._wait_options, peers)

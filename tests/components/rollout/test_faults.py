@@ -255,6 +255,16 @@ async def test_holder_gives_the_vip_up_while_its_etcd_member_works(cluster, path
     await until(lambda: cluster.vip_holder() not in ("", holder), "another holder")
 
 
+async def test_holder_that_already_runs_the_config_keeps_the_vip(cluster, monkeypatch):
+    """A rotation changes the nodes first, and the state afterward."""
+    monkeypatch.setattr("talos_stacks.health.vip.hand_off", hand_off := AsyncMock())
+    holder, flag = cluster.vip_holder(), document("KubeAPIServerConfig", extraArgs={"v": "3"})
+    await Update(cluster, holder, flag).apply_config()
+    assert hand_off.call_count == 1
+    await Update(cluster, holder, flag).apply_config()  # The state still has the old config.
+    assert hand_off.call_count == 1
+
+
 @pytest.mark.exhaustive
 async def test_lab_leaves_the_vip_without_a_holder_until_the_lease_of_a_cut_off_member_expires(cluster, monkeypatch):
     monkeypatch.setattr("talos_stacks.health.vip.hand_off", AsyncMock())
