@@ -18,7 +18,7 @@ from talos_stacks.topology import Topology
 if TYPE_CHECKING:
     from talos_stacks.migration.kubeadm.preflight import PreflightCluster
 
-_EVIDENCE_HINT = "see `talos-stacks kubeadm preflight --help` for how to collect evidence"
+_EVIDENCE_HINT = "see docs/reference/cli-migrate.md#talos-stacks-kubeadm-preflight for how to collect evidence"
 _SAVE_HINT = "save the output of `kubectl -n kube-system get configmap kubeadm-config -o yaml`"
 
 

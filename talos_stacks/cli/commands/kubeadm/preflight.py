@@ -53,7 +53,7 @@ _EVIDENCE = r"""
       etcdutl check v2store --data-dir "$copy" 2>&1 | sed 's/^/  /'
   fi
 """
-_ABOUT = """Check whether Talos nodes can join a kubeadm cluster, without changing it. Each finding has its
+_ABOUT = f"""Check whether Talos nodes can join a kubeadm cluster, without changing it. Each finding has its
 location, its fix and its check id.
 
 A finding is a blocker, a warning, or unknown if there is no evidence for the check. When the command reads files,
@@ -63,17 +63,17 @@ blockers or unknowns.
 To accept a finding, waive its check with a reason: ID=REASON, or ID@OBJECT=REASON for one object.
 
 --out generates manifests that fix findings: an identity for health probes, Cilium values for the mixed
-cluster and, with --token, the bootstrap token's Secret, valid for 30 days. Nothing is applied."""
-_EPILOG = f"""Clocks, open ports and etcd v2 data can only be checked on the machines. Save this script as evidence.sh,
+cluster and, with --token, the bootstrap token's Secret, valid for 30 days. Nothing is applied.
+
+Clocks, open ports and etcd v2 data can only be checked on the machines. Save this script as evidence.sh,
 run it as root, and pass its output as input files:
 {_EVIDENCE}
 On each control plane, with an address in the Talos nodes' network:
   bash evidence.sh 10.0.0.31 > cp-1.yaml
 On a Linux host in that network, with all kubeadm node addresses:
   bash evidence.sh 10.0.0.11 10.0.0.21 > new.yaml
-For etcd 3.5, the latest etcdutl 3.5 must be on PATH. It works on a copy of the data.
-
-examples:
+For etcd 3.5, the latest etcdutl 3.5 must be on PATH. It works on a copy of the data."""
+_EPILOG = """examples:
   talos-stacks kubeadm preflight --kubeconfig admin.conf evidence/
   talos-stacks kubeadm preflight kubeadm.yaml manifests/ addons/ apiserver.crt
   talos-stacks kubeadm preflight --kubeconfig admin.conf --waive 'endpoint-health=HAProxy checks TCP'

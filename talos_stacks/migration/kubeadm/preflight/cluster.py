@@ -17,7 +17,7 @@ from talos_stacks.releases.versions import Version
 from talos_stacks.topology import Topology
 
 EVIDENCE = "NodeEvidence"
-"""The kind of document that a user collects on a machine, with the commands in ``kubeadm preflight --help``."""
+"""The kind of document that a user collects on a machine, with the script in the reference of ``kubeadm preflight``."""
 _TEMPLATES = {
     "DaemonSet": ("spec", "template"),
     "Deployment": ("spec", "template"),

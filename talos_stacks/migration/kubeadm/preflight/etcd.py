@@ -117,7 +117,11 @@ def _check_v2_evidence(cluster: PreflightCluster) -> Iterator[Problem]:
             unchecked.append(str(machine))
     if unchecked or not cluster.control_planes:
         message = f"etcd's v2 store was not checked on {join_names(unchecked) or 'any control plane node'}"
-        yield unknown(INPUT, message, "pass evidence from those nodes (see --help)")
+        yield unknown(
+            INPUT,
+            message,
+            "pass evidence from those nodes (docs/reference/cli-migrate.md#talos-stacks-kubeadm-preflight)",
+        )
 
 
 def _members(cluster: PreflightCluster) -> list[StaticPod]:

@@ -7,7 +7,7 @@ from talos_stacks.migration.kubeadm.objects import Object
 from talos_stacks.migration.kubeadm.preflight.cluster import InspectedMachine, PreflightCluster, location_of, name_of
 from talos_stacks.migration.kubeadm.preflight.report import INPUT, Problem, blocker, unknown
 
-_EVIDENCE_HINT = "pass evidence from those hosts (see --help)"
+_EVIDENCE_HINT = "pass evidence from those hosts (docs/reference/cli-migrate.md#talos-stacks-kubeadm-preflight)"
 _INBOUND_PORTS = {True: ("2379", "2380", "6443", "10250"), False: ("10250",)}
 """The ports that Talos nodes must reach on a kubeadm machine, keyed by whether it is a control plane node."""
 _OUTBOUND_PORTS = ("2379", "2380", "10250")
