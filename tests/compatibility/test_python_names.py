@@ -143,7 +143,7 @@ def test_users_own_modules_are_not_hidden(tmp_path):
 )
 def test_old_module_commands_run_and_name_their_successor(command, successor, tmp_path):
     result = python("-m", *command.split(), cwd=tmp_path)
-    assert result.stdout.startswith("usage:")
+    assert any(line.startswith("usage: talos-stacks") for line in result.stdout.splitlines())
     assert f"is deprecated; use {successor}\n" in result.stderr
 
 

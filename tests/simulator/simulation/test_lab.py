@@ -277,7 +277,8 @@ def test_commands_are_on_path_inside_the_lab(lab: Lab) -> None:
         result = lab(*arguments, PATH=os.defpath, SHELL=str(script))
         assert result.returncode == 0, result.stderr
         release = version("talos-stacks")
-        assert f"talos-stacks {release}\ntalos-stacks-lab {release}\nusage: " in result.stdout
+        assert f"talos-stacks {release}\ntalos-stacks-lab {release}\nMake a stack usable again" in result.stdout
+        assert "\nusage: talos-stacks pulumi recover " in result.stdout
 
 
 def test_run_returns_the_exit_code_of_the_command(lab: Lab) -> None:
