@@ -14,6 +14,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TypeVar
 
+from talos_stacks import terminal_clock
 from talos_stacks.cli.errors import describe_error
 from talos_stacks.cli.project.environment import restore_environment
 from talos_stacks.cli.project.stackfile import StackFile, read
@@ -43,7 +44,8 @@ def read_each(
     restore_environment(folder)
     context = multiprocessing.get_context(_START_METHOD)
     with ProcessPoolExecutor(min(at_once, len(readers)), context, _exit_on_interrupt) as pool:
-        futures = {name: pool.submit(_read_one, function, folder, name) for name, function in readers.items()}
+        with terminal_clock.paused():  # A fork could inherit the clock's lock while its thread holds it.
+            futures = {name: pool.submit(_read_one, function, folder, name) for name, function in readers.items()}
         return {name: _result(future) for name, future in futures.items()}
 
 
