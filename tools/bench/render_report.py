@@ -10,7 +10,8 @@ from typing import NamedTuple
 from tools.bench.sections import replace_section
 
 RENDER_NODES = (13, 200)
-CHECK_NODES = 2000
+CHECK_NODES = 300
+"""Each node adds about 300 bytes, and `check` rejects a configuration of more than 128 KiB."""
 
 
 class Usage(NamedTuple):
