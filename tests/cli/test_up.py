@@ -247,9 +247,9 @@ def test_options_reach_the_preview_and_the_update(run: Run, updates: Updates, fa
 
 
 def test_every_unusable_option_is_rejected(run: Run, updates: Updates) -> None:
-    code, _, err = run("up", "--show-secrets", "--logflow", "--skip-preview")
+    code, _, err = run("up", "--show-secrets", "--logflow", "--strict", "--skip-preview")
     assert (code, updates.options) == (1, [])
-    assert all(text in err for text in ("must not contain secrets", "--logflow lets", "add --yes"))
+    assert all(text in err for text in ("must not contain secrets", "--logflow lets", "--strict cannot", "add --yes"))
 
 
 def test_failed_machine_change_is_refreshed(run: Run, updates: Updates, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -31,6 +31,7 @@ _REJECTED = {
     "-y": "write --yes",
     **dict.fromkeys(("-C", "--cwd"), "use --project"),
     **dict.fromkeys(("-j", "--json", "--output", "--event-log"), "the progress view needs Pulumi's own output"),
+    "--strict": "Pulumi needs a preview of its own for it, and `up` has already made one",
     **dict.fromkeys(("--dry-run", "--preview-only"), "run `talos-stacks preview`"),
     "--show-secrets": "the log file must not contain secrets",
 }

@@ -28,7 +28,7 @@ from talos_stacks.pulumi_cli.saved_erasures import require_saved
 from talos_stacks.pulumi_state import StateIndex, tokens
 from talos_stacks.pulumi_state.begun_update import has_unfinished_update, needs_refresh
 
-_NOT_IN_PREVIEW = {"--continue-on-error", "--plan", "--strict", "--suppress-outputs"}
+_NOT_IN_PREVIEW = {"--continue-on-error", "--plan", "--suppress-outputs"}
 _SETS_CONFIG = re.compile(r"-c.*|--config(=.*)?", re.DOTALL)
 
 
