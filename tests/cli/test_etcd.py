@@ -222,6 +222,7 @@ async def test_restore_rejects_healthy_quorum_wrong_file_and_wrong_key(
     result = await commands.json("etcd", "status", code=2)
     assert result["findings"][0].startswith("quorum is lost: etcd on cp1 has no leader")
     assert result["members"][0]["raftIndex"] is None, "a member that has never had a leader serves no status"
+    assert not any("is not a voting member" in finding for finding in result["findings"]), "no member list was read"
     for name in ("cp2", "cp3"):
         await commands.lab.named(name).power_on()
         await until(lambda: is_healthy(commands.lab, name), f"{name} is back")  # noqa: B023

@@ -111,7 +111,7 @@ def _find_problems(overview: EtcdReport) -> Iterator[str]:
     for reason in overview.etcd.doubts():
         yield f"{reason.message}; {reason.hint}"
     for view in overview.etcd.not_voting:
-        if view.up is not None:
+        if view.up is not None and overview.etcd.members:  # Without a member list, nobody is known to vote.
             yield f"{view.name} is not a voting member: {view.problem or 'it is not in the member list'}"
     for membership in overview.etcd.voters:
         if membership.view and membership.up is False:
