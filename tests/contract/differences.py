@@ -70,3 +70,9 @@ METAL_DIFFERENCES = (
     Difference("*", "pull_installer", "Pull.[np]*", "the recording ends before the result"),
     Difference("*", "install_fails", "*.message", "the installer fails for another reason"),
 )
+VM_DIFFERENCES = (
+    Difference("*", "services", "*.services(dashboard).*", "the recorded build lacked the service"),
+    Difference("*", "time", "*.sync_disabled", "time sync was off, because the machines had no network"),
+    Difference("*", "kube-[cs]*", "*.enabled", "the recorded node was too slow to run these two static pods"),
+    Difference("*", "dry_label", "ApplyConfiguration.text", "the simulator rejects with the messages of `machinery`"),
+)

@@ -22,6 +22,8 @@ def find(pattern: str) -> list[str]:
 STATES = [name for name in find("*") if name.partition("/")[2] in PLANS]
 METAL = "v1.13/metal"
 METAL_STATES = [f"{METAL}/{name}" for name in ("maintenance-iso", "controlplane-installed", "installer-fails")]
+VM = "v1.14/vm"
+VM_STATE = f"{VM}/controlplane-upgraded"
 
 
 @cache

@@ -12,7 +12,7 @@ import pytest
 from talos_stacks.clients.talos import ApplyMode, Code, TalosError, models
 from talos_stacks.clients.talos.kubernetes_images import KUBELET, STATIC_PODS
 from tests.contract.calls import ANONYMOUS, CALLS, PLANS, Inputs
-from tests.contract.recordings import CLOSED, HANG, METAL_STATES, STATES, UNTRUSTED, find, load, outcome
+from tests.contract.recordings import CLOSED, HANG, METAL_STATES, STATES, UNTRUSTED, VM_STATE, find, load, outcome
 from tests.contract.replay import CONFIGURATION, MANIFEST, content, replaying
 
 TIMEOUT, HANG_TIMEOUT = 60.0, 0.2  # seconds
@@ -199,7 +199,7 @@ async def mismatches(call):
     return [f"{call['call']} as {call['as']}: {problem}" for problem in problems]
 
 
-@pytest.mark.parametrize("name", [*STATES, *METAL_STATES])
+@pytest.mark.parametrize("name", [*STATES, *METAL_STATES, VM_STATE])
 async def test_client_reads_the_recorded_answers(name):
     calls = {json.dumps([call["call"], call["as"] == ANONYMOUS, call["wire"]]): call for call in load(name)["calls"]}
     problems = [line for lines in await asyncio.gather(*map(mismatches, calls.values())) for line in lines]

@@ -1,17 +1,15 @@
 """Walk one simulated cluster through the recorded states, and record it as real Talos was recorded."""
 
-import itertools
 import re
 from collections.abc import Awaitable, Callable
 from functools import partial
 
 from talos_stacks.clients.talos import Client, Credentials, TalosError
-from talos_stacks.clients.talos.models import Stage
 from talos_stacks.machinery import client_certificate
 from talos_stacks.simulator.image_factory.registry import Registry
 from talos_stacks.simulator.machine import Machine
 from tests.contract.calls import ADMIN, ETCD_BACKUP, OPERATOR, READER, Inputs
-from tests.contract.phases import DOWN, MAINTENANCE, Phase, observe_phase, recorded_phases
+from tests.contract.phases import Phase, follow, is_ready
 from tests.contract.recorder import record
 from tests.contract.recordings import HANG, STATES, Document, find, load, outcome
 from tests.simulator.machine.lab import Lab, has_booted, until
@@ -104,36 +102,16 @@ class Walk:
         return True
 
     async def _follow(self, timeline: str, machine: Machine, start: Callable[[Client], Awaitable[object]]) -> None:
-        """Start a reboot or a reset, and observe the machine while a fault holds it in each recorded phase in turn."""
         name = f"{self._folder}/{timeline}"
         if name not in find(timeline):
             return
-        faults, observe = self._lab.faults, partial(observe_phase, machine.hardware.address, self._credentials[ADMIN])
-
-        async def has_reached(stage: str) -> bool:
-            if stage == "running":
-                return await self._is_ready(machine)
-            return machine.stage == "hangs" if stage == DOWN else (await observe()).stage == stage
-
-        phases = self.timelines[name] = [await observe()]
-        for before, phase in itertools.pairwise(recorded_phases(name)):
-            faults.clear(machine.name)
-            if phase.stage == DOWN:
-                faults.set(machine.name, "never-back")
-            elif phase.stage not in (MAINTENANCE, "running"):
-                faults.set(machine.name, "hangs", stage=Stage[phase.stage.upper()].value)
-            if len(phases) == 1:
-                await self._query(machine, start)
-            elif before.stage == MAINTENANCE:
-                await self._configure(machine)
-            await until(partial(has_reached, phase.stage), f"{name}: {phase.stage} follows {before.stage}")
-            phases.append(await observe())
-        faults.clear(machine.name)
+        begin, configure = partial(self._query, machine, start), partial(self._configure, machine)
+        self.timelines[name] = await follow(self._lab, machine, name, begin, configure)
         await self._until_all_are_ready()
 
     async def _until_all_are_ready(self) -> None:
         for machine in self._lab.simulation.machines.values():
-            await until(partial(self._is_ready, machine), f"{machine.name} is ready")
+            await until(partial(is_ready, self._lab, machine), f"{machine.name} is ready")
 
     def _configuration(self, machine: Machine) -> str:
         role = "controlplane" if machine.name.startswith("cp") else "worker"
@@ -153,12 +131,6 @@ class Walk:
     async def _etcd_is(self, machine: Machine, state: str) -> bool:
         etcd = (await self._query(machine, Client.services) or {}).get("etcd")
         return etcd is not None and etcd.state == state
-
-    async def _is_ready(self, machine: Machine) -> bool:
-        status = await self._query(machine, Client.machine_status)
-        if status is None or not status.ready or not has_booted(machine):
-            return False
-        return machine.session.kubeapi is None or machine.session.kubeapi.running
 
     async def _is_settled_learner(self, machine: Machine) -> bool:
         if not (machine.session and machine.session.kubelet.joined and "learner" in machine.session.etcd.message):

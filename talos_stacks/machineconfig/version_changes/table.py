@@ -116,8 +116,8 @@ _TALOS_1_14 = (
         affects="User, existing and external volumes that do not set `mount.secure`, also those of the stack file",
         applies=lambda final: bool(conditions.volumes_with_default_mount(final)),
         volumes=conditions.volumes_with_default_mount,
-        effect="volume NAME is mounted with noexec, so pods cannot run programs from it (the setting that turns noexec"
-        " off also turns nosuid and nodev off)",
+        effect="volume NAME is mounted with noexec, which can keep pods from running programs in it (the setting"
+        " that turns noexec off also turns nosuid and nodev off)",
         patch=_INSECURE_VOLUME,
         before_boot=before_boot.with_executable_volumes,
     ),

@@ -51,6 +51,11 @@ class Settings:
         """Whether etcd and the API server run here."""
         return self.role == "controlplane"
 
+    @property
+    def has_workload_isolation(self) -> bool:
+        """Whether CRI runs in the PID namespace of the service sandboxd."""
+        return any(profile.get("workloadIsolation") for profile in self.kind("SecurityProfileConfig"))
+
     @cached_property
     def hostname(self) -> str | None:
         """The static hostname, from ``machine.network`` or a HostnameConfig document."""

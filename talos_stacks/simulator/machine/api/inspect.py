@@ -76,8 +76,7 @@ async def read(call: Call) -> AsyncIterator[Data]:
         "/proc/stat": f"cpu 0 0 0 0\nbtime {booted + session.fault_value('clock-skew', 'seconds'):.0f}\n",
     }
     # With workloadIsolation, CRI has its own PID namespace (v1.14.0-rc.1, services/cri.go and sandboxd/runner.go).
-    is_isolated = any(profile.get("workloadIsolation") for profile in session.settings.kind("SecurityProfileConfig"))
-    for pod in () if is_isolated else session.user_pods.started.values():
+    for pod in () if session.settings.has_workload_isolation else session.user_pods.started.values():
         files[f"/proc/{pod.pid}/stat"] = f"{pod.pid} (pod) S{' 0' * 18} {math.ceil((pod.started - booted) * 100)} 0\n"
     directory = session.machine.directory
     real_files = {_DATABASE: directory / "etcd/member/snap/db", audit.LOG_ON_TALOS: audit.log_file(directory)}

@@ -86,6 +86,8 @@ def _services(session: ServiceContext) -> Iterator[Service]:
         return
     for name in waiting_extensions(session):
         yield Service(f"ext-{name}", "Waiting", None, "Waiting for extension service config")
+    if session.settings.has_workload_isolation:
+        yield Service("sandboxd")
     yield Service("cri") if session.cri else Service("cri", "Preparing", None, "Running pre state")
     if not session.cri:
         return

@@ -1,0 +1,62 @@
+"""A simulated control plane VM answers and upgrades as Talos 1.14 did in QEMU."""
+
+from functools import partial
+
+import pytest
+import pytest_asyncio
+
+from talos_stacks.clients.talos import Client
+from tests.contract.calls import ADMIN, Inputs
+from tests.contract.differences import SHARED_DIFFERENCES, VM_DIFFERENCES
+from tests.contract.mismatches import mismatches
+from tests.contract.phases import follow, is_ready, recorded_phases
+from tests.contract.recorder import record
+from tests.contract.recordings import VM, VM_STATE, load
+from tests.simulator.machine.lab import etcd, running, until
+from tests.simulator.machine.patches import SCHEMATIC, installer
+from tests.versions import NEXT_TALOS_PATCH, TALOS
+
+pytestmark = pytest.mark.asyncio(loop_scope="module")
+
+
+@pytest_asyncio.fixture(scope="module", loop_scope="module")
+async def vm_lab(tmp_path_factory):
+    async for lab in running(tmp_path_factory.mktemp("vm"), etcd()):
+        machine = await lab.in_maintenance("cp", 11, platform="nocloud", uefi=True, schematic=SCHEMATIC)
+        await lab.apply(machine, lab.configuration("cp"))
+        await lab.bootstrap(machine)
+        await until(partial(is_ready, lab, machine), "the node is ready")
+        yield lab
+
+
+async def test_simulator_answers_as_recorded(vm_lab):
+    plan = tuple((call["as"], call["call"]) for call in load(VM_STATE)["calls"])
+    inputs = Inputs(vm_lab.configuration("cp"), installer(TALOS), 60.0)
+    address = vm_lab.named("cp").hardware.address
+    simulated = await record(VM_STATE, address, {ADMIN: vm_lab.credentials()}, inputs, machine="", plan=plan)
+    actual = list(mismatches(VM_STATE, {VM_STATE: simulated}))
+    listed = (*SHARED_DIFFERENCES, *VM_DIFFERENCES)
+    unlisted = [str(mismatch) for mismatch in actual if not any(map(mismatch.is_covered_by, listed))]
+    assert not unlisted, "\n".join(unlisted)
+    assert [entry for entry in VM_DIFFERENCES if not any(mismatch.is_covered_by(entry) for mismatch in actual)] == []
+
+
+async def test_upgrade_goes_through_the_recorded_phases(vm_lab):
+    name, machine = f"{VM}/timeline-upgrade", vm_lab.named("cp")
+
+    async def identify():
+        async with Client(machine.hardware.address, vm_lab.credentials()) as client:
+            return {"version": (await client.version()).tag, "boot": await client.boot_id()}
+
+    async def upgrade():
+        async with Client(machine.hardware.address, vm_lab.credentials()) as client:
+            await client.pull(installer(NEXT_TALOS_PATCH), timeout=60.0)
+            assert (await client.install(installer(NEXT_TALOS_PATCH), timeout=60.0)).exit_code == 0
+            await client.reboot()
+
+    before = await identify()
+    phases = await follow(vm_lab, machine, name, upgrade)
+    after = await identify()
+    first, *_, last = load(name)["seen"]
+    assert phases == recorded_phases(name)
+    assert {key: before[key] != after[key] for key in before} == {key: first[key] != last[key] for key in before}
