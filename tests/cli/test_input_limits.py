@@ -85,7 +85,8 @@ def test_manual_states_every_limit():
     page = (ROOT / "docs/reference/limits.md").read_text()
     for name in filter(str.isupper, vars(limits)):
         value = getattr(limits, name)
-        assert (f" {value >> 20} MiB" if name.endswith("BYTES") else f" {value:,} ") in page, name
+        size = f" {value >> 20} MiB" if value >> 20 else f" {value >> 10} KiB"
+        assert (size if name.endswith("BYTES") else f" {value:,} ") in page, name
 
 
 @pytest.mark.parametrize(("platform", "size", "code"), [("linux", 120, 0), ("linux", 128, 2), ("darwin", 128, 0)])
