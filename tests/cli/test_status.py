@@ -122,7 +122,7 @@ async def test_html_page_shows_the_node_status(commands: Commands) -> None:
     code, page, _ = await commands.run("status", "--output", "html")
     assert code == 2 and page.startswith("<!doctype html>") and page.endswith("</html>\n")
     text = " ".join(re.sub(r"<style>.*?</style>|<[^>]+>", " ", page, flags=re.S).split())
-    assert "healthy" in text and f"`up` would still: w1: install {NEXT_TALOS_PATCH}" in text
+    assert "healthy" in text and f"<code>up</code> would still: w1: install {NEXT_TALOS_PATCH}" in page
     assert re.search(f"w1 {TALOS} running none {KUBERNETES} applied", text)
 
 
