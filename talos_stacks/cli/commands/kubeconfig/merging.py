@@ -6,13 +6,12 @@ from typing import Any
 
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.texts import read_text_file
-from talos_stacks.cli.project.write_files import replace_file
+from talos_stacks.cli.project.write_files import hold_user_config, replace_file
 from talos_stacks.findings import join_names
 from talos_stacks.machinery import ConfigError
 from talos_stacks.machinery.yaml.emit import dump
 from talos_stacks.machinery.yaml.load import load
 from talos_stacks.project.git_ignore import keep_out_of_git
-from talos_stacks.pulumi_cli import locks
 
 _KINDS = ("cluster", "user", "context")
 """A kubeconfig has a list for each. An entry of ``clusters`` has the keys ``name`` and ``cluster``, and so on."""
@@ -26,11 +25,7 @@ def merge_kubeconfig(text: str, path: Path, later_paths: Sequence[Path], *, forc
     replaced atomically, with mode 0600, and a symlink is followed. Raises CliError, and then changes nothing.
     """
     added = load(text)[0]
-    target = path.resolve()
-    if target.exists() and not target.is_file():
-        raise CliError(f"{path} is not a regular file; name a kubeconfig with --out")
-    target.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-    with locks.hold(target.with_name(f".{target.name}.lock")):  # a run for another stack must not lose this context
+    with hold_user_config(path, "name a kubeconfig with --out") as target:
         config = _read(path)
         if not force:
             for file in (path, *later_paths):

@@ -7,12 +7,11 @@ from typing import Any
 
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.texts import read_text_file
-from talos_stacks.cli.project.write_files import replace_file
+from talos_stacks.cli.project.write_files import hold_user_config, replace_file
 from talos_stacks.machinery import ConfigError
 from talos_stacks.machinery.yaml.emit import dump
 from talos_stacks.machinery.yaml.load import load
 from talos_stacks.project.git_ignore import keep_out_of_git
-from talos_stacks.pulumi_cli import locks
 
 
 def default_path() -> Path:
@@ -26,11 +25,7 @@ def merge_context(path: Path, name: str, values: Mapping[str, Any]) -> None:
 
     A symlink is followed. Raises CliError, and changes nothing, if the file is not a talosconfig.
     """
-    target = path.resolve()
-    if target.exists() and not target.is_file():
-        raise CliError(f"{path} is not a regular file; name a talosconfig with --talosconfig")
-    target.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-    with locks.hold(target.with_name(f".{target.name}.lock")):  # a login to another cluster must not lose this context
+    with hold_user_config(path, "name a talosconfig with --talosconfig") as target:
         config = _read(target)
         keep_out_of_git(target)
         contexts = config.get("contexts") or {}
