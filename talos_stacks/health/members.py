@@ -105,6 +105,13 @@ class EtcdCluster:
         return [view for view in self.control_planes if view not in voting]
 
     @property
+    def known_not_voting(self) -> list[NodeView]:
+        """Those of ``not_voting`` that reported their state. Without a member list, nobody is known to have no vote."""
+        if not self.members:
+            return []
+        return [view for view in self.not_voting if view.up is not None]
+
+    @property
     def has_quorum(self) -> bool | None:
         """Return whether any running member has a leader, or None if no member is known to run."""
         if any(view.status and view.status.leader for view in self.views):
@@ -150,6 +157,11 @@ class EtcdCluster:
         lost = "".join(f" --lost {view.name}" for view in down if not view.responds)
         restore = f"if a majority of the members is permanently lost, run `talos-stacks etcd restore SNAPSHOT{lost}`"
         return Reason(f"quorum is lost: etcd on {leaderless} has no leader", f"{fix}; {restore}")
+
+
+def describe_non_voter(view: NodeView) -> str:
+    """Say that a control plane has no vote, and why."""
+    return f"{view.name} is not a voting member: {view.problem or 'it is not in the member list'}"
 
 
 def rejoin_command(view: NodeView) -> str:

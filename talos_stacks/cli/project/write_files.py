@@ -1,8 +1,7 @@
 """Write generated files into a project without losing anything that is already there."""
 
 import os
-from collections.abc import Container, Iterator, Mapping
-from contextlib import contextmanager
+from collections.abc import Container, Mapping
 from pathlib import Path
 from typing import Any
 
@@ -10,7 +9,6 @@ from talos_stacks.cli.errors import CliError
 from talos_stacks.machinery import ConfigError
 from talos_stacks.machinery.yaml.load import load
 from talos_stacks.project.git_ignore import ignore_folder, keep_out_of_git
-from talos_stacks.pulumi_cli import locks
 from talos_stacks.topology import stackfile
 from talos_stacks.topology.schema import CLUSTER_KEY
 from talos_stacks.topology.stackfile import StackFileError
@@ -102,17 +100,3 @@ def _other_keys(name: str, folder: Path) -> str:
     except StackFileError:
         return "it cannot be read"
     return ", ".join(sorted(({*parsed.config} - {"cluster"}) | ({*parsed.top} - {"config"})))
-
-
-@contextmanager
-def hold_user_config(path: Path, hint: str) -> Iterator[Path]:
-    """Lock a config in which several clusters have a context, so that a run for another one loses none of them.
-
-    Yields the file that a symlink leads to. Raises CliError with ``hint`` if that is not a regular file.
-    """
-    target = path.resolve()
-    if target.exists() and not target.is_file():
-        raise CliError(f"{path} is not a regular file; {hint}")
-    target.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-    with locks.hold(target.with_name(f".{target.name}.lock")):
-        yield target

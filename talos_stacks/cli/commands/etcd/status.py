@@ -18,6 +18,7 @@ from talos_stacks.cli.output.terminal import colorize, print_json, print_result
 from talos_stacks.deployed.comparison import READ_ONLY
 from talos_stacks.health import etcd_maintenance
 from talos_stacks.health.etcd_maintenance import EtcdReport
+from talos_stacks.health.members import describe_non_voter
 from talos_stacks.health.probes import COMMAND_PROBE
 
 _ABOUT = """Show each etcd member's role, database size and usage, raft position, version and alarms, followed by
@@ -110,9 +111,8 @@ def _format_cell(name: str, value: Any) -> str:
 def _find_problems(overview: EtcdReport) -> Iterator[str]:
     for reason in overview.etcd.doubts():
         yield f"{reason.message}; {reason.hint}"
-    for view in overview.etcd.not_voting:
-        if view.up is not None and overview.etcd.members:  # Without a member list, nobody is known to vote.
-            yield f"{view.name} is not a voting member: {view.problem or 'it is not in the member list'}"
+    for view in overview.etcd.known_not_voting:
+        yield describe_non_voter(view)
     for membership in overview.etcd.voters:
         if membership.view and membership.up is False:
             yield f"{membership.name} is down: {membership.view.problem}"

@@ -5,10 +5,9 @@ from pathlib import Path
 from typing import Any
 
 from talos_stacks.cli.errors import CliError
-from talos_stacks.cli.project.texts import read_text_file
-from talos_stacks.cli.project.write_files import hold_user_config, replace_file
+from talos_stacks.cli.project.user_config import hold_user_config, read_user_config
+from talos_stacks.cli.project.write_files import replace_file
 from talos_stacks.findings import join_names
-from talos_stacks.machinery import ConfigError
 from talos_stacks.machinery.yaml.emit import dump
 from talos_stacks.machinery.yaml.load import load
 from talos_stacks.project.git_ignore import keep_out_of_git
@@ -84,15 +83,8 @@ def _find(config: Mapping[str, Any], kind: str, name: str) -> Mapping[str, Any] 
 
 
 def _read(path: Path) -> dict[str, Any]:
-    try:
-        documents = [document for document in load(read_text_file(path)) if document] if path.is_file() else []
-    except ConfigError:  # its message could quote a key
-        documents = [None]
-    if not documents:
-        return {"apiVersion": "v1", "kind": "Config"}
-    if len(documents) > 1 or not _is_kubeconfig(documents[0]):
-        raise CliError(f"{path} is not a kubeconfig, so nothing was written; name another file with --out")
-    return dict(documents[0])
+    problem = f"{path} is not a kubeconfig, so nothing was written; name another file with --out"
+    return read_user_config(path, _is_kubeconfig, problem) or {"apiVersion": "v1", "kind": "Config"}
 
 
 def _is_kubeconfig(document: object) -> bool:

@@ -5,12 +5,9 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-from talos_stacks.cli.errors import CliError
-from talos_stacks.cli.project.texts import read_text_file
-from talos_stacks.cli.project.write_files import hold_user_config, replace_file
-from talos_stacks.machinery import ConfigError
+from talos_stacks.cli.project.user_config import hold_user_config, read_user_config
+from talos_stacks.cli.project.write_files import replace_file
 from talos_stacks.machinery.yaml.emit import dump
-from talos_stacks.machinery.yaml.load import load
 from talos_stacks.project.git_ignore import keep_out_of_git
 
 
@@ -26,23 +23,12 @@ def merge_context(path: Path, name: str, values: Mapping[str, Any]) -> None:
     A symlink is followed. Raises CliError, and changes nothing, if the file is not a talosconfig.
     """
     with hold_user_config(path, "name a talosconfig with --talosconfig") as target:
-        config = _read(target)
+        problem = f"{target} is not a talosconfig, and was left as it is; name another file with --talosconfig"
+        config = read_user_config(target, _is_talosconfig, problem)
         keep_out_of_git(target)
         contexts = config.get("contexts") or {}
         context = {**(contexts.get(name) or {}), **values}  # keeps settings such as proxy-url
         replace_file(target, dump([{**config, "context": name, "contexts": {**contexts, name: context}}]), mode=0o600)
-
-
-def _read(path: Path) -> dict[str, Any]:
-    try:
-        documents = [document for document in load(read_text_file(path)) if document] if path.exists() else []
-    except ConfigError:  # its message could quote a key
-        documents = [None]
-    if not documents:
-        return {"context": "", "contexts": {}}
-    if len(documents) > 1 or not _is_talosconfig(documents[0]):
-        raise CliError(f"{path} is not a talosconfig, and was left as it is; name another file with --talosconfig")
-    return dict(documents[0])
 
 
 def _is_talosconfig(document: object) -> bool:

@@ -11,7 +11,7 @@ from talos_stacks.cli.commands.status.desired import APPLIED, DIFFERS, STAGED, T
 from talos_stacks.cli.commands.status.talos_support import TalosSupport
 from talos_stacks.clients.talos.models import Stage
 from talos_stacks.findings import join_names
-from talos_stacks.health.members import describe_unknown_member
+from talos_stacks.health.members import describe_non_voter, describe_unknown_member
 from talos_stacks.health.node_addons import NOT_USABLE
 from talos_stacks.health.node_status import NodeReport
 from talos_stacks.lifecycle.inspection.probes import SECURE_BOOT_OFF
@@ -294,9 +294,9 @@ def _cluster_findings(topology: Topology, observed: ClusterObservation, ignored:
     for reason in etcd.doubts():
         if reason.unknown not in already_reported and reason not in expected:
             yield f"etcd: {reason.message}; {reason.hint}"
-    for view in etcd.not_voting:
-        if view.up is not None and etcd.members and view.name not in ignored:
-            yield f"etcd: {view.name} is not a voting member: {view.problem or 'it is not in the member list'}"
+    for view in etcd.known_not_voting:
+        if view.name not in ignored:
+            yield f"etcd: {describe_non_voter(view)}"
     for alarm in observed.etcd.alarms or ():
         yield f"etcd: a {alarm.kind} alarm is active; see `talos-stacks etcd status`"
     yield from _kubernetes_findings(topology, observed)
