@@ -1,4 +1,4 @@
-"""A simulated control plane VM answers and upgrades as Talos 1.14 did in QEMU."""
+"""A simulated VM answers, upgrades and grows a volume as Talos 1.14 did in QEMU."""
 
 from functools import partial
 
@@ -6,12 +6,15 @@ import pytest
 import pytest_asyncio
 
 from talos_stacks.clients.talos import Client
+from talos_stacks.simulator.machine.devices import Disk
 from tests.contract.calls import ADMIN, Inputs
 from tests.contract.differences import SHARED_DIFFERENCES, VM_DIFFERENCES
 from tests.contract.mismatches import mismatches
 from tests.contract.phases import follow, is_ready, recorded_phases
 from tests.contract.recorder import record
 from tests.contract.recordings import VM, VM_STATE, load
+from tests.documents import document
+from tests.simulator.machine.devices import configure, get, restart, volume_status
 from tests.simulator.machine.lab import etcd, running, until
 from tests.simulator.machine.patches import SCHEMATIC, installer
 from tests.versions import NEXT_TALOS_PATCH, TALOS
@@ -60,3 +63,20 @@ async def test_upgrade_goes_through_the_recorded_phases(vm_lab):
     first, *_, last = load(name)["seen"]
     assert phases == recorded_phases(name)
     assert {key: before[key] != after[key] for key in before} == {key: first[key] != last[key] for key in before}
+
+
+async def test_volume_has_the_recorded_sizes_while_its_disk_grows(vm_lab):
+    steps = load(f"{VM}/volume-growth")["steps"]
+    disks = [{}, {"name": "/dev/sdb", "size": steps[0]["disk"]}]
+    machine = await vm_lab.in_maintenance("grown", 21, platform="nocloud", uefi=True, disks=disks)
+    provisioning = {"diskSelector": {"match": "!system_disk"}, "minSize": "2GB", "grow": True}
+    await configure(vm_lab, machine, document("UserVolumeConfig", name="data", provisioning=provisioning))
+    for step in steps:
+        machine.set_disks([Disk(), Disk("/dev/sdb", step["disk"])])
+        if step["rebooted"]:
+            await restart(vm_lab, machine)
+        await volume_status(machine, "u-data")
+        volume = (await get(vm_lab, machine, "VolumeStatuses.block"))["u-data"]
+        discovered = await get(vm_lab, machine, "DiscoveredVolumes.block")
+        assert {key: volume[key] for key in step["volume"]} == step["volume"], step["state"]
+        assert {name: discovered[name]["size"] for name in step["discovered"]} == step["discovered"], step["state"]
