@@ -208,6 +208,7 @@ def test_equal_host_name_alone_does_not_prove_that_an_update_has_ended(stack, mo
 
 
 def test_second_update_is_told_to_wait(stack):
+    assert stack.run("stack", "init").returncode == 0
     with subprocess.Popen(["pulumi"], executable="cat", stdin=subprocess.PIPE) as first:
         write_lock(stack, pid=first.pid)
         command = [sys.executable, "-m", "talos_stacks.pulumi_cli", "up", "--yes", "--stack", "trial"]
