@@ -1,6 +1,6 @@
 """Combine the nodes' views of etcd into one member list, and find what makes it uncertain. Makes no calls."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
 from urllib.parse import urlsplit
 
@@ -105,13 +105,6 @@ class EtcdCluster:
         return [view for view in self.control_planes if view not in voting]
 
     @property
-    def known_not_voting(self) -> list[NodeView]:
-        """Those of ``not_voting`` that reported their state. Without a member list, nobody is known to have no vote."""
-        if not self.members:
-            return []
-        return [view for view in self.not_voting if view.up is not None]
-
-    @property
     def has_quorum(self) -> bool | None:
         """Return whether any running member has a leader, or None if no member is known to run."""
         if any(view.status and view.status.leader for view in self.views):
@@ -135,6 +128,17 @@ class EtcdCluster:
                 )
                 yield Reason(f"{state.name} is still a learner", hint)
 
+    def describe_missing_votes(self, ignored: Collection[str] = ()) -> Iterator[str]:
+        """Yield a line for each control plane that is known to cast no vote, with the reason."""
+        for view in self.not_voting:
+            if view.up is None or view.name in ignored:
+                continue
+            if self.members:
+                yield f"{view.name} is not a voting member: {view.problem or 'it is not in the member list'}"
+            elif self.has_quorum is False and view.responds and not view.up:
+                # Without quorum there is no member list, so the node may still be a member.
+                yield f"{view.name} answers, but runs no etcd member: {view.problem}; {view.hint}"
+
     def member_list_problems(self) -> Iterator[Reason]:
         """Yield the reasons why there is no reliable member list."""
         lists = {view.name: _content(view.members) for view in self.views if view.members is not None}
@@ -157,11 +161,6 @@ class EtcdCluster:
         lost = "".join(f" --lost {view.name}" for view in down if not view.responds)
         restore = f"if a majority of the members is permanently lost, run `talos-stacks etcd restore SNAPSHOT{lost}`"
         return Reason(f"quorum is lost: etcd on {leaderless} has no leader", f"{fix}; {restore}")
-
-
-def describe_non_voter(view: NodeView) -> str:
-    """Say that a control plane has no vote, and why."""
-    return f"{view.name} is not a voting member: {view.problem or 'it is not in the member list'}"
 
 
 def rejoin_command(view: NodeView) -> str:

@@ -14,7 +14,10 @@ def describe_change(change: MachineChange) -> list[str]:
         return []
     lines = list(_describe_values(before, after))
     for disk in change.deleted_disks:
-        lines.append(f"{_label(disk)}: deleted with its data{_details(disk, before)}")
+        if change.is_given_up:
+            lines.append(f"{_label(disk)}: given up with its data{_details(disk, before)}; it stays on {before.host}")
+        else:
+            lines.append(f"{_label(disk)}: deleted with its data{_details(disk, before)}")
     if new:
         kept = {} if old is None or change.is_replaced else {(disk.name, disk.slot): disk for disk in old.disks}
         lines += [_describe_disk(kept.get((disk.name, disk.slot)), disk, new.size_unit) for disk in new.disks]

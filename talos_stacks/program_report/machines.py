@@ -55,6 +55,8 @@ class MachineChange:
     old: Machine | None = None
     new: Machine | None = None
     is_replaced: bool = False
+    is_given_up: bool = False
+    """The old VM is on an offline host, so it is only dropped from the state."""
 
     @property
     def detached_disks(self) -> list[Disk]:

@@ -1,6 +1,6 @@
 """List the machines and volumes that an update erases. `up`, `preview` and saved plans all get their list here."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from talos_stacks.program_report import ProgramReport
@@ -37,7 +37,7 @@ def find_erasures(steps: Sequence[Step], state: StateIndex, report: ProgramRepor
             # A preview sets this mark on what it would delete first (pkg/resource/deploy/step.go).
             deleted.append(replace(step.resource, is_pending_replacement=False))
     deleted += [resource for resource in state if resource.is_superseded]  # a preview has no step for these
-    erasures.update(_reset_machines(steps, state))
+    erasures.update(_reset_machines(steps, state, report.outage.given_up))
     for resource in filter(has_storage, deleted):
         node = resource.node_name
         fate = "given up" if node in report.outage.given_up else "deleted"
@@ -56,7 +56,7 @@ def confirmed_keys(erasures: Sequence[Erasure]) -> str:
     return " ".join(erasure.key for erasure in erasures)
 
 
-def _reset_machines(steps: Sequence[Step], state: StateIndex) -> Iterator[Erasure]:
+def _reset_machines(steps: Sequence[Step], state: StateIndex, given_up: Mapping[str, str]) -> Iterator[Erasure]:
     memberships = [step for step in steps if (step.package, step.kind) == ("talos-lifecycle", "Membership")]
     joining_addresses = {step.new.get("address") for step in memberships if step.op == "create"}
     is_first_update = not state.cluster.only(tokens.KUBECONFIG)
@@ -70,7 +70,9 @@ def _reset_machines(steps: Sequence[Step], state: StateIndex) -> Iterator[Erasur
         if step.op not in _DELETING_OPS or is_renamed or step.name in unclaimed:
             continue
         action = "the machine is reset, which wipes the data on its system disk"
-        if step.old.get("stage"):
+        if step.name in given_up:
+            action = "the machine is reset only if it still answers; otherwise its disks keep the cluster's secrets"
+        elif step.old.get("stage"):
             action = "the machine had no config at the last refresh; if it has one now, it is reset"
         key = erasure_key(tokens.MEMBERSHIP, step.name, address)
         yield Erasure(step.name, f"{_label(step.name, address)}: {action}", key)

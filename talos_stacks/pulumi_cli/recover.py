@@ -218,9 +218,8 @@ def _new_update_error(stack: PulumiStack) -> PulumiError:
 
 def _restore_hint(stack: PulumiStack, backups: "Sequence[StateBackup]") -> str:
     return (
-        f"Available backups: {'; '.join(map(str, backups))}. To restore the newest, run"
-        f" `talos-stacks recover --stack {stack.name} --restore {backups[0].timestamp}`."
-        " It does not include later updates"
+        f"Available backups: {'; '.join(map(str, backups))}. A backup does not include later updates. To restore the"
+        f" newest, run `talos-stacks recover --stack {stack.name} --restore {backups[0].timestamp}`"
     )
 
 

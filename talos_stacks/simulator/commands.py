@@ -132,7 +132,8 @@ def _run(options: argparse.Namespace) -> int:
         _start(options)
     with current_credentials(run), hints_for_lab(run.stack, options.project):
         code = execute(run, command)
-    if code and bringup.was_killed(run):
+    # A failed `recover` has said itself what to do next.
+    if code and "recover" not in command and bringup.was_killed(run):
         _print_error(bringup.recovery_hint(run))
     return code
 

@@ -196,3 +196,14 @@ def test_certificate_of_a_node_is_mentioned_only_if_its_renewal_is_overdue(hours
     assert [note.partition(",")[0] for note in notes] == [
         "cp-01 has not renewed its Talos API certificate"
     ] * is_overdue
+
+
+def test_node_that_answers_without_etcd_is_named_while_quorum_is_lost():
+    views = [
+        NodeView("cp1", "192.0.2.1", up=None, leaderless=True),
+        NodeView("cp2", "192.0.2.2", up=False, problem="etcd is Preparing", hint="see its service"),
+        NodeView("cp3", "192.0.2.3", up=None, problem="no connection", responds=False),
+    ]
+    lines = list(EtcdCluster.of(views).describe_missing_votes())
+    assert lines == ["cp2 answers, but runs no etcd member: etcd is Preparing; see its service"]
+    assert list(EtcdCluster.of(views[1:]).describe_missing_votes()) == [], "etcd may not be bootstrapped yet"

@@ -7,6 +7,7 @@ import pytest
 from talos_stacks.cli.commands.status.collect import ClusterObservation
 from talos_stacks.cli.commands.status.desired import DesiredState
 from talos_stacks.cli.commands.status.evaluate import Status
+from talos_stacks.cli.commands.status.offline_hosts import query_offline_hosts
 from talos_stacks.cli.commands.status.stale_vms import query_stale_vms
 from talos_stacks.health.etcd_maintenance import EtcdReport
 from talos_stacks.health.members import EtcdCluster
@@ -17,6 +18,7 @@ from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
 from talos_stacks.topology import load
 from tests.components.platforms.deployment import Deployment
 from tests.components.platforms.sites import Site
+from tests.docs.outputs import assert_documented
 from tests.e2e.support.small import small_cluster
 from tests.simulator.proxmox_api import proxmox_api
 
@@ -30,7 +32,8 @@ def deployed(tmp_path_factory):
     stack.up(CLUSTER)
     mark({"resources": list(stack.state.values())}, HostOutage(stale_vms={"121": "small-worker"}))
     provider = next(item for item in stack.state.values() if item["type"] == "pulumi:providers:proxmoxve")
-    stack.resource("PoolLegacy", "pool")["provider"] = f"{provider['urn']}::{provider['id']}"
+    for resource in (stack.resource("PoolLegacy", "pool"), stack.resource("VmLegacy", "small-worker")):
+        resource["provider"] = f"{provider['urn']}::{provider['id']}"
     return stack
 
 
@@ -69,3 +72,19 @@ def test_stale_vm_is_a_finding_if_it_runs_or_will(deployed, tmp_path, values, on
 
 def test_vm_that_is_still_in_the_state_is_not_stale(deployed):
     assert reported(deployed) == ([], [])
+
+
+def test_offline_host_is_named_for_the_nodes_that_are_silent(deployed, tmp_path):
+    stack = deployed.copy(tmp_path)
+
+    def findings(*silent):
+        with proxmox_api(stack.site.path, CLUSTER):
+            return asyncio.run(query_offline_hosts(StateIndex(stack.state.values()), silent))
+
+    assert findings("small-worker") == []
+    with Store(stack.site.path).transaction() as proxmox:
+        proxmox["vms"]["121"]["node"] = "pve2"  # The state still has the old host.
+        proxmox["hosts"]["pve2"] = {"offline": True}
+    assert findings() == []
+    (finding,) = findings("small-worker")
+    assert_documented("status-host-down", finding)

@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 
+from talos_stacks.cli.commands.preview.changes import Preview
 from talos_stacks.cli.deployed.pulumi import prepare_update
 from talos_stacks.cli.deployed.update import PULUMI_WRAPPER, UpdateResult
 from talos_stacks.cli.errors import CliError
@@ -354,6 +355,14 @@ def test_update_without_steps_is_not_called_up_to_date_while_a_node_is_not_verif
     )
     code, out, _ = run("up", "--yes")
     assert code == 0 and out.endswith("lab has nothing to apply, but lab-worker-01 is held.\n")
+
+
+def test_plan_that_only_names_an_unreachable_node_ends_with_a_verdict(run, updates, fake_pulumi, monkeypatch):
+    (fake_pulumi / "preview").write_text(json.dumps({"steps": []}))
+    summary = Preview("lab", unreachable=("lab-worker-01: it is off",))
+    monkeypatch.setattr("talos_stacks.cli.commands.up.planning.summarize", lambda *_, **__: summary)
+    code, out, _ = run("up", "--refresh")
+    assert (code, updates.options) == (0, []) and out.endswith("lab has nothing to apply, so no update ran.\n")
 
 
 def test_unfinished_update_is_refreshed_and_not_passed_over(run: Run, updates: Updates, fake_pulumi: Path) -> None:

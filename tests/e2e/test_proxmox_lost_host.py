@@ -46,6 +46,7 @@ def test_nodes_of_a_dead_host_are_held_and_rebuilt_and_their_stale_vms_are_stopp
         run(rehearsal, "lab", "host", "pve2", "down")
         rehearsal.topology = two_host_topology()
         rehearsal.save()
+        assert "the host pve2 of cp-3 and small-worker is offline" in rehearsal.cli_result("status").stdout
         rehearsal.patch("all/90-sysctl.yaml", "machine:\n  sysctls:\n    vm.max_map_count: '123456'\n")
         since = len(rehearsal.journal())
         output = run(rehearsal, "up", "--yes", "--refresh", documented_as="host-down")
@@ -63,6 +64,8 @@ def test_nodes_of_a_dead_host_are_held_and_rebuilt_and_their_stale_vms_are_stopp
         configured = [entry["machine"] for entry in rehearsal.journal()[since:] if entry["event"] == "configuration"]
         assert list(dict.fromkeys(configured))[:2] == list(LOST)
         assert "the VM with the ID 121 is given up" in output and "/etc/pve/nodes/pve2/qemu-server/121.conf" in output
+        assert "system disk at scsi0: given up with its data" in output and "deleted with its data" not in output
+        assert "VM dropped from the state" in output and "machine deleted" not in output
         assert all(item["inputs"].get("nodeName") != "pve2" for item in rehearsal.state() if "inputs" in item)
         assert rehearsal.steps() == {}
 

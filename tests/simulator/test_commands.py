@@ -2,6 +2,7 @@
 
 import argparse
 import shutil
+from contextlib import nullcontext
 from pathlib import Path
 
 import pytest
@@ -80,3 +81,13 @@ def test_invalid_request_starts_nothing(line, error, project, capsys):
     assert main(line.split()) == 1
     assert capsys.readouterr().err.startswith(f"error: {error}")
     assert not (project / ".lab").exists()
+
+
+@pytest.mark.parametrize(("command", "is_suggested"), [("pulumi up", True), ("talos-stacks recover", False)])
+def test_recovery_is_suggested_unless_it_has_just_failed(command, is_suggested, project, monkeypatch, capsys):
+    monkeypatch.setattr(commands, "_start", lambda _: None)
+    monkeypatch.setattr(commands, "current_credentials", lambda _: nullcontext())
+    monkeypatch.setattr(commands, "execute", lambda *_: 1)
+    monkeypatch.setattr(commands.bringup, "was_killed", lambda _: True)
+    assert main(["lab", "run", "--", *command.split()]) == 1
+    assert ("Recover the stack" in capsys.readouterr().err) is is_suggested

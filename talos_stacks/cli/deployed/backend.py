@@ -28,7 +28,9 @@ _TIMEOUT_SECONDS = 300.0
 _OPTIONAL_TIMEOUT_SECONDS = 20.0
 _KNOWN_ERRORS = {
     stack_errors.DUPLICATE_ENTRY: "has a duplicate entry; `talos-stacks recover --stack {stack}` repairs its state",
-    stack_errors.CORRUPT_STATE: "has an unreadable state; `talos-stacks recover --stack {stack}` lists its backups",
+    stack_errors.CORRUPT_STATE: (
+        "cannot be read, because its state is corrupt; `talos-stacks recover --stack {stack}` lists its backups"
+    ),
     stack_errors.NO_STACK: (
         "does not exist in this backend; create it with `talos-stacks up --stack {stack}` only if it is new. If its"
         " cluster runs, switch backends with `talos-stacks pulumi login`, or get a lost state back with"

@@ -240,3 +240,12 @@ def test_name_of_a_boot_image_does_not_widen_the_rows_of_nodes(monkeypatch):
     assert terminal.rows[0] == "    home-worker-01  runs Talos v1.14.10, reconfigured"
     display.finish(rows)
     assert terminal.rows[0] == "    home-worker-01  runs Talos v1.14.10, reconfigured"
+
+
+@pytest.mark.parametrize(("is_retained", "text"), [(False, "machine deleted"), (True, "VM dropped from the state")])
+def test_vm_that_stays_on_its_host_is_not_called_deleted(is_retained, text):
+    urn = f"urn:pulumi:t::talos-stacks::{tokens.PROXMOX_VM}::w1"
+    step = {"metadata": {"op": "delete-replaced", "urn": urn, "old": {"custom": True, "retainOnDelete": is_retained}}}
+    progress = Progress()
+    assert list(progress.observe({"resourcePreEvent": step}, 0)) == []
+    assert [done for _, done, _ in progress.observe({"resOutputsEvent": step}, 1)] == [text]

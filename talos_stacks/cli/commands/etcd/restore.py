@@ -344,12 +344,13 @@ class _Checkpoint:
 
 def _print_next_steps(context: ClusterContext, lost: Sequence[str]) -> None:
     print_result("etcd is restored, and all remaining control planes are healthy voting members")
-    print_result("Kubernetes is back at the time of the snapshot; check `kubectl get nodes` and `kubectl get pods -A`")
+    print_result("Kubernetes is back at the time of the snapshot; check `kubectl get nodes` and your workloads")
     stack = context.stack.name
     for name in lost:
         print_result(
             f"{name} is no longer an etcd member, and must never come back with its old data; rebuild it with"
-            f" `talos-stacks replace {name} --stack {stack}`, which on bare metal needs a wiped machine at its address"
+            f" `talos-stacks replace {name} --stack {stack}`, which on bare metal needs a wiped machine at its address;"
+            " until you have one, set `hold: true` for the node"
         )
     print_result(
         f"then run `talos-stacks up --refresh --stack {stack}`,"

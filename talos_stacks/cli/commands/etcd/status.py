@@ -18,7 +18,6 @@ from talos_stacks.cli.output.terminal import colorize, print_json, print_result
 from talos_stacks.deployed.comparison import READ_ONLY
 from talos_stacks.health import etcd_maintenance
 from talos_stacks.health.etcd_maintenance import EtcdReport
-from talos_stacks.health.members import describe_non_voter
 from talos_stacks.health.probes import COMMAND_PROBE
 
 _ABOUT = """Show each etcd member's role, database size and usage, raft position, version and alarms, followed by
@@ -111,8 +110,7 @@ def _format_cell(name: str, value: Any) -> str:
 def _find_problems(overview: EtcdReport) -> Iterator[str]:
     for reason in overview.etcd.doubts():
         yield f"{reason.message}; {reason.hint}"
-    for view in overview.etcd.known_not_voting:
-        yield describe_non_voter(view)
+    yield from overview.etcd.describe_missing_votes()
     for membership in overview.etcd.voters:
         if membership.view and membership.up is False:
             yield f"{membership.name} is down: {membership.view.problem}"

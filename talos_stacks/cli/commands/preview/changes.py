@@ -178,8 +178,9 @@ class Preview:
     @property
     def machines(self) -> dict[str, MachineChange]:
         """The values of each VM that has a step, or whose volume has one, by node name."""
-        names = (step.node_name for step in self.resources)
-        return {name: self.report.machines[name] for name in names if name in self.report.machines}
+        names = (step.node_name for step in self.resources if step.node_name in self.report.machines)
+        given_up = self.report.outage.given_up
+        return {name: replace(self.report.machines[name], is_given_up=name in given_up) for name in names}
 
     @property
     def held_machines(self) -> dict[str, MachineChange]:

@@ -7,6 +7,7 @@ from dataclasses import dataclass, field, replace
 
 from talos_stacks.cli.commands.status import gateway
 from talos_stacks.cli.commands.status.gateway import OpenPorts
+from talos_stacks.cli.commands.status.offline_hosts import query_offline_hosts
 from talos_stacks.cli.commands.status.stale_vms import StaleVmReport, query_stale_vms
 from talos_stacks.clients.kubernetes import Client, KubernetesError, nodes
 from talos_stacks.clients.kubernetes.nodes import Node as KubernetesNode
@@ -52,6 +53,8 @@ class ClusterObservation:
     stale_vms: StaleVmReport = field(default_factory=StaleVmReport)
     takeovers: tuple[str, ...] = ()
     """A line for each manifest that another tool has taken over."""
+    offline_hosts: tuple[str, ...] = ()
+    """A line for each offline Proxmox VE host that has a node which does not respond."""
 
     @property
     def is_unreachable(self) -> bool:
@@ -72,7 +75,7 @@ async def observe_cluster(
 ) -> ClusterObservation:
     """Query the cluster once. ``secrets`` has the cloud's credentials. Raises CredentialsError.
 
-    With the decrypted ``resources`` of the state, the gateway and the VMs that were given up are queried too.
+    With the decrypted ``resources`` of the state, the gateway and Proxmox VE are queried too.
     """
     slots = asyncio.Semaphore(_CONCURRENCY)
     async with _STATUS_PROBE.client_pool(credentials) as client_pool:
@@ -107,6 +110,8 @@ async def observe_cluster(
     observed = ClusterObservation(
         reports, etcd, matched, open_ports=open_ports, inspections=inspections, stale_vms=stale_vms
     )
+    silent = [name for name, report in reports.items() if report.unknown and not report.maintenance]
+    observed = replace(observed, offline_hosts=tuple(await query_offline_hosts(resources or StateIndex(), silent)))
     if isinstance(kubernetes, NoKubeconfig):
         return replace(observed, kubernetes_error=kubernetes.reason, unchecked=kubernetes)
     if isinstance(kubernetes, str):

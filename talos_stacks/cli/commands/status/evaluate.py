@@ -11,7 +11,7 @@ from talos_stacks.cli.commands.status.desired import APPLIED, DIFFERS, STAGED, T
 from talos_stacks.cli.commands.status.talos_support import TalosSupport
 from talos_stacks.clients.talos.models import Stage
 from talos_stacks.findings import join_names
-from talos_stacks.health.members import describe_non_voter, describe_unknown_member
+from talos_stacks.health.members import describe_unknown_member
 from talos_stacks.health.node_addons import NOT_USABLE
 from talos_stacks.health.node_status import NodeReport
 from talos_stacks.lifecycle.inspection.probes import SECURE_BOOT_OFF
@@ -68,6 +68,7 @@ class Status:
             *_file_findings(desired),
             *_version_findings(desired, observed),
             *_node_findings(topology, observed),
+            *observed.offline_hosts,
             *gateway.findings(stack, topology, observed.open_ports, observed.machines),
             *observed.stale_vms.findings,
             *_row_findings(nodes, is_updating),
@@ -294,9 +295,8 @@ def _cluster_findings(topology: Topology, observed: ClusterObservation, ignored:
     for reason in etcd.doubts():
         if reason.unknown not in already_reported and reason not in expected:
             yield f"etcd: {reason.message}; {reason.hint}"
-    for view in etcd.known_not_voting:
-        if view.name not in ignored:
-            yield f"etcd: {describe_non_voter(view)}"
+    for line in etcd.describe_missing_votes(ignored):
+        yield f"etcd: {line}"
     for alarm in observed.etcd.alarms or ():
         yield f"etcd: a {alarm.kind} alarm is active; see `talos-stacks etcd status`"
     yield from _kubernetes_findings(topology, observed)

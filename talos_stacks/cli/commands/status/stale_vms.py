@@ -2,6 +2,7 @@
 
 from dataclasses import dataclass, field
 
+from talos_stacks.cli.commands.status.offline_hosts import MANUAL
 from talos_stacks.cli.deployed.vm_guests import NO_CLIENT, provider_client
 from talos_stacks.clients.proxmox import Client, ProxmoxError
 from talos_stacks.clients.proxmox_vm import observe_vm
@@ -9,8 +10,6 @@ from talos_stacks.deployed.vm_identity import Guest, VmIdentity
 from talos_stacks.pulumi_state import StateIndex
 from talos_stacks.pulumi_state.host_outage import stale_vms
 from talos_stacks.pulumi_state.vm_uuids import stale_uuids
-
-_MANUAL = "docs/how-to/dead-host.md"
 
 
 @dataclass
@@ -48,7 +47,7 @@ async def _check(client: Client, identity: VmIdentity, subject: str, report: Sta
         return
     host = entry["node"]
     if not (await client.hosts()).get(host):  # The entry's status is that of the moment before the host failed.
-        report.notes.append(f"{subject} is on {host}, which is offline; keep it from starting there ({_MANUAL})")
+        report.notes.append(f"{subject} is on {host}, which is offline; keep it from starting there ({MANUAL})")
         return
     vm = await observe_vm(client, host, identity.vm_id)
     if identity.difference(Guest.of(entry, vm)):  # Another guest has got the ID.

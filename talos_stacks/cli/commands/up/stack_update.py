@@ -60,10 +60,7 @@ def apply_update(plan: PlannedUpdate, on_unverified: Callable[[], object] = lamb
     """
     request, stack = plan.request, plan.request.stack
     if not (plan.has_steps or request.yes or sys.stdin.isatty()):
-        if plan.is_resumed:
-            raise CliError(
-                f"the last update of {stack.name} did not finish; to check its nodes and finish it, add --yes"
-            )
+        _end_without_update(plan)
         return 0
     options = ["--stack", qualify(stack.name), *plan.flags]
     pulumi, environment = prepare_update(stack, options, plan.update_environment)
@@ -103,6 +100,15 @@ def apply_update(plan: PlannedUpdate, on_unverified: Callable[[], object] = lamb
     for line in lines:
         print_result(line)
     return result.code if result.code in (0, INTERRUPTED) else 1
+
+
+def _end_without_update(plan: PlannedUpdate) -> None:
+    """Say that nobody has confirmed an update without steps. Raises CliError if the stack needs that update."""
+    stack = plan.request.stack.name
+    if plan.is_resumed:
+        raise CliError(f"the last update of {stack} did not finish; to check its nodes and finish it, add --yes")
+    if plan.changes and plan.changes.has_changes:  # Otherwise the plan has ended with "no changes".
+        print_result(f"{stack} has nothing to apply, so no update ran.")
 
 
 def _new_log(stack: StackFile) -> Path:

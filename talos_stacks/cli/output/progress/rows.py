@@ -163,6 +163,7 @@ class Progress:
     def _begin(self, metadata: Event, now: float) -> None:
         urn, operation = metadata["urn"], _OPERATIONS.get(metadata["op"]) or str(metadata["op"])
         name, token, state = urn_name(urn), urn_type(urn), metadata.get("new") or metadata.get("old") or {}
+        is_retained = (metadata.get("old") or {}).get("retainOnDelete")
         if step := _CLUSTER_STEPS.get((token, operation)):
             name = CLUSTER
         elif not (step := _NODE_STEPS.get((token, operation))):
@@ -170,6 +171,10 @@ class Progress:
                 return
             kind, (running, done) = describe_kind(token.rpartition(":")[2]), _VERBS[operation]
             step = Step(f"{running} the {kind}", f"{kind} {done}")
+        if operation == "delete" and is_retained and token.partition(":")[0] not in tokens.NODE_PACKAGES:
+            # Pulumi reports a deletion, but leaves the resource on the platform.
+            kind = describe_kind(token.rpartition(":")[2])
+            step = Step(f"dropping the {kind} from the state", f"{kind} dropped from the state")
         row = self._owners[urn] = self._row(name)
         if step is _PLANNED_STEPS[StepKind.CONFIG] and name in self._only_new_images:
             step = Step("recording its images", "", is_gated=True)  # the end of its upgrade, not a step of its own
