@@ -39,6 +39,12 @@ class Migration:
         """The nodes that join in a later update."""
         return self.order[len(self.now) :]
 
+    @property
+    def awaiting_address(self) -> tuple[Node, ...]:
+        """Those of ``later`` whose address still belongs to a kubeadm machine, or does so again after going back."""
+        addresses = {old.address for old in self.kubeadm.nodes}
+        return tuple(node for node in self.later if node.address in addresses)
+
     def replaced_by(self, node: Node) -> KubeadmNode | None:
         """Return the kubeadm machine that is removed once ``node`` has joined."""
         return next((old for old in self.kubeadm.nodes if old.name == node.replaces), None)

@@ -71,9 +71,12 @@ class ClusterContext:
         desired = [NodeRef.of(node) for node in possible_members(self.topology, deployed.nodes if deployed else None)]
         if deployed is None or not deployed.is_bootstrapped:
             return tuple(desired)
+        # While a migration is undone, the state still records the nodes that have given their addresses back.
+        migration = self.topology.migration
+        reverted = {node.name for node in migration.awaiting_address} if migration else set()
         recorded = {}
         for name, address in deployed.locations.items():
-            if deployed.role_of(name) == "controlplane" and name not in self.arrived:
+            if deployed.role_of(name) == "controlplane" and name not in self.arrived and name not in reverted:
                 recorded[name] = NodeRef(name, address)
         members = []
         for member in desired:
