@@ -12,7 +12,7 @@ from talos_stacks.clients.proxmox_vm import ObservedVm
 from talos_stacks.pulumi_state import StateIndex, StateResource, tokens
 from talos_stacks.pulumi_state.vm_uuids import recorded_uuid
 
-MANUAL = "docs/how-to/proxmox.md#if-a-vm-is-not-the-nodes"
+MANUAL = "docs/reference/proxmox.md#if-a-node-has-the-wrong-vm"
 
 
 @dataclass(frozen=True)
