@@ -6,6 +6,7 @@ from talos_stacks.findings import Finding
 from talos_stacks.lifecycle.rotation.spec import KINDS
 from talos_stacks.machineconfig.firewall import RULE_KIND
 from talos_stacks.machinery.encryption import provider_names
+from talos_stacks.pulumi_state import host_outage
 from talos_stacks.releases.versions import image_version
 from talos_stacks.topology import Node
 
@@ -14,7 +15,6 @@ from .change import StackChange
 from .token_issuer import rejects_new_tokens
 
 _MANUAL = "docs/how-to/nodes.md#hold-a-node"
-_HOST_MANUAL = "docs/how-to/dead-host.md"
 _RESTORE_MANUAL = "docs/how-to/restore-etcd.md#restore-to-new-machines"
 
 
@@ -95,7 +95,7 @@ def _at(change: StackChange, node: Node, problem: str, hint: str) -> Finding:
         keys = "another `host` and a free `vmId`" + (", and without `adopt`" if node.is_imported else "")
         hint = change.rebuild_obstacles.get(node.name) or (
             f"wait for {host}, retire the node, or rebuild it with {keys}; the last two give up all data on its disks"
-            f" ({_HOST_MANUAL})"
+            f" ({host_outage.MANUAL})"
         )
         return Finding.at(change.topology.place_of(node), node.name, problem, hint)
     return Finding.at((*change.topology.place_of(node), "hold"), True, problem, hint)

@@ -11,7 +11,7 @@ from collections.abc import Sequence
 import pulumi
 
 from talos_stacks.pulumi_state import Resource, StateIndex
-from talos_stacks.pulumi_state.host_outage import HostOutage
+from talos_stacks.pulumi_state.host_outage import MANUAL, HostOutage
 
 
 def require_refresh_after_failure(resources: Sequence[Resource], outage: HostOutage | None = None) -> None:
@@ -30,7 +30,7 @@ def require_refresh_after_failure(resources: Sequence[Resource], outage: HostOut
         host = outage.held.get(item.name) or item.outputs.get("nodeName")
         if host in outage.offline:
             hint = outage.rebuild_obstacles.get(item.name) or (
-                "wait for it, or give up the VM by another `host` and a free `vmId` (docs/how-to/dead-host.md)"
+                f"wait for it, or give up the VM by another `host` and a free `vmId` ({MANUAL})"
             )
             failures.append(f"  {host} is offline, so no refresh can read that; {hint}")
     message = "\n".join(

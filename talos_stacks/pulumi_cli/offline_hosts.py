@@ -7,13 +7,14 @@ from talos_stacks.internal_variables import UNREACHABLE_VMS
 from talos_stacks.pulumi_cli.shims import with_language_host
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack, combined_output
 from talos_stacks.pulumi_state import StateIndex, urn_name
+from talos_stacks.pulumi_state.host_outage import MANUAL
 
 NO_ROUTE = "HTTP 595"
 """Part of the provider's error if Proxmox VE cannot pass a request on to a host."""
 _NEXT_STEP = (
     "HTTP 595 means that a Proxmox VE host is down or cut off. `talos-stacks up` holds its nodes until it returns, and"
     " offers to give up the VM of a node that retires, or that has another `host` and a free `vmId`"
-    " (docs/how-to/dead-host.md)."
+    f" ({MANUAL})."
 )
 
 

@@ -13,6 +13,8 @@ from talos_stacks.pulumi_state.index import StateIndex
 from talos_stacks.pulumi_state.resource import StateResource
 from talos_stacks.pulumi_state.vm_uuids import STALE_UUIDS, stale_uuids
 
+MANUAL = "docs/how-to/dead-host.md"
+"""The runbook that every message about an offline host links to."""
 STALE_VMS = "staleVms"
 """The output of the ``Platform`` component that has the node's name for the ID of each VM that was given up."""
 

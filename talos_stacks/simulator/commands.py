@@ -2,6 +2,7 @@
 
 import argparse
 import os
+import re
 import shlex
 import sys
 from collections.abc import Callable, Mapping
@@ -132,8 +133,9 @@ def _run(options: argparse.Namespace) -> int:
         _start(options)
     with current_credentials(run), hints_for_lab(run.stack, options.project):
         code = execute(run, command)
+    is_recovery = re.search(r"(talos-stacks|pulumi) recover\b", " ".join(command))
     # A failed `recover` has said itself what to do next.
-    if code and "recover" not in command and bringup.was_killed(run):
+    if code and not is_recovery and bringup.was_killed(run):
         _print_error(bringup.recovery_hint(run))
     return code
 

@@ -239,6 +239,15 @@ def test_every_format_shows_the_values_of_a_vm_that_has_a_step():
     assert f"   w1: {GROWN_ROWS[1]}: lab" in merged_lines([summary])
 
 
+@pytest.mark.parametrize("given_up", [{}, {"w1": "pve2"}])
+def test_json_tells_a_vm_that_is_given_up_from_one_that_is_deleted(given_up):
+    step = Step("delete", "proxmoxve", "VmLegacy", "w1", (), {}, {})
+    report = ProgramReport(outage=HostOutage(given_up=given_up), machines={"w1": MachineChange(GROWN.old)})
+    (vm,) = json_format.to_json(Preview.of("lab", PulumiPreview((step,), (), (), report=report)))["vms"]
+    assert vm["givenUp"] is bool(given_up)
+    assert "osd" in [disk["name"] for disk in vm["deleted"]], "the cluster loses the data in both cases"
+
+
 @pytest.mark.parametrize(("new", "missed"), [(GROWN.new, "a change of its VM"), (GROWN.old, "nothing")])
 def test_held_node_shows_what_its_vm_misses(new, missed, nodes):
     stack, name = read("lab", nodes.checkout), "lab-worker-01"

@@ -1,14 +1,17 @@
 """`talos-stacks status` reports the VMs that were given up."""
 
 import asyncio
+from unittest.mock import AsyncMock
 
 import pytest
 
+from talos_stacks.cli.commands.status import offline_hosts
 from talos_stacks.cli.commands.status.collect import ClusterObservation
 from talos_stacks.cli.commands.status.desired import DesiredState
 from talos_stacks.cli.commands.status.evaluate import Status
 from talos_stacks.cli.commands.status.offline_hosts import query_offline_hosts
 from talos_stacks.cli.commands.status.stale_vms import query_stale_vms
+from talos_stacks.clients.proxmox import Client, ProxmoxError
 from talos_stacks.health.etcd_maintenance import EtcdReport
 from talos_stacks.health.members import EtcdCluster
 from talos_stacks.health.node_status import NodeReport
@@ -88,3 +91,17 @@ def test_offline_host_is_named_for_the_nodes_that_are_silent(deployed, tmp_path)
     assert findings() == []
     (finding,) = findings("small-worker")
     assert_documented("status-host-down", finding)
+
+
+@pytest.mark.parametrize(
+    ("answer", "reason"),
+    [
+        (asyncio.Event().wait, "its API did not answer within 0 s; see docs/how-to/dead-host.md"),
+        (AsyncMock(side_effect=ProxmoxError(401, "authentication failure")), "Proxmox VE: authentication failure"),
+    ],
+)
+def test_host_that_could_not_be_checked_is_a_finding(deployed, monkeypatch, answer, reason):
+    monkeypatch.setattr(offline_hosts, "_TIMEOUT_SECONDS", 0)
+    monkeypatch.setattr(Client, "hosts", staticmethod(answer))
+    findings = asyncio.run(query_offline_hosts(StateIndex(deployed.state.values()), ["small-worker"]))
+    assert findings == [f"cannot check whether a Proxmox VE host is offline: {reason}"]

@@ -83,7 +83,15 @@ def test_invalid_request_starts_nothing(line, error, project, capsys):
     assert not (project / ".lab").exists()
 
 
-@pytest.mark.parametrize(("command", "is_suggested"), [("pulumi up", True), ("talos-stacks recover", False)])
+@pytest.mark.parametrize(
+    ("command", "is_suggested"),
+    [
+        ("pulumi up", True),
+        ("pulumi up --message recover", True),
+        ("talos-stacks recover", False),
+        ("talos-stacks pulumi recover", False),
+    ],
+)
 def test_recovery_is_suggested_unless_it_has_just_failed(command, is_suggested, project, monkeypatch, capsys):
     monkeypatch.setattr(commands, "_start", lambda _: None)
     monkeypatch.setattr(commands, "current_credentials", lambda _: nullcontext())

@@ -15,7 +15,7 @@ from talos_stacks.clients.proxmox import ProxmoxError
 from talos_stacks.findings import Finding, Location, join_names
 from talos_stacks.internal_variables import UNREACHABLE_VMS
 from talos_stacks.pulumi_state import StateIndex, StateResource
-from talos_stacks.pulumi_state.host_outage import HostOutage, stale_vms
+from talos_stacks.pulumi_state.host_outage import MANUAL, HostOutage, stale_vms
 from talos_stacks.pulumi_state.vm_uuids import stale_uuids
 from talos_stacks.topology import ProxmoxNode
 
@@ -26,7 +26,6 @@ from .provider import settings_of, vm_of
 from .queries import open_client
 from .stale import StaleVms, describe_fence, fence_command, handle_stale_vms
 
-MANUAL = "docs/how-to/dead-host.md"
 _ETCD_MANUAL = "docs/how-to/restore-etcd.md"
 _NO_QUORUM_HINT = f"bring a host back, or make sure that the others are off and run `pvecm expected 1` ({MANUAL})"
 

@@ -83,6 +83,7 @@ def _vm_json(name: str, change: MachineChange, *, is_held: bool) -> dict[str, An
         "node": name,
         "held": is_held,
         "replaced": change.is_replaced,
+        "givenUp": change.is_given_up,
         "from": _machine_json(change.old) if change.old else None,
         "to": _machine_json(change.new) if change.new else None,
         "detached": [*map(_disk_json, change.detached_disks)],

@@ -7,8 +7,8 @@ from talos_stacks.cli.deployed.vm_guests import provider_client, proxmox_vms
 from talos_stacks.clients.proxmox import ProxmoxError
 from talos_stacks.findings import join_names
 from talos_stacks.pulumi_state import StateIndex
+from talos_stacks.pulumi_state.host_outage import MANUAL
 
-MANUAL = "docs/how-to/dead-host.md"
 _TIMEOUT_SECONDS = 10.0
 """The API's endpoint may be on the host that is down, and `status` must not wait long for it."""
 

@@ -2,13 +2,12 @@
 
 from dataclasses import dataclass, field
 
-from talos_stacks.cli.commands.status.offline_hosts import MANUAL
 from talos_stacks.cli.deployed.vm_guests import NO_CLIENT, provider_client
 from talos_stacks.clients.proxmox import Client, ProxmoxError
 from talos_stacks.clients.proxmox_vm import observe_vm
 from talos_stacks.deployed.vm_identity import Guest, VmIdentity
 from talos_stacks.pulumi_state import StateIndex
-from talos_stacks.pulumi_state.host_outage import stale_vms
+from talos_stacks.pulumi_state.host_outage import MANUAL, stale_vms
 from talos_stacks.pulumi_state.vm_uuids import stale_uuids
 
 
