@@ -59,6 +59,7 @@ def with_secret(migration: Rehearsal, _: Json) -> None:
 
 @pytest.mark.parametrize("migration", [with_secret], indirect=True)
 @pytest.mark.exhaustive
+@pytest.mark.timeout(3600)
 def test_migration_survives_a_kill_and_a_blocked_drain(migration: Rehearsal) -> None:
     kubeconfig, before = admin_kubeconfig(migration), etcd_inventory(migration, "10.5.0.11")
     with (

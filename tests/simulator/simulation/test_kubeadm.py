@@ -9,6 +9,7 @@ import pytest
 from talos_stacks.simulator import control
 from talos_stacks.simulator.networking import namespace
 from tests.simulator.simulation.support import STACK, Lab
+from tests.versions import CONTRACT, CONTRACT_1_13, TALOS
 from tests.waiting import eventually
 
 pytestmark = pytest.mark.skipif(namespace.unavailable_reason() is not None, reason=f"{namespace.unavailable_reason()}")
@@ -43,7 +44,9 @@ def is_etcd_healthy(lab: Lab, name: str) -> bool:
 
 @pytest.mark.exhaustive
 def test_kubeadm_cluster_survives_node_loss_and_accepts_talos_node(lab: Lab) -> None:
-    (lab.project / "Pulumi.trial.yaml").write_text(STACK + KUBEADM_NODES)
+    # The joining node's config has no encryption key, which Talos 1.14 rejects.
+    stack = STACK.replace(TALOS, CONTRACT_1_13["talos"]).replace(CONTRACT, CONTRACT_1_13["contract"])
+    (lab.project / "Pulumi.trial.yaml").write_text(stack + KUBEADM_NODES)
     started = lab("start", "trial")
     assert started.returncode == 0, started.stdout + started.stderr
     assert machines(lab) == ["old-1", "old-2", "old-3", "kubeadm-w-1", "cp-1"], "kubeadm still has w-1's address"
