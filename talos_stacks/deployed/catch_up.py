@@ -29,12 +29,15 @@ from talos_stacks.lifecycle.rollout.dead_nodes import describe_choices
 from talos_stacks.lifecycle.rollout.difference import TalosUpgrade
 from talos_stacks.lifecycle.talos_upgrade.interrupted import nodes_by_address
 from talos_stacks.machineconfig.address_move import has_static_address
+from talos_stacks.machineconfig.config_images import ConfigImages
 from talos_stacks.machineconfig.manual_edits import own_config
 from talos_stacks.releases.versions import release_of
 from talos_stacks.topology import Topology
 
 _LONGEST_WAIT = 180.0
 """Seconds to wait for a node that the update took down. It may never return, and the next update may be its repair."""
+_KUBERNETES_WAIT = 30.0
+"""Seconds to wait for the Nodes after an unfinished upgrade. It is short, because this update may repair Kubernetes."""
 _CONCURRENCY = 50
 _WAITING_FOR = "the node to return from the update that did not finish"
 
@@ -53,6 +56,9 @@ async def catch_up(
     """Return the state with the addresses, versions and configs that an unfinished update has left on the nodes.
 
     With ``report``, wait for the nodes that it has taken down. Held nodes are not queried.
+
+    Only its Node shows that a machine has installed a version and not booted it yet. So a node whose upgrade may have
+    begun stays unchecked while Kubernetes is unreachable.
     """
     targets = state.begun.targets
     changed = {name for name in targets if targets[name].configs}
@@ -62,6 +68,7 @@ async def catch_up(
     if not (names or retiring) or state.rotating:
         return state
     search = _Search(state, topology, credentials)
+    upgrading = {name for name in names if _has_upgrade_target(state, name)}
     obstacles: dict[str, str] = {}
     with routes_during_moves(topology, search.other_addresses(names)):
         await search.query([*names, *retiring])
@@ -70,8 +77,14 @@ async def catch_up(
             expected = [name for name in names if search.is_expected_back(name, kubernetes_nodes)]
             await search.wait(expected, report)
             obstacles |= search.describe_lost(expected)
+            if upgrading and kubernetes_nodes is None:
+                wait_options = WaitOptions(timeout=min(topology.rollout.timeout, _KUBERNETES_WAIT), report=report)
+                kubernetes_nodes = await nodes_by_address(search.control_planes(), credentials, wait_options)
     obstacles |= search.describe_moved(retiring)
-    caught_up = replace(state, ahead=Ahead(unchecked=frozenset(names - search.found.keys()), obstacles=obstacles))
+    unchecked = names - search.found.keys()
+    if kubernetes_nodes is None:
+        unchecked |= upgrading
+    caught_up = replace(state, ahead=Ahead(unchecked=frozenset(unchecked), obstacles=obstacles))
     for name in names:
         if observed := search.found.get(name):
             caught_up = _with_address(caught_up, name, observed.location, str(topology.node(name).address))
@@ -183,6 +196,12 @@ class _Search:
         if active.removeprefix(MARK) in configs:
             return True
         return decode.machine_identity(active) in map(decode.machine_identity, configs)
+
+
+def _has_upgrade_target(state: DeployedState, name: str) -> bool:
+    """Return whether an update meant to give a node another installer image than the state has."""
+    stored = ConfigImages.of(state.nodes[name].text).installer
+    return any(ConfigImages.of(config).installer != stored for config in state.begun.targets[name].configs)
 
 
 def _settled_location(locations: Sequence[Location]) -> Location | None:

@@ -113,7 +113,7 @@ class Ahead:
     has_kubernetes: bool = False
     """Whether a node has other Kubernetes images."""
     unchecked: Set[str] = frozenset()
-    """The nodes that did not respond."""
+    """The nodes that did not respond, and those whose unfinished upgrade only an unreachable Kubernetes can show."""
     obstacles: Mapping[str, str] = field(default_factory=dict)
     """Why no update can go on from a node's unfinished move, unless it replaces that node."""
 

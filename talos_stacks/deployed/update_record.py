@@ -62,8 +62,8 @@ class UpdateRecord:
         late = (await catch_up(self._expected_of_unchecked_nodes(), self._topology, credentials)).ahead
         if late.nodes:
             raise OperationError(
-                f"{join_names(sorted(late.nodes))}: did not respond when this update began, and still has changes of"
-                " the update that did not finish; run `up` again"
+                f"{join_names(sorted(late.nodes))}: could not be checked when this update began, and still has"
+                " changes of the update that did not finish; run `up` again"
             )
         return late.unchecked | self._held
 
@@ -74,7 +74,7 @@ class UpdateRecord:
         return were_leaving & (self._state.memberships - self.leaving)
 
     def _expected_of_unchecked_nodes(self) -> DeployedState:
-        """Return the state that this update leaves, for the nodes that did not respond when it began."""
+        """Return the state that this update leaves, for the nodes that could not be checked when it began."""
         state = self._state
         nodes, releases, addresses = dict(state.nodes), dict(state.releases), dict(state.member_addresses)
         targets = {name: state.begun.targets[name] for name in state.ahead.unchecked}

@@ -13,10 +13,13 @@ from talos_stacks.deployed import catch_up as module
 from talos_stacks.deployed.found_work import found_work, with_config, with_found_work
 from talos_stacks.deployed.state import Ahead
 from talos_stacks.deployed.update_record import UpdateRecord
+from talos_stacks.health.polling import WaitOptions
 from talos_stacks.health.try_mode import mark_as_tried
 from talos_stacks.lifecycle.address_move.locate import Location
-from talos_stacks.lifecycle.node.annotations import CORDON
+from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.lifecycle.node.annotations import ANNOTATION, CORDON, Marker, Phase
 from talos_stacks.lifecycle.node.early_config import MARK
+from talos_stacks.lifecycle.rollout.outcome import OutcomeCheck
 from talos_stacks.machinery import client_certificate, generate_secrets
 from talos_stacks.program_report import ProgramReport, send
 from talos_stacks.pulumi_state import SIGNATURE_KEY, StateIndex, tokens
@@ -51,6 +54,9 @@ def with_setting(config, setting):
 
 TARGET = with_setting(APPLIED, "env: {A: b}")
 CONFIG_ONLY = Targets([TARGET])
+NEW_TALOS = Targets([APPLIED.replace(TALOS, NEXT_TALOS_PATCH)])
+CORDONED = {OLD: SimpleNamespace(annotations={CORDON: "true"})}
+INSTALLED = {OLD: SimpleNamespace(annotations={ANNOTATION: Marker(Phase.INSTALLED, "boot", "installer").text})}
 BY_HAND = "baseRuntimeSpecOverrides: {a: b}"
 
 
@@ -97,9 +103,9 @@ def test_earlier_targets_stay_only_while_a_node_may_have_them():
 
 @pytest.fixture
 def catch_up(monkeypatch):
-    """Catch up with a worker that has these configs, by address."""
+    """Catch up with a worker that has these configs, by address. ``kubernetes`` has each answer with the Nodes."""
 
-    def run(answers, targets=CONFIG_ONLY, topology=PLAN.topology, version=TALOS, report=None):
+    def run(answers, targets=CONFIG_ONLY, topology=PLAN.topology, version=TALOS, report=None, kubernetes=(CORDONED,)):
         async def query(_, machine):
             if machine.address not in answers:
                 return TalosError(machine.name, Code.UNAVAILABLE, "no connection")
@@ -109,8 +115,7 @@ def catch_up(monkeypatch):
         monkeypatch.setattr(module, "query_location", query)
         monkeypatch.setattr(module, "_LONGEST_WAIT", 0.01)
         monkeypatch.setattr(Client, "schematic", AsyncMock(return_value=STATE.releases[WORKER].schematic))
-        cordoned = {OLD: SimpleNamespace(annotations={CORDON: "true"})}
-        monkeypatch.setattr(module, "nodes_by_address", AsyncMock(return_value=cordoned))
+        monkeypatch.setattr(module, "nodes_by_address", AsyncMock(side_effect=kubernetes))
         state = replace(STATE, begun=BegunUpdate({WORKER: targets}, is_unfinished=True))
         return asyncio.run(module.catch_up(state, topology, CREDENTIALS, report))
 
@@ -174,6 +179,29 @@ def test_only_what_the_update_meant_to_change_is_its_own_work(catch_up, active, 
 def test_installed_version_replaces_the_stored_one(catch_up):
     state = catch_up({OLD: (APPLIED, APPLIED)}, version=NEXT_TALOS_PATCH)
     assert (state.releases[WORKER].version, state.ahead.releases) == (NEXT_TALOS_PATCH, {WORKER})
+
+
+def test_update_asks_kubernetes_again_for_an_installation_that_has_not_booted(catch_up):
+    state = catch_up({OLD: (APPLIED, APPLIED)}, NEW_TALOS, report=print, kubernetes=[None, INSTALLED])
+    assert state.ahead == Ahead(releases={WORKER})
+
+
+@pytest.mark.parametrize("report", [None, print], ids=["preview", "update"])
+@pytest.mark.parametrize(
+    ("targets", "unchecked"), [(NEW_TALOS, {WORKER}), (CONFIG_ONLY, set())], ids=["Talos", "config"]
+)
+def test_only_a_begun_upgrade_stays_unchecked_without_kubernetes(catch_up, report, targets, unchecked):
+    state = catch_up({OLD: (APPLIED, APPLIED)}, targets, report=report, kubernetes=[None, None])
+    assert state.ahead == Ahead(unchecked=unchecked)
+
+
+def test_update_fails_if_its_last_check_finds_the_installation(catch_up, monkeypatch):
+    state = catch_up({OLD: (APPLIED, APPLIED)}, NEW_TALOS, kubernetes=[None, INSTALLED])
+    monkeypatch.setattr(OutcomeCheck, "run", AsyncMock(return_value=[]))
+    record = UpdateRecord(state, PLAN.topology, {WORKER: APPLIED})
+    with pytest.raises(OperationError, match=f"{WORKER}: could not be checked when this update began.*run `up` again"):
+        asyncio.run(record.finish(CREDENTIALS, WaitOptions(), AsyncMock()))
+    assert record.begin().targets == {WORKER: NEW_TALOS}
 
 
 @pytest.mark.parametrize(

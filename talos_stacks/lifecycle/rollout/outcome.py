@@ -47,7 +47,7 @@ class OutcomeCheck:
     async def run(self, unchecked: Collection[str], uncordon: Callable[[], Awaitable[None]]) -> list[str]:
         """Return why nodes are not verified. Raises OperationError if our own unfinished work is the cause.
 
-        ``unchecked`` names the nodes that an unfinished update meant to change, and that have not responded since.
+        ``unchecked`` names the nodes that an unfinished update meant to change, and that could not be checked since.
         ``uncordon`` removes the cordons of earlier runs.
         """
         answers = await self._query(self._nodes)

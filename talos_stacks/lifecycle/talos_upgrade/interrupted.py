@@ -4,14 +4,18 @@ from collections.abc import Sequence
 
 from talos_stacks.clients.kubernetes import KubernetesError, Node, nodes
 from talos_stacks.clients.talos import Credentials, NotReady
+from talos_stacks.health.polling import WaitOptions
+from talos_stacks.health.probes import QUICK_PROBE
 from talos_stacks.lifecycle.node.kubernetes_node import any_api, marker_and_cordon
 from talos_stacks.lifecycle.node.spec import NodeRef
 
 
-async def nodes_by_address(control_planes: Sequence[NodeRef], credentials: Credentials) -> dict[str, Node] | None:
+async def nodes_by_address(
+    control_planes: Sequence[NodeRef], credentials: Credentials, wait_options: WaitOptions = QUICK_PROBE
+) -> dict[str, Node] | None:
     """Return all Nodes by address, or None if Kubernetes is unreachable."""
     try:
-        async with any_api(control_planes, credentials) as api:
+        async with any_api(control_planes, credentials, wait_options) as api:
             all_nodes = await nodes.nodes(api)
     except (NotReady, KubernetesError):
         return None
