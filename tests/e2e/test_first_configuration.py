@@ -45,7 +45,7 @@ def test_first_update_stops_at_each_broken_machine_and_resumes(rehearsal: Rehear
     rehearsal.save()
     rehearsal.fault(UNREACHABLE, "refuse")
     for output in (rehearsal.cli("doctor", fails=True), rehearsal.up(fails=True)):
-        assert "installDisk: /dev/disk/by-id/nope matches no writable disk" in output
+        assert 'installDisk: "/dev/disk/by-id/nope" in disk.symlinks matches no writable disk' in output
         assert "serial: DATA" in output and UNREACHABLE in output
     assert rehearsal.journal("configuration") == []
     rehearsal.clear(UNREACHABLE, "refuse")
