@@ -68,7 +68,6 @@ async def catch_up(
     if not (names or retiring) or state.rotating:
         return state
     search = _Search(state, topology, credentials)
-    upgrading = {name for name in names if _has_upgrade_target(state, name)}
     obstacles: dict[str, str] = {}
     with routes_during_moves(topology, search.other_addresses(names)):
         await search.query([*names, *retiring])
@@ -77,13 +76,13 @@ async def catch_up(
             expected = [name for name in names if search.is_expected_back(name, kubernetes_nodes)]
             await search.wait(expected, report)
             obstacles |= search.describe_lost(expected)
-            if upgrading and kubernetes_nodes is None:
+            if kubernetes_nodes is None and _with_upgrade_target(state, names):
                 wait_options = WaitOptions(timeout=min(topology.rollout.timeout, _KUBERNETES_WAIT), report=report)
                 kubernetes_nodes = await nodes_by_address(search.control_planes(), credentials, wait_options)
     obstacles |= search.describe_moved(retiring)
     unchecked = names - search.found.keys()
     if kubernetes_nodes is None:
-        unchecked |= upgrading
+        unchecked |= _with_upgrade_target(state, names)
     caught_up = replace(state, ahead=Ahead(unchecked=frozenset(unchecked), obstacles=obstacles))
     for name in names:
         if observed := search.found.get(name):
@@ -198,10 +197,14 @@ class _Search:
         return decode.machine_identity(active) in map(decode.machine_identity, configs)
 
 
-def _has_upgrade_target(state: DeployedState, name: str) -> bool:
-    """Return whether an update meant to give a node another installer image than the state has."""
-    stored = ConfigImages.of(state.nodes[name].text).installer
-    return any(ConfigImages.of(config).installer != stored for config in state.begun.targets[name].configs)
+def _with_upgrade_target(state: DeployedState, names: Sequence[str]) -> set[str]:
+    """Return those of the nodes that an update meant to give another installer image than the state has."""
+    return {
+        name
+        for name in names
+        for config in state.begun.targets[name].configs
+        if ConfigImages.of(config).installer != state.nodes[name].images.installer
+    }
 
 
 def _settled_location(locations: Sequence[Location]) -> Location | None:

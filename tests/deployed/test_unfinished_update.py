@@ -8,6 +8,7 @@ from unittest.mock import AsyncMock
 
 import pytest
 
+from talos_stacks.clients.kubernetes import KubernetesError, nodes
 from talos_stacks.clients.talos import Client, Code, Credentials, TalosError
 from talos_stacks.deployed import catch_up as module
 from talos_stacks.deployed.found_work import found_work, with_config, with_found_work
@@ -17,9 +18,13 @@ from talos_stacks.health.polling import WaitOptions
 from talos_stacks.health.try_mode import mark_as_tried
 from talos_stacks.lifecycle.address_move.locate import Location
 from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.lifecycle.node import kubernetes_node
 from talos_stacks.lifecycle.node.annotations import ANNOTATION, CORDON, Marker, Phase
 from talos_stacks.lifecycle.node.early_config import MARK
+from talos_stacks.lifecycle.node.spec import NodeRef
+from talos_stacks.lifecycle.rollout import outcome
 from talos_stacks.lifecycle.rollout.outcome import OutcomeCheck
+from talos_stacks.lifecycle.talos_upgrade.interrupted import nodes_by_address
 from talos_stacks.machinery import client_certificate, generate_secrets
 from talos_stacks.program_report import ProgramReport, send
 from talos_stacks.pulumi_state import SIGNATURE_KEY, StateIndex, tokens
@@ -202,6 +207,24 @@ def test_update_fails_if_its_last_check_finds_the_installation(catch_up, monkeyp
     with pytest.raises(OperationError, match=f"{WORKER}: could not be checked when this update began.*run `up` again"):
         asyncio.run(record.finish(CREDENTIALS, WaitOptions(), AsyncMock()))
     assert record.begin().targets == {WORKER: NEW_TALOS}
+
+
+@pytest.mark.parametrize(("kubernetes", "unverified"), [(None, [WORKER]), ({}, [])], ids=["down", "up"])
+def test_unchecked_node_is_not_verified_without_kubernetes(kubernetes, unverified, monkeypatch):
+    monkeypatch.setattr(outcome, "nodes_by_address", AsyncMock(return_value=kubernetes))
+    monkeypatch.setattr(Client, "machine_configurations", AsyncMock(return_value={"v1alpha1": APPLIED}))
+    check = OutcomeCheck(PLAN.topology, CREDENTIALS, WaitOptions())
+    problems = asyncio.run(check.run({WORKER}, AsyncMock()))
+    assert [problem.split()[0] for problem in problems] == unverified
+
+
+def test_list_of_nodes_is_requested_again_after_a_transient_error(monkeypatch):
+    node = SimpleNamespace(addresses=[OLD])
+    monkeypatch.setattr(kubernetes_node, "ready_api", AsyncMock())
+    monkeypatch.setattr(
+        nodes, "nodes", AsyncMock(side_effect=[KubernetesError(OLD, 500, "etcdserver: leader changed"), [node]])
+    )
+    assert asyncio.run(nodes_by_address([NodeRef(WORKER, OLD)], CREDENTIALS)) == {OLD: node}
 
 
 @pytest.mark.parametrize(

@@ -3,6 +3,7 @@
 import asyncio
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 
+from talos_stacks.clients.kubernetes import Node as KubernetesNode
 from talos_stacks.clients.talos import Credentials, NotReady, TalosError
 from talos_stacks.findings import join_names
 from talos_stacks.health.conditions import BOOTED, WORKER, control_plane
@@ -56,11 +57,17 @@ class OutcomeCheck:
             await self._wait_for_return(taken_down)
             answers |= await self._query(taken_down)
         await uncordon()
-        await self._require_uncordoned()
+        kubernetes_nodes = await nodes_by_address(self._control_planes, self._credentials)
+        self._require_uncordoned(kubernetes_nodes or {})
         problems = [f"{node.name} is held" for node in self._topology.held]
         for node in self._nodes:
             if problem := self._describe(node, answers[node.name]):
                 problems.append(problem)
+            elif kubernetes_nodes is None and node.name in unchecked:
+                problems.append(
+                    f"{node.name} may still have a cordon or a Talos installation from the update that did not"
+                    " finish; run `up` again when Kubernetes is reachable"
+                )
         return problems
 
     async def _query(self, nodes: Sequence[Node]) -> dict[str, Mapping[str, str] | TalosError]:
@@ -94,8 +101,7 @@ class OutcomeCheck:
             return [node for node in silent if node.name in unchecked]
         return [node for node in silent if has_unfinished_step(kubernetes_nodes, [str(node.address)])]
 
-    async def _require_uncordoned(self) -> None:
-        kubernetes_nodes = await nodes_by_address(self._control_planes, self._credentials) or {}
+    def _require_uncordoned(self, kubernetes_nodes: Mapping[str, KubernetesNode]) -> None:
         errors = []
         for node in self._nodes:
             found = kubernetes_nodes.get(str(node.address))

@@ -6,7 +6,7 @@ from talos_stacks.clients.kubernetes import KubernetesError, Node, nodes
 from talos_stacks.clients.talos import Credentials, NotReady
 from talos_stacks.health.polling import WaitOptions
 from talos_stacks.health.probes import QUICK_PROBE
-from talos_stacks.lifecycle.node.kubernetes_node import any_api, marker_and_cordon
+from talos_stacks.lifecycle.node.kubernetes_node import marker_and_cordon, poll_api
 from talos_stacks.lifecycle.node.spec import NodeRef
 
 
@@ -15,8 +15,8 @@ async def nodes_by_address(
 ) -> dict[str, Node] | None:
     """Return all Nodes by address, or None if Kubernetes is unreachable."""
     try:
-        async with any_api(control_planes, credentials, wait_options) as api:
-            all_nodes = await nodes.nodes(api)
+        async with wait_options.client_pool(credentials) as client_pool:
+            all_nodes = await poll_api(client_pool, control_planes, control_planes[-1], wait_options, nodes.nodes)
     except (NotReady, KubernetesError):
         return None
     return {address: node for node in all_nodes for address in node.addresses}
