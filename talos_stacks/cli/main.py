@@ -100,12 +100,12 @@ def _print_help(parser: argparse.ArgumentParser, *blocks: str) -> NoReturn:
 
 
 class _PrintVersion(argparse.Action):
-    """Like argparse's version action, but only reads the package metadata, which is slow, when it is used."""
+    """Like argparse's version action, but only reads the version, which is slow, when it is used."""
 
     def __call__(self, parser: argparse.ArgumentParser, *_: Any, **__: Any) -> NoReturn:
-        from importlib.metadata import version
+        from talos_stacks.project.release import installed_release
 
-        print_result(f"{parser.prog} {version('talos-stacks')}")
+        print_result(f"{parser.prog} {installed_release()}")
         parser.exit()
 
 

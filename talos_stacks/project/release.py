@@ -10,14 +10,22 @@ from functools import cache
 from pathlib import Path
 
 from talos_stacks.findings import FindingsError
-from talos_stacks.project import LOCK_FILE, PROJECT
+from talos_stacks.project import DATA, LOCK_FILE, PROJECT
 
 _VERSION = re.compile(r"(\d{1,9})\.(\d{1,9})(?:\.(\d{1,9}))?")
 
 
 @cache
 def installed_release() -> str:
-    """Return the version of the running talos-stacks."""
+    """Return the version of the running talos-stacks.
+
+    A checkout has it in its source: `pulumi install` installs only the dependencies, so there is no package metadata.
+    """
+    source = DATA / "pyproject.toml"
+    if source.is_file():
+        import tomllib  # slow to import
+
+        return str(tomllib.loads(source.read_text(encoding="utf-8"))["project"]["version"])
     from importlib.metadata import version  # slow to import
 
     return version(PROJECT)

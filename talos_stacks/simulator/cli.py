@@ -3,11 +3,11 @@
 import argparse
 import os
 import sys
-from importlib.metadata import version
 from pathlib import Path
 
 from talos_stacks.cli.commands import lab, rehearse
 from talos_stacks.project import find_project, is_project, no_project_message
+from talos_stacks.project.release import installed_release
 from talos_stacks.simulator import settings
 from talos_stacks.simulator.commands import HANDLERS, USER_ERRORS
 from talos_stacks.simulator.errors import LabError
@@ -37,7 +37,7 @@ def parser() -> argparse.ArgumentParser:
     """Build the argument parser."""
     root = argparse.ArgumentParser(prog="talos-stacks-lab", description=_DESCRIPTION)
     root.add_argument(
-        "--version", action="version", version=f"%(prog)s {version('talos-stacks')}", help="show the version and exit"
+        "--version", action="version", version=f"%(prog)s {installed_release()}", help="show the version and exit"
     )
     root.add_argument(
         "--project",

@@ -5,11 +5,11 @@ import shutil
 import subprocess
 import sys
 from collections.abc import Iterator
-from importlib.metadata import version
 from pathlib import Path
 
 from talos_stacks.cli.commands.doctor.results import CheckTarget, Diagnosis
 from talos_stacks.cli.deployed.plugins import find, package_version
+from talos_stacks.project.release import installed_release
 from talos_stacks.pulumi_cli.shims import find_language_host
 from talos_stacks.pulumi_cli.tools import PULUMI, ToolError, find_tool, format_version, version_of, version_problem
 from talos_stacks.pulumi_cli.tools.settings import DOWNLOADS_VARIABLE, download_host, is_fallback_allowed
@@ -68,7 +68,7 @@ def check_virtualenv(subject: CheckTarget) -> Iterator[Diagnosis]:
         yield Diagnosis(
             "pip", "bad", problem, f"{python_path} -m ensurepip, or remove .venv and run `talos-stacks update`"
         )
-    current = version("talos-stacks")
+    current = installed_release()
     requirements = subject.folder / "requirements.txt"
     text = requirements.read_text(encoding="utf-8") if requirements.exists() else ""
     pinned = re.search(r"^talos-stacks(?:==| @ \S+/talos_stacks-)([^\s-]+)", text, re.M)
