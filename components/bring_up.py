@@ -12,7 +12,7 @@ from pulumiverse_talos import cluster, machine
 
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.clients.talos.kubernetes import with_server
-from talos_stacks.deployed.state import MIGRATED, DeployedState, sent_config
+from talos_stacks.deployed.state import MIGRATED, DeployedState
 from talos_stacks.health.polling import WaitOptions
 from talos_stacks.lifecycle.node.task_inputs import ControlPlanes
 from talos_stacks.machine_identity import Roster
@@ -24,13 +24,15 @@ from talos_stacks.pulumi_state.cluster import CONTRACT, IS_NEW, STOP_FOR_EARLIER
 from talos_stacks.topology import KubeadmNode, Node, Topology
 from talos_stacks.topology.port_forwards import talosctl_endpoints
 
+from .bootstrap import BootstrapArgs, bootstrap_etcd
 from .changes.config_impact import ConfigImpactReporter
 from .changes.manifests import bootstrap_hooks, manifest_hooks, secret_hooks
 from .changes.node_removal import replacement_hooks
+from .config_apply import ConfigApplyArgs, apply_config
+from .inputs.plan import Plan, filled_bootstrap_manifests
 from .nodes.base import ProvisionedNode, SecretInputs
-from .plan import Plan, filled_bootstrap_manifests
-from .recovery import Recovery
 from .relay.endpoints import RelayEndpoints
+from .relay.recovery import Recovery
 from .relay.server import Relay
 from .relay.trust import NodeTrust, may_find_running_nodes
 from .resources.bootstrap_manifests import BootstrapManifests
@@ -39,7 +41,6 @@ from .resources.manifests import Manifests, visible_manifests
 from .resources.node import LifecycleProvider, Membership, Release, machine_input
 from .resources.secrets import ManifestSecrets, secret_origins
 from .resources.talos_access import TalosAccess
-from .rollout.apply_mode import choose_apply_mode
 from .rollout.dependencies import Dependencies, NodeOrder
 from .rollout.etcd_backup import kubernetes_snapshot_gate
 from .rollout.first_manifests import wait_for_first_manifests
@@ -52,7 +53,7 @@ _merge_hooks = pulumi.ResourceHookBinding.merge
 
 @dataclass(frozen=True)
 class BringUpArgs:
-    """The arguments of `register_bring_up`. Mappings are keyed by node name."""
+    """The arguments of ``BringUp.run``. Mappings are keyed by node name."""
 
     plan: Plan
     client_configuration: machine.ClientConfigurationArgsDict
@@ -67,7 +68,8 @@ class BringUpArgs:
     """The schematic ID of each node."""
     leaving: Sequence[Node | KubeadmNode]
     """The control planes that are still etcd members, but are retiring or being migrated from kubeadm."""
-    order: NodeOrder | MigrationOrder
+    order: NodeOrder | MigrationOrder | None
+    """None stands for the order of an update that neither replaces nor migrates a node."""
     rollout: Rollout
     causes: SourceLookup
     """Finds the patch or stack file key that sets a config field."""
@@ -83,6 +85,8 @@ class BringUpArgs:
     """The steps of this update that an etcd snapshot must precede."""
     roster: Roster = field(default_factory=Roster)
     """What the machines must report before they are changed."""
+    deployed: DeployedState | None = None
+    """What the nodes have, including the work of an unfinished update. By default, it is the component's ``record``."""
 
     @property
     def topology(self) -> Topology:
@@ -90,57 +94,61 @@ class BringUpArgs:
         return self.plan.topology
 
 
-@dataclass(frozen=True)
-class AdminConfigs:
-    """The secret client configs of the cluster's administrator."""
-
-    kubeconfig: pulumi.Output[str]
-    talosconfig: pulumi.Output[str]
-
-
-class BringUpParent(pulumi.ComponentResource):
-    """The ``BringUp`` component. It is registered before its children, so that its state migration can read them."""
-
-    def __init__(
-        self, name: str, state: StateReader | DeployedState, opts: pulumi.ResourceOptions | None = None
-    ) -> None:
-        """Register the component. ``state`` is filled by the time the URN resolves."""
-        migrations = pulumi.ResourceOptions(state_migrations=[state.read])
-        super().__init__(tokens.BRING_UP, name, None, pulumi.ResourceOptions.merge(opts, migrations))
-
-
-def register_bring_up(parent: BringUpParent, deployed: DeployedState, args: BringUpArgs) -> AdminConfigs:
-    """Register each node's Membership, Release and apply, then the bootstrap and the manifests, then the kubeconfig.
+class BringUp(pulumi.ComponentResource):
+    """Each node's Membership, Release and config apply, then the bootstrap and the manifests, then the kubeconfig.
 
     In a new cluster, each machine is configured as soon as it exists. Later changes pass the gates of the ``Rollout``.
-    Etcd is bootstrapped once, on one control plane, and later changes of the topology do not affect that. A cluster
-    that comes from kubeadm is never bootstrapped.
+    A cluster that comes from kubeadm is never bootstrapped.
+
+    The children are created by ``run``, and not by the constructor: their arguments depend on their previous state,
+    which Pulumi passes in only when the component is registered.
     """
-    return _Children(parent, deployed, args).register()
 
+    kubeconfig: pulumi.Output[str]
+    """The secret admin kubeconfig, which ``run`` sets."""
+    talosconfig: pulumi.Output[str]
+    """The secret admin talosconfig, which ``run`` sets."""
 
-class _Children:
-    """The resources below ``BringUp``, with the relay and the hooks that they share."""
+    def __init__(
+        self, name: str, record: StateReader | DeployedState, opts: pulumi.ResourceOptions | None = None
+    ) -> None:
+        """Register the component. ``record`` has the state of its children by the time the URN resolves."""
+        migrations = pulumi.ResourceOptions(state_migrations=[record.read])
+        super().__init__(tokens.BRING_UP, name, None, pulumi.ResourceOptions.merge(opts, migrations))
+        self._record = record
 
-    def __init__(self, parent: BringUpParent, deployed: DeployedState, args: BringUpArgs) -> None:
-        topology = args.topology
-        self._parent, self._deployed, self._args, self._order = parent, deployed, args, args.order
+    def run(self, args: BringUpArgs) -> None:
+        """Register the children."""
+        deployed = args.deployed or self._record
+        if not isinstance(deployed, DeployedState):
+            raise TypeError("BringUpArgs.deployed is required, unless BringUp was given a DeployedState")
+        self._args = args
+        self._deployed = deployed
+        self._order = args.order or NodeOrder(args.plan, args.rollout, deployed)
         self._migration = args.order if isinstance(args.order, MigrationOrder) else None
         self._registry = args.rollout.registry
-        self._changing = topology.without_held_nodes()
-        self._timeout = f"{topology.rollout.timeout}s"
-        self._reporter = reporter = ConfigImpactReporter(topology, args.causes)
-        trust = NodeTrust(topology, deployed)
+        self._changing = args.topology.without_held_nodes()
+        self._create_relay_and_hooks()
+        self.kubeconfig = self._add_children()
+        self.talosconfig = self._build_talosconfig()
+
+    def _create_relay_and_hooks(self) -> None:
+        args = self._args
+        topology = args.topology
+        trust = NodeTrust(topology, self._deployed)
         relay = Relay(topology, args.credentials, args.authority, trust, args.recovery)
-        self._endpoints = endpoints = RelayEndpoints(relay, trust, deployed)
+        self._reporter = ConfigImpactReporter(topology, args.causes)
+        self._endpoints = RelayEndpoints(relay, trust, self._deployed)
         self._servers = args.rollout.server_gate(trust, args.plan.config)
         import_gate = self._import_gate()
         self._arrival_hooks = _merge_hooks(import_gate, self._servers.announce())
         self._apply_hooks = _merge_hooks(
-            _merge_hooks(self._arrival_hooks, endpoints.apply_hooks), args.rollout.configuration_gates(reporter.hook)
+            _merge_hooks(self._arrival_hooks, self._endpoints.apply_hooks),
+            args.rollout.configuration_gates(self._reporter.hook),
         )
         self._membership_hooks = _merge_hooks(
-            _merge_hooks(import_gate, endpoints.replacement_hooks), replacement_hooks(topology, deployed.memberships)
+            _merge_hooks(import_gate, self._endpoints.replacement_hooks),
+            replacement_hooks(topology, self._deployed.memberships),
         )
 
     def _import_gate(self) -> pulumi.ResourceHookBinding:
@@ -151,8 +159,12 @@ class _Children:
 
         return ImportGate(args.topology, self._deployed, args.rollout, args.credentials).hooks
 
-    def register(self) -> AdminConfigs:
-        args, topology, deployed, registry = self._args, self._args.topology, self._deployed, self._registry
+    def _add_children(self) -> pulumi.Output[str]:
+        """Register all children, and return the kubeconfig, which comes last."""
+        args = self._args
+        topology = args.topology
+        deployed = self._deployed
+        registry = self._registry
         registry.machines.update(args.machines)
         registry.configs.update(args.configurations)
         for node in topology.nodes:
@@ -180,7 +192,7 @@ class _Children:
                 resources.append(self._add_talos_access(manifests))
         kubeconfig = self._add_kubeconfig([*resources, *registry.applies.values(), *registry.memberships.values()])
         # The next update reads these facts, which are in no machine config. See DeployedState.
-        self._parent.register_outputs(
+        self.register_outputs(
             {
                 **STOP_FOR_EARLIER_RELEASES,
                 CONTRACT: str(topology.versions.contract),
@@ -191,7 +203,7 @@ class _Children:
                 "architecture": (deployed.is_bootstrapped and deployed.architecture) or topology.architecture,
             }
         )
-        return AdminConfigs(kubeconfig, self._build_talosconfig())
+        return kubeconfig
 
     def _add_nodes(self, order: NodeOrder) -> list[pulumi.Resource]:
         """Register the Releases and applies, and return the Kubernetes resource.
@@ -268,58 +280,25 @@ class _Children:
         self._registry.releases[node.name] = release
 
     def _add_apply(self, node: Node) -> machine.ConfigurationApply:
-        args, registry = self._args, self._registry
-        provisioned, membership = args.machines[node.name], registry.memberships[node.name]
-        release = [registry.releases[node.name]] if node.name in registry.releases else []
-        timeout, config = self._apply_timeout(node), args.configurations[node.name]
-        mode = choose_apply_mode(args.topology.rollout.apply_mode, node.name, self._deployed, config)
-        # The Talos provider fails unless all three are set.
-        timeouts = machine.TimeoutArgsDict(create=timeout, update=timeout, delete=timeout)
-        client = args.client_configuration
-        inputs = {
-            "node": provisioned.address,
-            "clientConfiguration": {
-                "caCertificate": client["ca_certificate"],
-                "clientCertificate": client["client_certificate"],
-                "clientKey": client["client_key"],
-            },
-            "machineConfigurationInput": config,
-            "applyMode": mode,
-            "timeouts": timeouts,
-        }
-        ignored = None
-        if node.hold:
-            # The provider would take an ignored config from its normalized copy, and so find a change.
-            ignored = [name for name in inputs if name != "machineConfigurationInput"]
-            stored = self._deployed.nodes[node.name].resource
-            config = pulumi.Output.secret(sent_config(stored.inputs, stored.outputs))
-        apply = registry.applies[node.name] = machine.ConfigurationApply(
-            node.name,
-            node=provisioned.address,
-            endpoint=self._endpoints.for_apply(node, inputs, [membership, *release]),
-            client_configuration=client,
-            machine_configuration_input=config,
-            apply_mode=mode,
-            timeouts=timeouts,
-            opts=self._talos_options(
-                replace_with=[membership, *release],
-                delete_before_replace=True,  # like the Release
-                depends_on=self._order.apply_dependencies(node, *provisioned.dependencies, membership, *release),
-                hooks=self._apply_hooks,
-                ignore_changes=ignored,
-            ),
+        args = self._args
+        provisioned = args.machines[node.name]
+        predecessors: list[pulumi.CustomResource] = [self._registry.memberships[node.name]]
+        if node.name in self._registry.releases:
+            predecessors.append(self._registry.releases[node.name])
+        apply_args = ConfigApplyArgs(
+            topology=args.topology,
+            node=node,
+            address=provisioned.address,
+            config=args.configurations[node.name],
+            client_configuration=args.client_configuration,
+            deployed=self._deployed,
+            endpoints=self._endpoints,
+            predecessors=predecessors,
         )
+        dependencies = self._order.apply_dependencies(node, *provisioned.dependencies, *predecessors)
+        apply = apply_config(apply_args, self._talos_options(depends_on=dependencies, hooks=self._apply_hooks))
+        self._registry.applies[node.name] = apply
         return apply
-
-    def _apply_timeout(self, node: Node) -> pulumi.Output[str]:
-        """Keep the old timeout until the config changes. A new timeout alone would apply every config again."""
-        applied = self._deployed.nodes.get(node.name)
-        if applied is None or not applied.timeout:
-            return pulumi.Output.from_input(self._timeout)
-        config = self._args.configurations[node.name]
-        return pulumi.Output.unsecret(
-            config.apply(lambda text: applied.timeout if text == applied.text else self._timeout)
-        )
 
     def _add_kubernetes(self, *, after: Dependencies) -> Kubernetes:
         args = self._args
@@ -405,34 +384,23 @@ class _Children:
         return TalosAccess(self._args.topology, self._control_planes, bool(self._args.leaving), options)
 
     def _add_bootstrap(self) -> machine.Bootstrap:
-        node, timeout = self._args.topology.bootstrap, self._args.topology.rollout.timeout
-        return machine.Bootstrap(
-            "bootstrap",
-            node=self._args.machines[node.name].address,
-            endpoint=self._endpoints.for_bootstrap(),
+        args = BootstrapArgs(
+            topology=self._args.topology,
+            resources=self._registry,
             client_configuration=self._args.client_configuration,
-            # The relay must time out first, because its error names what it was waiting for.
-            timeouts=machine.BootstrapTimeoutsArgs(create=f"{2 * timeout + 60}s"),
-            opts=self._talos_options(
-                # The relay waits for every control plane, which is in vain if one's machine cannot be created.
-                depends_on=[
-                    self._registry.applies[node.name],
-                    *(self._registry.memberships[peer.name] for peer in self._args.topology.controlplanes),
-                ],
-                hooks=self._args.rollout.bootstrap_gate(),
-                # Never bootstrap again, even if a later topology has a different first control plane.
-                ignore_changes=["node", "endpoint", "clientConfiguration", "timeouts"],
-            ),
+            endpoints=self._endpoints,
         )
+        return bootstrap_etcd(args, self._talos_options(hooks=self._args.rollout.bootstrap_gate()))
 
     def _add_kubeconfig(self, after: list[pulumi.Resource]) -> pulumi.Output[str]:
         node, components = self._changing.bootstrap, self._args.protected_components
+        timeout = f"{self._args.topology.rollout.timeout}s"
         kubeconfig = cluster.Kubeconfig(
             "kubeconfig",
             node=self._args.machines[node.name].address,
             endpoint=self._endpoints.for_kubeconfig(node, self._args.machines[node.name].address),
             client_configuration=self._args.client_configuration,
-            timeouts=cluster.KubeconfigTimeoutsArgs(create=self._timeout, update=self._timeout),
+            timeouts=cluster.KubeconfigTimeoutsArgs(create=timeout, update=timeout),
             opts=self._talos_options(
                 # Pulumi destroys nothing that a protected resource depends on (ADR 22). A component in this
                 # list stands only for its children, so each one is also listed by its URN.
@@ -486,10 +454,10 @@ class _Children:
 
     def _talos_options(self, hooks: pulumi.ResourceHookBinding, **options: Any) -> pulumi.ResourceOptions:
         hooks = _merge_hooks(hooks, self._endpoints.call_hooks)
-        return pulumi.ResourceOptions(parent=self._parent, provider=self._args.provider, hooks=hooks, **options)
+        return pulumi.ResourceOptions(parent=self, provider=self._args.provider, hooks=hooks, **options)
 
     def _lifecycle_options(self, **options: Any) -> pulumi.ResourceOptions:
-        return pulumi.ResourceOptions(parent=self._parent, provider=self._args.lifecycle_provider, **options)
+        return pulumi.ResourceOptions(parent=self, provider=self._args.lifecycle_provider, **options)
 
 
 def _render_talosconfig(name: str, values: tuple[Credentials, list[str], list[str]]) -> str:

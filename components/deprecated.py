@@ -1,7 +1,7 @@
 """The names and constructors that earlier releases had. ``talos_stacks.deprecated`` forwards to them."""
 
 from collections.abc import Iterable, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from typing import Any, cast
 
 import pulumi
@@ -17,21 +17,21 @@ from talos_stacks.migration.secrets_source import SecretsSource
 from talos_stacks.ports import TALOS_API_PORT
 from talos_stacks.topology import Node, Topology
 
-from .bring_up import BringUpArgs, BringUpParent, register_bring_up
+from .bring_up import BringUp, BringUpArgs
 from .cluster import Cluster, _node_table
 from .images import BootImages, BootImagesArgs
+from .inputs.plan import Plan
+from .inputs.project_folder import PROJECT
 from .machine_config import MachineConfig, MachineConfigArgs
 from .machine_secrets import MachineSecrets, MachineSecretsArgs
 from .nodes.base import FoundationNetwork
-from .plan import Plan
-from .project_folder import PROJECT
-from .recovery import Recovery
+from .relay.recovery import Recovery
 from .relay.server import Relay
 from .relay.trust import NodeTrust
 from .rollout.amendment import Amendment
-from .rollout.dependencies import NodeOrder
 from .rollout.upgrade_config import with_extensions
 from .state.address_mapping import AddressMapping
+from .state.previous import StateReader
 
 PATCHES = PROJECT / "patches"
 _NEEDS_REBOOT = "can't be applied in immediate mode"
@@ -55,20 +55,27 @@ class BootstrapRelay:
         return pulumi.Output.from_input(endpoint)
 
 
-class BringUp(BringUpParent):
-    """A ``BringUp`` that registers its own children."""
+class BringUpParent(BringUp):
+    """A ``BringUp`` whose children ``register_bring_up`` creates."""
+
+    def __init__(
+        self, name: str, state: StateReader | DeployedState, opts: pulumi.ResourceOptions | None = None
+    ) -> None:
+        super().__init__(name, state, opts)
+
+
+@dataclass(frozen=True)
+class AdminConfigs:
+    """The secret client configs of the cluster's administrator."""
 
     kubeconfig: pulumi.Output[str]
     talosconfig: pulumi.Output[str]
 
-    def __init__(self, name: str, record: DeployedState, opts: pulumi.ResourceOptions | None = None) -> None:
-        super().__init__(name, record, opts)
-        self._deployed = record
 
-    def run(self, args: BringUpArgs) -> None:
-        """Register the children. Without a kubeadm migration, the order in ``args`` is None."""
-        order = args.order or NodeOrder(args.plan, args.rollout, self._deployed)
-        vars(self).update(vars(register_bring_up(self, self._deployed, replace(args, order=order))))
+def register_bring_up(parent: BringUp, deployed: DeployedState, args: BringUpArgs) -> AdminConfigs:
+    """Register the children of ``BringUp``."""
+    parent.run(replace(args, deployed=deployed))
+    return AdminConfigs(parent.kubeconfig, parent.talosconfig)
 
 
 class EndpointMigration(AddressMapping):
@@ -133,7 +140,7 @@ def init_cluster(self: Cluster, plan: Plan, ground: FoundationNetwork | None) ->
 async def bring_up_cluster(self: Cluster) -> None:
     """Register the resources after ``Cluster(plan, ground)``, whose ``nodes`` is a plain list."""
     if "outputs" not in vars(self):
-        await self._run_phases()
+        await self._compose()
         vars(self).update(nodes=_node_table(self._plan), kubeconfig=self.outputs["kubeconfig"])
 
 

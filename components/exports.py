@@ -6,10 +6,10 @@ from talos_stacks.topology.inputs import *  # noqa: F403
 
 from .cluster import Cluster as Cluster
 from .cluster import NodeInfo as NodeInfo
-from .cluster_args import ClusterArgs as ClusterArgs
-from .cluster_args import TopologyInput as TopologyInput
 from .images import BootImages as BootImages
 from .images import BootImagesArgs as BootImagesArgs
+from .inputs.cluster_args import ClusterArgs as ClusterArgs
+from .inputs.cluster_args import TopologyInput as TopologyInput
 from .machine_config import MachineConfig as MachineConfig
 from .machine_config import MachineConfigArgs as MachineConfigArgs
 from .machine_secrets import MachineSecrets as MachineSecrets

@@ -12,8 +12,8 @@ from talos_stacks.machinery import Bundle, generate_configuration
 from talos_stacks.pulumi_state import tokens
 from talos_stacks.topology import Node, Topology
 
-from .cluster_args import TopologyInput, to_mapping
-from .plan import default_config, render_patches
+from .inputs.cluster_args import TopologyInput, to_mapping
+from .inputs.plan import default_config, render_patches
 
 
 @dataclass(frozen=True)

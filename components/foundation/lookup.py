@@ -17,10 +17,10 @@ from talos_stacks.topology.platforms.scaleway.foundation import (
     read_outputs,
 )
 
+from ..inputs.plan import check_environment, missing_secrets, read_config_object, validation_error
 from ..nodes.base import FoundationNetwork
 from ..nodes.scaleway.provider import Locality, environment_for
-from ..plan import check_environment, missing_secrets, read_config_object, validation_error
-from ..registry import current_program
+from ..runtime.registry import current_program
 
 
 def load_settings(config: pulumi.Config) -> tuple[Foundation | None, list[str]]:

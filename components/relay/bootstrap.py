@@ -13,7 +13,7 @@ from talos_stacks.health.conditions import Unmet
 from talos_stacks.health.polling import WaitOptions, combine_errors, poll_until
 from talos_stacks.topology import Topology
 
-from ..recovery import Recovery
+from .recovery import Recovery
 
 _RETRYABLE_CODES = frozenset({Code.FAILED_PRECONDITION, Code.UNAVAILABLE, Code.UNAUTHENTICATED, Code.DEADLINE_EXCEEDED})
 

@@ -37,10 +37,10 @@ from talos_stacks.machinery.pki import SERVER_AUTH, issue_certificate, subject_n
 from talos_stacks.once import Once
 from talos_stacks.topology import Node, Topology
 
-from ..recovery import Recovery
 from .apply import apply_config
 from .bootstrap import bootstrap_once
 from .calls import ProviderCalls, StoppedError, retry
+from .recovery import Recovery
 from .shutdown import close_before_exit
 from .trust import NodeTrust
 

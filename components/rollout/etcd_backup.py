@@ -19,8 +19,8 @@ from talos_stacks.lifecycle.snapshots.precaution import describe_missing_backup,
 from talos_stacks.topology import Topology
 
 from ..changes.irreversible_steps import KUBERNETES_UPGRADE, MIGRATION, TALOS_UPGRADE
-from ..project_folder import project_folder
-from ..registry import current_program
+from ..inputs.project_folder import project_folder
+from ..runtime.registry import current_program
 from .context import log_progress
 
 _GATED_STEPS = frozenset((MIGRATION, TALOS_UPGRADE, KUBERNETES_UPGRADE))

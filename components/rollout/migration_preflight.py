@@ -19,8 +19,8 @@ from talos_stacks.migration.kubeadm.preflight_inputs import read_evidence
 from talos_stacks.migration.kubeadm.static_pods import static_pods
 from talos_stacks.topology import Topology
 
-from ..plan import validation_error
-from ..project_folder import project_folder
+from ..inputs.plan import validation_error
+from ..inputs.project_folder import project_folder
 
 PASSED_ANNOTATION = "talos-stacks.dev/preflight"
 """Records on the kube-system namespace when the preflight passed. It cannot be repeated on a half-migrated cluster."""

@@ -9,7 +9,7 @@ from talos_stacks.lifecycle.node.kubernetes_node import ready_api
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.topology import KubeadmNode, Node
 
-from ..plan import validation_error
+from ..inputs.plan import validation_error
 
 _WAIT = WaitOptions(timeout=60)
 """The control planes share this timeout, and each share must be long enough for a slow one."""

@@ -22,7 +22,7 @@ SHIMS: Mapping[str, Mapping[str, Callable[[Any], Any]]] = {
     "talos_stacks.components.machine_config": {"MachineConfig.__init__": legacy_signature("init_machine_config")},
     "talos_stacks.components.machine_secrets": {"MachineSecrets.__init__": legacy_signature("init_machine_secrets")},
     "talos_stacks.components.nodes.base": {"PlatformModule": renamed(WORDS="messages")},
-    "talos_stacks.components.plan": {
+    "talos_stacks.components.inputs.plan": {
         "prepare": renamed(beside="other_errors"),
         "check_changes": renamed(beside="other_errors"),
     },

@@ -15,6 +15,7 @@ import yaml
 from google.protobuf.json_format import MessageToDict
 from pulumi.runtime import mocks, settings
 from pulumi.runtime._callbacks import _CallbackServicer
+from talos_stacks.components.inputs import project_folder
 from talos_stacks.components.state.previous import StateReader
 
 from talos_stacks import masking
@@ -25,7 +26,6 @@ from talos_stacks.cli.deployed import backend, running_configs
 from talos_stacks.cli.main import main
 from talos_stacks.cli.output.html_report import Page, html
 from talos_stacks.cli.output.html_report.changes import grouped
-from talos_stacks.components import project_folder
 from talos_stacks.deployed.state import DeployedState
 from talos_stacks.program_report import report_file
 from talos_stacks.pulumi_cli.preview import _parse_step

@@ -6,7 +6,7 @@ from typing import Any
 
 import pulumi
 import pytest
-from talos_stacks.components.cluster_args import ClusterArgs
+from talos_stacks.components.inputs.cluster_args import ClusterArgs
 from talos_stacks.components.stack import load_stack
 
 from talos_stacks.internal_variables import CONFIRMED_INPUTS

@@ -6,8 +6,8 @@ from functools import cache
 from typing import Any
 
 import pytest
+from talos_stacks.components.inputs.plan import check_environment
 from talos_stacks.components.nodes.openstack import environment
-from talos_stacks.components.plan import check_environment
 
 from talos_stacks.machinery import generate_secrets
 from talos_stacks.machinery.secrets import write_secrets_yaml

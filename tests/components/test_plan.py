@@ -1,7 +1,7 @@
 """Environment variables must not override the provider settings in the stack file."""
 
 import pytest
-from talos_stacks.components.plan import check_environment
+from talos_stacks.components.inputs.plan import check_environment
 
 
 def test_conflicting_variable_is_reported_without_its_value() -> None:

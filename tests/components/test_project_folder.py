@@ -2,9 +2,9 @@
 
 import pulumi
 import pytest
-from talos_stacks.components.registry import ProgramRegistry
+from talos_stacks.components.inputs import project_folder as folders
+from talos_stacks.components.runtime.registry import ProgramRegistry
 
-from talos_stacks.components import project_folder as folders
 from talos_stacks.pulumi_cli.invocation import Invocation
 
 

@@ -6,7 +6,7 @@ from unittest.mock import AsyncMock, Mock
 
 import pulumi
 import pytest
-from talos_stacks.components.recovery import Recovery
+from talos_stacks.components.relay.recovery import Recovery
 
 from talos_stacks.internal_variables import CONFIRMED_INPUTS
 from talos_stacks.lifecycle.snapshots.storage import SnapshotStorage

@@ -7,9 +7,9 @@ from unittest.mock import AsyncMock
 
 import pulumi
 import pytest
+from talos_stacks.components.inputs.plan import check_environment
 from talos_stacks.components.nodes.scaleway import environment, platform, port_forwards, route
 from talos_stacks.components.nodes.scaleway.images import images_in_use, require_available
-from talos_stacks.components.plan import check_environment
 
 from talos_stacks.topology import load
 from tests.components.mocked import registered, requests

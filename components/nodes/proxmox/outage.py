@@ -4,7 +4,6 @@ Proxmox VE passes every request about a VM or a file on to its host, so nothing 
 A node on such a host is held, unless the stack file replaces or retires it. Then its VM is given up.
 """
 
-import os
 from collections.abc import Iterator, Mapping
 from itertools import count
 from typing import Any
@@ -13,12 +12,12 @@ import pulumi
 
 from talos_stacks.clients.proxmox import ProxmoxError
 from talos_stacks.findings import Finding, Location, join_names
-from talos_stacks.internal_variables import UNREACHABLE_VMS
 from talos_stacks.pulumi_state import StateIndex, StateResource
 from talos_stacks.pulumi_state.host_outage import MANUAL, HostOutage, stale_vms
 from talos_stacks.pulumi_state.vm_uuids import stale_uuids
 from talos_stacks.topology import ProxmoxNode
 
+from ...runtime.registry import current_program
 from ..base import OutageArgs
 from .deployed import deployed_vms
 from .etcd_votes import Votes, count_votes
@@ -92,7 +91,7 @@ class _Site:
         self._nodes = {node.name: vm_of(node) for node in args.topology.nodes}
         # HA may have recovered a VM elsewhere, so the state's host does not count.
         actual = {name: guests[vm.vm_id]["node"] for name, vm in self._vms.items() if vm.vm_id in guests}
-        for name in actual.keys() & os.environ.get(UNREACHABLE_VMS, "").split():
+        for name in actual.keys() & current_program().instructions.unreachable_vms:
             if actual[name] == self._vms[name].host:  # Otherwise HA has recovered the VM since the refresh.
                 self._hosts[actual[name]] = False
         self._migrated = {name: host for name, host in actual.items() if host != self._vms[name].host}

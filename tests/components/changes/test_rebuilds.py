@@ -5,7 +5,7 @@ from dataclasses import replace
 
 import pytest
 from talos_stacks.components.changes.rebuilds import check_rebuilds
-from talos_stacks.components.secrets_rotation import _node_inputs
+from talos_stacks.components.update.secrets_rotation import _node_inputs
 
 from talos_stacks.pulumi_state.begun_update import BegunUpdate, Targets
 from tests.components.changes.support import (

@@ -194,14 +194,14 @@ def running(stack: Deployment) -> dict[str, bool]:
 
 def after_the_outage_is_found(monkeypatch: pytest.MonkeyPatch, event: Any) -> None:
     """Let something happen in an update once it has passed its checks."""
-    create_shared = program.create_shared
+    check_platform = program.check_platform
 
-    async def delayed(*arguments: Any) -> Any:
-        shared = await create_shared(*arguments)
+    async def delayed(*arguments: Any, **named: Any) -> Any:
+        shared = await check_platform(*arguments, **named)
         await event()
         return shared
 
-    monkeypatch.setattr(program, "create_shared", delayed)
+    monkeypatch.setattr(program, "check_platform", delayed)
 
 
 @pytest.mark.parametrize("is_fenced", [False, True])

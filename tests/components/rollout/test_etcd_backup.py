@@ -6,8 +6,8 @@ from unittest.mock import AsyncMock
 import pulumi
 import pytest
 from talos_stacks.components.changes.irreversible_steps import KUBERNETES_UPGRADE, TALOS_UPGRADE
-from talos_stacks.components.registry import ProgramRegistry
 from talos_stacks.components.rollout import etcd_backup
+from talos_stacks.components.runtime.registry import ProgramRegistry
 
 from talos_stacks.components import cluster
 from talos_stacks.deployed.state import DeployedState
@@ -83,9 +83,9 @@ async def test_snapshot_that_cannot_be_stored_stops_the_update(update, step, err
 
 def test_snapshot_precedes_the_resources_of_secrets_and_nodes(monkeypatch):
     monkeypatch.setattr(cluster, "irreversible_steps", lambda *_: [REMOVAL])
-    monkeypatch.setattr(cluster, "create_shared", create_shared := AsyncMock())
+    monkeypatch.setattr(cluster, "begin_update", begin_update := AsyncMock())
     monkeypatch.setattr(cluster, "require_direct_routes", AsyncMock())
     monkeypatch.setattr(etcd_backup, "snapshot_before", AsyncMock(side_effect=SnapshotError("cannot write backups")))
     with pytest.raises(pulumi.RunError, match="cannot write backups"):
         requests(small_cluster("bare-metal") | {"backup": valid("kubeadm")["backup"]}, preview=False)
-    create_shared.assert_not_called()
+    begin_update.assert_not_called()

@@ -7,9 +7,9 @@ from unittest.mock import Mock
 import pulumi
 import pytest
 from pulumi.runtime import rpc
+from talos_stacks.components.inputs import project_folder
 from talos_stacks.components.state.previous import PreviousState
 
-from talos_stacks.components import project_folder
 from talos_stacks.pulumi_state import DeployedCluster, StateIndex, tokens, urn_type
 from talos_stacks.pulumi_state.release import WRITTEN_BY
 from talos_stacks.releases.versions import read_contract

@@ -13,11 +13,12 @@ from pathlib import Path
 import pulumi
 from pulumi.runtime.config import CONFIG, get_config_env
 
-from talos_stacks.internal_variables import CONFIRMED_INPUTS
 from talos_stacks.machineconfig import Plan
 from talos_stacks.migration.secrets_source import SecretsSource
 from talos_stacks.program_report import ProgramReport, is_report_requested, send
 from talos_stacks.topology.stackfile import PARTS, StackFileContents
+
+from .registry import current_program
 
 
 def bind_input(name: str, value: object) -> None:
@@ -25,13 +26,13 @@ def bind_input(name: str, value: object) -> None:
 
     ``name`` is the subject of that error, such as ``a patch``.
     """
-    confirmed = os.environ.get(CONFIRMED_INPUTS, "")
+    confirmed = current_program().instructions.confirmed_inputs
     if not is_report_requested() and not confirmed:
         return
     digest = hashlib.sha256(json.dumps(value, sort_keys=True, default=str).encode()).hexdigest()
     line = f"{name}={digest}"
     send(ProgramReport(inputs=[line]))
-    previewed = [other for other in confirmed.splitlines() if other.startswith(f"{name}=")]
+    previewed = [other for other in confirmed if other.startswith(f"{name}=")]
     if previewed and line not in previewed:  # a preview does not run the code that waits for an unknown output
         raise pulumi.RunError(
             f"{pulumi.get_stack()} has changed since this preview: {name} differs, so nothing was applied;"

@@ -20,9 +20,9 @@ from talos_stacks.machinery import Bundle, KeyPair
 from talos_stacks.pulumi_state import tokens
 from talos_stacks.topology import Topology
 
-from .machine_secrets import MachineSecrets
-from .providers import PACKAGE
-from .resources.node import route_config
+from ..machine_secrets import MachineSecrets
+from ..resources.node import route_config
+from ..runtime.providers import PACKAGE
 
 Pair = dict[str, str]
 """``crt`` and ``key`` in PEM format. A client pair is empty while the original client certificate is still valid."""

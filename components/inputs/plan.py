@@ -40,19 +40,19 @@ from talos_stacks.topology.stackfile.reading import merge_in_folder
 from talos_stacks.topology.stackfile.syntax import InvalidKeysError
 from talos_stacks.validation import validate_stack
 
-from .changes.analysis import ERRORS, WARNINGS, analyze, describe
-from .changes.change import StackChange
-from .changes.firewall_lockout import check_firewall_lockout
-from .confirmed_inputs import bind_plan, bind_program, bind_rendering
-from .lost_state import is_rebuilding
-from .nodes import PLATFORMS
-from .nodes.base import SecretInputs
-from .plain_hints import address_messages
-from .plan_notes import log_note
+from ..changes.analysis import ERRORS, WARNINGS, analyze, describe
+from ..changes.change import StackChange
+from ..changes.firewall_lockout import check_firewall_lockout
+from ..nodes import PLATFORMS
+from ..nodes.base import SecretInputs
+from ..runtime.confirmed_inputs import bind_plan, bind_program, bind_rendering
+from ..runtime.lost_state import is_rebuilding
+from ..runtime.plain_hints import address_messages
+from ..runtime.plan_notes import log_note
+from ..runtime.providers import check_lifecycle_plugin, has_provider
+from ..runtime.registry import current_program
+from ..state.address_mapping import check_port_forwards
 from .project_folder import project_folder, reject_newer_project
-from .providers import check_lifecycle_plugin, has_provider
-from .registry import current_program
-from .state.address_mapping import check_port_forwards
 
 _FORMAT_CHECKS = ("form-of-contract", "document-and-field", "host-name", "json-patch", "kernel-arguments")
 """The checks that a patch for an older contract fails. They run before the contract is compared with the state."""

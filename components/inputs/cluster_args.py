@@ -13,10 +13,10 @@ from talos_stacks.topology import Topology, TopologyError, load
 from talos_stacks.topology.inputs import TopologyArgs
 from talos_stacks.trees import walk
 
-from .plain_hints import address_messages
+from ..runtime.plain_hints import address_messages
+from ..runtime.sdk_patches import require_pulumi_version
 from .plan import Plan, default_config, prepare, read_config_object, validation_error, with_shared_settings
 from .project_folder import use_project_folder
-from .sdk_patches import require_pulumi_version
 
 TopologyInput = TopologyArgs | Mapping[str, Any]
 """A topology as typed objects, or as a mapping with the keys of the stack file. A mapping may hold typed objects."""

@@ -8,8 +8,8 @@ from talos_stacks.project import is_project
 from talos_stacks.project.release import describe_newer_project
 from talos_stacks.pulumi_cli.invocation import invocations
 
-from .registry import current_program
-from .sdk_patches import is_inline_program
+from ..runtime.registry import current_program
+from ..runtime.sdk_patches import is_inline_program
 
 PROJECT = Path.cwd()
 """The folder in which Pulumi has started the program. An inline program of the Automation API has none."""

@@ -1,17 +1,19 @@
 """Track what a Pulumi program may do only once: declare a cluster or a foundation, and take an etcd snapshot."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING
 from weakref import WeakKeyDictionary
 
 from pulumi.runtime import settings
 
-from .nodes.base import FoundationNetwork
+from .instructions import Instructions
 
 if TYPE_CHECKING:
     from talos_stacks.topology.platforms.scaleway.foundation import Foundation as FoundationSettings
     from talos_stacks.topology.stackfile.origins import ValueOrigins
+
+    from ..nodes.base import FoundationNetwork
 
 
 @dataclass
@@ -27,6 +29,7 @@ class ProgramRegistry:
     """The project's folder, once it is known."""
     origins: "ValueOrigins | None" = None
     """The file and line of each setting, if the cluster has shared settings."""
+    instructions: Instructions = field(default_factory=Instructions.from_environment)
 
 
 # Unit tests and the Automation API run several programs in one process, each with its own resource monitor.
@@ -36,4 +39,8 @@ _BY_MONITOR = WeakKeyDictionary[object, ProgramRegistry]()
 def current_program() -> ProgramRegistry:
     """Return the registry of the running program."""
     monitor = settings.get_monitor()
-    return _BY_MONITOR.setdefault(monitor, ProgramRegistry()) if monitor else ProgramRegistry()
+    if not monitor:
+        return ProgramRegistry()
+    if monitor not in _BY_MONITOR:
+        _BY_MONITOR[monitor] = ProgramRegistry()
+    return _BY_MONITOR[monitor]

@@ -19,9 +19,9 @@ from talos_stacks.lifecycle.snapshots.storage import SnapshotStorage
 from talos_stacks.migration.secrets_source import SecretsSource
 from talos_stacks.topology import Node, Topology
 
-from .confirmed_inputs import bind_input
-from .plan import validation_error
-from .project_folder import project_folder
+from ..inputs.plan import validation_error
+from ..inputs.project_folder import project_folder
+from ..runtime.confirmed_inputs import bind_input
 
 _INPUT = "the snapshot in bootstrap.recoverFrom"
 

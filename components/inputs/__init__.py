@@ -1,0 +1,1 @@
+"""What a run of the program is given: its arguments, its project's folder and the validated plan."""

@@ -1,0 +1,1 @@
+"""The outputs that ``Cluster`` derives from its resources."""

@@ -1,0 +1,35 @@
+"""What a talos-stacks command asks of the program. No other module of the components reads an internal variable."""
+
+import os
+from dataclasses import dataclass
+from typing import Self
+
+from talos_stacks.internal_variables import (
+    CHECK_DELETION,
+    CONFIRMED_INPUTS,
+    MANAGED_PORT_FORWARDS,
+    ONLY_STATE,
+    UNREACHABLE_VMS,
+)
+
+
+@dataclass(frozen=True)
+class Instructions:
+    """The values of the variables in ``talos_stacks.internal_variables``. Plain Pulumi sets none of them."""
+
+    is_state_check: bool
+    is_deletion_check: bool
+    has_managed_port_forwards: bool
+    confirmed_inputs: tuple[str, ...]
+    unreachable_vms: frozenset[str]
+
+    @classmethod
+    def from_environment(cls) -> Self:
+        """Read the variables of this process."""
+        return cls(
+            is_state_check=bool(os.environ.get(ONLY_STATE)),
+            is_deletion_check=bool(os.environ.get(CHECK_DELETION)),
+            has_managed_port_forwards=bool(os.environ.get(MANAGED_PORT_FORWARDS)),
+            confirmed_inputs=tuple(os.environ.get(CONFIRMED_INPUTS, "").splitlines()),
+            unreachable_vms=frozenset(os.environ.get(UNREACHABLE_VMS, "").split()),
+        )
