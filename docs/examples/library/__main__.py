@@ -1,8 +1,11 @@
 """Declare a cluster inside your own component, and add a resource that uses its kubeconfig.
 
 The resource sets the worker role label, which a kubelet may not set on its own Node. It is a dynamic resource so that
-the example needs no other plugin. ``pulumi_kubernetes.Provider("k8s", kubeconfig=cluster.kubeconfig)`` waits for the
-cluster in the same way.
+the example needs no other plugin. A Kubernetes provider waits for the cluster in the same way::
+
+    pulumi_kubernetes.Provider("main", kubeconfig=cluster.kubeconfig, cluster_identifier="main")
+
+Without the constant ``cluster_identifier``, a new endpoint or CA replaces every object of that provider.
 """
 
 import asyncio
