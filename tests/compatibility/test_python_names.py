@@ -15,7 +15,9 @@ from talos_stacks.deprecated import renamed
 from talos_stacks.deprecated.names import MODULES, NAMES
 from talos_stacks.deprecated.shims import SHIMS
 from talos_stacks.topology.platforms import PLATFORMS
+from tests.checkout import ROOT
 from tests.compatibility.library_names import documented_names, library_names
+from tests.compatibility.module_pins import RELEASED_COMMIT, released_modules
 from tests.compatibility.pins import pinned
 
 pytestmark = pytest.mark.filterwarnings("ignore:.* is deprecated; use:DeprecationWarning")
@@ -75,6 +77,12 @@ def test_pinned_names_exist_and_accept_their_arguments():
 def test_pinned_modules_import():
     for name in sorted(pinned("python_modules")):
         assert find_spec(name) if name.endswith("__main__") else import_module(name)
+
+
+def test_module_pins_are_those_of_the_released_commit():
+    if subprocess.run(["git", "cat-file", "-e", RELEASED_COMMIT], cwd=ROOT, capture_output=True).returncode:
+        pytest.skip("needs the full Git history")
+    assert pinned("python_modules") == released_modules(), "run `python -m tests.compatibility.module_pins`"
 
 
 def test_new_library_names_are_pinned():
