@@ -76,6 +76,20 @@ async def _end_run() -> None:
             await cleanup()
 
 
+def after_last_step(action: Callable[[], Awaitable[None]]) -> None:
+    """Await a function once Pulumi has run all steps, including the deletions. A program that fails never gets there.
+
+    This changes the whole process, so it is not for an inline program.
+    """
+    wait_for_pulumi = stack._wait_for_shutdown
+
+    async def wait_and_act() -> None:
+        await wait_for_pulumi()
+        await action()
+
+    vars(stack)["_wait_for_shutdown"] = wait_and_act
+
+
 def parallel_steps() -> int:
     """Return how many steps Pulumi runs at once, which is its ``--parallel``, or 0 if that is unknown."""
     return max(settings.SETTINGS.parallel or 0, 0)

@@ -33,6 +33,7 @@ class Invocation:
     arguments: Sequence[str]
     folder: Path | None
     """Its working directory, unless it belongs to another user."""
+    pid: int = 0
 
     @property
     def operation(self) -> str | None:
@@ -84,4 +85,4 @@ def _invocations_of(processes: Iterable[psutil.Process]) -> Iterator[Invocation]
         with contextlib.suppress(psutil.Error):  # it has exited, or belongs to another user
             if (command := process.cmdline()) and Path(command[0]).stem == "pulumi":
                 folder = process.as_dict(["cwd"])["cwd"]
-                yield Invocation(command[1:], Path(folder) if folder else None)
+                yield Invocation(command[1:], Path(folder) if folder else None, process.pid)
