@@ -12,21 +12,48 @@ unexport PYTHONDONTWRITEBYTECODE
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 16
 
-$(BIN)/.locked: requirements-dev.txt pyproject.toml
-	@echo "==> Python packages, as locked in requirements-dev.txt; this takes about two minutes, once"
-	@test -x $(BIN)/python || $(PYTHON) -m venv $(VENV)
-	@$(BIN)/python -m pip install --quiet --disable-pip-version-check --require-hashes -r requirements-dev.txt
-	@$(BIN)/python -m pip install --quiet --disable-pip-version-check --no-deps --no-build-isolation --no-index -e .
+PREPARE_VENV = tools/prepare-venv $(VENV) $(PYTHON)
+PIP_INSTALL = $(BIN)/python -m pip install --quiet --disable-pip-version-check
+
+# With this empty rule, the setup runs again if the environment's Python was removed or replaced.
+$(BIN)/python:
+
+$(BIN)/.runtime: $(BIN)/python requirements.txt requirements-build.txt pyproject.toml
+	@$(PREPARE_VENV)
+	@echo "==> Python packages of the program, as locked in requirements.txt; this takes about a minute, once"
+	@$(PIP_INSTALL) --require-hashes --only-binary $(or $(PIP_ONLY_BINARY),:all:) -r requirements.txt -r requirements-build.txt
+	@$(PIP_INSTALL) --no-deps --no-build-isolation --no-index -e .
 	@touch $@
+
+$(BIN)/.locked: $(BIN)/.runtime requirements-dev.txt
+	@$(PREPARE_VENV)
+	@echo "==> Python packages for development, as locked in requirements-dev.txt; this takes about a minute, once"
+	@$(PIP_INSTALL) --require-hashes -r requirements-dev.txt
+	@touch $@
+
+# grpcio-tools has a lock of its own, so that `make test` needs no compiler.
+$(BIN)/.protoc: $(BIN)/.locked requirements-proto.txt
+	@$(PREPARE_VENV)
+	@echo "==> grpcio-tools, as locked in requirements-proto.txt; from Python 3.15, pip builds it with a C++ compiler"
+	@$(PIP_INSTALL) --require-hashes -r requirements-proto.txt
+	@touch $@
+
+.PHONY: runtime
+runtime: $(BIN)/.runtime
+
+.PHONY: protoc
+protoc: $(BIN)/.protoc
 
 .PHONY: setup
 setup: $(BIN)/.locked ## create the locked Python environment in .venv
 
+LOCK = $(BIN)/uv pip compile -q --universal --generate-hashes --no-emit-index-url --no-annotate --custom-compile-command "make lock"
 .PHONY: lock
 lock: setup ## update the lock files after a change to pyproject.toml
-	$(BIN)/uv pip compile -q --universal --generate-hashes --no-emit-index-url --no-annotate --custom-compile-command "make lock" pyproject.toml -o requirements.txt
-	$(BIN)/uv pip compile -q --universal --generate-hashes --no-emit-index-url --no-annotate --custom-compile-command "make lock" --extra dev --extra redfish pyproject.toml -o requirements-dev.txt
-	echo hatchling | $(BIN)/uv pip compile -q --universal --generate-hashes --no-emit-index-url --no-annotate --custom-compile-command "make lock" --constraint requirements-dev.txt - -o requirements-build.txt
+	$(LOCK) pyproject.toml -o requirements.txt
+	$(LOCK) --extra dev --extra redfish pyproject.toml -o requirements-dev.txt
+	echo hatchling | $(LOCK) --constraint requirements-dev.txt - -o requirements-build.txt
+	echo 'grpcio-tools>=1.80,<1.81' | $(LOCK) --constraint requirements-dev.txt - -o requirements-proto.txt
 
 # One more worker than cores, because a whole stack often waits for its machines. More would only compete for CPU.
 WORKERS ?= 3
@@ -44,7 +71,7 @@ test: setup $(if $(TESTS),wheels) ## run the quick tests and one whole stack, or
 	@echo "==> all tests passed; next: make lab"
 
 .PHONY: test-integration
-test-integration: setup $(TEST_TOOLS) ## run the other tests of every CI run: guarantees, rules, released states, Talos's library
+test-integration: setup protoc $(TEST_TOOLS) ## run the other tests of every CI run: guarantees, rules, released states, Talos's library
 	@$(PYTEST) $(JUNIT) $(or $(TESTS),--suite integration)
 
 .PHONY: test-shard
@@ -85,9 +112,10 @@ format: setup ## format the code
 	$(BIN)/ruff check --fix .
 
 .PHONY: proto
-proto: setup ## generate talos_stacks/clients/talos/gen from talos_stacks/clients/talos/proto
+proto: protoc ## generate talos_stacks/clients/talos/gen from talos_stacks/clients/talos/proto
 	$(BIN)/python -m talos_stacks.clients.talos.proto
 
+LAB_SETUP := runtime
 include stacks.mk
 
 .PHONY: only-lab
@@ -96,7 +124,7 @@ only-lab: as-variable
 
 STARTED := $(shell date +%s)
 .PHONY: lab
-lab: only-lab setup ## deploy a cluster on simulated machines
+lab: only-lab runtime ## deploy a cluster on simulated machines
 	@$(LAB) up lab
 	@seconds=$$(($$(date +%s) - $(STARTED))); echo "==> make lab took $$((seconds / 60)) min $$((seconds % 60)) s in all"
 

@@ -14,6 +14,8 @@ as-variable:
 
 # The lab. `make lab LAB_PLUGINS=real` uses the provider plugins on PATH instead of the fake providers.
 LAB := $(BIN)/talos-stacks-lab
+# The target that installs that command. In the checkout, `setup` would also install the development tools.
+LAB_SETUP ?= setup
 DEFAULT_STACK = $(if $(filter 1,$(words $(STACKS))),$(STACKS),lab)
 
 .PHONY: rehearse
@@ -21,15 +23,15 @@ rehearse: as-variable setup ## apply your changes to the committed stack on simu
 	@$(LAB) $(if $(SNAPSHOT),restore,up) "$(or $(STACK),$(DEFAULT_STACK))"$(if $(SNAPSHOT), "$(SNAPSHOT)")$(if $(IDENTITY), --identity "$(IDENTITY)")$(if $(filter-out no 0,$(VERBOSE)), --verbose)
 
 .PHONY: lab-shell
-lab-shell: as-variable setup ## open a shell inside the lab [STACK=…: by default the only stack, or lab]
+lab-shell: as-variable $(LAB_SETUP) ## open a shell inside the lab [STACK=…: by default the only stack, or lab]
 	@$(LAB) shell "$(or $(STACK),$(DEFAULT_STACK))"
 
 .PHONY: lab-status
-lab-status: as-variable setup ## show the machines, faults and violated invariants of every running lab [STACK=…: one lab]
+lab-status: as-variable $(LAB_SETUP) ## show the machines, faults and violated invariants of every running lab [STACK=…: one lab]
 	@$(LAB) status $(if $(STACK),"$(STACK)")
 
 .PHONY: lab-down
-lab-down: as-variable setup ## stop every lab and remove its files [STACK=…: one lab]
+lab-down: as-variable $(LAB_SETUP) ## stop every lab and remove its files [STACK=…: one lab]
 	@$(LAB) down $(if $(STACK),"$(STACK)")
 
 .PHONY: preview

@@ -70,9 +70,30 @@ def test_stack_passed_as_a_target_is_rejected(target: str) -> None:
 
 
 def test_make_lab_ends_with_its_total_time() -> None:
-    result = make("lab", "--assume-old=setup", "LAB=echo", f"STARTED={int(time.time()) - 600}")
+    result = make("lab", "--assume-old=runtime", "LAB=echo", f"STARTED={int(time.time()) - 600}")
     assert re.fullmatch(r"up lab\n==> make lab took 10 min \d+ s in all\n", result.stdout)
 
 
 def test_stack_name_is_quoted() -> None:
     assert 'lab down "My Stack"\n' in make("--dry-run", "lab-down", "STACK=My Stack").stdout
+
+
+@pytest.mark.parametrize(
+    ("targets", "other_locks"),
+    [
+        ("lab lab-shell lab-status lab-down", []),
+        ("test", ["requirements-dev.txt"]),
+        ("test-integration", ["requirements-dev.txt", "requirements-proto.txt"]),
+    ],
+)
+def test_targets_install_only_the_packages_that_they_need(targets, other_locks):
+    commands = make("--dry-run", "--always-make", *targets.split()).stdout
+    first, *others = re.findall(r"pip install .*--require-hashes (.*)", commands)
+    assert first == "--only-binary :all: -r requirements.txt -r requirements-build.txt"
+    assert others == [f"-r {lock}" for lock in other_locks]
+
+
+def test_locks_agree_so_that_targets_can_run_in_any_order():
+    pins = {file.name: set(re.findall(r"^\S+==\S+", file.read_text(), re.M)) for file in ROOT.glob("requirements*.txt")}
+    outside_development = set().union(*pins.values()) - pins["requirements-dev.txt"]
+    assert [pin.partition("==")[0] for pin in outside_development] == ["grpcio-tools"]

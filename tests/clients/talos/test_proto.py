@@ -2,11 +2,15 @@
 
 from pathlib import Path
 
+import pytest
+
 from talos_stacks.clients.talos.gen import cluster_pb2, cosi_pb2, image_pb2, lifecycle_pb2, machine_pb2, storage_pb2
 from talos_stacks.clients.talos.proto.__main__ import GENERATED, generate
 
 
+@pytest.mark.needs("grpcio-tools")
 def test_generated_files_are_up_to_date(tmp_path: Path) -> None:
+    pytest.importorskip("grpc_tools", reason="`make test-integration` installs grpcio-tools")
     generated = {file.name: file.read_bytes() for file in generate(tmp_path)}
     committed = {file.name: file.read_bytes() for file in GENERATED.iterdir() if file.suffix in {".py", ".pyi"}}
     del committed["__init__.py"]

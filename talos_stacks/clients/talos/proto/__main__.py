@@ -32,11 +32,11 @@ class {name}Stub(Stub):
 
 
 def generate(into: Path) -> tuple[Path, ...]:
-    """Generate the modules into a directory and return their paths. Needs the development requirements.
+    """Generate the modules into a directory and return their paths. Needs requirements-proto.txt.
 
     Raises RuntimeError if protoc fails. Its errors are on stderr.
     """
-    from grpc_tools import protoc  # type: ignore[import-untyped]  # it ships no types
+    from grpc_tools import protoc
 
     scripts = Path(sysconfig.get_path("scripts"))
     names = sorted(file.name for file in PROTOS.glob("*.proto"))
