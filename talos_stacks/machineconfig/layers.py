@@ -12,6 +12,7 @@ from talos_stacks.findings import Finding, Location, nearest
 from talos_stacks.machineconfig.built_in import DISABLED, VERSION_GUARD
 from talos_stacks.machineconfig.model import project_path
 from talos_stacks.topology import Node, Topology
+from talos_stacks.topology.hints import SCHEMATIC_HINT
 from talos_stacks.topology.platforms import PLATFORMS
 from talos_stacks.topology.topology import DEFAULT_IMAGE
 
@@ -21,7 +22,9 @@ ANY_ROLE_FOLDERS = ("all", "zone", "platform")
 """The layers that reach a worker, if not today then as soon as there is one."""
 _LAYERS = "all/, controlplane/, worker/, role/<role>/, zone/<zone>/, platform/<kind>/ or node/<name>/"
 _PATCH_NAME = re.compile(r"[0-9]{2}-[a-z0-9]+(?:-[a-z0-9]+)*\.yaml(?:\.j2)?")
-_PATCH_NAME_HINT = "name it NN-name.yaml or NN-name.yaml.j2, such as 20-network.yaml"
+_PATCH_NAME_HINT = (
+    "name it NN-name.yaml or NN-name.yaml.j2, such as 70-sysctls.yaml; built-in patches have numbers below 70"
+)
 _IGNORED = re.compile(r"\..*|__pycache__.*|.*~|#.*#|(?i:Thumbs\.db|desktop\.ini|.*:Zone\.Identifier)", re.DOTALL)
 """Hidden files, the backups and autosave files of editors, and the files that Windows and WSL leave in folders."""
 _MANIFEST_NAME = re.compile(r"[a-z0-9][a-z0-9-]*\.yaml(?:\.j2)?")
@@ -73,7 +76,7 @@ def check_folder(root: Path, folder: str) -> Iterator[Finding]:
             yield Finding(location, "nested folders are not read", "move its files to the parent folder")
         elif not pattern.fullmatch(path.name.removesuffix(DISABLED)):
             kind, hint = ("patch", _PATCH_NAME_HINT) if pattern is _PATCH_NAME else ("manifest", _MANIFEST_NAME_HINT)
-            yield Finding(location, f"{path.name} is not a valid {kind} name", hint)
+            yield Finding(location, f"{path.name} is not a valid {kind} name", _schematic_hint(path) or hint)
 
 
 def check_root(root: Path) -> Iterator[Finding]:
@@ -85,9 +88,15 @@ def check_root(root: Path) -> Iterator[Finding]:
             if error := _access_error(root, path):
                 yield Finding(location, *error)
             elif path.is_file() and path.suffix != ".md" and path != root / VERSION_GUARD:
-                yield Finding(location, "this file applies to no node", f"move it to {_LAYERS}")
+                yield Finding(
+                    location, "this file applies to no node", _schematic_hint(path) or f"move it to {_LAYERS}"
+                )
             elif path.is_dir() and known is not None and path.name not in known:
                 yield Finding(location, f"unknown folder {path.name}", _rename_hint(path.name, known))
+
+
+def _schematic_hint(path: Path) -> str:
+    return SCHEMATIC_HINT if "schematic" in path.name.lower() else ""
 
 
 def check_folder_names(root: Path, topologies: Collection[Topology]) -> Iterator[Finding]:

@@ -12,7 +12,7 @@ from pydantic import BaseModel
 from pydantic_core import ErrorDetails
 
 from talos_stacks.findings import NOTHING, Finding, Path, join_names, nearest, show
-from talos_stacks.topology.hints import current_name, key_hint, missing_key_hint, number_hint, value_hint
+from talos_stacks.topology.hints import current_name, key_hint, missing_key_hint, node_key_for, number_hint, value_hint
 from talos_stacks.topology.introspection import example_of, field_at, keys_at
 from talos_stacks.topology.key_tree import EXTENDS
 from talos_stacks.trees import walk
@@ -114,7 +114,9 @@ def _empty(loc: Path, model: type[BaseModel]) -> _Parts:
 
 def _unknown_key(loc: Path, model: type[BaseModel], sibling_keys: Collection[str]) -> _Parts:
     key, keys = str(loc[-1]), keys_at(model, loc[:-1])
-    if specific := key_hint(key, keys):
+    if ours := node_key_for(key, keys, sibling_keys):
+        hint = f"use {ours}"
+    elif specific := key_hint(key, keys):
         hint = specific
     elif new := current_name(key, keys):
         hint = f'it was renamed to "{new}"'

@@ -18,6 +18,20 @@ _PCI_HINT = (
     "addresses only with the root password, not with an API token"
 )
 _IMAGE_HINT = "remove it: images are downloaded from imageFactory by schematic, in platform.imageFormat (never .xz)"
+SCHEMATIC_HINT = (
+    "an Image Factory schematic belongs under images in the stack file, as in"
+    " images: { default: { extensions: [siderolabs/qemu-guest-agent] } } (docs/reference/stack-file.md#imagesname)"
+)
+_SCHEMATIC_KEYS = ("schematic", "schematics", "customization", "extensions", "systemextensions", "officialextensions")
+_NODE_KEYS = {
+    **dict.fromkeys(("type", "machinetype", "controlplane"), "role"),
+    **dict.fromkeys(("cpus", "vcpus", "cpucores"), "cores"),
+    **dict.fromkeys(("ram", "ramdedicated"), "memory"),
+    **dict.fromkeys(("node", "hostnode", "targetnode"), "host"),
+    "ip": "address",
+    "macaddress": "mac",
+}
+"""The keys of a node, by their names in other tools."""
 _OTHER_HINTS = {
     "talosversion": "use versions.talos",
     "kubernetesversion": "use versions.kubernetes",
@@ -31,8 +45,9 @@ _KEY_HINTS: dict[str, str] = {
     **dict.fromkeys(("talosendpoint", "talosendpoints", "talosconfigendpoints"), _TALOS_ENDPOINT_HINT),
     **dict.fromkeys(("ip", "ipconfig", "ipconfigs", "addresses", "nics", "interfaces"), _ADDRESS_HINT),
     **dict.fromkeys(("apitoken", "token", "password", "username", "secret"), _CREDENTIALS_HINT),
-    **dict.fromkeys(("gpu", "pciid", "hostpci", "hostpcis", "id", "pcidevices"), _PCI_HINT),
+    **dict.fromkeys(("gpu", "igpu", "pciid", "hostpci", "hostpcis", "id", "pcidevices"), _PCI_HINT),
     **dict.fromkeys(("imageurl", "imagefile", "iso"), _IMAGE_HINT),
+    **dict.fromkeys(_SCHEMATIC_KEYS, SCHEMATIC_HINT),
     **_OTHER_HINTS,
 }
 _PROXMOX_HINTS = (_PCI_HINT, _OTHER_HINTS["agent"], _OTHER_HINTS["machine"])
@@ -77,8 +92,18 @@ def key_hint(key: str, keys: Collection[str]) -> str | None:
         return "remove it, because many disks can share it: select a disk by busPath, serial or wwid"
     if "holdFor" in keys and key in _HEALTH_CHECK_HINTS:
         return _HEALTH_CHECK_HINTS[key]
-    hint = _KEY_HINTS.get(key.lower().replace("_", "").replace("-", ""))
+    hint = _KEY_HINTS.get(_normalize(key))
     return None if hint in _PROXMOX_HINTS and not _PROXMOX_KEYS.intersection(keys) else hint
+
+
+def node_key_for(key: str, keys: Collection[str], present: Collection[str]) -> str | None:
+    """Return our name for another tool's key of a node, if ``keys`` are those of a node that does not set it yet."""
+    ours = _NODE_KEYS.get(_normalize(key))
+    return ours if "role" in keys and ours in keys and ours not in present else None
+
+
+def _normalize(key: str) -> str:
+    return key.lower().replace("_", "").replace("-", "")
 
 
 def current_name(key: str, keys: Collection[str]) -> str | None:
@@ -102,4 +127,6 @@ def missing_key_hint(loc: Path, siblings: object, hint: str) -> str:
         if support:
             versions = support.kubernetes_range
             return f"set a version that Talos {talos} supports: {versions}"
+    if loc[-1:] == ("installDisk",) and isinstance(siblings, dict) and siblings.get("disks"):
+        return "set it to the name of the disk in disks that Talos may erase and install itself on"
     return hint

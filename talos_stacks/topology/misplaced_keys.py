@@ -6,7 +6,7 @@ from typing import Any
 
 from talos_stacks.findings import NOTHING, Finding, Path, format_path, join_names, nearest
 from talos_stacks.project import PROJECT
-from talos_stacks.topology.hints import current_name, key_hint
+from talos_stacks.topology.hints import current_name, key_hint, node_key_for
 from talos_stacks.topology.key_tree import ANY_INDEX, KeyTree
 from talos_stacks.topology.node_ranges import mapping
 
@@ -141,6 +141,8 @@ def _homes_of_unknown_key(levels: list[_Level], key: str, value: object) -> list
         return []
     if homes := [*_above(levels, key, value), *_below(here, key, value)]:
         return homes
+    if node_key_for(key, here.tree.keys, here.value):
+        return []
     if key_hint(key, here.tree.keys) or nearest(key, here.tree.keys.keys() - here.value.keys(), cutoff=0.8):
         return []
     # The key may be a name that belongs in a mapping such as `zones`, or in an otherwise empty `data`.

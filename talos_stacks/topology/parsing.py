@@ -12,7 +12,7 @@ from pydantic_core import ErrorDetails
 from talos_stacks.findings import Finding, Location, Path, nearest
 from talos_stacks.topology.error_messages import is_consequence, to_finding
 from talos_stacks.topology.error_recovery import DROP, Draft
-from talos_stacks.topology.hints import current_name
+from talos_stacks.topology.hints import current_name, node_key_for
 from talos_stacks.topology.introspection import example_of, field_at, keys_at
 from talos_stacks.topology.rules.rule import Rule
 
@@ -77,7 +77,8 @@ def _intended_path(path: Path, draft: Draft, model_class: type[BaseModel]) -> Pa
     """Return the path that an unknown key was probably meant to be. Its last part is "" if there is no match."""
     parent, key = path[:-1], str(path[-1])
     keys = keys_at(model_class, parent, draft.keys(parent))
-    return (*parent, current_name(key, keys) or nearest(key, keys))
+    node_key = node_key_for(key, keys_at(model_class, parent), draft.keys(parent))
+    return (*parent, node_key or current_name(key, keys) or nearest(key, keys))
 
 
 def _loc(error: ErrorDetails) -> Path:

@@ -17,9 +17,7 @@ def overwritten(tmp_path, patch=FLANNEL, **changes):
 @pytest.mark.parametrize(("patch", "changes"), [(FLANNEL, {}), (CILIUM, {**TALOS_NETWORK, "versions": IN_FIELDS})])
 def test_patch_that_has_no_effect_names_the_stack_file_key(tmp_path, patch, changes):
     cni, proxy = overwritten(tmp_path, patch, **changes)
-    assert (
-        cni.startswith("warning: patches/all/") and "applies network.cni later; remove it, and set network.cni" in cni
-    )
+    assert cni.startswith("warning: patches/all/") and "will be installed; remove it, and set network.cni" in cni
     assert "set network.kubeProxy in the stack file" in proxy
 
 

@@ -6,8 +6,9 @@ from ipaddress import ip_network
 from typing import Any
 
 from talos_stacks.findings import Finding
+from talos_stacks.machineconfig.built_in import patch_id
 from talos_stacks.machineconfig.checks.deduplicate import MANAGED_FIELD
-from talos_stacks.machineconfig.checks.expected_settings import SETTINGS, Exact, Form
+from talos_stacks.machineconfig.checks.expected_settings import SETTINGS, Exact, Form, Setting
 from talos_stacks.machineconfig.checks.network import TRUE_WORDS
 from talos_stacks.machineconfig.checks.node_patches import NodePatches, PatchPart
 from talos_stacks.machineconfig.checks.waivers import has_wide_waiver
@@ -29,6 +30,13 @@ _FORMER_FIELDS: dict[Path, tuple[str, ...]] = {
     ("cluster", "allowSchedulingOnControlPlanes"): ("cluster", "allowSchedulingOnMasters")
 }
 """The deprecated fields that Talos reads if their successor is not set."""
+_CONSEQUENCES = {
+    ("network.cni", "flannel"): ", so Flannel will be installed",
+    ("network.cni", "none"): ", so no CNI will be installed",
+    ("network.kubeProxy", "false"): ", so kube-proxy will be installed",
+    ("network.kubeProxy", "true"): ", so kube-proxy will not be installed",
+}
+"""What the cluster gets, by stack key and the value of its field. The field for kube-proxy is ``disabled``."""
 
 
 def check_managed_fields(final: FinalConfig) -> Iterator[Finding]:
@@ -52,13 +60,20 @@ def check_overwritten_fields(patches: NodePatches) -> Iterator[Finding]:
     for setting in SETTINGS[MANAGED_FIELD](NodeFacts(patches.topology, patches.node)):
         form = setting.forms[0]
         entries = [*patches.fields(*map(str, form.path))] if setting.exact and form.document == MAIN else []
-        own = [(part, entry) for part, entry in entries if not part.patch.is_built_in and entry.text]
-        if not own or not (last := _last_setter(patches, form.path)).patch.is_built_in:
+        own = [(part, entry) for part, entry in entries if not _is_built_in(part, setting) and entry.text]
+        if not own or not _is_built_in(last := _last_setter(patches, form.path), setting):
             continue
+        file = f"{last.patch.file} (built in)" if last.patch.is_built_in else last.patch.file
         for part, entry in own:
             if _field_text(part, entry).lower() != _text(form.value).lower():
-                message = f"has no effect, because {last.patch.file} (built in) applies {setting.key} later"
+                message = f"has no effect, because {file} applies {setting.key} later"
+                message += _CONSEQUENCES.get((setting.key, _text(form.value)), "")
                 yield patches.finding(part, entry, message, f"remove it, and set {setting.key} in the stack file")
+
+
+def _is_built_in(part: PatchPart, setting: Setting) -> bool:
+    """Return whether a document is from a built-in patch, or from the project's copy of the patch for a setting."""
+    return part.patch.is_built_in or patch_id(part.patch.source) == patch_id(setting.patch)
 
 
 def _last_setter(patches: NodePatches, field: Path) -> PatchPart:

@@ -22,7 +22,9 @@ from talos_stacks.machinery.patches import read_patch
 from talos_stacks.machinery.problems import ConfigProblem
 from talos_stacks.machinery.structure import DOCUMENTS, AnyMap, ListOf, MapOf, Release, Scalar, Struct, Type
 from talos_stacks.releases.compatibility import NEXT_TALOS
+from talos_stacks.topology.hints import SCHEMATIC_HINT
 
+_SCHEMATIC_PATHS = (("customization",), ("overlay",), ("schematic",))
 _KIND_SUFFIX = "Config"
 _LINK_KINDS = ("BridgeConfig", "DummyLinkConfig", "WireguardConfig", "DHCPv4Config", "DHCPv6Config")
 _VIP_KINDS = ("Layer2VIPConfig", "HCloudVIPConfig")
@@ -70,7 +72,9 @@ def _equivalent_fields(part: PatchPart) -> tuple[str, ...]:
 def check_unknown_keys(node_patches: NodePatches) -> Iterator[Finding]:
     """Reject a key that the node's Talos release does not support."""
     for part, problem, is_unknown in _decode_problems(node_patches):
-        if is_unknown:
+        if is_unknown and problem.path in _SCHEMATIC_PATHS:
+            yield _finding(node_patches, part, problem, SCHEMATIC_HINT)
+        elif is_unknown:
             hint = _nesting_hint(part, problem.path) or _spelling_hint(struct_of(part.document), problem.path)
             yield _finding(node_patches, part, problem, (hint or "remove it") + _untested_note(node_patches))
 

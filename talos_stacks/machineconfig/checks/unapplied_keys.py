@@ -114,8 +114,10 @@ class _NodeCheck:
 
     @staticmethod
     def _has_no_culprit(error: Finding, setting: Setting) -> bool:
-        """Return whether an error is located in no file, or in a built-in patch that only set a neighboring value."""
+        """Return whether an error is located in no file, or in a patch that only set a neighboring value."""
         source = error.location.file.removeprefix(project_path(""))
+        if error.check == MANAGED_FIELD and not error.value and patch_id(source) == patch_id(setting.patch):
+            return True  # The file has the built-in patch's name, and leaves the field unset.
         return not source or (source in built_in_patches() and source != setting.patch)
 
     def _related_errors(self, setting: Setting) -> Iterator[Finding]:
@@ -160,10 +162,11 @@ class _NodeCheck:
             )
         if original is None or path == original or sources.text(path) == sources.text(original):
             return None
-        fix = "run `talos-stacks update`"
+        fix = "add the setting to it, or run `talos-stacks update`"
         if sources.inherits:
-            fix = "delete this file, with all your changes in it, to use the built-in patch"
-        return _Cause(project_path(source), "this file replaces the built-in patch", f"add the setting to it, or {fix}")
+            own_name = f"70-{path.name.partition('-')[2]}"
+            fix = f"rename the file to {own_name}, so that both apply; if it is an edited copy, add the setting to it"
+        return _Cause(project_path(source), "this file replaces the built-in patch of the same name", fix)
 
 
 def _overlaps(location: Location, title: str, path: Path) -> bool:

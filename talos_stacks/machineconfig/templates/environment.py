@@ -56,7 +56,7 @@ def render(source: str, name: str, values: dict[str, object]) -> tuple[str, tupl
     try:
         numbered = join_output(template.root_render_func(template.new_context(values)))
     except Exception as error:  # a template can raise anything
-        raise _to_template_error(error, _failing_line(template, name, error.__traceback__), source) from None
+        raise _to_template_error(error, _failing_line(template, name, error.__traceback__), source, values) from None
     return _without_numbers(numbered)
 
 
@@ -76,13 +76,15 @@ def _template(source: str, name: str) -> Template:
         raise TemplateRenderError(None, message, "fix the template", always=True) from None
 
 
-def _to_template_error(error: Exception, line: int | None, source: str) -> TemplateRenderError:
+def _to_template_error(
+    error: Exception, line: int | None, source: str, values: dict[str, object]
+) -> TemplateRenderError:
     text = source.split("\n")[line - 1][:_MAX_LINE_LENGTH] if line else ""
     expressions = _expressions(text)
     if isinstance(error, TemplateRejectedError):
         return TemplateRenderError(line, f"{expressions}{error.message}", error.hint, always=error.always)
     if isinstance(error, UnknownNameError):
-        return TemplateRenderError(line, *error.describe(text))
+        return TemplateRenderError(line, *error.describe(text, values))
     if isinstance(error, TemplateError):
         return TemplateRenderError(line, str(error.message), f"available names: {', '.join(NAMES)}")
     # The error's message may quote a value, which may be a secret, so show only the error's type.

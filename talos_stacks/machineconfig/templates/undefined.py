@@ -9,7 +9,7 @@ from jinja2.utils import missing
 
 from talos_stacks.findings import did_you_mean
 from talos_stacks.machineconfig.templates.allowed_attributes import allowed_names
-from talos_stacks.topology import Node, Topology
+from talos_stacks.topology import Node, Topology, Zone
 
 NAMES = ("node", "cluster", "facts", "secret", "include")
 _MAX_LISTED = 12
@@ -24,15 +24,22 @@ class UnknownNameError(UndefinedError):
         super().__init__("is undefined")
         self.owner, self.name = owner, str(name)
 
-    def describe(self, line: str) -> tuple[str, str]:
+    def describe(self, line: str, variables: Mapping[str, object]) -> tuple[str, str]:
         """Return the message and the hint. ``line`` is the text of the template line that failed."""
         if self.owner is missing:
-            return f"{self.name} is not defined{did_you_mean(self.name, NAMES)}", f"available names: {', '.join(NAMES)}"
+            # Other tools call the node `host`, or make each of its keys a variable.
+            attribute = re.search(rf"\b{re.escape(self.name)}(?:\.data)?(?:\.|\[\s*['\"])(\w+)", line)
+            suggestion = did_you_mean(self.name, NAMES)
+            hint = _data_hint(self.name, variables)
+            if attribute and not hint and not suggestion:
+                hint = _node_hint(attribute[1], variables)
+            return f"{self.name} is not defined{suggestion}", hint or f"available names: {', '.join(NAMES)}"
         expression = _owner_expression(line, self.name) or _owner_label(self.owner)
+        message = f"{expression} has no {self.name}"
+        if hint := _data_hint(self.name, {expression: self.owner}):
+            return message, hint
         members = sorted(set(_members(self.owner)))
-        return f"{expression} has no {self.name}{did_you_mean(self.name, members)}", _hint(
-            expression, self.name, members
-        )
+        return message + did_you_mean(self.name, members), _hint(expression, self.name, members)
 
 
 class ExplainedUndefined(StrictUndefined):
@@ -62,6 +69,21 @@ def _owner_label(owner: object) -> str:
     if isinstance(owner, Node | Topology):
         return "node" if isinstance(owner, Node) else "cluster"
     return "a map" if isinstance(owner, Mapping) else "a value"
+
+
+def _data_hint(name: str, owners: Mapping[str, object]) -> str:
+    """Return how to read a key that one of the owners has in its ``data``, or else ""."""
+    for expression, owner in owners.items():
+        if isinstance(owner, Node | Topology | Zone) and name in owner.data:
+            return f"the stack file has {name} under data, so use {expression}.data.{name}"
+    return ""
+
+
+def _node_hint(name: str, variables: Mapping[str, object]) -> str:
+    """Return how to read a key of the node or of ``data``, or else ""."""
+    if name in _members(variables.get("node", {})):
+        return f"use node.{name}"
+    return _data_hint(name, variables)
 
 
 def _hint(expression: str, name: str, members: list[str]) -> str:

@@ -77,7 +77,7 @@ def _convert_version(existing: SourceCluster, talos: Version, out: ConversionBui
     text = next(filter(parse_version, running), text)
     version = parse_version(text)
     if version is None:
-        hint = "also pass the API server's manifest, whose image tag has the version"
+        hint = "set the running version, or also pass the API server's manifest, whose image tag has the version"
         out.reject(location, text or NOTHING, "is not a version", hint)
         return
     support = SUPPORT.get(talos.contract)

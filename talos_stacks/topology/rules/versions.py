@@ -26,7 +26,9 @@ def check_talos_version(topology: Topology) -> Iterator[Finding]:
     """Require a supported Talos version, or the next one with `versions.allowUntested`."""
     message = f"is not a supported Talos version ({OLDEST_TALOS} to {NEWEST_TALOS})"
     for path, talos in _releases(topology):
-        if talos.contract not in (*SUPPORT, NEXT_TALOS):
+        if talos.contract < OLDEST_TALOS:
+            yield Finding.at(path, talos, message, "use one of those; upgrade a running cluster with talosctl first")
+        elif talos.contract not in (*SUPPORT, NEXT_TALOS):
             yield Finding.at(path, talos, message, "use one of those, or upgrade talos-stacks for a newer Talos")
         elif talos.contract == NEXT_TALOS and not topology.versions.allow_untested:
             yield Finding.at(path, talos, message, f"upgrade talos-stacks, or set {_SETTING} ({_MANUAL})")

@@ -44,6 +44,8 @@ _MAPPING_NAME = matching(
 
 def parse_cpu(raw: object) -> str:
     """Parse a Proxmox VE CPU type that Talos can boot on."""
+    if type(raw) is int:
+        reject("is not a CPU type", "set the number of CPUs with a node's key cores")
     cpu = text(raw, "a CPU type")
     if cpu in _OLD_CPUS:
         reject("cannot boot Talos, which requires x86-64-v2", "use x86-64-v2-AES or host")
