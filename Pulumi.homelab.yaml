@@ -1,6 +1,7 @@
 # yaml-language-server: $schema=docs/stack.schema.json
 # A homelab on one Proxmox VE host: one control plane node, one worker and one GPU worker.
 # `talos-stacks rehearse --stack homelab` deploys it to simulated machines at these addresses. Nothing real is changed.
+# Before a preview, set the API token: pulumi config set --secret proxmoxApiToken
 config:
   talos-stacks:cluster:
     name: homelab

@@ -1,6 +1,7 @@
 # yaml-language-server: $schema=docs/stack.schema.json
 # A cluster on OpenStack: three control plane nodes on separate hosts behind a VIP, and two workers with data volumes.
 # `talos-stacks rehearse --stack openstack` deploys it to simulated machines at these addresses. Nothing real is changed.
+# Before a preview, set the application credential's secret: pulumi config set --secret openstackSecret
 config:
   talos-stacks:cluster:
     name: openstack
@@ -20,7 +21,7 @@ config:
       kind: openstack
       authUrl: https://cloud.example.net:5000/v3
       region: RegionOne
-      applicationCredential: 0d5c1f6be2a44d7c8f0f3c9a7b6e5d41 # set its secret with: talos-stacks pulumi config set --secret openstackSecret
+      applicationCredential: 0d5c1f6be2a44d7c8f0f3c9a7b6e5d41
       externalNetwork: 5f0e7c52-3b1d-4d43-9c55-2f1d8c1e7a90
       bootVolume: { size: 40 }
       # This stack needs a route to 10.20.0.0/24. Without one, see docs/how-to/openstack.md#reach-the-nodes

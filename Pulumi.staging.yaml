@@ -1,6 +1,12 @@
 # yaml-language-server: $schema=docs/stack.schema.json
 # A cluster on Scaleway: three control plane nodes behind a private load balancer, and two system nodes. No node has a public address.
 # `talos-stacks rehearse --stack staging` deploys it to simulated machines at these addresses. Nothing real is changed.
+# Before a preview, deploy the stack staging-foundation. Then set the API key that creates the cluster:
+#   pulumi config set --secret scalewayAccessKey
+#   pulumi config set --secret scalewaySecretKey
+# Also set the API key of the cloud controller manager (docs/reference/scaleway.md#add-load-balancers-and-volumes):
+#   pulumi config set --secret scalewayClusterAccessKey
+#   pulumi config set --secret scalewayClusterSecretKey
 config:
   talos-stacks:cluster:
     name: staging
@@ -14,46 +20,19 @@ config:
     network:
       nodes: 172.16.20.0/24 # Scaleway reserves the first two and last two addresses
       discovery: false
-#      cni: none # the charts below install Cilium
     images:
       default: { extensions: [siderolabs/gvisor, siderolabs/kata-containers] }
+    # To replace Flannel with Cilium and add the CSI driver, follow this example before the first update:
+    # docs/reference/manifests.md#example-cilium-and-storage-on-scaleway
     manifests:
       folders: [scaleway, runtime-classes] # the cloud controller manager, and RuntimeClasses for gVisor and Kata
-# To replace Flannel with Cilium and add the CSI driver, uncomment the indented lines here and above before the first `up`.
-# Then run `talos-stacks manifests update --stack staging` to download the charts and render them into files to commit.
-#      charts:
-#        cilium:
-#          repository: https://helm.cilium.io
-#          version: 1.20.5
-#          digest: sha256:0c7592eb75179ecf46dd3ec22145916f0164c4401214ea15afb5b230b1d11a21
-#          values:
-#            ipam: { mode: kubernetes }
-#            kubeProxyReplacement: true
-#            socketLB: { hostNamespaceOnly: true } # without it, gVisor and Kata pods reach no Service
-#            k8sServiceHost: localhost # KubePrism, which works before any Service does
-#            k8sServicePort: 7445
-#            cgroup: { autoMount: { enabled: false }, hostRoot: /sys/fs/cgroup }
-#            securityContext:
-#              capabilities:
-#                ciliumAgent: [CHOWN, KILL, NET_ADMIN, NET_RAW, IPC_LOCK, SYS_ADMIN, SYS_RESOURCE, DAC_OVERRIDE, FOWNER, SETGID, SETUID]
-#                cleanCiliumState: [NET_ADMIN, SYS_ADMIN, SYS_RESOURCE]
-#            hubble: { enabled: false }
-#        scaleway-csi:
-#          repository: https://helm.scw.cloud
-#          version: 0.2.1
-#          digest: sha256:3625a94c60e773a097dcbf9c91439e4f230449e15eb6b1d9c90f23343764c15b
-#          values: # every node here is tainted, and the chart tolerates nothing by default
-#            controller:
-#              scaleway: { existingSecretName: scaleway-secret }
-#              tolerations: [{ key: CriticalAddonsOnly, operator: Exists }]
-#            node: { tolerations: [{ operator: Exists }] }
     platform:
-      kind: scaleway # set scalewayAccessKey and scalewaySecretKey with: talos-stacks pulumi config set --secret
+      kind: scaleway
       project: 2b6f0c1e-94d7-4f0a-8a35-5c1d7e9b2f40
       zone: fr-par-1
       foundation: staging-foundation # Pulumi.staging-foundation.yaml provides the private network and gateway
       gateway: { address: 203.0.113.10 }
-      talosApi: { open: during-up } # the gateway forwards ports to the nodes while `talos-stacks up` runs; kubectl needs true or a VPN
+      talosApi: { open: during-up } # the gateway forwards ports to the nodes only during an update; kubectl needs true or a VPN
       loadBalancer: LB-S
     firewall: # also protects a new node until it has its config
       talosApi: [198.51.100.7/32] # the public addresses that you and your CI connect from

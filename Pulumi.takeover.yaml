@@ -1,6 +1,8 @@
 # yaml-language-server: $schema=docs/stack.schema.json
 # Migrates a kubeadm cluster on OpenStack to Talos in place, one machine at a time (docs/how-to/migrate-from-kubeadm.md).
 # `talos-stacks rehearse --stack takeover` simulates the whole migration. The lab creates the old cluster with the real kubeadm.
+# Before a preview, set the application credential's secret: pulumi config set --secret openstackSecret
+# Also store the old cluster's CAs and keys with `talos-stacks kubeadm import`, which sets the secret machineSecrets.
 config:
   talos-stacks:cluster:
     name: takeover
@@ -25,7 +27,7 @@ config:
       kind: openstack
       authUrl: https://cloud.example.net:5000/v3
       region: RegionOne
-      applicationCredential: 0d5c1f6be2a44d7c8f0f3c9a7b6e5d41 # set its secret with: talos-stacks pulumi config set --secret openstackSecret
+      applicationCredential: 0d5c1f6be2a44d7c8f0f3c9a7b6e5d41
       network: { id: 8d1f3a50-7c46-4b0e-9d0e-0d6f5f0b7c11, subnet: 8d1f3a50-7c46-4b0e-9d0e-0d6f5f0b7c12 }
       loadBalancerPool: 8d1f3a50-7c46-4b0e-9d0e-0d6f5f0b7c13
     backup: # an etcd snapshot is taken before the first node joins; create your own key with `talos-stacks etcd key`

@@ -1,4 +1,4 @@
-"""The example stack ``lab`` as a fixture, with the versions of a new cluster unless a test names others."""
+"""Example stacks as fixtures. ``lab`` has the versions of a new cluster, unless a test names others."""
 
 import re
 from collections.abc import Mapping
@@ -21,3 +21,13 @@ def lab_stack_file(versions: Mapping[str, str] = DEFAULT) -> str:
 def lab_cluster(versions: Mapping[str, str] = DEFAULT) -> Any:
     """Return the cluster of ``lab_stack_file``."""
     return yaml.safe_load(lab_stack_file(versions))["config"]["talos-stacks:cluster"]
+
+
+def staging_with_charts() -> Any:
+    """Return the content of Pulumi.staging.yaml with the manual's example of Cilium and the CSI driver."""
+    page = (ROOT / "docs/reference/manifests.md").read_text()
+    example = yaml.safe_load(page.rpartition("```yaml\n")[2].partition("```")[0])
+    content = yaml.safe_load((ROOT / "Pulumi.staging.yaml").read_text())
+    for section, keys in example.items():
+        content["config"]["talos-stacks:cluster"][section] |= keys
+    return content

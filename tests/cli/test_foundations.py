@@ -7,6 +7,7 @@ from pathlib import Path
 import yaml
 
 from tests.cli.support import ROOT, Run
+from tests.examples import staging_with_charts
 
 
 def copy_staging(checkout: Path, name: str = "staging") -> None:
@@ -31,20 +32,15 @@ def test_copied_cluster_and_foundation_pass_check(checkout: Path, run: Run) -> N
         assert (code, out) == (0, f"{stack}: no findings\n")
 
 
-def test_uncommented_charts_match_the_manual_and_need_one_update(checkout: Path, run: Run) -> None:
+def test_charts_of_the_manual_need_one_update(checkout: Path, run: Run) -> None:
     shutil.copytree(ROOT / "patches", checkout / "patches", dirs_exist_ok=True)
     copy_staging(checkout)
     file = checkout / "Pulumi.staging.yaml"
-    file.write_text(re.sub("^#(?=      )", "", file.read_text(), flags=re.M))
+    file.write_text(yaml.safe_dump(staging_with_charts()))
     code, out, _ = run("check", "--stack", "staging")
     assert code == 2 and out.splitlines()[0] == "staging: 2 findings"
     commands = re.findall(r"manifests\.charts\.(\S+): is not rendered: .*; run `(.*)`$", out, re.M)
     assert dict(commands) == dict.fromkeys(("cilium", "scaleway-csi"), "talos-stacks manifests update")
-    cluster = yaml.safe_load(file.read_text())["config"]["talos-stacks:cluster"]
-    documented = yaml.safe_load(
-        (ROOT / "docs/reference/manifests.md").read_text().rpartition("```yaml\n")[2].partition("```")[0]
-    )
-    assert (cluster["manifests"], cluster["network"]["cni"]) == (documented["manifests"], "none")
 
 
 def test_foundation_errors_show_their_lines(checkout: Path, run: Run) -> None:
@@ -53,8 +49,8 @@ def test_foundation_errors_show_their_lines(checkout: Path, run: Run) -> None:
     edit(checkout / "Pulumi.staging-foundation.yaml", "version: 1", "versoin: 1")
     code, out, _ = run("check", "--stack", "staging-foundation")
     assert code == 2 and out.splitlines()[0] == "staging-foundation: 2 findings"
-    assert "Pulumi.staging-foundation.yaml:10: foundation.gateway" in out
-    assert "Pulumi.staging-foundation.yaml:11: foundation.database.password.versoin: unknown key" in out
+    assert "Pulumi.staging-foundation.yaml:13: foundation.gateway" in out
+    assert "Pulumi.staging-foundation.yaml:14: foundation.database.password.versoin: unknown key" in out
 
 
 def test_cluster_is_checked_against_its_foundation_file(checkout: Path, run: Run) -> None:

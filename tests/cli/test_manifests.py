@@ -16,6 +16,7 @@ from talos_stacks.machineconfig.placeholder import placeholder
 from tests.cli.charts import Charts
 from tests.cli.support import ROOT, Run
 from tests.docs.outputs import assert_documented
+from tests.examples import staging_with_charts
 from tests.versions import kubernetes_release
 
 pytestmark = pytest.mark.needs("helm")
@@ -247,7 +248,7 @@ def test_helm_errors_are_reported_for_all_charts_at_once(run: Run, checkout: Pat
 
 
 def test_staging_storage_driver_tolerates_system_nodes() -> None:
-    content = yaml.safe_load(re.sub("^#(?=      )", "", (ROOT / "Pulumi.staging.yaml").read_text(), flags=re.M))
+    content = staging_with_charts()
     values = content["config"]["talos-stacks:cluster"]["manifests"]["charts"]["scaleway-csi"]["values"]
     assert {"key": "CriticalAddonsOnly", "operator": "Exists"} in values["controller"]["tolerations"]
     assert values["node"]["tolerations"] == [{"operator": "Exists"}]
@@ -255,7 +256,7 @@ def test_staging_storage_driver_tolerates_system_nodes() -> None:
 
 def test_staging_embeds_cni_cloud_controller_storage_and_runtimes(run: Run, checkout: Path, charts: Charts) -> None:
     shutil.copytree(ROOT / "patches", checkout / "patches", dirs_exist_ok=True)
-    content = yaml.safe_load(re.sub("^#(?=      )", "", (ROOT / "Pulumi.staging.yaml").read_text(), flags=re.M))
+    content = staging_with_charts()
     cluster = content["config"]["talos-stacks:cluster"]
     for name, value in {"cilium": "k8sServicePort", "scaleway-csi": "controller.scaleway.existingSecretName"}.items():
         chart = cluster["manifests"]["charts"][name]
