@@ -3,7 +3,7 @@
 import json
 import os
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any
 
 import pulumi
@@ -51,7 +51,6 @@ from ..runtime.plain_hints import address_messages
 from ..runtime.plan_notes import log_note
 from ..runtime.providers import check_lifecycle_plugin, has_provider
 from ..runtime.registry import current_program
-from ..state.address_mapping import check_port_forwards
 from .project_folder import project_folder, reject_newer_project
 
 _FORMAT_CHECKS = ("form-of-contract", "document-and-field", "host-name", "json-patch", "kernel-arguments")
@@ -73,6 +72,9 @@ class Plan(plan.Plan):
 
     secrets_source: SecretsSource | None
     """The source from which the machine secrets are imported. A relative path starts at the project's folder."""
+
+    settings: Mapping[str, Any] = field(default_factory=dict, kw_only=True, repr=False)
+    """The cluster in stack file form, with its shared settings."""
 
     def filled_patches(self, node: Node) -> pulumi.Input[Sequence[Patch]]:
         """Return a node's patches with the secret values filled in. The result is secret if any patch is."""
@@ -160,7 +162,6 @@ def prepare(
     if rendered is not None:
         credentials, variables = _platform_requirements(rendered.topology, opts)
         errors += missing_secrets(config, {**rendered.secrets, **credentials})
-        errors += check_port_forwards(rendered.topology)
         errors += check_redfish_extra(rendered.topology)
         errors += check_rebuildable(rendered.topology) if is_rebuilding(config) else ()
         errors += check_environment(variables, os.environ)
@@ -184,6 +185,7 @@ def prepare(
         rendered.patches,
         config,
         source,
+        settings=raw,
         secret_manifests=rendered.secret_manifests,
         bootstrap_manifests=rendered.bootstrap_manifests,
     )

@@ -6,30 +6,9 @@ import pulumi
 
 from talos_stacks.clients.talos import address_map
 from talos_stacks.clients.talos.kubernetes import with_server
-from talos_stacks.findings import Finding
 from talos_stacks.lifecycle.node.routes import use_routes
 from talos_stacks.pulumi_state import StateIndex, tokens
 from talos_stacks.topology import Topology
-
-from ..runtime.registry import current_program
-
-
-def _contacts_nodes() -> bool:
-    """Return whether this is an update that goes beyond the state migrations."""
-    return not (pulumi.runtime.is_dry_run() or current_program().instructions.is_state_check)
-
-
-def check_port_forwards(topology: Topology) -> list[str]:
-    """Return an error if the gateway ports must be opened for this update, but it was started with plain Pulumi."""
-    if (
-        not topology.platform.has_managed_forwards
-        or current_program().instructions.has_managed_port_forwards
-        or not _contacts_nodes()
-    ):
-        return []
-    message = "leaves the nodes unreachable: plain `pulumi` does not open and close the gateway ports"
-    hint = f"run `talos-stacks up --stack {pulumi.get_stack()}`, or use `talos-stacks pulumi` instead of `pulumi`"
-    return [str(Finding.at(("platform", "talosApi", "open"), topology.platform.port_forward_mode, message, hint))]
 
 
 class AddressMapping:

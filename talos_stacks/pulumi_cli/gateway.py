@@ -46,6 +46,8 @@ class Gateway(ABC):
         self._address = str(topology.platform.gateway_addresses[0])
         self.resetting: set[str] = set()
         """The addresses of the nodes that may be rebooting into maintenance mode, where no probe finds them yet."""
+        self._joining: set[str] = set()
+        self._is_destroying = False
 
     @classmethod
     @abstractmethod
@@ -77,6 +79,19 @@ class Gateway(ABC):
     async def keep_existing(self) -> None:  # noqa: B027 - by default, no forward is meant to stay open
         """Let ``close`` leave the forwards that exist now and are meant to stay open. A lost state knows no node."""
 
+    async def expect_stale_state(self, topology: Topology, *, is_update: bool) -> None:
+        """Prepare to close the forwards while Pulumi still runs. A backend need not show its steps in the state yet.
+
+        After an update, a new node counts as configured if it demands a certificate. After a destroy, no node does.
+        """
+        self._is_destroying = not is_update
+        if is_update and topology.platform.port_forward_mode is True:
+            self._joining = {str(node.address) for node in topology.nodes} - await self._read_configured()
+
+    async def _read_configured(self) -> set[str]:
+        state = await self._read_state()
+        return {apply.input("node") for apply in state.existing(tokens.CONFIGURATION_APPLY).values()}
+
     async def _read_state(self) -> StateIndex:
         assert self._stack  # noqa: S101 - ``of`` passes it
         try:
@@ -89,13 +104,16 @@ class Gateway(ABC):
 
         The forward to a configured node that does not answer is not among them, because its repair needs the forward.
         """
-        state = await self._read_state()
-        configured = {apply.input("node") for apply in state.existing(tokens.CONFIGURATION_APPLY).values()}
-        if not configured:
+        configured = set() if self._is_destroying else await self._read_configured()
+        if not configured and not self._joining:
             return list(forwards)
         talos = [forward for forward in forwards if forward.private == TALOS_API_PORT]
         # The state does not know of a reset until the next refresh.
         answers = await asyncio.gather(*map(self._is_in_maintenance, talos))
+        protected = {forward.address for forward, answer in zip(talos, answers, strict=True) if answer is False}
+        configured |= self._joining & protected
+        if not configured:
+            return list(forwards)
         unprotected, self.unchecked = [], []
         for forward, is_in_maintenance in zip(talos, answers, strict=True):
             if is_in_maintenance or forward.address not in configured - self.resetting:

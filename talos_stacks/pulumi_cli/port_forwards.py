@@ -1,10 +1,11 @@
 """Open a gateway's port forwards to the nodes while Pulumi runs (``platform.talosApi.open: during-up``).
 
-The port forwards are not Pulumi resources, because a failed or interrupted update would leave them open. This process
-opens them before Pulumi starts and keeps adding missing ones, since the first update creates the gateway itself. It
-closes them when Pulumi exits for any reason. See ADR 47.
+The port forwards are not Pulumi resources, because a failed or interrupted update would leave them open. A command
+opens them before Pulumi starts, because a refresh precedes the program. Under plain Pulumi, ``port_keeper`` opens them.
+Both keep adding missing ones, since the first update creates the gateway itself, and close them however Pulumi ends.
+See ADR 47.
 
-With ``open: true``, it does so for the forwards to nodes in maintenance mode, and leaves the others open.
+With ``open: true``, this applies to the forwards to nodes in maintenance mode, and the others stay open.
 """
 
 import asyncio
@@ -16,6 +17,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from ipaddress import IPv4Address
 from pathlib import Path
+from typing import Any, Self
 
 from talos_stacks import terminal_clock
 from talos_stacks.clients.scaleway.gateway import PortForward
@@ -28,12 +30,16 @@ from talos_stacks.pulumi_cli.invocation import Invocation
 from talos_stacks.pulumi_cli.openstack_gateway import OpenStackGateway
 from talos_stacks.pulumi_cli.processes import forward_signals_to
 from talos_stacks.pulumi_cli.scaleway_gateway import ScalewayGateway
-from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack
+from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack, project_folder
 from talos_stacks.pulumi_state import StateIndex, tokens
 from talos_stacks.topology import Topology, TopologyError, load
 from talos_stacks.topology.node import PortForwardMode
 from talos_stacks.topology.platform_trust import with_deployed_api
 from talos_stacks.topology.port_forwards import gateway_ports
+from talos_stacks.topology.stackfile import StackFileError
+from talos_stacks.topology.stackfile.layers import Layer
+from talos_stacks.topology.stackfile.merging import has_extends
+from talos_stacks.topology.stackfile.reading import merge_in_folder
 
 _CLUSTER_CONFIG = f"{PROJECT}:cluster"
 _GATEWAYS: Mapping[str, type[Gateway]] = {"openstack": OpenStackGateway, "scaleway": ScalewayGateway}
@@ -52,6 +58,24 @@ class PortForwards:
     has_nodes: bool = True
     """Whether the state has a node. Without one, a destruction needs no forward."""
 
+    @classmethod
+    def of(cls, stack: PulumiStack, topology: Topology, key: str, *, is_update: bool) -> Self:
+        """Read the state, and return the forwards of a stack that has a gateway. Raises PortForwardError.
+
+        Only an update uses the platform's URL in the stack file, once it is confirmed.
+        """
+        try:
+            state = StateIndex.of_deployment(stack.deployment())
+        except PulumiError as error:
+            raise PortForwardError(f"cannot read the state of {stack.name}: {error}") from None
+        if not is_update:
+            topology = with_deployed_api(topology, state)
+        addresses = list(_deployed_addresses(state))
+        ports = as_forwards(gateway_ports(topology, addresses))
+        kind = _GATEWAYS[topology.platform.kind]
+        with _translate_untrusted():
+            return cls(stack.name, kind.of(stack, topology, key, state), ports, bool(addresses))
+
     async def run(self, command: Sequence[str], folder: Path | None, variables: Mapping[str, str]) -> int:
         """Run a command with the ports open and return its exit code, which is never 0 if a port may still be open.
 
@@ -60,16 +84,13 @@ class PortForwards:
         last_message = await self.open_or_close()
         process = subprocess.Popen(command, cwd=folder, env={**os.environ, **variables, MANAGED_PORT_FORWARDS: "yes"})
         with terminal_clock.paused(), forward_signals_to(process):
-            keep_open = asyncio.create_task(self._keep_open(last_message))
-            code = await asyncio.to_thread(process.wait)
-            keep_open.cancel()
-            await asyncio.wait([keep_open])
+            exit_code = asyncio.create_task(asyncio.to_thread(process.wait))
             try:
-                await self.close()
+                await self.keep_open_until(exit_code, last_message)
             except PortForwardError as error:
                 _print(error)
-                return code or 1
-        return code
+                return await exit_code or 1
+        return await exit_code
 
     async def open_or_close(self) -> str:
         """Open the ports and return the last message printed. If that fails, close them and raise PortForwardError."""
@@ -96,7 +117,7 @@ class PortForwards:
                 return count
         raise PortForwardError(
             f"THE NODES OF {self.stack} MAY STILL BE OPEN TO {self.gateway.audience}: {last_error};"
-            f" run `talos-stacks recover --stack {self.stack}` to try closing the ports again"
+            f" run `talos-stacks recover --stack {self.stack}`, or another update, to try closing the ports again"
         )
 
     def _warn_of_unchecked(self) -> None:
@@ -112,13 +133,19 @@ class PortForwards:
         with self.gateway.translate_errors():
             await self.gateway.keep_existing()
 
-    async def _keep_open(self, last_message: str) -> None:
-        while True:
-            await asyncio.sleep(_POLL_SECONDS)
-            try:
-                last_message = await self.open(last_message)
-            except PortForwardError as error:
-                last_message = _print_if_new(str(error), last_message)
+    async def keep_open_until(self, end: asyncio.Task[Any], last_message: str) -> None:
+        """Add the missing ports until a task ends, and then close all. Raises PortForwardError if that fails."""
+        try:
+            await asyncio.wait([end], timeout=_POLL_SECONDS)
+            while not end.done():
+                try:  # This is never canceled, because the platform could still open a port after the closing.
+                    last_message = await self.open(last_message)
+                except PortForwardError as error:
+                    last_message = _print_if_new(str(error), last_message)
+                await asyncio.wait([end], timeout=_POLL_SECONDS)
+        finally:
+            await asyncio.wait([end])
+            await self.close()
 
     async def open(self, last_message: str) -> str:
         """Open the missing ports. Print any new reason for failure, and return the last message printed."""
@@ -195,12 +222,12 @@ async def open_since(topology: Topology, secrets: Mapping[str, str], state: Stat
 def may_need_open_ports(raw_cluster: object) -> bool:
     """Return False if ``run_with_open_ports`` certainly has nothing to do for the ``cluster`` of a stack file."""
     try:
-        return _gateway_type(load(raw_cluster), ["during-up"]) is not None
+        return gateway_type(load(raw_cluster)) is not None
     except TopologyError:
         return True
 
 
-def _gateway_type(topology: Topology, modes: Sequence[PortForwardMode]) -> type[Gateway] | None:
+def gateway_type(topology: Topology, modes: Sequence[PortForwardMode] = ("during-up",)) -> type[Gateway] | None:
     """Return the platform's gateway if a command for these ``modes`` must open or close its forwards."""
     kind = _GATEWAYS.get(topology.platform.kind)
     return kind if kind and kind.has_unmanaged_forwards(topology, modes) else None
@@ -211,31 +238,35 @@ def _load_forwards(
 ) -> PortForwards | None:
     """Return the port forwards that a command for these ``modes`` manages, or None, also for an invalid stack.
 
-    Only an update uses the platform's URL in the stack file, once it is confirmed. Raises PortForwardError.
+    Raises PortForwardError.
     """
     try:
-        topology = load(stack.config().get(_CLUSTER_CONFIG, {}).get("objectValue"))
-    except TopologyError:
+        topology = load(configured_cluster(stack))
+    except (TopologyError, StackFileError):
         return None
-    kind = _gateway_type(topology, modes)
+    kind = gateway_type(topology, modes)
     if kind is None:
         return None
-    key = stack.config("--show-secrets").get(f"{PROJECT}:{kind.secret_name}", {}).get("value")
+    return PortForwards.of(stack, topology, configured_secret(stack, kind), is_update=is_update)
+
+
+def configured_cluster(stack: PulumiStack) -> Any:
+    """Return the raw cluster in a stack's config with its shared settings, or None. Raises StackFileError."""
+    cluster = stack.config().get(_CLUSTER_CONFIG, {}).get("objectValue")
+    if not has_extends(cluster):
+        return cluster
+    return merge_in_folder(Layer("", cluster), project_folder(stack.folder)).values
+
+
+def configured_secret(stack: PulumiStack, kind: type[Gateway]) -> str:
+    """Return the platform's credential in a stack's config. Raises PortForwardError."""
+    key: str = stack.config("--show-secrets").get(f"{PROJECT}:{kind.secret_name}", {}).get("value", "")
     if not key:
         raise PortForwardError(
             f"cannot read the secrets of {stack.name}, which are needed to open and close the gateway's ports; set"
             " PULUMI_CONFIG_PASSPHRASE or PULUMI_CONFIG_PASSPHRASE_FILE, and check with `talos-stacks pulumi config`"
         )
-    try:
-        state = StateIndex.of_deployment(stack.deployment())
-    except PulumiError as error:
-        raise PortForwardError(f"cannot read the state of {stack.name}: {error}") from None
-    if not is_update:
-        topology = with_deployed_api(topology, state)
-    addresses = list(_deployed_addresses(state))
-    ports = as_forwards(gateway_ports(topology, addresses))
-    with _translate_untrusted():
-        return PortForwards(stack.name, kind.of(stack, topology, key, state), ports, bool(addresses))
+    return key
 
 
 @contextlib.contextmanager

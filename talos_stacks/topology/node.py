@@ -200,7 +200,7 @@ class Platform(Model):
 
     @property
     def has_managed_forwards(self) -> bool:
-        """Whether `talos-stacks` opens and closes the port forwards around Pulumi, which cannot do so itself."""
+        """Whether the port forwards are opened through the platform's API, and are not Pulumi resources."""
         return self.port_forward_mode == "during-up"
 
     @property

@@ -4,7 +4,6 @@ import asyncio
 import base64
 import hashlib
 import json
-import os
 from collections.abc import Callable, Mapping
 from functools import cache
 from typing import Any, cast
@@ -19,7 +18,6 @@ from talos_stacks.components.nodes.machine_reports import MachineReport
 from talos_stacks.components.stack import assemble
 
 from talos_stacks.clients.openstack import CloudError, Session
-from talos_stacks.internal_variables import MANAGED_PORT_FORWARDS
 from talos_stacks.lifecycle.rollout.health import HealthProbe
 from talos_stacks.lifecycle.rotation import generate
 from talos_stacks.machinery import client_certificate, generate_secrets
@@ -124,7 +122,6 @@ def run_program(
 
     try:
         with (
-            patch.dict(os.environ, {MANAGED_PORT_FORWARDS: "yes"}),  # as `talos-stacks up` starts the program
             patch("talos_stacks.clients.scaleway.client.API", "nowhere:"),  # never contact the real API
             patch.object(Session, "log_in", AsyncMock(side_effect=CloudError("OpenStack is not mocked"))),
             patch.object(HealthProbe, "etcd_exists", AsyncMock(return_value=None)),  # no control plane responds

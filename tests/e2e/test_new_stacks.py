@@ -14,6 +14,7 @@ import pytest
 import yaml
 
 from talos_stacks.clients.talos import tls
+from talos_stacks.internal_variables import MANAGED_PORT_FORWARDS
 from tests.cli.new_answers import GATEWAY, GUIDES, OUTSIDE, PLATFORMS, arguments
 from tests.docs.outputs import assert_documented
 from tests.e2e.support.rehearsal import Rehearsal, next_patch
@@ -107,7 +108,8 @@ def test_scaleway_node_in_maintenance_mode_admits_no_stranger(tmp_path: Path) ->
         lab.cli("reset", WORKER, "--yes")
         eventually(lambda: lab.machines()[WORKER]["stage"] == "maintenance", what="maintenance mode")
         assert not lab.call(is_reachable, gateway, WORKER_PORT)
-        lab.command("pulumi", "up", "--refresh", "--yes", "--target", "**PatRule::*")  # This reopens the port.
+        # This reopens the port, and leaves it as a killed command would.
+        lab.command("env", f"{MANAGED_PORT_FORWARDS}=yes", "pulumi", "up", "-r", "--yes", "--target", "**PatRule::*")
         assert lab.call(is_reachable, gateway, WORKER_PORT, workstation)
         assert not lab.call(is_reachable, gateway, WORKER_PORT, STRANGER)
         lab.cli("recover")
@@ -131,7 +133,6 @@ def test_openstack_cluster_is_operated_from_outside(tmp_path: Path) -> None:
             assert lab.call(is_reachable, GATEWAY, port)
             assert not lab.call(is_reachable, GATEWAY, port, STRANGER)
         lab.cli("status")
-        assert "plain `pulumi` does not open and close" in lab.up(fails=True)
 
         lab.cli("reset", WORKER, "--yes")
         assert open_ports(lab) == everything - {WORKER_PORT}

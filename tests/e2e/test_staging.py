@@ -131,11 +131,6 @@ def test_port_forwards_change_no_node(staging: Rehearsal) -> None:
         assert staging.steps("--refresh") == {"talos-lifecycle machines": "update"}, "only the provider may change"
 
 
-def test_plain_pulumi_is_rejected_because_it_opens_no_ports(staging: Rehearsal) -> None:
-    output = staging.command("pulumi", "up", "--yes", "--skip-preview", "--non-interactive", fails=True)
-    assert "1 error; nothing was changed" in output and "run `talos-stacks up --stack staging`" in output
-
-
 def test_ports_are_closed_after_a_failed_update(staging: Rehearsal) -> None:
     since = len(staging.journal("port-opened"))
     contract = staging.topology["versions"]["contract"]

@@ -116,6 +116,22 @@ async def test_only_forwards_to_configured_nodes_outlast_an_update(
     assert project.open_ports == left_open
 
 
+@pytest.mark.parametrize(
+    ("is_update", "in_state", "left_open"),
+    [(True, (), {50111}), (False, (FIRST, SECOND), set())],
+    ids=["up", "destroy"],
+)
+async def test_closing_does_not_rely_on_the_state_while_pulumi_runs(
+    is_update, in_state, left_open, project, monkeypatch
+):
+    monkeypatch.setattr(OpenStackGateway, "_is_in_maintenance", AsyncMock(side_effect={FIRST: False}.get))
+    mine = gateway(cluster(), configured=in_state)
+    await mine.expect_stale_state(port_forwards.load(cluster()), is_update=is_update)
+    await mine.open(BOTH)
+    await mine.close(BOTH)
+    assert project.open_ports == left_open
+
+
 async def test_forward_to_a_reset_node_is_closed(project: Project, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(OpenStackGateway, "_is_in_maintenance", AsyncMock(side_effect=lambda it: it == SECOND))
     mine = gateway(cluster(), configured=(FIRST, SECOND))

@@ -6,7 +6,7 @@ import sys
 from collections.abc import Callable
 from dataclasses import replace
 
-from talos_stacks.cli.deployed.update import PULUMI_WRAPPER, UpdateResult, run_update
+from talos_stacks.cli.deployed.update import UpdateResult, run_update
 from talos_stacks.cli.output.terminal import print_result
 from talos_stacks.pulumi_cli.erasure_text import Descriptions
 from talos_stacks.pulumi_cli.hints import address_hints
@@ -36,7 +36,7 @@ def deploy(
     """
     warnings: tuple[str, ...] = ()
     for layer in stack.deploy_order:
-        pulumi = wrap_command(run, PULUMI_WRAPPER if layer.uses_port_forwards else ("pulumi",))
+        pulumi = wrap_command(run, ("pulumi",))
         title, options = f"==> updating {layer.name}: {subject}", ["--stack", layer.name]
         plan = _preview_plan(run, stack, on_erasures) if layer is stack and not is_base else None
         start = len(journal.read(run.journal))

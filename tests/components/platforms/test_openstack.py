@@ -16,7 +16,6 @@ from talos_stacks.components.nodes.openstack.guest_agent import PROPERTY
 from talos_stacks.clients.openstack import CloudError, Session
 from talos_stacks.clients.openstack_forwards import FloatingIp, ForwardingRule, UnusableError
 from talos_stacks.clients.scaleway.gateway import PortForward
-from talos_stacks.internal_variables import MANAGED_PORT_FORWARDS
 from talos_stacks.pulumi_state import tokens
 from talos_stacks.simulator.fake_providers.openstack.cloud import LIMITS
 from talos_stacks.simulator.fake_providers.store import Store
@@ -363,10 +362,7 @@ def test_volume_over_quota_can_be_made_smaller(stack: Deployment, monkeypatch: p
     assert stack.preview(cluster(volumes={"data": {"size": 200}})) == [Step("update", "Volume", DATA)]
 
 
-def test_rule_that_admits_everyone_is_gone_before_a_new_server_gets_a_forward(
-    stack: Deployment, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setenv(MANAGED_PORT_FORWARDS, "yes")
+def test_rule_that_admits_everyone_is_gone_before_a_new_server_gets_a_forward(stack: Deployment) -> None:
     raw = cluster(platform(gateway={"address": "203.0.113.20"}, talosApi={"open": True}))
     raw["firewall"] = {"talosApi": "198.51.100.7/32", "kubernetesApi": "198.51.100.7/32"}
     steps = stack.up(raw)

@@ -1,0 +1,47 @@
+"""Keep the gateway's ports to the nodes open during an update (ADR 47)."""
+
+import pulumi
+from pulumi.runtime import settings
+from pulumi.runtime.proto.resource_pb2_grpc import ResourceMonitorStub
+
+from ..inputs.plan import Plan, missing_secrets, validation_error
+from ..runtime.registry import current_program
+from ..runtime.sdk_patches import after_last_step, at_end_of_run, is_inline_program
+
+
+async def open_gateway_ports(plan: Plan) -> None:
+    """Open the ports until Pulumi has run its last step, unless a command has. Raises ``pulumi.RunError``."""
+    is_unit_test = not isinstance(settings.get_monitor(), ResourceMonitorStub)
+    if pulumi.runtime.is_dry_run() or is_unit_test or current_program().instructions.has_managed_port_forwards:
+        return
+    if not plan.topology.platform.gateway_addresses:
+        return
+    from talos_stacks.pulumi_cli.engine import Engine  # these are slow to import
+    from talos_stacks.pulumi_cli.gateway import PortForwardError
+    from talos_stacks.pulumi_cli.port_forwards import gateway_type
+    from talos_stacks.pulumi_cli.port_keeper import PortKeeper
+    from talos_stacks.pulumi_cli.stack import PulumiError
+
+    gateway = gateway_type(plan.topology)
+    if gateway is None:
+        return
+    if errors := missing_secrets(plan.config, {gateway.secret_name: "platform.talosApi.open"}):
+        if plan.topology.platform.port_forward_mode:
+            raise validation_error(errors)
+        return  # The user has passed a provider, and asks for no port.
+    secret = await plan.config.require_secret(gateway.secret_name).future() or ""
+    try:
+        keeper = await PortKeeper.open(Engine.of_stack(pulumi.get_stack()), plan.settings, secret, is_update=True)
+    except (PortForwardError, PulumiError) as error:
+        raise validation_error([str(error)]) from None
+
+    async def close() -> None:
+        try:
+            await keeper.close()
+        except PortForwardError as error:
+            raise pulumi.RunError(str(error)) from None
+
+    if is_inline_program():  # Pulumi does not read its stderr, and so would not wait for the keeper after a failure.
+        at_end_of_run(close)
+    else:
+        after_last_step(close)
