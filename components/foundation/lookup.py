@@ -4,7 +4,7 @@ import os
 
 import pulumi
 
-from talos_stacks.findings import Finding
+from talos_stacks.findings import Finding, join_names
 from talos_stacks.topology import Topology, TopologyError
 from talos_stacks.topology.platforms.scaleway.foundation import (
     OUTPUT,
@@ -17,7 +17,7 @@ from talos_stacks.topology.platforms.scaleway.foundation import (
     read_outputs,
 )
 
-from ..inputs.plan import check_environment, missing_secrets, read_config_object, validation_error
+from ..inputs.plan import check_environment, default_config, missing_secrets, read_config_object, validation_error
 from ..nodes.base import FoundationNetwork
 from ..nodes.scaleway.provider import Locality, environment_for
 from ..runtime.registry import current_program
@@ -65,8 +65,30 @@ async def find_network(topology: Topology) -> FoundationNetwork | None:
 
 async def _read_stack_outputs(stack: str) -> Outputs:
     qualified_name = f"{pulumi.get_organization()}/{pulumi.get_project()}/{stack}"
+    if await _is_missing(qualified_name):
+        raise validation_error([_missing_stack(stack)])
     raw = await pulumi.StackReference(stack, qualified_name).get_output(OUTPUT).future()
     try:
         return read_outputs(raw, stack)
     except TopologyError as error:
         raise validation_error(error.lines) from None
+
+
+async def _is_missing(qualified_name: str) -> bool:
+    """Ask with a function of Pulumi's, because a StackReference that fails ends the run with Pulumi's own error."""
+    try:
+        await pulumi.runtime.invoke_async("pulumi:pulumi:readStackOutputs", {"name": qualified_name})
+    except Exception as error:  # the SDK raises a plain Exception
+        return "unknown stack" in str(error)  # The StackReference reports any other error.
+    return False
+
+
+def _missing_stack(stack: str) -> Finding:
+    config = default_config()
+    commands = [
+        f"`talos-stacks pulumi stack init {stack} --no-select`",
+        *(f"`talos-stacks pulumi config set --secret {config.full_key(key)} --stack {stack}`" for key in SECRETS),
+        f"`talos-stacks up --stack {stack}`",
+    ]
+    message = "does not exist in this Pulumi backend, and the foundation must be deployed first"
+    return Finding.at(("platform", "foundation"), stack, message, f"run {join_names(commands)}")
