@@ -7,10 +7,11 @@ from typing import Any
 import pulumi
 from pulumiverse_scaleway import databases, secrets
 
-from talos_stacks.pulumi_state import tokens
+from talos_stacks.pulumi_state import StateResource, tokens
 from talos_stacks.topology.platforms.scaleway import foundation
 
 from ..nodes.scaleway.provider import Locality
+from ..outputs.unknown import unknown_in_preview
 
 
 @dataclass(frozen=True)
@@ -25,6 +26,8 @@ class DatabaseArgs:
     """The talos-lifecycle provider that generates passwords."""
     reservations: Sequence[pulumi.Resource] = ()
     """The addresses to reserve first. Scaleway gives a database without an address the lowest free one."""
+    deployed: StateResource | None = None
+    """The instance in the state."""
 
 
 class Password(pulumi.CustomResource):
@@ -59,7 +62,7 @@ class Database(pulumi.ComponentResource):
         self._child = pulumi.ResourceOptions(parent=self, provider=opts.provider)
         instance, secret = self._instance(), self._secret_id()
         self.last_resource = self._privilege(instance, self._user(instance, secret))
-        endpoint = instance.private_network
+        endpoint = unknown_in_preview(instance.private_network, self._gets_new_endpoint)
         self.outputs = {
             "address": endpoint.apply(lambda network: network.ip if network else None),
             "port": endpoint.apply(lambda network: network.port if network else None),
@@ -90,6 +93,15 @@ class Database(pulumi.ComponentResource):
             region=locality.region,
             opts=self._options(protect=True, depends_on=[] if settings.address else [*args.reservations]),
         )
+
+    def _gets_new_endpoint(self, planned: databases.outputs.InstancePrivateNetwork | None) -> bool:
+        """The provider changes the endpoint in place, and previews its old address (rdb/instance.go)."""
+        old = self._args.deployed.input("privateNetwork") if self._args.deployed else None
+        if self._settings.id or not old or not planned:
+            return False
+        old_address = None if old.get("enableIpam") else old.get("ipNet")
+        is_same_network = str(planned.pn_id).rpartition("/")[2] == str(old.get("pnId")).rpartition("/")[2]
+        return old_address != self._address_args().get("ip_net") or not is_same_network
 
     def _address_args(self) -> dict[str, Any]:
         address, network = self._settings.address, self._args.settings.network

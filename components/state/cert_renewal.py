@@ -1,7 +1,7 @@
 """Renew the client certificates in the state before they expire, without updating any resource. See ADR 36."""
 
 import base64
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
@@ -27,8 +27,13 @@ class CertRenewal:
     before the Talos provider would fetch a new kubeconfig.
     """
 
-    has_renewed = False
-    """Whether a certificate was renewed."""
+    renewed: Sequence[str] = ()
+    """The new certificates, in base64."""
+
+    @property
+    def has_renewed(self) -> bool:
+        """Whether a certificate was renewed."""
+        return bool(self.renewed)
 
     def migrate(self, args: pulumi.StateMigrationArgs) -> pulumi.StateMigrationResult | None:
         """Return the state with renewed certificates, or None if no renewal is due."""
@@ -41,10 +46,11 @@ class CertRenewal:
                 new = renew_if_due(old[0], *ca, subject=subject)
             except ValueError:  # The resources that use the certificate report the problem.
                 continue
-            replacements |= dict(zip(old, new, strict=True)) if new else {}
+            if new:
+                replacements |= dict(zip(old, new, strict=True))
+                self.renewed = [*self.renewed, encode_pem(new[0])]
         if not replacements:
             return None
-        self.has_renewed = True
         replacements |= {encode_pem(before): encode_pem(after) for before, after in replacements.items()}
         for outputs in _outputs(state, tokens.KUBECONFIG):
             replacements[outputs["kubeconfigRaw"]] = _replace_substrings(outputs["kubeconfigRaw"], replacements)

@@ -4,6 +4,8 @@ import shlex
 from collections.abc import Callable, Sequence
 
 import pulumi
+from pulumi.runtime import mocks, settings
+from pulumi.runtime.proto.resource_pb2 import RESOURCE_MONITOR_FEATURE_STATE_MIGRATIONS
 
 from talos_stacks.program_report import ProgramReport, send
 from talos_stacks.pulumi_cli.invocation import invocations
@@ -21,9 +23,23 @@ class StateReader:
 
     resources: Sequence[Resource] = ()
 
+    def __init__(self) -> None:
+        """Raise ``pulumi.RunError`` under Pulumi's own mocks, where the SDK would ask for a newer Pulumi CLI."""
+        is_mocked = isinstance(settings.get_monitor(), mocks.MockMonitor)
+        if is_mocked and not settings.monitor_supports_feature(RESOURCE_MONITOR_FEATURE_STATE_MIGRATIONS):
+            raise pulumi.RunError(
+                "`pulumi.runtime.set_mocks` lacks the state migrations that this component needs; run the program with"
+                " `talos_stacks.run_with_mocks`, which also takes your mocks (docs/how-to/library.md#test-your-program)"
+            )
+
     def read(self, args: pulumi.StateMigrationArgs) -> None:
         """Store the state. This is a state migration that changes nothing."""
         self.resources = args.old_state
+
+    @property
+    def has_secrets(self) -> bool:
+        """Whether the state has the machine secrets."""
+        return bool(StateIndex(self.resources).outputs(MACHINE_SECRETS))
 
 
 class PreviousState(StateReader):
@@ -31,6 +47,7 @@ class PreviousState(StateReader):
 
     def __init__(self) -> None:
         """Raise ``pulumi.RunError`` if Pulumi will run no migration, so that everything would seem to be new."""
+        super().__init__()
         for command in invocations(pulumi.get_stack()):
             if command.operation in ("refresh", "destroy"):
                 raise pulumi.RunError(
@@ -55,11 +72,6 @@ class PreviousState(StateReader):
             return result
 
         return read_and_migrate
-
-    @property
-    def has_secrets(self) -> bool:
-        """Whether the state has the machine secrets."""
-        return bool(StateIndex(self.resources).outputs(MACHINE_SECRETS))
 
 
 def renamed_cluster_error(urn: str, old_name: str) -> pulumi.RunError:

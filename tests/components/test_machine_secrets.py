@@ -6,11 +6,14 @@ from typing import Any
 
 import pulumi
 import pytest
+from talos_stacks.components.state.previous import StateReader
 
+from talos_stacks import MachineSecrets, MachineSecretsArgs
 from talos_stacks.components import machine_secrets
 from talos_stacks.machinery import generate_secrets, read_secrets_yaml
 from talos_stacks.machinery.secrets import write_secrets_yaml
-from tests.components.mocked import requests
+from talos_stacks.pulumi_state import tokens
+from tests.components.mocked import requests, run_program
 from tests.components.options import cluster
 from tests.migration.kubeadm.fake_pki import TOKEN, pki, write
 
@@ -78,3 +81,19 @@ def test_conversion_is_rejected_without_in_memory_files(tmp_path: Path, monkeypa
         pulumi.RunError, match="does not work on Windows; run the first `talos-stacks up` on Linux or macOS"
     ):
         import_id(str(tmp_path), bootstrapToken=TOKEN)
+
+
+@pytest.mark.parametrize(("is_stored", "has_source"), [(False, True), (True, True), (True, False)])
+def test_component_alone_imports_only_until_the_state_has_secrets(is_stored, has_source, monkeypatch):
+    state = [{"type": tokens.SECRETS, "outputs": {"machineSecrets": {}}}]
+    monkeypatch.setattr(StateReader, "resources", state if is_stored else [])
+    topology = cluster("lab") | {"secrets": {"importFrom": "machineSecrets"}}
+    source = {"talos-stacks:machineSecrets": write_secrets_yaml(generate_secrets("v1.6"))}
+
+    async def program():
+        secrets = MachineSecrets("secrets", MachineSecretsArgs.from_topology(topology))
+        assert await secrets.credentials.is_known() is is_stored
+
+    request = run_program(program, secrets=source if has_source else {}, preview=True).requests["Secrets", "secrets"]
+    assert bool(request.importId) is not is_stored
+    assert not request.state_migrations

@@ -113,6 +113,16 @@ def _readiness(response: https.Response) -> Readiness:
     return Readiness(ready=response.status == HTTPStatus.OK, status=response.status, failing=failing)
 
 
+def server_and_ca(kubeconfig: str) -> tuple[str, str]:
+    """Return the server and the base64 CA of the current context. Both are empty for other text, such as a path."""
+    try:
+        document = yaml.load(kubeconfig, Loader=_SafeLoader)  # noqa: S506
+        cluster, _ = _current(document)
+        return cluster["server"], cluster["certificate-authority-data"]
+    except (yaml.YAMLError, LookupError, TypeError):
+        return "", ""
+
+
 def with_server(kubeconfig: str, url: str) -> str:
     """Return the kubeconfig with ``url`` as the server of its current context. Raises CredentialsError."""
     Identity.of(kubeconfig)

@@ -60,6 +60,7 @@ def test_rotated_client_certificates_are_renewed_everywhere_in_the_state() -> No
     rotated, applied = migrated.new_state
     talos, kubernetes = (json.loads(rotated["outputs"][f"{kind}Client"]["plaintext"]) for kind in CA_KINDS)
     assert all(certificate_expiry(client["crt"]) > NOW + timedelta(days=364) for client in (talos, kubernetes))
+    assert renewal.renewed == [encoded(talos["crt"]), encoded(kubernetes["crt"])]
     configuration = applied["inputs"]["clientConfiguration"]
     assert configuration["clientCertificate"] == encoded(talos["crt"])
     assert json.loads(configuration["clientKey"]["plaintext"]) == encoded(talos["key"])

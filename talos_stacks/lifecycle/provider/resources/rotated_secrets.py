@@ -19,7 +19,7 @@ class RotatedSecretsResource(Resource):
         return difference(spec.changed(state, inputs))
 
     def planned(self, state: Values, inputs: Values) -> Values:
-        """Preview the existing secrets, so that other resources are diffed against known values."""
+        """Preview the existing secrets, so that machine configs can be compared. ``Cluster`` hides them from users."""
         return spec.existing_secrets(state, inputs)
 
     async def update(self, state: Values, inputs: Values, call: Call) -> Values:

@@ -1,0 +1,59 @@
+"""Keep a preview from showing a value that the update will change."""
+
+from collections.abc import Callable, Collection
+from dataclasses import dataclass
+from typing import Any, TypeVar
+
+import pulumi
+
+from talos_stacks.deployed.state import DeployedState
+from talos_stacks.lifecycle.rotation.spec import CA_KINDS
+from talos_stacks.topology import Topology
+
+T = TypeVar("T")
+
+
+def unknown_in_preview(output: pulumi.Output[T], is_outdated: Callable[[T], bool] = lambda _: True) -> pulumi.Output[T]:
+    """Return an output with the same dependencies, which is unknown in a preview if its value ``is_outdated``."""
+    if not pulumi.runtime.is_dry_run():
+        return output
+    return output.apply(lambda value: _unknown(value) if is_outdated(value) else value)
+
+
+def _unknown(_value: object) -> Any:
+    return pulumi.UNKNOWN
+
+
+@dataclass(frozen=True)
+class NewCredentials:
+    """The CAs and client certificates that an update creates.
+
+    Inside the cluster, a preview keeps working with the old CAs, so that it can still compare the machine configs.
+    It also issues client certificates of its own, which it then discards.
+    """
+
+    cas: Collection[str]
+    """The keys of ``secrets.rotations`` that get a new CA."""
+    renewed: Collection[str]
+    """The renewed client certificates, in base64."""
+    is_import: bool
+    """Whether the machine secrets are imported. The Talos provider issues another client certificate each time."""
+
+    def hide_in_kubeconfig(self, kubeconfig: pulumi.Output[str]) -> pulumi.Output[str]:
+        """Return the kubeconfig, which is unknown in a preview if it gets a new CA or certificate."""
+        return unknown_in_preview(kubeconfig, lambda text: "kubernetes" in self.cas or self.is_renewed(text))
+
+    def hide_in_talosconfig(self, talosconfig: pulumi.Output[str]) -> pulumi.Output[str]:
+        """Return the talosconfig, which is unknown in a preview if it gets a new CA or certificate."""
+        is_new = "talos" in self.cas or self.is_import
+        return unknown_in_preview(talosconfig, lambda text: is_new or self.is_renewed(text))
+
+    def is_renewed(self, config: str) -> bool:
+        """Return whether a kubeconfig or a talosconfig has one of the renewed certificates."""
+        return any(certificate in config for certificate in self.renewed)
+
+
+def new_cas(topology: Topology, deployed: DeployedState) -> list[str]:
+    """Return the kinds of CA that the update generates. A rotation that resumes has its CA in the state."""
+    requested = topology.secrets.rotations
+    return [kind for kind in CA_KINDS if getattr(requested, kind) > deployed.started_rotations.get(kind, 0)]
