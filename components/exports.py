@@ -1,5 +1,6 @@
 """The components and argument types that ``talos_stacks`` exports."""
 
+from importlib import import_module
 from typing import TYPE_CHECKING
 
 from talos_stacks.topology.inputs import *  # noqa: F403
@@ -17,14 +18,16 @@ from .machine_secrets import MachineSecretsArgs as MachineSecretsArgs
 from .stack import StackConfig as StackConfig
 from .stack import load_stack as load_stack
 
+_LAZY_MODULES = {"Foundation": ".foundation", "MockedStack": ".testing.run", "run_with_mocks": ".testing.run"}
+
 if TYPE_CHECKING:
     from .foundation.foundation import Foundation as Foundation
+    from .testing.run import MockedStack as MockedStack
+    from .testing.run import run_with_mocks as run_with_mocks
 else:
 
     def __getattr__(name):
-        """Import ``Foundation`` on first use, because the Scaleway SDK is large."""
-        if name != "Foundation":
+        """Import these names on first use, because they need the large Scaleway SDK."""
+        if name not in _LAZY_MODULES:
             raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-        from .foundation import Foundation
-
-        return Foundation
+        return getattr(import_module(_LAZY_MODULES[name], __package__), name)

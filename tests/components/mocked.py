@@ -1,28 +1,21 @@
 """Run a Pulumi program against Pulumi's mocks, without an engine, providers or machines."""
 
-import asyncio
-import base64
-import hashlib
 import json
 from collections.abc import Callable, Mapping
-from functools import cache
 from typing import Any, cast
 from unittest.mock import AsyncMock, patch
 
 import pulumi
-from pulumi.runtime import mocks, settings
+from pulumi.runtime import mocks
 from pulumi.runtime.proto import resource_pb2
-from pulumi.runtime.stack import run_pulumi_func
 from talos_stacks.components.nodes import machine_reports
 from talos_stacks.components.nodes.machine_reports import MachineReport
 from talos_stacks.components.stack import assemble
+from talos_stacks.components.testing.engine import Monitor, run_in_monitor
+from talos_stacks.components.testing.mocks import ClusterMocks
+from talos_stacks.components.testing.mocks import plain as plain
 
-from talos_stacks.clients.openstack import CloudError, Session
 from talos_stacks.lifecycle.rollout.health import HealthProbe
-from talos_stacks.lifecycle.rotation import generate
-from talos_stacks.machinery import client_certificate, generate_secrets
-from talos_stacks.machinery.secrets import to_properties
-from talos_stacks.pulumi_state import SIGNATURE_KEY
 from tests.topology.samples import FOUNDATION_OUTPUTS
 
 KUBECONFIG = """apiVersion: v1
@@ -34,7 +27,6 @@ current-context: admin@lab
 """
 Inputs = Mapping[str, Any]
 Request = resource_pb2.RegisterResourceRequest
-_FEATURES = ("STATE_MIGRATIONS", "RESOURCE_HOOKS", "ERROR_HOOKS", "SECRETS", "RESOURCE_REFERENCES", "REPLACE_WITH")
 
 
 def registered(
@@ -105,37 +97,22 @@ def run_program(
 
     ``talos`` returns what a node reports about its machine.
     """
-    monitor = Mocks(outputs)
-    values = {key: json.dumps(value) for key, value in (config or {}).items()} | dict(secrets or {})
-    before = settings.SETTINGS
-
-    async def run() -> None:
-        # A failure also fails the outputs of every dependent. The test gets the first error, and nobody reads the rest.
-        asyncio.get_running_loop().set_exception_handler(lambda loop, context: None)
-        pulumi.runtime.set_mocks(
-            monitor, project=project, stack=stack, preview=preview, monitor=(engine or RecordingMonitor)(monitor)
+    recorded = Mocks(outputs)
+    with (
+        patch.object(HealthProbe, "etcd_exists", AsyncMock(return_value=None)),  # no control plane responds
+        patch.object(machine_reports, "query_machine", AsyncMock(side_effect=lambda node, *_, **__: talos(node))),
+        patch.object(HealthProbe, "leases", AsyncMock()),
+    ):
+        run_in_monitor(
+            program,
+            (engine or RecordingMonitor)(recorded),
+            project=project,
+            stack=stack,
+            config={key: json.dumps(value) for key, value in (config or {}).items()},
+            secrets=secrets or {},
+            preview=preview,
         )
-        features = (f"RESOURCE_MONITOR_FEATURE_{feature}" for feature in _FEATURES)
-        settings.SETTINGS.monitor_features |= {getattr(resource_pb2, name) for name in features}
-        pulumi.runtime.set_all_config(values, list(secrets or ()))
-        await run_pulumi_func(program)
-
-    try:
-        with (
-            patch("talos_stacks.clients.scaleway.client.API", "nowhere:"),  # never contact the real API
-            patch.object(Session, "log_in", AsyncMock(side_effect=CloudError("OpenStack is not mocked"))),
-            patch.object(HealthProbe, "etcd_exists", AsyncMock(return_value=None)),  # no control plane responds
-            patch.object(machine_reports, "query_machine", AsyncMock(side_effect=lambda node, *_, **__: talos(node))),
-            patch.object(HealthProbe, "leases", AsyncMock()),
-            patch("talos_stacks.lifecycle.node.local_routes.source_address", lambda node: node),  # as in the lab
-        ):
-            asyncio.run(run())
-    finally:
-        pulumi.runtime.set_all_config({})
-        settings.SETTINGS.outputs.clear()  # a failed program leaves outputs and calls that would fail the next one
-        settings.SETTINGS.rpc_manager.clear()
-        settings.configure(before)
-    return monitor
+    return recorded
 
 
 async def standard_program() -> None:
@@ -143,10 +120,11 @@ async def standard_program() -> None:
     await pulumi.Output.all(*outputs.values()).future()
 
 
-class Mocks(mocks.Mocks):
-    """Fakes the outputs of the Talos provider and of a foundation stack, and takes all others from ``outputs``."""
+class Mocks(ClusterMocks):
+    """Adds a foundation stack, a constant kubeconfig and ``outputs`` to the mocks that users get."""
 
     def __init__(self, outputs: Callable[[str, str], Inputs]) -> None:
+        super().__init__()
         self.registered: dict[tuple[str, str], Inputs] = {}
         self.requests: dict[tuple[str, str], Request] = {}
         self._outputs = outputs
@@ -154,44 +132,19 @@ class Mocks(mocks.Mocks):
     def new_resource(self, args: mocks.MockResourceArgs) -> tuple[str | None, dict[Any, Any]]:
         kind = args.typ.rpartition(":")[2]
         self.registered[kind, args.name] = args.inputs
-        state: dict[str, Any] = {"state": "available"} if kind == "Image" else {}
-        state |= {**args.inputs, **self._outputs(kind, args.name)}
-        if kind == "Secrets":
-            state |= _machine_secrets()
-        if kind == "Schematic":
-            return hashlib.sha256(args.inputs["schematic"].encode()).hexdigest(), state
-        if kind == "RotatedSecrets":
-            state |= generate.generate_secrets({}, plain(args.inputs))
-        if kind == "Kubeconfig":
-            state["kubeconfigRaw"] = KUBECONFIG
+        resource_id, state = super().new_resource(args)
         if kind == "StackReference":
-            state |= {"outputs": {"foundation": FOUNDATION_OUTPUTS}, "secretOutputNames": []}
-        return f"{args.name}-id", state
+            state["outputs"] = {"foundation": FOUNDATION_OUTPUTS}
+        return resource_id, {**state, **self._outputs(kind, args.name)}
 
-    def call(self, args: mocks.MockCallArgs) -> tuple[dict[Any, Any], list[tuple[str, str]]]:
-        return {"machineConfiguration": "machine: {}", "talosConfig": "context: mocked"}, []
+    def kubeconfig_of(self, address: str) -> str:
+        return KUBECONFIG
 
 
-class RecordingMonitor(mocks.MockMonitor):
+class RecordingMonitor(Monitor):
     """Records the registration requests, because Pulumi's mocks drop the resource options."""
 
     def RegisterResource(self, request: Request) -> Any:  # noqa: N802 - the gRPC method name
         monitor = cast(Mocks, self.mocks)
         monitor.requests[request.type.rpartition(":")[2], request.name] = request
         return super().RegisterResource(request)  # type: ignore[no-untyped-call]
-
-
-def plain(value: Any) -> Any:
-    """Return inputs as a provider sees them: with secrets unwrapped, and numbers as int."""
-    if isinstance(value, Mapping):
-        return plain(value["value"]) if SIGNATURE_KEY in value else {key: plain(item) for key, item in value.items()}
-    return int(value) if isinstance(value, float) else value
-
-
-@cache
-def _machine_secrets() -> dict[str, Any]:
-    bundle = generate_secrets("v1.6")
-    admin = client_certificate(bundle.os)
-    client = {"caCertificate": bundle.os.crt, "clientCertificate": admin.crt, "clientKey": admin.key}
-    encoded = {name: base64.b64encode(text.encode()).decode() for name, text in client.items()}
-    return {"machineSecrets": to_properties(bundle), "clientConfiguration": encoded}

@@ -6,9 +6,10 @@ from typing import Any
 
 import pulumi
 import pytest
+from talos_stacks.components.stack import assemble
 from talos_stacks.components.state.previous import PreviousState
 
-from tests.components.mocked import Request, plain, registered, requests
+from tests.components.mocked import Request, plain, registered, requests, run_program
 from tests.components.scaleway import SECRETS, of_kind, outputs
 from tests.topology.samples import ID, staging
 from tests.topology.stacks import ROOT, cluster, valid
@@ -149,3 +150,27 @@ def test_fixed_database_address_is_kept_with_a_warning(monkeypatch: pytest.Monke
     assert database.object["privateNetwork"]["ipNet"] == "172.16.20.3/24"
     (warning,) = warnings
     assert warning.startswith("foundation.database.address: 172.16.20.3 is unknown to Scaleway's IPAM")
+
+
+@pytest.mark.parametrize(
+    ("stored", "address", "is_known"),
+    [
+        ({"enableIpam": True}, None, True),
+        ({"enableIpam": True}, "172.16.20.3", False),
+        ({"enableIpam": True, "pnId": "other"}, None, False),
+        ({"ipNet": "172.16.20.3/24"}, "172.16.20.3", True),
+        ({"ipNet": "172.16.20.3/24"}, None, False),
+    ],
+)
+def test_preview_hides_database_address_that_changes(stored, address, is_known, monkeypatch):
+    kind = "scaleway:databases/instance:Instance"
+    inputs = {"privateNetwork": {"pnId": "fr-par/network-id", **stored}}
+    instance = {"urn": f"urn:pulumi:staging::talos-stacks::{kind}::instance", "type": kind, "inputs": inputs}
+    monkeypatch.setattr(PreviousState, "resources", [instance])
+    raw = staging(lambda raw: raw["database"].update({"address": address} if address else {}))
+
+    async def program():
+        assert await (await assemble())["foundation"].is_known() is is_known
+
+    secrets = {f"talos-stacks:{key}": value for key, value in SECRETS.items()}
+    run_program(program, config={"talos-stacks:foundation": raw}, secrets=secrets, preview=True)

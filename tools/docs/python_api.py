@@ -49,10 +49,10 @@ precedence. An old module forwards to its successor, so its internal names can s
 
 def exports(package: str) -> dict[str, object]:
     """Return the public names of a package, without the modules and foreign names that it imports for itself."""
-    names = {"Foundation"} if package == "talos_stacks" else set()  # loads on first use
+    names = set[str]()
     for source in PACKAGES[package]:
         module = import_module(source)
-        names.update(getattr(module, "__all__", None) or _declared(module))
+        names.update(getattr(module, "__all__", None) or _declared(module), vars(module).get("_LAZY_MODULES", ()))
     return {name: getattr(import_module(package), name) for name in sorted(names) if not name.startswith("_")}
 
 

@@ -1,0 +1,120 @@
+"""The public helper for a user's unit tests."""
+
+import shutil
+import socket
+import subprocess
+import sys
+
+import pulumi
+import pytest
+
+from talos_stacks import Cluster, ClusterArgs, run_with_mocks
+from talos_stacks.project import stack_names
+from tests.checkout import ROOT
+from tests.components.library_guide import snippet, write_program
+from tests.e2e.support.small import small_cluster
+from tests.topology.samples import staging
+from tests.topology.stacks import cluster as read_cluster
+
+
+@pytest.fixture(autouse=True)
+def no_network(monkeypatch):
+    """Block and record each attempt, because the program turns some failures into warnings."""
+    attempts = []
+
+    def block(*arguments, **_):
+        attempts.append(arguments)
+        raise OSError("blocked by the test")
+
+    monkeypatch.setattr(socket.socket, "connect", block)
+    monkeypatch.setattr(socket, "getaddrinfo", block)
+    yield
+    assert attempts == []
+
+
+@pytest.fixture
+def project(tmp_path):
+    return shutil.copytree(ROOT / "docs/examples/library", tmp_path / "project")
+
+
+def python(project, *arguments):
+    """Run Python without Pulumi on PATH, and without the variables of this test run."""
+    env = {"PATH": "", "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
+    return subprocess.run([sys.executable, *arguments], cwd=project, env=env, capture_output=True, text=True)
+
+
+def test_unit_test_of_the_guide_passes(project):
+    write_program(project)
+    (project / "test_program.py").write_text(snippet("run_with_mocks"))
+    result = python(project, "-m", "pytest", "-q")
+    assert "1 passed in" in result.stdout and not result.stderr, result.stdout + result.stderr
+
+
+def test_error_under_bare_mocks_names_the_helper(project):
+    bare = "import pulumi, unittest.mock\npulumi.runtime.set_mocks(unittest.mock.Mock())\n"
+    error = python(project, "-c", bare + snippet("TopologyArgs(")).stderr
+    assert "run the program with `talos_stacks.run_with_mocks`" in error
+
+
+@pytest.mark.parametrize("name", sorted({*stack_names(ROOT)} - {"staging-foundation"}))
+def test_shipped_stack_runs_without_secrets_or_network(name, monkeypatch):
+    monkeypatch.setenv("PROXMOX_VE_API_TOKEN", "from the developer's shell")
+    stack = run_with_mocks(stack=name, folder=ROOT)
+    assert stack.machine_configs.keys() == {node["name"] for node in stack.outputs["nodes"]}
+    assert "client-key-data" in stack.outputs["kubeconfig"] and "crt" in stack.outputs["talosconfig"]
+
+
+def test_cluster_uses_foundation_of_the_same_program():
+    topology = read_cluster(ROOT / "Pulumi.staging.yaml")
+    topology["platform"]["foundation"] = "test"
+    stack = run_with_mocks(folder=ROOT, config={"cluster": topology, "foundation": staging()})
+    assert stack.outputs["foundation"]["database"]["port"] == 5432 and stack.machine_configs
+
+
+def test_real_token_rotations_import_and_snapshot_need_nothing_outside(tmp_path):
+    topology = small_cluster("proxmox") | {
+        "secrets": {"importFrom": "uncommitted.yaml", "rotations": {"kubernetes": 1}},
+        "bootstrap": {"recoverFrom": "uncommitted.snapshot"},
+    }
+    topology["nodes"][1]["adopt"] = True
+
+    def program():
+        pulumi.export("kubeconfig", Cluster("main", ClusterArgs(topology)).kubeconfig)
+
+    stack = run_with_mocks(program, folder=tmp_path, secrets={"talos-stacks:proxmoxApiToken": "root@pam!talos=mine"})
+    assert "https://10.30.0.111:6443" in stack.outputs["kubeconfig"]
+
+
+def test_guide_creates_own_machines_before_the_cluster(tmp_path):
+    class Cloud(pulumi.runtime.Mocks):
+        def new_resource(self, args):
+            return f"{args.name}_id", {**args.inputs, "serial": "S1"}
+
+        def call(self, args):
+            return {}
+
+    def create_machine(name, address):
+        machine = pulumi.CustomResource("cloud:index:Machine", name, {"address": address, "serial": None})
+        pulumi.export(name, [machine.id, machine.serial])
+        return machine
+
+    code = snippet("TopologyArgs(").rpartition("cluster =")[0] + snippet("depends_on=machines")
+    names = {"pulumi": pulumi, "create_machine": create_machine}
+    stack = run_with_mocks(lambda: exec(code, names), folder=tmp_path, mocks=Cloud())
+    assert list(stack.resources)[:2] == ["cloud:index:Machine", "talos-stacks:index:Cluster"]
+    assert stack.outputs == {"edge-01": ["edge-01_id", "S1"]}
+
+
+def test_each_run_has_its_own_config_and_modules_even_after_a_failure(project):
+    with pytest.raises(pulumi.RunError, match="versions: is missing"):
+        run_with_mocks(stack="lab", folder=project, config={"talos-stacks:cluster": {"name": "lab"}})
+    (project / "Pulumi.yaml").write_text("name: platform\nconfig: {size: {default: 1}}")
+    (project / "Pulumi.lab.yaml").write_text("config: {'platform:token': {secure: 'v1:abc'}}")
+    (project / "__main__.py").write_text("from infra import apps")
+    (project / "infra").mkdir()
+    (project / "infra/apps.py").write_text(
+        "import pulumi\nc = pulumi.Config()\npulumi.export('read', [c.require_int('size'), c.require_secret('token')])"
+    )
+    changed = run_with_mocks(stack="lab", folder=project, config={"size": 2}, secrets={"token": "mine"})
+    assert changed.outputs == {"read": [2, "mine"]}
+    assert run_with_mocks(stack="lab", folder=project).outputs == {"read": [1, "mocked-secret"]}
