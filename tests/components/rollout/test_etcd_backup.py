@@ -1,7 +1,7 @@
 """When an update takes its etcd snapshot, and what it does if it cannot."""
 
 from types import SimpleNamespace
-from unittest.mock import AsyncMock
+from unittest.mock import AsyncMock, Mock
 
 import pulumi
 import pytest
@@ -82,10 +82,10 @@ async def test_snapshot_that_cannot_be_stored_stops_the_update(update, step, err
 
 
 def test_snapshot_precedes_the_resources_of_secrets_and_nodes(monkeypatch):
-    monkeypatch.setattr(cluster, "irreversible_steps", lambda *_: [REMOVAL])
-    monkeypatch.setattr(cluster, "begin_update", begin_update := AsyncMock())
-    monkeypatch.setattr(cluster, "require_direct_routes", AsyncMock())
+    monkeypatch.setattr("talos_stacks.components.update.checks.irreversible_steps", lambda *_: [REMOVAL])
+    monkeypatch.setattr(cluster, "MachineSecrets", secrets := Mock())
+    monkeypatch.setattr("talos_stacks.components.update.checks.require_direct_routes", AsyncMock())
     monkeypatch.setattr(etcd_backup, "snapshot_before", AsyncMock(side_effect=SnapshotError("cannot write backups")))
     with pytest.raises(pulumi.RunError, match="cannot write backups"):
         requests(small_cluster("bare-metal") | {"backup": valid("kubeadm")["backup"]}, preview=False)
-    begin_update.assert_not_called()
+    secrets.assert_not_called()
