@@ -1,8 +1,5 @@
 """Find the providers that the user passed as resource options, and the talos-lifecycle plugin."""
 
-import os
-import shutil
-import sysconfig
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, cast
@@ -12,6 +9,7 @@ import pulumiverse_talos as talos
 
 from talos_stacks.machinery.errors import ConfigError
 from talos_stacks.machinery.yaml.load import load
+from talos_stacks.pulumi_cli.users_path import is_on_users_path, scripts_folder
 
 PACKAGE = "talos-lifecycle"
 _PROJECT_FILES = ("Pulumi.yaml", "Pulumi.yml", "Pulumi.json")
@@ -47,8 +45,8 @@ def check_lifecycle_plugin() -> list[str]:
     root = pulumi.get_root_directory()
     project_files = (Path(root, name) for name in _PROJECT_FILES) if root else ()
     project_file = next((path for path in project_files if path.is_file()), None)
-    scripts = Path(sysconfig.get_path("scripts"))
-    if project_file is None or _declares_plugin(project_file) or _is_on_path(excluding=scripts):
+    scripts = scripts_folder()
+    if project_file is None or _declares_plugin(project_file) or is_on_users_path(f"pulumi-resource-{PACKAGE}"):
         return []
     folder = scripts.relative_to(root) if scripts.is_relative_to(root) else scripts
     return [
@@ -63,9 +61,3 @@ def _declares_plugin(project_file: Path) -> bool:
     except ConfigError:  # Pulumi has accepted the file, so leave the decision to Pulumi
         return True
     return any(plugin.get("name") == PACKAGE for plugin in (project.get("plugins") or {}).get("providers") or ())
-
-
-def _is_on_path(*, excluding: Path) -> bool:
-    """The language host adds the virtual environment to the program's PATH, but Pulumi does not search there."""
-    folders = (folder for folder in os.get_exec_path() if Path(folder).resolve() != excluding.resolve())
-    return shutil.which(f"pulumi-resource-{PACKAGE}", path=os.pathsep.join(folders)) is not None

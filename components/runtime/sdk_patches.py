@@ -36,7 +36,7 @@ def require_pulumi_version() -> None:
     except Exception as error:  # the SDK raises a plain Exception
         raise pulumi.RunError(
             f"pulumi {REQUIRED_VERSION} is required, because the program uses state migrations; the version check"
-            f" failed: {error}; upgrade pulumi, or run `talos-stacks up` instead"
+            f" failed: {error}; upgrade pulumi, or run the command `talos-stacks up` instead"
         ) from None
 
 

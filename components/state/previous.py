@@ -84,6 +84,6 @@ def renamed_cluster_error(urn: str, old_name: str) -> pulumi.RunError:
     command = shlex.join(["pulumi", "state", "rename", prefix + old_name, name])
     return pulumi.RunError(
         f"nothing was changed: the state has this cluster's VMs under another name than {name}, so their disks cannot"
-        " be compared with the stack file; restore the previous name, use `talos-stacks up`, or first run:"
-        f" {command}"
+        " be compared with the stack file; restore the previous name, use the command `talos-stacks up`, or first"
+        f" run: {command}"
     )

@@ -10,9 +10,12 @@ from talos_stacks.internal_variables import LAB_PREFIX, RELAYS_MESSAGES
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.provider.log import EngineLog
 from talos_stacks.lifecycle.provider.server import Servicer
-from talos_stacks.pulumi_cli import invocation
+from talos_stacks.lifecycle.servers.spec import POWER_CYCLE
+from talos_stacks.pulumi_cli import invocation, plain_hints
 from talos_stacks.pulumi_cli.plain_hints import address_plain_hints
+from talos_stacks.pulumi_cli.shims import write_script
 from talos_stacks.pulumi_cli.stack import run_pulumi
+from talos_stacks.pulumi_state.vm_migrations import MIGRATE
 from tests.checkout import ROOT
 
 PREFIX = "talos-stacks lab run --stack trial --"
@@ -82,3 +85,39 @@ def test_relayed_message_is_left_to_the_command(monkeypatch):
     result = run_pulumi(sys.executable, "-c", f"import os; print(os.environ[{RELAYS_MESSAGES!r}])")
     monkeypatch.setenv(RELAYS_MESSAGES, result.stdout.strip())
     assert address_plain_hints("trial", "`talos-stacks up`") == "`talos-stacks up`"
+
+
+@pytest.fixture
+def only_pulumi(monkeypatch, tmp_path):
+    """Pulumi runs this process, and is the only program on PATH. Returns the folder on PATH."""
+    write_script(tmp_path / "pulumi", ["true"])
+    monkeypatch.delenv(LAB_PREFIX)
+    monkeypatch.setenv("PATH", str(tmp_path))
+    monkeypatch.setattr(invocation, "invocations", lambda *_: [invocation.Invocation(["up", "-s", "acme/trial"], None)])
+    monkeypatch.setattr(plain_hints, "scripts_folder", lambda: tmp_path / "venv")
+    return tmp_path
+
+
+@pytest.mark.parametrize(
+    ("ours", "plain"),
+    [
+        ("talos-stacks up", "pulumi up"),
+        ("A=b talos-stacks up --refresh", "A=b pulumi up --refresh"),
+        ("talos-stacks pulumi config set --secret key", "pulumi config set --secret key"),
+        ("talos-stacks up --migrate w-1", f"{MIGRATE}=w-1 pulumi up"),
+        ("talos-stacks up --power-cycle w-1", f"{POWER_CYCLE}=w-1 pulumi up"),
+    ],
+)
+def test_hint_names_pulumi_until_the_command_is_installed(only_pulumi, ours, plain):
+    assert address_plain_hints("trial", f"run `{ours}`") == f"run `{plain} --stack acme/trial`"
+    write_script(only_pulumi / "talos-stacks", ["true"])
+    assert address_plain_hints("trial", f"run `{ours}`") == f"run `{ours} --stack acme/trial`"
+
+
+@pytest.mark.parametrize(
+    "hint",
+    ["`talos-stacks reset w-1", "`talos-stacks update", "`talos-stacks up --all", "the command `talos-stacks up"],
+)
+def test_hint_that_pulumi_cannot_follow_says_once_where_to_get_the_command(only_pulumi, hint):
+    text = address_plain_hints("trial", address_plain_hints("trial", f"run {hint}`"))
+    assert hint in text and text.count("docs/how-to/install.md") == 1
