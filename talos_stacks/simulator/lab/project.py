@@ -12,7 +12,7 @@ import re
 import secrets
 import sys
 import uuid
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping, Set
 from copy import deepcopy
 from pathlib import Path
 from typing import Any
@@ -27,6 +27,7 @@ from talos_stacks.pulumi_cli.locks import hold
 from talos_stacks.simulator import control
 from talos_stacks.simulator.cloud.objectstorage import scaleway_keys
 from talos_stacks.simulator.errors import LabError
+from talos_stacks.simulator.fake_providers.store import Store
 from talos_stacks.simulator.lab import plugins
 from talos_stacks.simulator.lab.bmcs import redirect_bmcs
 from talos_stacks.simulator.lab.guests import guests_of, hosted_stacks
@@ -87,7 +88,7 @@ def _copy(stack: StackFile, run: Run, root: Path) -> None:
     lab.replace_in(config)
     config |= {key: value for key in _NOT_GENERATED if (value := (previous.get("config") or {}).get(key))}
     replace_secrets_import(config)
-    drop_machine_imports(config)
+    drop_machine_imports(config, _server_ids(stack, run))
     import_kubeadm(config, run, passphrase)
     redirect_proxmox(config, str(run.settings().get("proxmox") or ""))
     redirect_bmcs(stack, config, run, passphrase)
@@ -141,16 +142,38 @@ def replace_secrets_import(config: dict[str, Any]) -> None:
         cluster["imported"] = True  # importFrom implied it
 
 
-def drop_machine_imports(config: dict[str, Any]) -> None:
-    """Create the machines and volumes that the stack would import, since the lab has none, unless LAB_IMPORT=yes."""
-    cluster: Any = config.get(f"{PROJECT}:cluster")
-    nodes = cluster.get("nodes") if isinstance(cluster, dict) and not is_enabled("LAB_IMPORT") else None
+def drop_machine_imports(config: dict[str, Any], own_ids: Set[str] = frozenset()) -> None:
+    """Create the machines and volumes that the stack would import, since the lab does not have them.
+
+    The imports stay with LAB_IMPORT=yes, or if they name one of the lab's ``own_ids``, as after a lost state.
+    """
+    importing = list(_importing_parts(config.get(f"{PROJECT}:cluster")))
+    ids = {_without_zone(text) for part in importing for text in strings_in(part["adopt"])}
+    if is_enabled("LAB_IMPORT") or ids & own_ids:
+        return
+    for part in importing:
+        part.pop("adopt", None)
+
+
+def _importing_parts(cluster: Any) -> Iterator[dict[str, Any]]:
+    """Yield the nodes and volumes that have ``adopt``."""
+    nodes = cluster.get("nodes") if isinstance(cluster, dict) else None
     for node in nodes if isinstance(nodes, list) else ():
         if isinstance(node, dict):
             volumes = node.get("volumes")
             for part in (node, node.get("ephemeral"), *(volumes.values() if isinstance(volumes, dict) else ())):
-                if isinstance(part, dict):
-                    part.pop("adopt", None)
+                if isinstance(part, dict) and "adopt" in part:
+                    yield part
+
+
+def _server_ids(stack: StackFile, run: Run) -> set[str]:
+    """Return the IDs of the servers in the lab's cloud."""
+    inventory = Store(stack.platform, ("things",), run.folder / f"{stack.platform}.json").read()["things"]
+    return {_without_zone(resource_id) for resource_id, entry in inventory.items() if entry["kind"] == "server"}
+
+
+def _without_zone(resource_id: str) -> str:
+    return resource_id.rpartition("/")[2]
 
 
 def import_kubeadm(config: dict[str, Any], run: Run, passphrase: Passphrase) -> None:

@@ -240,3 +240,14 @@ def test_invalid_topology_is_left_to_the_program(checkout: Path) -> None:
     )
     stack = read("trial", checkout)
     assert (stack.platform, stack.addresses, stack.hardware()) == ("", [], [])
+
+
+@pytest.mark.parametrize(("kind", "zone"), [("openstack", ""), ("scaleway", "fr-par-1/")])
+@pytest.mark.parametrize(("server", "is_kept"), [("simulated", True), ("real", False)])
+def test_copy_imports_only_the_labs_own_servers(run, checkout, kind, zone, server, is_kept):
+    (run.folder / f"{kind}.json").write_text(json.dumps({"things": {f"{zone}simulated": {"kind": "server"}}}))
+    adopt = f"{{id: {server}}}" if kind == "scaleway" else server
+    stack = STACK.replace("kind: proxmox", f"kind: {kind}").replace("name: cp-1,", f"name: cp-1, adopt: {adopt},")
+    (checkout / "Pulumi.trial.yaml").write_text(stack)
+    nodes = write_copy(run, checkout)["config"]["talos-stacks:cluster"]["nodes"]
+    assert ("adopt" in nodes[0]) is is_kept
