@@ -34,6 +34,8 @@ IN_EVERY_CI_RUN = (
     "tests/compatibility/",
     "tests/docs/",
     "tests/e2e/test_released_states.py",
+    # The first use: plain Pulumi in a fresh clone.
+    "tests/e2e/test_fresh_clone.py",
     # What users bring: a cluster from each source of an import.
     "tests/migration/talos/test_journey.py",
 )

@@ -42,6 +42,27 @@ jobs:
           name: test-results
           path: out/test*.xml
 
+  official-pulumi:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 45
+    permissions:
+      contents: read
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with:
+          persist-credentials: false
+      - name: Allow the lab's network namespaces without root
+        run: sudo sysctl --write kernel.apparmor_restrict_unprivileged_userns=0
+      - run: make setup
+      - name: Download the official Pulumi with its language host, and the tools of the lab
+        run: .venv/bin/python -m talos_stacks.simulator.tools pulumi etcd etcdutl versitygw
+        env:
+          TALOS_STACKS_GO_FALLBACK: "off"
+      - name: Run pulumi install, preview, up and destroy in a fresh clone
+        run: .venv/bin/python -m pytest tests/e2e/test_fresh_clone.py
+        env:
+          REAL_INSTALL: "yes" # fails with the fallback language host
+
   macos:
     runs-on: macos-15
     timeout-minutes: 30

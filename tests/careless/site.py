@@ -26,7 +26,7 @@ from talos_stacks.simulator.stackfile import read
 from tests.careless.clusters import COPY, SMALL, TRIO, Cluster, Json
 from tests.checkout import ROOT
 from tests.e2e.support import talos_api
-from tests.e2e.support.rehearsal import ENVIRONMENT, Rehearsal
+from tests.e2e.support.rehearsal import ENVIRONMENT, LAB_IMPORTS, Rehearsal
 from tests.versions import TALOS
 from tests.waiting import eventually
 
@@ -48,7 +48,7 @@ class Site:
     ) -> None:
         """The lab belongs to the first of ``clusters``. ``spares`` get their machines, but are not deployed."""
         self._clusters, self._spares = clusters, spares
-        self.variables = {**ENVIRONMENT, "LAB_SPEED": "100"}
+        self.variables = {**ENVIRONMENT, **LAB_IMPORTS, "LAB_SPEED": "100"}
         """The lab's settings."""
         self.home = folder / "home"
         self._saved = folder / "saved"

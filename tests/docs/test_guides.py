@@ -20,7 +20,10 @@ OTHER_COMMAND = re.compile(
     r"|(?<![\w-])(?:STACK|TARGET|FORCE|RESTORE|SNAPSHOT|IDENTITY)=|(?<!talos-stacks )\bpulumi [a-z]+"
 )
 ALLOWED = {
-    "README.md": {"make lab", "make lab-down", "make test"},
+    "README.md": {
+        *("make lab", "make lab-down", "make test"),
+        *("pulumi install", "pulumi login", "pulumi stack", "pulumi preview", "pulumi up"),
+    },
     "docs/how-to/ci.md": {"make setup"},
     "docs/how-to/import-talos-cluster.md": {"pulumi destroy", "pulumi stack"},
     "docs/how-to/failed-update.md": {"pulumi cancel"},

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from tests.e2e.support.kubeadm import cluster_configuration, migration_topology
-from tests.e2e.support.rehearsal import Rehearsal
+from tests.e2e.support.rehearsal import LAB_IMPORTS, Rehearsal
 
 
 @pytest.fixture(autouse=True, scope="module")
@@ -15,6 +15,15 @@ def fast_clock() -> Iterator[None]:
     """Make simulated boots and installations almost instant."""
     with pytest.MonkeyPatch.context() as patch:
         patch.setenv("LAB_SPEED", "100")
+        yield
+
+
+@pytest.fixture(scope="module")
+def lab_imports() -> Iterator[None]:
+    """For a lab that stands in for real machines with existing secrets. A reader who practices in a lab lacks this."""
+    with pytest.MonkeyPatch.context() as patch:
+        for name, value in LAB_IMPORTS.items():
+            patch.setenv(name, value)
         yield
 
 

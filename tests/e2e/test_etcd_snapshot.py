@@ -10,7 +10,7 @@ from talos_stacks.lifecycle.snapshots import keys
 from tests.e2e.support.etcd_api import CANARIES_BEFORE_READY, read_canaries, talos_identity, write_canaries
 from tests.e2e.support.rehearsal import CHECKOUT, Rehearsal
 
-pytestmark = [pytest.mark.stack, pytest.mark.exhaustive]
+pytestmark = [pytest.mark.stack, pytest.mark.exhaustive, pytest.mark.usefixtures("lab_imports")]
 
 FIRST_ADDRESS = "127.0.10.11"
 

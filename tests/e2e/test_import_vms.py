@@ -7,7 +7,7 @@ import pytest
 from tests.e2e.support.rehearsal import Rehearsal, kind_and_name
 from tests.e2e.support.small import small_cluster
 
-pytestmark = [pytest.mark.stack, pytest.mark.exhaustive]
+pytestmark = [pytest.mark.stack, pytest.mark.exhaustive, pytest.mark.usefixtures("lab_imports")]
 
 DISRUPTIVE_EVENTS = {
     "boot",

@@ -10,7 +10,7 @@ import pytest
 
 from talos_stacks.machineconfig.built_in import built_in_patches
 from tests.checkout import ROOT
-from tests.e2e.support.installation import OFFLINE, install, install_wheel
+from tests.e2e.support.installation import OFFLINE, copy_repository, install, install_wheel
 from tests.pipelines.gitlab import commit, git
 from tests.projects import old_project
 
@@ -30,10 +30,7 @@ def git_url(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """The site-packages of an installation from a local repository that has the working tree's files."""
     folder = tmp_path_factory.mktemp("git")
     repository = folder / "repository"
-    for name in git(ROOT, "ls-files", "--cached", "--others", "--exclude-standard").splitlines():
-        if (ROOT / name).is_file() and not name.startswith("tests/"):
-            (repository / name).parent.mkdir(parents=True, exist_ok=True)
-            shutil.copy(ROOT / name, repository / name)
+    copy_repository(repository)
     git(repository, "init", "--quiet")
     commit(repository)
     return install(folder, f"git+{repository.as_uri()}")

@@ -12,7 +12,7 @@ from tests.migration.kubeadm import fake_pki
 from tests.migration.kubeadm.clusters import arguments, configuration
 from tests.migration.kubeadm.invalid_pki import INVALID_PKI
 
-pytestmark = pytest.mark.stack
+pytestmark = [pytest.mark.stack, pytest.mark.usefixtures("lab_imports")]
 UNSUPPORTED: dict[str, Any] = {
     "controlPlaneEndpoint": None,
     "apiServer__extraArgs": arguments(

@@ -25,7 +25,7 @@ from tests.pulumi_cli.environments import without_the_checkout
 from tests.versions import CONTRACT, NEXT_KUBERNETES_PATCH
 from tests.waiting import eventually
 
-pytestmark = [pytest.mark.stack, pytest.mark.exhaustive]
+pytestmark = [pytest.mark.stack, pytest.mark.exhaustive, pytest.mark.usefixtures("lab_imports")]
 
 WORKER = "lab-worker-01"
 BUNDLE = generate_secrets(CONTRACT)

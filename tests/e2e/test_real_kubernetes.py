@@ -23,7 +23,7 @@ from tests.e2e.support.kubernetes_api import config_maps, overwrite_config_map, 
 from tests.e2e.support.patches import inline_manifest
 from tests.e2e.support.pod_monitor import monitor_pods
 from tests.e2e.support.probing import monitor_readyz
-from tests.e2e.support.rehearsal import CHECKOUT, ENVIRONMENT, Json, Rehearsal
+from tests.e2e.support.rehearsal import CHECKOUT, Json, Rehearsal
 from tests.e2e.support.talos_api import installed_extensions
 from tests.e2e.support.upgrades import NODES, add_load_balancer
 from tests.simulator.machine.patches import joined
@@ -271,8 +271,7 @@ def test_restore_rehearsal_reads_canary_from_snapshot(cluster: Rehearsal, kubeco
 
 
 @pytest.mark.exhaustive
-def test_lab_keeps_the_secrets_of_its_own_snapshot(rehearsal, tmp_path, monkeypatch):
-    monkeypatch.delitem(ENVIRONMENT, "LAB_IMPORT")
+def test_lab_keeps_the_secrets_of_its_own_snapshot(rehearsal, tmp_path):
     identity, snapshot = tmp_path / "identity", str(tmp_path / "own.db.age")
     identity.write_text(keys.new_identity())
     del rehearsal.topology["nodes"][1:3]

@@ -14,7 +14,7 @@ from tests.compatibility.releases import FORMAT_1, FORMAT_2, FORMAT_3, FORMAT_4,
 from tests.e2e.support.rehearsal import Rehearsal, first_json, kind_and_name
 from tests.waiting import eventually
 
-pytestmark = pytest.mark.stack
+pytestmark = [pytest.mark.stack, pytest.mark.usefixtures("lab_imports")]
 
 DISRUPTIONS = {"boot", "etcd-bootstrap", "etcd-down", "etcd-left", "installed", "reboot", "reset", "wiped"}
 

@@ -20,7 +20,7 @@ from tests.migration.kubeadm.fake_pki import packed, pki
 from tests.versions import CONTRACT_1_13
 from tests.waiting import eventually
 
-pytestmark = pytest.mark.stack
+pytestmark = [pytest.mark.stack, pytest.mark.usefixtures("lab_imports")]
 
 REGISTRY = """apiVersion: v1alpha1
 kind: RegistryAuthConfig

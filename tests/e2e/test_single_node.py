@@ -20,7 +20,7 @@ from tests.e2e.support.rehearsal import Rehearsal
 from tests.machinery.samples import secrets_yaml
 from tests.versions import CONTRACT
 
-pytestmark = pytest.mark.stack
+pytestmark = [pytest.mark.stack, pytest.mark.usefixtures("lab_imports")]
 
 NODE = "lab-controlplane-01"
 READ_ONLY = {"Kubeconfig", "Version", "List", "Get", "ServiceList", "EtcdStatus", "EtcdMemberList"}

@@ -1,6 +1,7 @@
 """Install talos-stacks outside the checkout."""
 
 import os
+import shutil
 import site
 import subprocess
 import sys
@@ -8,18 +9,20 @@ import venv
 from pathlib import Path
 
 from tests.checkout import ROOT
+from tests.pulumi_cli.environments import without_the_checkout
 
 OFFLINE = {"PIP_NO_INDEX": "yes", "PIP_NO_DEPS": "yes"}
 
 
 def install(folder: Path, requirement: str) -> Path:
-    """Install into a new environment that borrows the dependencies of the test's, and return its site-packages."""
+    """Install into a new environment that has only the program's dependencies, and return its site-packages."""
     venv.create(folder / "venv", symlinks=True)
     (packages,) = (folder / "venv/lib").glob("python*/site-packages")
-    # Python does not process the .pth files of a folder that is added like this, so the checkout stays invisible.
-    (packages / "others.pth").write_text(site.getsitepackages()[0])
+    (dependencies,) = without_the_checkout(folder / "dependencies").glob("lib/python*/site-packages")
+    (packages / "others.pth").write_text(str(dependencies))
+    build_tools = {"PYTHONPATH": site.getsitepackages()[0]}
     pip = [folder / "venv/bin/python", "-m", "pip", "install", "--quiet", "--ignore-installed", "--no-build-isolation"]
-    subprocess.run([*pip, requirement], cwd=folder, env=os.environ | OFFLINE, check=True)
+    subprocess.run([*pip, requirement], cwd=folder, env=os.environ | OFFLINE | build_tools, check=True)
     return packages
 
 
@@ -29,3 +32,12 @@ def install_wheel(folder: Path) -> Path:
     subprocess.run(build, cwd=ROOT, capture_output=True, check=True)
     (file,) = folder.glob("*.whl")
     return install(folder, str(file))
+
+
+def copy_repository(folder):
+    """Copy what a commit of the working tree would have, except the tests."""
+    command = ["git", "ls-files", "-z", "--cached", "--others", "--exclude-standard"]
+    for name in subprocess.check_output(command, cwd=ROOT, text=True).split("\0"):
+        if (ROOT / name).is_file() and not name.startswith("tests/"):
+            (folder / name).parent.mkdir(parents=True, exist_ok=True)
+            shutil.copy(ROOT / name, folder / name)

@@ -25,7 +25,8 @@ from tests.versions import DEFAULT
 
 CHECKOUT = ROOT
 PROGRAM = ("__main__.py", "patches", "provider")
-ENVIRONMENT = {"LAB_IMPORT": "yes", "LAB_RECOVER": "yes", "NO_COLOR": "1"}
+ENVIRONMENT = {"NO_COLOR": "1"}
+LAB_IMPORTS = {"LAB_IMPORT": "yes", "LAB_RECOVER": "yes"}
 """Makes the lab import machine secrets and restore etcd as the stack file says. By default it skips both."""
 LONGEST_RUN = 900.0
 """Seconds after which a command counts as hung, even on a busy host."""
@@ -93,10 +94,7 @@ class Rehearsal:
 
     def start(self) -> None:
         """Start the lab with its machines and an empty Pulumi stack, or add what a running lab lacks."""
-        with pytest.MonkeyPatch.context() as patch:
-            for name, value in ENVIRONMENT.items():
-                patch.setenv(name, value)
-            lifecycle.start(self.run, read(self.stack, self.project), print)
+        lifecycle.start(self.run, read(self.stack, self.project), print)
 
     @contextmanager
     def deployed(self) -> Iterator["Rehearsal"]:
