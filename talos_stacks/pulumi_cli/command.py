@@ -75,7 +75,7 @@ def _run_checked(executable: Path, arguments: Sequence[str]) -> int:
         sys.stderr.write(address_hints(f"{elsewhere or reason}\n"))
         return 1
     os.environ |= variables
-    if arguments and arguments[0] in NODE_COMMANDS:
+    if arguments and arguments[0] in NODE_COMMANDS and arguments[0] != "destroy":  # its provider opens the ports
         from talos_stacks.pulumi_cli import port_forwards  # imports the topology models, too slow for a preview
 
         if (code := port_forwards.run_with_open_ports(executable, arguments)) is not None:

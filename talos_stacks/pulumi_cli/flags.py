@@ -9,7 +9,7 @@ _VALUE_FLAGS = frozenset(
     {
         *STACK_FLAGS,
         *SELECTING_FLAGS,
-        *("--client", "--replace", "--config", "-c", "--cwd", "-C", "--message", "-m"),
+        *("--client", "--replace", "--config", "-c", "--config-file", "--cwd", "-C", "--message", "-m"),
         *("--parallel", "-p", "--plan", "--verbose", "-v"),
     }
 )

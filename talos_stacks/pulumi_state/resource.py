@@ -56,6 +56,7 @@ class StateResource:
     """When Pulumi created or last replaced it, in RFC 3339 format. Empty if the state does not say."""
     is_imported: bool = False
     """Whether the program imported it."""
+    deleted_with: str = ""
 
     @classmethod
     def of(cls, entry: Resource) -> "StateResource":
@@ -82,6 +83,7 @@ class StateResource:
             is_pending_replacement=bool(entry.get("pendingReplacement")),
             created=entry.get("created") or "",
             is_imported=bool(entry.get("importID")),
+            deleted_with=entry.get("deletedWith") or "",
         )
 
     @property

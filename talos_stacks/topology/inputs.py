@@ -433,8 +433,8 @@ class ForwardedApisArgs:
     them."""
 
     open: Literal[False, True, "during-up"] | None = None
-    """When the port forwards are open: only while `talos-stacks up` runs (during-up), also afterward to the nodes
-    that are configured (true), or never (false). With false, nodes are reached at their private addresses."""
+    """When the port forwards are open: only during an update (during-up), also afterward to the nodes that are
+    configured (true), or never (false). With false, nodes are reached at their private addresses."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -1223,8 +1223,8 @@ class TalosApiArgs:
     """Gateway port forwards for reaching the nodes from outside. Only `firewall` limits who can use them."""
 
     open: Literal[False, True, "during-up"] | None = None
-    """When the port forwards are open: always (true), only while `talos-stacks up` runs (during-up), or never
-    (false). With false, nodes are reached at their private addresses."""
+    """When the port forwards are open: always (true), only during an update (during-up), or never (false). With
+    false, nodes are reached at their private addresses."""
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -49,7 +49,9 @@ def commands(run, checkout, stack, monkeypatch):
     monkeypatch.setattr(PulumiStack, "deployment", lambda _: {"resources": commands.resources})
     monkeypatch.setattr(PulumiStack, "import_state", lambda _, deployment: commands.store(deployment))
     monkeypatch.setattr(vms, "require_unlocked", Mock())
-    monkeypatch.setattr(destroy, "_require_deletable", lambda _: HostOutage())  # as if the preview failed
+    monkeypatch.setattr(
+        destroy.destroy_checks, "_require_deletable", lambda *_: HostOutage()
+    )  # as if the preview failed
     monkeypatch.setattr(destroy.pulumi, "run", commands.pulumi)
     with proxmox_api(stack.site.path, cluster()):
         yield commands
@@ -95,7 +97,7 @@ def test_vm_that_cannot_be_read_is_destroyed_only_on_request(commands, monkeypat
     async def fail(*_):
         raise ProxmoxError(NO_ROUTE, "a host does not answer")
 
-    monkeypatch.setattr("talos_stacks.cli.deployed.vm_guests.observe_vm", fail)
+    monkeypatch.setattr("talos_stacks.deployed.vm_guests.observe_vm", fail)
     code, message = commands("destroy", "--yes")
     assert code == 1 and "add --delete-unchecked-vms" in message and not commands.pulumi.called
     code, message = commands("destroy", "--yes", "--delete-unchecked-vms")

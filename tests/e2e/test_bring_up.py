@@ -123,7 +123,7 @@ def test_pulumi_destroy_is_blocked_and_destroy_command_resets_nodes(cluster: Reh
     before = urns(cluster)
     options = ("--parallel", "100", "--continue-on-error")
     output = cluster.pulumi("destroy", "--yes", "--skip-preview", "--non-interactive", *options, fails=True)
-    assert "cannot be deleted" in output and "it is protected" in output
+    assert "nothing was destroyed, because these resources are protected" in output
     assert urns(cluster) == before
     assert cluster.journal("violation") == []
     since = len(cluster.journal())

@@ -11,9 +11,14 @@ from talos_stacks.masking import mask
 from talos_stacks.pulumi_cli.plain_hints import address_plain_hints
 
 
+def stack_of(urn: str) -> str:
+    """Return the name of a resource's stack."""
+    return urn.removeprefix("urn:pulumi:").partition("::")[0]
+
+
 def address_hints_for(urn: str, text: str) -> str:
     """Address the commands in a message to the stack of a resource, and mask its secrets."""
-    return address_plain_hints(urn.removeprefix("urn:pulumi:").partition("::")[0], mask(text))
+    return address_plain_hints(stack_of(urn), mask(text))
 
 
 class EngineLog:

@@ -3,7 +3,8 @@
 import asyncio
 import json
 import os
-from collections.abc import Coroutine, Mapping
+from collections.abc import Callable, Coroutine, Mapping
+from contextlib import AbstractAsyncContextManager, nullcontext
 from functools import partial
 from typing import Any, TypeVar
 
@@ -26,16 +27,18 @@ from pulumi.provider.experimental.provider import (
 )
 
 from talos_stacks.health.workload.spec import HealthChecks
-from talos_stacks.internal_variables import DEPLOYED_ROSTER
+from talos_stacks.internal_variables import DEPLOYED_ROSTER, DESTROY
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node_removal.spec import REMOVAL, ROSTER
 from talos_stacks.lifecycle.provider.inputs import REPEAT
-from talos_stacks.lifecycle.provider.log import EngineLog
+from talos_stacks.lifecycle.provider.log import EngineLog, stack_of
 from talos_stacks.lifecycle.provider.resources import resource_of
 from talos_stacks.lifecycle.provider.resources.base import Call, difference
 from talos_stacks.lifecycle.provider.values import plain, with_changes
 from talos_stacks.machine_identity import Roster
 from talos_stacks.masking import add_credentials, add_secrets
+from talos_stacks.pulumi_cli.invocation import invocations
+from talos_stacks.pulumi_state import tokens, urn_type
 
 T = TypeVar("T")
 _CREDENTIALS = ("ca", "crt", "key")
@@ -67,6 +70,7 @@ class Plugin(Provider):
         self._control_planes: dict[str, None] = {}
         self._roster = Roster.parse(os.environ.get(DEPLOYED_ROSTER, ""))
         self._running: set[asyncio.Task[Any]] = set()
+        self._open_ports: Callable[[], AbstractAsyncContextManager[None]] = nullcontext
 
     async def check_config(self, request: CheckRequest) -> CheckResponse:
         """Accept the configuration unchanged."""
@@ -88,6 +92,21 @@ class Plugin(Provider):
             if config.get(name)
         }
         return ConfigureResponse(supports_preview=True)
+
+    async def prepare_destroy(self, urn: str, provider_id: str) -> None:
+        """Check a plain `pulumi destroy`, if this provider has the cluster's nodes. Raises OperationError."""
+        if "ca" not in self._credentials or DESTROY in os.environ:
+            return
+        if not any(command.operation == "destroy" for command in invocations()):
+            return
+        from talos_stacks.deployed.plain_destroy import check_destroy  # slow to import
+
+        checked = await asyncio.to_thread(check_destroy, stack_of(urn), provider_id)
+        for warning in checked.warnings:
+            await self._log.warn(urn, warning)
+        os.environ[DESTROY] = stack_of(urn)
+        self._roster = checked.roster
+        self._open_ports = checked.ports.opened
 
     async def check(self, request: CheckRequest) -> CheckResponse:
         """Validate the inputs. ``Servicer`` adds them to the response."""
@@ -137,7 +156,11 @@ class Plugin(Provider):
         """Delete a resource."""
         state = plain(request.properties)
         self._remember_control_planes(state)
-        await self._interruptible(resource_of(request.urn).delete(state, self._call(request.urn)))
+        await self._interruptible(self._delete(request.urn, state))
+
+    async def _delete(self, urn: str, state: Mapping[str, Any]) -> None:
+        async with self._open_ports() if urn_type(urn) == tokens.MEMBERSHIP else nullcontext():
+            await resource_of(urn).delete(state, self._call(urn))
 
     async def cancel(self) -> None:
         """Cancel the running operations after an interrupt. The next update resumes them."""

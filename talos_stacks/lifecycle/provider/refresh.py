@@ -6,12 +6,12 @@ from typing import Any
 
 from talos_stacks import progress
 from talos_stacks.clients.kubernetes import KubernetesError, inventory
-from talos_stacks.clients.talos import Credentials, CredentialsError, NotReady, TalosError
+from talos_stacks.clients.talos import Credentials, CredentialsError, NotReady, TalosError, address_map
 from talos_stacks.clients.talos.kubernetes_images import images
 from talos_stacks.clients.talos.models import Stage
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.health.conditions import in_maintenance
-from talos_stacks.health.polling import Report, WaitOptions
+from talos_stacks.health.polling import Report, WaitOptions, warn
 from talos_stacks.health.probes import QUICK_PROBE
 from talos_stacks.health.reconfigure import UNVERIFIED, is_confirmed, reconfigure_hint
 from talos_stacks.lifecycle.kubernetes_upgrade.spec import KubernetesTarget, NodeImages
@@ -25,9 +25,14 @@ from talos_stacks.lifecycle.node.etcd_member import EtcdMembership
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode, ready_api
 from talos_stacks.lifecycle.node.spec import MAINTENANCE, NodeRef
 from talos_stacks.lifecycle.node_removal.spec import KUBEADM, REMOVED, Membership
+from talos_stacks.ports import TALOS_API_PORT
 from talos_stacks.releases.versions import release_of
 
 _MAX_CONCURRENT = 50
+_BEHIND_GATEWAY = (
+    "was not refreshed, because it does not answer through the gateway; plain Pulumi opens no port for a refresh, but"
+    " the talos-stacks command does (docs/reference/plain-pulumi.md)"
+)
 
 
 async def release(
@@ -63,11 +68,11 @@ async def membership(
                     )
                 )
                 return None
-            return (
-                {"stage": KUBEADM}
-                if client_pool.has_kubeadm_credentials and await _is_foreign(spec, client_pool, wait_options)
-                else None
-            )
+            if client_pool.has_kubeadm_credentials and await _is_foreign(spec, client_pool, wait_options):
+                return {"stage": KUBEADM}
+            if address_map.lookup(spec.machine.address, TALOS_API_PORT):
+                warn(report, f"{spec.machine.name} {_BEHIND_GATEWAY}")
+            return None
         if not spec.is_control_plane or status.stage is not Stage.RUNNING:
             return {}
         is_member = await EtcdMembership(spec, client_pool, wait_options).is_member()

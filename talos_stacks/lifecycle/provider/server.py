@@ -2,7 +2,7 @@
 
 import asyncio
 from collections.abc import Awaitable, Sequence
-from typing import Any, TypeVar
+from typing import Any, TypeVar, cast
 
 import grpc
 from pulumi.provider.experimental.server import ProviderServicer
@@ -21,8 +21,13 @@ class Servicer(ProviderServicer):
     """The SDK's servicer, except that expected errors reach the user as plain messages without a traceback."""
 
     async def Configure(self, request: Any, context: Any) -> Any:  # noqa: N802
-        """Store the provider configuration."""
-        return await _plain_errors(super().Configure(request, context), context)
+        """Store the provider configuration, and check a destroy. The SDK does not pass on the provider's URN."""
+        response = await _plain_errors(super().Configure(request, context), context)
+        try:
+            await cast(Plugin, self._provider).prepare_destroy(request.urn, request.id)
+        except OperationError as error:  # Pulumi puts three URNs before the message.
+            await context.abort(grpc.StatusCode.UNKNOWN, address_hints_for(request.urn, f"\n{error}"))
+        return response
 
     async def Check(self, request: Any, context: Any) -> Any:  # noqa: N802
         """Validate the inputs, and copy them to the response as they are, which saves encoding them again."""

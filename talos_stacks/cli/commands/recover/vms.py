@@ -2,10 +2,10 @@
 
 from talos_stacks.cli.deployed import backend
 from talos_stacks.cli.deployed.pulumi import as_cli_error
-from talos_stacks.cli.deployed.vm_guests import find_guests, proxmox_vms
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.output.terminal import print_result
 from talos_stacks.cli.project.stack import StackRef
+from talos_stacks.deployed.vm_guests import find_guests, proxmox_vms
 from talos_stacks.deployed.vm_identity import MANUAL, VmIdentity, forget_command
 from talos_stacks.findings import did_you_mean
 from talos_stacks.pulumi_cli.lock_holders import require_unlocked

@@ -3,8 +3,8 @@
 import asyncio
 from collections.abc import Collection
 
-from talos_stacks.cli.deployed.vm_guests import provider_client, proxmox_vms
 from talos_stacks.clients.proxmox import ProxmoxError
+from talos_stacks.deployed.vm_guests import provider_client, proxmox_vms
 from talos_stacks.findings import join_names
 from talos_stacks.pulumi_state import StateIndex
 from talos_stacks.pulumi_state.host_outage import MANUAL

@@ -2,9 +2,9 @@
 
 from dataclasses import dataclass, field
 
-from talos_stacks.cli.deployed.vm_guests import NO_CLIENT, provider_client
 from talos_stacks.clients.proxmox import Client, ProxmoxError
 from talos_stacks.clients.proxmox_vm import observe_vm
+from talos_stacks.deployed.vm_guests import NO_CLIENT, provider_client
 from talos_stacks.deployed.vm_identity import Guest, VmIdentity
 from talos_stacks.pulumi_state import StateIndex
 from talos_stacks.pulumi_state.host_outage import MANUAL, stale_vms

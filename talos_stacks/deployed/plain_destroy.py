@@ -1,0 +1,186 @@
+"""Give a plain `pulumi destroy` the checks and the open ports of `talos-stacks destroy` (ADR 22).
+
+No program runs, so the lifecycle provider calls this when it is configured. Pulumi configures the providers of all
+resources that it will delete before it deletes the first, also in its preview (``GenerateDeletes`` in
+pkg/resource/deploy/step_generator.go). Deleting a node's machine always includes the node's Membership.
+"""
+
+import asyncio
+import contextlib
+import os
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Sequence
+from dataclasses import dataclass
+from functools import partial
+
+from talos_stacks.deployed import destroy_checks
+from talos_stacks.deployed.state import DeployedState
+from talos_stacks.findings import FindingsError, join_names
+from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.lifecycle.node.routes import use_routes
+from talos_stacks.machine_identity import Roster
+from talos_stacks.pulumi_cli import port_forwards
+from talos_stacks.pulumi_cli.engine import Engine
+from talos_stacks.pulumi_cli.flags import variable_of
+from talos_stacks.pulumi_cli.gateway import PortForwardError
+from talos_stacks.pulumi_cli.invocation import invocations, is_partial_update
+from talos_stacks.pulumi_cli.port_keeper import PortKeeper
+from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack, parse_json
+from talos_stacks.pulumi_state import StateIndex, StateResource, tokens
+from talos_stacks.pulumi_state.host_outage import marked_vms
+from talos_stacks.topology import Topology, load
+
+_WITHOUT_TOPOLOGY = (
+    "the stack's config has no talos-stacks:cluster, so no gateway port is opened, and the routes to the nodes and the"
+    " locks of their machines were not checked"
+)
+
+
+class SharedPorts:
+    """The gateway's ports, which are open while any node is being reset.
+
+    The last reset closes them before it returns, because OpenStack needs the forwards gone before their ports.
+    """
+
+    def __init__(self, open_ports: Callable[[], Awaitable[PortKeeper]] | None = None) -> None:
+        self._open_ports = open_ports
+        self._keeper: PortKeeper | None = None
+        self._users = 0
+        self._lock = asyncio.Lock()
+
+    @contextlib.asynccontextmanager
+    async def opened(self) -> AsyncIterator[None]:
+        """Keep the ports open during the block. Raises OperationError."""
+        try:
+            await self._acquire()
+            try:
+                yield
+            finally:
+                await self._release()
+        except PortForwardError as error:
+            raise OperationError(str(error)) from None
+
+    async def _acquire(self) -> None:
+        async with self._lock:
+            if self._open_ports and not self._users:
+                self._keeper = await self._open_ports()
+            self._users += 1
+
+    async def _release(self) -> None:
+        async with self._lock:
+            self._users -= 1
+            if self._keeper and not self._users:
+                await self._keeper.close()
+
+
+@dataclass(frozen=True)
+class CheckedDestroy:
+    """A destroy that will delete the whole cluster."""
+
+    roster: Roster
+    ports: SharedPorts
+    warnings: Sequence[str]
+
+
+def check_destroy(name: str, provider_id: str) -> CheckedDestroy:
+    """Raise OperationError unless the running command can destroy the whole cluster of the stack ``name``.
+
+    This removes Pulumi's options from the environment, because they are not meant for the commands that it runs.
+    """
+    if is_partial_update(name):
+        raise OperationError(
+            "nothing was destroyed: --target or --exclude would leave a part of the cluster; to remove a node, set"
+            " `retire: true` for it and run `talos-stacks up`, and to destroy the whole cluster, omit the option"
+        )
+    ignores_protection = _is_on("--ignore-protect")
+    skips_protected = _is_on("--exclude-protected")
+    try:
+        engine = Engine.of_stack(name)
+        for option in os.environ.keys() - engine.environment.keys():
+            del os.environ[option]
+        os.environ.update(engine.environment)
+        resources = _read_state(engine.stack, provider_id)
+        if not ignores_protection:
+            _require_unprotected(engine.stack, resources, skips_protected=skips_protected)
+        return _check_cluster(engine, resources)
+    except (PortForwardError, FindingsError) as error:
+        raise OperationError(f"nothing was destroyed: {error}") from None
+    except PulumiError as error:
+        raise OperationError(str(error)) from None
+
+
+def _is_on(flag: str) -> bool:
+    """Read a boolean flag as Pulumi does. It ignores a variable with any other value, such as ``yes``."""
+    if values := [value for command in invocations() for value in command.values(flag)]:
+        return values[-1].lower() in ("", "true", "t", "1")
+    return os.environ.get(variable_of(flag), "").lower() in ("true", "1")
+
+
+def _read_state(stack: PulumiStack, provider_id: str) -> StateIndex:
+    result = stack.run("stack", "export", "--show-secrets")
+    if result.returncode:  # Its stdout may contain secrets.
+        raise PulumiError(
+            f"nothing was destroyed: the checks cannot read the state of {stack.name}, and cannot ask for a passphrase:"
+            f" {result.stderr.strip()}"
+        )
+    resources = StateIndex.of_deployment(parse_json(result.stdout).get("deployment") or {})
+    if not any(item.id == provider_id for item in resources):
+        raise PulumiError(f"nothing was destroyed: {stack.name} is another stack; pass the full name with --stack")
+    return resources
+
+
+def _require_unprotected(stack: PulumiStack, resources: StateIndex, *, skips_protected: bool) -> None:
+    """Without its preview, Pulumi notices a protected resource only after it has deleted those that depend on it."""
+    protected = [item for item in resources if item.is_protected and not item.is_superseded]
+    if skips_protected:
+        holders = _cluster_and_dependents(resources)
+        protected = [item for item in protected if item.urn in holders]
+    if protected:
+        names = join_names([f"{item.kind} {item.name}" for item in protected], limit=5)
+        raise PulumiError(
+            f"nothing was destroyed, because these resources are protected: {names}. To erase all nodes and everything"
+            f" else in the stack, run `talos-stacks pulumi state unprotect --all --stack {stack.name}` first"
+        )
+
+
+def _cluster_and_dependents(resources: Iterable[StateResource]) -> set[str]:
+    """Return the URNs whose exclusion keeps a part of the cluster. A state lists a resource after its dependencies."""
+    urns: set[str] = set()
+    for item in resources:
+        needed = (item.parent, item.provider.rpartition("::")[0], *item.dependencies, *item.input_sources)
+        if item.is_within(tokens.CLUSTER) or not urns.isdisjoint((*needed, *item.replace_with, item.deleted_with)):
+            urns.add(item.urn)
+    return urns
+
+
+def _check_cluster(engine: Engine, resources: StateIndex) -> CheckedDestroy:
+    stack = engine.stack
+    cluster = port_forwards.configured_cluster(stack)
+    topology = load(cluster) if cluster is not None else None
+    warnings = [] if topology else [_WITHOUT_TOPOLOGY]
+    destroy_checks.reject_migration(topology)
+    deployed = destroy_checks.require_own_cluster(stack, topology, resources)
+    warnings += _check_machines(stack, topology, resources, deployed)
+    ports = SharedPorts()
+    if topology and (gateway := port_forwards.gateway_type(topology)):
+        secret = port_forwards.configured_secret(stack, gateway)
+        # This may be the preview, so it only tries the credential.
+        asyncio.run(port_forwards.open_since(topology, {gateway.secret_name: secret}, resources))
+        ports = SharedPorts(partial(PortKeeper.open, engine, cluster, secret, is_update=False))
+    return CheckedDestroy(destroy_checks.expected_machines(resources, deployed), ports, warnings)
+
+
+def _check_machines(
+    stack: PulumiStack, topology: Topology | None, resources: StateIndex, deployed: DeployedState
+) -> list[str]:
+    """Raise PulumiError if a machine would stay, or is not the stack's. Return the warnings."""
+    warnings: list[str] = []
+    if topology:
+        use_routes(topology)
+    outage = destroy_checks.require_removable(stack, topology, resources, deployed, warn=warnings.append)
+    if outage.urns or marked_vms(resources):
+        raise PulumiError(
+            "nothing was destroyed: a Proxmox VE host is or was offline, and Pulumi cannot decide whether to give up"
+            " its VMs; run `talos-stacks destroy`"
+        )
+    destroy_checks.require_own_vms(resources, outage, may_be_unchecked=False)
+    return [*warnings, *outage.cautions]
