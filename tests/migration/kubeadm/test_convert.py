@@ -35,8 +35,8 @@ OVERLAP = "patches/controlplane/70-corp-overlap.yaml.j2"
         ),
         (
             {"kubernetesVersion": "stable-1.33"},
-            "kubernetesVersion: stable-1.33 is not a version; also pass the API server's manifest, whose image tag has"
-            " the version",
+            "kubernetesVersion: stable-1.33 is not a version; set the running version, or also pass the API server's"
+            " manifest, whose image tag has the version",
         ),
         (
             {"kubernetesVersion": "v1.29.3"},
