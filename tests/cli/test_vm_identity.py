@@ -99,7 +99,7 @@ def test_vm_that_cannot_be_read_is_destroyed_only_on_request(commands, monkeypat
 
     monkeypatch.setattr("talos_stacks.deployed.vm_guests.observe_vm", fail)
     code, message = commands("destroy", "--yes")
-    assert code == 1 and "add --delete-unchecked-vms" in message and not commands.pulumi.called
+    assert code == 1 and "destroy --delete-unchecked-vms" in message and not commands.pulumi.called
     code, message = commands("destroy", "--yes", "--delete-unchecked-vms")
     assert code == 0 and f"guest 121 may not be the VM of {WORKER}" in message
     assert "logs (scsi4, 200 GiB" in message and "this list comes from the state" in message
