@@ -10,24 +10,8 @@ from talos_stacks.internal_variables import DEPLOYED_ROSTER
 from talos_stacks.machine_identity import MachineIdentity, Roster
 from talos_stacks.pulumi_state import tokens
 from talos_stacks.topology import load
-from tests.cli.states import secret
+from tests.deployed.entries import configured, membership, resource
 from tests.e2e.support.small import small_cluster
-
-CONFIG = "machine:\n    type: worker\n    network:\n        hostname: {}\ncluster:\n    clusterName: real\n"
-
-
-def resource(kind, name, parent=tokens.BRING_UP, **entry):
-    return {"urn": f"urn:pulumi:lab::talos-stacks::{tokens.CLUSTER}${parent}${kind}::{name}", "type": kind, **entry}
-
-
-def membership(name, address, **inputs):
-    return resource(tokens.MEMBERSHIP, name, inputs={"address": address, "machineType": "worker", **inputs})
-
-
-def configured(name, address):
-    inputs = {"node": address, "machineConfigurationInput": secret(f"version: v1alpha1\n{CONFIG.format(name)}")}
-    return [membership(name, address), resource(tokens.CONFIGURATION_APPLY, name, inputs=inputs)]
-
 
 IMPORTED_SECRETS = resource(tokens.SECRETS, "machine-secrets", importID="secrets.yaml")
 

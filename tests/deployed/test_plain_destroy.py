@@ -18,7 +18,7 @@ from talos_stacks.pulumi_cli import invocation
 from talos_stacks.pulumi_cli.gateway import PortForwardError
 from talos_stacks.pulumi_cli.stack import PulumiStack
 from talos_stacks.pulumi_state import tokens
-from tests.cli.test_destroy import configured, membership, resource
+from tests.deployed.entries import configured, membership, resource
 from tests.e2e.support.small import small_cluster
 
 PROVIDER = resource("pulumi:providers:talos-lifecycle", "machines", id="provider")

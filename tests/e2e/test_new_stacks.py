@@ -1,13 +1,10 @@
 """The stack that `new` writes on each platform, taken through the printed steps by a user outside any cloud."""
 
 import copy
-import re
-import shlex
 import socket
 import subprocess
 import sys
-from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
@@ -15,34 +12,15 @@ import yaml
 
 from talos_stacks.clients.talos import tls
 from talos_stacks.internal_variables import MANAGED_PORT_FORWARDS
-from tests.cli.new_answers import GATEWAY, GUIDES, OUTSIDE, PLATFORMS, arguments
+from tests.cli.new_answers import GATEWAY, GUIDES, OUTSIDE, PLATFORMS
 from tests.docs.outputs import assert_documented
-from tests.e2e.support.rehearsal import Rehearsal, next_patch
+from tests.e2e.support.new_stack import CONTROL_PLANE_PORT, VIP_PORT, WORKER, WORKER_PORT, new_stack, open_ports
+from tests.e2e.support.rehearsal import next_patch
 from tests.waiting import eventually
 
 pytestmark = [pytest.mark.stack, pytest.mark.exhaustive]
 
-WORKER, STRANGER = "mine-worker-01", "192.0.2.99"
-CONTROL_PLANE_PORT, WORKER_PORT, VIP_PORT = 50111, 50121, 40005
-NOT_IN_THE_LAB = ("rehearse", "pulumi login", "pulumi stack init", "pulumi config set --secret", "doctor")
-"""A lab is a rehearsal with a backend, a stack and its secrets. It lacks most of the APIs that `doctor` queries."""
-
-
-@contextmanager
-def new_stack(folder: Path, platform: str, **answers: str) -> Iterator[tuple[Rehearsal, list[list[str]]]]:
-    """Run `new`, start a lab for its stack, and yield the lab with the printed commands that remain."""
-    name = answers.get("name", "mine")
-    project = folder / name
-    words = arguments(platform, **{"controlplanes": "10.20.0.111", **answers})
-    command = [sys.executable, "-m", "talos_stacks.cli", "new", str(project), *words]
-    printed = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=True).stdout
-    steps = re.findall(rf"^  talos-stacks (.+?) --stack {name}", printed, re.MULTILINE)
-    lab = Rehearsal(folder / "lab", name, project)
-    lab.start()
-    try:
-        yield lab, [shlex.split(step) for step in steps if not step.startswith(NOT_IN_THE_LAB)]
-    finally:
-        lab.down()
+STRANGER = "192.0.2.99"
 
 
 async def is_reachable(address: str, port: int, source: str = "") -> bool:
@@ -51,16 +29,6 @@ async def is_reachable(address: str, port: int, source: str = "") -> bool:
         tls.insecure_context().wrap_socket(connection).close()
         return True
     return False
-
-
-def open_ports(lab: Rehearsal) -> set[int]:
-    ports = set()
-    for entry in lab.journal():
-        if entry["event"] == "port-opened":
-            ports.add(entry["port"])
-        elif entry["event"] == "port-shut":
-            ports.remove(entry["port"])
-    return ports
 
 
 @pytest.mark.parametrize(

@@ -5,7 +5,7 @@ from contextlib import contextmanager
 import pytest
 
 from tests.cli.new_answers import OUTSIDE
-from tests.e2e.test_new_stacks import CONTROL_PLANE_PORT, VIP_PORT, WORKER, WORKER_PORT, new_stack, open_ports
+from tests.e2e.support.new_stack import CONTROL_PLANE_PORT, VIP_PORT, WORKER, WORKER_PORT, new_stack, open_ports
 
 pytestmark = pytest.mark.stack
 DESTROY = ("destroy", "--yes", "--skip-preview", "--non-interactive")
