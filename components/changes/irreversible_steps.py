@@ -21,7 +21,7 @@ def irreversible_steps(change: StackChange, replaced: Collection[str]) -> list[s
     """Return the name of each step. ``replaced`` has the nodes that the update erases and joins again."""
     migration, state = change.topology.migration, change.state
     steps = []
-    if migration and any(_is_migrating(change, node) for node in migration.now):
+    if migration and any(is_migrating(change, node) for node in migration.now):
         steps.append(MIGRATION)
     if state.is_bootstrapped:
         steps += _cluster_steps(change)
@@ -33,7 +33,8 @@ def irreversible_steps(change: StackChange, replaced: Collection[str]) -> list[s
     return list(dict.fromkeys(steps))
 
 
-def _is_migrating(change: StackChange, node: Node) -> bool:
+def is_migrating(change: StackChange, node: Node) -> bool:
+    """Return whether a node has yet to join, or the kubeadm node that it replaces has yet to leave."""
     if node.name not in change.state.joined:
         return True
     return bool(node.replaces) and node.replaces not in change.state.removed_kubeadm_nodes

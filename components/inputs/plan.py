@@ -230,7 +230,7 @@ def _platform_requirements(
     return dict.fromkeys(platform_secrets(topology), needed_by), module.environment(topology)
 
 
-def check_changes(edits: StackChange, other_errors: Iterable[Finding]) -> None:
+def check_changes(edits: StackChange, other_errors: Iterable[Finding | str]) -> None:
     """Raise one ``pulumi.RunError`` with all changes that the running cluster cannot make, or log warnings and notes.
 
     ``other_errors`` holds the platform's errors.

@@ -11,7 +11,7 @@ from typing import Any
 import pulumi
 
 from talos_stacks.findings import join_names
-from talos_stacks.pulumi_cli.replace_targets import is_targeted, replace_targets
+from talos_stacks.pulumi_cli.replace_targets import is_replacement_requested, replace_targets
 from talos_stacks.pulumi_state import Resource, StateIndex, StateResource, reveal, tokens
 from talos_stacks.pulumi_state.inputs import DEFAULTS, diff_inputs
 
@@ -40,7 +40,7 @@ class ReplacementGuard:
             urns = _machine_urns(index, machine)
             parts = list(with_sources(urns, live))
             own = [item for item in parts if item.is_part_of_node(name)]
-            targeted = [item.urn for item in own if _is_requested(item, targets)]
+            targeted = [item.urn for item in own if is_replacement_requested(item, targets)]
             if name in memberships and name not in replaced_by_stack_file:
                 self._nodes |= {_key(item): "" for item in parts if not item.is_part_of_node(name)}
                 # A port or a volume outlives its machine, so the request for a new machine does not cover it.
@@ -49,7 +49,7 @@ class ReplacementGuard:
                 self._nodes |= {_key(item): name for item in guarded}
             self._machine_urns.update(urns)
         self.rejoining = {
-            name for name, item in memberships.items() if name in self.requested or _is_requested(item, targets)
+            name for name, item in memberships.items() if name in self.requested or is_replacement_requested(item, targets)
         }
         """The nodes that this update removes and joins again on request, with or without a new machine."""
         self.rejections = Rejections("a provider wants to replace machines, which would erase their nodes:")
@@ -93,7 +93,7 @@ def requested_replacements(state: Sequence[Resource], replaced_by_stack_file: Co
     requested = set()
     for name, machine in index.machines.items():
         own = [item for item in with_sources(_machine_urns(index, machine), live) if item.is_part_of_node(name)]
-        if name in replaced_by_stack_file or any(_is_requested(item, targets) for item in own):
+        if name in replaced_by_stack_file or any(is_replacement_requested(item, targets) for item in own):
             requested.add(name)
     return requested
 
@@ -101,10 +101,6 @@ def requested_replacements(state: Sequence[Resource], replaced_by_stack_file: Co
 def _machine_urns(index: StateIndex, machine: StateResource) -> list[str]:
     membership = index.recorded(tokens.MEMBERSHIP).get(machine.name)
     return [machine.urn, *(membership.replace_with if membership and membership.exists else ())]
-
-
-def _is_requested(resource: StateResource, targets: Sequence[str]) -> bool:
-    return resource.is_tainted or is_targeted(resource.urn, targets)
 
 
 def _key(resource: StateResource) -> tuple[str, str]:

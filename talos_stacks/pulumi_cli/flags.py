@@ -4,7 +4,9 @@ import csv
 from collections.abc import Iterable, Iterator, Mapping
 
 STACK_FLAGS = ("--stack", "-s")
-SELECTING_FLAGS = ("--target", "-t", "--target-replace", "--exclude", "-x")
+TARGET_FLAGS = ("--target", "-t", "--target-replace")
+EXCLUDE_FLAGS = ("--exclude", "-x")
+SELECTING_FLAGS = (*TARGET_FLAGS, *EXCLUDE_FLAGS)
 _VALUE_FLAGS = frozenset(
     {
         *STACK_FLAGS,

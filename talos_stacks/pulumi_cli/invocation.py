@@ -2,8 +2,8 @@
 
 import contextlib
 import os
-from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
 from pathlib import Path
 
 import psutil
@@ -24,6 +24,7 @@ _OPERATIONS = {
     "watch": "watch",
 }
 """The commands that can run a program, by name and alias."""
+_FALSE = ("false", "f", "0")
 
 
 @dataclass(frozen=True)
@@ -34,6 +35,8 @@ class Invocation:
     folder: Path | None
     """Its working directory, unless it belongs to another user."""
     pid: int = 0
+    environment: Mapping[str, str] = field(default_factory=dict, repr=False)
+    """Its variables. An inline program does not inherit them, because it is not a child of Pulumi."""
 
     @property
     def operation(self) -> str | None:
@@ -60,8 +63,18 @@ def invocations(stack: str | None = None) -> list[Invocation]:
 
 def option_values(*flags: str, stack: str | None = None) -> list[str]:
     """Return the values of repeatable flags, including those in the variables that Pulumi accepts for them."""
-    from_flags = [value for command in invocations(stack) for value in command.values(*flags)]
-    return from_flags + values_in_variables(flags, os.environ)
+    commands = invocations(stack)
+    environment = dict(os.environ)
+    for command in commands:
+        environment.update(command.environment)
+    from_flags = [value for command in commands for value in command.values(*flags)]
+    return values_in_variables(flags, environment) + from_flags
+
+
+def is_enabled(*flags: str, stack: str | None = None) -> bool:
+    """Return whether a switch is on. Its last value counts, and the command line overrides the variable."""
+    values = option_values(*flags, stack=stack)
+    return bool(values) and values[-1].lower() not in _FALSE
 
 
 def is_partial_update(stack: str) -> bool:
@@ -71,8 +84,7 @@ def is_partial_update(stack: str) -> bool:
 
 def is_refreshing(stack: str) -> bool:
     """Return whether Pulumi was told to refresh the state before it runs the program."""
-    flags = {"-r", "--refresh", "--refresh=true"}
-    return any(flags.intersection(command.arguments) for command in invocations(stack))
+    return is_enabled("--refresh", "-r", stack=stack)
 
 
 def _is_inline(command: Invocation, stack: str | None) -> bool:
@@ -84,5 +96,6 @@ def _invocations_of(processes: Iterable[psutil.Process]) -> Iterator[Invocation]
     for process in processes:
         with contextlib.suppress(psutil.Error):  # it has exited, or belongs to another user
             if (command := process.cmdline()) and Path(command[0]).stem == "pulumi":
-                folder = process.as_dict(["cwd"])["cwd"]
-                yield Invocation(command[1:], Path(folder) if folder else None, process.pid)
+                details = process.as_dict(["cwd", "environ"])
+                folder = Path(details["cwd"]) if details["cwd"] else None
+                yield Invocation(command[1:], folder, pid=process.pid, environment=details["environ"] or {})

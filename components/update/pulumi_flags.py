@@ -1,0 +1,63 @@
+"""Reject the uses of Pulumi's flags that would leave the cluster half changed, or damage it."""
+
+import shlex
+from collections.abc import Collection
+
+import pulumi
+
+from talos_stacks.pulumi_cli.invocation import option_values
+from talos_stacks.pulumi_cli.replace_targets import is_replacement_requested, replace_targets
+from talos_stacks.pulumi_cli.selection import Selection, current_selection
+from talos_stacks.pulumi_state import StateIndex, tokens
+
+from ..changes.change import StackChange
+from ..changes.operations import ClusterUrns, Operation, pending_operations
+from ..runtime.messages import name_list
+from ..runtime.registry import current_program
+
+_MANUAL = "docs/reference/rollouts.md#partial-updates"
+_LOCKOUT = "the nodes would reject the new secrets; to rotate them, raise a counter in `secrets.rotations`"
+_IRREPLACEABLE = {
+    tokens.SECRETS: _LOCKOUT,
+    tokens.ROTATED_SECRETS: _LOCKOUT,
+    tokens.IMAGE_FILE: "both files would have the same key, so deleting the old one would delete the new one",
+    tokens.TALOS_ACCESS: "deleting the old one would revoke all access; to repair it, run `talos-stacks up --refresh`",
+}
+"""Why no resource of a type may be replaced. ``--ignore-protect`` would get past a protection."""
+
+
+def check_partial_update(change: StackChange, urns: ClusterUrns, replaced: Collection[str]) -> list[str]:
+    """Return an error if ``--target`` or ``--exclude`` might split an operation."""
+    selection = current_selection(pulumi.get_stack())
+    if selection is None or selection.includes_all_within(tokens.CLUSTER):
+        return []
+    if selection.is_exclusion and pulumi.runtime.is_dry_run() and current_program().instructions.unreachable_vms:
+        return []  # A command excludes these VMs only from the refresh of its preview. Its update is a whole one.
+    split = [item.description for item in pending_operations(change, urns, replaced) if _is_split(item, selection)]
+    if not split:
+        return []
+    flag = "--exclude" if selection.is_exclusion else "--target"
+    if option_values("--target-replace", stack=pulumi.get_stack()):
+        flag = "--target-replace"
+    command = shlex.join(["talos-stacks", "up", *(word for urn in replace_targets() for word in ("--replace", urn))])
+    return [f"{flag} might leave {name_list(split)} half done; run a whole update with `{command}` ({_MANUAL})"]
+
+
+def _is_split(operation: Operation, selection: Selection) -> bool:
+    if not operation.urns:
+        return True
+    may_start = any(map(selection.may_include, operation.urns))
+    return may_start and any(map(selection.may_skip, (*operation.urns, *operation.needs)))
+
+
+def check_irreplaceable(state: StateIndex) -> list[str]:
+    """Return an error for each resource that ``--replace`` or a taint must not replace."""
+    targets = replace_targets()
+    errors = []
+    for item in state:
+        if item.type in _IRREPLACEABLE and is_replacement_requested(item, targets):
+            fix = "leave it out of --replace and --target-replace"
+            if item.is_tainted:
+                fix = f"run `talos-stacks pulumi state untaint {shlex.quote(item.urn)}`"
+            errors.append(f"{item.kind} {item.name}: cannot be replaced, so {fix}: {_IRREPLACEABLE[item.type]}")
+    return errors
