@@ -26,6 +26,7 @@ from talos_stacks.topology.port_forwards import talosctl_endpoints
 
 from .bootstrap import BootstrapArgs, bootstrap_etcd
 from .changes.config_impact import ConfigImpactReporter
+from .changes.config_values import ConfigValues
 from .changes.manifests import bootstrap_hooks, manifest_hooks, secret_hooks
 from .changes.node_removal import replacement_hooks
 from .config_apply import ConfigApplyArgs, apply_config
@@ -87,6 +88,8 @@ class BringUpArgs:
     """What the machines must report before they are changed."""
     deployed: DeployedState | None = None
     """What the nodes have, including the work of an unfinished update. By default, it is the component's ``record``."""
+    config_values: ConfigValues | None = None
+    """Shows the changed values of the configs in a preview."""
 
     @property
     def topology(self) -> Topology:
@@ -137,7 +140,7 @@ class BringUp(pulumi.ComponentResource):
         topology = args.topology
         trust = NodeTrust(topology, self._deployed)
         relay = Relay(topology, args.credentials, args.authority, trust, args.recovery)
-        self._reporter = ConfigImpactReporter(topology, args.causes)
+        self._reporter = ConfigImpactReporter(topology, args.causes, args.config_values)
         self._endpoints = RelayEndpoints(relay, trust, self._deployed)
         self._servers = args.rollout.server_gate(trust, args.plan.config)
         import_gate = self._import_gate()

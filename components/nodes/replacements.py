@@ -49,7 +49,9 @@ class ReplacementGuard:
                 self._nodes |= {_key(item): name for item in guarded}
             self._machine_urns.update(urns)
         self.rejoining = {
-            name for name, item in memberships.items() if name in self.requested or is_replacement_requested(item, targets)
+            name
+            for name, item in memberships.items()
+            if name in self.requested or is_replacement_requested(item, targets)
         }
         """The nodes that this update removes and joins again on request, with or without a new machine."""
         self.rejections = Rejections("a provider wants to replace machines, which would erase their nodes:")

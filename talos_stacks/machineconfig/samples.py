@@ -6,13 +6,21 @@ from dataclasses import replace
 from functools import lru_cache
 
 from talos_stacks.machineconfig.diff import parse_documents
+from talos_stacks.machineconfig.generation import generate_args
 from talos_stacks.machineconfig.model import Patch
 from talos_stacks.machineconfig.paths import Path, leaves, title_of
-from talos_stacks.machineconfig.placeholder import has_placeholder, placeholder, replace_secret_scalars, secrets_in
-from talos_stacks.machinery import ConfigError
+from talos_stacks.machineconfig.placeholder import (
+    has_placeholder,
+    placeholder,
+    placeholders_like,
+    replace_secret_scalars,
+    secrets_in,
+)
+from talos_stacks.machinery import Bundle, ConfigError, generate_configuration
 from talos_stacks.machinery.structure import Scalar, Type
 from talos_stacks.machinery.yaml.load import ScalarNode, load
 from talos_stacks.machinery.yaml.spans import read_spans
+from talos_stacks.topology import Node, Topology
 
 SampledPaths = dict[tuple[str, Path], str]
 """The placeholder for each document title and path at which a config has a sample."""
@@ -71,6 +79,19 @@ def with_placeholders(text: str, paths: SampledPaths) -> str:
         if (title, span.path) in paths:
             text = text[: span.start] + paths[title, span.path] + text[span.end :]
     return text
+
+
+def placeholder_config(topology: Topology, node: Node, patches: Sequence[Patch], bundle: Bundle) -> str | None:
+    """Return a node's config with placeholders for all secrets, also those in ``bundle``, or None if it is invalid."""
+    placeholders = placeholders_like(bundle)
+
+    def generate(sampled: Sequence[Patch]) -> str:
+        return generate_configuration(generate_args(topology, node, sampled, placeholders))
+
+    try:
+        return with_placeholders(generate(with_samples(patches)), sampled_paths(patches, generate))
+    except ConfigError:
+        return None
 
 
 @lru_cache(maxsize=4096)

@@ -7,12 +7,13 @@ import pytest
 from markdown_it import MarkdownIt
 
 from talos_stacks.cli.commands.preview import all_stacks, markdown, text
-from talos_stacks.cli.commands.preview.changes import Preview, ValueChange
+from talos_stacks.cli.commands.preview.changes import Preview
 from talos_stacks.cli.commands.up import fingerprint
 from talos_stacks.cli.deployed.update import UpdateResult
 from talos_stacks.cli.output.html_report import Page, html
 from talos_stacks.internal_variables import CONFIRMED_ERASURES
 from talos_stacks.machineconfig.impact import Impact
+from talos_stacks.machineconfig.value_changes import ValueChange
 from talos_stacks.program_report.machines import Disk, Machine, MachineChange
 from talos_stacks.pulumi_cli.erasures import Erasure
 from talos_stacks.pulumi_cli.plans import pulumi_command

@@ -11,7 +11,7 @@ import yaml
 
 from talos_stacks.cli.commands.preview import changes, json_format, markdown
 from talos_stacks.cli.commands.preview.all_stacks import merged_lines
-from talos_stacks.cli.commands.preview.changes import Preview, ValueChange, VersionChange, build_preview
+from talos_stacks.cli.commands.preview.changes import Preview, VersionChange, build_preview
 from talos_stacks.cli.commands.preview.pulumi_preview import PulumiPreview, Step, run_preview
 from talos_stacks.cli.commands.preview.rollout import plan_of
 from talos_stacks.cli.commands.preview.text import lines, sections
@@ -26,6 +26,7 @@ from talos_stacks.lifecycle.rollout.steps import RolloutPlan, StepKind
 from talos_stacks.lifecycle.rollout.steps import Step as NodeStep
 from talos_stacks.machineconfig.impact import IMAGES, Impact
 from talos_stacks.machineconfig.paths import MAIN, ConfigPath
+from talos_stacks.machineconfig.value_changes import ValueChange
 from talos_stacks.program_report import ProgramReport
 from talos_stacks.program_report.machines import SYSTEM_DISK, Disk, Machine, MachineChange
 from talos_stacks.pulumi_state import StateResource

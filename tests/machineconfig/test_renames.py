@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from talos_stacks.cli.configs.difference import format_change
+from talos_stacks.machineconfig.change_text import format_change
 from talos_stacks.machineconfig.paths import title_of
 from talos_stacks.machineconfig.redaction import Redacted
 from talos_stacks.machineconfig.renames import compare_for_display

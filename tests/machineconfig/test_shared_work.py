@@ -5,10 +5,10 @@ from typing import Any
 
 import pytest
 
-from talos_stacks.cli.commands.render import origins_table
 from talos_stacks.machineconfig import PlanError, make_plan
 from talos_stacks.machineconfig.final_config import FinalConfig, build_shared_config
 from talos_stacks.machineconfig.plan import unchecked_plan
+from talos_stacks.machineconfig.provenance.origins import origins_table
 from talos_stacks.machinery import parse_configuration
 from tests.machineconfig.queries import one_line
 from tests.machineconfig.stacks import OLD, raw, stack, write

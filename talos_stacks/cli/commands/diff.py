@@ -7,9 +7,8 @@ from dataclasses import asdict, replace
 from pathlib import Path
 from typing import Any
 
-from talos_stacks.cli.commands.render import origins_table
 from talos_stacks.cli.configs.compare import diff_node, is_real_change, rendered_side, running_and_rendered
-from talos_stacks.cli.configs.difference import Cause, NodeDifference, OriginsTable, cause_finder, one_sided_nodes
+from talos_stacks.cli.configs.difference import NodeDifference, one_sided_nodes
 from talos_stacks.cli.configs.render_input import RenderedConfig, RenderedStack
 from talos_stacks.cli.configs.render_input import read as read_folders
 from talos_stacks.cli.configs.rendered_configs import PreparedStack, prepare
@@ -36,6 +35,8 @@ from talos_stacks.deployed.state import DeployedState
 from talos_stacks.findings import FindingsError, plural
 from talos_stacks.health.reconfigure import reconfigure_hint
 from talos_stacks.lifecycle.node.routes import use_routes
+from talos_stacks.machineconfig.provenance.causes import Cause, OriginsTable, cause_finder
+from talos_stacks.machineconfig.provenance.origins import origins_table
 from talos_stacks.pulumi_cli.hints import address_hints
 from talos_stacks.topology import Node, stackfile
 

@@ -2,7 +2,7 @@
 
 import argparse
 import json
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import ExitStack
 from functools import cache, partial
 from pathlib import Path
@@ -29,8 +29,7 @@ from talos_stacks.machineconfig.model import Patch
 from talos_stacks.machineconfig.paths import format_config_path
 from talos_stacks.machineconfig.placeholder import placeholder_bundle, with_all_markers
 from talos_stacks.machineconfig.plan import Plan
-from talos_stacks.machineconfig.provenance.origins import Origins, SectionOrigins
-from talos_stacks.machineconfig.provenance.trace import ValueEvents
+from talos_stacks.machineconfig.provenance.origins import SectionOrigins, origins_table
 from talos_stacks.machineconfig.redaction import DocumentPath, placeholder_paths
 from talos_stacks.project.git_ignore import keep_out_of_git
 from talos_stacks.sharing import once_per_object
@@ -185,19 +184,6 @@ def patch_files(patches: tuple[Patch, ...]) -> Iterator[tuple[str, Patch]]:
         yield f"{number:02}-{patch.source.replace('/', '-').removesuffix('.j2')}", patch
 
 
-def origins_table(origins: Origins) -> dict[str, Mapping[str, list[str]]]:
-    """Return each path's origins, the effective one first. The table contains no values."""
-    return {
-        "set": {path: steps for section in origins.sections for path, steps in _section_table(section).items()},
-        "removed": {format_config_path(title, path): _newest_first(steps) for title, path, steps in origins.removed},
-    }
-
-
-@once_per_object
-def _section_table(section: SectionOrigins) -> Mapping[str, list[str]]:
-    return {format_config_path(section.title, path): _newest_first(steps) for path, _, steps in section.all()}
-
-
 def _output_folder(options: argparse.Namespace, stack: str) -> Path:
     if options.out is None:
         return resolve_project(options) / "out" / stack
@@ -208,10 +194,6 @@ def _output_folder(options: argparse.Namespace, stack: str) -> Path:
 def _display_path(folder: Path) -> str:
     cwd = Path.cwd()
     return str(folder.relative_to(cwd)) if folder.is_relative_to(cwd) else str(folder)
-
-
-def _newest_first(steps: ValueEvents) -> list[str]:
-    return [f"{step.origin}{' (deletes it)' if step.deleted else ''}" for step in reversed(steps)]
 
 
 def _json(value: object) -> str:

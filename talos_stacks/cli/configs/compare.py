@@ -1,34 +1,20 @@
 """Prepare machine configs for comparison, each with a redacted copy that is safe to show."""
 
-from dataclasses import dataclass, field
-
-from talos_stacks.cli.configs.difference import Cause, NodeDifference
+from talos_stacks.cli.configs.difference import NodeDifference
 from talos_stacks.cli.configs.rendered_configs import PreparedStack
 from talos_stacks.cli.errors import CliError
-from talos_stacks.machineconfig.diff import Change, normalize_configs, parse_documents
+from talos_stacks.machineconfig.comparable import ComparableConfig, comparable_pair, with_secret_paths
+from talos_stacks.machineconfig.diff import Change, parse_documents
 from talos_stacks.machineconfig.immutable_fields import immutable_changes
-from talos_stacks.machineconfig.paths import Documents, kind_of, without_indexes
+from talos_stacks.machineconfig.paths import kind_of, without_indexes
+from talos_stacks.machineconfig.provenance.causes import Cause
 from talos_stacks.machineconfig.redaction import (
-    DocumentPath,
     Redacted,
-    redact_live,
-    redact_rendered,
     secret_paths,
 )
 from talos_stacks.machineconfig.renames import compare_for_display
 from talos_stacks.machinery import ConfigError
 from talos_stacks.topology import Node
-
-
-@dataclass(frozen=True)
-class ComparableConfig:
-    """One side of a comparison."""
-
-    documents: Documents = field(repr=False)
-    redacted: Documents = field(repr=False)
-    """The documents with their secrets redacted."""
-    secret_paths: frozenset[DocumentPath] = frozenset()
-    """The locations of values that derive from a secret of the stack."""
 
 
 def rendered_side(prepared: PreparedStack, node: Node, text: str) -> ComparableConfig:
@@ -42,22 +28,18 @@ def rendered_side(prepared: PreparedStack, node: Node, text: str) -> ComparableC
     )
 
 
-def with_secret_paths(rendered: Documents, secret_paths: frozenset[DocumentPath]) -> ComparableConfig:
-    """Prepare a rendered machine config, given the locations of its secrets."""
-    return ComparableConfig(rendered, redact_rendered(rendered, secret_paths), secret_paths)
-
-
 def running_and_rendered(prepared: PreparedStack, node: Node, text: str) -> tuple[ComparableConfig, ComparableConfig]:
     """Prepare `text`, a node's running config, and the node's rendered config, in that order. Raises CliError."""
-    version = str(prepared.plan.topology.talos_of(node))
-    with_placeholders = prepared.with_placeholders(node)
     try:
-        live, rendered = normalize_configs([text, prepared.final(node)], version)
-        hidden = None if with_placeholders is None else normalize_configs([with_placeholders], version)[0]
+        return comparable_pair(
+            text,
+            prepared.final(node),
+            with_placeholders=prepared.with_placeholders(node),
+            version=str(prepared.plan.topology.talos_of(node)),
+            secrets=prepared.secret_values,
+        )
     except ConfigError:
         raise CliError(f"{node.name}: cannot parse its running machine config") from None
-    new = with_secret_paths(rendered, secret_paths(rendered, hidden))
-    return ComparableConfig(live, redact_live(live, new.redacted, prepared.secret_values)), new
 
 
 def diff_node(stack: str, node: str, old: ComparableConfig, new: ComparableConfig, cause: Cause) -> NodeDifference:

@@ -24,7 +24,13 @@ from talos_stacks.machineconfig.placeholder import (
 from talos_stacks.machineconfig.plan import plan_from_sources
 from talos_stacks.machineconfig.provenance.origins import Origins, trace_origins
 from talos_stacks.machineconfig.provenance.trace import Origin
-from talos_stacks.machineconfig.samples import SampledPaths, sampled_paths, with_placeholders, with_samples
+from talos_stacks.machineconfig.samples import (
+    SampledPaths,
+    placeholder_config,
+    sampled_paths,
+    with_placeholders,
+    with_samples,
+)
 from talos_stacks.machineconfig.sources import Sources
 from talos_stacks.machinery import Bundle, ConfigError, GenerateArgs, generate_configuration
 from talos_stacks.masking import add_secrets
@@ -124,12 +130,7 @@ class PreparedStack:
 
     def with_placeholders(self, node: Node) -> str | None:
         """Return ``without_secrets``, even if Talos could not decode a placeholder in it, or else None."""
-        patches = self.plan.patches[node.name]
-        generate = partial(self._generate, node, placeholders_like(self.bundle))
-        try:
-            return with_placeholders(generate(with_samples(patches)), sampled_paths(patches, generate))
-        except ConfigError:
-            return None
+        return placeholder_config(self.plan.topology, node, self.plan.patches[node.name], self.bundle)
 
     def _generate(self, node: Node, bundle: Bundle, patches: Sequence[Patch]) -> str:
         return generate_configuration(generate_args(self.plan.topology, node, patches, bundle))

@@ -1,12 +1,14 @@
 """Look up the file and line that set a config field of a node in a plan."""
 
+from collections.abc import Mapping
+
 from talos_stacks.findings import Path, format_path
 from talos_stacks.machineconfig.diff import Change
 from talos_stacks.machineconfig.generation import argument_sources, generate_args
 from talos_stacks.machineconfig.paths import ConfigPath
 from talos_stacks.machineconfig.placeholder import placeholder_bundle
 from talos_stacks.machineconfig.plan import Plan
-from talos_stacks.machineconfig.provenance.origins import Origins, trace_origins
+from talos_stacks.machineconfig.provenance.origins import Origins, origins_table, trace_origins
 from talos_stacks.machineconfig.provenance.trace import Origin
 from talos_stacks.machinery import ConfigError
 from talos_stacks.topology.stackfile.origins import ValueOrigins
@@ -39,6 +41,11 @@ class SourceLookup:
             return origins.origin(change.document, change.path)
         deletions = (entry for entry in origins.removed if entry[0] == change.document)
         return next((steps[-1].origin for _, path, steps in deletions if change.path[: len(path)] == path), None)
+
+    def table_of(self, name: str) -> dict[str, Mapping[str, list[str]]]:
+        """Return a node's ``origins_table``, which is empty if its config cannot be traced."""
+        origins = self._origins_of(name)
+        return origins_table(origins) if origins else {}
 
     def _origins_of(self, name: str) -> Origins | None:
         if name not in self._origins:

@@ -6,7 +6,7 @@ from functools import cached_property, lru_cache
 from typing import Any
 
 from talos_stacks.machineconfig.model import Patch
-from talos_stacks.machineconfig.paths import Path, leaves, locate_field, title_of, value_at
+from talos_stacks.machineconfig.paths import Path, format_config_path, leaves, locate_field, title_of, value_at
 from talos_stacks.machineconfig.provenance.trace import (
     MISSING,
     NO_HISTORY,
@@ -214,3 +214,20 @@ def _roots(text: str) -> Iterator[tuple[_Id, MappingNode]]:
         if isinstance(node, MappingNode) and not emptied:
             kind = top_level_value(node, "kind") or V1ALPHA1_KIND
             yield (kind, top_level_value(node, "name") if is_named(kind) else ""), node
+
+
+def origins_table(origins: Origins) -> dict[str, Mapping[str, list[str]]]:
+    """Return each path's origins, the effective one first. The table contains no values."""
+    return {
+        "set": {path: steps for section in origins.sections for path, steps in _section_table(section).items()},
+        "removed": {format_config_path(title, path): _newest_first(steps) for title, path, steps in origins.removed},
+    }
+
+
+@once_per_object
+def _section_table(section: SectionOrigins) -> Mapping[str, list[str]]:
+    return {format_config_path(section.title, path): _newest_first(steps) for path, _, steps in section.all()}
+
+
+def _newest_first(steps: ValueEvents) -> list[str]:
+    return [f"{step.origin}{' (deletes it)' if step.deleted else ''}" for step in reversed(steps)]

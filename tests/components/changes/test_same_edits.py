@@ -8,7 +8,7 @@ import yaml
 from talos_stacks.components.changes.analysis import ERRORS, WARNINGS, analyze
 from talos_stacks.components.changes.change import StackChange
 
-from talos_stacks.cli.configs.difference import format_change
+from talos_stacks.machineconfig.change_text import format_change
 from talos_stacks.machineconfig.contracts.parts import PARTS
 from talos_stacks.machineconfig.contracts.patch_rewrite import RewriteOptions, rewrite_patch
 from talos_stacks.machineconfig.diff import compare

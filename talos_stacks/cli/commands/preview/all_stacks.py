@@ -10,7 +10,6 @@ from talos_stacks.cli.commands.preview import markdown
 from talos_stacks.cli.commands.preview.changes import Preview, check_saved_plan, preview_stack
 from talos_stacks.cli.commands.preview.json_format import to_json
 from talos_stacks.cli.commands.preview.merged import TITLES, Json, SharedChange, merge_changes, merge_messages
-from talos_stacks.cli.commands.preview.text import format_nodes
 from talos_stacks.cli.deployed import backend
 from talos_stacks.cli.deployed.each_stack import PREVIEWS_AT_ONCE, Unreadable, read_each
 from talos_stacks.cli.errors import CliError
@@ -20,6 +19,7 @@ from talos_stacks.cli.output.terminal import colorize, print_json, print_result,
 from talos_stacks.cli.project.stack_order import StackOrder
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.findings import plural
+from talos_stacks.machineconfig.value_changes import format_nodes
 
 SUBJECT = "all stacks"
 """Identifies the pull request comment. No stack can have this name. `pipelines/run` uses it too."""

@@ -7,9 +7,7 @@ from typing import Self
 
 from talos_stacks.cli.commands.preview.pulumi_preview import PulumiPreview, Step, erasures_of, preview_update
 from talos_stacks.cli.commands.preview.rollout import plan_of, step_kinds
-from talos_stacks.cli.commands.render import origins_table
-from talos_stacks.cli.configs.compare import ComparableConfig, running_and_rendered
-from talos_stacks.cli.configs.difference import cause_finder, format_change
+from talos_stacks.cli.configs.compare import running_and_rendered
 from talos_stacks.cli.configs.rendered_configs import PreparedStack, prepare
 from talos_stacks.cli.deployed import running_configs
 from talos_stacks.cli.deployed.cluster_context import accepted_credentials, load_topology, run_async
@@ -23,9 +21,12 @@ from talos_stacks.health.reconfigure import reconfigure_hint
 from talos_stacks.lifecycle.manifests.spec import Manifests
 from talos_stacks.lifecycle.node.routes import routes_during_moves, use_routes
 from talos_stacks.lifecycle.rollout.steps import RolloutPlan, StepKind
-from talos_stacks.machineconfig.impact import IMAGES, Effect, Impact, effects, with_apply_mode
+from talos_stacks.machineconfig.comparable import ComparableConfig
+from talos_stacks.machineconfig.impact import IMAGES, Effect
 from talos_stacks.machineconfig.manual_edits import manual_edits
-from talos_stacks.machineconfig.renames import compare_for_display, find_renames
+from talos_stacks.machineconfig.provenance.causes import cause_finder
+from talos_stacks.machineconfig.provenance.origins import origins_table
+from talos_stacks.machineconfig.value_changes import ValueChange, merge_value_changes, node_effects, value_changes
 from talos_stacks.program_report import ProgramReport
 from talos_stacks.program_report.machines import MachineChange
 from talos_stacks.pulumi_cli.erasures import Erasure, descriptions_of
@@ -46,19 +47,6 @@ class VersionChange:
     old: str
     new: str
     machines: tuple[str, ...] = ()
-
-
-@dataclass(frozen=True)
-class ValueChange:
-    """A change of one machine config value, and the nodes that it affects. ``text`` is safe to show."""
-
-    path: str
-    text: str
-    impact: Impact
-    cause: str
-    machines: tuple[str, ...] = ()
-    setting: tuple[str | int, ...] = ()
-    """The identity of the value under every contract. ``path`` is only for display."""
 
 
 @dataclass(frozen=True)
@@ -311,7 +299,7 @@ def build_preview(
         if node.name in reapplied or not digest.is_partial
     }
     reapplied.update(name for name, changes in planned.items() if changes)
-    summary = replace(summary, changed=_merge_config_changes(planned), reapplied=frozenset(reapplied))
+    summary = replace(summary, changed=merge_value_changes(planned), reapplied=frozenset(reapplied))
     configs = {node.name: prepared.final(node) for node in topology.nodes if node.name in state.configurations}
     pending = PendingChanges(topology, state, lambda node: configs.get(node.name, ""))
     running = {}
@@ -369,7 +357,7 @@ def _with_manual_edits(
         for answer in silent
         if not (answer.in_maintenance and answer.node.name in summary.rejoining)
     )
-    return replace(summary, edited=_merge_config_changes(edited), unreachable=tuple(unreachable))
+    return replace(summary, edited=merge_value_changes(edited), unreachable=tuple(unreachable))
 
 
 def _edited_text(answer: running_configs.RunningConfig, state: DeployedState) -> str:
@@ -382,7 +370,8 @@ def _edited_text(answer: running_configs.RunningConfig, state: DeployedState) ->
 def _config_changes(prepared: PreparedStack, node: Node, text: str, *, upgrades: bool = False) -> list[ValueChange]:
     """Compare ``text`` with the machine config that the files produce for a node."""
     old, new = running_and_rendered(prepared, node, text)
-    return _rows(prepared, node, old, new, _predict(prepared, node, old, new, upgrades=upgrades))
+    predicted = node_effects(prepared.plan.topology, node, old.documents, new.documents, upgrades=upgrades)
+    return _rows(prepared, node, old, new, predicted)
 
 
 def _reverting_changes(prepared: PreparedStack, node: Node, applied_text: str, text: str) -> list[ValueChange]:
@@ -394,61 +383,23 @@ def _reverting_changes(prepared: PreparedStack, node: Node, applied_text: str, t
     edits = manual_edits(applied.documents, running.documents, desired.documents)
     predicted = [
         effect
-        for effect in _predict(prepared, node, running, applied)
+        for effect in node_effects(prepared.plan.topology, node, running.documents, applied.documents)
         if not effect.changes_only(*IMAGES) and any(effect.overlaps(edit.document, edit.path) for edit in edits)
     ]
     return _rows(prepared, node, running, applied, predicted)
 
 
-def _predict(
-    prepared: PreparedStack, node: Node, old: ComparableConfig, new: ComparableConfig, *, upgrades: bool = False
-) -> Sequence[Effect]:
-    minor, mode = prepared.plan.topology.talos_of(node).minor, prepared.plan.topology.rollout.apply_mode
-    return with_apply_mode(effects(old.documents, new.documents, minor, upgrades=upgrades), mode, minor)
-
-
 def _rows(
     prepared: PreparedStack, node: Node, old: ComparableConfig, new: ComparableConfig, predicted: Sequence[Effect]
 ) -> list[ValueChange]:
-    """Return the changed values of these effects. Each effect has at least one row."""
     cause = cause_finder(lambda: origins_table(prepared.origins(node)), None)
-    # With a new format, nearly every value moves, which would hide those that change.
-    changes = (
-        () if any(effect.location is None for effect in predicted) else compare_for_display(old.redacted, new.redacted)
-    )
-    rows, shown = [], set[Effect]()
-    old_titles = dict(zip(old.redacted, old.documents, strict=True))
-    renames = {title: old_titles[before] for title, before in find_renames(old.redacted, new.redacted).items()}
-    for change in changes:
-        side = old if change.kind == "removed" else new
-        title = dict(zip(side.redacted, side.documents, strict=True))[change.document]  # a name can be redacted
-        matching = [effect for effect in predicted if effect.overlaps(title, change.path)]
-        if change.document in renames:
-            matching += [effect for effect in predicted if effect.overlaps(renames[change.document], ())]
-        shown.update(matching)
-        for impact in dict.fromkeys(effect.impact for effect in matching):  # none for a value that only moves
-            rows.append(
-                ValueChange(
-                    str(change.location), format_change(change), impact, cause(change), setting=change.location.setting
-                )
-            )
-    others = (effect for effect in predicted if effect not in shown)
-    return [*rows, *(ValueChange(effect.subject, f"~ {effect.subject}", effect.impact, "") for effect in others)]
+    return value_changes(old, new, predicted, cause)
 
 
 def _changes_own_manifests(step: Step) -> bool:
     return step.kind in (_SECRETS, _BOOTSTRAP_MANIFESTS) or (
         step.kind == _MANIFESTS and not {"talos", "settings"}.issuperset(step.diff_reasons)
     )
-
-
-def _merge_config_changes(changes: Mapping[str, Sequence[ValueChange]]) -> tuple[ValueChange, ...]:
-    """Merge identical changes into one that lists all its nodes."""
-    rows: dict[ValueChange, list[str]] = {}
-    for name, node_changes in changes.items():
-        for change in node_changes:
-            rows.setdefault(change, []).append(name)
-    return tuple(replace(change, machines=tuple(names)) for change, names in rows.items())
 
 
 def _merge_version_changes(changes: Iterable[tuple[str, str, str]]) -> tuple[VersionChange, ...]:

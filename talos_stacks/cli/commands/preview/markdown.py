@@ -6,10 +6,11 @@ Text from stack files, patches, nodes and providers appears only as code, so it 
 import re
 from collections.abc import Iterable, Iterator, Sequence
 
-from talos_stacks.cli.commands.preview.changes import Preview, ValueChange
-from talos_stacks.cli.commands.preview.text import DETAIL, format_nodes, headline, sections
+from talos_stacks.cli.commands.preview.changes import Preview
+from talos_stacks.cli.commands.preview.text import DETAIL, headline, sections
 from talos_stacks.cli.output.erasures import ErasureLists
 from talos_stacks.findings import plural
+from talos_stacks.machineconfig.value_changes import ValueChange, format_nodes
 from talos_stacks.masking import mask
 from talos_stacks.pulumi_cli.erasure_text import erasure_title
 

@@ -3,7 +3,7 @@
 import re
 from collections.abc import Iterator, Sequence
 
-from talos_stacks.cli.commands.preview.changes import Preview, ValueChange, VersionChange
+from talos_stacks.cli.commands.preview.changes import Preview, VersionChange
 from talos_stacks.cli.commands.preview.merged import APPLIES_MANIFESTS
 from talos_stacks.cli.commands.preview.pulumi_preview import Step
 from talos_stacks.cli.output.batches import format_batches
@@ -16,6 +16,7 @@ from talos_stacks.lifecycle.rollout.dead_nodes import describe_choices
 from talos_stacks.lifecycle.rollout.order import Batch
 from talos_stacks.lifecycle.rollout.steps import RolloutPlan, StepKind
 from talos_stacks.machineconfig.impact import IMAGES, Impact
+from talos_stacks.machineconfig.value_changes import ValueChange, format_nodes, format_value_change
 from talos_stacks.program_report.machine_text import describe_change
 
 DETAIL = "  "
@@ -49,7 +50,7 @@ def change_lines(preview: Preview) -> Iterator[str]:
     for number, (title, rows) in enumerate(sections(preview), 1):
         yield colorize(f"{number}. {title}", "bold")
         for row in rows:
-            yield printable(f"   {_format_config_change(row) if isinstance(row, ValueChange) else row}")
+            yield printable(f"   {format_value_change(row) if isinstance(row, ValueChange) else row}")
     for warning in preview.warnings:
         yield f"{colorize('warning:', 'yellow')} {printable(warning)}"
     for note in preview.notes:
@@ -145,11 +146,6 @@ def sections(preview: Preview) -> Iterator[tuple[str, Sequence[str | ValueChange
     yield from ((title, rows) for title, rows in candidates if rows)
 
 
-def format_nodes(names: Sequence[str]) -> str:
-    """Return the names of a few nodes, and the number of the others."""
-    return join_names(names, limit=4, conjunction="")
-
-
 def _resource_rows(preview: Preview) -> Iterator[str]:
     """Yield each step. A VM's values follow the last step of its node."""
     machines = preview.machines
@@ -212,11 +208,6 @@ def _erased_rows(names: Sequence[str]) -> Sequence[str]:
 
 def _format_version(change: VersionChange) -> str:
     return f"{change.old} -> {change.new}{f': {format_nodes(change.machines)}' if change.machines else ''}"
-
-
-def _format_config_change(change: ValueChange) -> str:
-    cause = f"  {change.cause}" if change.cause else ""
-    return f"{change.text}  ({change.impact.value}; {format_nodes(change.machines)}){cause}"
 
 
 def _format_reasons(properties: Sequence[str]) -> str:

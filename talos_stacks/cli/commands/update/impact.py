@@ -4,13 +4,14 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from talos_stacks.cli.configs.compare import ComparableConfig, diff_node, rendered_side
+from talos_stacks.cli.configs.compare import diff_node, rendered_side
 from talos_stacks.cli.configs.difference import NodeDifference
 from talos_stacks.cli.configs.rendered_configs import PreparedStack
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.stackfile import StackFile, read
 from talos_stacks.findings import Finding, FindingsError, join_names
 from talos_stacks.machineconfig import Plan, PlanError
+from talos_stacks.machineconfig.comparable import ComparableConfig
 from talos_stacks.machineconfig.layers import MANIFESTS
 from talos_stacks.machineconfig.model import project_path
 from talos_stacks.machineconfig.placeholder import placeholder_bundle

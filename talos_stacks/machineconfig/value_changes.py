@@ -1,0 +1,82 @@
+"""List the values that change in the nodes' configs, for `talos-stacks preview` and for `pulumi preview`."""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, replace
+
+from talos_stacks.findings import join_names
+from talos_stacks.machineconfig.change_text import format_change
+from talos_stacks.machineconfig.comparable import ComparableConfig
+from talos_stacks.machineconfig.impact import Effect, Impact, effects, with_apply_mode
+from talos_stacks.machineconfig.paths import Documents
+from talos_stacks.machineconfig.provenance.causes import Cause
+from talos_stacks.machineconfig.renames import compare_for_display, find_renames
+from talos_stacks.topology import Node, Topology
+
+
+@dataclass(frozen=True)
+class ValueChange:
+    """A change of one machine config value, and the nodes that it affects. ``text`` is safe to show."""
+
+    path: str
+    text: str
+    impact: Impact
+    cause: str
+    machines: tuple[str, ...] = ()
+    setting: tuple[str | int, ...] = ()
+    """The identity of the value under every contract. ``path`` is only for display."""
+
+
+def node_effects(
+    topology: Topology, node: Node, old: Documents, new: Documents, *, upgrades: bool = False
+) -> Sequence[Effect]:
+    """Return the effects of a new config on a node, with the stack's apply mode."""
+    minor = topology.talos_of(node).minor
+    return with_apply_mode(effects(old, new, minor, upgrades=upgrades), topology.rollout.apply_mode, minor)
+
+
+def value_changes(
+    old: ComparableConfig, new: ComparableConfig, predicted: Sequence[Effect], cause: Cause
+) -> list[ValueChange]:
+    """Return the changed values of these effects. Each effect has at least one row."""
+    # With a new format, nearly every value moves, which would hide those that change.
+    changes = (
+        () if any(effect.location is None for effect in predicted) else compare_for_display(old.redacted, new.redacted)
+    )
+    rows, shown = [], set[Effect]()
+    old_titles = dict(zip(old.redacted, old.documents, strict=True))
+    renames = {title: old_titles[before] for title, before in find_renames(old.redacted, new.redacted).items()}
+    for change in changes:
+        side = old if change.kind == "removed" else new
+        title = dict(zip(side.redacted, side.documents, strict=True))[change.document]  # a name can be redacted
+        matching = [effect for effect in predicted if effect.overlaps(title, change.path)]
+        if change.document in renames:
+            matching += [effect for effect in predicted if effect.overlaps(renames[change.document], ())]
+        shown.update(matching)
+        for impact in dict.fromkeys(effect.impact for effect in matching):  # none for a value that only moves
+            rows.append(
+                ValueChange(
+                    str(change.location), format_change(change), impact, cause(change), setting=change.location.setting
+                )
+            )
+    others = (effect for effect in predicted if effect not in shown)
+    return [*rows, *(ValueChange(effect.subject, f"~ {effect.subject}", effect.impact, "") for effect in others)]
+
+
+def merge_value_changes(changes: Mapping[str, Sequence[ValueChange]]) -> tuple[ValueChange, ...]:
+    """Merge identical changes into one that lists all its nodes."""
+    rows: dict[ValueChange, list[str]] = {}
+    for name, node_changes in changes.items():
+        for change in node_changes:
+            rows.setdefault(change, []).append(name)
+    return tuple(replace(change, machines=tuple(names)) for change, names in rows.items())
+
+
+def format_value_change(change: ValueChange, remark: str = "") -> str:
+    """Format a change with its effect, its nodes and its cause. ``remark`` follows the nodes."""
+    cause = f"  {change.cause}" if change.cause else ""
+    return f"{change.text}  ({change.impact.value}; {format_nodes(change.machines)}{remark}){cause}"
+
+
+def format_nodes(names: Sequence[str]) -> str:
+    """Return the names of a few nodes, and the number of the others."""
+    return join_names(names, limit=4, conjunction="")
