@@ -1,8 +1,10 @@
 """Check the Pulumi CLI version, and wrap or patch internals of the pinned Pulumi SDK."""
 
 import asyncio
+import atexit
 import os
 import sys
+import warnings
 from collections.abc import Awaitable, Callable, Mapping
 from types import TracebackType
 from typing import Any, TypeVar
@@ -68,12 +70,19 @@ def at_end_of_run(cleanup: Callable[[], Awaitable[None]]) -> None:
     vars(stack)["_shutdown_callbacks"] = _end_run
 
 
-async def _end_run() -> None:
+async def _end_run(running_loop: Callable[[], object] = asyncio._get_running_loop) -> None:
+    """Run the cleanups, unless Python is only discarding an interrupted program, whose event loop has stopped.
+
+    That can happen after Python has cleared this module's names, which is why ``running_loop`` is an argument.
+    """
+    if not running_loop():
+        return
     try:
         await settings._shutdown_callbacks()  # type: ignore[no-untyped-call]
     finally:
-        for cleanup in _CLEANUPS.pop(asyncio.get_running_loop(), ()):
-            await cleanup()
+        if running_loop():
+            for cleanup in _CLEANUPS.pop(asyncio.get_running_loop(), ()):
+                await cleanup()
 
 
 def after_last_step(action: Callable[[], Awaitable[None]]) -> None:
@@ -98,10 +107,12 @@ def parallel_steps() -> int:
 def hide_interrupt_traceback() -> None:
     """Exit without a traceback after Ctrl-C, which the language host forwards as SIGINT and does not catch.
 
-    After a failed update, that signal can also arrive while Python waits for its threads at exit.
+    After a failed update, that signal can also arrive while Python waits for its threads at exit. Python then
+    discards the unfinished coroutines, whose ``finally`` blocks fail without their event loop. That is hidden too.
     """
     previous, previous_unraisable = sys.excepthook, sys.unraisablehook
     interrupt = KeyboardInterrupt  # a hook can run after Python has cleared its built-in names
+    is_finalizing = sys.is_finalizing
 
     def report(kind: type[BaseException], error: BaseException, traceback: TracebackType | None) -> None:
         try:
@@ -111,10 +122,11 @@ def hide_interrupt_traceback() -> None:
             return
 
     def report_unraisable(arguments: "sys.UnraisableHookArgs") -> None:
-        if arguments.exc_type is not interrupt:
+        if arguments.exc_type is not interrupt and not is_finalizing():
             previous_unraisable(arguments)
 
     sys.excepthook, sys.unraisablehook = report, report_unraisable
+    atexit.register(warnings.filterwarnings, "ignore", "coroutine .* was never awaited")
 
 
 def disable_debug_data() -> None:

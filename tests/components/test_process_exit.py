@@ -1,6 +1,8 @@
 import subprocess
 import sys
 
+import pytest
+
 PROGRAM = """
 import sys
 import talos_stacks
@@ -54,3 +56,44 @@ raise ValueError
 def test_interrupt_during_an_error_report_prints_no_second_error():
     result = subprocess.run([sys.executable, "-c", INTERRUPTED_REPORT], capture_output=True, text=True, check=False)
     assert (result.returncode, result.stderr) == (1, "")
+
+
+ABANDONED = """
+import asyncio, sys
+import talos_stacks
+from pulumi.runtime import stack
+from talos_stacks.components.runtime.sdk_patches import at_end_of_run
+
+async def clean_up():
+    await asyncio.Event().wait()
+
+async def program():
+    at_end_of_run(clean_up)
+    try:
+        await asyncio.sleep(0)
+    finally:
+        await stack._shutdown_callbacks()
+
+async def gate():
+    try:
+        await asyncio.sleep(0)
+    finally:
+        await clean_up()
+
+async def start(coroutine):
+    coroutine.send(None)
+    return coroutine
+"""
+
+
+@pytest.mark.parametrize(
+    "ending",
+    [
+        "sys.kept = list(sys.modules.values()); stack.left = asyncio.run(start(program()))",
+        "asyncio.run(start(program())).close()",
+        "talos_stacks.tune_process(); stack.left = asyncio.run(start(gate())), clean_up()",
+    ],
+)
+def test_coroutines_that_an_interrupt_has_abandoned_end_silently(ending):
+    result = subprocess.run([sys.executable, "-c", ABANDONED + ending], capture_output=True, text=True, check=False)
+    assert (result.returncode, result.stderr) == (0, "")
