@@ -36,19 +36,21 @@ class ClusterUrns:
 
     def in_bring_up(self, name: str, *types: str) -> list[str]:
         """Return the children of ``BringUp`` that have this name and one of these types."""
-        return [self._child(name, tokens.BRING_UP, token) for token in types]
+        return [child_urn(self.cluster, name, tokens.BRING_UP, token) for token in types]
 
     def of_node(self, name: str) -> list[str]:
         """Return the resources of a node and of its machine."""
         urns = self.in_bring_up(name, *_NODE_TYPES)
         if provider := PLATFORMS[self.platform_kind].provider:
             parents = [f"talos-stacks:{self.platform_kind}:{kind}" for kind in ("Platform", "Node")]
-            urns.append(self._child(name, *parents, provider.machine_type))
+            urns.append(child_urn(self.cluster, name, *parents, provider.machine_type))
         return urns + [item.urn for item in self.state if item.is_part_of_node(name)]
 
-    def _child(self, name: str, *types: str) -> str:
-        prefix = "::".join(self.cluster.split("::")[:3])
-        return f"{'$'.join([prefix, *types])}::{name}"
+
+def child_urn(ancestor: str, name: str, *types: str) -> str:
+    """Return the URN of a resource. ``types`` has those of its parents below the ancestor, and then its own."""
+    prefix = "::".join(ancestor.split("::")[:3])
+    return f"{'$'.join([prefix, *types])}::{name}"
 
 
 def pending_operations(change: StackChange, urns: ClusterUrns, replaced: Collection[str]) -> list[Operation]:
@@ -99,7 +101,7 @@ def _upgrades(change: StackChange, urns: ClusterUrns) -> Iterator[Operation]:
             yield Operation(f"the Talos upgrade of {node.name}", own)
         elif node.name in releases and is_replacement_requested(releases[node.name], targets):
             yield Operation(f"the replacement of the Release of {node.name}", own)
-        if change.pending.kubernetes_changes(node):
+        if any(image.changes_tag for image in change.pending.kubernetes_changes(node)):
             kubernetes += urns.in_bring_up(node.name, tokens.CONFIGURATION_APPLY)
     if kubernetes:
         yield Operation("the Kubernetes upgrade", [*urns.in_bring_up("kubernetes", tokens.KUBERNETES), *kubernetes])

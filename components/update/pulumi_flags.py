@@ -6,16 +6,19 @@ from collections.abc import Collection
 import pulumi
 
 from talos_stacks.pulumi_cli.invocation import option_values
-from talos_stacks.pulumi_cli.replace_targets import is_replacement_requested, replace_targets
+from talos_stacks.pulumi_cli.replace_targets import is_replacement_requested, is_targeted, replace_targets
 from talos_stacks.pulumi_cli.selection import Selection, current_selection
 from talos_stacks.pulumi_state import StateIndex, tokens
 
 from ..changes.change import StackChange
-from ..changes.operations import ClusterUrns, Operation, pending_operations
+from ..changes.operations import ClusterUrns, Operation, child_urn, pending_operations
+from ..inputs.plan import validation_error
 from ..runtime.messages import name_list
 from ..runtime.registry import current_program
+from ..runtime.sdk_patches import run_blocking
 
 _MANUAL = "docs/reference/rollouts.md#partial-updates"
+_OMIT = "leave it out of --replace and --target-replace"
 _LOCKOUT = "the nodes would reject the new secrets; to rotate them, raise a counter in `secrets.rotations`"
 _IRREPLACEABLE = {
     tokens.SECRETS: _LOCKOUT,
@@ -56,8 +59,24 @@ def check_irreplaceable(state: StateIndex) -> list[str]:
     errors = []
     for item in state:
         if item.type in _IRREPLACEABLE and is_replacement_requested(item, targets):
-            fix = "leave it out of --replace and --target-replace"
+            fix = _OMIT
             if item.is_tainted:
                 fix = f"run `talos-stacks pulumi state untaint {shlex.quote(item.urn)}`"
             errors.append(f"{item.kind} {item.name}: cannot be replaced, so {fix}: {_IRREPLACEABLE[item.type]}")
     return errors
+
+
+def reject_replaced_components(name: str, opts: pulumi.ResourceOptions | None) -> None:
+    """Raise ``pulumi.RunError`` if ``--replace`` names one of the components that read the state.
+
+    This cannot wait for the state: Pulumi replaces a component, and drops its outputs, as soon as it is registered.
+    """
+    targets = replace_targets()
+    if not targets:
+        return
+    cluster = str(run_blocking(pulumi.create_urn(name, tokens.CLUSTER, opts.parent if opts else None).future()))
+    components = {f"Cluster {name}": cluster, "BringUp bring-up": child_urn(cluster, "bring-up", tokens.BRING_UP)}
+    reason = "its outputs describe the running cluster; to replace a machine, run `talos-stacks replace NODE`"
+    for component, urn in components.items():
+        if is_targeted(urn, targets):
+            raise validation_error([f"{component}: cannot be replaced, so {_OMIT}: {reason}"])

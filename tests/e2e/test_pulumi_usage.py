@@ -79,8 +79,23 @@ def test_ctrl_c_ends_a_bootstrap(machines):
 
 def test_target_changes_one_node_after_the_first_update(lab):
     since = change_configs(lab, "all")
+    preview = lab.pulumi("preview", "--non-interactive", "-x", f"**::{CONTROL_PLANE}")
+    assert f"labels.all: v{since}  (takes effect immediately; {WORKER})  patches/all/90-change.yaml" in preview
     lab.up("--target", WORKER_APPLY)
     assert lab.machines_with("configuration", since) == [WORKER]
+
+
+def test_rejected_replacement_changes_no_node_and_no_resource_of_the_cluster(lab):
+    def cluster_outputs():
+        resources = (item for item in lab.state(show_secrets=True) if ":Cluster" in item["urn"])
+        return sorted((item["urn"], str(item.get("outputs"))) for item in resources)
+
+    before = cluster_outputs()
+    membership = f"**:Membership::{WORKER}"
+    assert f"--replace '{membership}'" in lab.up("--target-replace", membership, fails=True)
+    assert "cannot be replaced" in lab.up("--replace", "**:Secrets::*", "--ignore-protect", fails=True)
+    assert "cannot be replaced" in lab.up("--replace", "**:Cluster**", fails=True)
+    assert cluster_outputs() == before and not lab.journal("erased")
 
 
 def test_sigterm_ends_an_apply_of_plain_pulumi(lab):

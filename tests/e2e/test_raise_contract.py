@@ -1,5 +1,6 @@
 """A running cluster moves from contract v1.11 to v1.14."""
 
+import re
 from pathlib import Path
 
 import pytest
@@ -51,7 +52,7 @@ def test_raise_to_v1_12_announces_its_reboots_on_talos_1_13(tmp_path: Path) -> N
     with small_cluster(tmp_path, "v1.13.9").deployed() as cluster:
         before, since = identities(cluster), len(cluster.journal())
         cluster.cli("raise-contract", "--yes")
-        assert "machine.features.rbac: needs a reboot" in cluster.pulumi("preview", "--non-interactive")
+        assert re.search(r"machine\.features\.rbac.*\(needs a reboot", cluster.pulumi("preview", "--non-interactive"))
         cluster.up()
         assert sorted(cluster.machines_with("reboot", since)) == ["lab-controlplane-01", "lab-worker-01"]
         assert (identities(cluster), cluster.steps()) == (before, {})

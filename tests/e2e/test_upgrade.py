@@ -85,8 +85,8 @@ def test_only_nodes_with_a_boot_time_setting_are_rebooted(cluster: Rehearsal) ->
     cluster.patch("controlplane/90-etcd.yaml", "cluster: {etcd: {extraArgs: {election-timeout: '1250'}}}\n")
     cluster.patch("all/90-sysctls.yaml", "machine: {sysctls: {vm.max_map_count: '262144'}}\n")
     output = cluster.pulumi("preview", "--non-interactive")
-    assert f"cluster.etcd.extraArgs: needs a reboot ({', '.join(CONTROL_PLANES[:2])} and {CONTROL_PLANES[2]})" in output
-    assert 'machine.sysctls["vm.max_map_count"]: takes effect immediately (lab-controlplane-01, ' in output
+    assert f'"1250"  (needs a reboot; {", ".join(CONTROL_PLANES)})' in output
+    assert 'machine.sysctls["vm.max_map_count"]: "262144"  (takes effect immediately; lab-controlplane-01, ' in output
     since = len(cluster.journal())
     cluster.up()
     assert sorted(reboot_order(cluster, since)) == CONTROL_PLANES

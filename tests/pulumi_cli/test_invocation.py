@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from talos_stacks.pulumi_cli.flags import flag_names, selects_resources
-from talos_stacks.pulumi_cli.invocation import Invocation, invocations, is_partial_update
+from talos_stacks.pulumi_cli.invocation import Invocation, invocations, is_partial_update, is_refreshing
 from talos_stacks.pulumi_cli.stack import PulumiStack
 
 
@@ -67,3 +67,21 @@ def test_inline_program_ignores_the_commands_of_other_stacks(tmp_path):
 def test_variable_makes_an_update_partial(monkeypatch):
     monkeypatch.setenv("PULUMI_OPTION_EXCLUDE", "urn")
     assert is_partial_update("lab")
+
+
+def test_inline_program_reads_the_variables_of_its_command():
+    command = ["pulumi", "-c", "echo; read line", "up", "--client=x", "--stack", "prod"]
+    streams = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
+    with subprocess.Popen(command, executable="sh", env={"PULUMI_OPTION_TARGET": "urn"}, **streams) as run:
+        run.stdout.readline()
+        assert is_partial_update("prod") and not is_partial_update("lab")
+
+
+@pytest.mark.parametrize(
+    ("options", "variable", "expected"),
+    [("-yr", "", True), ("", "true", True), ("--refresh=false", "true", False), ("-m -r", "", False)],
+)
+def test_refresh_is_recognized_in_every_form(monkeypatch, options, variable, expected):
+    command = Invocation(options.split(), None, environment={"PULUMI_OPTION_REFRESH": variable})
+    monkeypatch.setattr("talos_stacks.pulumi_cli.invocation.invocations", lambda _: [command])
+    assert is_refreshing("lab") is expected
