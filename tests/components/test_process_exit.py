@@ -64,15 +64,18 @@ import talos_stacks
 from pulumi.runtime import stack
 from talos_stacks.components.runtime.sdk_patches import at_end_of_run
 
+sys.kept = list(sys.modules.values())  # Python clears the names of the modules that are still in use at exit.
+
 async def clean_up():
     await asyncio.Event().wait()
 
 async def program():
     at_end_of_run(clean_up)
+    end_run = stack._shutdown_callbacks
     try:
         await asyncio.sleep(0)
     finally:
-        await stack._shutdown_callbacks()
+        await end_run()
 
 async def gate():
     try:
@@ -89,9 +92,9 @@ async def start(coroutine):
 @pytest.mark.parametrize(
     "ending",
     [
-        "sys.kept = list(sys.modules.values()); stack.left = asyncio.run(start(program()))",
+        "asyncio.left = asyncio.run(start(program()))",
         "asyncio.run(start(program())).close()",
-        "talos_stacks.tune_process(); stack.left = asyncio.run(start(gate())), clean_up()",
+        "talos_stacks.tune_process(); asyncio.left = asyncio.run(start(gate())), clean_up()",
     ],
 )
 def test_coroutines_that_an_interrupt_has_abandoned_end_silently(ending):
