@@ -8,8 +8,9 @@ import subprocess
 
 from tests.checkout import ROOT
 from tests.compatibility.pins import FOLDER
+from tests.compatibility.releases import RELEASES
 
-RELEASED_COMMIT = "98380af5"
+RELEASED_COMMIT = RELEASES[-1]
 FILE = FOLDER / "python_modules.txt"
 
 

@@ -10,7 +10,17 @@ from itertools import product
 import pytest
 import yaml
 
-from tests.compatibility.releases import FORMAT_1, FORMAT_2, FORMAT_3, FORMAT_4, FORMAT_5, FORMAT_6, RELEASES, unpack
+from tests.compatibility.releases import (
+    FORMAT_1,
+    FORMAT_2,
+    FORMAT_3,
+    FORMAT_4,
+    FORMAT_5,
+    FORMAT_6,
+    FORMAT_7,
+    RELEASES,
+    unpack,
+)
 from tests.e2e.support.rehearsal import Rehearsal, first_json, kind_and_name
 from tests.waiting import eventually
 
@@ -124,6 +134,9 @@ def test_format_3_previews_without_changes(stack, open_stack):
         (FORMAT_4, "homelab"),
         exhaustive(FORMAT_5, "homelab"),
         (FORMAT_6, "hosts"),
+        (FORMAT_7, "hosts"),
+        (FORMAT_7, "staging"),
+        exhaustive(FORMAT_7, "openstack"),
         *(exhaustive(*case) for case in product((FORMAT_4, FORMAT_5, FORMAT_6), ("openstack", "staging"))),
     ],
 )
@@ -132,7 +145,7 @@ def test_later_formats_preview_without_changes(release, stack, open_stack):
     assert changed_resources(lab) == []
 
 
-@pytest.mark.parametrize("release", [exhaustive(FORMAT_4), FORMAT_5, FORMAT_6])
+@pytest.mark.parametrize("release", [exhaustive(FORMAT_4), FORMAT_5, FORMAT_6, exhaustive(FORMAT_7)])
 def test_health_checks_bmcs_and_a_raised_contract_preview_without_changes(release, open_stack):
     lab, _ = open_stack(release, "racks")
     assert preview(lab) == []

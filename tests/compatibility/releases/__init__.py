@@ -8,7 +8,9 @@ The stack ``racks`` of format 4 (0.2.0) has zones, health checks, a soak and BMC
 In format 5 (0.3.0), one of its workers is held. In format 6 (0.7.0), it was raised to v1.14 and keeps
 ``machine.kubelet``, and the example stacks have contract v1.14 from the start.
 The stack ``hosts`` of format 6 has migrated a Proxmox VE VM, changed its disks, and given up a VM on a lost host.
-``new/`` is what `talos-stacks new` of that release wrote, without docs/ and with a made-up path in requirements.txt.
+In format 7 (0.8.0), it has a migrated VM, exact addresses and a manifest for the bootstrap only, and ``racks`` was
+created from the stack file of format 6.
+``new/`` is what `talos-stacks new` of a release wrote, without docs/ and with a made-up path in requirements.txt.
 """
 
 from pathlib import Path
@@ -16,7 +18,8 @@ from zipfile import ZipFile
 
 FORMAT_1, FORMAT_2, FORMAT_3, FORMAT_4 = "98bf0404", "f5a527b9", "9687d95b", "4189304e"
 FORMAT_5, FORMAT_6 = "b8135f51", "fd3543ec"
-RELEASES = (FORMAT_1, FORMAT_2, "72832c61", FORMAT_3, FORMAT_4, FORMAT_5, FORMAT_6)
+FORMAT_7 = "98380af5"
+RELEASES = (FORMAT_1, FORMAT_2, "72832c61", FORMAT_3, FORMAT_4, FORMAT_5, FORMAT_6, FORMAT_7)
 """The third is the last release that gave new nodes components without children. It has only the stack ``lab``."""
 
 
