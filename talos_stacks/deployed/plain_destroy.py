@@ -20,9 +20,8 @@ from talos_stacks.lifecycle.node.routes import use_routes
 from talos_stacks.machine_identity import Roster
 from talos_stacks.pulumi_cli import port_forwards
 from talos_stacks.pulumi_cli.engine import Engine
-from talos_stacks.pulumi_cli.flags import variable_of
 from talos_stacks.pulumi_cli.gateway import PortForwardError
-from talos_stacks.pulumi_cli.invocation import invocations, is_partial_update
+from talos_stacks.pulumi_cli.invocation import is_enabled, is_partial_update
 from talos_stacks.pulumi_cli.port_keeper import PortKeeper
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack, parse_json
 from talos_stacks.pulumi_state import StateIndex, StateResource, tokens
@@ -91,8 +90,8 @@ def check_destroy(name: str, provider_id: str) -> CheckedDestroy:
             "nothing was destroyed: --target or --exclude would leave a part of the cluster; to remove a node, set"
             " `retire: true` for it and run `talos-stacks up`, and to destroy the whole cluster, omit the option"
         )
-    ignores_protection = _is_on("--ignore-protect")
-    skips_protected = _is_on("--exclude-protected")
+    ignores_protection = is_enabled("--ignore-protect")
+    skips_protected = is_enabled("--exclude-protected")
     try:
         engine = Engine.of_stack(name)
         for option in os.environ.keys() - engine.environment.keys():
@@ -106,13 +105,6 @@ def check_destroy(name: str, provider_id: str) -> CheckedDestroy:
         raise OperationError(f"nothing was destroyed: {error}") from None
     except PulumiError as error:
         raise OperationError(str(error)) from None
-
-
-def _is_on(flag: str) -> bool:
-    """Read a boolean flag as Pulumi does. It ignores a variable with any other value, such as ``yes``."""
-    if values := [value for command in invocations() for value in command.values(flag)]:
-        return values[-1].lower() in ("", "true", "t", "1")
-    return os.environ.get(variable_of(flag), "").lower() in ("true", "1")
 
 
 def _read_state(stack: PulumiStack, provider_id: str) -> StateIndex:

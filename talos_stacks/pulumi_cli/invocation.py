@@ -24,7 +24,6 @@ _OPERATIONS = {
     "watch": "watch",
 }
 """The commands that can run a program, by name and alias."""
-_FALSE = ("false", "f", "0")
 
 
 @dataclass(frozen=True)
@@ -74,7 +73,10 @@ def option_values(*flags: str, stack: str | None = None) -> list[str]:
 def is_enabled(*flags: str, stack: str | None = None) -> bool:
     """Return whether a switch is on. Its last value counts, and the command line overrides the variable."""
     values = option_values(*flags, stack=stack)
-    return bool(values) and values[-1].lower() not in _FALSE
+    is_flag = any(list(command.values(*flags)) for command in invocations(stack))
+    # Pulumi ignores a variable with any other value, such as "yes".
+    true_values = ("", "true", "t", "1") if is_flag else ("true", "1")
+    return bool(values) and values[-1].lower() in true_values
 
 
 def is_partial_update(stack: str) -> bool:
