@@ -8,6 +8,7 @@ import pulumi
 
 from talos_stacks.clients.talos.kubernetes import server_and_ca
 from talos_stacks.pulumi_state import StateIndex, tokens, urn_name
+from talos_stacks.pulumi_state.resource_outputs import decode_resources
 
 from .unknown import NewCredentials
 
@@ -20,7 +21,7 @@ def warn_of_replacements(state: StateIndex, kubeconfig: pulumi.Output[str], cred
     """Compare the kubeconfig with the one in the state of ``Cluster``, and name each provider that is replaced."""
     cluster = state.only(tokens.CLUSTER)
     if cluster and (old := cluster.output("kubeconfig")):
-        kubeconfig.apply(lambda new: _compare(old, new, credentials))
+        _: pulumi.Output[None] = kubeconfig.apply(lambda new: _compare(old, new, credentials))
 
 
 async def _compare(old: str, new: str, credentials: NewCredentials) -> None:
@@ -60,10 +61,9 @@ async def _unidentified_providers(ca: str, server: str = "") -> list[str]:
         pulumi.log.warn(f"could not check whether each Kubernetes provider has a `cluster_identifier`: {error}")
         return []
     names = []
-    for urn, resource in result["outputs"].items():
-        config = resource["outputs"]
-        if resource["type"] == _PROVIDER and not config.get("clusterIdentifier"):
-            used_server, used_ca = server_and_ca(str(config.get("kubeconfig")))
+    for resource in decode_resources(result):
+        if resource.type == _PROVIDER and not resource.output("clusterIdentifier"):
+            used_server, used_ca = server_and_ca(str(resource.output("kubeconfig")))
             if used_ca == ca and server in ("", used_server):
-                names.append(urn_name(urn))
+                names.append(urn_name(resource.urn))
     return sorted(names)

@@ -11,7 +11,7 @@ from pulumi.runtime import mocks, rpc, settings
 from pulumi.runtime.proto import resource_pb2
 from pulumi.runtime.stack import run_in_stack
 
-from talos_stacks.clients.openstack import CloudError, Session
+from talos_stacks.clients.openstack import CloudError
 from talos_stacks.clients.scaleway import client as scaleway
 from talos_stacks.lifecycle.node import local_routes
 from talos_stacks.pulumi_state import tokens, urn_type
@@ -70,7 +70,10 @@ def _without_clouds() -> Iterator[None]:
     """Fail the requests that bypass the providers. The checks of a new cluster then only warn."""
     with (
         patch.object(scaleway, "API", "nowhere:"),
-        patch.object(Session, "log_in", AsyncMock(side_effect=CloudError("OpenStack is not mocked"))),
+        patch(
+            "talos_stacks.clients.openstack.Session.log_in",
+            AsyncMock(side_effect=CloudError("OpenStack is not mocked")),
+        ),
         patch.object(local_routes, "source_address", lambda node: node),
     ):
         yield

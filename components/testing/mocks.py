@@ -16,7 +16,7 @@ from talos_stacks.machinery.sections import parse_shared
 from talos_stacks.pulumi_state import tokens
 
 _CONSTANT_OUTPUTS: Mapping[str, Mapping[str, Any]] = {
-    "pulumi:pulumi:StackReference": {"outputs": {}, "secretOutputNames": []},
+    tokens.STACK_REFERENCE: {"outputs": {}, "secretOutputNames": []},
     "scaleway:instance/image:Image": {"state": "available"},
     "scaleway:registry/namespace:Namespace": {"endpoint": "registry.example.net/mocked"},
     tokens.PASSWORD: {"value": "mocked-password"},

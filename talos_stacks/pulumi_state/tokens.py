@@ -1,6 +1,7 @@
 """The type tokens that this project registers or looks for. They are part of URNs, so none may change."""
 
 STACK = "pulumi:pulumi:Stack"
+STACK_REFERENCE = "pulumi:pulumi:StackReference"
 PROVIDER_PREFIX = "pulumi:providers:"
 NODE_PACKAGES = frozenset({"pulumi", "talos", "talos-lifecycle", "talos-stacks"})
 """The packages whose resources are reported by their effect on nodes, rather than as platform resources."""
