@@ -20,6 +20,7 @@ from ..runtime.sdk_patches import run_blocking
 _MANUAL = "docs/reference/rollouts.md#partial-updates"
 _OMIT = "leave it out of --replace and --target-replace"
 _LOCKOUT = "the nodes would reject the new secrets; to rotate them, raise a counter in `secrets.rotations`"
+_LOST_PROVIDER = "Pulumi would no longer find the old provider, which it needs to replace a node"
 _IRREPLACEABLE = {
     tokens.SECRETS: _LOCKOUT,
     tokens.ROTATED_SECRETS: _LOCKOUT,
@@ -58,11 +59,12 @@ def check_irreplaceable(state: StateIndex) -> list[str]:
     targets = replace_targets()
     errors = []
     for item in state:
-        if item.type in _IRREPLACEABLE and is_replacement_requested(item, targets):
+        reason = _LOST_PROVIDER if item.type.startswith(tokens.PROVIDER_PREFIX) else _IRREPLACEABLE.get(item.type)
+        if reason and is_replacement_requested(item, targets):
             fix = _OMIT
             if item.is_tainted:
                 fix = f"run `talos-stacks pulumi state untaint {shlex.quote(item.urn)}`"
-            errors.append(f"{item.kind} {item.name}: cannot be replaced, so {fix}: {_IRREPLACEABLE[item.type]}")
+            errors.append(f"{item.kind} {item.name}: cannot be replaced, so {fix}: {reason}")
     return errors
 
 

@@ -132,7 +132,9 @@ def test_only_a_preview_may_exclude_the_vms_of_an_offline_host(check, monkeypatc
     assert bool(check(REMOVAL, f"--refresh --exclude **:VmLegacy::{NODE}")) is not is_preview
 
 
-@pytest.mark.parametrize("token", [tokens.SECRETS, tokens.ROTATED_SECRETS, tokens.TALOS_ACCESS, tokens.IMAGE_FILE])
+@pytest.mark.parametrize(
+    "token", [tokens.SECRETS, tokens.ROTATED_SECRETS, tokens.TALOS_ACCESS, tokens.IMAGE_FILE, "pulumi:providers:talos"]
+)
 def test_harmful_replacement_is_rejected(monkeypatch, token):
     resource = {"urn": f"{PARENT}${token}::one", "type": token}
     assert check_irreplaceable(StateIndex([resource])) == []
