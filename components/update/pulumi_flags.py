@@ -64,7 +64,7 @@ def check_irreplaceable(state: StateIndex) -> list[str]:
             fix = _OMIT
             if item.is_tainted:
                 fix = f"run `talos-stacks pulumi state untaint {shlex.quote(item.urn)}`"
-            errors.append(f"{item.kind} {item.name}: cannot be replaced, so {fix}: {reason}")
+            errors.append(f"{item.type} {item.name}: cannot be replaced, so {fix}: {reason}")
     return errors
 
 

@@ -1,5 +1,6 @@
 """A partial update makes each operation completely or leaves it alone, and some resources are never replaced."""
 
+from dataclasses import replace
 from functools import cache
 
 import pulumi
@@ -8,8 +9,10 @@ from talos_stacks.components.changes.operations import ClusterUrns
 from talos_stacks.components.update.pulumi_flags import check_irreplaceable, check_partial_update
 
 from talos_stacks.internal_variables import UNREACHABLE_VMS
+from talos_stacks.machineconfig import Plan
 from talos_stacks.pulumi_cli import invocation
 from talos_stacks.pulumi_state import StateIndex, tokens
+from talos_stacks.topology import load
 from tests.components.changes.support import (
     PARENT,
     change_of,
@@ -19,9 +22,9 @@ from tests.components.changes.support import (
     versions,
     without,
 )
-from tests.components.changes.test_migration import migration
 from tests.components.mocked import requests
 from tests.examples import lab_cluster
+from tests.topology.stacks import valid
 from tests.versions import NEXT_KUBERNETES_PATCH, NEXT_TALOS_PATCH
 
 NODE = "lab-worker-01"
@@ -36,7 +39,7 @@ KUBERNETES = "the Kubernetes upgrade"
 RELEASE = f"the replacement of the Release of {NODE}"
 CLUSTER_WIDE = {
     "the first update of the cluster": lambda: change_of(bootstrapped=False),
-    "the migration from kubeadm": lambda: migration("cp-1"),
+    "the migration from kubeadm": lambda: replace(change_of(), plan=Plan(load(valid("kubeadm")), {}, {})),
     "the rotation of the Talos CA": lambda: change_of(
         lambda cluster: cluster["secrets"].update(rotations={"talos": 1})
     ),
