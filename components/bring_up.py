@@ -285,7 +285,7 @@ class BringUp(pulumi.ComponentResource):
     def _add_apply(self, node: Node) -> machine.ConfigurationApply:
         args = self._args
         provisioned = args.machines[node.name]
-        predecessors: list[pulumi.CustomResource] = [self._registry.memberships[node.name]]
+        predecessors = [self._registry.memberships[node.name]]
         if node.name in self._registry.releases:
             predecessors.append(self._registry.releases[node.name])
         apply_args = ConfigApplyArgs(

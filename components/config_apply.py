@@ -1,6 +1,5 @@
 """The config apply, which sends a node its machine config. It is a child of ``BringUp``."""
 
-from collections.abc import Sequence
 from dataclasses import dataclass
 
 import pulumi
@@ -19,12 +18,12 @@ class ConfigApplyArgs:
 
     topology: Topology
     node: Node
-    address: pulumi.Output[str]
+    address: pulumi.Input[str]
     config: pulumi.Output[str]
     client_configuration: machine.ClientConfigurationArgsDict
     deployed: DeployedState
     endpoints: RelayEndpoints
-    predecessors: Sequence[pulumi.CustomResource]
+    predecessors: list[pulumi.Resource]
     """The node's Membership and Release. If one is replaced, the machine is blank and needs its config again."""
 
 
@@ -55,7 +54,7 @@ def apply_config(args: ConfigApplyArgs, opts: pulumi.ResourceOptions) -> machine
         stored = args.deployed.nodes[node.name].resource
         config = pulumi.Output.secret(sent_config(stored.inputs, stored.outputs))
     own_options = pulumi.ResourceOptions(
-        replace_with=list(args.predecessors),
+        replace_with=args.predecessors,
         delete_before_replace=True,  # `talos_stacks.pulumi_state.leftovers` explains why
         ignore_changes=ignored,
     )
