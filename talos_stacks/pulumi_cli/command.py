@@ -13,6 +13,7 @@ from pathlib import Path
 
 from talos_stacks import terminal_clock
 from talos_stacks.pulumi_cli import recover, shims
+from talos_stacks.pulumi_cli.flags import SELECTING_FLAGS, flag_values, values_in_variables
 from talos_stacks.pulumi_cli.hints import address_hints
 from talos_stacks.pulumi_cli.lock_holders import require_unlocked
 from talos_stacks.pulumi_cli.processes import forward_signals_to
@@ -75,12 +76,19 @@ def _run_checked(executable: Path, arguments: Sequence[str]) -> int:
         sys.stderr.write(address_hints(f"{elsewhere or reason}\n"))
         return 1
     os.environ |= variables
-    if arguments and arguments[0] in NODE_COMMANDS and arguments[0] != "destroy":  # its provider opens the ports
+    if arguments and _needs_open_ports(arguments):
         from talos_stacks.pulumi_cli import port_forwards  # imports the topology models, too slow for a preview
 
         if (code := port_forwards.run_with_open_ports(executable, arguments)) is not None:
             return code
     return _run(executable, arguments, on_success)
+
+
+def _needs_open_ports(arguments: Sequence[str]) -> bool:
+    """The lifecycle provider opens them for a whole destroy. A partial destroy is for the user's own resources."""
+    if arguments[0] == "destroy":
+        return any(flag_values(arguments, *SELECTING_FLAGS)) or any(values_in_variables(SELECTING_FLAGS, os.environ))
+    return arguments[0] in NODE_COMMANDS
 
 
 def _run(executable: Path, arguments: Sequence[str], on_success: Callable[[], None] | None) -> int:

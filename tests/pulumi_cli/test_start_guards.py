@@ -83,3 +83,11 @@ def test_variable_that_redirects_nothing_of_the_stack_is_accepted(parent, argume
     deploy(monkeypatch, "openstack", parent, authUrl="old")
     STACK.run(*arguments.split(), environment={"OS_AUTH_URL": url})
     started.assert_called_once()
+
+
+@pytest.mark.parametrize(
+    ("words", "opens"),
+    [(["up"], True), (["destroy", "--target", "urn"], True), (["destroy"], False), (["preview"], False)],
+)
+def test_ports_are_left_to_the_provider_only_in_a_whole_destroy(words, opens):
+    assert command._needs_open_ports(words) is opens
