@@ -43,6 +43,8 @@ def test_messages_advise_only_talos_stacks() -> None:
 @pytest.mark.parametrize("pattern", [*TEMPLATES, *STACK_FILES, "docs/stack.schema.json"])
 def test_templates_and_stack_files_advise_only_talos_stacks(pattern: str) -> None:
     lines = [line for path in ROOT.glob(pattern) for line in path.read_text(encoding="utf-8").splitlines()]
+    if pattern == "Pulumi.*.yaml":  # These belong to a clone, where `pulumi install` does not install our command.
+        lines = [line.replace("pulumi config set --secret", "") for line in lines]
     assert lines and list(filter(ADVICE.search, lines)) == []
 
 

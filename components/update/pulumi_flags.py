@@ -43,7 +43,8 @@ def check_partial_update(change: StackChange, urns: ClusterUrns, replaced: Colle
     flag = "--exclude" if selection.is_exclusion else "--target"
     if option_values("--target-replace", stack=pulumi.get_stack()):
         flag = "--target-replace"
-    command = shlex.join(["talos-stacks", "up", *(word for urn in replace_targets() for word in ("--replace", urn))])
+    replacements = "".join(f" --replace {shlex.quote(urn)}" for urn in replace_targets())
+    command = f"talos-stacks up{replacements}"
     return [f"{flag} might leave {name_list(split)} half done; run a whole update with `{command}` ({_MANUAL})"]
 
 

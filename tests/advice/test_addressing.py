@@ -15,6 +15,7 @@ NOT_ADVICE = {
     "talos_stacks/cli/commands/new/__init__.py": "The stack is new, so it has no lab, and each step names it",
     "talos_stacks/cli/deployed/replacements.py": "The message of an update in the stack's history",
     "talos_stacks/deployed/vm_identity.py": "Every caller puts the command in backticks",
+    "talos_stacks/pulumi_cli/plain_hints.py": "The patterns that find a command",
     "talos_stacks/pulumi_cli/plans.py": "The name and the help of a parser",
     "talos_stacks/pulumi_cli/recover.py": "The name and the help of a parser",
     "talos_stacks/simulator/lab/prefix.py": "The way into the lab itself",
@@ -80,7 +81,7 @@ def raw_writes(source):
     for node in ast.walk(ast.parse(source)):
         if isinstance(node, ast.Call) and ast.unparse(node.func) in ("print", "sys.stdout.write", "sys.stderr.write"):
             is_constant = all(isinstance(argument, ast.Constant) for argument in node.args)
-            if not is_constant and not calls(node, "address_hints", "wrap"):
+            if not is_constant and not calls(node, "address_hints", "address_plain_hints", "wrap"):
                 yield node.lineno
 
 

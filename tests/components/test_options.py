@@ -311,12 +311,8 @@ def test_protected_kubeconfig_depends_on_every_resource(resources: Requests) -> 
 
 
 def test_state_is_read_before_any_custom_resource(resources: Requests) -> None:
-    assert [
-        len(resources[key].state_migrations) for key in (("BringUp", "bring-up"), ("Secrets", "machine-secrets"))
-    ] == [
-        1,
-        1,
-    ]
+    assert [len(request.state_migrations) for request in of_kind(resources, "Cluster").values()] == [1]
+    assert len(resources["BringUp", "bring-up"].state_migrations) == 1
     order = list(resources)
     assert order.index(("BringUp", "bring-up")) < min(order.index(key) for key in resources if resources[key].custom)
 

@@ -107,7 +107,6 @@ def test_cloud_gets_no_second_cluster_while_ids_are_missing(rehearsal: Rehearsal
     use_small_cluster(rehearsal, kind)
     if kind == "scaleway":
         rehearsal.topology["platform"] |= {"talosApi": {"open": "during-up"}, "bootImage": "nocloud"}
-        rehearsal.engine = ("talos-stacks-pulumi",)
         rehearsal.save()
     with rehearsal.deployed():
         ids = {kind_and_name(item["urn"]): item.get("id", "").rpartition("/")[2] for item in rehearsal.state()}
