@@ -209,6 +209,8 @@ def _describe_votes(step: MemberOperation, name: str, own: MemberState | None, e
     if own is None or own.info.is_learner:
         return f"etcd has {summary}, quorum is {majority(len(voters))}, and {name} is not a voter"
     size = len(voters) - 1 if step is MemberOperation.LEAVES else len(voters)
+    if size == 0:
+        return f"etcd has {summary}, and 0 would remain without {name}"
     return f"etcd has {summary}, quorum is {majority(size)} of {size}, and {left} would remain without {name}"
 
 

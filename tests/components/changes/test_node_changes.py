@@ -6,6 +6,7 @@ import pytest
 from talos_stacks.components.changes.change import StackChange
 from talos_stacks.components.changes.node_removal import describe_replacement
 
+from talos_stacks.topology import load
 from tests.components.changes.support import (
     PLATFORM,
     VirtualPlatform,
@@ -22,6 +23,7 @@ from tests.components.changes.support import (
     warnings,
     without,
 )
+from tests.e2e.support.small import small_cluster
 
 
 @pytest.mark.parametrize(
@@ -96,6 +98,8 @@ def test_replacement_is_described_as_removal_and_rejoin():
         " leaves etcd (control planes left in the stack: 2, quorum: 2), the machine is reset, its Node is deleted"
     )
     assert "etcd" not in describe_replacement(topology, "lab-worker-01")
+    single = load(small_cluster("bare-metal"))
+    assert "the update fails before erasing it" in describe_replacement(single, "small-controlplane")
 
 
 def test_note_suggests_deleting_the_entry_of_a_retired_node():
