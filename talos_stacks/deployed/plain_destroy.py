@@ -111,8 +111,8 @@ def _read_state(stack: PulumiStack, provider_id: str) -> StateIndex:
     result = stack.run("stack", "export", "--show-secrets")
     if result.returncode:  # Its stdout may contain secrets.
         raise PulumiError(
-            f"nothing was destroyed: the checks cannot read the state of {stack.name}. They cannot ask for a passphrase,"
-            " so if you typed one, set PULUMI_CONFIG_PASSPHRASE_FILE and run the command again."
+            f"nothing was destroyed: the checks cannot read the state of {stack.name}. They cannot ask for a"
+            " passphrase, so if you typed one, set PULUMI_CONFIG_PASSPHRASE_FILE and run the command again."
             f"\n{result.stderr.strip()}"
         )
     resources = StateIndex.of_deployment(parse_json(result.stdout).get("deployment") or {})
