@@ -124,7 +124,12 @@ def test_generated_list_is_deleted_and_set_again(root):
 def test_built_in_patch_applies_again_without_the_file_that_hides_it(root, file):
     before = settings(root, **ENCRYPTED)
     write(root, {file: "# nothing\n"})
-    (root.parent / named_in(findings(root, **ENCRYPTED), r"^(\S+) .* delete this file")).unlink()
+    message = findings(root, **ENCRYPTED)
+    if file == ENCRYPTION:
+        path = root.parent / named_in(message, r"^(\S+) .* rename the file")
+        path.rename(path.with_name(named_in(message, r"rename the file to (\S+),")))
+    else:
+        (root.parent / named_in(message, r"^(\S+) .* delete this file")).unlink()
     assert settings(root, **ENCRYPTED) == before
 
 

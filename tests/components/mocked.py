@@ -137,6 +137,11 @@ class Mocks(ClusterMocks):
             state["outputs"] = {"foundation": FOUNDATION_OUTPUTS}
         return resource_id, {**state, **self._outputs(kind, args.name)}
 
+    def call(self, args: mocks.MockCallArgs) -> Any:
+        if args.token == "pulumi:pulumi:readStackResourceOutputs":  # These programs have no Kubernetes provider.
+            return {"outputs": {}}, []
+        return super().call(args)
+
     def kubeconfig_of(self, address: str) -> str:
         return KUBECONFIG
 

@@ -88,7 +88,9 @@ def test_provider_cannot_reach_a_vm_on_a_host_that_is_down(stack: Deployment) ->
 
 
 def test_vm_is_given_up_only_after_a_confirmation(stack: Deployment, log: list[str]) -> None:
-    with pytest.raises(pulumi.RunError, match=r"nothing was changed: .* can only give up; run `talos-stacks up"):
+    with pytest.raises(
+        pulumi.RunError, match=r"nothing was changed: .* can only give up; run the command `talos-stacks up"
+    ):
         stack.up(cluster(**REBUILT))
     outage = confirm(stack, cluster(**REBUILT), log)
     assert outage.given_up == {WORKER: "pve2"} and "/etc/pve/nodes/pve2/qemu-server/121.conf" in outage.fences["121"]
