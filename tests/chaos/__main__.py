@@ -1,6 +1,7 @@
 """Run a chaos campaign: ``python -m tests.chaos --steps 1000 [--seed 7] [--old] [--engine | --vms]``."""
 
 import argparse
+import os
 import secrets
 import sys
 import tempfile
@@ -12,6 +13,7 @@ from tests.chaos.campaign import Campaign, campaign
 from tests.chaos.cluster import Cluster
 from tests.chaos.forked import ForkedCluster
 from tests.chaos.vms import VmCampaign, VmCluster
+from tests.e2e.support.rehearsal import LAB_IMPORTS
 from tests.versions import CONTRACT_1_12, DEFAULT
 
 
@@ -26,6 +28,7 @@ def main() -> None:
     parser.add_argument("--storage", choices=STORAGE_SYSTEMS, help="simulate this system, its budgets and incidents")
     parser.add_argument("--old", action="store_true", help="start on Talos 1.12, so that there are minor upgrades")
     options = parser.parse_args()
+    os.environ.update(LAB_IMPORTS)  # the updates without Pulumi need the machine secrets in a file
     versions = CONTRACT_1_12 if options.old else DEFAULT
     cluster = Cluster if options.engine else ForkedCluster
     kind = Campaign
