@@ -87,8 +87,8 @@ plan:
   extends: .closed
   stage: plan
   rules:
-    - if: $CI_PIPELINE_SOURCE == "push" && $CI_COMMIT_BRANCH == $CI_DEFAULT_BRANCH
-      changes: &inputs ["**/*.yaml", "**/*.yml", "patches/**/*", "talos-stacks.json"]
+    # Every merge gets plans, because it makes the earlier ones stale. For new plans, start a pipeline by hand.
+    - if: &merged $CI_PIPELINE_SOURCE =~ /^(push|web)$/ && $CI_COMMIT_BRANCH == $CI_DEFAULT_BRANCH
   resource_group: $STACK
   environment: *reads
   script:
@@ -103,11 +103,9 @@ apply:
   timeout: 6h
   rules:
     - if: >-
-        $CI_PIPELINE_SOURCE == "push" && $CI_COMMIT_BRANCH == $CI_DEFAULT_BRANCH &&
+        $CI_PIPELINE_SOURCE =~ /^(push|web)$/ && $CI_COMMIT_BRANCH == $CI_DEFAULT_BRANCH &&
         $TALOS_STACKS_UNATTENDED == "yes" && $STACK == "--all"
-      changes: *inputs
-    - if: $CI_PIPELINE_SOURCE == "push" && $CI_COMMIT_BRANCH == $CI_DEFAULT_BRANCH
-      changes: *inputs
+    - if: *merged
       when: manual
   dependencies: [plan]
   resource_group: $STACK # one at a time, across pipelines

@@ -33,7 +33,7 @@ jobs:
           persist-credentials: false
       - run: make setup # in a step of its own, which has no secrets
       - id: propose
-        run: pipelines/run propose --all
+        run: exec pipelines/run propose --all
         env: &state
           GITHUB_TOKEN: ${{ github.token }} # Pulumi also downloads plugins through GitHub's rate-limited API
           TALOS_STACKS_REVIEWERS: ${{ vars.TALOS_STACKS_REVIEWERS }}
@@ -66,5 +66,5 @@ jobs:
           fetch-depth: 0
           persist-credentials: false
       - run: make setup # in a step of its own, which has no secrets
-      - run: pipelines/run approved "$PLAN" --all
+      - run: exec pipelines/run approved "$PLAN" --all
         env: *state

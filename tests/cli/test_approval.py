@@ -201,9 +201,9 @@ def test_merge_alone_starts_no_apply_job_and_no_input_reaches_a_shell() -> None:
     commands = [step["run"] for job in jobs.values() for step in job["steps"] if "run" in step]
     assert commands == [
         "make setup",
-        "pipelines/run propose --all",
+        "exec pipelines/run propose --all",
         "make setup",
-        'pipelines/run approved "$PLAN" --all',
+        'exec pipelines/run approved "$PLAN" --all',
     ]
 
 

@@ -135,7 +135,9 @@ def test_no_pipeline_compiles_pulumi() -> None:
     workflows = [yaml.safe_load(path.read_text()) for path in (ROOT / "pipelines/github").glob("*.yml")]
     for step in (step for workflow in workflows for job in workflow["jobs"].values() for step in job["steps"]):
         assert "setup-go" not in step.get("uses", "")
-        if "run" in step and not step["run"].startswith(("pipelines/run ", "sudo sysctl ", "make setup")):
+        if "run" in step and not step["run"].removeprefix("exec ").startswith(
+            ("pipelines/run ", "sudo sysctl ", "make setup")
+        ):
             assert step["env"]["TALOS_STACKS_GO_FALLBACK"] == "off"
 
 
