@@ -8,6 +8,8 @@ import socket
 import sys
 from ipaddress import ip_address
 
+import httpx
+
 
 def allow_loopback_only():
     """Make every connection of this process to another host fail as unreachable."""
@@ -26,3 +28,10 @@ def _is_loopback(host):
         return ip_address(host).is_loopback
     except ValueError:
         return host == "localhost"
+
+
+def mock_http(monkeypatch, respond):
+    """Answer the requests of every HTTP client with ``respond(request)``."""
+    mock = httpx.MockTransport(respond)
+    monkeypatch.setattr(httpx.AsyncHTTPTransport, "handle_async_request", mock.handle_async_request)
+    monkeypatch.setattr(httpx.HTTPTransport, "handle_request", mock.handle_request)

@@ -207,3 +207,16 @@ def test_tests_share_code_only_through_support_modules():
 
     shared = {name for path in set(files("tests")) - set(files("tests.compatibility")) for name in imported(path)}
     assert {name for name in shared if re.match(r"tests\.(.*\.)?(test_|conftest)|components\.", name)} == set()
+
+
+def test_http_clients_are_built_in_one_place():
+    """A client from elsewhere has its library's proxy rules and CAs, which differ from those of the providers."""
+    builds = re.compile(r"httpx\.(\w*Client|\w*Transport|get|head|options|post|put|patch|delete|request|stream)\(")
+    other_ways = re.compile(r"from httpx|import httpx as|urllib(\.| import )request|http(\.| import )client")
+    builders = set()
+    for path in {*files(*PACKAGES)} - {*files("talos_stacks.simulator")}:
+        source = path.read_text()
+        stores = re.findall(r"\b(?:S3Store|from_url)\(", source)
+        if builds.search(source) or other_ways.search(source) or len(stores) > source.count("with_proxy_rules("):
+            builders.add(path.relative_to(ROOT).as_posix())
+    assert builders == {"talos_stacks/clients/http_clients.py"}

@@ -52,16 +52,13 @@ def cluster(url=NEW, insecure=False):
 @pytest.fixture
 def received(monkeypatch):
     """The URL of each request, and whether its server was verified. Every server rejects the credential."""
-    requests, real = [], httpx.AsyncClient
+    requests = []
 
-    def client(*, verify, **options):
-        def reject(request):
-            requests.append((f"https://{request.url.host}", bool(verify)))
-            return httpx.Response(401)
+    async def reject(transport, request):
+        requests.append((f"https://{request.url.host}", transport._pool._ssl_context.check_hostname))
+        return httpx.Response(401)
 
-        return real(transport=httpx.MockTransport(reject), **options)
-
-    monkeypatch.setattr(httpx, "AsyncClient", client)
+    monkeypatch.setattr(httpx.AsyncHTTPTransport, "handle_async_request", reject)
     monkeypatch.setattr("ssl.create_default_context", partial(ssl.SSLContext, ssl.PROTOCOL_TLS_CLIENT))
     monkeypatch.delenv(TRUST_PLATFORM, raising=False)
     return requests

@@ -5,7 +5,8 @@ from typing import Any
 
 import httpx
 
-from talos_stacks.clients.json_api import JsonClient, provider_verification
+from talos_stacks.clients.http_clients import async_client, blocking_client
+from talos_stacks.clients.json_api import JsonClient
 
 
 class FactoryError(Exception):
@@ -17,8 +18,8 @@ class ImageFactory(JsonClient):
 
     def __init__(self, url: str, *, timeout: float) -> None:
         """``timeout`` is in seconds, and must allow for building an image."""
-        verify, limits = provider_verification(insecure=False), httpx.Timeout(timeout, connect=min(timeout, 30))
-        super().__init__(httpx.AsyncClient(base_url=url, verify=verify, timeout=limits, follow_redirects=True))
+        limits = httpx.Timeout(timeout, connect=min(timeout, 30))
+        super().__init__(async_client(base_url=url, timeout=limits, follow_redirects=True))
 
     async def register(self, schematic: str) -> str:
         """Register a schematic's YAML, and return its ID."""
@@ -38,3 +39,12 @@ class ImageFactory(JsonClient):
 
     def _error(self, status: int | None, message: str, body: Mapping[str, Any]) -> Exception:
         return FactoryError(message)
+
+
+def read_date(url: str, *, timeout: float) -> str:
+    """Return the Date header of the Image Factory's response, whatever its status, or "". Raises FactoryError."""
+    try:
+        with blocking_client(timeout=timeout, follow_redirects=True) as client:
+            return str(client.head(url).headers.get("Date", ""))
+    except (httpx.HTTPError, OSError) as error:
+        raise FactoryError(str(error) or type(error).__name__) from None

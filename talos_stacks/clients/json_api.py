@@ -69,19 +69,6 @@ class JsonClient(ABC):
         return body
 
 
-def provider_verification(*, insecure: bool) -> ssl.SSLContext | bool:
-    """Return the ``verify`` option of httpx that accepts the same certificates as a Pulumi provider.
-
-    That means the system's CAs, because the bundle of httpx lacks private ones. It also means not the strict mode of
-    Python 3.13, which rejects a CA without a key usage extension, such as that of Proxmox VE.
-    """
-    if insecure:
-        return False
-    context = ssl.create_default_context()
-    context.verify_flags &= ~ssl.VERIFY_X509_STRICT
-    return context
-
-
 def _json_object(response: httpx.Response) -> dict[str, Any] | None:
     try:
         body = response.json()

@@ -1,12 +1,18 @@
-"""Timeouts, retries and error messages for obstore, whose default ends any request after 30 seconds."""
+"""Timeouts, retries, proxies and error messages for obstore, whose default ends any request after 30 seconds."""
 
+import os
+from collections.abc import Mapping
 from datetime import timedelta
 from typing import Any
+
+from talos_stacks.clients.proxy_rules import configured_proxy, proxy_for
 
 UPLOAD_CONCURRENCY = 4
 """The parts of 5 MiB that are sent at once. With the upload timeout, they need 0.6 Mbit/s."""
 _STALL = timedelta(seconds=30)
 _FIRST_BACKOFF = timedelta(seconds=1)
+_NO_PROXY = {"proxy_url": "http://unused.invalid", "proxy_excludes": "*,0.0.0.0/0,::/0"}
+"""obstore ignores the proxy variables only if it is given a proxy, so it gets one that applies to no host."""
 
 
 def download_options() -> dict[str, Any]:
@@ -28,6 +34,15 @@ def upload_options() -> dict[str, Any]:
 def probe_options() -> dict[str, Any]:
     """Return the options of a store for a query that must not delay a command."""
     return _options(timedelta(0), timeout=timedelta(seconds=5))
+
+
+def with_proxy_rules(options: Mapping[str, Any], endpoint: str | None) -> dict[str, Any]:
+    """Return the options of a store that connects directly where Pulumi does. obstore has proxy rules of its own."""
+    endpoint = endpoint or os.environ.get("AWS_ENDPOINT_URL")
+    proxy = proxy_for(endpoint) if endpoint else configured_proxy("https")
+    if proxy:
+        return dict(options)
+    return {**options, "client_options": {**options["client_options"], **_NO_PROXY}}
 
 
 def describe_error(error: Exception) -> str:

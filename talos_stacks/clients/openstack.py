@@ -10,7 +10,7 @@ from typing import Any
 
 import httpx
 
-from talos_stacks.clients.json_api import provider_verification
+from talos_stacks.clients.http_clients import async_client, provider_verification
 from talos_stacks.clients.rejected_logins import find_rejection, record_rejection
 from talos_stacks.masking import masked_line
 
@@ -179,7 +179,7 @@ class Session:
     async def _request(
         self, method: str, url: str, body: Mapping[str, Any] | None, headers: Mapping[str, str]
     ) -> httpx.Response:
-        async with httpx.AsyncClient(verify=self._verify, timeout=_TIMEOUT) as client:
+        async with async_client(verify=self._verify, timeout=_TIMEOUT) as client:
             try:
                 return await client.request(method, url, json=body, headers=dict(headers))
             except httpx.HTTPError as error:

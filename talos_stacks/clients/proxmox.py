@@ -8,9 +8,8 @@ from http import HTTPStatus
 from typing import Any
 from urllib.parse import quote, urljoin
 
-import httpx
-
-from talos_stacks.clients.json_api import JsonClient, provider_verification
+from talos_stacks.clients.http_clients import async_client, provider_verification
+from talos_stacks.clients.json_api import JsonClient
 
 _TIMEOUT = 20.0  # seconds, for each request
 NO_ROUTE = 595
@@ -59,7 +58,7 @@ class Client(JsonClient):
         verify = provider_verification(insecure=insecure)
         headers = {b"Authorization": f"PVEAPIToken={token}".encode()}
         url = urljoin(endpoint, "/api2/json")
-        super().__init__(httpx.AsyncClient(base_url=url, headers=headers, verify=verify, timeout=_TIMEOUT))
+        super().__init__(async_client(base_url=url, headers=headers, verify=verify, timeout=_TIMEOUT))
 
     async def get(self, url_path: str, /, **query: str | int) -> Any:
         """Return the ``data`` of a response."""

@@ -8,7 +8,7 @@ from urllib.parse import parse_qsl, urlsplit
 import obstore
 from obstore.store import LocalStore, S3Store, from_url
 
-from talos_stacks.clients.object_store import describe_error, probe_options, upload_options
+from talos_stacks.clients.object_store import describe_error, probe_options, upload_options, with_proxy_rules
 from talos_stacks.pulumi_cli.stack import PulumiError
 from talos_stacks.pulumi_cli.statefiles import SCHEME, backend_folder, lock_folder
 
@@ -72,11 +72,14 @@ def _store(url: str, options: Mapping[str, Any]) -> Any:
         return LocalStore(backend_folder(url))
     parts = urlsplit(url)
     if parts.scheme != "s3":
-        return from_url(parts._replace(query="").geturl(), **options)
+        return from_url(
+            parts._replace(query="").geturl(), **with_proxy_rules(options, "https://storage.googleapis.com")
+        )
     query = dict(parse_qsl(parts.query))
     is_http = any(query.get(key, "").lower() in _TRUE for key in ("disableSSL", "disable_https"))
     endpoint = query.get("endpoint", "")
     if endpoint and "://" not in endpoint:
         endpoint = f"{'http' if is_http else 'https'}://{endpoint}"
     location: dict[str, Any] = {"endpoint": endpoint, "region": query.get("region"), "prefix": parts.path.strip("/")}
+    options = with_proxy_rules(options, endpoint)
     return S3Store(parts.netloc, **options, **{name: value for name, value in location.items() if value})

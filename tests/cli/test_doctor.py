@@ -3,14 +3,12 @@
 import json
 import os
 import sys
-import urllib.request
 import venv
-from email.message import Message
 from email.utils import formatdate
 from pathlib import Path
-from types import SimpleNamespace
 from typing import Any
 
+import httpx
 import pytest
 
 from talos_stacks.cli.commands.doctor.backend import check_backend
@@ -24,6 +22,7 @@ from talos_stacks.topology import load
 from tests.cli.support import Run
 from tests.compatibility.pins import assert_pinned_keys
 from tests.e2e.support.small import small_cluster
+from tests.network import mock_http
 
 
 @pytest.fixture(autouse=True)
@@ -33,7 +32,7 @@ def offline(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     def fail(*_: object, **__: object) -> None:
         raise OSError("no route")
 
-    monkeypatch.setattr(urllib.request, "urlopen", fail)
+    monkeypatch.setattr(httpx.HTTPTransport, "handle_request", fail)
     monkeypatch.setenv("PULUMI_HOME", str(tmp_path / "home"))
     monkeypatch.delenv("PULUMI_BACKEND_URL", raising=False)
 
@@ -116,17 +115,8 @@ def test_plugin_is_found_on_path_or_in_the_cache_or_reported_missing(
 
 @pytest.mark.parametrize(("off", "state"), [(0, "good"), (-400, "bad"), (400, "bad")])
 def test_clock_skew_is_detected(off: int, state: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    headers = Message()
-    headers["Date"] = formatdate(1_800_000_000 + off, usegmt=True)
-
-    class Response(SimpleNamespace):
-        def __enter__(self) -> "Response":
-            return self
-
-        def __exit__(self, *_: object) -> None:
-            pass
-
-    monkeypatch.setattr(urllib.request, "urlopen", lambda *_, **__: Response(headers=headers))
+    headers = {"Date": formatdate(1_800_000_000 + off, usegmt=True)}
+    mock_http(monkeypatch, lambda _: httpx.Response(405, headers=headers))
     monkeypatch.setattr("time.time", lambda: 1_800_000_000.0)
     _, result = check_factory_and_clock(CheckTarget(tmp_path, None, None))
     assert (result.name, result.state) == ("clock", state)

@@ -5,7 +5,7 @@ import ssl
 import httpx
 import pytest
 
-from talos_stacks.clients.json_api import provider_verification
+from talos_stacks.clients.http_clients import provider_verification
 from talos_stacks.clients.proxmox import Client, ProxmoxError
 
 

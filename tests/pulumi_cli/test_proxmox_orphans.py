@@ -1,6 +1,5 @@
 """Recovery deletes the Proxmox VE VM that an interrupted update orphaned, and no other."""
 
-from functools import partial
 from pathlib import Path
 
 import httpx
@@ -14,6 +13,7 @@ from talos_stacks.pulumi_state.vm_uuids import VM_IDENTITY
 from tests.cli.doctor_platforms.support import deployed_state
 from tests.components.platforms.sites import SECRETS
 from tests.e2e.support.small import small_cluster
+from tests.network import mock_http
 
 TOKEN, WORKER = SECRETS["proxmoxApiToken"], "small-worker"
 DELETED, UNIDENTIFIED = "it existed in Proxmox VE and was deleted", "it may exist without being in the state"
@@ -95,7 +95,7 @@ def stack(state):
 @pytest.fixture(autouse=True)
 def api(monkeypatch):
     api = Proxmox()
-    monkeypatch.setattr(httpx, "AsyncClient", partial(httpx.AsyncClient, transport=httpx.MockTransport(api)))
+    mock_http(monkeypatch, api)
     monkeypatch.setattr("talos_stacks.clients.proxmox.provider_verification", lambda insecure: False)  # loads no CAs
     monkeypatch.setattr(proxmox_orphans, "_POLL_INTERVAL", 0)
     monkeypatch.delenv("LAB_STACK", raising=False)

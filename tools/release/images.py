@@ -7,6 +7,7 @@ from pathlib import Path
 
 import httpx
 
+from talos_stacks.clients.http_clients import blocking_client
 from talos_stacks.pulumi_cli.tools import ToolError
 
 DOCKER_HUB = "https://registry-1.docker.io"
@@ -42,7 +43,7 @@ def _read_digest(registry: str, name: str, tag: str) -> str:
     repository = name if "/" in name else f"library/{name}"
     url, headers = f"{registry}/v2/{repository}/manifests/{tag}", {"Accept": ", ".join(_INDEX_TYPES)}
     try:
-        with httpx.Client(timeout=30) as client:
+        with blocking_client(timeout=30) as client:
             response = client.get(url, headers=headers)
             if response.status_code == httpx.codes.UNAUTHORIZED:  # even a public image needs an anonymous token
                 challenge = dict(re.findall(r'(\w+)="([^"]*)"', response.headers["WWW-Authenticate"]))

@@ -8,8 +8,7 @@ from dataclasses import dataclass
 from http import HTTPStatus
 from typing import Any
 
-import httpx
-
+from talos_stacks.clients.http_clients import node_client
 from talos_stacks.clients.json_api import JsonClient
 from talos_stacks.clients.talos.api_transport import ApiTransport
 from talos_stacks.masking import masked_line
@@ -79,9 +78,7 @@ class Client(JsonClient):
 
     def __init__(self, url: str, context: ssl.SSLContext, *, timeout: float = 10.0) -> None:
         """``context`` holds the client certificate. ``timeout`` is in seconds, for each request."""
-        # Cluster nodes are reached directly, never through a proxy from the environment.
-        transport = ApiTransport(verify=context)
-        super().__init__(httpx.AsyncClient(base_url=url, transport=transport, timeout=timeout, trust_env=False))
+        super().__init__(node_client(ApiTransport(verify=context), base_url=url, timeout=timeout))
         self._url = url
 
     async def ready(self) -> bool:

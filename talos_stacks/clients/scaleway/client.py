@@ -1,12 +1,10 @@
 """Client for the Scaleway API: JSON over HTTPS with a secret key."""
 
 import itertools
-import ssl
 from collections.abc import AsyncIterator, Mapping
 from typing import Any
 
-import httpx
-
+from talos_stacks.clients.http_clients import async_client
 from talos_stacks.clients.json_api import JsonClient
 from talos_stacks.masking import masked_line
 
@@ -31,9 +29,8 @@ class Client(JsonClient):
 
     def __init__(self, secret_key: str, *, timeout: float = TIMEOUT) -> None:
         """``timeout`` is in seconds, for each request."""
-        verify = ssl.create_default_context()  # the system's CAs, like the Scaleway provider; httpx has its own bundle
         headers = {self._credential_header: secret_key}
-        super().__init__(httpx.AsyncClient(base_url=API, headers=headers, verify=verify, timeout=timeout))
+        super().__init__(async_client(base_url=API, headers=headers, timeout=timeout))
 
     async def get(self, path: str) -> dict[str, Any]:
         """Read a resource."""

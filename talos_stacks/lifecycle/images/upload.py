@@ -10,7 +10,14 @@ import obstore
 from obstore.exceptions import BaseError
 from obstore.store import S3Store
 
-from talos_stacks.clients.object_store import UPLOAD_CONCURRENCY, describe_error, probe_options, upload_options
+from talos_stacks.clients.http_clients import async_client
+from talos_stacks.clients.object_store import (
+    UPLOAD_CONCURRENCY,
+    describe_error,
+    probe_options,
+    upload_options,
+    with_proxy_rules,
+)
 from talos_stacks.health.polling import report_heartbeats
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.images.qcow2 import HEADER_BYTES, import_problem
@@ -26,7 +33,7 @@ _TIMEOUT = httpx.Timeout(30, read=600)
 async def upload(file: ImageFile, keys: Mapping[str, str], report: Report) -> str:
     """Upload the image unless an earlier update has, and return its SHA-256. Raises OperationError."""
     store = _store(file, keys)
-    async with httpx.AsyncClient(timeout=_TIMEOUT, follow_redirects=True) as client:
+    async with async_client(timeout=_TIMEOUT, follow_redirects=True) as client:
         with _translate_errors(file):
             head, size = await _read_header(client, file.url)
             if problem := import_problem(head, file.largest):
@@ -130,6 +137,7 @@ def _open_bucket(
         "token": None,
         "expires_at": None,
     }
+    options = with_proxy_rules(options, endpoint)
     return S3Store(bucket, endpoint=endpoint, region=region, credential_provider=lambda: credentials, **options)
 
 

@@ -15,6 +15,7 @@ from talos_stacks.clients.object_store import (
     download_options,
     probe_options,
     upload_options,
+    with_proxy_rules,
 )
 from talos_stacks.lifecycle.snapshots.errors import SnapshotError
 
@@ -92,6 +93,7 @@ class SnapshotStorage:
         parts = urlsplit(url)
         location: dict[str, Any] = {"endpoint": self.endpoint, "region": self.region}
         with _translate_errors(url, "use"):
+            options = with_proxy_rules(options, self.endpoint)
             store = S3Store(parts.netloc, **options, **{name: value for name, value in location.items() if value})
         return store, parts.path.strip("/")
 

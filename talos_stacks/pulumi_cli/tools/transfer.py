@@ -8,6 +8,8 @@ from ipaddress import ip_address
 
 import httpx
 
+from talos_stacks.clients.http_clients import blocking_client
+
 _CHUNK_SIZE = 64 * 1024
 
 
@@ -62,11 +64,8 @@ def _stream(url: str, timeout: float, secure_only: bool) -> Iterator[bytes]:
         if secure_only and not is_secure(request.url):
             raise UnavailableError(f"{request.url.path} has no pinned checksum, so it must be served over HTTPS")
 
-    # The system's CAs serve private mirrors. Those of httpx serve Python on macOS, which may have none.
-    context = httpx.create_ssl_context()
-    context.load_default_certs()
     with (
-        httpx.Client(verify=context, timeout=2 * timeout, event_hooks={"request": [check]}) as client,
+        blocking_client(timeout=2 * timeout, event_hooks={"request": [check]}) as client,
         client.stream("GET", url, headers={"Accept-Encoding": "identity"}, follow_redirects=True) as response,
     ):
         if response.status_code != httpx.codes.OK:

@@ -16,9 +16,9 @@ from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.topology import load
 from tests.components.platforms.deployment import Deployment
 from tests.components.platforms.sites import SECRETS, Site
+from tests.network import mock_http
 
 Handler = Callable[[httpx.Request], httpx.Response]
-_CLIENT = httpx.AsyncClient
 
 
 def diagnose(
@@ -33,7 +33,7 @@ def diagnose(
         return api(request)
 
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(httpx, "AsyncClient", partial(_CLIENT, transport=httpx.MockTransport(respond)))
+        mock_http(patch, respond)
         patch.setattr("ssl.create_default_context", partial(ssl.SSLContext, ssl.PROTOCOL_TLS_CLIENT))  # loads no CAs
         patch.setattr("talos_stacks.cli.commands.doctor.platforms.find_tool", lambda _: Path("pulumi"))
         patch.setattr("talos_stacks.cli.deployed.backend.secret_config", lambda _: config)

@@ -2,7 +2,6 @@
 
 import json
 import shutil
-import urllib.request
 from unittest.mock import Mock
 
 import httpx
@@ -22,7 +21,7 @@ def test_example_stack_without_secrets_contacts_no_platform(stack, checkout, run
     for file in ROOT.glob("Pulumi.*.yaml"):
         shutil.copy(file, checkout)
     monkeypatch.setattr("talos_stacks.cli.commands.doctor.backend.find_tool", lambda _: None)
-    monkeypatch.setattr(urllib.request, "urlopen", Mock(side_effect=OSError))
+    monkeypatch.setattr(httpx.HTTPTransport, "handle_request", Mock(side_effect=OSError))
     monkeypatch.setattr(httpx, "AsyncClient", None)
     last = json.loads(run("doctor", "--stack", stack, "--output", "json")[1])[-1]
     assert last["state"] == "notice" and last["says"].startswith("not checked: the stack has no ")

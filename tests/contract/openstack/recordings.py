@@ -6,12 +6,13 @@ those of the kubeadm removal.
 """
 
 import json
-from functools import partial
 from pathlib import Path
 from typing import Any
 
 import httpx
 import pytest
+
+from tests.network import mock_http
 
 FOLDER = Path(__file__).with_name("recorded")
 NAMES = sorted(path.stem for path in FOLDER.glob("*.json") if path.stem not in ("doctor", "plugin-refusals"))
@@ -45,5 +46,5 @@ def replay(monkeypatch: pytest.MonkeyPatch, calls: list[Call]) -> list[Call]:
         assert json.loads(request.content or b"null") == call["body"]
         return response_of(call)
 
-    monkeypatch.setattr(httpx, "AsyncClient", partial(httpx.AsyncClient, transport=httpx.MockTransport(respond)))
+    mock_http(monkeypatch, respond)
     return outstanding

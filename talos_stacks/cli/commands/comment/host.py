@@ -1,7 +1,6 @@
 """A client for comments and issues on GitHub and GitLab. It changes only those that its token's user wrote."""
 
 import json
-import ssl
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from http import HTTPStatus
@@ -11,6 +10,7 @@ from urllib.parse import quote
 
 import httpx
 
+from talos_stacks.clients.http_clients import blocking_client
 from talos_stacks.masking import masked_line
 
 _JOB_ACCOUNT = "github-actions[bot]"
@@ -57,7 +57,7 @@ class GitHostClient:
         """``comments`` is None if the pipeline does not run for a merge request."""
         self._comments, self._issues, self._dialect = comments, issues, dialect
         self.max_length = dialect.max_length
-        self._http = httpx.Client(base_url=api, headers=dict(headers), verify=ssl.create_default_context(), timeout=20)
+        self._http = blocking_client(base_url=api, headers=dict(headers), timeout=20)
 
     def __enter__(self) -> Self:
         return self

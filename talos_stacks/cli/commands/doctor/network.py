@@ -2,15 +2,14 @@
 
 import socket
 import time
-import urllib.request
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from email.utils import parsedate_to_datetime
-from urllib.error import HTTPError
 
 from talos_stacks.cli.commands.doctor.results import CheckTarget, Diagnosis
 from talos_stacks.cli.deployed import running_configs, state
 from talos_stacks.cli.errors import CliError
+from talos_stacks.clients.image_factory import FactoryError, read_date
 from talos_stacks.findings import join_names
 from talos_stacks.lifecycle.node.routes import use_routes
 from talos_stacks.ports import TALOS_API_PORT
@@ -26,14 +25,10 @@ _MAX_SKEW_SECONDS = 60.0
 def check_factory_and_clock(subject: CheckTarget) -> Iterator[Diagnosis]:
     """Check that the Image Factory is reachable, as every update needs it, and compare the clock with its Date."""
     url = str(subject.topology.image_factory) if subject.topology else IMAGE_FACTORY
-    request = urllib.request.Request(url, method="HEAD")  # noqa: S310 - an HTTPS URL from the stack file
     try:
-        with urllib.request.urlopen(request, timeout=_TIMEOUT_SECONDS) as response:  # noqa: S310
-            date = response.headers["Date"]
-    except HTTPError as error:
-        date = error.headers["Date"]
-    except OSError as error:
-        message = f"cannot reach {url}: {getattr(error, 'reason', None) or error}"
+        date = read_date(url, timeout=_TIMEOUT_SECONDS)
+    except FactoryError as error:
+        message = f"cannot reach {url}: {error}"
         yield Diagnosis(
             "image factory", "bad", message, "allow this machine to reach it, or set another in imageFactory"
         )
