@@ -28,6 +28,18 @@ def flag_values(arguments: Iterable[str], *flags: str) -> list[str]:
     return [value for flag, value in parse_arguments(arguments) if flag in flags]
 
 
+def without_flag(arguments: Iterable[str], flag: str) -> list[str]:
+    """Return the arguments without a long flag and its value."""
+    kept = []
+    words = iter(arguments)
+    for word in words:
+        if word == flag:
+            next(words, None)
+        elif not word.startswith(f"{flag}="):
+            kept.append(word)
+    return kept
+
+
 def selects_resources(arguments: Iterable[str], environment: Mapping[str, str]) -> bool:
     """Return whether a Pulumi command with these arguments and variables is a partial update."""
     return bool(flag_values(arguments, *SELECTING_FLAGS) or values_in_variables(SELECTING_FLAGS, environment))

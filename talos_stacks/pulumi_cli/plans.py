@@ -4,7 +4,6 @@ import argparse
 import contextlib
 import hashlib
 import json
-import re
 import sys
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
@@ -17,8 +16,10 @@ from talos_stacks.internal_variables import CONFIRMED_ERASURES
 from talos_stacks.project import find_project
 from talos_stacks.pulumi_cli.erasure_text import describe_erasures
 from talos_stacks.pulumi_cli.erasures import Erasure, confirmed_keys, descriptions_of, find_erasures
+from talos_stacks.pulumi_cli.file_digests import digest_each_file
 from talos_stacks.pulumi_cli.help_page import HelpParser
 from talos_stacks.pulumi_cli.hints import address_hints
+from talos_stacks.pulumi_cli.plan_origin import PlanOrigin, require_fresh
 from talos_stacks.pulumi_cli.preview import PulumiPreview, run_preview
 from talos_stacks.pulumi_cli.saved_erasures import require_saved, save_erasures
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack
@@ -28,8 +29,6 @@ from talos_stacks.pulumi_state.begun_update import needs_refresh
 from talos_stacks.pulumi_state.leftovers import Leftovers
 
 _STEPS_KEY = "talosStacksSteps"
-_EDITOR_FILE = re.compile(r"\..*\.sw[a-p]|.*~|#.*#")
-"""The swap and backup files that an editor rewrites while a patch is open."""
 _ABOUT = {
     "plan": """Save what the next update will do, so that `apply` can run it after a review. The machines and disks that
 the update erases are printed first, and are listed in the file.
@@ -39,8 +38,8 @@ machine secrets and for a rotation. The file then lists the steps of a preview i
     "apply": """Run exactly the update that `plan` saved, without asking for confirmation. It erases the machines and
 disks that the file lists, and no others.
 
-If the file lists the steps of a preview, the update runs only if a new preview has the same steps and the stack's files
-are unchanged.""",
+The plan is rejected if the state or the stack's files have changed since it was saved, so an update that has stopped
+needs a new plan. If the file lists the steps of a preview, a new preview must also have the same steps.""",
 }
 _MANUAL = {
     "plan": "docs/reference/cli-project.md#talos-stacks-pulumi-plan",
@@ -93,6 +92,7 @@ def pulumi_command(executable: Path, arguments: Sequence[str]) -> PulumiCommand:
 
 def _plan(stack: PulumiStack, state: StateIndex, file: Path, flags: Sequence[str]) -> PulumiCommand:
     file.unlink(missing_ok=True)
+    origin = PlanOrigin.of(stack, state)
     files = _digest_files_of(stack)
     preview = preview_update(stack, flags, {})
     erasures = _erasures_of(preview, state)
@@ -102,16 +102,22 @@ def _plan(stack: PulumiStack, state: StateIndex, file: Path, flags: Sequence[str
         changes.append("works around an offline host or a migrated VM")
     if not changes:
         arguments = ["preview", "--save-plan", str(file), *flags]
-        return PulumiCommand(arguments, on_success=partial(save_erasures, file, erasures))
+        return PulumiCommand(arguments, on_success=partial(_annotate, file, origin, erasures))
     summary = _summarize(preview, files)
     reason = " and ".join(changes)
     _print_progress(f"==> Pulumi cannot save an update plan that {reason}; saving the preview's steps in {file}")
     file.write_text(json.dumps(summary), encoding="utf-8")
-    save_erasures(file, erasures)
+    _annotate(file, origin, erasures)
     return PulumiCommand(["preview", *preview.options], preview.environment)
 
 
+def _annotate(file: Path, origin: PlanOrigin, erasures: Sequence[Erasure]) -> None:
+    origin.save(file)
+    save_erasures(file, erasures)
+
+
 def _apply(stack: PulumiStack, state: StateIndex, file: Path, flags: Sequence[str]) -> PulumiCommand:
+    require_fresh(stack, file)
     planned = _read_summary(file)
     if planned is None:
         # Pulumi's plan has no step for a superseded resource, and does not know which disks a VM has by now.
@@ -190,16 +196,3 @@ def _digest_files_of(stack: PulumiStack) -> str:
 def digest_files(folder: Path, stack: str) -> str:
     """Return a digest of a stack's file, its shared files and the patches."""
     return hashlib.sha256(json.dumps(digest_each_file(folder, stack)).encode()).hexdigest()
-
-
-def digest_each_file(folder: Path, stack: str) -> dict[str, str]:
-    """Return the digests of a stack's file, its shared files and the patches, by their paths in the project."""
-    from talos_stacks.topology.stackfile import settings_files  # slow to import, and rarely needed
-
-    files = [*settings_files(stack, folder), *sorted((folder / "patches").rglob("*"))]
-    digests = {}
-    for file in files:
-        with contextlib.suppress(OSError):  # the program reports an unreadable file, if it needs that file
-            if file.is_file() and not _EDITOR_FILE.fullmatch(file.name):
-                digests[file.relative_to(folder).as_posix()] = hashlib.sha256(file.read_bytes()).hexdigest()
-    return digests

@@ -82,6 +82,12 @@ def finished_output(update_id: str, unchecked: Collection[str]) -> dict[str, Any
     return {"id": update_id, "unchecked": sorted(unchecked)}
 
 
+def last_update_id(state: StateIndex) -> str:
+    """Return the ID of the last update that began, or "" if the state has none."""
+    begun = state.cluster.outputs(tokens.MACHINE_SECRETS).get(BEGUN)
+    return str(begun["id"]) if begun else ""
+
+
 def has_unfinished_update(state: StateIndex) -> bool:
     """Return whether the last update that began has failed, was interrupted, or still runs."""
     begun = state.cluster.outputs(tokens.MACHINE_SECRETS).get(BEGUN)

@@ -152,6 +152,8 @@ def test_saved_plan_erases_only_what_it_lists(unplannable, run, updates, fake_pu
     assert_rejected("lvm:vm-121-9")
     observe(fake_pulumi, VM, unplannable=unplannable)
     supersede(fake_pulumi)
+    plan = checkout / "plan-prod.json"
+    plan.write_text(plan.read_text().replace("talosStacksOrigin", "other"))  # as in 0.8.0, or it would be stale
     assert_rejected(SUPERSEDED_ROW)
 
 

@@ -117,8 +117,11 @@ def test_with_migration_apply_runs_without_pulumi_plan(pulumi):
         ("patches/own.yaml", "machine: {}", "the stack file or a file in patches/ differs"),
     ],
 )
-def test_change_after_the_plan_is_rejected(pulumi, tmp_path, file, text, reason):
+def test_steps_without_an_origin_are_rejected_after_a_change(pulumi, tmp_path, file, text, reason):
     pulumi_arguments(pulumi, PLAN)
+    saved = json.loads((tmp_path / "plan.json").read_text())
+    del saved["talosStacksOrigin"]
+    (tmp_path / "plan.json").write_text(json.dumps(saved))
     (tmp_path / file).write_text(text)
     with pytest.raises(PulumiError, match=f"nothing was applied. Run plan again\n  {reason}$"):
         pulumi_arguments(pulumi, APPLY)

@@ -10,6 +10,8 @@ from typing import Self
 from talos_stacks.cli.deployed import backend
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.stack import StackRef
+from talos_stacks.pulumi_cli.plan_origin import digest_state
+from talos_stacks.pulumi_state import StateIndex
 
 _DIGEST_LENGTH = 12
 _FORMAT = re.compile(rf"([1-9][0-9]*)-([1-9][0-9]*)-([0-9a-f]{{{_DIGEST_LENGTH}}})")
@@ -41,6 +43,16 @@ class PlanId:
 
 
 def digest_states(stacks: Sequence[StackRef]) -> str:
-    """Return a digest of the stacks' resources, whose secrets stay encrypted. Raises CliError."""
-    states = {stack.name: backend.resources(stack) for stack in stacks}
+    """Return one digest of the stacks' states. Raises CliError."""
+    return _digest({stack.name: digest_state(StateIndex(backend.resources(stack))) for stack in stacks})
+
+
+def has_current_states(plan: PlanId, stacks: Sequence[StackRef]) -> bool:
+    """Return whether the ID names the current states. Releases up to 0.8.0 digested them whole. Raises CliError."""
+    if plan.states == digest_states(stacks):
+        return True
+    return plan.states == _digest({stack.name: backend.resources(stack) for stack in stacks})
+
+
+def _digest(states: object) -> str:
     return hashlib.sha256(json.dumps(states, sort_keys=True).encode()).hexdigest()[:_DIGEST_LENGTH]

@@ -11,6 +11,7 @@ from talos_stacks.cli.commands.up.stack_update import update_stack
 from talos_stacks.cli.deployed.backend import pulumi_executable
 from talos_stacks.cli.deployed.bmcs import power_cycle_environment
 from talos_stacks.cli.deployed.labs import resume_command
+from talos_stacks.cli.deployed.pulumi import as_cli_error, pulumi_stack
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import (
     SINGLE_STACK,
@@ -21,8 +22,11 @@ from talos_stacks.cli.options import (
     selected_stack,
 )
 from talos_stacks.cli.output.confirm import add_yes_option
+from talos_stacks.cli.output.terminal import print_result
+from talos_stacks.cli.output.wrapping import wrap
 from talos_stacks.cli.project.stackfile import StackFile
-from talos_stacks.pulumi_cli.flags import flag_names, flag_values
+from talos_stacks.pulumi_cli.flags import flag_names, flag_values, without_flag
+from talos_stacks.pulumi_cli.plan_origin import SINGLE_USE, require_fresh
 from talos_stacks.pulumi_cli.stack_errors import precheck_error
 
 _SKIP_PREVIEW = {"-f", "--skip-preview"}
@@ -102,7 +106,14 @@ def run(options: argparse.Namespace) -> int:
         return update_all(options)
     if options.plans:
         raise CliError("--plans needs --all; for one stack, run `talos-stacks pulumi apply --stack NAME FILE`")
-    return update_stack(update_request(selected_stack(options), options))
+    request = update_request(selected_stack(options), options)
+    if request.saved_plan:
+        with as_cli_error():
+            require_fresh(pulumi_stack(request.stack), request.saved_plan)
+    code = update_stack(request)
+    if code and request.saved_plan:
+        print_result(wrap(SINGLE_USE))
+    return code
 
 
 def update_request(stack: StackFile, options: argparse.Namespace) -> UpdateRequest:
@@ -117,7 +128,7 @@ def update_request(stack: StackFile, options: argparse.Namespace) -> UpdateReque
     repeated = [*repeated, *(f"--migrate={name}" for name in options.migrate)]
     return UpdateRequest(
         stack,
-        resume_command(stack, options.project, ["up"], repeated),
+        resume_command(stack, options.project, ["up"], without_flag(repeated, "--plan")),
         flags,
         power_cycle_environment(stack, options.power_cycle) | migrate_environment(stack, options.migrate),
         yes=options.yes,

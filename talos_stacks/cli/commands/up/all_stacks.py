@@ -26,6 +26,7 @@ from talos_stacks.findings import join_names
 from talos_stacks.pulumi_cli.entrypoint import INTERRUPTED
 from talos_stacks.pulumi_cli.erasures import descriptions_of
 from talos_stacks.pulumi_cli.hints import address_command, address_hints, hints_for
+from talos_stacks.pulumi_cli.plan_origin import SINGLE_USE, require_fresh
 from talos_stacks.pulumi_cli.plans import enforcing_options
 from talos_stacks.pulumi_cli.saved_erasures import plan_file
 
@@ -89,7 +90,7 @@ class _ProjectRollout:
                 errors.append(f"{name}: {error}")
         if errors:
             hint = "no stack was changed; to update a single one, run `talos-stacks up --stack NAME`"
-            raise CliError("\n".join([*errors, hint]))
+            raise CliError("\n".join([*errors, "no stack was changed" if self._options.plans else hint]))
         for line in (*leading_erasures(self._erasure_lists()), *self._postponed):
             print_result(wrap(line))
         show_plans(self._plans, in_full=self._options.verbose)
@@ -133,6 +134,9 @@ class _ProjectRollout:
 
     def _plan_stack(self, name: str) -> None:
         request = self._request(name)
+        if request.saved_plan:
+            with as_cli_error():
+                require_fresh(pulumi_stack(request.stack), request.saved_plan)
         state = open_stack(request.stack, yes=request.yes, may_create=not self._options.plans)
         try:
             plan = self._plans[name] = plan_update(request, state)
@@ -189,9 +193,8 @@ class _ProjectRollout:
         words = ["talos-stacks", "up", "--all"]
         if self._options.refresh:
             words.append("--refresh")
-        for flag, path in (("--plans", self._options.plans), ("--project", self._options.project)):
-            if path:
-                words += [flag, str(path)]
+        if self._options.project:
+            words += ["--project", str(self._options.project)]
         return address_command(shlex.join(words))
 
     def _summarize(self, done: int, *, is_interrupted: bool) -> Iterator[str]:
@@ -217,3 +220,5 @@ class _ProjectRollout:
             if names:
                 yield f"  {title:14}{', '.join(names)}"
         yield f"  {'resume with':14}{self._command}"
+        if self._options.plans:
+            yield wrap(SINGLE_USE)

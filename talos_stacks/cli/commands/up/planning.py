@@ -24,11 +24,12 @@ from talos_stacks.cli.project.all_stacks import conflicts_with_other_stacks
 from talos_stacks.cli.project.stackfile import StackFile, read
 from talos_stacks.internal_variables import CONFIRMED_ERASURES, CONFIRMED_INPUTS, REVERT_EDITS
 from talos_stacks.pulumi_cli.erasures import Erasure, confirmed_keys, find_erasures
+from talos_stacks.pulumi_cli.flags import without_flag
 from talos_stacks.pulumi_cli.saved_erasures import require_saved
 from talos_stacks.pulumi_state import StateIndex, tokens
 from talos_stacks.pulumi_state.begun_update import has_unfinished_update, needs_refresh
 
-_NOT_IN_PREVIEW = {"--continue-on-error", "--plan", "--suppress-outputs"}
+_NOT_IN_PREVIEW = {"--continue-on-error", "--suppress-outputs"}
 _SETS_CONFIG = re.compile(r"-c.*|--config(=.*)?", re.DOTALL)
 
 
@@ -89,13 +90,7 @@ class PlannedUpdate:
     @property
     def preview_flags(self) -> list[str]:
         """The options that Pulumi accepts for a preview too."""
-        flags, words = [], iter(self.flags)
-        for word in words:
-            if word == "--plan":
-                next(words, None)  # the file
-            elif word.partition("=")[0] not in _NOT_IN_PREVIEW:
-                flags.append(word)
-        return flags
+        return [word for word in without_flag(self.flags, "--plan") if word.partition("=")[0] not in _NOT_IN_PREVIEW]
 
     def open_ports(self) -> AbstractContextManager[object]:
         """Return the context in which the refresh of a preview reaches all nodes."""

@@ -1,0 +1,98 @@
+"""Every command that takes a saved plan rejects a stale one, and none suggests a used one. Pulumi is a fake."""
+
+import json
+import re
+from pathlib import Path
+
+import pytest
+
+from talos_stacks.cli.deployed.update import UpdateResult
+from talos_stacks.pulumi_cli.plans import pulumi_command
+from talos_stacks.pulumi_cli.stack import PulumiError
+from talos_stacks.pulumi_state import tokens
+from talos_stacks.pulumi_state.secrets import SIGNATURE_KEY
+from tests.cli.many_stacks.support import write_stacks
+from tests.cli.updates import fake_updates, step
+from tests.reports import fake_report
+
+PLAN = Path("plan-prod.json")
+UP_COMMANDS = [("up", "--all", "--plans", "."), ("up", "--stack", "prod", "--plan", PLAN.name)]
+BEGUN = {"id": "first-update", "leaving": []}
+RESOURCES = [
+    step("same", tokens.MACHINE_SECRETS, "secrets", begunUpdate=BEGUN)["oldState"],
+    step("same", f"{tokens.PROVIDER_PREFIX}own", "own", accessKey="first-key")["oldState"],
+    step("same", "own:index:Record", "dns", "first-id", key={SIGNATURE_KEY: "", "ciphertext": "nonce"})["oldState"],
+]
+
+
+@pytest.fixture
+def updates(checkout, fake_pulumi, monkeypatch):
+    """A project with a fresh plan. Its file `state` is what Pulumi exports."""
+    write_stacks(checkout, prod=[])
+    outputs = {
+        "whoami": {"url": "gs://state"},
+        "stack": {"deployment": {"resources": RESOURCES}},
+        "preview": {"steps": [step("update", "own:index:Record", "dns")]},
+    }
+    for name, output in outputs.items():
+        (fake_pulumi / name).write_text(json.dumps(output))
+    Path("state").symlink_to(fake_pulumi / "stack")
+    fake_report(fake_pulumi)
+    monkeypatch.setattr("talos_stacks.cli.commands.up.planning.wait_for_unfinished_nodes", lambda _: None)
+    command = pulumi_command(fake_pulumi / "pulumi", ["plan", "--stack", "prod", PLAN.name])
+    PLAN.write_text('{"resourcePlans": {}}')
+    command.on_success()
+    return fake_updates(monkeypatch)
+
+
+def edit(name, old, new):
+    file = Path(name)
+    file.parent.mkdir(exist_ok=True)
+    text = file.read_text() if file.exists() else ""
+    assert re.search(old, text)
+    file.write_text(re.sub(old, new, text))
+
+
+@pytest.mark.parametrize(
+    ("change", "reason"),
+    [
+        (("state", "first-update", "second-update"), "it was already used"),
+        (("state", "first-id", "second-id"), "the state of prod has changed"),
+        (("Pulumi.prod.yaml", "virtio2", "virtio3"), "Pulumi.prod.yaml changed"),
+        (("patches/all/90-new.yaml", "^", "machine: {}"), "patches/all/90-new.yaml changed"),
+        (("__main__.py", "^", "import os\n"), "__main__.py changed"),
+        ((PLAN, '"prod"', '"staging"'), "it was made for stack staging"),
+        ((PLAN, '"state"', '"other"'), "its talosStacksOrigin cannot be read"),
+    ],
+)
+def test_stale_plan_is_rejected_before_any_preview(change, reason, run, updates, fake_pulumi):
+    edit(*change)
+    (fake_pulumi / "arguments").write_text("")
+    for command in UP_COMMANDS:
+        code, _, err = run(*command, "--yes")
+        assert code == 1 and f"{PLAN} is stale: {reason}" in err
+    with pytest.raises(PulumiError, match=reason):
+        pulumi_command(fake_pulumi / "pulumi", ["apply", "--stack", "prod", PLAN.name])
+    assert updates.options == []
+    assert not re.search("^(preview|refresh|up) ", (fake_pulumi / "arguments").read_text(), re.M)
+
+
+@pytest.mark.parametrize("command", UP_COMMANDS)
+def test_plan_survives_a_new_credential_new_ciphertexts_and_markdown(command, run, updates):
+    edit("state", "first-key|nonce", "other")
+    edit("Pulumi.prod.yaml", "^", "encryptionsalt: v1:abc\n")
+    edit("patches/README.md", "^", "Ours")
+    assert run(*command, "--yes")[0] == 0
+    assert "--plan" in updates.options[0]
+
+
+@pytest.mark.parametrize("command", UP_COMMANDS)
+@pytest.mark.parametrize("code", [1, 130])
+def test_hint_after_a_stopped_update_works_without_the_plan(command, code, run, updates):
+    updates.results.append(UpdateResult(code, "stopped"))
+    result, out, _ = run(*command, "--yes")
+    assert result == code and "save new plans" in out
+    PLAN.unlink()
+    (hint,) = set(re.findall(r"talos-stacks (up .*)", out))
+    assert run(*hint.split(), "--yes")[0] == 0
+    assert "--plan" not in updates.options[1]
