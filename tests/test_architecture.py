@@ -220,3 +220,31 @@ def test_http_clients_are_built_in_one_place():
         if builds.search(source) or other_ways.search(source) or len(stores) > source.count("with_proxy_rules("):
             builders.add(path.relative_to(ROOT).as_posix())
     assert builders == {"talos_stacks/clients/http_clients.py"}
+
+
+STARTS_A_PROCESS = re.compile(
+    r"subprocess\.(run|Popen|call|check_\w+)\(|create_subprocess_|os\.(exec|spawn|system)\w*\("
+)
+OTHER_PROGRAMS = {
+    "cli/commands/approval/workflow_run.py": "Git",
+    "cli/commands/doctor/machine.py": "probes of the operating system",
+    "cli/commands/import_/programs.py": "the tool of an imported project",
+    "cli/commands/login/kubectl.py": "kubectl",
+    "cli/commands/manifests/helm.py": "Helm",
+    "cli/commands/update/environment.py": "the installer",
+    "cli/project/revisions.py": "Git",
+    "machineconfig/checks/talosctl.py": "talosctl",
+    "project/git_ignore.py": "Git",
+    "project/install_packages.py": "pip or uv",
+    "pulumi_cli/language_host.py": "the Pulumi program",
+    "pulumi_cli/port_keeper.py": "the port keeper",
+    "pulumi_cli/signals.py": "the witness",
+    "pulumi_cli/tools/build.py": "Go",
+}
+
+
+def test_only_the_launcher_starts_pulumi():
+    """If a module starts another program, add it to the list."""
+    real = set(files("components", "talos_stacks")) - set(files("talos_stacks.simulator"))
+    starting = {path for path in real if STARTS_A_PROCESS.search(path.read_text())}
+    assert starting == {ROOT / "talos_stacks" / name for name in (*OTHER_PROGRAMS, "pulumi_cli/launcher.py")}

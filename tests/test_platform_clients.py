@@ -4,7 +4,6 @@ import asyncio
 import contextlib
 import ssl
 from functools import partial
-from pathlib import Path
 from unittest.mock import Mock
 
 import httpx
@@ -22,6 +21,7 @@ from talos_stacks.platform_clients import (
     platform_client,
 )
 from talos_stacks.pulumi_cli import port_forwards
+from talos_stacks.pulumi_cli.launcher import Launch
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack
 from talos_stacks.pulumi_state import StateIndex, tokens
 from talos_stacks.topology import load
@@ -89,8 +89,8 @@ def open_for_a_reset(stack, _):
 
 
 READ_REPAIR_OR_DESTROY = {
-    "refresh": lambda *_: port_forwards.run_with_open_ports(Path("pulumi"), ["refresh"]),
-    "destroy": lambda *_: port_forwards.run_with_open_ports(Path("pulumi"), ["destroy", "-m", "up"]),
+    "refresh": lambda *_: port_forwards.run_with_open_ports(Launch(["true", "refresh"], {})),
+    "destroy": lambda *_: port_forwards.run_with_open_ports(Launch(["true", "destroy", "-m", "up"], {})),
     "recover": lambda stack, _: port_forwards.close_leftover_ports(stack),
     "reset": open_for_a_reset,
     "status": lambda _, raw: asyncio.run(query_open_ports(load(raw), {"openstackSecret": "x"}, StateIndex(STATE))),
@@ -106,13 +106,13 @@ def test_command_that_does_not_update_logs_in_once_with_the_settings_in_the_stat
 
 def test_update_opens_no_port_until_the_url_is_confirmed(received, monkeypatch, capsys):
     stack = stack_with(monkeypatch, cluster())
-    assert port_forwards.run_with_open_ports(Path("pulumi"), ["up"]) == 1
+    assert port_forwards.run_with_open_ports(Launch(["true", "up"], {})) == 1
     assert f"{TRUST_PLATFORM}={NEW}" in capsys.readouterr().err
     with pytest.raises(PulumiError, match=TRUST_PLATFORM), port_forwards.open_ports(stack, is_update=True):
         pass
     assert received == []
     monkeypatch.setenv(TRUST_PLATFORM, NEW)
-    port_forwards.run_with_open_ports(Path("pulumi"), ["up"])
+    port_forwards.run_with_open_ports(Launch(["true", "up"], {}))
     assert received == [(NEW, True)]
 
 

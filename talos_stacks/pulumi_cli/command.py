@@ -6,18 +6,15 @@ and the credentials are the user's own. All arguments go to Pulumi, except for t
 """
 
 import os
-import subprocess
 import sys
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from pathlib import Path
 
-from talos_stacks import terminal_clock
-from talos_stacks.pulumi_cli import recover, shims
+from talos_stacks.pulumi_cli import recover
 from talos_stacks.pulumi_cli.flags import SELECTING_FLAGS, flag_values, values_in_variables
 from talos_stacks.pulumi_cli.hints import address_hints
 from talos_stacks.pulumi_cli.lock_holders import require_unlocked
-from talos_stacks.pulumi_cli.processes import forward_signals_to
-from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack, prepare_run
+from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack, prepare_launch
 from talos_stacks.pulumi_cli.stack_errors import explain_other_organization, precheck_error
 from talos_stacks.pulumi_cli.start_guards import logflow_error, uses_deployed_providers
 from talos_stacks.pulumi_cli.tools import PULUMI, ToolError, ensure_tool
@@ -35,7 +32,7 @@ _WITHOUT_PROGRAM = ("destroy", "refresh")
 
 
 def main(arguments: Sequence[str], recover_nodes: recover.NodeRecovery = lambda _: []) -> int:
-    """Replace this process with Pulumi, or return an exit code if the command needs work before or after it."""
+    """Run Pulumi or an added command, and return its exit code."""
     if [*arguments] in ([], ["-h"], ["--help"], ["help"]):
         print(_ADDED_COMMANDS, flush=True)  # noqa: T201
     if reason := logflow_error(arguments, os.environ):  # The added commands start Pulumi several times.
@@ -46,8 +43,6 @@ def main(arguments: Sequence[str], recover_nodes: recover.NodeRecovery = lambda 
     except ToolError as error:
         sys.stderr.write(f"{error}\n")
         return 1
-    os.environ |= shims.with_language_host(os.environ, executable)
-    os.environ.setdefault("PULUMI_SKIP_UPDATE_CHECK", "true")
     if arguments[:1] == ["recover"]:
         return recover.main(executable, arguments[1:], recover_nodes)
     return _run_checked(executable, arguments)
@@ -56,6 +51,7 @@ def main(arguments: Sequence[str], recover_nodes: recover.NodeRecovery = lambda 
 def _run_checked(executable: Path, arguments: Sequence[str]) -> int:
     """Run Pulumi unless the stack is locked, missing or unsafe to use."""
     on_success = None
+    variables = dict(os.environ)
     try:
         if arguments and arguments[0] in _LOCKING_COMMANDS and not {"-h", "--help"} & {*arguments}:
             _require_changeable(PulumiStack.selected_by(executable, arguments), arguments[0])
@@ -64,10 +60,10 @@ def _run_checked(executable: Path, arguments: Sequence[str]) -> int:
 
             command = plans.pulumi_command(executable, arguments)
             arguments, on_success = command.arguments, command.on_success
-            os.environ.update(command.environment)
-        if uses_deployed_providers(arguments, os.environ) and not {"-h", "--help"} & {*arguments}:
-            PulumiStack.selected_by(executable, arguments).require_safe_start(arguments, os.environ)
-        variables = prepare_run(executable, arguments)
+            variables.update(command.environment)
+        if uses_deployed_providers(arguments, variables) and not {"-h", "--help"} & {*arguments}:
+            PulumiStack.selected_by(executable, arguments).require_safe_start(arguments, variables)
+        launch = prepare_launch(executable, arguments, base=variables)
     except PulumiError as error:
         sys.stderr.write(address_hints(f"{error}\n"))
         return 1
@@ -75,13 +71,15 @@ def _run_checked(executable: Path, arguments: Sequence[str]) -> int:
         elsewhere = explain_other_organization(PulumiStack.selected_by(executable, arguments))
         sys.stderr.write(address_hints(f"{elsewhere or reason}\n"))
         return 1
-    os.environ |= variables
     if arguments and _needs_open_ports(arguments):
         from talos_stacks.pulumi_cli import port_forwards  # imports the topology models, too slow for a preview
 
-        if (code := port_forwards.run_with_open_ports(executable, arguments)) is not None:
-            return code
-    return _run(executable, arguments, on_success)
+        code = port_forwards.run_with_open_ports(launch)
+    else:
+        code = launch.run()
+    if on_success and code == 0:
+        on_success()
+    return code
 
 
 def _needs_open_ports(arguments: Sequence[str]) -> bool:
@@ -89,17 +87,6 @@ def _needs_open_ports(arguments: Sequence[str]) -> bool:
     if arguments[0] == "destroy":
         return any(flag_values(arguments, *SELECTING_FLAGS)) or any(values_in_variables(SELECTING_FLAGS, os.environ))
     return arguments[0] in NODE_COMMANDS
-
-
-def _run(executable: Path, arguments: Sequence[str], on_success: Callable[[], None] | None) -> int:
-    with terminal_clock.paused():
-        if on_success is None:
-            return os.execv(executable, [str(executable), *arguments])  # noqa: S606
-        with subprocess.Popen([str(executable), *arguments]) as process, forward_signals_to(process):
-            code = process.wait()
-    if code == 0:
-        on_success()
-    return code if code >= 0 else 128 - code
 
 
 def _require_changeable(stack: PulumiStack, command: str) -> None:

@@ -38,7 +38,8 @@ def _run(load: Callable[[], Command]) -> int:
         try:
             with _default_sigint():
                 command = load()
-            return command()
+            with _sigterm_as_interrupt():
+                return command()
         finally:
             sys.stdout.flush()
     except KeyboardInterrupt:
@@ -82,6 +83,22 @@ def _default_sigint() -> Iterator[None]:
         yield
     finally:
         signal.signal(signal.SIGINT, signal.default_int_handler)
+
+
+@contextlib.contextmanager
+def _sigterm_as_interrupt() -> Iterator[None]:
+    """Treat SIGTERM like Ctrl-C, so that a canceled CI job also releases its locks and closes its ports."""
+
+    def interrupt(*_: object) -> None:
+        if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
+            raise KeyboardInterrupt
+        signal.raise_signal(signal.SIGINT)  # An event loop has its own handler, which cancels its tasks.
+
+    previous = signal.signal(signal.SIGTERM, interrupt)
+    try:
+        yield
+    finally:
+        signal.signal(signal.SIGTERM, previous)
 
 
 def _discard_stdout() -> None:

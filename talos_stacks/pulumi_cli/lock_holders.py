@@ -19,7 +19,7 @@ from talos_stacks.pulumi_cli.processes import (
 )
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack, project_name
 from talos_stacks.pulumi_cli.stack_errors import LOCK_ENTRY, LOCK_ENTRY_FORMAT
-from talos_stacks.pulumi_cli.statefiles import SCHEME, StateFiles
+from talos_stacks.pulumi_cli.statefiles import SCHEME, StateFiles, can_read_locks
 
 _UNCHANGED = "nothing was changed"
 START_KEY = "processStart"
@@ -144,12 +144,6 @@ def _parse_time(text: str) -> float | None:
         return datetime.fromisoformat(text).timestamp()
     except ValueError:
         return None
-
-
-def can_read_locks(url: str) -> bool:
-    """Return whether the lock files of a backend can be read without Pulumi."""
-    has_s3_key = bool(os.environ.get("AWS_ACCESS_KEY_ID")) and "profile=" not in url
-    return url.startswith(SCHEME) or (url.startswith("s3://") and has_s3_key)
 
 
 def _read_locks(stack: PulumiStack) -> list[bytes]:

@@ -1,10 +1,8 @@
 """Refresh a stack without the VMs on Proxmox VE hosts that are down."""
 
-import os
 from collections.abc import Collection, Sequence
 
 from talos_stacks.internal_variables import UNREACHABLE_VMS
-from talos_stacks.pulumi_cli.shims import with_language_host
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack, combined_output
 from talos_stacks.pulumi_state import StateIndex, urn_name
 from talos_stacks.pulumi_state.host_outage import MANUAL
@@ -37,8 +35,7 @@ def exclusion_flags(state: StateIndex, urns: Collection[str]) -> list[str]:
 
 def refresh_without(stack: PulumiStack, exclusions: Sequence[str]) -> None:
     """Refresh and save the state, with the result of ``exclusion_flags``. Raises PulumiError."""
-    environment = with_language_host(os.environ, stack.executable)
-    result = stack.run("refresh", "--yes", "--skip-preview", *exclusions, environment=environment)
+    result = stack.run("refresh", "--yes", "--skip-preview", *exclusions)
     if result.returncode:
         output = combined_output(result)
         raise PulumiError("\n".join([output, *next_steps(output), f"no node was changed in {stack.name}"]))

@@ -10,16 +10,13 @@ With ``open: true``, this applies to the forwards to nodes in maintenance mode, 
 
 import asyncio
 import contextlib
-import os
-import subprocess
 import sys
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from ipaddress import IPv4Address
 from pathlib import Path
 from typing import Any, Self
 
-from talos_stacks import terminal_clock
 from talos_stacks.clients.scaleway.gateway import PortForward
 from talos_stacks.internal_variables import MANAGED_PORT_FORWARDS
 from talos_stacks.platform_clients import UntrustedError
@@ -27,9 +24,10 @@ from talos_stacks.project import PROJECT
 from talos_stacks.pulumi_cli.gateway import Gateway, PortForwardError, as_forwards
 from talos_stacks.pulumi_cli.hints import address_hints
 from talos_stacks.pulumi_cli.invocation import Invocation
+from talos_stacks.pulumi_cli.launcher import Launch
 from talos_stacks.pulumi_cli.openstack_gateway import OpenStackGateway
-from talos_stacks.pulumi_cli.processes import forward_signals_to
 from talos_stacks.pulumi_cli.scaleway_gateway import ScalewayGateway
+from talos_stacks.pulumi_cli.signals import shell_code
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack, project_folder
 from talos_stacks.pulumi_state import StateIndex, tokens
 from talos_stacks.topology import Topology, TopologyError, load
@@ -45,7 +43,6 @@ _CLUSTER_CONFIG = f"{PROJECT}:cluster"
 _GATEWAYS: Mapping[str, type[Gateway]] = {"openstack": OpenStackGateway, "scaleway": ScalewayGateway}
 _POLL_SECONDS = 3.0
 _CLOSE_ATTEMPTS = 5
-_NO_VARIABLES: Mapping[str, str] = {}
 
 
 @dataclass(frozen=True)
@@ -76,21 +73,20 @@ class PortForwards:
         with _translate_untrusted():
             return cls(stack.name, kind.of(stack, topology, key, state), ports, bool(addresses))
 
-    async def run(self, command: Sequence[str], folder: Path | None, variables: Mapping[str, str]) -> int:
+    async def run(self, launch: Launch) -> int:
         """Run a command with the ports open and return its exit code, which is never 0 if a port may still be open.
 
         Raises PortForwardError, without starting the command, if the ports cannot be opened.
         """
         last_message = await self.open_or_close()
-        process = subprocess.Popen(command, cwd=folder, env={**os.environ, **variables, MANAGED_PORT_FORWARDS: "yes"})
-        with terminal_clock.paused(), forward_signals_to(process):
+        with replace(launch, environment={**launch.environment, MANAGED_PORT_FORWARDS: "yes"}).started() as process:
             exit_code = asyncio.create_task(asyncio.to_thread(process.wait))
             try:
                 await self.keep_open_until(exit_code, last_message)
             except PortForwardError as error:
                 _print(error)
-                return await exit_code or 1
-        return await exit_code
+                return shell_code(await exit_code) or 1
+        return shell_code(await exit_code)
 
     async def open_or_close(self) -> str:
         """Open the ports and return the last message printed. If that fails, close them and raise PortForwardError."""
@@ -153,20 +149,19 @@ class PortForwards:
             return _print_if_new(await self.gateway.open(self.ports), last_message)
 
 
-def run_with_open_ports(
-    executable: Path, arguments: Sequence[str], folder: Path | None = None, variables: Mapping[str, str] = _NO_VARIABLES
-) -> int | None:
-    """Run Pulumi with the ports open and return its exit code. Return None if the command needs no such ports."""
+def run_with_open_ports(launch: Launch) -> int:
+    """Run Pulumi, with the ports open if its stack needs that, and return its exit code."""
+    executable, *arguments = launch.command
     try:
-        stack = PulumiStack.selected_by(executable, arguments, folder)
-        operation = Invocation(arguments, folder).operation
+        stack = PulumiStack.selected_by(Path(executable), arguments, launch.folder)
+        operation = Invocation(arguments, launch.folder).operation
         forwards = _load_forwards(stack, ["during-up"], is_update=operation == "up")
         if forwards is None:
-            return None
+            return launch.run()
         if operation == "destroy" and not forwards.has_nodes:
             asyncio.run(forwards.close())  # No forward may be left when its port is deleted; see `destroy`.
-            return None
-        return asyncio.run(forwards.run([str(executable), *arguments], folder, variables))
+            return launch.run()
+        return asyncio.run(forwards.run(launch))
     except PortForwardError as error:
         _print(error)
         return 1

@@ -12,7 +12,6 @@ from talos_stacks.program_report import ProgramReport, ReportError, report_file
 from talos_stacks.progress import EventKind
 from talos_stacks.pulumi_cli.flags import selects_resources
 from talos_stacks.pulumi_cli.offline_hosts import NO_ROUTE, next_steps
-from talos_stacks.pulumi_cli.shims import with_language_host
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack, Result, parse_json
 from talos_stacks.pulumi_cli.stack_errors import DUPLICATE_ENTRY, explain_error
 from talos_stacks.pulumi_state import StateResource, tokens, urn_name, urn_type
@@ -133,7 +132,7 @@ def run_program(
 ) -> tuple[Result, ProgramReport]:
     """Run a Pulumi command that starts the program. Raises PulumiError if the report is missing or unreadable."""
     with report_file() as file:
-        variables = with_language_host({**os.environ, **environment, **file.environment}, stack.executable)
+        variables = {**os.environ, **environment, **file.environment}
         result = stack.run(*arguments, environment=variables)
         try:
             return result, file.read(has_failed=bool(result.returncode))

@@ -3,10 +3,9 @@
 import contextlib
 import os
 import signal
-import subprocess
 import sys
 import time
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable
 from pathlib import Path
 from typing import NamedTuple
 
@@ -112,17 +111,3 @@ def wait_until(condition: Callable[[], bool], within: float = 10.0) -> None:
     deadline = time.monotonic() + within
     while not condition() and time.monotonic() < deadline:
         time.sleep(0.02)
-
-
-@contextlib.contextmanager
-def forward_signals_to(process: subprocess.Popen[bytes]) -> Iterator[None]:
-    """Leave SIGINT to ``process``, which also gets it from the terminal, and forward SIGTERM to it."""
-    previous_handlers = {
-        signal.SIGINT: signal.signal(signal.SIGINT, lambda *_: None),
-        signal.SIGTERM: signal.signal(signal.SIGTERM, lambda *_: process.terminate()),
-    }
-    try:
-        yield
-    finally:
-        for number, handler in previous_handlers.items():
-            signal.signal(number, handler)

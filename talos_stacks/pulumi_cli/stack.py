@@ -3,7 +3,6 @@
 import json
 import os
 import re
-import subprocess
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
@@ -15,10 +14,14 @@ from talos_stacks.masking import add_credentials, add_secrets
 from talos_stacks.project import PROJECT
 from talos_stacks.project.release import describe_newer_state
 from talos_stacks.pulumi_cli.downloads import prepare_downloads
+from talos_stacks.pulumi_cli.errors import PulumiError as PulumiError
 from talos_stacks.pulumi_cli.flags import STACK_FLAGS, flag_values
+from talos_stacks.pulumi_cli.launcher import NO_UPDATE_CHECK, Launch
+from talos_stacks.pulumi_cli.launcher import Result as Result
 from talos_stacks.pulumi_cli.organization import StackName, qualify
-from talos_stacks.pulumi_cli.start_guards import logflow_error, starts_plugins, uses_deployed_providers
-from talos_stacks.pulumi_cli.statefiles import SCHEME, backend_folder
+from talos_stacks.pulumi_cli.shims import with_language_host
+from talos_stacks.pulumi_cli.start_guards import logflow_error, starts_plugins, takes_lock, uses_deployed_providers
+from talos_stacks.pulumi_cli.statefiles import SCHEME, backend_folder, can_read_locks
 from talos_stacks.pulumi_cli.tools import ToolError
 from talos_stacks.pulumi_state import MEMBERSHIP_TYPE as MEMBERSHIP_TYPE  # a released name
 from talos_stacks.pulumi_state import StateIndex
@@ -36,23 +39,39 @@ _CLOUD_WITHOUT_URL = "Pulumi Cloud"
 """Pulumi reports the console's URL, which it cannot derive for every self-hosted installation."""
 NO_STACK = re.compile("no stack (named|selected)", re.I)
 
-Result = subprocess.CompletedProcess[str]
+_WITHOUT_LANGUAGE_HOST = ("stack", "config", "whoami", "cancel")
+"""Commands that never start one. The fallback is a file in the project, which reading a stack must not create."""
 
 
-class PulumiError(Exception):
-    """A Pulumi command failed or was not safe to run. The message gives the reason and the fix."""
+def pulumi_environment(
+    executable: Path, arguments: Sequence[str], folder: Path | None = None, base: Mapping[str, str] | None = None
+) -> dict[str, str]:
+    """Install the plugins for ``pulumi ARGUMENTS``, and return its whole environment. Raises PulumiError.
 
-
-def prepare_run(executable: Path, arguments: Sequence[str], folder: Path | None = None) -> dict[str, str]:
-    """Install the plugins for ``pulumi ARGUMENTS``, and return its additional variables. Raises PulumiError."""
+    ``base`` takes the place of this process's environment.
+    """
+    command = arguments[0] if arguments else ""
+    variables = {**NO_UPDATE_CHECK, **(base or os.environ)}
     working_folder = Path(folder or "", *flag_values(arguments, "--cwd", "-C")[-1:])
     try:
-        variables = prepare_downloads(executable, arguments, project_folder(working_folder))
+        variables |= prepare_downloads(executable, arguments, project_folder(working_folder))
     except ToolError as error:
         raise PulumiError(str(error)) from None
-    if [*arguments[:1]] == ["preview"]:
+    if command == "preview":
         variables.update(WITHOUT_CHECKPOINTS)
-    return variables
+    return variables if command in _WITHOUT_LANGUAGE_HOST else with_language_host(variables, executable)
+
+
+def prepare_launch(
+    executable: Path, arguments: Sequence[str], folder: Path | None = None, base: Mapping[str, str] | None = None
+) -> Launch:
+    """Return a run of ``pulumi ARGUMENTS`` that has not started. Raises PulumiError."""
+
+    def unlock(pid: int) -> None:
+        PulumiStack.selected_by(executable, arguments, folder).remove_lock_of(pid)
+
+    environment = pulumi_environment(executable, arguments, folder, base)
+    return Launch([str(executable), *arguments], environment, folder, unlock if takes_lock(arguments) else None)
 
 
 def run_pulumi(
@@ -64,18 +83,9 @@ def run_pulumi(
     timeout: float | None = None,
 ) -> Result:
     """Run ``pulumi ARGUMENTS``, whatever its exit code. Raises PulumiError, OSError and subprocess.TimeoutExpired."""
-    variables = prepare_run(executable, arguments, folder)
-    variables |= {"PULUMI_SKIP_UPDATE_CHECK": "true", RELAYS_MESSAGES: "yes"}
-    result = subprocess.run(
-        [str(executable), *arguments, "--non-interactive", "--color", "never"],
-        cwd=folder,
-        env={**(environment or os.environ), **variables},
-        input=stdin,
-        capture_output=True,
-        text=True,
-        timeout=timeout,
-        check=False,
-    )
+    variables = {**(environment or os.environ), RELAYS_MESSAGES: "yes"}
+    launch = prepare_launch(executable, [*arguments, "--non-interactive", "--color", "never"], folder, variables)
+    result = launch.capture(stdin, timeout)
     if "--show-secrets" in arguments and not result.returncode:
         with suppress(ValueError):  # the caller reports output that is not JSON
             _add_decrypted(parse_json(result.stdout))
@@ -266,6 +276,15 @@ class PulumiStack:
     def unlock(self) -> None:
         """Remove all of the stack's locks. Raises PulumiError."""
         self._run_checked("cancel", "--yes")
+
+    def remove_lock_of(self, pid: int) -> None:
+        """Remove the lock of a child process that has exited, if the backend's files can be written."""
+        from talos_stacks.pulumi_cli import state_store  # takes 0.1 s to import
+
+        url = self.backend_url()
+        if can_read_locks(url):
+            with suppress(PulumiError):  # The next command reports the lock.
+                state_store.remove_lock_of(url, project_name(self.folder), self.short_name, pid)
 
     def _run_checked(self, *arguments: str, stdin: str = "") -> str:
         result = self.run(*arguments, stdin=stdin)

@@ -8,6 +8,7 @@ _LOGFLOW = "--logflow"
 _FROM_STATE = {"refresh", "destroy", "down", "dn", "import"}
 """The commands that configure the providers from the state, and run no program."""
 _WITH_PLUGINS = {*_FROM_STATE, "up", "update", "preview", "pre", "watch"}
+_LOCKING = {*_FROM_STATE, "up", "update", "watch", "state", "init"}
 
 
 def logflow_error(arguments: Sequence[str], environment: Mapping[str, str]) -> str:
@@ -24,6 +25,11 @@ def logflow_error(arguments: Sequence[str], environment: Mapping[str, str]) -> s
 def starts_plugins(arguments: Sequence[str]) -> bool:
     """Return whether ``pulumi ARGUMENTS`` starts provider plugins."""
     return _command(arguments) in _WITH_PLUGINS
+
+
+def takes_lock(arguments: Sequence[str]) -> bool:
+    """Return whether ``pulumi ARGUMENTS`` may lock a stack."""
+    return any(word in _LOCKING for flag, word in parse_arguments(arguments) if not flag)
 
 
 def uses_deployed_providers(arguments: Sequence[str], environment: Mapping[str, str]) -> bool:

@@ -1,5 +1,7 @@
 """Access a stack's files in a directory or bucket backend, without Pulumi."""
 
+import json
+import socket
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, suppress
 from typing import Any
@@ -9,7 +11,7 @@ import obstore
 from obstore.store import LocalStore, S3Store, from_url
 
 from talos_stacks.clients.object_store import describe_error, probe_options, upload_options, with_proxy_rules
-from talos_stacks.pulumi_cli.stack import PulumiError
+from talos_stacks.pulumi_cli.errors import PulumiError
 from talos_stacks.pulumi_cli.statefiles import SCHEME, backend_folder, lock_folder
 
 SCHEMES = (SCHEME, "s3://", "gs://")
@@ -64,6 +66,16 @@ def remove_locks(url: str, project: str, stack: str) -> None:
     """Delete a stack's lock files. Unlike ``pulumi cancel``, this needs no state. Raises BackendUnreadableError."""
     with open_store(url, upload_options()) as store:
         obstore.delete(store, [entry["path"] for entry in list_files(store, lock_folder(project, stack))])
+
+
+def remove_lock_of(url: str, project: str, stack: str, pid: int) -> None:
+    """Delete the lock file of one process of this host. Raises BackendUnreadableError."""
+    with open_store(url, probe_options()) as store:
+        for entry in list_files(store, lock_folder(project, stack)):
+            with suppress(ValueError, LookupError, TypeError):  # not a lock file
+                lock = json.loads(read_file(store, entry["path"]))
+                if (lock["hostname"], lock["pid"]) == (socket.gethostname(), pid):
+                    obstore.delete(store, entry["path"])
 
 
 def _store(url: str, options: Mapping[str, Any]) -> Any:

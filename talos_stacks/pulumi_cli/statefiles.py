@@ -65,3 +65,9 @@ def _is_json(path: Path) -> bool:
     except ValueError:
         return False
     return True
+
+
+def can_read_locks(url: str) -> bool:
+    """Return whether the lock files of a backend can be read without Pulumi."""
+    has_s3_key = bool(os.environ.get("AWS_ACCESS_KEY_ID")) and "profile=" not in url
+    return url.startswith(SCHEME) or (url.startswith("s3://") and has_s3_key)

@@ -57,8 +57,7 @@ def changing_calls(fake_pulumi):
         "pulumi recover",
     ],
 )
-def test_command_rejects_the_state_of_a_newer_release(command, run, newer_state, fake_pulumi, fake_nodes, monkeypatch):
-    monkeypatch.setattr("os.execv", lambda *_: pytest.fail("Pulumi was started"))
+def test_command_rejects_the_state_of_a_newer_release(command, run, newer_state, fake_pulumi, fake_nodes):
     code, _, err = run(*command.split(), "--stack", "lab")
     assert code == 1 and "the state of lab was written by talos-stacks 9.0.0" in unwrapped(err)
     assert changing_calls(fake_pulumi) == []

@@ -221,7 +221,7 @@ def test_only_a_stack_that_may_have_a_gateway_is_updated_through_the_wrapper(
         (checkout / f"Pulumi.{kind}.yaml").write_text(json.dumps({"config": {"talos-stacks:cluster": cluster}}))
     for options in (["lab"], ["lab", "--config-file=other.yaml"], ["openstack"], ["scaleway"]):
         assert run("up", "--yes", "--skip-preview", "--stack", *options)[0] == 0
-    assert updates.commands == [[str(fake_pulumi / "pulumi")], *[PULUMI_WRAPPER] * 3]
+    assert updates.commands == [[str(fake_pulumi / "pulumi")], *[list(PULUMI_WRAPPER)] * 3]
 
 
 def test_update_without_the_wrapper_does_not_start_plugins_that_log_secrets(checkout: Path) -> None:

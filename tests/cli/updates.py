@@ -9,6 +9,7 @@ from typing import Any
 import pytest
 
 from talos_stacks.cli.deployed.update import UpdateResult
+from talos_stacks.pulumi_cli.launcher import Launch
 from talos_stacks.pulumi_state import tokens
 
 
@@ -21,10 +22,11 @@ class Updates:
     environments: list[Mapping[str, str]] = field(default_factory=list)
     commands: list[Sequence[str]] = field(default_factory=list)
 
-    def run(self, command: Sequence[str], options: Sequence[str], *arguments: Any, **_: object) -> UpdateResult:
-        self.commands.append(command)
-        self.options.append(options)
-        self.environments.append(arguments[-1])
+    def run(self, launch: Launch, *_: object, **__: object) -> UpdateResult:
+        position = launch.command.index("up")
+        self.commands.append(launch.command[:position])
+        self.options.append(launch.command[position + 1 :])
+        self.environments.append(launch.environment)
         return self.results.pop(0) if self.results else UpdateResult(0)
 
 
@@ -48,7 +50,7 @@ def fake_updates(monkeypatch: pytest.MonkeyPatch) -> Updates:
     updates = Updates()
     monkeypatch.setattr("talos_stacks.cli.commands.up.stack_update.run_update", updates.run)
     monkeypatch.setattr("sys.stdin", io.StringIO("y\n"))
-    for name in ("CI", "PULUMI_CONFIG_PASSPHRASE_FILE", "no_grpc_proxy"):
+    for name in ("CI", "PULUMI_CONFIG_PASSPHRASE_FILE"):
         monkeypatch.setenv(name, "")  # so that it is restored
         monkeypatch.delenv(name)
     monkeypatch.setenv("PULUMI_CONFIG_PASSPHRASE", "words")

@@ -16,6 +16,7 @@ from talos_stacks.cli.errors import CliError
 from talos_stacks.clients.openstack import CloudError, Session
 from talos_stacks.clients.scaleway.gateway import PortForward
 from talos_stacks.pulumi_cli import port_forwards
+from talos_stacks.pulumi_cli.launcher import Launch
 from talos_stacks.pulumi_cli.openstack_gateway import OpenStackGateway
 from talos_stacks.pulumi_cli.stack import PulumiStack
 from talos_stacks.pulumi_state import tokens
@@ -239,7 +240,7 @@ def test_forwards_are_closed_before_a_destruction_deletes_their_ports(
     asyncio.run(mine.open(BOTH))
     monkeypatch.setattr(PulumiStack, "selected_by", lambda *_: mine._stack)
     if is_prepared:
-        assert port_forwards.run_with_open_ports(Path("pulumi"), ["destroy"]) is None
+        assert port_forwards.run_with_open_ports(Launch(["true", "destroy"], {})) == 0
     del project.inventory["mine-50111"], project.inventory["mine-50121"]
     assert asyncio.run(mine._floating_ip.rules()) == {}
     assert project.journal.violation.called is not is_prepared

@@ -1,6 +1,7 @@
 """The hints that Pulumi itself prints name the stack and the lab. A command addresses those that it relays."""
 
 import sys
+from pathlib import Path
 from unittest.mock import AsyncMock, Mock
 
 import pytest
@@ -82,7 +83,7 @@ def test_stack_is_named_as_pulumi_got_it(monkeypatch, flags, selected, added):
 
 def test_relayed_message_is_left_to_the_command(monkeypatch):
     """`preview --all` merges equal messages of several stacks, and `up` skips the warnings of its preview."""
-    result = run_pulumi(sys.executable, "-c", f"import os; print(os.environ[{RELAYS_MESSAGES!r}])")
+    result = run_pulumi(Path(sys.executable), "-c", f"import os; print(os.environ[{RELAYS_MESSAGES!r}])")
     monkeypatch.setenv(RELAYS_MESSAGES, result.stdout.strip())
     assert address_plain_hints("trial", "`talos-stacks up`") == "`talos-stacks up`"
 

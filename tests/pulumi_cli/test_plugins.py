@@ -6,6 +6,7 @@ import os
 import subprocess
 import sys
 from importlib.metadata import distribution
+from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
@@ -13,9 +14,9 @@ import pytest
 from talos_stacks.cli.commands.new.files import write_project
 from talos_stacks.cli.deployed import pulumi as interactive
 from talos_stacks.pulumi_cli import command, downloads
-from talos_stacks.pulumi_cli.downloads import NO_ACQUISITION
+from talos_stacks.pulumi_cli.downloads import NO_ACQUISITION, prepare_downloads
 from talos_stacks.pulumi_cli.shims import write_script
-from talos_stacks.pulumi_cli.stack import PulumiError, prepare_run, run_pulumi
+from talos_stacks.pulumi_cli.stack import PulumiError, run_pulumi
 from talos_stacks.pulumi_cli.tools import ToolError, plugins
 from talos_stacks.pulumi_cli.tools.plugins import PLUGINS, install_plugins, is_verified
 from talos_stacks.pulumi_cli.tools.release import current_platform
@@ -107,14 +108,10 @@ def test_every_way_to_run_pulumi_installs_the_plugins_and_stops_its_downloads(wa
     elif way == "interactive":
         monkeypatch.setattr(interactive, "pulumi_executable", lambda: fake)
         monkeypatch.setattr(interactive, "require_unlocked", lambda _: None)
-        monkeypatch.setattr(interactive, "with_language_host", lambda variables, _: variables)
         interactive.run(SimpleNamespace(name="prod", folder=tmp_path), "import")
     else:
-        monkeypatch.setattr(os, "environ", dict(os.environ))
-        monkeypatch.setattr(os, "execv", lambda _, arguments: subprocess.run(arguments, env=os.environ).returncode)
         monkeypatch.setattr(command, "ensure_tool", lambda *_: fake)
         monkeypatch.setattr(command, "require_unlocked", lambda _: None)
-        monkeypatch.setattr(command.shims, "with_language_host", lambda variables, _: variables)
         command.main(["import", "--stack", "prod"])
     assert all(map(is_verified, PLUGINS))
     assert fake.with_suffix(".log").read_text().splitlines()[-1] == "import true"
@@ -132,7 +129,7 @@ def test_every_way_to_run_pulumi_installs_the_plugins_and_stops_its_downloads(wa
     ],
 )
 def test_only_commands_that_would_download_plugins_install_them(arguments, count, fake, mirror):
-    assert prepare_run(fake, arguments.split()) == {NO_ACQUISITION: "true"}
+    assert prepare_downloads(fake, arguments.split(), Path()) == {NO_ACQUISITION: "true"}
     assert len(mirror.requests) == count
 
 
@@ -152,12 +149,12 @@ def test_impossible_download_is_reported_and_never_left_to_pulumi(fake, mirror, 
 def test_lab_and_disabled_downloads_fetch_nothing(variables, expected, fake, mirror, monkeypatch):
     for name, value in variables.items():
         monkeypatch.setenv(name, value)
-    assert (prepare_run(fake, ["up"]), mirror.requests) == (expected, [])
+    assert (prepare_downloads(fake, ["up"], Path()), mirror.requests) == (expected, [])
 
 
 def test_checkout_without_pins_leaves_the_plugins_to_pulumi(fake, mirror, tmp_path, capsys):
     (tmp_path / "SHA256SUMS").unlink()
-    assert (prepare_run(fake, ["up"]), mirror.requests, capsys.readouterr().err) == ({}, [], "")
+    assert (prepare_downloads(fake, ["up"], Path()), mirror.requests, capsys.readouterr().err) == ({}, [], "")
     assert not is_verified(TALOS)
 
 

@@ -1,5 +1,6 @@
 """Gateway ports that are open while Pulumi runs. tests/e2e/test_staging.py covers complete updates."""
 
+import os
 import sys
 from collections.abc import AsyncIterator, Collection
 from contextlib import asynccontextmanager
@@ -13,6 +14,7 @@ from talos_stacks.clients.scaleway import ScalewayError
 from talos_stacks.clients.scaleway.gateway import PortForward
 from talos_stacks.pulumi_cli import port_forwards
 from talos_stacks.pulumi_cli.gateway import PortForwardError
+from talos_stacks.pulumi_cli.launcher import Launch
 from talos_stacks.pulumi_cli.port_forwards import PortForwards
 from talos_stacks.pulumi_cli.scaleway_gateway import ScalewayGateway
 from talos_stacks.topology import load
@@ -55,15 +57,17 @@ def forwards_for(gateway: FakeGateway, monkeypatch: pytest.MonkeyPatch) -> PortF
 
 
 async def run(forwards: PortForwards, program: str = "", folder: Path | None = None) -> int:
-    return await forwards.run([sys.executable, "-c", program], folder, {})
+    return await forwards.run(Launch([sys.executable, "-c", program], os.environ, folder))
 
 
 async def test_ports_are_closed_however_pulumi_exits(monkeypatch: pytest.MonkeyPatch) -> None:
     gateway = FakeGateway("shut")  # the second attempt succeeds
-    interrupted = "import os, signal; os.kill(os.getppid(), signal.SIGINT)"
-    for program, code in {"": 0, "raise SystemExit(7)": 7, interrupted: 0}.items():
+    for program, code in {"": 0, "raise SystemExit(7)": 7}.items():
         assert await run(forwards_for(gateway, monkeypatch), program) == code
         assert gateway.open_ports == set()
+    with pytest.raises(KeyboardInterrupt):
+        await run(forwards_for(gateway, monkeypatch), "import os, signal; os.kill(os.getppid(), signal.SIGINT)")
+    assert gateway.open_ports == set()
 
 
 async def test_failure_to_close_ports_warns_and_fails_the_run(

@@ -20,7 +20,6 @@ def started(monkeypatch):
     result = Mock()
     monkeypatch.setattr(stack, "run_pulumi", result)
     monkeypatch.setattr(pulumi, "pulumi_executable", lambda: STACK.executable)
-    monkeypatch.setattr(pulumi, "with_language_host", lambda environment, _: environment)
     return result
 
 

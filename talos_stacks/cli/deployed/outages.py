@@ -19,9 +19,10 @@ from talos_stacks.lifecycle.node.routes import routes_during_moves
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.node.unchecked_systems import describe_unchecked_systems
 from talos_stacks.pulumi_cli import locks
-from talos_stacks.pulumi_cli.lock_holders import can_read_locks, require_unlocked
+from talos_stacks.pulumi_cli.lock_holders import require_unlocked
 from talos_stacks.pulumi_cli.stack import PulumiStack
 from talos_stacks.pulumi_cli.stack_lock import hold_stack_lock, remove_killed_command_locks
+from talos_stacks.pulumi_cli.statefiles import can_read_locks
 from talos_stacks.pulumi_cli.tools import PULUMI, find_tool
 from talos_stacks.topology import KubeadmNode, Node
 

@@ -1,11 +1,9 @@
 """Start the Pulumi commands that may change a stack, with the checks and the open ports that they need."""
 
 import os
-import subprocess
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 
-from talos_stacks import terminal_clock
 from talos_stacks.cli.deployed.backend import pulumi_executable
 from talos_stacks.cli.deployed.update import PULUMI_WRAPPER
 from talos_stacks.cli.errors import CliError
@@ -14,10 +12,10 @@ from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.pulumi_cli import migrations, port_forwards
 from talos_stacks.pulumi_cli.command import NODE_COMMANDS
 from talos_stacks.pulumi_cli.flags import flag_names
+from talos_stacks.pulumi_cli.launcher import Launch
 from talos_stacks.pulumi_cli.lock_holders import require_unlocked
 from talos_stacks.pulumi_cli.organization import qualify
-from talos_stacks.pulumi_cli.shims import with_language_host
-from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack, prepare_run
+from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack, prepare_launch
 from talos_stacks.topology.node_ranges import mapping
 
 _NO_VARIABLES: Mapping[str, str] = {}
@@ -40,42 +38,33 @@ def as_cli_error() -> Iterator[None]:
 
 def run(stack: StackFile, *arguments: str, environment: Mapping[str, str] = _NO_VARIABLES) -> None:
     """Run a Pulumi command on a stack, with additional environment variables. Raises CliError if it fails."""
-    executable, command = pulumi_executable(), [*arguments, "--stack", qualify(stack.name)]
-    variables = with_language_host(os.environ | dict(environment), executable)
+    launch = _prepare(stack, [*arguments, "--stack", qualify(stack.name)], environment)
     with as_cli_error():
-        target = PulumiStack(executable, stack.name, stack.folder)
-        target.require_safe_start(command, variables)
-        require_unlocked(target)
-        variables |= prepare_run(executable, command, stack.folder)
-    code = None
-    if arguments[0] in NODE_COMMANDS:
-        code = port_forwards.run_with_open_ports(executable, command, stack.folder, variables)
-    if code is None:
-        with terminal_clock.paused():
-            code = subprocess.run([str(executable), *command], cwd=stack.folder, env=variables, check=False).returncode
+        require_unlocked(pulumi_stack(stack))
+    code = port_forwards.run_with_open_ports(launch) if arguments[0] in NODE_COMMANDS else launch.run()
     if code:
         raise CliError(
             f"`pulumi {arguments[0]}` exited with code {code}; fix the error above and run this command again"
         )
 
 
-def prepare_update(
-    stack: StackFile, options: Sequence[str], environment: Mapping[str, str]
-) -> tuple[Sequence[str], dict[str, str]]:
-    """Return the command that starts Pulumi for ``up OPTIONS``, and its whole environment. Raises CliError.
+def _prepare(stack: StackFile, arguments: Sequence[str], environment: Mapping[str, str]) -> Launch:
+    target = pulumi_stack(stack)
+    variables = {**os.environ, **environment}
+    with as_cli_error():
+        target.require_safe_start(arguments, variables)
+        return prepare_launch(target.executable, arguments, stack.folder, variables)
+
+
+def prepare_update(stack: StackFile, options: Sequence[str], environment: Mapping[str, str]) -> Launch:
+    """Return a run of ``pulumi up OPTIONS`` that has not started. Raises CliError.
 
     The wrapper costs another Python and three calls of Pulumi, so only a stack that may have a gateway gets it.
     """
-    variables = {**os.environ, **environment}
     has_other_config = stack.has_environment or not _CONFIG_FLAGS.isdisjoint(flag_names(options))
     if has_other_config or port_forwards.may_need_open_ports(stack.config.get("cluster")):
-        return PULUMI_WRAPPER, variables
-    target, arguments = pulumi_stack(stack), ["up", *options]
-    variables = {"PULUMI_SKIP_UPDATE_CHECK": "true", **with_language_host(variables, target.executable)}
-    with as_cli_error():
-        target.require_safe_start(arguments, variables)
-        variables |= prepare_run(target.executable, arguments, stack.folder)
-    return [str(target.executable)], variables
+        return Launch([*PULUMI_WRAPPER, "up", *options], {**os.environ, **environment}, stack.folder)
+    return _prepare(stack, ["up", *options], environment)
 
 
 def migrate_state(stack: StackFile) -> None:

@@ -2,12 +2,11 @@
 
 import os
 import signal
-import subprocess
 import sys
 import threading
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import IO
 
@@ -19,7 +18,7 @@ from talos_stacks.masking import mask
 from talos_stacks.private_keys import redact_keys
 from talos_stacks.program_report import ProgramReport, ReportError, ReportFile, report_file
 from talos_stacks.pulumi_cli.entrypoint import INTERRUPTED
-from talos_stacks.pulumi_cli.processes import forward_signals_to
+from talos_stacks.pulumi_cli.launcher import Launch
 
 PULUMI_WRAPPER = (sys.executable, "-P", "-m", "talos_stacks.pulumi_cli")
 """Runs Pulumi with a language host, after checking the lock and with a gateway's ports open."""
@@ -39,25 +38,21 @@ class UpdateResult:
 
 
 def run_update(
-    pulumi: Sequence[str],
-    options: Sequence[str],
+    launch: Launch,
     title: str,
     log: Path,
-    environment: Mapping[str, str],
     *,
-    folder: Path | None = None,
     verbose: bool = False,
     brief: bool = False,
     known_warnings: tuple[str, ...] = (),
     plan: RolloutPlan | None = None,
 ) -> UpdateResult:
-    """Run ``PULUMI up OPTIONS`` without a preview or a prompt, and append its output to ``log``.
+    """Run a ``pulumi up`` without a preview or a prompt, and append its output to ``log``.
 
     After Ctrl-C or SIGTERM the code is INTERRUPTED, even if Pulumi has finished its work. ``progress.View`` and
     ``progress.follow`` describe the last four arguments.
     """
     log.touch(mode=0o600)
-    interrupts: list[int] = []
     with (
         log.open("ab", buffering=0) as log_file,
         _event_file(log.with_suffix(f".{os.getpid()}.events")) as events,
@@ -67,47 +62,43 @@ def run_update(
         view.known_warnings = known_warnings
         log_file.write(f"{title}\n".encode())
         flags = ["--yes", "--skip-preview", "--non-interactive", "--color", "never", "--event-log", events.name]
-        process = subprocess.Popen(
-            [*pulumi, "up", *options, *flags],
-            cwd=folder,
-            env={
-                **environment,
-                **file.environment,
-                RELAYS_MESSAGES: "yes",
-                "PULUMI_DEBUG_COMMANDS": "true",  # enables --event-log
-            },
-            stdout=subprocess.PIPE,
-            stderr=subprocess.PIPE,
-        )
+        environment = {
+            **launch.environment,
+            **file.environment,
+            RELAYS_MESSAGES: "yes",
+            "PULUMI_DEBUG_COMMANDS": "true",  # enables --event-log
+        }
+        launch = replace(launch, command=[*launch.command, *flags], environment=environment)
 
-        def on_interrupt(number: int, _: object) -> None:
-            interrupts.append(number)
-            if number == signal.SIGTERM:  # the terminal sends SIGINT to Pulumi too
-                process.terminate()
-            view.announce_stop(_ABANDONING if interrupts[1:] else _STOPPING)
+        def announce(signals: int) -> None:
+            view.announce_stop(_STOPPING if signals == 1 else _ABANDONING)
 
-        def copy(stream: IO[bytes] | None, show: Callable[[str], None]) -> None:
+        def copy(stream: IO[str] | None, show: Callable[[str], None]) -> None:
             for output in stream or ():
                 if events.tell():  # Pulumi has opened the file, so a kill need not leave it behind
                     Path(events.name).unlink(missing_ok=True)
-                line = mask(output.decode(errors="replace")).rstrip("\r\n")
+                line = mask(output).rstrip("\r\n")
                 with suppress(OSError):  # a full disk or a closed pipe must not kill Pulumi in the middle of a step
                     log_file.write(f"{redact_keys(line)}\n".encode())
                 with suppress(OSError):
                     show(line)
 
-        with process, forward_signals_to(process):
-            signal.signal(signal.SIGINT, on_interrupt)
-            signal.signal(signal.SIGTERM, on_interrupt)
-            stderr_reader = threading.Thread(target=copy, args=(process.stderr, view.engine_line), daemon=True)
-            stderr_reader.start()
-            copy(process.stdout, view.display_line)
-            stderr_reader.join()
-        report = _read_report(file, has_failed=bool(process.returncode))
-    code = process.returncode
+        try:
+            with launch.started(is_piped=True, on_signal=announce) as process:
+                if process.stdin:
+                    process.stdin.close()
+                stderr_reader = threading.Thread(target=copy, args=(process.stderr, view.engine_line), daemon=True)
+                stderr_reader.start()
+                copy(process.stdout, view.display_line)
+                stderr_reader.join()
+        except KeyboardInterrupt:
+            code = INTERRUPTED
+        else:
+            code = process.returncode
+        report = _read_report(file, has_failed=bool(code))
     cause = "\n".join(view.errors) or f"Pulumi exited with {code}"
-    if interrupts:
-        code, cause = INTERRUPTED, "interrupted"
+    if code == INTERRUPTED:
+        cause = "interrupted"
     elif code < 0:
         code, cause = 128 - code, f"Pulumi was killed by {signal.Signals(-code).name}"
     return UpdateResult(code, cause if code else "", view.warnings, view.rows, report)

@@ -6,12 +6,12 @@ wherever that came from, and knows nothing of our mirror. So we download and ver
 
 import os
 import shutil
-import subprocess
 import tempfile
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from pathlib import Path
 
+from talos_stacks.pulumi_cli.launcher import NO_UPDATE_CHECK, Launch
 from talos_stacks.pulumi_cli.locks import hold
 from talos_stacks.pulumi_cli.tools.build import ToolError
 from talos_stacks.pulumi_cli.tools.release import PLATFORMS, asset_url, current_platform, read_pins
@@ -119,8 +119,7 @@ def _install(pulumi: Path, plugin: Plugin, host: str, report: Callable[[str], No
             report(_describe_failure(plugin, str(error)))
             return
         arguments = ["plugin", "install", "resource", plugin.name, plugin.version, "--reinstall", f"--file={archive}"]
-        variables = {**os.environ, "PULUMI_SKIP_UPDATE_CHECK": "true"}
-        result = subprocess.run([pulumi, *arguments], env=variables, capture_output=True, text=True, check=False)
+        result = Launch([str(pulumi), *arguments], {**os.environ, **NO_UPDATE_CHECK}).capture()
     if result.returncode:
         raise ToolError(f"Pulumi cannot install {name}: {result.stderr.strip()}")
     (plugin.folder / RECEIPT).write_text(f"{expected}\n")

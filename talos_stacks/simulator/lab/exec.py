@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from talos_stacks import terminal_clock
-from talos_stacks.pulumi_cli.processes import forward_signals_to
+from talos_stacks.pulumi_cli.signals import forwarding, shell_code
 from talos_stacks.simulator.errors import LabError
 from talos_stacks.simulator.run import Run
 from talos_stacks.simulator.settings import is_enabled
@@ -38,10 +38,10 @@ def wrap_command(run: Run, command: Sequence[str]) -> list[str]:
 
 def execute(run: Run, command: list[str]) -> int:
     """Run a command in the lab's namespace and environment, and return its exit code."""
-    with terminal_clock.paused():
+    with terminal_clock.paused(), forwarding() as signals:
         process = _spawn(run, command)
-        with forward_signals_to(process):
-            return _wait(process)
+        signals.attach(process.send_signal)
+        return shell_code(process.wait())
 
 
 def _spawn(run: Run, command: list[str]) -> subprocess.Popen[bytes]:
@@ -49,9 +49,3 @@ def _spawn(run: Run, command: list[str]) -> subprocess.Popen[bytes]:
         return subprocess.Popen(wrap_command(run, command), env=run.environment())
     except OSError as error:
         raise LabError(f"{command[0]}: {error.strerror}") from error
-
-
-def _wait(process: subprocess.Popen[bytes]) -> int:
-    """Return the exit code as a shell does."""
-    process.wait()
-    return process.returncode if process.returncode >= 0 else 128 - process.returncode

@@ -14,6 +14,7 @@ from pathlib import Path
 from talos_stacks.findings import join_names, plural
 from talos_stacks.project.release import installed_release
 from talos_stacks.pulumi_cli import processes
+from talos_stacks.pulumi_cli.launcher import Launch
 from talos_stacks.pulumi_cli.locks import hold
 from talos_stacks.pulumi_cli.tools import PULUMI, ensure_tool
 from talos_stacks.releases.versions import read_version
@@ -191,7 +192,7 @@ def _init_pulumi_stacks(run: Run, stack: StackFile) -> None:
         if list((run.folder / "state").rglob(f"stacks/**/{name}.json")):
             continue
         command = [str(run.bin / "pulumi"), "stack", "init", name]
-        result = subprocess.run(command, env=run.environment(), capture_output=True, text=True, check=False)
+        result = Launch(command, run.environment()).capture()
         if result.returncode:
             raise LabError(f"`pulumi stack init {name}` failed in the lab:\n{result.stdout}{result.stderr}".rstrip())
 

@@ -3,7 +3,6 @@
 import json
 import shlex
 import shutil
-import subprocess
 import sys
 import tempfile
 import textwrap
@@ -16,6 +15,7 @@ from talos_stacks.cli.output.table import format_table
 from talos_stacks.cli.output.terminal import colorize, printable
 from talos_stacks.cli.output.wrapping import wrap
 from talos_stacks.findings import join_names, plural
+from talos_stacks.pulumi_cli.launcher import Launch
 from talos_stacks.simulator import control, journal
 from talos_stacks.simulator.rehearsal import narrative
 from talos_stacks.simulator.rehearsal.outcome import Failure, Kind, Outcome
@@ -30,14 +30,8 @@ CLIENTS = ("talosctl", "kubectl")
 
 def write_credentials(run: Run) -> list[Path]:
     """Write the kubeconfig and talosconfig from the stack's outputs, readable only by their owner."""
-    result = subprocess.run(
-        [run.bin / "pulumi", "stack", "output", "--json", "--show-secrets"],
-        env=run.environment(),
-        stdin=subprocess.DEVNULL,
-        capture_output=True,
-        text=True,
-        check=False,
-    )
+    command = [str(run.bin / "pulumi"), "stack", "output", "--json", "--show-secrets"]
+    result = Launch(command, run.environment()).capture()
     outputs = json.loads(result.stdout) if result.returncode == 0 else {}
     written = []
     for name in CREDENTIALS:

@@ -10,6 +10,7 @@ from talos_stacks.cli.deployed.update import UpdateResult, run_update
 from talos_stacks.cli.output.terminal import print_result
 from talos_stacks.pulumi_cli.erasure_text import Descriptions
 from talos_stacks.pulumi_cli.hints import address_hints
+from talos_stacks.pulumi_cli.launcher import Launch
 from talos_stacks.simulator import journal
 from talos_stacks.simulator.journal import JournalEvent
 from talos_stacks.simulator.lab.exec import wrap_command
@@ -36,11 +37,11 @@ def deploy(
     """
     warnings: tuple[str, ...] = ()
     for layer in stack.deploy_order:
-        pulumi = wrap_command(run, ("pulumi",))
-        title, options = f"==> updating {layer.name}: {subject}", ["--stack", layer.name]
+        launch = Launch(wrap_command(run, ("pulumi", "up", "--stack", layer.name)), run.environment())
+        title = f"==> updating {layer.name}: {subject}"
         plan = _preview_plan(run, stack, on_erasures) if layer is stack and not is_base else None
         start = len(journal.read(run.journal))
-        result = run_update(pulumi, options, title, run.engine_log, run.environment(), verbose=verbose, brief=is_base)
+        result = run_update(launch, title, run.engine_log, verbose=verbose, brief=is_base)
         if plan is not None:
             result = _check_plan(run, plan, start, result, resumes=resumes)
         warnings += tuple(map(address_hints, result.warnings))

@@ -1,7 +1,6 @@
 """`talos-stacks recover`: make a stack usable again after an interrupted update or the loss of its state."""
 
 import argparse
-import os
 from pathlib import Path
 
 from talos_stacks.cli.commands.recover.cordons import uncordon
@@ -11,7 +10,6 @@ from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_sta
 from talos_stacks.cli.output.confirm import add_yes_option
 from talos_stacks.pulumi_cli import recover
 from talos_stacks.pulumi_cli.organization import qualify
-from talos_stacks.pulumi_cli.shims import with_language_host
 from talos_stacks.pulumi_cli.stack import PulumiStack
 
 _ABOUT = f"""{recover.ABOUT}
@@ -44,7 +42,6 @@ def add(parsers: Parsers) -> None:
 def run(options: argparse.Namespace) -> int:
     """Recover the stack, and uncordon its nodes. An invalid stack file prevents only the latter."""
     stack, executable = selected_stack_ref(options), pulumi_executable()
-    os.environ |= with_language_host(os.environ, executable)
     target = PulumiStack(executable, qualify(stack.name), stack.folder)
     if options.forget_vm is not None or options.accept_vm is not None:
         if options.restore or options.talosconfig:

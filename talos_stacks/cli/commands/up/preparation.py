@@ -14,7 +14,6 @@ from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.pulumi_cli import recover
 from talos_stacks.pulumi_cli.lock_holders import current_holders, require_dead_holders
 from talos_stacks.pulumi_cli.port_forwards import close_leftover_ports
-from talos_stacks.pulumi_cli.shims import with_language_host
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack, is_cloud
 from talos_stacks.pulumi_cli.stack_errors import NO_STACK, explain_error
 from talos_stacks.pulumi_state import StateIndex
@@ -24,9 +23,8 @@ _PASSPHRASE = "PULUMI_CONFIG_PASSPHRASE"  # noqa: S105 - the name of a variable
 
 
 def open_stack(stack: StackFile, *, yes: bool, may_create: bool = True) -> StateIndex:
-    """Supply a language host, prepare the stack and return its state. Raises CliError."""
+    """Prepare the stack and return its state. Raises CliError."""
     target = pulumi_stack(stack)
-    os.environ |= with_language_host(os.environ, target.executable)
     with as_cli_error():
         return prepare(stack, target, yes=yes, may_create=may_create)
 

@@ -63,18 +63,15 @@ def apply_update(plan: PlannedUpdate, on_unverified: Callable[[], object] = lamb
         _end_without_update(plan)
         return 0
     options = ["--stack", qualify(stack.name), *plan.flags]
-    pulumi, environment = prepare_update(stack, options, plan.update_environment)
+    launch = prepare_update(stack, options, plan.update_environment)
     if plan.preview:
         give_up(stack, plan.preview.outage)
     # An update without steps still lifts leftover cordons, and saves refreshed values and the stack's outputs.
     log, started = _new_log(stack), time.monotonic()
     result = run_update(
-        pulumi,
-        options,
+        launch,
         f"==> {'updating' if plan.has_steps else 'checking the nodes and saving the outputs of'} {stack.name}",
         log,
-        environment,
-        folder=stack.folder,
         verbose=request.verbose or "--diff" in plan.flags,  # that flag asks for Pulumi's own output
         known_warnings=plan.preview.warnings if plan.preview else (),
         plan=plan.changes.rollout if plan.changes else None,
