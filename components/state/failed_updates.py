@@ -39,6 +39,8 @@ def require_refresh_after_failure(resources: Sequence[Resource], outage: HostOut
             *failures,
             "fix the cause or revert the change, then run `talos-stacks up --refresh`"
             " (docs/reference/errors.md#the-platform-rejected-a-change)",
+            "if you have replaced a credential, plain Pulumi first needs `talos-stacks recover`"
+            " (docs/how-to/credentials.md#plain-pulumi)",
         ]
     )
     if not pulumi.runtime.is_dry_run():

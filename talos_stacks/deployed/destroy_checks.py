@@ -16,6 +16,9 @@ from talos_stacks.lifecycle.node.direct_route import describe_missing_route, wit
 from talos_stacks.machine_identity import MachineIdentity, Roster
 from talos_stacks.program_report.machine_text import describe_deleted_disks
 from talos_stacks.project.release import describe_newer_state
+from talos_stacks.pulumi_cli.credential_copies import renewed_certificates
+from talos_stacks.pulumi_cli.credential_hints import MANUAL, REPLACE_HINT
+from talos_stacks.pulumi_cli.platform_access import find_access_problem
 from talos_stacks.pulumi_cli.preview import run_program
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack
 from talos_stacks.pulumi_cli.vm_values import observed_machine, stored_machine
@@ -64,6 +67,24 @@ def require_own_cluster(stack: PulumiStack, topology: Topology | None, resources
             f" run `talos-stacks pulumi stack rm {stack.name} --force --preserve-config`"
         )
     return deployed
+
+
+def require_access(stack: PulumiStack, resources: StateIndex) -> None:
+    """Require that the credentials in the state, which Pulumi destroys with, can reset and delete the machines."""
+    store = f"`talos-stacks recover --stack {stack.name}`"
+    if renewed_certificates(resources):
+        raise PulumiError(
+            "nothing was destroyed, because the Talos client certificate in the state has expired, or will within a"
+            f" day; renew it with {store} ({MANUAL})"
+        )
+    problem = asyncio.run(find_access_problem(resources, must_delete=True))
+    if problem and problem.is_denied:
+        raise PulumiError(
+            f"nothing was destroyed, because the state's {problem.message}; {REPLACE_HINT}. Plain Pulumi uses a new"
+            f" credential only after {store} ({MANUAL})"
+        )
+    if problem and not proxmox_vms(resources):  # `require_own_vms` decides about VMs that cannot be read.
+        raise PulumiError(f"nothing was destroyed, because {problem.message}; try again when the platform answers")
 
 
 def require_own_vms(resources: StateIndex, outage: HostOutage, *, may_be_unchecked: bool) -> list[str]:
@@ -125,6 +146,7 @@ def require_removable(
     warn: Callable[[str], None],
 ) -> HostOutage:
     """Require that the platform would delete all VMs, or that all machines have a route. Return what to give up."""
+    require_access(stack, resources)
     if topology and (resources.machines or stale_vms(resources)):
         return _require_deletable(stack, warn)
     if topology and topology.platform.kind == "bare-metal":

@@ -83,6 +83,11 @@ def _allows_server_and_client_auth(certificate: x509.Certificate) -> bool:
     return ExtendedKeyUsageOID.ANY_EXTENDED_KEY_USAGE in usages or usages >= _SERVER_AND_CLIENT
 
 
+def is_issued_by(crt: str, ca_crt: str) -> bool:
+    """Return whether a CA has signed a certificate. Both are PEM. Raises ValueError if one is invalid."""
+    return _has_issued(x509.load_pem_x509_certificate(ca_crt.encode()), x509.load_pem_x509_certificate(crt.encode()))
+
+
 def _has_issued(authority: x509.Certificate, certificate: x509.Certificate) -> bool:
     try:
         certificate.verify_directly_issued_by(authority)

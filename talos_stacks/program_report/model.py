@@ -52,6 +52,8 @@ class ProgramReport:
     """The name that the ``Cluster`` component needs in the state before the program can continue."""
     unplannable: Sequence[str] = ()
     """What the next update does that Pulumi's update plan cannot hold, such as "renews a client certificate"."""
+    openstack_identity: Mapping[str, str] = field(default_factory=dict)
+    """The inputs of the OpenStack provider that say who logs in. Only a state check reports them."""
     outage: HostOutage = field(default_factory=HostOutage)
     """What the update does about offline hosts."""
     deletion_obstacles: Sequence[str] | None = None

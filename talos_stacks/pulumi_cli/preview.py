@@ -10,6 +10,7 @@ from typing import Any
 from talos_stacks.findings import join_names
 from talos_stacks.program_report import ProgramReport, ReportError, report_file
 from talos_stacks.progress import EventKind
+from talos_stacks.pulumi_cli.credential_hints import credential_hints
 from talos_stacks.pulumi_cli.flags import selects_resources
 from talos_stacks.pulumi_cli.offline_hosts import NO_ROUTE, next_steps
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack, Result, parse_json
@@ -113,7 +114,7 @@ def run_preview(stack: PulumiStack, options: Sequence[str], environment: Mapping
         errors = (f"`pulumi preview` exited with code {result.returncode}",)
     # The platform's provider reports this during a refresh, before the program starts. Its error has only text.
     failed = [entry for entry in diagnostics if entry["severity"] == "error" and NO_ROUTE in entry["message"]]
-    errors = (*errors, *(next_steps(*errors) or _way_around_refresh(steps, diagnostics)))
+    errors = (*errors, *(next_steps(*errors) or credential_hints(*errors) or _way_around_refresh(steps, diagnostics)))
     return PulumiPreview(
         tuple(_parse_step(step) for step in steps if step["op"] not in _NO_CHANGE_OPS),
         (*_messages(diagnostics, "warning"), *report.outage.cautions),

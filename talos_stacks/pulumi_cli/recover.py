@@ -4,6 +4,7 @@ import argparse
 import os
 import sys
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from importlib import import_module
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -30,7 +31,8 @@ the state. In CI, removing a lock always needs --force. At the end, it uncordons
 interrupted update or command left cordoned.
 
 If a replacement has left outdated or duplicate entries, the command copies the state to .engine/states/ and then
-repairs them.
+repairs them. It also stores the stack's current credentials in the state, for a plain `pulumi refresh` or
+`pulumi destroy`.
 
 If the state is corrupt or missing, the command lists the backups that Pulumi kept, and --restore restores one of
 them."""
@@ -93,11 +95,27 @@ def recover(stack: PulumiStack, force: bool, restore: str = "") -> list[str]:
         deployment = stack.deployment()  # the interrupted update may have written again since the first export
         if _clear_pending(stack, deployment) is not None:
             raise _new_update_error(stack)
-    for operation in deployment.get("pending_operations") or []:
-        actions += clean_up_operation(stack, operation)
+    if operations := deployment.get("pending_operations"):
+        actions += _clean_up(stack, operations)
     if Leftovers(deployment):  # Only now is it known that no update runs.
         actions += _repair(stack, stack.deployment(), force=False)
     return actions
+
+
+def _clean_up(stack: PulumiStack, operations: Sequence[dict[str, Any]]) -> list[str]:
+    """Delete the orphans of cleared operations with the current credentials, and return one line per action."""
+    actions = []
+    with suppress(PulumiError):  # The state no longer has the operations, so each must still be reported.
+        actions += _store_credentials(stack)
+    for operation in operations:
+        actions += clean_up_operation(stack, operation)
+    return actions
+
+
+def _store_credentials(stack: PulumiStack) -> list[str]:
+    from talos_stacks.pulumi_cli.credentials import store_credentials  # slow to import
+
+    return store_credentials(stack)
 
 
 def _export(stack: PulumiStack) -> dict[str, Any]:
@@ -310,11 +328,17 @@ def run(stack: PulumiStack, force: bool, restore: str, recover_nodes: Callable[[
     except PulumiError as error:
         sys.stderr.write(address_hints(f"{explain_error(str(error), stack.name) or error}\n"))
         return 1
+    has_credentials = True
+    try:
+        actions += _store_credentials(stack)
+    except PulumiError as error:
+        has_credentials = False
+        actions.append(str(error))
     for line in actions or ["nothing to recover"]:
         sys.stdout.write(address_hints(f"{line}\n"))
     from talos_stacks.pulumi_cli.port_forwards import close_leftover_ports  # slow to import
 
-    if close_leftover_ports(stack):
+    if close_leftover_ports(stack) or not has_credentials:
         return 1
     sys.stdout.write(f"{stack.name} is ready for the next run\n")
     return 0

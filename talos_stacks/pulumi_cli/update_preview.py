@@ -4,6 +4,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 
 from talos_stacks.findings import join_names
+from talos_stacks.pulumi_cli.credentials import RUN_PROGRAM, OutdatedCredentials, find_outdated, store_credentials
 from talos_stacks.pulumi_cli.offline_hosts import exclusion_flags, refresh_without, unreachable_environment
 from talos_stacks.pulumi_cli.preview import PulumiPreview, run_preview
 from talos_stacks.pulumi_cli.stack import PulumiStack
@@ -27,14 +28,47 @@ def preview_update(
     of the state is then refreshed and saved first, because ``--exclude`` would make the update a partial one.
     """
     announce = announce or (lambda _: None)
-    preview = run_preview(stack, options, environment)
-    if preview.may_need_refresh and _REFRESH not in options:
+    if _REFRESH not in options:
+        preview = run_preview(stack, options, environment)
+        if not preview.may_need_refresh:
+            return preview
         announce("==> a VM has migrated outside Pulumi, so this update refreshes the state")
         options = [*options, _REFRESH]
-        preview = run_preview(stack, options, environment)
-    if _REFRESH not in options:
-        return preview
-    without_refresh = [option for option in options if option != _REFRESH]
+    if may_write:
+        actions = store_credentials(stack)
+        for action in actions:
+            announce(f"==> {action}")
+        preview = _preview_refreshed(stack, options, environment, may_write=True, announce=announce)
+        return replace(preview, has_saved_state=preview.has_saved_state or bool(actions))
+    outdated = find_outdated(stack)
+    if outdated is None:
+        return _preview_refreshed(stack, options, environment, may_write=False, announce=announce)
+    preview = _preview_refreshed(stack, [*options, RUN_PROGRAM], environment, may_write=False, announce=announce)
+    return _as_if_stored(preview, outdated)
+
+
+def _as_if_stored(preview: PulumiPreview, outdated: OutdatedCredentials) -> PulumiPreview:
+    """Drop what the update will no longer have to do, because it stores the credentials before it refreshes."""
+    steps = []
+    for step in preview.steps:
+        if step.op != "update" or step.urn not in outdated.logins:
+            steps.append(step)
+        elif others := tuple(name for name in step.diff_reasons if name not in outdated.logins[step.urn]):
+            steps.append(replace(step, diff_reasons=others))
+    warning = f"the state lacks {outdated.description}; the next `talos-stacks up` stores that"
+    return replace(preview, steps=tuple(steps), warnings=(*preview.warnings, warning))
+
+
+def _preview_refreshed(
+    stack: PulumiStack,
+    options: Sequence[str],
+    environment: Mapping[str, str],
+    *,
+    may_write: bool,
+    announce: Callable[[str], object],
+) -> PulumiPreview:
+    preview = run_preview(stack, options, environment)
+    without_refresh = [option for option in options if option not in (_REFRESH, RUN_PROGRAM)]
     if any(map(DUPLICATE_ENTRY.search, preview.errors)):
         # Pulumi cannot refresh, migrate the state and replace a node in one run. See `pulumi_state.leftovers`.
         if not may_write:

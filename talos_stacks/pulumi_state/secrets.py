@@ -8,11 +8,17 @@ from talos_stacks.trees import children
 
 SIGNATURE_KEY = "4dabf18193072939515e22adb298388d"
 """The key that marks a special value. In this project's state, that is always a secret."""
+_SIGNATURE = "1b47061264138c4ac30d75fd1eb44270"
 
 
 def is_secret(value: Any) -> bool:
     """Return whether a value is a secret envelope."""
     return isinstance(value, dict) and SIGNATURE_KEY in value
+
+
+def conceal(value: Any) -> dict[str, str]:
+    """Return a value in the secret envelope of a decrypted state."""
+    return {SIGNATURE_KEY: _SIGNATURE, "plaintext": json.dumps(value)}
 
 
 def reveal(value: Any) -> Any:

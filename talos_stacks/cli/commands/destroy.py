@@ -17,6 +17,7 @@ from talos_stacks.deployed import destroy_checks
 from talos_stacks.deployed.state import DeployedState
 from talos_stacks.findings import WARNING_PREFIX
 from talos_stacks.internal_variables import DEPLOYED_ROSTER, DESTROY
+from talos_stacks.pulumi_cli.credentials import store_credentials
 from talos_stacks.pulumi_state import StateIndex, tokens
 from talos_stacks.topology import Topology
 
@@ -63,9 +64,11 @@ def run(options: argparse.Namespace) -> int:
 def _destroy(stack: StackFile, options: argparse.Namespace) -> None:
     topology = load_topology(stack) if stack.has_cluster else None
     destroy_checks.reject_migration(topology)
+    target = pulumi.pulumi_stack(stack)
+    for action in store_credentials(target):
+        print_progress(f"==> {action}")
     exported = backend.decrypted_resources(stack)
     resources = StateIndex(exported)
-    target = pulumi.pulumi_stack(stack)
     deployed = destroy_checks.require_own_cluster(target, topology, resources)
     effects = list(_describe_effects(stack, resources, deployed))
     outage = destroy_checks.require_removable(
@@ -81,6 +84,7 @@ def _destroy(stack: StackFile, options: argparse.Namespace) -> None:
     if tuple(StateIndex(backend.decrypted_resources(stack))) != tuple(resources):
         raise CliError(f"nothing was destroyed, because the state of {stack.name} has changed; run this command again")
     if not options.yes:  # the question may have waited for hours
+        destroy_checks.require_access(target, resources)
         destroy_checks.require_own_vms(resources, outage, may_be_unchecked=options.delete_unchecked_vms)
     revoke_unused_consent(stack, resources)
     give_up(stack, outage)

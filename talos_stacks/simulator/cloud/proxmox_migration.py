@@ -46,6 +46,6 @@ def replication_jobs(state: State) -> list[dict[str, Any]]:
 
 
 def permissions(path: str) -> dict[str, dict[str, int]]:
-    """Return which of the privileges for a migration and for tags the token has."""
-    names = ("Sys.Audit", "Sys.Console", "Sys.Modify", "VM.Migrate")
+    """Return which of the privileges for a migration, a deletion and tags the token has."""
+    names = ("Sys.Audit", "Sys.Console", "Sys.Modify", "VM.Allocate", "VM.Audit", "VM.Migrate", "VM.PowerMgmt")
     return {path: {name: 1 for name in names if not site.lacks_privilege(name)}}

@@ -11,6 +11,7 @@ from talos_stacks.pulumi_cli.locks import hold
 from talos_stacks.simulator.fake_providers.resource import ProviderError
 
 State = dict[str, dict[str, Any]]
+REVOKED_CREDENTIALS = "revoked-credentials"
 
 
 class Store:
@@ -37,6 +38,11 @@ class Store:
         raise ProviderError(
             f"the fake {self._platform} provider only runs inside a lab: LAB_HOME and LAB_SOCKET are not set"
         )
+
+    def is_revoked(self, *credential: object) -> bool:
+        """Return whether a part of a credential, such as its ID or its secret, is in the lab's list of revoked ones."""
+        file = self._path.with_name(REVOKED_CREDENTIALS)
+        return file.exists() and any(line in credential for line in file.read_text().splitlines() if line)
 
     def read(self) -> State:
         """Return the current state."""

@@ -8,6 +8,7 @@ from talos_stacks.cli.project.stack import StackRef
 from talos_stacks.deployed.vm_guests import find_guests, proxmox_vms
 from talos_stacks.deployed.vm_identity import MANUAL, VmIdentity, forget_command
 from talos_stacks.findings import did_you_mean
+from talos_stacks.pulumi_cli.credentials import store_credentials
 from talos_stacks.pulumi_cli.lock_holders import require_unlocked
 from talos_stacks.pulumi_cli.stack import PulumiStack
 from talos_stacks.pulumi_state import StateIndex, StateResource
@@ -66,6 +67,8 @@ def _read(stack: StackRef, target: PulumiStack, name: str, option: str) -> tuple
     with as_cli_error():
         require_unlocked(target)
         target.reject_newer_state()
+        for action in store_credentials(target):
+            print_result(action)
     state = StateIndex(backend.decrypted_resources(stack))
     vms = {vm.name: vm for vm in proxmox_vms(state) if vm.exists}
     if name not in vms:

@@ -15,7 +15,7 @@ from talos_stacks.cli.commands.up.preparation import open_stack
 from talos_stacks.cli.commands.up.renaming import follow_new_name
 from talos_stacks.cli.deployed import backend
 from talos_stacks.cli.deployed.offline_hosts import revoke_unused_consent
-from talos_stacks.cli.deployed.pulumi import as_cli_error, reaching_reset_nodes
+from talos_stacks.cli.deployed.pulumi import as_cli_error, pulumi_stack, reaching_reset_nodes
 from talos_stacks.cli.deployed.state import decrypt_for_masking
 from talos_stacks.cli.deployed.unfinished import wait_for_unfinished_nodes
 from talos_stacks.cli.errors import CliError
@@ -23,6 +23,7 @@ from talos_stacks.cli.output.terminal import colorize, print_result
 from talos_stacks.cli.project.all_stacks import conflicts_with_other_stacks
 from talos_stacks.cli.project.stackfile import StackFile, read
 from talos_stacks.internal_variables import CONFIRMED_ERASURES, CONFIRMED_INPUTS, REVERT_EDITS
+from talos_stacks.pulumi_cli.credentials import store_credentials
 from talos_stacks.pulumi_cli.erasures import Erasure, confirmed_keys, find_erasures
 from talos_stacks.pulumi_cli.flags import without_flag
 from talos_stacks.pulumi_cli.saved_erasures import require_saved
@@ -130,8 +131,7 @@ def plan_update(request: UpdateRequest, state: StateIndex | None = None) -> Plan
         request, flags, request.environment, Fingerprint.of(stack, state), is_resumed=is_resumed, is_first=is_first
     )
     if request.skip_preview:
-        decrypt_for_masking(stack)
-        return plan
+        return _without_preview(plan)
     print_result(f"==> previewing {stack.name}")
     sys.stdout.flush()
     if any(map(_SETS_CONFIG.fullmatch, flags)):
@@ -152,6 +152,17 @@ def plan_update(request: UpdateRequest, state: StateIndex | None = None) -> Plan
         preview = plan.run_preview()
         changes = _summarize(plan, preview)
     return _with_preview(plan, state, preview, changes)
+
+
+def _without_preview(plan: PlannedUpdate) -> PlannedUpdate:
+    """Do what an update needs from its preview."""
+    stack = plan.request.stack
+    decrypt_for_masking(stack)
+    if "--refresh" in plan.flags:
+        with as_cli_error():
+            for action in store_credentials(pulumi_stack(stack)):
+                print_result(f"==> {action}")
+    return plan
 
 
 def _follow_last_update(stack: StackFile, state: StateIndex) -> None:

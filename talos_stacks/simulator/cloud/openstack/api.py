@@ -20,6 +20,7 @@ from talos_stacks.simulator.cloud.openstack.networking import Service, Transacti
 from talos_stacks.simulator.fake_providers.machines import SimulatorClient
 from talos_stacks.simulator.fake_providers.openstack import existing
 from talos_stacks.simulator.fake_providers.openstack.cloud import Cloud
+from talos_stacks.simulator.fake_providers.openstack.resource import PROJECT
 from talos_stacks.simulator.fake_providers.openstack.server import describe_disks
 from talos_stacks.simulator.fake_providers.store import Store
 from talos_stacks.simulator.journal import Journal
@@ -44,17 +45,25 @@ class Api:
     """Issues and checks tokens. ``url`` is the API base URL; ``services`` has the handlers by service type."""
 
     def __init__(
-        self, url: str, region: str, services: Mapping[str, Service], floating_ips: FloatingIps | None = None
+        self,
+        url: str,
+        region: str,
+        services: Mapping[str, Service],
+        floating_ips: FloatingIps | None = None,
+        is_revoked: Callable[..., bool] = lambda *_: False,
     ) -> None:
         self._url, self._region, self._services = url, region, services
         self._floating_ips = floating_ips
-        self._tokens: set[str] = set()
+        self._is_revoked = is_revoked
+        self._tokens: dict[str, list[object]] = {}
+        """The credential of each token. A token stops working together with it."""
 
     async def answer(self, request: Request) -> Response:
         """Handle a request."""
         if (request.method, request.path) == ("POST", "/v3/auth/tokens"):
             return self._log_in(request)
-        if request.headers.get("x-auth-token") not in self._tokens:
+        credential = self._tokens.get(request.headers.get("x-auth-token", ""))
+        if credential is None or self._is_revoked(*credential):
             return _UNAUTHORIZED
         if self._floating_ips and request.path.startswith(FLOATING_IPS_PATH):
             return await self._floating_ips.answer(request)
@@ -62,15 +71,22 @@ class Api:
         return self._services[kind](request.method, path, json.loads(request.body or b"null"))
 
     def _log_in(self, request: Request) -> Response:
-        if not _is_complete(json.loads(request.body).get("auth") or {}):
+        auth = json.loads(request.body).get("auth") or {}
+        if not _is_complete(auth):
             return _UNAUTHORIZED
-        self._tokens.add(token := secrets.token_urlsafe())
+        identity = auth["identity"]
+        credential = [*(identity.get("application_credential") or identity["password"]["user"]).values()]
+        if self._is_revoked(*credential):
+            return _UNAUTHORIZED
+        token = secrets.token_urlsafe()
+        self._tokens[token] = credential
         endpoint = {"interface": "public", "region": self._region, "region_id": self._region}
         catalog = [
             {"type": kind, "endpoints": [{**endpoint, "url": f"{self._url}/{kind}{_VERSIONS.get(kind, '')}"}]}
             for kind in self._services
         ]
-        response = Response.of({"token": {"catalog": catalog}}, HTTPStatus.CREATED)
+        scope = {"project": {"id": PROJECT, "name": "lab"}, "roles": [{"name": "member"}, {"name": "reader"}]}
+        response = Response.of({"token": {"catalog": catalog, **scope}}, HTTPStatus.CREATED)
         return Response(response.status, response.body, headers={"x-subject-token": token})
 
 
@@ -126,6 +142,7 @@ async def serve(
         stack.openstack_region,
         build_services(servers, stop, change, resized),
         floating_ips,
+        store.is_revoked,
     )
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.load_cert_chain(run.folder / "factory.pem")
@@ -133,7 +150,7 @@ async def serve(
 
 
 def _is_complete(auth: Mapping[str, Any]) -> bool:
-    """Return whether an authentication request has all required fields. Any secret is accepted."""
+    """Return whether an authentication request has all required fields."""
     identity = auth.get("identity") or {}
     if identity.get("methods") == ["application_credential"]:
         credential = identity.get("application_credential") or {}

@@ -42,7 +42,7 @@ class Api:
 
     async def answer(self, request: Request) -> Response:
         """Handle a request."""
-        if request.headers.get("x-auth-token") != self._key:
+        if request.headers.get("x-auth-token") != self._key or self._store.is_revoked(self._key):
             return Response.of({"message": "authentication is denied"}, HTTPStatus.UNAUTHORIZED)
         url = urlsplit(request.path)
         query = parse_qs(url.query)
@@ -71,7 +71,7 @@ class Api:
         match method, path[2:], server.get("state"):
             case _, _, None:
                 return _NOT_FOUND
-            case "GET", [], _:
+            case "GET" | "PATCH", [], _:  # The only PATCH is an empty one, which tests the permission.
                 return Response.of({"server": server})
             case "GET", ["private_nics"], _:
                 return _page("instance", "private_nics", server["private_nics"], query)

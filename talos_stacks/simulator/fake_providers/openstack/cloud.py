@@ -30,6 +30,7 @@ class Cloud(cloud.Cloud):
     ) -> None:
         super().__init__(machines, store, preexisting)
         self.region = ""
+        self._credential: list[object] = []
 
     def check_configuration(self, config: Properties) -> list[Failure]:
         """Reject what the real provider rejects, and ``cloud``, which could override the stack's settings."""
@@ -44,7 +45,8 @@ class Cloud(cloud.Cloud):
         return []
 
     def configure(self, config: Properties) -> None:
-        """Select the region."""
+        """Select the region. Like the real provider, this leaves the login to the first request."""
+        self._credential = [config.get(name) for name in ("userName", "password", *_CREDENTIAL)]
         self.region = str(config.get("region") or "")
 
     def default_location(self, schema: ResourceSchema) -> Properties:
@@ -52,9 +54,11 @@ class Cloud(cloud.Cloud):
         return {"region": self.region}
 
     def authorize(self, location: Properties) -> None:
-        """Reject any region other than the configured one."""
+        """Reject a revoked credential, and any region other than the configured one."""
         if not self.region:
             raise ProviderError("the provider is not configured: its region or credentials are unknown")
+        if self._store.is_revoked(*self._credential):
+            raise ProviderError("Expected HTTP response code [201 202] when logging in, but got 401 instead")
         if location["region"] != self.region:
             raise ProviderError(
                 f"no suitable endpoint could be found in the service catalog for region {location['region']}"

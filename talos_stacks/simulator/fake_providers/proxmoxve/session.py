@@ -85,7 +85,7 @@ class Session:
     def authorize(self) -> None:
         """Raise the API's error for invalid credentials.
 
-        A token is valid if its secret is a UUID, and if it equals ``LAB_PROXMOX_TOKEN`` when that is set.
+        A valid token has a UUID as its secret, is not revoked, and equals ``LAB_PROXMOX_TOKEN`` when that is set.
         """
         if not self.configured:
             raise ProviderError("the provider is not configured: its endpoint or credentials are unknown")
@@ -94,13 +94,18 @@ class Session:
         match = _TOKEN.fullmatch(self.token)
         expected = os.environ.get("LAB_PROXMOX_TOKEN")
         is_wrong = expected is not None and not hmac.compare_digest(expected, self.token)
-        if match is None or is_wrong or not _is_uuid(match["secret"]):
+        if match is None or is_wrong or is_revoked(self.store, self.token) or not _is_uuid(match["secret"]):
             raise ProviderError("received an HTTP 401 response - Reason: invalid API token value")
 
     def reach(self, host: str) -> None:
         """Raise the API's error for invalid credentials, or for a request that it cannot pass on to a host."""
         self.authorize()
         check_online(self.store.read(), host)
+
+
+def is_revoked(store: Store, token: str) -> bool:
+    """Return whether the lab lists a token, or its ID, as revoked."""
+    return store.is_revoked(token, token.rpartition("=")[0])
 
 
 def _is_uuid(text: str) -> bool:

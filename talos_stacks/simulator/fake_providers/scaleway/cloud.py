@@ -75,9 +75,11 @@ class Cloud(cloud.Cloud):
         return {name: value for name, value in self._location.items() if name in schema.inputs}
 
     def authorize(self, location: Properties) -> None:
-        """Reject any project other than the configured one, and a zone that does not exist."""
+        """Reject a revoked key, any project other than the configured one, and a zone that does not exist."""
         if not self._location:
             raise ProviderError("the provider is not configured: its keys are unknown")
+        if self._store.is_revoked(*self._auth_headers.values()):
+            raise ProviderError("scaleway-sdk-go: denied authentication: API key is expired")
         if location.get("projectId", self._location["projectId"]) != self._location["projectId"]:
             raise ProviderError(f"insufficient permissions in project {location['projectId']}")
         if location.get("zone") and not re.fullmatch(_ZONES, location["zone"]):

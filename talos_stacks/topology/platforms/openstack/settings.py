@@ -125,6 +125,14 @@ class OpenStackSettings(Platform):
     """Access to the Talos and Kubernetes APIs from outside the cloud's network."""
 
     @property
+    def identity(self) -> dict[str, str]:
+        """The provider's inputs that say who logs in."""
+        if self.user is None:
+            return {"applicationCredentialId": self.application_credential or ""}
+        domains = dict.fromkeys(("userDomainName", "projectDomainName"), self.user.domain)
+        return {"userName": self.user.name, "tenantName": self.user.project, **domains}
+
+    @property
     def gateway_addresses(self) -> tuple[IPv4Address, ...]:
         """The gateway's address, followed by the floating IP that replaces its forward to the Kubernetes API."""
         if self.gateway is None:
