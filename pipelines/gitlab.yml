@@ -2,6 +2,9 @@
 # docs/how-to/ci.md describes that, and the variables.
 stages: [validate, preview, plan, apply, drift]
 
+variables:
+  TALOS_STACKS_RUNNER: talos-stacks-deploy # the tag of the runners for the jobs with secrets
+
 # --all takes the stacks and their order from the project. With names instead, each stack gets its own jobs, variables
 # and approval, and the order is up to whoever approves.
 .stacks:
@@ -15,7 +18,7 @@ stages: [validate, preview, plan, apply, drift]
     GIT_DEPTH: 0
     TALOS_STACKS_GO_FALLBACK: "off" # run the official Pulumi and etcd
 
-# Jobs that run a merge request's code. They get no secrets.
+# Jobs that run a merge request's code. They get no secrets, and stop on a runner that also deploys.
 .open:
   extends: .job
   stage: validate
@@ -28,10 +31,19 @@ stages: [validate, preview, plan, apply, drift]
     key:
       files: [requirements.txt]
     paths: [.cache]
+  before_script:
+    - &separate-runner |
+      if [ "${TALOS_STACKS_DISPOSABLE_RUNNERS:-}" != yes ] &&
+        echo "${CI_RUNNER_TAGS:-}" | grep -qE "(^|[\", ])$TALOS_STACKS_RUNNER([\",]|\$)"; then
+        echo "This job runs a merge request's code, but its runner has the tag $TALOS_STACKS_RUNNER." \
+          "Turn off 'Run untagged jobs' for that runner; see docs/reference/pipelines.md#runners" >&2
+        exit 1
+      fi
 
 # Jobs with secrets. They use no cache, artifact or working copy that the jobs above could have written.
 .closed:
   extends: [.job, .stacks]
+  tags: [$TALOS_STACKS_RUNNER]
   variables:
     GIT_STRATEGY: clone
   cache: []
@@ -54,8 +66,9 @@ rehearse:
     matrix:
       - STACK: [lab] # the stacks to rehearse on simulated machines
   script:
-    - make rehearse STACK="$STACK"
+    - exec make rehearse STACK="$STACK"
   after_script: # also runs after a failure
+    - *separate-runner
     - cp "out/rehearsal-$STACK.html" out/rehearsal.html
   artifacts:
     when: always
@@ -81,7 +94,7 @@ preview:
     - git fetch --quiet origin "refs/heads/$CI_DEFAULT_BRANCH"
     - git rm -r --quiet --force . # the request's .gitattributes applied to these files
     - git checkout --quiet --force "$(git rev-parse FETCH_HEAD)"
-    - pipelines/run request "$CI_COMMIT_SHA" "$STACK"
+    - exec pipelines/run request "$CI_COMMIT_SHA" "$STACK"
 
 plan:
   extends: .closed
@@ -92,7 +105,7 @@ plan:
   resource_group: $STACK
   environment: *reads
   script:
-    - pipelines/run plan "$STACK"
+    - exec pipelines/run plan "$STACK"
   artifacts:
     paths: ["plan-*.json"]
     expire_in: 1 day
@@ -101,6 +114,8 @@ apply:
   extends: .closed
   stage: apply
   timeout: 6h
+  variables:
+    TALOS_STACKS_STOP_AFTER: 5h # then begin no further node, so that the last one finishes before the timeout
   rules:
     - if: >-
         $CI_PIPELINE_SOURCE =~ /^(push|web)$/ && $CI_COMMIT_BRANCH == $CI_DEFAULT_BRANCH &&
@@ -112,7 +127,7 @@ apply:
   interruptible: false
   environment: production/$STACK
   script:
-    - pipelines/run apply "$STACK"
+    - exec pipelines/run apply "$STACK"
 
 drift:
   extends: .closed
@@ -123,7 +138,7 @@ drift:
   resource_group: $STACK
   environment: *reads
   script:
-    - pipelines/run drift "$STACK"
+    - exec pipelines/run drift "$STACK"
 
 # It has no resource group, so that a long rollout does not delay a backup.
 snapshot:
@@ -134,4 +149,4 @@ snapshot:
     name: backup/$STACK
     action: access
   script:
-    - pipelines/run snapshot "$STACK"
+    - exec pipelines/run snapshot "$STACK"

@@ -1,6 +1,7 @@
 # After a merge: save each stack's plan, and show in the run's summary how to approve the plans. After the approval,
 # apply exactly these plans, one stack at a time in the order of `rollout.after`. The first failure stops the rest.
 # docs/how-to/ci.md describes the three ways to approve.
+# The steps use `exec`, because a cancellation signals only a step's own process.
 name: apply
 run-name: ${{ inputs.plan && format('Apply {0}', inputs.plan) || '' }}
 on:
@@ -22,7 +23,7 @@ concurrency:
 jobs:
   plan:
     if: github.ref == 'refs/heads/main' && !inputs.plan
-    runs-on: ubuntu-24.04
+    runs-on: ${{ vars.TALOS_STACKS_RUNNER || 'ubuntu-24.04' }}
     timeout-minutes: 60
     environment: preview
     outputs:
@@ -54,10 +55,12 @@ jobs:
     if: >-
       !cancelled() && (inputs.plan || (needs.plan.result == 'success' &&
       (vars.TALOS_STACKS_REVIEWERS == 'yes' || vars.TALOS_STACKS_UNATTENDED == 'yes')))
-    runs-on: ubuntu-24.04
+    runs-on: ${{ vars.TALOS_STACKS_RUNNER || 'ubuntu-24.04' }}
     timeout-minutes: 350
     environment: production
     env:
+      # Begin no further node after this time, so that the last one finishes before the job's timeout.
+      TALOS_STACKS_STOP_AFTER: ${{ vars.TALOS_STACKS_STOP_AFTER || '4h45m' }}
       PLAN: ${{ inputs.plan || needs.plan.outputs.plan }}
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1

@@ -14,7 +14,7 @@ jobs:
   preview:
     # Forks get no secrets.
     if: github.event.pull_request.head.repo.full_name == github.repository
-    runs-on: ubuntu-24.04
+    runs-on: ${{ vars.TALOS_STACKS_RUNNER || 'ubuntu-24.04' }}
     timeout-minutes: 60
     environment: preview
     permissions:
@@ -27,7 +27,7 @@ jobs:
           fetch-depth: 0 # all branches, including the pull request's
           persist-credentials: false
       - run: make setup # in a step of its own, which has no secrets
-      - run: pipelines/run request "$REQUEST" --all
+      - run: exec pipelines/run request "$REQUEST" --all
         env:
           REQUEST: ${{ github.event.pull_request.head.sha }}
           GITHUB_TOKEN: ${{ github.token }}

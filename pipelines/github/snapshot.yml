@@ -12,7 +12,7 @@ concurrency:
 
 jobs:
   snapshot:
-    runs-on: ubuntu-24.04
+    runs-on: ${{ vars.TALOS_STACKS_RUNNER || 'ubuntu-24.04' }}
     timeout-minutes: 60
     environment: backup
     permissions:
@@ -22,7 +22,7 @@ jobs:
         with:
           persist-credentials: false
       - run: make setup # in a step of its own, which has no secrets
-      - run: pipelines/run snapshot --all
+      - run: exec pipelines/run snapshot --all
         env:
           GITHUB_TOKEN: ${{ github.token }}
           PULUMI_BACKEND_URL: ${{ vars.PULUMI_BACKEND_URL }}

@@ -1,4 +1,5 @@
 # Validate every pull request, including those from forks. These jobs have no secrets.
+# They run the pull request's code, so they must never run on the runner that deploys.
 name: validate
 on:
   pull_request:
@@ -13,6 +14,13 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 15
     steps:
+      - &disposable
+        name: Require a disposable runner
+        if: runner.environment == 'self-hosted' && vars.TALOS_STACKS_DISPOSABLE_RUNNERS != 'yes'
+        run: |
+          echo "::error::$RUNNER_NAME is self-hosted, and this job runs a pull request's code." \
+            "Set runs-on in validate.yml to a hosted runner; see docs/reference/pipelines.md#runners"
+          exit 1
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           fetch-depth: 0
@@ -33,6 +41,7 @@ jobs:
       matrix:
         stack: [lab] # the stacks to rehearse on simulated machines
     steps:
+      - *disposable
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           fetch-depth: 0
@@ -44,7 +53,7 @@ jobs:
       # The lab runs in a network namespace, which only root can create on this runner by default.
       - run: sudo sysctl --write kernel.apparmor_restrict_unprivileged_userns=0
       # Deploy the target branch on simulated machines, then apply the pull request to it.
-      - run: make rehearse STACK="$STACK"
+      - run: exec make rehearse STACK="$STACK"
         env:
           STACK: ${{ matrix.stack }}
           TALOS_STACKS_GO_FALLBACK: "off" # run the official Pulumi and etcd

@@ -1,74 +1,24 @@
 """The approval of plans on GitHub: the workflow's conditions, and `talos-stacks approval` with a fake of the API."""
 
-import io
+import hashlib
 import json
 import re
 import subprocess
-import zipfile
 from collections.abc import Iterator
-from dataclasses import dataclass, field
-from http.server import BaseHTTPRequestHandler, HTTPServer
 from pathlib import Path
 from typing import Any
-from urllib.parse import parse_qs, urlsplit
 
 import pytest
 import yaml
 
 from tests.checkout import ROOT
+from tests.cli.actions import APPLYING, PLANNING, Actions, serve
 from tests.cli.hosts import Api
 from tests.cli.support import Run
 from tests.serving import serve_in_thread
 
 WORKFLOW = ROOT / "pipelines/github/apply.yml"
-PLANNING, APPLYING = "100", "200"
 STATE = {"deployment": {"resources": [{"urn": "a", "outputs": {"version": 1}}]}}
-
-
-@dataclass
-class Actions:
-    """The runs of a repository, and the artifact of the one that made the plans."""
-
-    plan: str = ""
-    origin: dict[str, Any] = field(default_factory=dict)
-    reviews: list[dict[str, Any]] = field(default_factory=list)
-    workflows: list[dict[str, str]] = field(default_factory=list)
-    is_expired: bool = False
-
-    def answer(self, path: str, query: str) -> Any:
-        if path == f"runs/{PLANNING}/artifacts":
-            is_found = parse_qs(query)["name"] == [f"plans-{self.plan}"]
-            return {"artifacts": [{"id": 5, "expired": self.is_expired}] if is_found else []}
-        return {
-            "workflows": {"workflows": self.workflows},
-            f"runs/{PLANNING}": self.origin,
-            f"runs/{PLANNING}/approvals": self.reviews,
-            f"runs/{APPLYING}": {"workflow_id": 1},
-        }[path]
-
-
-def serve(actions: Actions) -> HTTPServer:
-    class Handler(BaseHTTPRequestHandler):
-        def log_message(self, format: str, *args: Any) -> None:
-            """Disable request logging."""
-
-        def do_GET(self) -> None:
-            url = urlsplit(self.path)
-            path = url.path.removeprefix("/repos/we/clusters/actions/")
-            content = io.BytesIO()
-            self.send_response(302 if path == "artifacts/5/zip" else 200)
-            if path == "artifacts/5/zip":
-                self.send_header("Location", "/storage")
-            elif path == "/storage":
-                with zipfile.ZipFile(content, "w") as archive:
-                    archive.writestr("plan-prod.json", "the reviewed plan")
-                    archive.writestr("Pulumi.prod.yaml", "no plan")
-            else:
-                content.write(json.dumps(actions.answer(path, url.query)).encode())
-            self.end_headers()
-            self.wfile.write(content.getvalue())
-
-    return HTTPServer(("127.0.0.1", 0), Handler)
 
 
 def git(*arguments: str) -> str:
@@ -138,6 +88,12 @@ def test_newer_commit_invalidates_the_plans(run: Run, actions: Actions) -> None:
 def test_plans_are_not_applied_twice(run: Run, actions: Actions, fake_pulumi: Path) -> None:
     (fake_pulumi / "stack").write_text(json.dumps(STATE).replace("1", "2"))
     assert "a state has changed since these plans were made" in fetch(run, actions.plan)
+
+
+def test_id_with_a_digest_of_the_whole_states_is_still_accepted(run: Run, actions: Actions) -> None:
+    states = json.dumps({"prod": STATE["deployment"]["resources"]}, sort_keys=True)
+    actions.plan = f"{PLANNING}-1-{hashlib.sha256(states.encode()).hexdigest()[:12]}"
+    assert fetch(run, actions.plan) == ""
 
 
 def test_approval_from_another_branch_is_rejected(run: Run, actions: Actions, monkeypatch: pytest.MonkeyPatch) -> None:

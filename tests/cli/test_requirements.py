@@ -170,7 +170,7 @@ def test_edited_and_copied_files_are_reported_until_they_have_the_fixes(released
     edited = ["Makefile", "pipelines/github/drift.yml", "pipelines/gitlab.yml", "pipelines/operator.yaml"]
     edited.append("pipelines/run")
     write_files(released, {name: (released / name).read_bytes() + b"# ours\n" for name in edited})
-    copy = ".github/workflows/preview.yml"
+    copy = ".github/workflows/renamed.yml"
     write_files(released, {copy: (released / "pipelines/github/preview.yml").read_bytes()})
     out = run("update", "--project", str(released), "--yes")[1]
     assert "update/pipelines/github/drift.yml. Until then, it lacks any security fix of this release" in out

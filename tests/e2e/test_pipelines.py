@@ -111,6 +111,7 @@ def test_merge_request_gets_one_comment_and_merge_applies_the_plan(lab: Rehearsa
     assert 'machine.sysctls["vm.own"] (secret): changed' in comment["body"]
 
     gitlab.commit(checkout)
+    gitlab.git(checkout, "checkout", "-B", "main")
     before, state = len(lab.journal()), backend_files(lab)
     result, _ = run_job(lab, tmp_path, *MERGED, "plan: [--all]", host="gitlab")
     assert result.returncode == 0, result.stdout + result.stderr

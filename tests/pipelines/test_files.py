@@ -4,7 +4,6 @@ import json
 import subprocess
 import sys
 from pathlib import Path
-from typing import Any
 
 import pytest
 import yaml
@@ -12,6 +11,7 @@ import yaml
 from talos_stacks.pulumi_cli.tools import ensure_tool
 from tests.checkout import ROOT
 from tests.pipelines import ACTIONLINT
+from tests.pipelines.jobs import GITLAB_JOBS
 
 WORKFLOWS = sorted([*(ROOT / "pipelines/github").glob("*.yml"), *(ROOT / ".github/workflows").glob("*.yml")])
 
@@ -38,22 +38,7 @@ def test_github_preview_runs_mains_code_and_never_for_a_fork() -> None:
     assert [step["with"]["ref"] for step in checkouts] == ["refs/heads/main"]
 
 
-def resolve_job(jobs: dict[str, Any], name: str) -> dict[str, Any]:
-    """Return a GitLab job with its `extends` resolved: mappings are merged, and other values are replaced."""
-    extends = jobs[name].get("extends", [])
-    result: dict[str, Any] = {}
-    for part in (
-        *(resolve_job(jobs, parent) for parent in ([extends] if isinstance(extends, str) else extends)),
-        jobs[name],
-    ):
-        both = {key: {**result[key], **part[key]} for key in result.keys() & part if isinstance(part[key], dict)}
-        result |= {**part, **both}
-    return result
-
-
-GITLAB: dict[str, Any] = yaml.safe_load((ROOT / "pipelines/gitlab.yml").read_text())
-JOBS = {name: resolve_job(GITLAB, name) for name in GITLAB if name != "stages" and not name.startswith(".")}
-JOBS_WITH_SECRETS = {name: job for name, job in JOBS.items() if "environment" in job}
+JOBS_WITH_SECRETS = {name: job for name, job in GITLAB_JOBS.items() if "environment" in job}
 """Secrets are scoped to environments."""
 
 
@@ -131,17 +116,17 @@ def test_operator_installs_in_a_container_without_secrets_and_nothing_in_the_oth
 def test_no_pipeline_compiles_pulumi() -> None:
     """GitHub's runners have Go even without a step that installs it."""
     assert "\nexport TALOS_STACKS_GO_FALLBACK=off" in (ROOT / "pipelines/run").read_text()
-    assert {job["variables"]["TALOS_STACKS_GO_FALLBACK"] for job in JOBS.values()} == {"off"}
+    assert {job["variables"]["TALOS_STACKS_GO_FALLBACK"] for job in GITLAB_JOBS.values()} == {"off"}
     workflows = [yaml.safe_load(path.read_text()) for path in (ROOT / "pipelines/github").glob("*.yml")]
     for step in (step for workflow in workflows for job in workflow["jobs"].values() for step in job["steps"]):
         assert "setup-go" not in step.get("uses", "")
         if "run" in step and not step["run"].removeprefix("exec ").startswith(
-            ("pipelines/run ", "sudo sysctl ", "make setup")
+            ("pipelines/run ", "sudo sysctl ", "echo ", "make setup")
         ):
             assert step["env"]["TALOS_STACKS_GO_FALLBACK"] == "off"
 
 
 def test_gitlab_exposes_only_paths_without_variables() -> None:
-    exposed = [job["artifacts"]["paths"] for job in JOBS.values() if "expose_as" in job.get("artifacts", {})]
+    exposed = [job["artifacts"]["paths"] for job in GITLAB_JOBS.values() if "expose_as" in job.get("artifacts", {})]
     assert exposed == [["out/rehearsal.html"]]
-    assert JOBS["rehearse"]["after_script"] == ['cp "out/rehearsal-$STACK.html" out/rehearsal.html']
+    assert GITLAB_JOBS["rehearse"]["after_script"][1:] == ['cp "out/rehearsal-$STACK.html" out/rehearsal.html']

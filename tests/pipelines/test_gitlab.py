@@ -53,6 +53,7 @@ WITHOUT_SECRETS = {"files": "on_success", "rehearse: [lab]": "on_success"}
         ({**REQUEST, "CI_MERGE_REQUEST_TARGET_BRANCH_NAME": "mine"}, WITHOUT_SECRETS),
         ({"CI_COMMIT_BRANCH": "main"}, {"plan: [--all]": "on_success", "apply: [--all]": "manual"}),
         ({"CI_COMMIT_BRANCH": "main", **UNATTENDED}, {"plan: [--all]": "on_success", "apply: [--all]": "on_success"}),
+        ({"CI_PIPELINE_SOURCE": "web"}, {"plan: [--all]": "on_success", "apply: [--all]": "manual"}),
         ({"CI_COMMIT_BRANCH": "mine", **UNATTENDED}, {}),
         ({"CI_PIPELINE_SOURCE": "schedule"}, {"drift: [--all]": "on_success", "snapshot: [--all]": "on_success"}),
         ({"CI_PIPELINE_SOURCE": "schedule", "CI_COMMIT_BRANCH": "mine"}, {}),

@@ -1,4 +1,4 @@
-"""Check the project's own copies of the GitHub workflows, which `talos-stacks update` does not replace."""
+"""Check the project's own copies of the GitHub workflows, which `talos-stacks update` cannot always renew."""
 
 import re
 from collections.abc import Iterator

@@ -8,13 +8,17 @@ from talos_stacks.cli.commands.new import requirements
 from talos_stacks.cli.commands.new.files import INSTALLER, LAUNCHER, REQUIREMENTS_FILES
 from talos_stacks.cli.commands.update.changes import Changes, FileChange, is_linked, read_file
 from talos_stacks.cli.commands.update.requirements import merge_requirements
+from talos_stacks.cli.commands.update.workflow_copies import merge_workflow
 from talos_stacks.project.lock import ProjectLock, digest, file_history
 
 MERGE_FOLDER = "out/talos-stacks-update"
 """Where the release's version of a file goes if the user has changed the file."""
 _REQUIRED = ("Makefile", "stacks.mk", "__main__.py", LAUNCHER, INSTALLER)
 """Files that are restored if they are missing. Any other file that the user deleted stays deleted."""
+_WORKFLOWS = "pipelines/github/"
 _RUN_WITH_SECRETS = ("pipelines/", "Makefile", INSTALLER)
+_REHEARSED = re.compile(rb"\[.*\](?= # the stacks to rehearse)")
+"""The one value in pipelines/ that the manual tells users to change."""
 _PULUMI_VERSION = re.compile(rb"^requiredPulumiVersion:([^\r\n]*)", re.MULTILINE)
 _MINIMUM = re.compile(rb"""\s*["']?>=\s*v?(\d+)\.(\d+)\.(\d+)["']?\s*(?:#.*)?""")
 
@@ -62,6 +66,10 @@ class _Planner:
             return
         elif self._is_unmodified(name, old):
             self._change(name, old, new)
+        elif (stacks := _REHEARSED.search(old)) and self._is_unmodified(name, _REHEARSED.sub(b"[lab]", old)):
+            own = _REHEARSED.sub(lambda _: stacks[0], new)
+            if digest(own) != digest(old):
+                self._change(name, old, own)
         else:
             if name == "Pulumi.yaml":
                 self._raise_pulumi_version(old, new)
@@ -84,10 +92,27 @@ class _Planner:
         if is_linked(self._project, name):
             self._offer(name, new, "is behind a symlink")
             return
+        if name.startswith(_WORKFLOWS):  # first, because after an interruption the merge needs the old file again
+            self._update_copy(name, old, new)
         self.changes.files.append(FileChange(name, old, new))
-        workflow = name.replace("pipelines/github/", ".github/workflows/")
-        if workflow != name and (self._project / workflow).exists():
+        if name == "pipelines/gitlab.yml" and old is not None:
+            self.changes.notes.append(
+                f"if you use GitLab, renew your copy of {name}, and check that a runner has the tag that it names"
+                " (docs/how-to/ci.md#gitlab-ci)"
+            )
+
+    def _update_copy(self, name: str, old: bytes | None, new: bytes) -> None:
+        workflow = name.replace(_WORKFLOWS, ".github/workflows/")
+        copy = read_file(self._project, workflow)
+        if copy is None:
+            return
+        merged = None
+        if old is not None and not is_linked(self._project, workflow):
+            merged = merge_workflow(copy=copy, old=old, new=new)
+        if merged is None:
             self.changes.notes.append(f"{workflow} is your copy of {name}; make the same changes to it")
+        elif merged != copy:
+            self.changes.files.append(FileChange(workflow, copy, merged))
 
     def _offer(self, name: str, new: bytes, reason: str) -> None:
         """Leave a file as it is, and put the release's version where the user can merge it."""

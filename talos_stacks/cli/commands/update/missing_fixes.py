@@ -5,6 +5,7 @@ The content of the files decides, so every update reports a fix until the user h
 
 import re
 from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
 from pathlib import Path
 
 from talos_stacks.cli.commands.new import requirements
@@ -15,16 +16,65 @@ from talos_stacks.project import DATA
 
 _GITLAB, _OPERATOR = "pipelines/gitlab.yml", "pipelines/operator.yaml"
 _RUN = "pipelines/run"
-_SAVES_PLANS = re.compile(r"^[^#\n]*\bplan\b", re.M)
-_CHECKS_PLANS = re.compile(r"^[^#\n]*\bpreview\b.* --plans\b", re.M)
 _UNCHECKED_PIP = re.compile(r"^(?!.*--require-hashes)[^#\n]*\bpip3? install\b.* requirements\.txt", re.M)
 _STEP_WITH_SECRETS = re.compile(r"^[^#\n]*\bpipelines/run +(?!validate\b)", re.M)
 _SETUP_STEP = re.compile(r"^[^#\n]*\bmake\b.* setup\b", re.M)
 _IMAGE_WITHOUT_DIGEST = re.compile(r"^ *image: (?!.*@sha256:)[^\s&*]", re.M)
 
 
+@dataclass(frozen=True)
+class _Guard:
+    """Something that a pipeline file must have if it runs a certain command. Both are patterns outside comments."""
+
+    command: str
+    guard: str
+    problem: str
+    hint: str
+
+    def is_missing_from(self, text: str) -> bool:
+        code = re.sub(r"(^|\s)#.*", "", text)
+        return bool(re.search(self.command, code)) and not re.search(self.guard, code)
+
+
+_APPLIES = r"pipelines/run +(apply|approved)\b"
+_JOB_GUARDS = (
+    _Guard(
+        command=r"pipelines/run +validate\b",
+        guard="TALOS_STACKS_DISPOSABLE_RUNNERS",
+        problem="can run a pull request's code on the runner that deploys",
+        hint=f"take the check of the runner, and on GitLab the tags, from the file in {DATA / 'pipelines'}",
+    ),
+    _Guard(
+        command=_APPLIES,
+        guard=f"exec +{_APPLIES}",
+        problem="may not pass a cancellation on to the update",
+        hint="write `exec` before pipelines/run",
+    ),
+    _Guard(
+        command=_APPLIES,
+        guard="TALOS_STACKS_STOP_AFTER",
+        problem="lets the job's timeout kill an update",
+        hint="set TALOS_STACKS_STOP_AFTER in that job to an hour less than its timeout",
+    ),
+)
+_SCRIPT_GUARDS = (
+    _Guard(
+        command=r"\bplan\b",
+        guard=r"\bpreview\b.* --plans\b",
+        problem="does not check that the summary shows all that the plans erase",
+        hint=f"take the functions `plan` and `propose`, and those that they call, from {DATA / _RUN}",
+    ),
+    _Guard(
+        command=r"\bapply\b",
+        guard="require_latest_commit",
+        problem="applies a plan that GitLab's default branch has left behind, and does not pass a cancellation on",
+        hint=f"make your changes again in a copy of {DATA / _RUN}",
+    ),
+)
+
+
 def find_missing_fixes(project: Path, changes: Sequence[FileChange]) -> Iterator[Finding]:
-    """Report each file that still installs unverified code, installs with secrets, or can hide an erasure."""
+    """Report each file that still installs unverified code, installs with secrets, or lacks a pipeline's guard."""
     planned = {change.name: change.new for change in changes}
 
     def text_of(name: str) -> str:
@@ -40,9 +90,10 @@ def find_missing_fixes(project: Path, changes: Sequence[FileChange]) -> Iterator
         if _STEP_WITH_SECRETS.search(text_of(name)) and not _SETUP_STEP.search(text_of(name)):
             hint = "in each job, add the step `- run: make setup` before the one with pipelines/run"
             yield Finding(Location(name), "installs packages in a step that has secrets", hint)
-    if _SAVES_PLANS.search(text_of(_RUN)) and not _CHECKS_PLANS.search(text_of(_RUN)):
-        hint = f"take the functions `plan` and `propose` from {DATA / _RUN}"
-        yield Finding(Location(_RUN), "does not check that the summary shows all that the plans erase", hint)
+        yield from _missing_guards(name, text_of(name), _JOB_GUARDS)
+    for name in (_GITLAB, ".gitlab-ci.yml"):
+        yield from _missing_guards(name, text_of(name), _JOB_GUARDS)
+    yield from _missing_guards(_RUN, text_of(_RUN), _SCRIPT_GUARDS)
     if "kind: Stack" in text_of(_OPERATOR) and not _SETUP_STEP.search(text_of(_OPERATOR)):
         hint = f"take `workspaceTemplate` from {DATA / _OPERATOR}, and apply the file again"
         yield Finding(Location(_OPERATOR), "installs unverified packages and plugins with the stack's secrets", hint)
@@ -50,3 +101,7 @@ def find_missing_fixes(project: Path, changes: Sequence[FileChange]) -> Iterator
         is_pinned = not _IMAGE_WITHOUT_DIGEST.search((DATA / name).read_text(encoding="utf-8"))
         if is_pinned and _IMAGE_WITHOUT_DIGEST.search(text_of(name)):
             yield Finding(Location(name), "names an image without a digest", f"take the image from {DATA / name}")
+
+
+def _missing_guards(name: str, text: str, guards: Sequence[_Guard]) -> list[Finding]:
+    return [Finding(Location(name), guard.problem, guard.hint) for guard in guards if guard.is_missing_from(text)]

@@ -14,7 +14,7 @@ from talos_stacks.findings import URL_CREDENTIALS, plural
 from talos_stacks.project import LOCK_FILE
 from talos_stacks.project.install_packages import HASHES, REQUIREMENTS
 
-_HAVE_USER_LINES = ("requirements.txt", "Pulumi.yaml")
+_HAVE_USER_LINES = ("requirements.txt", "Pulumi.yaml", ".github/")
 """Files whose diff has no context lines, because the user's lines may contain credentials."""
 _COLORS = {"+": "green", "-": "red", "@": "dim"}
 
@@ -46,7 +46,7 @@ def _file_lines(change: FileChange) -> Iterator[str]:
     old, new = change.old, change.new
     if change.name == REQUIREMENTS:  # its hashes would fill hundreds of lines
         old, new = (without_hashes(content.decode(errors="replace")).encode() for content in (old, new))
-    yield from diff_lines(old, new, context=0 if change.name in _HAVE_USER_LINES else 2)
+    yield from diff_lines(old, new, context=0 if change.name.startswith(_HAVE_USER_LINES) else 2)
 
 
 def diff_lines(before: bytes, after: bytes, *, context: int) -> Iterator[str]:

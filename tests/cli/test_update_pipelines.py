@@ -1,0 +1,51 @@
+"""`talos-stacks update` renews the pipelines of a project that has set them up as the manual says."""
+
+import re
+
+import pytest
+
+from talos_stacks.cli.commands.new.files import project_files, release_lock
+from talos_stacks.cli.commands.update.managed_files import plan_managed_files
+from talos_stacks.cli.commands.update.missing_fixes import find_missing_fixes
+
+APPLY = "pipelines/github/apply.yml"
+COPY = ".github/workflows/apply.yml"
+GITLAB = "pipelines/gitlab.yml"
+
+
+def with_runner(content, runner):
+    return re.sub(rb"runs-on:.*", b"runs-on:" + runner, content)
+
+
+def update(project, source, target, edit):
+    """Return the new file of the release, and the changes of a project with an edited version of the earlier one."""
+    new = project_files()[source]
+    old = with_runner(new.replace(b"exec pipelines", b"pipelines"), b" ubuntu-24.04")
+    for name, content in {source: old, target: edit(old)}.items():
+        (project / name).parent.mkdir(parents=True, exist_ok=True)
+        (project / name).write_bytes(content)
+    return new, plan_managed_files(project, {source: new}, release_lock(project_files() | {source: old}))
+
+
+@pytest.mark.parametrize(
+    ("source", "target", "edit"),
+    [
+        (APPLY, COPY, lambda text: text),
+        (APPLY, COPY, lambda text: text.replace(b"\n", b"\r\n")),
+        (APPLY, COPY, lambda text: with_runner(text, b" [self-hosted, ours]")),
+        (APPLY, COPY, lambda text: with_runner(text, b"\n      group: ours")),
+        (APPLY, COPY, lambda text: text.replace(b"&state\n", b"&state\n          OUR_KEY: ours\n")),
+        (GITLAB, GITLAB, lambda text: text.replace(b"[lab]", b"[east, west]")),
+    ],
+)
+def test_users_settings_stay_in_the_new_pipeline(source, target, edit, tmp_path):
+    new, changes = update(tmp_path, source, target, edit)
+    assert [change.new for change in changes.files if change.name == target] == [edit(new)]
+
+
+def test_copy_with_a_conflict_is_kept_and_reported(tmp_path):
+    _, changes = update(tmp_path, APPLY, COPY, lambda text: text.replace(b"--all", b"prod"))
+    assert COPY not in [change.name for change in changes.files]
+    assert f"{COPY} is your copy of {APPLY}; make the same changes to it" in changes.notes
+    (finding,) = find_missing_fixes(tmp_path, changes.files)
+    assert str(finding).startswith(f"{COPY}: may not pass a cancellation on")
