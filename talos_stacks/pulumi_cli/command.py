@@ -8,13 +8,15 @@ and the credentials are the user's own. All arguments go to Pulumi, except for t
 import os
 import sys
 from collections.abc import Sequence
+from dataclasses import replace
 from pathlib import Path
 
+from talos_stacks.internal_variables import CONFIRMED_ERASURES
 from talos_stacks.pulumi_cli import recover
 from talos_stacks.pulumi_cli.flags import SELECTING_FLAGS, flag_values, values_in_variables
 from talos_stacks.pulumi_cli.hints import address_hints
 from talos_stacks.pulumi_cli.lock_holders import require_unlocked
-from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack, prepare_launch
+from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack, prepare_launch, project_folder
 from talos_stacks.pulumi_cli.stack_errors import explain_other_organization, precheck_error
 from talos_stacks.pulumi_cli.start_guards import logflow_error, uses_deployed_providers
 from talos_stacks.pulumi_cli.tools import PULUMI, ToolError, ensure_tool
@@ -54,7 +56,7 @@ def _run_checked(executable: Path, arguments: Sequence[str]) -> int:
     variables = dict(os.environ)
     try:
         if arguments and arguments[0] in _LOCKING_COMMANDS and not {"-h", "--help"} & {*arguments}:
-            _require_changeable(PulumiStack.selected_by(executable, arguments), arguments[0])
+            _require_changeable(PulumiStack.selected_by(executable, arguments), arguments)
         if arguments and arguments[0] in ("plan", "apply"):
             from talos_stacks.pulumi_cli import plans  # slow to import
 
@@ -89,7 +91,14 @@ def _needs_open_ports(arguments: Sequence[str]) -> bool:
     return arguments[0] in NODE_COMMANDS
 
 
-def _require_changeable(stack: PulumiStack, command: str) -> None:
+def _require_changeable(stack: PulumiStack, arguments: Sequence[str]) -> None:
     require_unlocked(stack)
-    if command in _WITHOUT_PROGRAM:
+    if arguments[0] in _WITHOUT_PROGRAM:
         stack.reject_newer_state()
+    plans = [*values_in_variables(["--plan"], os.environ), *flag_values(arguments, "--plan")]
+    # `talos-stacks up` sets the variable. It has checked the plan, and may have repaired the state since then.
+    if plans and arguments[0] in ("up", "update") and CONFIRMED_ERASURES not in os.environ:
+        from talos_stacks.pulumi_cli.plan_origin import require_fresh  # slow to import
+
+        folder = Path(*flag_values(arguments, "--cwd", "-C")[-1:])
+        require_fresh(replace(stack, folder=project_folder(folder)), folder / plans[-1])

@@ -20,8 +20,8 @@ from talos_stacks.pulumi_state.begun_update import last_update_id
 from talos_stacks.pulumi_state.secrets import reveal
 
 SINGLE_USE = (
-    "A saved plan cannot resume an update. In a pipeline, save new plans with a new run instead of retrying this job"
-    " (docs/how-to/ci.md#resume-an-update)."
+    "A saved plan works only once. To resume a stopped update in a pipeline, save new plans with a new run instead of"
+    " retrying this job (docs/how-to/ci.md#resume-an-update)."
 )
 _KEY = "talosStacksOrigin"
 

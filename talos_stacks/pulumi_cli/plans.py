@@ -19,7 +19,7 @@ from talos_stacks.pulumi_cli.erasures import Erasure, confirmed_keys, descriptio
 from talos_stacks.pulumi_cli.file_digests import digest_each_file
 from talos_stacks.pulumi_cli.help_page import HelpParser
 from talos_stacks.pulumi_cli.hints import address_hints
-from talos_stacks.pulumi_cli.plan_origin import PlanOrigin, require_fresh
+from talos_stacks.pulumi_cli.plan_origin import SINGLE_USE, PlanOrigin, require_fresh
 from talos_stacks.pulumi_cli.preview import PulumiPreview, run_preview
 from talos_stacks.pulumi_cli.saved_erasures import require_saved, save_erasures
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack
@@ -132,6 +132,7 @@ def _apply(stack: PulumiStack, state: StateIndex, file: Path, flags: Sequence[st
         state = StateIndex.of_deployment(stack.deployment())
     erasures = _erasures_of(preview, state)
     require_saved(file, erasures)
+    _print_progress(SINGLE_USE)  # Pulumi's own output follows, and may suggest running the command again
     confirmed = {CONFIRMED_ERASURES: confirmed_keys(erasures)}
     return PulumiCommand(["up", "--yes", "--skip-preview", *options], {**preview.environment, **confirmed})
 

@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 from talos_stacks.cli.deployed.update import UpdateResult
+from talos_stacks.pulumi_cli import command as wrapper
 from talos_stacks.pulumi_cli.plans import pulumi_command
-from talos_stacks.pulumi_cli.stack import PulumiError
 from talos_stacks.pulumi_state import tokens
 from talos_stacks.pulumi_state.secrets import SIGNATURE_KEY
 from tests.cli.many_stacks.support import write_stacks
@@ -65,14 +65,15 @@ def edit(name, old, new):
         ((PLAN, '"state"', '"other"'), "its talosStacksOrigin cannot be read"),
     ],
 )
-def test_stale_plan_is_rejected_before_any_preview(change, reason, run, updates, fake_pulumi):
+def test_stale_plan_is_rejected_before_any_preview(change, reason, run, updates, fake_pulumi, capsys):
     edit(*change)
     (fake_pulumi / "arguments").write_text("")
     for command in UP_COMMANDS:
         code, _, err = run(*command, "--yes")
         assert code == 1 and f"{PLAN} is stale: {reason}" in err
-    with pytest.raises(PulumiError, match=reason):
-        pulumi_command(fake_pulumi / "pulumi", ["apply", "--stack", "prod", PLAN.name])
+    for arguments in (["apply", PLAN.name], ["up", "--plan", PLAN.name]):
+        assert wrapper.main([*arguments, "--stack", "prod"]) == 1
+        assert reason in capsys.readouterr().err
     assert updates.options == []
     assert not re.search("^(preview|refresh|up) ", (fake_pulumi / "arguments").read_text(), re.M)
 

@@ -43,8 +43,8 @@ def clone(service, tmp_path, monkeypatch):
     folder = tmp_path / "clone"
     shutil.copytree(ROOT / "pipelines", folder / "pipelines")
     (folder / ".venv/bin").mkdir(parents=True)
-    for name in ("Pulumi.yaml", "Pulumi.prod.yaml"):
-        (folder / name).touch()
+    shutil.copy(ROOT / "Pulumi.yaml", folder)
+    (folder / "Pulumi.prod.yaml").touch()
     git(folder, "init", "--quiet", "--initial-branch=main")
     git(folder, "remote", "add", "origin", ".")
     commit(folder)
