@@ -28,9 +28,10 @@ class EventKind(Enum):
     WARNING = WARNING_PREFIX
     CONSEQUENCE = "stopped: "
     IMPORT = "importing: "
+    TIME_LIMIT = "time limit reached: "
 
 
-_PREFIXES = (EventKind.NOTICE, EventKind.WARNING, EventKind.CONSEQUENCE, EventKind.IMPORT)
+_PREFIXES = (EventKind.NOTICE, EventKind.WARNING, EventKind.CONSEQUENCE, EventKind.IMPORT, EventKind.TIME_LIMIT)
 _KEYWORDS = (EventKind.STEP, EventKind.WAIT, EventKind.HEARTBEAT)
 _NODE = re.compile(r"(?P<node>[^\s:]+)(?: \((?P<address>[^\s()]+)\))?: ")
 _AFTER, _SECONDS, _SEEN = " after ", " s", "; last seen: "
@@ -138,6 +139,11 @@ def importing(node: Subject, detail: str) -> str:
 def consequence(detail: str) -> str:
     """Return the message of an error that only follows from another one. A summary shows the cause instead."""
     return _line(EventKind.CONSEQUENCE, "", detail)
+
+
+def time_limit(detail: str) -> str:
+    """Return the message of the error that ends an update at its time limit. It is no failure."""
+    return _line(EventKind.TIME_LIMIT, "", detail)
 
 
 def route(line: str, *, info: Callable[[str], None], warn: Callable[[str], None]) -> None:

@@ -8,6 +8,7 @@
   halves of ``talos_stacks.lifecycle.rollout.runner``, which has the list of gates. `gates` provides those gates.
 - `machine_change`, `upgrade_hooks`, `config_apply`, `shared_drain` and `address_moves` supply the actions, and
   `preparation` has what an update does only once. The other modules are single gates, and helpers.
+- `time_limit` ends the update between two nodes.
 
 See docs/explanation/rollouts.md, and ADR 2 and ADR 33 for the reasons.
 """

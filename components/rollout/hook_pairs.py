@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Callable, Iterable, Sequence
+from dataclasses import replace
 from functools import cached_property, partial
 from typing import TYPE_CHECKING
 
@@ -9,6 +10,7 @@ import pulumi
 
 from talos_stacks import progress
 from talos_stacks.health.polling import report_heartbeats
+from talos_stacks.lifecycle.rollout.deadline import TimeLimitReached
 from talos_stacks.lifecycle.rollout.operation import NodeOperation
 from talos_stacks.lifecycle.rollout.scheduler import NodeChange
 from talos_stacks.lifecycle.rollout.steps import Step, StepKind
@@ -18,6 +20,7 @@ from .context import RolloutContext, RolloutPart
 from .gates import Gates
 from .planner import Planner
 from .registry import wait_for_steps
+from .time_limit import TimeLimit
 
 if TYPE_CHECKING:
     from .shared_drain import SharedDrain
@@ -29,11 +32,12 @@ ResourcesOf = Callable[[str], Iterable[pulumi.Resource | None]]
 class HookPairs(RolloutPart):
     """The operations that a hook has begun. Each ends when its node has passed the gates after it, or has failed."""
 
-    def __init__(self, context: RolloutContext, planner: Planner, gates: Gates) -> None:
+    def __init__(self, context: RolloutContext, planner: Planner, gates: Gates, time_limit: TimeLimit) -> None:
         super().__init__(context)
         self._context = context
         self.planner = planner
         self.gates = gates
+        self.time_limit = time_limit
         self._begun: dict[str, NodeOperation] = {}
         self._taken_early: set[tuple[str, StepKind]] = set()
 
@@ -54,8 +58,23 @@ class HookPairs(RolloutPart):
 
     async def begin(self, operation: NodeOperation) -> None:
         """Run the first half of an operation, up to the provider's step."""
-        await self.gates.runner.begin(operation)
-        self._begun[operation.node.name] = operation
+        node = operation.node
+        operation.change = replace(operation.change, may_begin=partial(self.time_limit.may_begin, operation))
+        self.time_limit.enter(node)
+        try:
+            if self.time_limit.has_stopped:  # The program may exit at any moment, even during a step without a slot.
+                raise TimeLimitReached([node.name])
+            await self.gates.runner.begin(operation)
+        except TimeLimitReached:
+            self.time_limit.leave(node)
+            stop = await self.time_limit.stop_before([node.name])
+            self.gates.scheduler.require_no_failure(node)
+            raise stop from None
+        except BaseException:
+            self.time_limit.leave(node, failed=True)
+            raise
+        self.time_limit.record(operation)
+        self._begun[node.name] = operation
 
     async def finish(self, args: pulumi.ResourceHookArgs) -> None:
         """Run the second half of a node's operation, if it has begun one."""
@@ -64,13 +83,21 @@ class HookPairs(RolloutPart):
     async def finish_node(self, name: str) -> None:
         """Do the same for an operation in which no provider takes a step."""
         if operation := self._begun.pop(name, None):
-            await self.gates.runner.finish(operation)
+            try:
+                await self.gates.runner.finish(operation)
+            except BaseException:
+                self.time_limit.leave(operation.node, failed=True)
+                raise
+            self.time_limit.leave(operation.node)
             self._taken_early.update((name, kind) for kind in operation.shared)
 
     async def fail(self, args: pulumi.ErrorHookArgs | pulumi.ResourceHookArgs) -> bool:
         """Stop the rollout, because the provider has failed."""
         if operation := self._begun.pop(args.name, None):
-            await self.gates.runner.fail(operation)
+            try:
+                await self.gates.runner.fail(operation)
+            finally:
+                self.time_limit.leave(operation.node, failed=True)
         return False  # Do not retry.
 
     async def share_drain(self, operation: NodeOperation, steps: Sequence[Step]) -> None:

@@ -17,6 +17,7 @@ from talos_stacks.clients.talos import Credentials
 from talos_stacks.deployed.state import DeployedState
 from talos_stacks.health.polling import WaitOptions
 from talos_stacks.lifecycle.node.blank_machines import blank_machines
+from talos_stacks.lifecycle.rollout.deadline import Deadline
 from talos_stacks.lifecycle.rollout.health import HealthProbe
 from talos_stacks.lifecycle.rollout.scheduler import NodeChange
 from talos_stacks.machineconfig.provenance.lookup import SourceLookup
@@ -32,6 +33,7 @@ from .planner import Planner
 from .preparation import Preparation
 from .registry import NodeRegistry
 from .server_gate import ServerGate
+from .time_limit import TimeLimit
 from .upgrade_hooks import UpgradeHooks
 from .workload_gate import WorkloadGate
 
@@ -57,6 +59,7 @@ class Rollout:
         causes: SourceLookup | None = None,
         replaced: Collection[str] = (),
         growing: Mapping[str, Mapping[str, int]] | None = None,
+        deadline: Deadline | None = None,
     ) -> None:
         """Set up the rollout of one update.
 
@@ -71,6 +74,7 @@ class Rollout:
             causes: Finds the patch or stack file key to name when a change is reverted.
             replaced: The nodes that this update removes and joins again.
             growing: The volumes that need a reboot to fill a larger disk, by node. Each has the bytes of that disk.
+            deadline: The time after which no further node begins.
         """
         self._state = state = state or DeployedState()
         self._credentials_output = credentials
@@ -99,7 +103,8 @@ class Rollout:
         )
         self.workload = WorkloadGate(context, self.probe)
         self._gates = Gates(context, self.probe)
-        self._pairs = pairs = HookPairs(context, self.planner, self._gates)
+        self.time_limit = TimeLimit(context, self.planner, deadline)
+        self._pairs = pairs = HookPairs(context, self.planner, self._gates, self.time_limit)
         self._preparation = preparation = Preparation(context, pairs, topology, leaving)
         self._machines = MachineHooks(context, pairs, preparation, power or PowerBehavior(), blank)
         self._upgrades = UpgradeHooks(context, pairs, preparation)

@@ -58,8 +58,9 @@ class Preparation(RolloutPart):
         await self.prepare_cluster()
         if changing.name in self._state.nodes.keys() - self._state.configured:  # It resumes its replacement.
             return
-        memberships = (self._registry.memberships.get(node.name) for node in self._topology.controlplanes)
-        await asyncio.gather(*(membership.urn.future() for membership in memberships if membership))
+        memberships = self._registry.memberships
+        names = [node.name for node in self._topology.controlplanes if node.name in memberships]
+        await asyncio.gather(*(self._pairs.time_limit.wait_unless_postponed(name, memberships[name]) for name in names))
 
     async def start_upgrades(self) -> Sequence[str]:
         """Run the preflight, and return the nodes with an interrupted upgrade."""

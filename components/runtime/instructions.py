@@ -7,6 +7,7 @@ from typing import Self
 from talos_stacks.internal_variables import (
     CHECK_DELETION,
     CONFIRMED_INPUTS,
+    DEADLINE,
     MANAGED_PORT_FORWARDS,
     ONLY_STATE,
     UNREACHABLE_VMS,
@@ -22,6 +23,7 @@ class Instructions:
     has_managed_port_forwards: bool
     confirmed_inputs: tuple[str, ...]
     unreachable_vms: frozenset[str]
+    deadline: str = ""
 
     @classmethod
     def from_environment(cls) -> Self:
@@ -32,4 +34,5 @@ class Instructions:
             has_managed_port_forwards=bool(os.environ.get(MANAGED_PORT_FORWARDS)),
             confirmed_inputs=tuple(os.environ.get(CONFIRMED_INPUTS, "").splitlines()),
             unreachable_vms=frozenset(os.environ.get(UNREACHABLE_VMS, "").split()),
+            deadline=os.environ.get(DEADLINE, ""),
         )

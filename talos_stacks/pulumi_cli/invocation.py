@@ -36,6 +36,8 @@ class Invocation:
     pid: int = 0
     environment: Mapping[str, str] = field(default_factory=dict, repr=False)
     """Its variables. An inline program does not inherit them, because it is not a child of Pulumi."""
+    started: float | None = None
+    """When it started, in seconds since the epoch."""
 
     @property
     def operation(self) -> str | None:
@@ -98,6 +100,12 @@ def _invocations_of(processes: Iterable[psutil.Process]) -> Iterator[Invocation]
     for process in processes:
         with contextlib.suppress(psutil.Error):  # it has exited, or belongs to another user
             if (command := process.cmdline()) and Path(command[0]).stem == "pulumi":
-                details = process.as_dict(["cwd", "environ"])
+                details = process.as_dict(["cwd", "environ", "create_time"])
                 folder = Path(details["cwd"]) if details["cwd"] else None
-                yield Invocation(command[1:], folder, pid=process.pid, environment=details["environ"] or {})
+                yield Invocation(
+                    command[1:],
+                    folder,
+                    pid=process.pid,
+                    environment=details["environ"] or {},
+                    started=details["create_time"],
+                )

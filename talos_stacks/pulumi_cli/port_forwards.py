@@ -84,7 +84,7 @@ class PortForwards:
             try:
                 await self.keep_open_until(exit_code, last_message)
             except PortForwardError as error:
-                _print(error)
+                _print(f"error: {error}")  # With this prefix, `up` counts it as a cause, also beside a time limit.
                 return shell_code(await exit_code) or 1
         return shell_code(await exit_code)
 

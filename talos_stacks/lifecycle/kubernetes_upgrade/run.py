@@ -26,9 +26,11 @@ from talos_stacks.health.pulling import explain_failed_pull
 from talos_stacks.health.try_mode import ON_TRIAL, is_on_trial
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.kubernetes_upgrade.gates import Gates
+from talos_stacks.lifecycle.kubernetes_upgrade.pause import is_pause_requested
 from talos_stacks.lifecycle.kubernetes_upgrade.preflight import Preflight
 from talos_stacks.lifecycle.kubernetes_upgrade.spec import KubernetesTarget, NodeImages
 from talos_stacks.lifecycle.node.kubernetes_node import operation_context
+from talos_stacks.lifecycle.rollout.deadline import TimeLimitReached
 from talos_stacks.lifecycle.rollout.order import Group, RolloutOrder
 from talos_stacks.lifecycle.rollout.soak import Soak
 
@@ -116,7 +118,10 @@ class _Upgrade:
         await all_of(upgrade(config) for config in configs if config.member.machine.name not in outdated)
         upgraded = (config.member.machine for config in configs if config.member.machine.name not in outdated)
         await gates.leases.wait_for_unverified(upgraded)
-        for batch in self._order.batches(outdated):
+        batches = list(self._order.batches(outdated))
+        for index, batch in enumerate(batches):
+            if is_pause_requested(self._client_pool.credentials):  # A kubelet may be older than the API servers.
+                raise TimeLimitReached(name for later in batches[index:] for name in later.nodes)
             await all_of(upgrade(outdated[name], is_first=bool(batch.soak)) for name in batch.nodes)
 
     async def _find_unfinished_soaks(self, configs: Sequence[NodeConfig]) -> set[str]:

@@ -6,7 +6,7 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
 from pathlib import Path
 
-from filelock import FileLock, Timeout
+from filelock import BaseFileLock, FileLock, Timeout
 
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.clients.talos.pool import Addressable
@@ -20,8 +20,7 @@ async def quorum_lock(machine: Addressable, credentials: Credentials, wait_optio
 
     The operating system releases the lock if its holder is killed. Raises NotReady.
     """
-    name = hashlib.sha256(credentials.ca).hexdigest()[:16]
-    lock = FileLock(Path(tempfile.gettempdir(), f"talos-stacks-{name}.lock"), mode=0o666, blocking=False)
+    lock = cluster_lock(credentials)
 
     async def try_lock() -> Unmet | None:
         try:
@@ -35,7 +34,18 @@ async def quorum_lock(machine: Addressable, credentials: Credentials, wait_optio
         await poll_until(machine, try_lock, wait_options)
         yield
     finally:
-        if lock.is_locked:  # Since 3.21, filelock retries if it has locked a removed file.
-            with suppress(OSError):  # The file may belong to another user.
-                Path(lock.lock_file).unlink()
-        lock.release()
+        release_and_remove(lock)
+
+
+def cluster_lock(credentials: Credentials, suffix: str = "") -> BaseFileLock:
+    """Return a non-blocking lock that this machine's processes for one cluster share."""
+    name = hashlib.sha256(credentials.ca).hexdigest()[:16]
+    return FileLock(Path(tempfile.gettempdir(), f"talos-stacks-{name}{suffix}.lock"), mode=0o666, blocking=False)
+
+
+def release_and_remove(lock: BaseFileLock) -> None:
+    """Release a lock and remove its file, if the lock is held."""
+    if lock.is_locked:  # Since 3.21, filelock retries if it has locked a removed file.
+        with suppress(OSError):  # The file may belong to another user.
+            Path(lock.lock_file).unlink()
+    lock.release()

@@ -156,6 +156,7 @@ class NodeRunner:
         if is_healthy:
             await leases.wait_for_unverified(self._nodes_that_block(node))
             await self._scheduler.finish_soaks(node)
+        self._scheduler.require_time(node, operation.change)  # again, because these waits can be long
         await self._scheduler.begin_soak(node)
 
     async def _record_lease(self, operation: NodeOperation) -> None:

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any
 from talos_stacks import progress
 from talos_stacks.clients.talos import NotReady
 from talos_stacks.health.polling import all_of
+from talos_stacks.lifecycle.rollout.deadline import TimeLimitReached
 from talos_stacks.lifecycle.rollout.health import HealthProbe
 from talos_stacks.lifecycle.rollout.order import RolloutOrder
 from talos_stacks.lifecycle.rollout.slots import Slots
@@ -43,6 +44,7 @@ class NodeChange:
         takes_down: Whether the node goes down. The control plane with the VIP then goes last, so that it moves once.
         is_exclusive: Whether no other worker may change meanwhile, because the change can cut the node off.
         wait_until_done: Waits until the node with this name has made such a change, or turns out to have none.
+        may_begin: Returns whether the time limit still allows the change.
     """
 
     kind: str = ""
@@ -50,6 +52,7 @@ class NodeChange:
     nodes: Collection[str] | None = None
     takes_down: bool = False
     is_exclusive: bool = False
+    may_begin: Callable[[], bool] = lambda: True
 
     def among(self, names: Iterable[str]) -> list[str]:
         """Return those of the nodes that may ask for a slot."""
@@ -112,6 +115,7 @@ class RolloutScheduler:
 
         Raises:
             RolloutStopped: Another node has failed.
+            TimeLimitReached: It is too late to begin the change.
             NotReady: The other nodes did not become healthy in time.
         """
         if is_repair:
@@ -137,6 +141,20 @@ class RolloutScheduler:
             self.release(node, failed=True)
             raise
         return priority > _UNHEALTHY
+
+    def require_no_failure(self, node: Node) -> None:
+        """Release the node's slot and raise RolloutStopped if a node has failed."""
+        if self._failed_node:
+            self.release(node)
+            raise RolloutStopped(
+                progress.consequence(f"{node.name} was not changed because {self._failed_node} failed")
+            )
+
+    def require_time(self, node: Node, change: NodeChange) -> None:
+        """Release the node's slot and raise TimeLimitReached if it is too late to begin the change."""
+        if not change.may_begin():
+            self.release(node)
+            raise TimeLimitReached([node.name])
 
     def holds_slot(self, node: Node) -> bool:
         """Return whether the node has a slot now."""
@@ -243,11 +261,8 @@ class RolloutScheduler:
         slots = self._slots[node.machine_type]
         if await slots.take(node.name, priority, lambda: change.is_exclusive or needs_soak()) and needs_soak():
             self._soaking[node.name] = kind
-        if self._failed_node:
-            self.release(node)
-            raise RolloutStopped(
-                progress.consequence(f"{node.name} was not changed because {self._failed_node} failed")
-            )
+        self.require_no_failure(node)
+        self.require_time(node, change)
 
     async def _take_slot_to_join(self, take_slot: Callable[[], Awaitable[None]]) -> None:
         """Preempt a holder that is waiting for cluster health, because it may need this node."""

@@ -65,7 +65,7 @@ def test_verbose_shows_each_plan_in_full(run):
 
 
 def test_interrupted_soak_does_not_read_as_a_failure(run, updates, monkeypatch):
-    def soak(order, name):
+    def soak(order, name, deadline):
         if name == "west":
             raise KeyboardInterrupt
 

@@ -48,6 +48,7 @@ class Cluster:
         """What the next update adds to the config of each worker."""
         self.rollout = {}
         self.timeout = 90
+        self.deadline = None
         self.path = ""
         """The name of the path under test."""
         self.state = DeployedState()
@@ -65,6 +66,7 @@ class Cluster:
         self.patches = list(patches)
         self.rollout = {}
         self.timeout = 90
+        self.deadline = None
         machines = [self.lab.named(name) for name in OCTETS]
         for machine in machines:
             self.lab.faults.clear(machine.name)
@@ -171,7 +173,13 @@ class Update:
         self._schematics = {node.name: installed_schematic(self._topology.image_of(node)) for node in nodes}
         credentials = pulumi.Output.from_input(cluster.lab.credentials())
         self.rollout = Rollout(
-            self._topology, self._schematics, credentials, state=cluster.state, power=power, growing=growing
+            self._topology,
+            self._schematics,
+            credentials,
+            state=cluster.state,
+            power=power,
+            growing=growing,
+            deadline=cluster.deadline,
         )
         self.rollout.registry.configs |= {name: pulumi.Output.from_input(it) for name, it in self._configs.items()}
 

@@ -86,7 +86,7 @@ async def test_machine_of_a_worker_follows_the_control_planes(probe, is_healthy)
     machines = {node.name: SimpleNamespace(resources=[resource(resized)]) for node in topology.controlplanes}
     rollout = fake_rollout(probe, machines=machines)
     rebuilds = RebuildOrder(topology, rollout, DeployedState(), (), ())
-    order = SimpleNamespace(wait_for_turn=lambda _: upgraded.wait(), rebuilds=rebuilds)
+    order = SimpleNamespace(wait_for_turn=lambda _: upgraded.wait(), rebuilds=rebuilds, begin_replacement=AsyncMock())
     registered = resolve(MachineOrder(topology, rollout, {*machines, worker.name}, order).machine_dependencies(worker))
     await settle()
     assert not registered.done()

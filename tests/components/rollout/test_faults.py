@@ -17,6 +17,7 @@ from talos_stacks.lifecycle.node.lease_gate import LeaseGate
 from talos_stacks.lifecycle.node.rejoin import rejoin
 from talos_stacks.lifecycle.node.spec import Outage
 from talos_stacks.lifecycle.node.task_inputs import outage_fields
+from talos_stacks.lifecycle.rollout.deadline import Deadline
 from talos_stacks.lifecycle.rollout.outcome import OutcomeCheck
 from tests.components.rollout.paths import PATHS, TAKE_A_NODE_DOWN, WRITE_A_CONFIG, Cluster, Update
 from tests.documents import document
@@ -168,6 +169,15 @@ async def test_volume_that_fails_with_the_change_fails_the_path_and_leaves_no_co
     with pytest.raises(ERRORS, match=r"its config to take effect.*u-local"):
         await PATHS[path](cluster, "w1")
     assert cluster.events("node-cordoned", "node-uncordoned")[-1:] != [("w1", "node-cordoned")]
+
+
+async def test_time_limit_stops_each_path_of_the_hooks_before_it_changes_the_node(cluster):
+    cluster.deadline = Deadline(0)
+    for path in PATHS:
+        if path not in ("move", "reboot"):
+            with pytest.raises(ERRORS, match="time limit reached"):
+                await PATHS[path](cluster, "w1")
+            assert cluster.changes_of("w1") == []
 
 
 async def has_volume(cluster):

@@ -16,9 +16,11 @@ from talos_stacks.clients.talos.kubernetes_images import CONTROL_PLANE
 from talos_stacks.health.polling import WaitOptions
 from talos_stacks.health.try_mode import mark_as_tried
 from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.lifecycle.kubernetes_upgrade.pause import request_pause
 from talos_stacks.lifecycle.kubernetes_upgrade.spec import KubernetesTarget, NodeImages, changed
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.provider import refresh
+from talos_stacks.lifecycle.rollout.deadline import TimeLimitReached
 from talos_stacks.lifecycle.rollout.order import Group, RolloutOrder
 from talos_stacks.lifecycle.rotation.apply import ConfigUpdater
 from talos_stacks.releases.compatibility import DEFAULT_KUBERNETES
@@ -59,9 +61,12 @@ def restarts_with_vip(lab: Lab) -> list[bool]:
 
 
 async def test_each_component_changes_once_control_planes_first(cluster: Lab) -> None:
-    """A Node that the operator has cordoned is upgraded too, and stays cordoned."""
+    """A Node that the operator has cordoned is upgraded too, and stays cordoned. A pause repeats nothing."""
     upgrade, nodes = KubernetesUpgrade(cluster), (await api(cluster)).nodes
     await nodes.patch("w1", {"spec": {"unschedulable": True}})
+    with request_pause(cluster.credentials()), pytest.raises(TimeLimitReached, match="cp1, cp2, cp3 and w1"):
+        await upgrade.run()
+    assert upgrade.changes == ORDER[: -len(MACHINES)]
     await upgrade.run()
     assert (await (await api(cluster)).nodes.one("w1") or {})["spec"]["unschedulable"]
     assert upgrade.changes == ORDER

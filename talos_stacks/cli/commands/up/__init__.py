@@ -8,6 +8,7 @@ from talos_stacks.cli.commands.up.all_stacks import update_all
 from talos_stacks.cli.commands.up.migrate_option import migrate_environment
 from talos_stacks.cli.commands.up.planning import UpdateRequest
 from talos_stacks.cli.commands.up.stack_update import update_stack
+from talos_stacks.cli.commands.up.time_limit import deadline_environment, start_deadline
 from talos_stacks.cli.deployed.backend import pulumi_executable
 from talos_stacks.cli.deployed.bmcs import power_cycle_environment
 from talos_stacks.cli.deployed.labs import resume_command
@@ -55,15 +56,20 @@ stops the update; run the same command to resume. To undo a failed update, rever
 its foundation and the stacks in its `rollout.after` are up to date and healthy. The first failure stops
 the rest. Without --all, skipping that order is only a warning. See docs/how-to/many-clusters.md.
 
+With --stop-after, no further node or stack begins after that time. Nodes that have begun finish, and the next
+`up` continues. Some changes, such as a rotation, run to their end. See docs/reference/up.md#time-limit.
+
 Other options are passed on to `pulumi up`. Without a terminal, a change needs --yes."""
 _EPILOG = """examples:
   talos-stacks up --stack homelab
   talos-stacks up --stack homelab --refresh --yes
   talos-stacks up --all
+  talos-stacks up --all --stop-after 2h
 
 exit codes:
   0    the update succeeded; it names the nodes that it could not verify
   1    the update failed, or was not confirmed
+  3    the update stopped at its time limit, and work is left
   130  the update was interrupted"""
 
 
@@ -80,6 +86,9 @@ def add(parsers: Parsers) -> None:
     )
     add_yes_option(parser)
     parser.add_argument("--refresh", action="store_true", help="query the nodes and the platform, and revert drift")
+    parser.add_argument(
+        "--stop-after", metavar="DURATION", help="begin no further node after this time, such as 2h or 1h30m"
+    )
     parser.add_argument("--verbose", action="store_true", help="show Pulumi's output instead of the nodes' steps")
     parser.add_argument(
         "--power-cycle",
@@ -126,11 +135,13 @@ def update_request(stack: StackFile, options: argparse.Namespace) -> UpdateReque
         has_preview = True
     repeated = ["--refresh", *flags] if options.refresh else flags
     repeated = [*repeated, *(f"--migrate={name}" for name in options.migrate)]
+    environment = deadline_environment(start_deadline(options.stop_after))
+    environment |= power_cycle_environment(stack, options.power_cycle) | migrate_environment(stack, options.migrate)
     return UpdateRequest(
         stack,
         resume_command(stack, options.project, ["up"], without_flag(repeated, "--plan")),
         flags,
-        power_cycle_environment(stack, options.power_cycle) | migrate_environment(stack, options.migrate),
+        environment,
         yes=options.yes,
         refresh=options.refresh,
         verbose=options.verbose,

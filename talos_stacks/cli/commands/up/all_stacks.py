@@ -12,6 +12,7 @@ from talos_stacks.cli.commands.up.order_gate import wait_for_predecessors
 from talos_stacks.cli.commands.up.planning import PlannedUpdate, UpdateRequest, plan_again, plan_update
 from talos_stacks.cli.commands.up.preparation import ask, open_stack
 from talos_stacks.cli.commands.up.stack_update import apply_update
+from talos_stacks.cli.commands.up.time_limit import TIME_LIMIT_REACHED, deadline_environment, start_deadline
 from talos_stacks.cli.deployed.pulumi import as_cli_error, pulumi_stack
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import reject_with_all, resolve_project
@@ -71,6 +72,7 @@ class _ProjectRollout:
 
     def __init__(self, order: StackOrder, options: argparse.Namespace) -> None:
         self._order, self._options, self._names = order, options, order.names
+        self._deadline = start_deadline(options.stop_after)
         self._plans: dict[str, PlannedUpdate] = {}
         """A cluster has no entry if it cannot be previewed until its foundation has changed."""
         self._postponed: list[str] = []
@@ -124,7 +126,7 @@ class _ProjectRollout:
         except KeyboardInterrupt:
             code = INTERRUPTED
         finally:
-            print_result("\n".join(self._summarize(done, is_interrupted=code == INTERRUPTED)))
+            print_result("\n".join(self._summarize(done, code)))
             sys.stdout.flush()
         return code
 
@@ -156,7 +158,9 @@ class _ProjectRollout:
     def _apply_stack(self, name: str) -> int:
         plan = self._replan(name) if self._has_changing_foundation(name) else self._plans[name]
         if plan.has_steps:
-            wait_for_predecessors(self._order, name)
+            wait_for_predecessors(self._order, name, self._deadline)
+            if self._deadline and self._deadline.has_passed:
+                return TIME_LIMIT_REACHED
         require_unchanged(plan)
         if plan.has_steps and plan.request.saved_plan:
             with as_cli_error():
@@ -182,6 +186,7 @@ class _ProjectRollout:
         return UpdateRequest(
             read(name, self._order.folder),
             self._command,
+            environment=deadline_environment(self._deadline),
             yes=options.yes,
             refresh=options.refresh,
             verbose=options.verbose,
@@ -197,7 +202,7 @@ class _ProjectRollout:
             words += ["--project", str(self._options.project)]
         return address_command(shlex.join(words))
 
-    def _summarize(self, done: int, *, is_interrupted: bool) -> Iterator[str]:
+    def _summarize(self, done: int, code: int) -> Iterator[str]:
         yield ""
         if done == len(self._names) and self._unverified:
             yield colorize(
@@ -208,7 +213,7 @@ class _ProjectRollout:
             yield colorize(f"All stacks are up to date: {', '.join(self._names)}.", "bold")
             return
         current = self._names[done]
-        outcome = "was interrupted" if is_interrupted else "stopped"
+        outcome = {INTERRUPTED: "was interrupted", TIME_LIMIT_REACHED: "reached its time limit"}.get(code, "stopped")
         place = "at" if current in self._started else "before"
         yield colorize(f"The rollout {outcome} {place} {current}.", "bold")
         rows = {

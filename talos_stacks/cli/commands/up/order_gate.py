@@ -14,6 +14,7 @@ from talos_stacks.cli.output.terminal import colorize, print_result, warn
 from talos_stacks.cli.project.stack_order import ProjectStack, StackOrder
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.findings import join_names
+from talos_stacks.lifecycle.rollout.deadline import Deadline
 
 _POLL_SECONDS = 15.0
 _RETRY_SECONDS = 3.0
@@ -50,20 +51,22 @@ class _Watch:
         return max(readiness.changed_at, self.recovered_at) + self.soak - now if self.soak else 0.0
 
 
-def wait_for_predecessors(order: StackOrder, name: str) -> None:
-    """Return when all stacks before this one are ready at the same time. Raises CliError if one is unhealthy."""
+def wait_for_predecessors(order: StackOrder, name: str, deadline: Deadline | None = None) -> None:
+    """Return when all earlier stacks are ready together, or at the deadline. Raises CliError if one is unhealthy."""
     watches = {
         other: _Watch(soak, _settle_seconds(order.stacks[other])) for other, soak in order.predecessors(name).items()
     }
     if not watches:
         return
     _report(f"==> checking {join_names(watches)} before {name}")
-    for other, readiness in _poll_until_ready(order, name, watches).items():
+    for other, readiness in _poll_until_ready(order, name, watches, deadline).items():
         if readiness.caveat:
             warn(f"{other}: {readiness.caveat}")
 
 
-def _poll_until_ready(order: StackOrder, name: str, watches: Mapping[str, _Watch]) -> dict[str, Readiness]:
+def _poll_until_ready(
+    order: StackOrder, name: str, watches: Mapping[str, _Watch], deadline: Deadline | None
+) -> dict[str, Readiness]:
     reported: dict[tuple[str, bool], float] = {}
     while True:
         observed, now, pauses = _observe(assess, order, watches), time.time(), []
@@ -84,7 +87,8 @@ def _poll_until_ready(order: StackOrder, name: str, watches: Mapping[str, _Watch
             if now >= reported.get(subject, 0.0) + _REPORT_SECONDS:
                 reported[subject] = now
                 _report(f"{other}: {waiting}")
-        if not pauses:
+        is_healthy = not any(watch.failures for watch in watches.values())  # The deadline must not hide a failure.
+        if not pauses or (is_healthy and deadline and deadline.has_passed):
             return observed
         time.sleep(min(pauses))
 

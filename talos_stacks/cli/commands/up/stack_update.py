@@ -15,6 +15,7 @@ from talos_stacks.cli.commands.up.confirmation import confirm_plan
 from talos_stacks.cli.commands.up.order_gate import with_order_warnings
 from talos_stacks.cli.commands.up.planning import PlannedUpdate, UpdateRequest, plan_again, plan_update
 from talos_stacks.cli.commands.up.preparation import recover_dead_update
+from talos_stacks.cli.commands.up.time_limit import exit_code
 from talos_stacks.cli.deployed.offline_hosts import fence_lines, give_up
 from talos_stacks.cli.deployed.pulumi import as_cli_error, prepare_update, pulumi_stack
 from talos_stacks.cli.deployed.update import run_update
@@ -54,7 +55,7 @@ def _confirm_and_apply(
 
 
 def apply_update(plan: PlannedUpdate, on_unverified: Callable[[], object] = lambda: None) -> int:
-    """Run a confirmed update with its progress view, log and summary. Return 0, 1 or INTERRUPTED. Raises CliError.
+    """Run a confirmed update with its progress view, log and summary. Return the exit code. Raises CliError.
 
     ``on_unverified`` is called if the update names a node that it could not verify.
     """
@@ -96,7 +97,7 @@ def apply_update(plan: PlannedUpdate, on_unverified: Callable[[], object] = lamb
         lines += fence_lines(stack, plan.preview.outage)
     for line in lines:
         print_result(line)
-    return result.code if result.code in (0, INTERRUPTED) else 1
+    return exit_code(result)
 
 
 def _end_without_update(plan: PlannedUpdate) -> None:

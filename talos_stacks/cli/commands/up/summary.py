@@ -4,28 +4,35 @@ import shlex
 from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 
+from talos_stacks.cli.commands.up.time_limit import TIME_LIMIT_REACHED, exit_code
 from talos_stacks.cli.deployed.update import UpdateResult
 from talos_stacks.cli.output.html_report import format_seconds
+from talos_stacks.cli.output.progress.rows import CLUSTER
 from talos_stacks.cli.output.terminal import colorize, printable
 from talos_stacks.cli.output.wrapping import wrap
 from talos_stacks.findings import join_names
+from talos_stacks.progress import ProgressEvent
 from talos_stacks.project import find_project
 from talos_stacks.pulumi_cli.entrypoint import INTERRUPTED
 from talos_stacks.pulumi_cli.hints import address_command
 from talos_stacks.pulumi_cli.offline_hosts import next_steps
 
 _TITLE_WIDTH = 14
+_OUTCOMES = {0: "succeeded", INTERRUPTED: "was interrupted", TIME_LIMIT_REACHED: "stopped at its time limit"}
 
 
 def lines(
     stack: str, result: UpdateResult, seconds: float, log: Path, command: str, held: Sequence[str] = ()
 ) -> Iterator[str]:
     """Yield the summary. ``command`` resumes the update, and ``held`` has the nodes that it left alone."""
-    outcome = {0: "succeeded", INTERRUPTED: "was interrupted"}.get(result.code, "failed")
+    code = exit_code(result)
+    outcome = _OUTCOMES.get(code, "failed")
     yield ""
     yield colorize(f"The update of {stack} {outcome} after {format_seconds(seconds)}.", "bold")
     yield from _grouped("finished", ((step, row.name) for row in result.rows for step in row.done))
-    if result.code:
+    if code == TIME_LIMIT_REACHED:
+        yield from _left(result)
+    elif code:
         yield from _grouped("not finished", ((row.unfinished or row.current, row.name) for row in result.rows))
         waiting = [row for row in result.rows if not row.unfinished and not row.current]
         yield from _grouped("queued", ((step, row.name) for row in waiting for step in row.queued))
@@ -33,9 +40,13 @@ def lines(
     for index, problem in enumerate(result.report.unverified):
         yield wrap(printable(f"  {'' if index else 'not verified':{_TITLE_WIDTH}}{problem}"), hanging=_TITLE_WIDTH + 2)
     yield f"  {'log':{_TITLE_WIDTH}}{log}"
-    if result.code == INTERRUPTED:
+    if code == TIME_LIMIT_REACHED:
+        yield _with_command("To continue, run:", command)
+        if "--replace" in command or "--target-replace" in command:
+            yield wrap("First remove the finished nodes from that command, or it erases them again.")
+    elif code == INTERRUPTED:
         yield _with_command("To resume, run:", command)
-    elif result.code:
+    elif code:
         yield wrap(f"{colorize('error:', 'red')} {printable(result.cause)}")
         yield from map(wrap, next_steps(result.cause))
         yield _with_command("Remove the cause, then resume with:", command)
@@ -53,6 +64,14 @@ def kubeconfig_hint(project: Path) -> str:
     selection = [] if project.resolve() == find_project().resolve() else ["--project", str(project)]
     command = address_command(shlex.join(["talos-stacks", "kubeconfig", *selection]))
     return _with_command("To use the cluster with kubectl, run:", command)
+
+
+def _left(result: UpdateResult) -> Iterator[str]:
+    """Yield the planned steps that are left. Without a preview, or among kubelets, only the error names the nodes."""
+    nodes = [row for row in result.rows if row.name != CLUSTER]
+    yield from _grouped("left", ((step, row.name) for row in nodes for step in row.queued))
+    place, _, _hint = ProgressEvent.parse(result.cause.splitlines()[-1]).detail.partition(";")
+    yield wrap(printable(f"  {'time limit':{_TITLE_WIDTH}}{place}"), hanging=_TITLE_WIDTH + 2)
 
 
 def _with_command(text: str, command: str) -> str:

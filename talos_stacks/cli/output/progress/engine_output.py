@@ -18,12 +18,15 @@ Event: TypeAlias = Mapping[str, Any]
 _ERROR_PREFIX = "error: "
 _HOOK = re.compile(r'(?P<when>before|after) hook "[^"]*" failed: ')
 """What Pulumi puts before the error of a hook (pkg/resource/deploy/deployment.go)."""
+_ABANDONED_GATE = re.compile(r'before hook "[^"]*" failed: rpc error: code = (Unavailable|Canceled) ')
+"""A gate was still waiting when the program exited. The SDK stops its hooks at once (runtime/_callbacks.py)."""
 _LOGGED = re.compile(r"\[ERROR\] (?P<detail>.*): (?P<summary>[^:]+?)(?: at attribute .*)?", re.DOTALL)
 """How Pulumi's Terraform bridge logs an error that it then returns (pkg/pf/tfbridge/provider_diagnostics.go)."""
 _PULUMI_CONSEQUENCES = (
     "update failed",
     "Resource monitor has terminated",
     "an unhandled error occurred: program exited",
+    "expected resource operations for ",  # each step of a saved plan that the update did not reach
 )
 """The starts of the errors that Pulumi adds to any other. Its events do not mark them."""
 
@@ -89,7 +92,9 @@ class EngineOutput:
         return None
 
     def _add(self, severity: str, message: str) -> Notice | None:
-        if severity == "error":
+        if severity == "error" and _ABANDONED_GATE.match(message):
+            self._other_lines.append(message)
+        elif severity == "error":
             self._errors.append(_HOOK.sub("", message, count=1))
         elif severity == "warning":
             return self._if_new(Notice(f"{WARNING_PREFIX}{message}", is_warning=True))
@@ -122,6 +127,12 @@ def is_from_gate(error: str) -> bool:
     """Return whether an error has kept a step from starting."""
     hook = _HOOK.match(error)
     return hook is not None and hook["when"] == "before"
+
+
+def is_time_limit(errors: str) -> bool:
+    """Return whether every line of the errors only says that the time limit was reached."""
+    kinds = {ProgressEvent.parse(_HOOK.sub("", line, count=1)).kind for line in errors.strip().splitlines()}
+    return kinds == {EventKind.TIME_LIMIT}
 
 
 def is_consequence(error: str) -> bool:

@@ -8,7 +8,13 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from talos_stacks.cli.output.progress.engine_output import Event, is_consequence, is_from_gate, message_of
+from talos_stacks.cli.output.progress.engine_output import (
+    Event,
+    is_consequence,
+    is_from_gate,
+    is_time_limit,
+    message_of,
+)
 from talos_stacks.cli.output.resource_kinds import describe_kind
 from talos_stacks.health.polling import HEARTBEAT_INTERVAL
 from talos_stacks.lifecycle.rollout.steps import RolloutPlan, StepKind
@@ -234,7 +240,7 @@ def name_width(names: Iterable[str]) -> int:
 
 def _describe_failure(row: Row, step: Step, error: str) -> str:
     """Return what was going on when a step failed, or "" if it never left the queue."""
-    if is_consequence(error):
+    if is_consequence(error) or is_time_limit(error):
         return ""
     if row.activity:
         return f"{step.running}: {row.activity}"

@@ -1,0 +1,43 @@
+"""The time limit of an update, after which no further node begins."""
+
+import time
+from collections.abc import Iterable
+from dataclasses import dataclass
+from typing import Self
+
+from talos_stacks import progress
+from talos_stacks.findings import join_names
+from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.machinery.go_formats import parse_go_duration
+
+STOP_AFTER = "TALOS_STACKS_STOP_AFTER"
+"""The user's variable, with a duration."""
+
+
+class TimeLimitReached(OperationError):  # noqa: N818 - nothing has failed
+    """The update ends with work left. Only an error keeps Pulumi from taking the remaining steps."""
+
+    def __init__(self, left: Iterable[str]) -> None:
+        names = join_names(left, limit=20)
+        super().__init__(progress.time_limit(f"stopped before changing {names}; run `talos-stacks up` to continue"))
+
+
+@dataclass(frozen=True)
+class Deadline:
+    """A moment in seconds since the epoch, so that processes can share it."""
+
+    at: float
+
+    @classmethod
+    def after(cls, duration: str, *, start: float, source: str) -> Self:
+        """Return the end of a duration. Raises ValueError, whose message names the option or variable ``source``."""
+        nanoseconds = parse_go_duration(duration)
+        # Go accepts a bare 0, which many tools read as "no limit".
+        if nanoseconds is None or not duration[0].isdigit() or duration == "0":
+            raise ValueError(f"{source}: {duration!r} is not a duration; use the units h, m and s, as in 2h or 1h30m")
+        return cls(start + nanoseconds / 10**9)
+
+    @property
+    def has_passed(self) -> bool:
+        """Whether the time is up."""
+        return time.time() >= self.at

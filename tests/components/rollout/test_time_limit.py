@@ -1,0 +1,183 @@
+"""Which nodes begin after the deadline, with the hooks called directly."""
+
+import asyncio
+from types import SimpleNamespace
+from unittest.mock import AsyncMock
+
+import pulumi
+import pytest
+from talos_stacks.components.rollout import time_limit
+from talos_stacks.components.rollout.dependencies import NodeOrder
+from talos_stacks.components.rollout.hooks import Rollout
+
+from talos_stacks.clients.talos import NotReady
+from talos_stacks.deployed.state import AppliedConfig, DeployedState
+from talos_stacks.lifecycle.kubernetes_upgrade.pause import is_pause_requested
+from talos_stacks.lifecycle.rollout.deadline import TimeLimitReached
+from talos_stacks.lifecycle.rollout.operation import NodeOperation
+from talos_stacks.lifecycle.rollout.scheduler import NodeChange, RolloutStopped
+from talos_stacks.lifecycle.rollout.steps import RolloutPlan, Step, StepKind
+from tests.components.rollout.support import CONTROL_PLANES, CREDENTIALS, settle, zoned_topology
+
+CP1, CP2, CP3 = CONTROL_PLANES
+
+
+class Update:
+    """An update of three control planes and the workers a1 to a3, two at a time."""
+
+    def __init__(self, probe, plan=None, new=()):
+        pulumi.runtime.settings.reset_options()
+        probe.recovered.set()
+        self.topology = zoned_topology(["a1", "a2", "a3"], workersAtOnce=2)
+        self.deadline = SimpleNamespace(has_passed=False)
+        existing = [node.name for node in self.topology.nodes if node.name not in new]
+        self.state = DeployedState(dict.fromkeys(existing, AppliedConfig("", "", "")))
+        credentials = pulumi.Output.from_input(CREDENTIALS)
+        self.rollout = Rollout(self.topology, {}, credentials, state=self.state, probe=probe, deadline=self.deadline)
+        steps = {name: (Step(kind),) for name, kind in (plan or {}).items()}
+        self.rollout.planner.plan = AsyncMock(return_value=RolloutPlan(steps))
+        self.rollout.planner.changes_kubernetes = AsyncMock(return_value=False)
+        self.changed = []
+
+    def pending(self, kind, name):
+        """Give a node a resource, whose step ends when the returned event is set."""
+        done = asyncio.Event()
+        getattr(self.rollout.registry, kind)[name] = SimpleNamespace(urn=SimpleNamespace(future=done.wait))
+        return done
+
+    def begin(self, name, kind=StepKind.UPGRADE, **fields):
+        async def action(_):
+            self.changed.append(name)
+
+        change = NodeChange(takes_down=kind is StepKind.UPGRADE)
+        operation = NodeOperation(self.topology.node(name), kind, action, change=change, **fields)
+        return asyncio.create_task(self.rollout._pairs.begin(operation))
+
+    async def finish(self, name):
+        await self.rollout._pairs.finish_node(name)
+
+
+async def is_waiting(task):
+    await settle()
+    return not task.done()
+
+
+async def test_stop_waits_for_the_whole_batch_and_its_remaining_steps(probe):
+    update = Update(probe, dict.fromkeys(("a1", "a2", "a3"), StepKind.UPGRADE))
+    applied = update.pending("applies", "a2")
+    await asyncio.gather(update.begin("a1"), update.begin("a2"))
+    late = update.begin("a3")
+    update.deadline.has_passed = True
+    for name in ("a2", "a1"):
+        await update.finish(name)
+        assert await is_waiting(late)
+    await update.begin("a2", StepKind.MACHINE)
+    applied.set()
+    assert await is_waiting(late)
+    await update.finish("a2")
+    with pytest.raises(TimeLimitReached, match="before changing a3;"):
+        await late
+    assert "a3" not in update.changed
+
+
+async def test_node_that_is_still_waiting_for_the_cluster_does_not_begin(probe):
+    update = Update(probe)
+    probe.lease_gate.wait_for_unverified.side_effect = lambda _: setattr(update.deadline, "has_passed", True)
+    with pytest.raises(TimeLimitReached):
+        await update.begin(CP1)
+    assert update.changed == []
+
+
+async def test_failure_after_the_deadline_is_no_time_limit(probe):
+    update = Update(probe)
+    update.pending("applies", "a1")
+    await update.begin("a1")
+    update.deadline.has_passed = True
+    late = update.begin("a2")
+    assert await is_waiting(late)
+    probe.never_recover.add("a1")
+    with pytest.raises(NotReady):
+        await update.finish("a1")
+    with pytest.raises(RolloutStopped, match="because a1 failed"):
+        await late
+
+
+@pytest.mark.parametrize("late", [CP1, CP2], ids=["second drain", "no room in Pulumi for the next step"])
+async def test_stop_leaves_the_next_step_of_a_healthy_node(probe, monkeypatch, late):
+    monkeypatch.setattr(time_limit, "NEXT_STEP_SECONDS", 0)
+    update = Update(probe)
+    update.pending("applies", CP1)
+    await update.begin(CP1)
+    await update.finish(CP1)
+    update.deadline.has_passed = True
+    with pytest.raises(TimeLimitReached):
+        await update.begin(late)
+    assert update.changed == [CP1]
+
+
+async def test_next_step_does_not_wait_for_the_machine_of_a_postponed_control_plane(probe):
+    update = Update(probe)
+    update.pending("memberships", CP2)
+    waiting = asyncio.create_task(update.rollout._preparation.wait_for_removals(update.topology.node(CP1)))
+    assert await is_waiting(waiting)
+    update.deadline.has_passed = True
+    with pytest.raises(TimeLimitReached):
+        await update.begin(CP2, StepKind.MACHINE)
+    assert not await is_waiting(waiting)
+
+
+@pytest.mark.parametrize(
+    ("name", "kind", "interrupted", "begins"),
+    [
+        pytest.param("a3", StepKind.JOIN, [], False, id="new worker"),
+        pytest.param(CP3, StepKind.JOIN, [], True, id="new control plane"),
+        pytest.param("a1", StepKind.JOIN, [], True, id="erased worker"),
+        pytest.param(CP1, StepKind.UPGRADE, [CP1], True, id="drained by an earlier update"),
+    ],
+)
+async def test_only_unsafe_states_are_resolved_after_the_deadline(probe, name, kind, interrupted, begins):
+    update = Update(probe, new=[CP3, "a3"])
+    update.deadline.has_passed = True
+    (result,) = await asyncio.gather(update.begin(name, kind, interrupted=interrupted), return_exceptions=True)
+    assert (update.changed, isinstance(result, TimeLimitReached)) == ([name] * begins, not begins)
+
+
+async def test_replaced_node_gets_what_it_needs_to_rejoin_and_the_next_is_not_erased(probe):
+    update = Update(probe)
+    order = NodeOrder(update, update.rollout, update.state, ["a1", "a2"])
+    applied = update.pending("applies", "a1")
+    await order.begin_replacement(update.topology.node("a1"))
+    update.deadline.has_passed = True
+    late = asyncio.create_task(order.begin_replacement(update.topology.node("a2")))
+    for name, kind in ((CP1, StepKind.UPGRADE), ("a1", StepKind.JOIN)):
+        await update.begin(name, kind)
+        await update.finish(name)
+        assert await is_waiting(late)
+    applied.set()
+    with pytest.raises(pulumi.RunError, match="time limit reached: stopped before changing a2"):
+        await late
+
+
+async def test_removals_do_not_begin_after_the_deadline(probe):
+    update = Update(probe, {"old": StepKind.REMOVAL})
+    await update.rollout.time_limit.before_removals()
+    update.deadline.has_passed = True
+    with pytest.raises(pulumi.RunError, match="stopped before changing old"):
+        await update.rollout.time_limit.before_removals()
+
+
+async def test_kubernetes_upgrade_is_asked_to_pause_and_does_not_begin_late(probe, monkeypatch):
+    cleanups = []
+    monkeypatch.setattr(time_limit, "at_end_of_run", cleanups.append)
+    monkeypatch.setattr(time_limit, "_POLL_SECONDS", 0)
+    update = Update(probe, {"a1": StepKind.KUBERNETES})
+    (hook,) = update.rollout.time_limit.kubernetes_gates().before_update
+    await hook(None)
+    for has_passed in (False, True):
+        update.deadline.has_passed = has_passed
+        await settle()
+        assert is_pause_requested(CREDENTIALS) is has_passed
+    await cleanups[0]()
+    assert not is_pause_requested(CREDENTIALS)
+    with pytest.raises(TimeLimitReached):
+        await hook(None)
