@@ -38,6 +38,7 @@ class Disk:
     readonly: bool = False
     cdrom: bool = False
     slot: str = ""  # where the platform has attached it, which Talos does not report
+    persistent: bool = False  # a cloud volume, which keeps its content for the next machine
 
     def __post_init__(self) -> None:
         vars(self).update(_DISK_TYPES.get(self.type, {}))
@@ -51,7 +52,7 @@ class Disk:
     def spec(self) -> dict[str, Any]:
         """The fields of the Disk resource."""
         values = asdict(self) | {"symlinks": [*self.symlinks], "pretty_size": f"{self.size / 10**9:.0f} GB"}
-        del values["type"], values["slot"]
+        del values["type"], values["slot"], values["persistent"]
         constant = {"io_size": 512, "sector_size": 512, "sub_system": "/sys/class/block"}
         return {"dev_path": values.pop("name"), **values, **constant}
 

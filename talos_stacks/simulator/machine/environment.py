@@ -1,6 +1,7 @@
 """The environment that all machines of a lab share: clock, journal, faults and the list of machines."""
 
 import asyncio
+import shutil
 from collections import defaultdict
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
@@ -10,6 +11,7 @@ from talos_stacks.simulator.clock import Clock
 from talos_stacks.simulator.faults import Faults
 from talos_stacks.simulator.image_factory.registry import Registry
 from talos_stacks.simulator.journal import Journal
+from talos_stacks.simulator.machine.detached_volume import DetachedVolume
 from talos_stacks.simulator.machine.discovery import Discovery
 from talos_stacks.simulator.machine.invariants import Invariants
 from talos_stacks.simulator.machine.reports import Reports
@@ -38,6 +40,8 @@ class Simulation:
     """Lets one control plane node at a time apply the bootstrap manifests."""
     machines: dict[str, MachineView] = field(default_factory=dict)
     """The Talos machines by UUID."""
+    detached_volumes: dict[str, DetachedVolume] = field(default_factory=dict)
+    """The cloud volumes that machines have left behind, by serial number."""
     blocked_by_pdb: set[str] = field(default_factory=set)
     """The names of the machines that have the pod of the ``budget-at-zero`` fault."""
     members: dict[int, str] = field(default_factory=dict)
@@ -97,6 +101,8 @@ class Simulation:
         self.invariants.disable()
         self.storage.disable()
         await asyncio.gather(*(machine.delete() for machine in list(self.machines.values())))
+        for serial in self.detached_volumes:
+            shutil.rmtree(self.workdir / serial, ignore_errors=True)
 
     def _on_fault_change(self, name: str, fault: str, on: bool) -> None:
         if machine := self.find(name):

@@ -13,6 +13,7 @@ from talos_stacks.simulator.machine.api.dispatch import serve
 from talos_stacks.simulator.machine.api.handlers import HANDLERS
 from talos_stacks.simulator.machine.boot_session import BootSession
 from talos_stacks.simulator.machine.describe import describe
+from talos_stacks.simulator.machine.detached_volume import DetachedVolume
 from talos_stacks.simulator.machine.devices import Disk, free_disk_name
 from talos_stacks.simulator.machine.environment import Simulation
 from talos_stacks.simulator.machine.hardware import Hardware
@@ -31,6 +32,7 @@ class Machine(MachineState):
         self._fault_cleared = asyncio.Event()
         self._attached = {disk.identity for disk in hardware.disks}
         simulation.register(self)
+        self._restore_volumes()
         self.record(JournalEvent.REGISTERED, address=hardware.address, uuid=hardware.uuid)
 
     async def power_on(self) -> None:
@@ -46,6 +48,8 @@ class Machine(MachineState):
         self.record_erasure(Erasure.DELETION, [disk.name for disk in self.hardware.disks])
         self.record(JournalEvent.DELETED)
         await self.power_off()
+        for disk in self.hardware.disks:
+            self._keep_volume(disk)
         shutil.rmtree(self.directory, ignore_errors=True)
 
     def set_disks(self, attached: Sequence[Disk]) -> None:
@@ -56,6 +60,7 @@ class Machine(MachineState):
         for disk in current:
             if disk.identity in self._attached and disk.identity not in pending:
                 self.record_erasure(Erasure.DETACHMENT, [disk.name])
+                self._keep_volume(disk)
                 self.partitions.wipe_disks([disk.name])
             else:
                 disks.append(replace(pending.pop(disk.identity, disk), name=disk.name))
@@ -63,8 +68,29 @@ class Machine(MachineState):
             disks.append(replace(disk, name=free_disk_name(disk.name[: len("/dev/sd")], disks)))
         self._attached = {disk.identity for disk in attached}
         self.hardware = replace(self.hardware, disks=tuple(disks))
+        self._restore_volumes()
         if self.session:
             self.session.volumes.reconcile()
+
+    def _keep_volume(self, disk: Disk) -> None:
+        """Keep the content of a cloud volume that leaves the machine."""
+        if not disk.persistent:
+            return
+        partitions = self.partitions.on(disk.name)
+        has_etcd = (self.partitions.find("ETCD") or self.partitions.find("EPHEMERAL")) in partitions
+        member = self.member if has_etcd and (self.directory / "etcd").exists() else 0
+        if member:
+            (self.directory / "etcd").rename(self.simulation.workdir / disk.serial)
+        self.simulation.detached_volumes[disk.serial] = DetachedVolume(partitions, member)
+
+    def _restore_volumes(self) -> None:
+        for disk in self.hardware.disks:
+            if volume := self.simulation.detached_volumes.pop(disk.serial, None):
+                self.partitions.attach(disk.name, volume.partitions)
+                if volume.member and not self.member:
+                    self.member = volume.member
+                    self.directory.mkdir(parents=True, mode=0o700, exist_ok=True)
+                    (self.simulation.workdir / disk.serial).rename(self.directory / "etcd")
 
     def set_address(self, address: str) -> None:
         """Change the address that the machine gets from its platform or from DHCP."""

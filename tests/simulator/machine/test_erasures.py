@@ -40,6 +40,19 @@ async def test_installation_over_data_and_detached_volume_are_erasures(lab: Lab)
     assert erasures(lab) == [("installation", ["SYSTEM"], "", ""), ("detachment", ["C"], "demo", "a")]
 
 
+async def test_cloud_volume_brings_its_partitions_and_etcd_data_to_the_next_machine(lab: Lab) -> None:
+    disks = [DISKS[0], DISKS[1] | {"persistent": True}, DISKS[2]]
+    old = await lab.in_maintenance("a", 11, disks=disks)
+    old.partitions.add(disks[1]["name"], "EPHEMERAL", 1)
+    old.partitions.add(disks[2]["name"], "u-lost", 1)
+    old.member = 7
+    (old.directory / "etcd").mkdir()
+    await old.delete()
+    new = await lab.in_maintenance("b", 12, disks=disks)
+    assert [partition.label for partition in new.partitions] == ["EPHEMERAL"]
+    assert new.member == 7 and (new.directory / "etcd").exists()
+
+
 async def test_write_names_its_receiver_and_dry_run_is_no_write(lab: Lab) -> None:
     machine = await start_machine(lab, "a", 11)
     await lab.apply(machine, lab.configuration("a"), dry_run=True)

@@ -95,10 +95,11 @@ def build_services(
     stop: Callable[[str], Awaitable[object]],
     change: Transaction,
     resized: Resized | None = None,
+    machines: SimulatorClient | None = None,
 ) -> Mapping[str, Service]:
     """Return the handlers by service type. ``servers`` has the machines by server id, and ``stop`` powers one off."""
     return {
-        "compute": Compute(servers, stop, change).answer,
+        "compute": Compute(servers, stop, change, machines).answer,
         "block-storage": BootVolumes(change, resized).answer,
         "network": partial(handle_network, change),
         "load-balancer": partial(handle_load_balancer, change),
@@ -140,7 +141,7 @@ async def serve(
     api = Api(
         f"{url.scheme}://{url.netloc}",
         stack.openstack_region,
-        build_services(servers, stop, change, resized),
+        build_services(servers, stop, change, resized, SimulatorClient(run.socket)),
         floating_ips,
         store.is_revoked,
     )

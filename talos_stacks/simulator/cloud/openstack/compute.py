@@ -1,4 +1,4 @@
-"""The compute service (Nova): show and stop servers, and detach their ports."""
+"""The compute service (Nova): show, stop and delete servers, and detach their ports."""
 
 import asyncio
 from collections.abc import Awaitable, Callable, Collection, Mapping
@@ -7,6 +7,7 @@ from typing import Any, Protocol, Unpack
 
 from talos_stacks.simulator.cloud.openstack.networking import Transaction, mark_deleted
 from talos_stacks.simulator.fake_providers.cloud import dependents
+from talos_stacks.simulator.fake_providers.machines import SimulatorClient
 from talos_stacks.simulator.fake_providers.openstack.server import boot_volume_size
 from talos_stacks.simulator.journal import Details, JournalEvent
 from talos_stacks.simulator.machine.http import Response
@@ -41,14 +42,20 @@ class Compute:
     """Handles compute requests, and tracks the servers that are stopping."""
 
     def __init__(
-        self, servers: Mapping[str, ServerMachine], stop: Callable[[str], Awaitable[object]], change: Transaction
+        self,
+        servers: Mapping[str, ServerMachine],
+        stop: Callable[[str], Awaitable[object]],
+        change: Transaction,
+        machines: SimulatorClient | None = None,
     ) -> None:
         """``servers`` has the machines by server id, and ``stop`` powers off a machine by name."""
         self._servers, self._stop, self._change = servers, stop, change
+        self._machines = machines or SimulatorClient()
+        self._deleting: dict[str, asyncio.Future[None]] = {}
         self._stopping: dict[str, asyncio.Future[object]] = {}
 
     def answer(self, method: str, path: str, body: Any) -> Response:
-        """Show a server, stop it, or detach its port. The lab knows no flavor's size, so it lists none."""
+        """Show, stop or delete a server, or detach its port. The lab knows no flavor's size, so it lists none."""
         if (method, path) == ("GET", "v2.1/flavors/detail"):
             return Response.of({"flavors": []})
         if path == "v2.1/limits":
@@ -58,7 +65,18 @@ class Compute:
         server_id, _, action = path.removeprefix("v2.1/servers/").partition("/")
         if (method, action) == ("GET", "os-volume_attachments"):
             return self._list_volumes(server_id)
+        if (method, action) == ("DELETE", "") and (created := self._describe_created(server_id)):
+            if created["locked"]:
+                return _error(HTTPStatus.CONFLICT, "conflictingRequest", f"Instance {server_id} is locked")
+            self._deleting[server_id] = asyncio.ensure_future(self._delete_server(server_id))
+            return Response(HTTPStatus.NO_CONTENT)
         return self._answer_server(method, server_id, action, body)
+
+    async def _delete_server(self, server_id: str) -> None:
+        """Nova answers first, and shows the server until it is gone."""
+        await self._machines.delete(server_id)
+        with self._change() as inventory:
+            inventory.pop(server_id, None)
 
     def _list_volumes(self, server_id: str) -> Response:
         with self._change() as inventory:

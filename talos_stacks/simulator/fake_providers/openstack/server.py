@@ -251,7 +251,8 @@ def describe_disks(server_id: str, inventory: Inventory) -> list[dict[str, Any]]
     for attachment in dependents(inventory, server_id, "attachment"):
         volume = attachment["uses"][1]
         name = attachment.get("device", "/dev/vdb")
-        disks.append({"name": name, "size": inventory[volume]["size"] * _GIB, "serial": volume[:20]})
+        size = inventory[volume]["size"] * _GIB
+        disks.append({"name": name, "size": size, "serial": volume[:20], "persistent": True})
     return disks
 
 

@@ -61,6 +61,8 @@ class Instance(ScalewayResource):
     async def plan(self, state: Properties | None, inputs: Properties) -> Properties:
         """Leave a new instance's address open. Like the provider, a preview does not show that an address changes."""
         planned = await super().plan(state, inputs)
+        if planned["privateNetwork"] is UNKNOWN:  # Pulumi asks what the replacement of the network would do.
+            return planned
         return planned | {"privateNetwork": {"ip": UNKNOWN, "port": _PORT} | planned["privateNetwork"]}
 
     def replacements(self, state: Properties, planned: Properties, changed: list[str]) -> list[str]:

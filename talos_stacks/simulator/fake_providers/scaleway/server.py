@@ -166,12 +166,16 @@ class Server(ScalewayResource):
                 raise ProviderError(f"failed to stop server before changing server type: {_PROTECTED}")
             if fits:
                 entry["state"]["type"] = planned["type"]
-            else:
+            stock = self._cloud.limit("stock")
+            is_sold_out = is_on and stock is not None and running(inventory) > stock
+            if is_sold_out or not fits:
                 entry["stopped"] = True
         if is_on:
-            await self._cloud.machines.power(uuid_of(resource_id), "cycle" if fits else "off")
+            await self._cloud.machines.power(uuid_of(resource_id), "off" if entry["stopped"] else "cycle")
         if not fits:
             raise ProviderError("failed to change server type server")
+        if is_sold_out:
+            raise ProviderError(f"resource {planned['type']} is out of stock")
 
     async def _power_on(self, resource_id: str) -> None:
         """Power the Instance on if a host is free. ``stock`` limits all Instances, and ``hosts`` an enforced group."""
@@ -306,7 +310,7 @@ def describe_disks(resource_id: str, inventory: Inventory) -> list[dict[str, Any
     volumes = (volume for volume in server["state"].get(_VOLUMES) or () if volume in inventory)
     sizes = {"": server["root"], **{uuid_of(volume): inventory[volume]["size"] for volume in volumes}}
     return [
-        {"name": f"/dev/sd{letter}", "size": sizes[serial] * _GB, "serial": serial}
+        {"name": f"/dev/sd{letter}", "size": sizes[serial] * _GB, "serial": serial, "persistent": bool(serial)}
         for letter, serial in zip(string.ascii_lowercase, sizes, strict=False)
     ]
 

@@ -1,7 +1,7 @@
 """The partitions on a machine's disks, which survive reboots. Free space is never fragmented."""
 
 from collections.abc import Collection, Iterator, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from itertools import count
 from uuid import uuid4
 
@@ -74,6 +74,10 @@ class Partitions:
         number = next(number for number in count(1) if number not in taken) if label else 0
         self._all.append(partition := Partition(disk, number, label, size))
         return partition
+
+    def attach(self, disk: str, partitions: Collection[Partition]) -> None:
+        """Add the partitions that a disk has brought from another machine."""
+        self._all += [replace(partition, disk=disk) for partition in partitions]
 
     def make_system_disk(self, disk: str) -> None:
         """Replace the contents of a disk with the installer's partitions."""
