@@ -69,6 +69,7 @@ class MachineHooks(NodeHooks):
         self._blank_machines = blank_machines
         self._growing = context.growing
         self._updated: set[str] = set()
+        self._started: list[Node] = []  # the stopped control planes that change without a slot
         self._grown = {name: Once(partial(self._grow_without_update, name)) for name in context.growing}
 
     async def grow_volumes(self, node: Node) -> None:
@@ -103,6 +104,8 @@ class MachineHooks(NodeHooks):
                     " the keys and run `talos-stacks up`, which changes this node first"
                 )
             raise
+        if operation.node in self._started:
+            await self._wait_for_started()
 
     async def on_error(self, args: pulumi.ErrorHookArgs) -> bool:
         """Stop the rollout after a failed update, and explain a failed creation."""
@@ -128,12 +131,33 @@ class MachineHooks(NodeHooks):
         if node.is_controlplane and self._accepts_outage and not await self._probe.is_configured(node):
             # A failed change may have left it off. Etcd then has no quorum to check until this change starts it.
             return NodeOperation(node, StepKind.MACHINE, action, needs_slot=False)
+        if await self._is_stopped_in_outage(node):
+            self._started.append(node)
+            return NodeOperation(node, StepKind.MACHINE, action, needs_slot=False, is_powered_off=True)
         operation = NodeOperation(node, StepKind.MACHINE, action, follow_up=self._continue_drain, locks_quorum=True)
         takes_down = self._power.powers_off(args) or node.name in self._growing
         machines = {name: machine.resources for name, machine in self._registry.machines.items()}
         await self._schedule(operation, lambda name: machines.get(name, ()), takes_down=takes_down)
         operation.change = replace(operation.change, is_exclusive=self._power.rewires(args))
         return operation
+
+    async def _is_stopped(self, node: Node) -> bool:
+        return self._power.is_running is not None and await self._power.is_running(node.name) is False
+
+    async def _is_stopped_in_outage(self, node: Node) -> bool:
+        """Return whether a control plane is off while another is unhealthy. The gates could then be waiting for it."""
+        if not node.is_controlplane or not await self._is_stopped(node):
+            return False
+        unhealthy = await self._probe.find_unhealthy(self._topology.controlplanes)
+        return node.name in unhealthy and len(unhealthy) > 1
+
+    async def _wait_for_started(self) -> None:
+        """Once no control plane is off, wait for those that were. An earlier wait could hold up the next start."""
+        for node in self._topology.controlplanes:
+            if node.name not in self._blank_machines and await self._is_stopped(node):
+                return
+        for node in self._started:
+            await self._probe.wait_until_healthy(node)
 
     async def _schedule(self, operation: NodeOperation, resources_of: ResourcesOf, *, takes_down: bool) -> None:
         """Add the steps that share the operation's drain, and its place in the rollout."""

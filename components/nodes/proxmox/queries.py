@@ -40,6 +40,8 @@ class Queries:
 
     async def is_running(self, name: str, host: str = "") -> bool | None:
         """Return whether a VM's QEMU process exists on ``host`` or that in the state, or None without an answer."""
+        if name not in self._vms:
+            return None
         vm, options = self._vms[name], pulumi.InvokeOptions(provider=self._provider)
         try:
             result = await pulumi.runtime.invoke_async(

@@ -174,6 +174,22 @@ async def test_update_says_that_a_machine_stays_off(cluster, monkeypatch, hook):
     assert messages[-1].startswith(f"{prefix}w1: its machine was stopped for this change")
 
 
+async def test_stopped_control_planes_are_started_without_quorum(cluster):
+    async def is_running(name):
+        return cluster.named(name).describe()["stage"] != "off"
+
+    stopped = list(PLANES)[1:]
+    for name in stopped:
+        await cluster.named(name).power_off()
+    rollout = new_rollout(cluster, PowerBehavior(is_running=is_running), timeout=30)
+    for name in stopped:  # one after the other, as with --parallel 1
+        await rollout.machine_gates.before_update[-1](SimpleNamespace(name=name))
+        await cluster.named(name).power_on()
+        await rollout.machine_gates.after_update[-1](SimpleNamespace(name=name))
+    assert [cluster.named(name).describe()["stage"] for name in stopped] == ["running", "running"]
+    await rollout.probe.wait_for_cluster()
+
+
 async def test_node_is_not_drained_for_a_change_that_the_platform_would_reject(cluster):
     worker, check = TalosUpgrade(cluster, "w1"), AsyncMock(side_effect=pulumi.RunError("locked"))
     with pytest.raises(pulumi.RunError, match="locked"):
