@@ -8,6 +8,7 @@ from talos_stacks.findings import Finding
 from talos_stacks.machineconfig.disk_settings import VolumeSettings, volume_settings
 from talos_stacks.machinery.cel.evaluate import evaluate
 from talos_stacks.pulumi_state import Resource, StateIndex, StateResource
+from talos_stacks.pulumi_state.volumes import current_volumes
 from talos_stacks.topology import Topology
 
 from .base import OutputsLookup, PlatformModule, ResizableDisk
@@ -131,7 +132,9 @@ def _gains_room(volume: VolumeSettings, disk: ResizableDisk, old_size: int) -> b
 
 def outputs_in(state: Sequence[Resource]) -> OutputsLookup:
     """Return the lookup that ``PlatformModule.disks`` takes."""
-    outputs = {(resource.kind, resource.name): _applied(resource) for resource in StateIndex(state) if resource.exists}
+    index = StateIndex(state)
+    outputs = {(resource.kind, resource.name): _applied(resource) for resource in index if resource.exists}
+    outputs |= {("Volume", name): _applied(volume) for name, volume in current_volumes(index).items() if volume.exists}
     return lambda kind, name: outputs.get((kind, name), {})
 
 

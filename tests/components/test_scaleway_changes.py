@@ -313,8 +313,9 @@ def test_type_out_of_stock_blocks_a_resize_and_a_replacement(
     answer_with(monkeypatch, sold_out)
     with pytest.raises(pulumi.RunError, match="PRO2-S is out of stock in fr-par-1"):
         stack.up(cluster(type="PRO2-S"))
-    with pytest.raises(pulumi.RunError, match=f"cannot replace {WORKER}:\n.*PRO2-XXS is out of stock"):
-        stack.preview(cluster(), replace=[stack.resource("Server", WORKER)["urn"]])
+    with pytest.raises(pulumi.RunError, match=r"no Instance was changed:\n.*PRO2-XXS is out of stock"):
+        stack.up(cluster(), replace=[stack.resource("Server", WORKER)["urn"]])
+    assert stack.site.machines.calls == []
 
 
 def test_instances_of_earlier_releases_stay_unchanged(stack: Deployment) -> None:

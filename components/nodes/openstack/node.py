@@ -136,9 +136,7 @@ class Node(NodeComponent):
         )
 
     def _server_hooks(self, deployed: DeployedServer) -> pulumi.ResourceHookBinding:
-        own = pulumi.ResourceHookBinding(
-            before_create=[self._platform.preflight.hook] if deployed.id else None, on_error=[self._platform.fault_hook]
-        )
+        own = pulumi.ResourceHookBinding(on_error=[self._platform.fault_hook])
         gates = self._args.hooks
         if size := deployed.extended_size:
             gates = with_direct_change(self._name, partial(self._platform.extend_boot_volume, self._name, size), gates)

@@ -38,8 +38,8 @@ class Platform(pulumi.ComponentResource):
         self.provider = provider(name, settings_of(topology), args.config, self)
         self.deployed = DeployedResources(args.state)
         self._queries = Queries(topology, args.config, self.deployed)
-        self.preflight = Preflight(topology, args.config, self.deployed, self.provider, self._queries, self._disk_image)
-        self.preflight.check()
+        preflight = Preflight(topology, args.config, self.deployed, self.provider, self._queries, self._disk_image)
+        preflight.check(args.replaced)
         check_previous_gateway(topology, args.state, self._queries)
         guest_agent.check_guest_agent(topology, args.state, self._queries)
         for warning in describe_unapplied(topology, self.deployed):

@@ -5,6 +5,7 @@ from dataclasses import replace
 from typing import Any
 
 from talos_stacks.pulumi_state import Resource, StateIndex
+from talos_stacks.pulumi_state.volumes import current_volumes
 from talos_stacks.pulumi_state.zones import machine_zones
 from talos_stacks.topology import Node, Topology
 
@@ -26,7 +27,10 @@ class Deployed:
         self.servers = self._of_kind("Server")
         self.failed = {name for name, server in self._state.machines.items() if server.creation_error}
         """The nodes whose Instance exists, but could not be started when it was created."""
-        self.volumes = self._of_kind("Volume")
+        volumes = current_volumes(self._state)
+        self.volumes = {name: {**volume.outputs, "id": volume.id} for name, volume in volumes.items()}
+        self.volume_names = {name: volume.name for name, volume in volumes.items()}
+        """The Pulumi name of each volume, by its name at Scaleway."""
         self.nics = self._of_kind("PrivateNic")
         self.placement_groups = self._of_kind("PlacementGroup")
         self.network = self._of_kind("PrivateNetwork").get("network")

@@ -18,6 +18,7 @@ from ..imports import prepend_hook
 from . import user_data
 from .attachments import plan_attachments
 from .deployed import Outputs
+from .ephemeral import ephemeral_name
 from .platform import Platform
 from .port_forwards import create_port_forwards
 from .provider import instance_of, settings_of
@@ -36,7 +37,7 @@ the protection of a running Instance, and detach its public addresses."""
 
 
 class Node(NodeComponent):
-    """An Instance with its private NIC, reserved address and volumes. The address and volumes survive a replacement.
+    """An Instance with its NIC, reserved address and volumes. A replacement keeps the address and data volumes.
 
     The boot image and the placement group apply only at creation: another image would replace the Instance, and a
     running Instance cannot join a group. A replacement removes the node from the cluster and deletes the old Instance
@@ -90,7 +91,8 @@ class Node(NodeComponent):
             if attachments.is_sent:
                 change = partial(self._platform.instances.change_volumes, self._name, volume_ids)
                 gates = with_direct_change(self._name, change, gates)
-        if is_shared or attachments.is_left_alone:
+        has_new_ephemeral = ephemeral_name(node) in self._platform.volume_successors
+        if (is_shared or attachments.is_left_alone) and not has_new_ephemeral:
             ignored.append("additionalVolumeIds")
         import_id = locality.zoned(node.adopt.id) if node.adopt else None
         return instance.Server(
@@ -116,8 +118,9 @@ class Node(NodeComponent):
                 hooks=self._server_hooks(gates),
                 protect=args.protected or None,  # None inherits the option
                 delete_before_replace=True,
-                # Otherwise a new machine would start with the old machine's /var.
-                replace_with=[volumes[f"{self._name}-ephemeral"]] if node.ephemeral else [],
+                # A running machine cannot change the volume of its /var.
+                replace_with=[volumes[ephemeral_name(node)]] if node.ephemeral else [],
+                replace_on_changes=["additionalVolumeIds"] if has_new_ephemeral else None,
                 custom_timeouts=machine_timeouts(args.topology),
                 depends_on=[*self._platform.network.route_dependencies, *args.providers],
             ),
@@ -129,7 +132,6 @@ class Node(NodeComponent):
         if self._node.adopt:
             location = args.topology.place_of(self._node)
             hooks = args.importer.hooks(self._name, location, _SERVER_KEYS, {"name", "state", "tags"}, hooks)
-        hooks.before_create = [self._platform.replacement_hook, *(hooks.before_create or ())]
         return hooks
 
     def _private_nic(self, server: instance.Server) -> instance.PrivateNic:
@@ -152,19 +154,26 @@ class Node(NodeComponent):
 
     def _volume(self, name: str, key_path: Path, settings: BlockVolume) -> block.Volume:
         gates, import_id = None, None
-        if settings.adopt:
+        platform = self._platform
+        successor = platform.volume_successors.get(name)
+        resource_name = successor or platform.deployed.volume_names.get(name, name)
+        is_original = resource_name == name
+        tags: Sequence[str] = tags_for_stack(pulumi.get_stack())
+        if is_original:
+            tags = _stack_tags(platform.deployed.volumes.get(name), settings.adopt)
+        if settings.adopt and is_original:
             import_id = self._locality.zoned(settings.adopt)
             location = (*self._args.topology.place_of(self._node), *key_path)
             gates = self._args.importer.hooks(name, location, _VOLUME_KEYS, {"name"})
         return block.Volume(
-            name,
+            resource_name,
             name=name,
             size_in_gb=settings.size,
             iops=settings.iops,
-            tags=_stack_tags(self._platform.deployed.volumes.get(name), settings.adopt) or None,
+            tags=tags or None,
             project_id=self._locality.project,
             zone=self._locality.zone,
-            opts=self._options(self._args.importer.options("Volume", name, import_id), hooks=gates),
+            opts=self._options(self._args.importer.options("Volume", resource_name, import_id), hooks=gates),
         )
 
 

@@ -43,7 +43,10 @@ async def require_possible(args: PlatformArgs, deployed: Deployed) -> None:
     for node in topology.nodes:
         by_locality.setdefault(deployed.locality_of(topology, node), []).append(instance_of(node))
     for locality, nodes in by_locality.items():
-        errors += await _check_offers(topology, nodes, deployed, locality.zone, key)
+        created = [node for node in nodes if node.name in args.replaced or is_created(topology, node, deployed)]
+        resized = [node for node in nodes if is_resized(node, deployed)]
+        errors += [error for node in created for error in check_root_volume(topology, node)]
+        errors += await _check_offers(topology, [*created, *resized], deployed, locality.zone, key)
     errors += await _check_instances(topology, deployed, {locality_of(topology), *by_locality}, key)
     errors += await _check_gateway(topology, key)
     if errors:
@@ -64,11 +67,10 @@ async def _check_gateway(topology: Topology, key: pulumi.Output[str]) -> list[Fi
 
 
 async def _check_offers(
-    topology: Topology, nodes: Iterable[ScalewayNode], deployed: Deployed, zone: str, key: pulumi.Output[str]
+    topology: Topology, started: Collection[ScalewayNode], deployed: Deployed, zone: str, key: pulumi.Output[str]
 ) -> list[Finding]:
     """Check the types of the Instances that start in one zone."""
     errors: list[Finding] = []
-    started = [node for node in nodes if is_created(topology, node, deployed) or is_resized(node, deployed)]
     if started and (offers := await query(key, "Instance types", partial(_offers, zone))):
         errors += [error for node in started for error in _check_type(topology, node, deployed, offers)]
     return errors
@@ -93,26 +95,6 @@ async def _servers(localities: Collection[Locality], client: Client) -> dict[str
         for server in await list_servers(client, locality.zone, locality.project):
             servers[locality.zoned(server.id)] = server
     return servers
-
-
-def replacement_hook(topology: Topology, deployed: Deployed, config: pulumi.Config) -> pulumi.ResourceHook:
-    """Return the hook that fails the preview of a replacement whose new Instance cannot be created.
-
-    Only Pulumi knows of a replacement that is requested on the command line. In an update, the hook runs too late.
-    """
-    nodes = {node.name: instance_of(node) for node in topology.nodes}
-    key, is_preview = config.require_secret(SECRET_KEY), pulumi.runtime.is_dry_run()
-
-    async def check(args: pulumi.ResourceHookArgs) -> None:
-        if is_preview and args.name in deployed.servers:
-            errors = list(check_root_volume(topology, nodes[args.name]))
-            zone = deployed.locality_of(topology, nodes[args.name]).zone
-            if offers := await query(key, "Instance types", partial(_offers, zone)):
-                errors += _check_type(topology, nodes[args.name], deployed, offers)
-            if errors:
-                raise _error(f"cannot replace {args.name}", errors)
-
-    return pulumi.ResourceHook("Instance preflight", check, pulumi.ResourceHookOptions(on_dry_run=True))
 
 
 def _error(summary: str, errors: Iterable[Finding]) -> pulumi.RunError:

@@ -177,7 +177,8 @@ def test_deleted_flavor_replaces_nothing_and_blocks_replace(stack: Deployment, w
     assert stack.preview(retired) == []
     assert "the flavor of small-worker was deleted" in warnings[-1]
     with pytest.raises(pulumi.RunError, match="unknown-since-today is not the name of exactly one flavor"):
-        stack.preview(retired, replace=[stack.resource("Instance", WORKER)["urn"]])
+        stack.up(retired, replace=[stack.resource("Instance", WORKER)["urn"]])
+    assert stack.site.machines.calls == []
 
 
 def test_volume_stays_in_its_zone_with_a_warning(stack: Deployment, warnings: list[str]) -> None:

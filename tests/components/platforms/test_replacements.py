@@ -165,11 +165,12 @@ def test_machine_is_replaced_only_if_the_plan_listed_it(deployed, tmp_path, monk
     stack = deployed.copy(tmp_path)
     machine = machines_by_node(stack.state.values())["small-worker"]
     machine["taint"] = True
-    monkeypatch.setenv(CONFIRMED_ERASURES, "")
+    var = [storage_key(item) for item in StateIndex(stack.state.values()) if item.name.endswith("-ephemeral")]
+    monkeypatch.setenv(CONFIRMED_ERASURES, " ".join(var))
     with pytest.raises(pulumi.RunError, match=f"small-worker: its VM with the ID {machine['id']} was not replaced"):
         stack.up(cluster(stack.site.kind), replace=[machine["urn"]])
     assert stack.site.machines.calls == []
-    monkeypatch.setenv(CONFIRMED_ERASURES, storage_key(StateResource.of(machine)))
+    monkeypatch.setenv(CONFIRMED_ERASURES, " ".join([*var, storage_key(StateResource.of(machine))]))
     stack.up(cluster(stack.site.kind), replace=[machine["urn"]])
     assert [call[0] for call in stack.site.machines.calls if call[0] != "power"] == ["delete", "create"]
 
@@ -188,6 +189,46 @@ def test_machine_and_volumes_are_deleted_only_if_the_plan_listed_them(deployed, 
     monkeypatch.setenv(CONFIRMED_ERASURES, " ".join(keys))
     stack.up(topology)
     assert "small-worker" not in machines_by_node(stack.state.values())
+
+
+def var_volume(stack):
+    (attached,) = stack.resource("Server", "small-worker")["outputs"]["additionalVolumeIds"]
+    assert [item.id for item in StateIndex(stack.state.values()) if item.is_volume] == [attached]
+    return next(item for item in stack.state.values() if item["id"] == attached)
+
+
+@pytest.mark.parametrize("deployed", ["scaleway"], indirect=True)
+def test_every_new_instance_gets_an_empty_volume_for_var(deployed, tmp_path):
+    stack, topology = deployed.copy(tmp_path), cluster("scaleway")
+    used = [var_volume(stack)["id"]]
+    stack.up(topology, replace=[stack.resource("Server", "small-worker")["urn"]])
+    used.append(var_volume(stack)["id"])
+    assert Step("replace", "Server", "small-worker") in stack.up(topology, replace=[var_volume(stack)["urn"]])
+    used.append(var_volume(stack)["id"])
+    inventory = json.loads(stack.site.path.read_text())
+    for kind in ("PrivateNic", "Server"):
+        del inventory["things"][stack.resource(kind, "small-worker")["id"]]
+    stack.site.path.write_text(json.dumps(inventory))
+    stack.refresh()
+    stack.up(topology)
+    assert len({*used, var_volume(stack)["id"]}) == 4
+    assert stack.preview(topology) == []
+    topology["nodes"][1]["ephemeral"] = {"size": 50}
+    with pytest.raises(pulumi.RunError, match=r"ephemeral\.size: 50"):
+        stack.preview(topology)
+
+
+@pytest.mark.parametrize("deployed", ["scaleway"], indirect=True)
+def test_replacement_that_has_not_deleted_the_instance_can_be_resumed_or_given_up(deployed, tmp_path, monkeypatch):
+    stack, topology = deployed.copy(tmp_path), cluster("scaleway")
+    server = stack.resource("Server", "small-worker")["urn"]
+    monkeypatch.setenv(CONFIRMED_ERASURES, storage_key(StateResource.of(var_volume(stack))))
+    with pytest.raises(pulumi.RunError, match="was not replaced"):
+        stack.up(topology, replace=[server])
+    monkeypatch.delenv(CONFIRMED_ERASURES)
+    assert stack.preview(topology) == [Step("delete", "Volume", "small-worker-ephemeral@2")]
+    resumed = [step for step in stack.preview(topology, replace=[server]) if step.kind == "Volume"]
+    assert resumed == [Step("delete", "Volume", "small-worker-ephemeral")]
 
 
 def test_request_for_a_new_machine_does_not_cover_its_volume(tmp_path, monkeypatch):
