@@ -44,6 +44,8 @@ class ClusterMocks(Mocks):
 
     def call(self, args: MockCallArgs) -> tuple[dict[Any, Any], list[tuple[str, str]] | None]:
         """Return the result of a provider's function, which is empty by default."""
+        if args.token == "pulumi:pulumi:readStackOutputs":  # noqa: S105 - Pulumi's own function
+            return {}, []
         return self._own.call(args) if self._own else ({}, [])
 
     def _computed_outputs(self, args: MockResourceArgs) -> Mapping[str, Any]:

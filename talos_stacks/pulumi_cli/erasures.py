@@ -1,4 +1,4 @@
-"""List the machines and volumes that an update erases. `up`, `preview` and saved plans all get their list here."""
+"""List the data that an update erases. `up`, `preview` and saved plans all get their list here."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
@@ -9,17 +9,24 @@ from talos_stacks.pulumi_cli.preview import Step
 from talos_stacks.pulumi_cli.vm_values import stored_machine
 from talos_stacks.pulumi_state import StateIndex, StateResource, tokens
 from talos_stacks.pulumi_state.cluster import DeployedCluster
-from talos_stacks.pulumi_state.erasures import erasure_key, has_storage, storage_key
+from talos_stacks.pulumi_state.erasures import (
+    describe_foundation_data,
+    erasure_key,
+    has_storage,
+    is_foundation_data,
+    storage_key,
+)
 
-_DELETING_OPS = frozenset({"delete", "replace", "delete-replaced", "create-replacement"})
-"""The last two are the last step of a replacement if the preview has ``--show-replacement-steps``."""
+_DELETING_OPS = frozenset({"delete", "replace", "delete-replaced", "create-replacement", "read-replacement"})
+"""The last three can be the last step of a replacement, such as with ``--show-replacement-steps``."""
 
 
 @dataclass(frozen=True, order=True)
 class Erasure:
-    """One machine or volume that loses its data."""
+    """One machine, volume or part of a foundation that loses its data."""
 
     node: str
+    """Empty for a part of a foundation."""
     description: str
     key: str
     """Identifies it to the program and the provider."""
@@ -39,6 +46,10 @@ def find_erasures(steps: Sequence[Step], state: StateIndex, report: ProgramRepor
     deleted += [resource for resource in state if resource.is_superseded]  # a preview has no step for these
     erasures.update(_reset_machines(steps, state, report.outage.given_up))
     for resource in filter(has_storage, deleted):
+        if is_foundation_data(resource):
+            description = f"foundation: {describe_foundation_data(resource)} is deleted"
+            erasures.add(Erasure("", description, storage_key(resource)))
+            continue
         node = resource.node_name
         fate = "given up" if node in report.outage.given_up else "deleted"
         description = f"{_label(node, addresses.get(node))}: {_describe_storage(resource, fate, report)}"

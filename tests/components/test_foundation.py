@@ -48,7 +48,7 @@ def test_only_data_and_its_network_are_protected() -> None:
     protected = {key for key, request in foundation_requests().items() if request.protect}
     assert protected == {
         *(("Instance", "instance"), ("Database", "app"), ("Privilege", "app"), ("PrivateNetwork", "network")),
-        *(("Vpc", "vpc"), ("Bucket", "uploads")),
+        *(("Vpc", "vpc"), ("Bucket", "uploads"), ("Namespace", "registry"), ("Secret", "session-key")),
     }
 
 

@@ -5,6 +5,7 @@ from collections.abc import Iterator, Mapping
 
 from talos_stacks.cli.deployed import backend, pulumi, state
 from talos_stacks.cli.deployed.cluster_context import load_topology
+from talos_stacks.cli.deployed.foundation import describe_destroyed_foundation, require_unused_foundation
 from talos_stacks.cli.deployed.leftovers import describe_leftovers
 from talos_stacks.cli.deployed.offline_hosts import give_up, revoke_unused_consent
 from talos_stacks.cli.errors import CliError
@@ -55,7 +56,7 @@ def add(parsers: Parsers) -> None:
 
 
 def run(options: argparse.Namespace) -> int:
-    """Unprotect everything but a foundation's data, then run `pulumi destroy` and tell the provider it is intended."""
+    """Unprotect everything but a foundation's database and buckets, then run an intended `pulumi destroy`."""
     with pulumi.as_cli_error():
         _destroy(selected_stack(options), options)
     return 0
@@ -86,6 +87,7 @@ def _destroy(stack: StackFile, options: argparse.Namespace) -> None:
     if not options.yes:  # the question may have waited for hours
         destroy_checks.require_access(target, resources)
         destroy_checks.require_own_vms(resources, outage, may_be_unchecked=options.delete_unchecked_vms)
+    require_unused_foundation(stack.name, resources)
     revoke_unused_consent(stack, resources)
     give_up(stack, outage)
     if protected := state.protected_urns(resources):
@@ -128,6 +130,6 @@ def _describe_effects(stack: StackFile, resources: StateIndex, deployed: Deploye
     if kept:
         yield f"these machines are left alone, because {stack.name} never configured them: {', '.join(kept)}"
     if resources.only(tokens.FOUNDATION):
-        yield "the foundation will be destroyed, with its registry and secrets; its database and buckets are kept"
+        yield from describe_destroyed_foundation(resources)
     elif not cluster:
         yield f"the resources in the state of {stack.name} will be destroyed; it has no cluster"

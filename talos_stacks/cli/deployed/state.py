@@ -103,11 +103,16 @@ def completed_rotations(stack: StackFile) -> dict[str, int]:
 
 
 def protected_urns(resources: StateIndex) -> list[str]:
-    """Return the URNs that ``destroy`` may unprotect: the cluster's and the foundation network's."""
+    """Return the URNs that ``destroy`` may unprotect: the cluster's, and a foundation's registry, secrets and network.
+
+    A network that stays for its database keeps its protection.
+    """
+    protected = [item for item in resources if item.is_protected and not item.is_superseded]
+    types: tuple[str, ...] = (tokens.SCALEWAY_REGISTRY, tokens.SCALEWAY_SECRET)
+    if not any(item.type == tokens.SCALEWAY_DATABASE and item.is_within(tokens.FOUNDATION) for item in protected):
+        types += (tokens.SCALEWAY_NETWORK_PREFIX,)
     return [
         item.urn
-        for item in resources
-        if item.is_protected and not item.is_superseded
-        if item.is_within(tokens.CLUSTER)
-        or (item.is_within(tokens.FOUNDATION) and item.type.startswith(tokens.SCALEWAY_NETWORK_PREFIX))
+        for item in protected
+        if item.is_within(tokens.CLUSTER) or (item.is_within(tokens.FOUNDATION) and item.type.startswith(types))
     ]

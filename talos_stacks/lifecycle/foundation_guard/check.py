@@ -11,24 +11,35 @@ from talos_stacks.lifecycle.foundation_guard.spec import CLUSTER_TAG, stack_from
 from talos_stacks.platform_clients import ScalewayLogin, platform_client
 
 
-async def require_unused_network(network: str, keys: Mapping[str, str]) -> None:
-    """Raise OperationError, naming the stacks, if clusters have addresses in the network (``region/id``)."""
+async def count_addresses(network: str, secret_key: str, project: str) -> Counter[str]:
+    """Return by stack how many addresses clusters have in the network (``region/id``). Raises OperationError."""
     region, _, network_id = network.partition("/")
     path, query = f"/ipam/v1/regions/{region}/ips", {"private_network_id": network_id, "tags": CLUSTER_TAG}
     try:
-        async with platform_client(ScalewayLogin(keys["secretKey"])) as api:
-            if project := keys.get("accessKey", "").partition("@")[2]:
+        async with platform_client(ScalewayLogin(secret_key)) as api:
+            if project:
                 # IPAM denies a request only if it names a project. Otherwise a key without rights gets an empty list.
                 await api.get(f"{path}?{urlencode({**query, 'project_id': project})}")
             addresses = [address async for address in api.listed(path, "ips", **query)]
     except ScalewayError as error:
         raise OperationError(f"cannot check whether a cluster uses the foundation: {error}") from None
-    if by_stack := Counter(stack_from_tags(address["tags"]) for address in addresses):
-        stacks = join_names(
-            f"stack {stack} ({plural(count, 'address', 'addresses')})" for stack, count in sorted(by_stack.items())
-        )
+    return Counter(stack_from_tags(address["tags"]) for address in addresses)
+
+
+def describe_users(by_stack: Mapping[str, int]) -> str:
+    """Name the stacks in the result of `count_addresses`."""
+    return join_names(
+        f"stack {stack} ({plural(count, 'address', 'addresses')})" for stack, count in sorted(by_stack.items())
+    )
+
+
+async def require_unused_network(network: str, keys: Mapping[str, str], *, leaving: str = "") -> None:
+    """Raise OperationError if a cluster has addresses in the network, other than that of the stack ``leaving``."""
+    by_stack = await count_addresses(network, keys["secretKey"], keys.get("accessKey", "").partition("@")[2])
+    by_stack.pop(leaving, None)
+    if by_stack:
         raise OperationError(
-            f"private network {network} is still used by {stacks}; nothing was deleted."
+            f"private network {network} is still used by {describe_users(by_stack)}; nothing was deleted."
             f" If you no longer need that cluster and its data, run"
             f" `talos-stacks destroy --stack {min(by_stack)}` first"
         )

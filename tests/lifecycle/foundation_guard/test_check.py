@@ -48,17 +48,17 @@ async def test_guard_allows_deleting_unused_network(fake_api: FakeApi) -> None:
     await check.require_unused_network(NETWORK, {"secretKey": "k"})
 
 
-async def test_gateway_can_be_added_but_not_removed_while_in_use(fake_api: FakeApi) -> None:
+async def test_guard_records_a_recreated_gateway_but_cannot_be_deleted_while_in_use(fake_api: FakeApi) -> None:
     addresses = [{"tags": list(tags_for_stack("shop"))}]
     fake_api(lambda _: httpx.Response(200, json={"ips": addresses, "total_count": len(addresses)}))
     guard, call = GuardResource(), Call(lambda: None, lambda _: None, {"secretKey": "k"})  # type: ignore[arg-type,return-value]
     without, with_one = {"network": NETWORK}, {"network": NETWORK, "gateway": "fr-par-1/g"}
     assert guard.diff(with_one, without).diffs == ["gateway"] and not guard.diff(with_one, with_one).changes
-    await guard.update(without, with_one, call)
+    await guard.update(with_one, with_one | {"gateway": "fr-par-1/new"}, call)
     with pytest.raises(OperationError, match=r"private network .* is still used by stack shop"):
-        await guard.update(with_one, without, call)
+        await guard.delete(with_one, call)
     addresses.clear()
-    await guard.update(with_one, without, call)
+    await guard.delete(with_one, call)
 
 
 async def test_guard_blocks_deletion_if_the_key_lacks_ipam_rights(fake_api: FakeApi) -> None:

@@ -66,7 +66,7 @@ def _summary(preview: Preview) -> str:
     if preview.errors:
         return f"failed with {plural(len(preview.errors), 'error')}"
     edited = (name for change in (*preview.changed, *preview.edited) for name in change.machines)
-    machines = {*preview.rollout.steps, *edited, *(erasure.node for erasure in preview.erasures or ())}
+    machines = {*preview.rollout.steps, *edited, *(erasure.node for erasure in preview.erasures or () if erasure.node)}
     if not preview.has_changes:
         return "no changes"
     return f"changes to {plural(len(machines), 'node')}"

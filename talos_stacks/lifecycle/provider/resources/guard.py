@@ -15,18 +15,8 @@ class GuardResource(Resource):
         """Report a network or gateway that was added, replaced or removed."""
         return difference(spec.changed(state, inputs))
 
-    async def update(self, state: Values, inputs: Values, call: Call) -> Values:
-        """Fail if a cluster would lose its network or gateway, which Pulumi deletes at the end of the update."""
-        if any(state.get(name) for name in spec.changed(state, inputs)):
-            await _require_unused(state, call)
-        return {}
-
     async def delete(self, state: Values, call: Call) -> None:
         """Fail if a cluster has addresses in the network."""
-        await _require_unused(state, call)
+        from talos_stacks.lifecycle.foundation_guard.check import require_unused_network
 
-
-async def _require_unused(state: Values, call: Call) -> None:
-    from talos_stacks.lifecycle.foundation_guard.check import require_unused_network
-
-    await require_unused_network(state["network"], call.keys)
+        await require_unused_network(state["network"], call.keys)

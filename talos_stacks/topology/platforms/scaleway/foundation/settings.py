@@ -160,9 +160,9 @@ class Foundation(Model):
     buckets: dict[Name, Bucket] = Field(default_factory=dict)
     """Object Storage buckets, keyed by purpose. They are protected from deletion."""
     registry: Registry | None = None
-    """A private Container Registry namespace. Use `{}` to create one."""
+    """A private Container Registry namespace. Use `{}` to create one. It is protected from deletion."""
     secrets: dict[Name, SecretContainer] = Field(default_factory=dict)
-    """Empty Secret Manager secrets by name, whose values you add yourself."""
+    """Empty Secret Manager secrets by name, whose values you add yourself. They are protected from deletion."""
 
     @property
     def region(self) -> str:
@@ -173,3 +173,8 @@ class Foundation(Model):
 def bucket_name(foundation: Foundation, key: str) -> str:
     """Return the name of a foundation's bucket. A new one ends with the start of the project ID: names are global."""
     return foundation.buckets[key].id or f"{foundation.name}-{key}-{foundation.project[:8]}"
+
+
+def registry_name(foundation: Foundation) -> str:
+    """Return the name of a new registry namespace, which is global too."""
+    return f"{foundation.name}-{foundation.project[:8]}"
