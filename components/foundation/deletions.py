@@ -115,11 +115,16 @@ class Deletions:
             yield from self._requests(resource, path)
 
     def _requests(self, resource: StateResource, path: Path) -> Iterator[Cause]:
-        if resource.is_tainted:
-            untaint = f"run `talos-stacks pulumi state untaint {shlex.quote(resource.urn)}`"
-            yield Cause(path, change="is tainted in the state", undo=untaint)
-        elif is_replacement_requested(resource, self._targets):
-            yield Cause(path, change="is to be replaced", undo="leave it out of --replace and --target-replace")
+        """Yield the requests to replace a resource, or its provider, which can take the resource with it."""
+        providers = (item for item in self._state if resource.provider == f"{item.urn}::{item.id}")
+        for item in (resource, *providers):
+            subject = "is" if item is resource else "has a provider that is"
+            if item.is_tainted:
+                untaint = f"run `talos-stacks pulumi state untaint {shlex.quote(item.urn)}`"
+                yield Cause(path, change=f"{subject} tainted in the state", undo=untaint)
+            elif is_replacement_requested(item, self._targets):
+                omit = "leave it out of --replace and --target-replace"
+                yield Cause(path, change=f"{subject} to be replaced", undo=omit)
 
 
 def _compare(path: Path, wanted: str, deployed: str | None) -> Iterator[Cause]:

@@ -3,7 +3,7 @@
 import pulumi
 
 from talos_stacks.pulumi_state import tokens
-from talos_stacks.pulumi_state.resource_outputs import decode_resources
+from talos_stacks.pulumi_state.resource_outputs import decode_resources, has_stack_outputs
 
 from .saved_plan import is_allowed_by_plan
 
@@ -14,7 +14,7 @@ async def find_aliases(name: str, parent: pulumi.Resource | None) -> list[str]:
         return []
     stack = f"{pulumi.get_organization()}/{pulumi.get_project()}/{pulumi.get_stack()}"
     exported = await pulumi.runtime.invoke_async("pulumi:pulumi:readStackOutputs", {"name": stack})
-    if not exported or not exported.get("outputs"):
+    if not has_stack_outputs(exported):
         return []  # The next function would crash Pulumi in a stack without a snapshot (pkg/backend/backend.go).
     result = await pulumi.runtime.invoke_async("pulumi:pulumi:readStackResourceOutputs", {"stackName": stack})
     urn = str(await pulumi.create_urn(name, tokens.FOUNDATION, parent).future())

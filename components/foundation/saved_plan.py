@@ -6,6 +6,7 @@ from pathlib import Path
 import pulumi
 
 from talos_stacks.pulumi_cli.invocation import option_values
+from talos_stacks.pulumi_state import StateResource
 
 
 def is_allowed_by_plan(urn_suffix: str, *, as_protected: bool = False) -> bool:
@@ -16,4 +17,4 @@ def is_allowed_by_plan(urn_suffix: str, *, as_protected: bool = False) -> bool:
     except (OSError, ValueError, LookupError):
         return True
     goals = (plan.get("goal") for urn, plan in resources.items() if urn.endswith(urn_suffix))
-    return any(goal and (goal.get("protect") or not as_protected) for goal in goals)
+    return any(goal and (StateResource.of(goal).is_protected or not as_protected) for goal in goals)

@@ -51,6 +51,7 @@ def state(monkeypatch):
             "urn": f"{parent}${request.type}::{request.name}",
             "type": request.type,
             "id": f"fr-par/{ID}",
+            "provider": f"{FOUNDATION}$pulumi:providers:scaleway::staging::fr-par/{ID}",
             "outputs": decode(request.object),
             "protect": request.protect,
             "replacementTrigger": request.replacement_trigger.string_value,
