@@ -18,7 +18,7 @@ from talos_stacks.cli.output.wrapping import wrap
 from talos_stacks.findings import nearest
 from talos_stacks.masking import masked_streams
 from talos_stacks.pulumi_cli.help_page import HelpParser, format_row, format_text
-from talos_stacks.pulumi_cli.hints import hints_for
+from talos_stacks.pulumi_cli.hints import address_command, hints_for
 from talos_stacks.pulumi_cli.organization import use_organization
 
 _SYNONYMS = {
@@ -130,16 +130,27 @@ class _Parser(HelpParser):
 
 def main(arguments: Sequence[str] | None = None) -> int:
     """Run a command and return its exit code. Errors go to stderr, without a traceback."""
+    words = sys.argv[1:] if arguments is None else arguments
     with masked_streams(), ExitStack() as selection:  # the hints of an error need the stack too
         try:
-            options = _parse_arguments(sys.argv[1:] if arguments is None else arguments)
+            options = _parse_arguments(words)
             _select_stack(options, selection)
-            code: int = options.run(options)
-            return code
+            return _run(options, words)
         except BrokenPipeError:  # the reader is gone, so the entry point exits silently
             raise
         except Exception as error:  # unexpected errors also get one line instead of a traceback
             return _report_error(error)
+
+
+def _run(options: argparse.Namespace, words: Sequence[str]) -> int:
+    try:
+        code: int = options.run(options)
+    except KeyboardInterrupt:
+        if getattr(options, "resumes", False):
+            command = address_command(shlex.join(["talos-stacks", *words]))
+            sys.stderr.write(f"\ninterrupted; to continue, run: {command}\n")
+        raise
+    return code
 
 
 def _select_stack(options: argparse.Namespace, selection: ExitStack) -> None:

@@ -40,14 +40,16 @@ def add_command(
     about: str,
     epilog: str,
     with_project: bool = True,
+    resumes: bool = False,
 ) -> argparse.ArgumentParser:
     """Register a command and return its parser. Only a subcommand has a `summary`; the table has the others.
 
     The help shows the first paragraph of `about`, and the manual all of it.
     The default exit codes are appended to an `epilog` that lists none.
+    With `resumes`, an interrupted command says to run the same command line again.
     """
     parser = _add_parser(parsers, name, summary, about, epilog)
-    parser.set_defaults(run=run)
+    parser.set_defaults(run=run, resumes=resumes)
     if with_project:
         parser.add_argument(
             "--project",

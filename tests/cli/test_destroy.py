@@ -8,6 +8,7 @@ import yaml
 from talos_stacks.cli.commands import destroy
 from talos_stacks.internal_variables import DEPLOYED_ROSTER
 from talos_stacks.machine_identity import MachineIdentity, Roster
+from talos_stacks.pulumi_cli.stack import PulumiStack
 from talos_stacks.pulumi_state import tokens
 from talos_stacks.topology import load
 from tests.deployed.entries import configured, membership, resource
@@ -93,3 +94,23 @@ def test_node_that_joins_during_the_question_stops_the_command(destroying):
     first = configured("w-1", "127.0.10.21")
     code, err, calls = destroying(first, [*first, *configured("w-2", "127.0.10.22")])
     assert (code, calls) == (1, []) and "the state of lab has changed" in err
+
+
+def test_interruption_starts_no_further_step_and_names_the_same_command(run, checkout, monkeypatch, capsys):
+    protected = resource(tokens.SECRETS, "machine-secrets", protect=True)
+    monkeypatch.setattr(destroy.backend, "decrypted_resources", lambda _: [protected])
+    monkeypatch.setattr(destroy.pulumi, "run", pulumi := Mock(side_effect=KeyboardInterrupt))
+    with pytest.raises(KeyboardInterrupt):
+        run("destroy", "--stack", "lab", "--yes")
+    assert [call.args[1] for call in pulumi.call_args_list] == ["state"]
+    assert "to continue, run: talos-stacks destroy --stack lab --yes" in capsys.readouterr().err
+
+
+def test_machine_whose_deletion_was_abandoned_is_refreshed_first(destroying, monkeypatch):
+    machine, node = resource(min(tokens.MACHINES), "gone"), membership("joining", "127.0.10.98")
+    pending = [{"type": "deleting", "resource": item} for item in (machine, node)]
+    monkeypatch.setattr(PulumiStack, "deployment", lambda _: {"pending_operations": pending})
+    monkeypatch.setattr(destroy, "recover_dead_update", recover := Mock())
+    _, _, (first, second) = destroying([node])
+    assert recover.called and (first.args[1], second.args[1]) == ("refresh", "destroy")
+    assert [word for word in first.args[2:] if "--target" in word] == [f"--target={machine['urn']}"]

@@ -3,6 +3,7 @@
 import argparse
 from collections.abc import Iterator, Mapping
 
+from talos_stacks.cli.commands.up.preparation import recover_dead_update
 from talos_stacks.cli.deployed import backend, pulumi, state
 from talos_stacks.cli.deployed.cluster_context import load_topology
 from talos_stacks.cli.deployed.foundation import describe_destroyed_foundation, require_unused_foundation
@@ -19,7 +20,8 @@ from talos_stacks.deployed.state import DeployedState
 from talos_stacks.findings import WARNING_PREFIX
 from talos_stacks.internal_variables import DEPLOYED_ROSTER, DESTROY
 from talos_stacks.pulumi_cli.credentials import store_credentials
-from talos_stacks.pulumi_state import StateIndex, tokens
+from talos_stacks.pulumi_cli.errors import PulumiError
+from talos_stacks.pulumi_state import StateIndex, StateResource, tokens
 from talos_stacks.topology import Topology
 
 _ABOUT = """Destroy a cluster and its data. This resets every reachable node, deletes the platform's resources, such
@@ -45,7 +47,7 @@ _UNATTENDED = ("--run-program=false", "--yes", "--skip-preview", "--non-interact
 
 def add(parsers: Parsers) -> None:
     """Register the command."""
-    parser = add_command(parsers, "destroy", run, about=_ABOUT, epilog=_EPILOG)
+    parser = add_command(parsers, "destroy", run, about=_ABOUT, epilog=_EPILOG, resumes=True)
     add_stack_option(parser, SINGLE_STACK)
     parser.add_argument(
         "--delete-unchecked-vms",
@@ -65,6 +67,7 @@ def run(options: argparse.Namespace) -> int:
 def _destroy(stack: StackFile, options: argparse.Namespace) -> None:
     topology = load_topology(stack) if stack.has_cluster else None
     destroy_checks.reject_migration(topology)
+    _recover_abandoned_run(stack, yes=options.yes)
     target = pulumi.pulumi_stack(stack)
     for action in store_credentials(target):
         print_progress(f"==> {action}")
@@ -95,6 +98,24 @@ def _destroy(stack: StackFile, options: argparse.Namespace) -> None:
     environment = {DESTROY: stack.name, DEPLOYED_ROSTER: destroy_checks.expected_machines(resources, deployed).text}
     _remove_nodes_first(stack, topology, resources, environment)
     pulumi.run(stack, "destroy", "--exclude-protected", *_UNATTENDED, environment=environment)
+
+
+def _recover_abandoned_run(stack: StackFile, *, yes: bool) -> None:
+    """Recover the stack if Pulumi was killed, or has abandoned its steps at a second signal.
+
+    The platform finishes an abandoned deletion, and the provider of Proxmox VE fails to delete a VM that is gone.
+    """
+    target = pulumi.pulumi_stack(stack)
+    try:
+        operations = target.deployment().get("pending_operations") or []
+    except PulumiError:  # The caller reads the state next, and explains the failure.
+        return
+    if not operations:
+        return
+    recover_dead_update(target, yes=yes)
+    deleted = [StateResource.of(item["resource"]) for item in operations if item["type"] == "deleting"]
+    if targets := [f"--target={item.urn}" for item in deleted if item.type in tokens.MACHINES]:
+        pulumi.run(stack, "refresh", *targets, *_UNATTENDED)
 
 
 def _remove_nodes_first(

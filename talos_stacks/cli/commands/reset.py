@@ -45,7 +45,7 @@ _EPILOG = """examples:
 
 def add(parsers: Parsers) -> None:
     """Register the command."""
-    parser = add_command(parsers, "reset", run, about=_ABOUT, epilog=_EPILOG)
+    parser = add_command(parsers, "reset", run, about=_ABOUT, epilog=_EPILOG, resumes=True)
     parser.add_argument("node", metavar="NODE", help="the node's name in the stack file")
     add_stack_option(parser, SINGLE_STACK)
     add_talosconfig_option(parser)

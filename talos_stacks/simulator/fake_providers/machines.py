@@ -7,6 +7,10 @@ from typing import Any
 
 from talos_stacks.simulator import control
 from talos_stacks.simulator.fake_providers.resource import ProviderError
+from talos_stacks.simulator.settings import speed
+
+_DELETION_SECONDS = 20.0
+"""In simulated seconds. This is an estimate."""
 
 
 class SimulatorClient:
@@ -21,8 +25,9 @@ class SimulatorClient:
         await self._send(control.create_machine, dict(hardware))
 
     async def delete(self, uuid: str) -> None:
-        """Delete a machine if it exists."""
-        await self._send(control.delete_machine, uuid)
+        """Delete a machine if it exists, and wait as a provider does until the platform reports that."""
+        if await self._send(control.delete_machine, uuid):
+            await asyncio.sleep(_DELETION_SECONDS / speed())
 
     async def power(self, uuid: str, state: str) -> None:
         """Power a machine ``on`` or ``off``, or ``cycle`` it."""

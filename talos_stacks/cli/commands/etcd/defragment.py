@@ -30,7 +30,13 @@ _EPILOG = """examples:
 def add(parsers: Parsers) -> None:
     """Register the command."""
     parser = add_command(
-        parsers, "defragment", run, summary="reclaim free space in the database", about=_ABOUT, epilog=_EPILOG
+        parsers,
+        "defragment",
+        run,
+        summary="reclaim free space in the database",
+        about=_ABOUT,
+        epilog=_EPILOG,
+        resumes=True,
     )
     add_stack_option(parser, SINGLE_STACK)
     add_talosconfig_option(parser)

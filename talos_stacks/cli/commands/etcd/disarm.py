@@ -21,7 +21,7 @@ _EPILOG = """examples:
 
 def add(parsers: Parsers) -> None:
     """Register the command."""
-    parser = add_command(parsers, "disarm", run, summary="clear the alarms", about=_ABOUT, epilog=_EPILOG)
+    parser = add_command(parsers, "disarm", run, summary="clear the alarms", about=_ABOUT, epilog=_EPILOG, resumes=True)
     add_stack_option(parser, SINGLE_STACK)
     add_talosconfig_option(parser)
     add_yes_option(parser)

@@ -28,7 +28,7 @@ _EPILOG = """examples:
 def add(parsers: Parsers) -> None:
     """Register the command."""
     summary = "erase a member, and copy the data from the others"
-    parser = add_command(parsers, "rejoin", run, summary=summary, about=_ABOUT, epilog=_EPILOG)
+    parser = add_command(parsers, "rejoin", run, summary=summary, about=_ABOUT, epilog=_EPILOG, resumes=True)
     parser.add_argument("node", metavar="NODE", help="the node's name in the stack file")
     add_stack_option(parser, SINGLE_STACK)
     add_talosconfig_option(parser)

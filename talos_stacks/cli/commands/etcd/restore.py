@@ -62,7 +62,7 @@ _RESUMABLE_SECONDS = 24 * 3600
 def add(parsers: Parsers) -> None:
     """Register the command."""
     parser = add_command(
-        parsers, "restore", run, summary="replace all data with a snapshot", about=_ABOUT, epilog=_EPILOG
+        parsers, "restore", run, summary="replace all data with a snapshot", about=_ABOUT, epilog=_EPILOG, resumes=True
     )
     add_stack_option(parser, SINGLE_STACK)
     add_talosconfig_option(parser)

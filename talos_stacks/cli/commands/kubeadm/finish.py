@@ -64,7 +64,13 @@ class RemainingStep:
 def add(parsers: Parsers) -> None:
     """Register the command."""
     parser = add_command(
-        parsers, "finish", run, summary="list and remove what is left of kubeadm", about=_ABOUT, epilog=_EPILOG
+        parsers,
+        "finish",
+        run,
+        summary="list and remove what is left of kubeadm",
+        about=_ABOUT,
+        epilog=_EPILOG,
+        resumes=True,
     )
     parser.add_argument(
         "folders", metavar="DIR", type=Path, nargs="*", help="another directory to search for copies of kubeadm's keys"

@@ -27,7 +27,7 @@ _EPILOG = """examples:
 
 def add(parsers: Parsers) -> None:
     """Register the command."""
-    parser = add_command(parsers, "recover", run, about=_ABOUT, epilog=_EPILOG)
+    parser = add_command(parsers, "recover", run, about=_ABOUT, epilog=_EPILOG, resumes=True)
     add_stack_option(parser, SINGLE_STACK)
     recover.add_options(parser)
     parser.add_argument(
