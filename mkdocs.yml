@@ -49,6 +49,7 @@ nav:
       - how-to/network-changes.md
       - how-to/remote-access.md
       - how-to/secrets.md
+      - how-to/credentials.md
       - how-to/single-sign-on.md
   - Operate:
       - how-to/rehearse.md

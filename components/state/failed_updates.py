@@ -14,7 +14,9 @@ from talos_stacks.pulumi_state import Resource, StateIndex
 from talos_stacks.pulumi_state.host_outage import MANUAL, HostOutage
 
 
-def require_refresh_after_failure(resources: Sequence[Resource], outage: HostOutage | None = None) -> None:
+def require_refresh_after_failure(
+    resources: Sequence[Resource], outage: HostOutage | None = None, *, has_new_credential: bool = False
+) -> None:
     """Raise ``pulumi.RunError`` if the last update of a resource has failed, and no refresh has followed.
 
     A preview only warns, so that the pull request with the correction can be merged.
@@ -39,10 +41,13 @@ def require_refresh_after_failure(resources: Sequence[Resource], outage: HostOut
             *failures,
             "fix the cause or revert the change, then run `talos-stacks up --refresh`"
             " (docs/reference/errors.md#the-platform-rejected-a-change)",
-            "if you have replaced a credential, plain Pulumi first needs `talos-stacks recover`"
-            " (docs/how-to/credentials.md#plain-pulumi)",
         ]
     )
+    if has_new_credential:
+        message += (
+            "\na refresh with plain Pulumi would use the old credential in the state, so first store the new one with"
+            " `talos-stacks recover` (docs/reference/secrets.md#a-new-credential-with-plain-pulumi)"
+        )
     if not pulumi.runtime.is_dry_run():
         raise pulumi.RunError(f"nothing was changed: {message}")
     pulumi.log.warn(message)

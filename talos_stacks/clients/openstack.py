@@ -11,11 +11,13 @@ from typing import Any
 import httpx
 
 from talos_stacks.clients.http_clients import async_client, provider_verification
-from talos_stacks.clients.rejected_logins import find_rejection, record_rejection
+from talos_stacks.clients.rejected_logins import describe_rejection, find_rejection, record_rejection
 from talos_stacks.masking import masked_line
 
 _TIMEOUT = 20.0  # seconds, for each request
 _MAX_MESSAGE = 300  # characters
+_DELETED_CREDENTIAL = "Could not find Application Credential"
+"""Keystone sends this with the status 404, like the answer to a wrong URL."""
 _LIMIT_KEYS = {
     "servers": ("maxTotalInstances", "totalInstancesUsed"),
     "cores": ("maxTotalCores", "totalCoresUsed"),
@@ -161,9 +163,11 @@ class Session:
         try:
             description = _require_object(response, "log in").get("token")
         except CloudError as error:
-            if error.status == HTTPStatus.UNAUTHORIZED:
-                record_rejection(url, credential, str(error))
-            raise
+            if error.status != HTTPStatus.UNAUTHORIZED and _DELETED_CREDENTIAL not in str(error):
+                raise
+            rejection = describe_rejection(str(error), "openstackSecret")
+            record_rejection(url, credential, rejection)
+            raise CloudError(rejection, HTTPStatus.UNAUTHORIZED) from None
         if not isinstance(description, dict) or "X-Subject-Token" not in response.headers:
             raise CloudError(f"OpenStack failed to log in: {url} is not an identity service")
         public_in_region = ("public", self.cloud.region)

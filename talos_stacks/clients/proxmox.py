@@ -10,6 +10,7 @@ from urllib.parse import quote, urljoin
 
 from talos_stacks.clients.http_clients import async_client, provider_verification
 from talos_stacks.clients.json_api import JsonClient
+from talos_stacks.clients.rejected_logins import describe_rejection
 
 _TIMEOUT = 20.0  # seconds, for each request
 NO_ROUTE = 595
@@ -155,6 +156,8 @@ class Client(JsonClient):
             await asyncio.sleep(poll_interval)
 
     def _error(self, status: int | None, message: str, body: Mapping[str, Any]) -> ProxmoxError:
+        if status == HTTPStatus.UNAUTHORIZED:
+            message = describe_rejection(message, "proxmoxApiToken")
         if status == NO_ROUTE:
             message = f"a host does not answer ({message}); try again once it is back, or is listed as offline"
         if isinstance(errors := body.get("errors"), dict):

@@ -8,6 +8,11 @@ import hashlib
 _messages: dict[bytes, str] = {}
 
 
+def describe_rejection(reason: str, secret: str) -> str:
+    """Add the name of a credential, and the way out, to a server's reason for rejecting it."""
+    return f"{reason.rstrip('. ')}; {secret} is wrong, expired or revoked, so replace it (docs/how-to/credentials.md)"
+
+
 def record_rejection(server: str, credential: str, message: str) -> None:
     """Remember that a server has answered a credential with 401."""
     _messages[_key(server, credential)] = message

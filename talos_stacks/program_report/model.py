@@ -7,7 +7,7 @@ from talos_stacks.program_report.machines import MachineChange
 from talos_stacks.pulumi_state.host_outage import HostOutage
 from talos_stacks.pulumi_state.vm_migrations import VmMigration
 
-VERSION = 1
+VERSION = 2
 """A release that changes any class in the report increments this. A command rejects any other version."""
 
 

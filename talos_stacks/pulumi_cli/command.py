@@ -13,12 +13,12 @@ from pathlib import Path
 
 from talos_stacks.internal_variables import CONFIRMED_ERASURES
 from talos_stacks.pulumi_cli import recover
-from talos_stacks.pulumi_cli.flags import SELECTING_FLAGS, flag_values, values_in_variables
+from talos_stacks.pulumi_cli.flags import SELECTING_FLAGS, flag_names, flag_values, values_in_variables
 from talos_stacks.pulumi_cli.hints import address_hints
 from talos_stacks.pulumi_cli.lock_holders import require_unlocked
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack, prepare_launch, project_folder
 from talos_stacks.pulumi_cli.stack_errors import explain_other_organization, precheck_error
-from talos_stacks.pulumi_cli.start_guards import logflow_error, uses_deployed_providers
+from talos_stacks.pulumi_cli.start_guards import is_preview, logflow_error, uses_deployed_providers
 from talos_stacks.pulumi_cli.tools import PULUMI, ToolError, ensure_tool
 
 NODE_COMMANDS = ("up", "update", "destroy", "refresh")
@@ -64,7 +64,9 @@ def _run_checked(executable: Path, arguments: Sequence[str]) -> int:
             arguments, on_success = command.arguments, command.on_success
             variables.update(command.environment)
         if uses_deployed_providers(arguments, variables) and not {"-h", "--help"} & {*arguments}:
-            PulumiStack.selected_by(executable, arguments).require_safe_start(arguments, variables)
+            stack = PulumiStack.selected_by(executable, arguments)
+            stack.require_safe_start(arguments, variables)
+            arguments = _with_current_credentials(stack, arguments)
         launch = prepare_launch(executable, arguments, base=variables)
     except PulumiError as error:
         sys.stderr.write(address_hints(f"{error}\n"))
@@ -82,6 +84,19 @@ def _run_checked(executable: Path, arguments: Sequence[str]) -> int:
     if on_success and code == 0:
         on_success()
     return code
+
+
+def _with_current_credentials(stack: PulumiStack, arguments: Sequence[str]) -> Sequence[str]:
+    """Make a command that takes its providers from the state use the config's credentials. No preview writes."""
+    from talos_stacks.pulumi_cli.credentials import RUN_PROGRAM, find_outdated, store_credentials  # slow to import
+
+    flags = flag_names(arguments)
+    if is_preview(arguments):
+        return [*arguments, RUN_PROGRAM] if RUN_PROGRAM not in flags and find_outdated(stack) else arguments
+    if "--preview-only" not in flags:
+        for action in store_credentials(stack):
+            sys.stderr.write(f"==> {action}\n")
+    return arguments
 
 
 def _needs_open_ports(arguments: Sequence[str]) -> bool:

@@ -13,7 +13,6 @@ from talos_stacks.machineconfig.client_certificate import renew_if_due
 from talos_stacks.machinery.authority import is_issued_by
 from talos_stacks.machinery.identity import certificate_expiry
 from talos_stacks.machinery.secrets import KeyPair, from_properties
-from talos_stacks.platform_clients import deployed_openstack_login
 from talos_stacks.pulumi_state import Resource, StateIndex, StateResource, reveal, tokens
 from talos_stacks.pulumi_state.secrets import conceal
 
@@ -71,15 +70,22 @@ def _current_login(package: str, stored: Mapping[str, Any], credentials: StackCr
             return _openstack_login(identity or stored, secret)
         case "scaleway", {"scalewayAccessKey": access_key, "scalewaySecretKey": secret}:
             return {"accessKey": access_key, "secretKey": secret}
-        case "talos-lifecycle", {"scalewayAccessKey": access_key, "scalewaySecretKey": secret} if "accessKey" in stored:
+        case "talos-lifecycle", {"scalewayAccessKey": access_key, "scalewaySecretKey": secret} if stored.get(
+            "accessKey"
+        ):
             project = stored["accessKey"].partition("@")[2]
             return {"accessKey": f"{access_key}@{project}", "secretKey": secret}
-        case "talos-lifecycle", {"openstackSecret": secret} if identity and "cloud" in stored:
-            cloud = json.loads(stored["cloud"])
-            login = deployed_openstack_login({**identity, "authUrl": cloud["auth_url"]}, secret)
-            if login and login.auth != cloud["auth"]:
-                return {"cloud": json.dumps({**cloud, "auth": login.auth})}
+        case "talos-lifecycle", {"openstackSecret": secret} if identity and stored.get("cloud"):
+            return _migration_login(json.loads(stored["cloud"]), identity, secret)
     return {}
+
+
+def _migration_login(cloud: Mapping[str, Any], identity: Mapping[str, str], secret: str) -> Inputs:
+    """Return the settings with which the lifecycle provider stops the servers of a kubeadm cluster."""
+    from talos_stacks.platform_clients import deployed_openstack_login  # most previews do not need httpx
+
+    login = deployed_openstack_login({**identity, "authUrl": cloud["auth_url"]}, secret)
+    return {"cloud": json.dumps({**cloud, "auth": login.auth})} if login else {}
 
 
 def _openstack_login(identity: Mapping[str, Any], secret: str) -> Inputs:

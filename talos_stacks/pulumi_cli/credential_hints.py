@@ -3,7 +3,7 @@
 import re
 
 MANUAL = "docs/how-to/credentials.md"
-REPLACE_HINT = "grant it what it lacks, or replace it with `talos-stacks pulumi config set --secret`"
+REPLACE_HINT = "correct that on the platform, or set another credential with `talos-stacks pulumi config set --secret`"
 _REJECTIONS = {
     "proxmoxApiToken": re.compile("received an HTTP 401 response"),
     "openstackSecret": re.compile("but got 401 instead|Could not find Application Credential"),

@@ -99,7 +99,7 @@ def _plan(stack: PulumiStack, state: StateIndex, file: Path, flags: Sequence[str
     _print_progress("\n".join(describe_erasures(descriptions_of(erasures), stack.short_name)))
     changes = list(preview.report.unplannable)
     if list(preview.options) != list(flags):  # `apply` needs the same preview to find out how it must refresh.
-        changes.append("works around an offline host or a migrated VM")
+        changes.append("works around an offline host, a migrated VM or an outdated credential")
     if not changes:
         arguments = ["preview", "--save-plan", str(file), *flags]
         return PulumiCommand(arguments, on_success=partial(_annotate, file, origin, erasures))

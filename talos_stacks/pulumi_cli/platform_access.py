@@ -4,7 +4,7 @@ A login alone proves too little. A refresh drops every resource that its credent
 nodes before it deletes their machines.
 """
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Awaitable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from http import HTTPStatus
 from typing import Any
@@ -22,8 +22,11 @@ from talos_stacks.platform_clients import (
 from talos_stacks.pulumi_cli.credential_copies import own_providers
 from talos_stacks.pulumi_state import StateIndex, StateResource, reveal, tokens
 
-_DENIED = (HTTPStatus.UNAUTHORIZED, HTTPStatus.FORBIDDEN, HTTPStatus.NOT_FOUND)
-"""Keystone answers a login with 404 if the application credential was deleted."""
+_WHOLE_LOGINS = (
+    {"endpoint", "apiToken"},
+    {"authUrl", "applicationCredentialId", "applicationCredentialSecret"},
+    {"zone", "projectId", "secretKey"},
+)
 _SCALEWAY_PATHS = {
     tokens.SCALEWAY_SERVER: "/instance/v1/zones/{}/servers/{}",
     tokens.SCALEWAY_DATABASE: "/rdb/v1/regions/{}/instances/{}",
@@ -123,17 +126,36 @@ _PROBES = {
 
 async def find_access_problem(state: StateIndex, *, must_delete: bool = False) -> AccessProblem | None:
     """Return why a provider could not read its resources, or with ``must_delete``, could not delete the machines."""
-    for provider in own_providers(state):
+    own = own_providers(state)
+    for provider in (*own, *(_users_providers(state) if must_delete else ())):
         reference = f"{provider.urn}::{provider.id}"
         resources = [item for item in state if item.provider == reference and item.exists and not item.is_external]
         if provider.kind not in _PROBES or not resources:
             continue
-        name, probe = _PROBES[provider.kind]
-        try:
-            if problem := await probe(_Probe(state, provider, resources, must_delete=must_delete)):
-                return AccessProblem(f"{name} {problem}")
-        except (ProxmoxError, CloudError, ScalewayError) as error:
-            if error.status in _DENIED:
-                return AccessProblem(f"{name} is rejected ({error})")
-            return AccessProblem(f"{name} could not be checked ({error})", is_denied=False)
+        secret, method = _PROBES[provider.kind]
+        name = secret if provider in own else f"credential of the provider {provider.name}"
+        problem = await _interpret(name, method(_Probe(state, provider, resources, must_delete=must_delete)))
+        if problem and (problem.is_denied or provider in own):  # A user's provider may have a CA that we lack.
+            return problem
     return None
+
+
+def _users_providers(state: StateIndex) -> Iterator[StateResource]:
+    """Yield the providers that a user's program has passed for the machines, if the state has their whole login."""
+    references = {machine.provider for machine in state.machines.values()}
+    for item in state:
+        is_passed = f"{item.urn}::{item.id}" in references and not item.is_within(tokens.CLUSTER)
+        if is_passed and "apiUrl" not in item.inputs and any(login <= item.inputs.keys() for login in _WHOLE_LOGINS):
+            yield item
+
+
+async def _interpret(name: str, probe: Awaitable[str]) -> AccessProblem | None:
+    try:
+        problem = await probe
+    except (ProxmoxError, CloudError, ScalewayError) as error:
+        if error.status == HTTPStatus.UNAUTHORIZED:
+            return AccessProblem(f"{name} is wrong, expired or revoked (HTTP 401)")
+        if error.status == HTTPStatus.FORBIDDEN:
+            return AccessProblem(f"{name} lacks a permission ({error})")
+        return AccessProblem(f"{name} could not be checked ({error})", is_denied=False)
+    return AccessProblem(f"{name} {problem}") if problem else None

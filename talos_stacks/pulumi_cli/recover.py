@@ -31,8 +31,8 @@ the state. In CI, removing a lock always needs --force. At the end, it uncordons
 interrupted update or command left cordoned.
 
 If a replacement has left outdated or duplicate entries, the command copies the state to .engine/states/ and then
-repairs them. It also stores the stack's current credentials in the state, for a plain `pulumi refresh` or
-`pulumi destroy`.
+repairs them. It also stores the stack's current credentials in the state, which plain Pulumi needs for a
+refresh or a destroy.
 
 If the state is corrupt or missing, the command lists the backups that Pulumi kept, and --restore restores one of
 them."""
@@ -184,7 +184,8 @@ def _restore_backup(
         )
         raise PulumiError(
             f"the state of {stack.name} was not restored: {problem}. Check that this is its backend, or restore"
-            " an export with `talos-stacks pulumi stack import`. If no copy is left,"
+            " an export with `talos-stacks pulumi stack import`, for which the stack must exist"
+            " (docs/how-to/state.md#move-the-state-to-a-new-backend). If no copy is left,"
             f" `talos-stacks recover --stack {stack.name} --talosconfig FILE` rebuilds the state from the nodes,"
             " like `talos-stacks import cluster` but with your own files. For a new stack, run `talos-stacks up`"
         )

@@ -18,6 +18,9 @@ DUPLICATE_ENTRY = re.compile(r"duplicate resource \S+\$talos(-lifecycle)?:\S+ \(
 """What Pulumi reports for the leftovers of a node's replacement, when it loads a state or is about to write one."""
 WRONG_PASSPHRASE = re.compile("incorrect passphrase", re.I)
 NO_PASSPHRASE = re.compile("passphrase must be set|passphrase.*not.*set", re.I)
+REJECTED_S3_KEY = re.compile(r"\b(InvalidAccessKeyId|SignatureDoesNotMatch|ExpiredToken)\b")
+"""Check this before ``CORRUPT_STATE``, because Pulumi can report it as a checkpoint that it failed to load."""
+S3_KEY_HINT = "replace AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or log in to AWS again"
 LOCKED = re.compile("currently locked by|another update is currently in progress", re.I)
 LOCK_ENTRY = re.compile(r"created by (?P<user>.+)@(?P<host>[^@]+) \(pid (?P<pid>\d+)\) at (?P<since>\S+)")
 """One lock in Pulumi's error for a file or bucket backend."""
@@ -52,6 +55,8 @@ def explain_error(output: str, stack: str) -> str:
     """Return a message with a fix for a known Pulumi error, or "" for any other error."""
     if NOT_LOGGED_IN.search(output):
         return f"pulumi is not logged in; log in to the backend of {stack} with `talos-stacks pulumi login`"
+    if REJECTED_S3_KEY.search(output):
+        return f"the backend of {stack} rejects its key; {S3_KEY_HINT}"
     if NO_STACK.search(output):
         return (
             f"stack {stack} does not exist in this backend; switch backends with `talos-stacks pulumi login`."

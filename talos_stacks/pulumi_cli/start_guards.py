@@ -32,6 +32,11 @@ def takes_lock(arguments: Sequence[str]) -> bool:
     return any(word in _LOCKING for flag, word in parse_arguments(arguments) if not flag)
 
 
+def is_preview(arguments: Sequence[str]) -> bool:
+    """Return whether ``pulumi ARGUMENTS`` is the command ``preview``."""
+    return _command(arguments) in ("preview", "pre")
+
+
 def uses_deployed_providers(arguments: Sequence[str], environment: Mapping[str, str]) -> bool:
     """Return whether ``pulumi ARGUMENTS`` contacts the platform without the program, or before it."""
     if not starts_plugins(arguments):

@@ -27,6 +27,7 @@ Resources = Sequence[Resource]
 _TIMEOUT_SECONDS = 300.0
 _OPTIONAL_TIMEOUT_SECONDS = 20.0
 _KNOWN_ERRORS = {
+    stack_errors.REJECTED_S3_KEY: f"cannot be read, because its backend rejects the key; {stack_errors.S3_KEY_HINT}",
     stack_errors.DUPLICATE_ENTRY: "has a duplicate entry; `talos-stacks recover --stack {stack}` repairs its state",
     stack_errors.CORRUPT_STATE: (
         "cannot be read, because its state is corrupt; `talos-stacks recover --stack {stack}` lists its backups"

@@ -4,13 +4,16 @@ import asyncio
 import base64
 import binascii
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
+from datetime import UTC, datetime
 from pathlib import Path
 
 from talos_stacks.cli.errors import CliError
 from talos_stacks.clients.talos import Client, Credentials, TalosError
 from talos_stacks.clients.talos.errors import Code, CredentialsError, ProxiedError
 from talos_stacks.machinery import ConfigError
+from talos_stacks.machinery.identity import certificate_expiry
 from talos_stacks.machinery.yaml.load import load
 from talos_stacks.topology import Node
 
@@ -84,8 +87,23 @@ def read_talosconfig(path: Path) -> Credentials:
     try:
         config = load(path.read_text(encoding="utf-8"))[0]
         context = config["contexts"][config["context"]]
-        return Credentials(*(base64.b64decode(context[key], validate=True) for key in ("ca", "crt", "key")))
+        credentials = Credentials(*(base64.b64decode(context[key], validate=True) for key in ("ca", "crt", "key")))
     except OSError as error:
         raise CliError(f"{path}: {error.strerror}") from None
     except (ConfigError, LookupError, TypeError, ValueError, binascii.Error):
         raise CliError(f"{path} is not a talosconfig with a current context, a ca, a crt and a key") from None
+    with suppress(ValueError):  # The client says what is wrong with a certificate that cannot be parsed.
+        _require_unexpired(path, credentials.crt.decode())
+    return credentials
+
+
+def _require_unexpired(path: Path, certificate: str) -> None:
+    """A node would only close the connection, which looks like a network problem."""
+    expiry = certificate_expiry(certificate)
+    if expiry <= datetime.now(UTC):
+        raise CliError(
+            f"{path}: its client certificate expired on {expiry:%Y-%m-%d %H:%M} UTC. If a stack has this cluster in its"
+            " state, get a new talosconfig with `talos-stacks access`. Otherwise, issue one from the machine secrets"
+            " with `talosctl gen config NAME https://ENDPOINT:6443 --with-secrets secrets.yaml --output-types"
+            " talosconfig` (docs/how-to/credentials.md#replace-an-expired-talosconfig)"
+        )

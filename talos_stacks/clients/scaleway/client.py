@@ -2,10 +2,12 @@
 
 import itertools
 from collections.abc import AsyncIterator, Mapping
+from http import HTTPStatus
 from typing import Any
 
 from talos_stacks.clients.http_clients import async_client
 from talos_stacks.clients.json_api import JsonClient
+from talos_stacks.clients.rejected_logins import describe_rejection
 from talos_stacks.masking import masked_line
 
 API = "https://api.scaleway.com"
@@ -74,4 +76,6 @@ class Client(JsonClient):
                 return
 
     def _error(self, status: int | None, message: str, body: Mapping[str, Any]) -> ScalewayError:
+        if status == HTTPStatus.UNAUTHORIZED:
+            message = describe_rejection(message, "scalewaySecretKey")
         return ScalewayError(status, message)

@@ -4,7 +4,8 @@ import asyncio
 import json
 import os
 from collections.abc import Callable, Coroutine, Mapping
-from contextlib import AbstractAsyncContextManager, nullcontext
+from contextlib import AbstractAsyncContextManager, nullcontext, suppress
+from datetime import UTC, datetime
 from functools import partial
 from typing import Any, TypeVar
 
@@ -38,7 +39,7 @@ from talos_stacks.lifecycle.provider.values import plain, with_changes
 from talos_stacks.machine_identity import Roster
 from talos_stacks.masking import add_credentials, add_secrets
 from talos_stacks.pulumi_cli.invocation import invocations
-from talos_stacks.pulumi_state import tokens, urn_type
+from talos_stacks.pulumi_state import tokens, urn_name, urn_type
 
 T = TypeVar("T")
 _CREDENTIALS = ("ca", "crt", "key")
@@ -148,9 +149,24 @@ class Plugin(Provider):
         outputs = plain(request.properties)
         state = outputs | plain(request.inputs) | {"outputs": outputs}
         self._remember_control_planes(state)
+        if urn_type(request.urn) == tokens.MEMBERSHIP:
+            await self._warn_of_expiry(request.urn)
         operation = resource_of(request.urn).read(state, self._call(request.urn))
         properties = with_changes(request.properties, await self._interruptible(operation))
         return ReadResponse(request.resource_id, properties, dict(request.inputs))
+
+    async def _warn_of_expiry(self, urn: str) -> None:
+        """A node that rejects the certificate seems unreachable, and a refresh leaves such a node as it is."""
+        from talos_stacks.machinery.identity import certificate_expiry  # slow to import
+
+        with suppress(ValueError):  # The client reports a certificate that cannot be parsed.
+            expiry = certificate_expiry(self._credentials.get("crt", ""))
+            if expiry <= datetime.now(UTC):
+                await self._log.warn(
+                    urn,
+                    f"{urn_name(urn)} was not refreshed, because the Talos client certificate in the state expired on"
+                    f" {expiry:%Y-%m-%d}; renew it with `talos-stacks recover`, and refresh again",
+                )
 
     async def delete(self, request: DeleteRequest) -> None:
         """Delete a resource."""

@@ -136,6 +136,7 @@ class Engine:
             "type": request.type,
             "id": mocked.id,
             "parent": request.parent,
+            "provider": request.provider,
             "created": datetime.now(UTC).isoformat(),
             "inputs": decode(request.object),
             "outputs": decode(mocked.object),

@@ -11,6 +11,7 @@ from urllib.parse import quote
 import httpx
 
 from talos_stacks.clients.http_clients import blocking_client
+from talos_stacks.clients.rejected_logins import describe_rejection
 from talos_stacks.masking import masked_line
 
 _JOB_ACCOUNT = "github-actions[bot]"
@@ -143,7 +144,10 @@ class GitHostClient:
 
 def _require_success(method: str, path: str, response: httpx.Response) -> httpx.Response:
     if response.is_error:
-        raise GitHostError(f"{method} {path}: {response.status_code} {masked_line(response.text, _MAX_ERROR_LENGTH)}")
+        message = f"{method} {path}: {response.status_code} {masked_line(response.text, _MAX_ERROR_LENGTH)}"
+        if response.status_code == HTTPStatus.UNAUTHORIZED:
+            message = describe_rejection(message, "the job's GITHUB_TOKEN or GITLAB_TOKEN")
+        raise GitHostError(message)
     return response
 
 

@@ -13,6 +13,7 @@ from talos_stacks.cli.output.wrapping import wrap
 from talos_stacks.findings import join_names
 from talos_stacks.progress import ProgressEvent
 from talos_stacks.project import find_project
+from talos_stacks.pulumi_cli.credential_hints import credential_hints
 from talos_stacks.pulumi_cli.entrypoint import INTERRUPTED
 from talos_stacks.pulumi_cli.hints import address_command
 from talos_stacks.pulumi_cli.offline_hosts import next_steps
@@ -48,7 +49,7 @@ def lines(
         yield _with_command("To resume, run:", command)
     elif code:
         yield wrap(f"{colorize('error:', 'red')} {printable(result.cause)}")
-        yield from map(wrap, next_steps(result.cause))
+        yield from map(wrap, next_steps(result.cause) or credential_hints(result.cause))
         yield _with_command("Remove the cause, then resume with:", command)
 
 
