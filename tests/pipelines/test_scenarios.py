@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 import yaml
 
+from talos_stacks.cli.commands.up.time_limit import TIME_LIMIT_REACHED
 from tests.checkout import ROOT
 from tests.cli.actions import APPLYING, PLANNING, Actions, serve
 from tests.cli.hosts import Api
@@ -20,7 +21,6 @@ from tests.waiting import eventually
 
 pytestmark = pytest.mark.parametrize("service", ["github", "gitlab"])
 
-TIME_LIMIT_REACHED = 3
 CONTEXTS = {
     "github": {"GITHUB_ACTIONS": "true", "GITHUB_WORKFLOW_REF": "apply.yml@main", "PLAN": "1", "REQUEST": "1"},
     "gitlab": {"CI_DEFAULT_BRANCH": "main", "CI_COMMIT_BRANCH": "main", "CI_COMMIT_SHA": "1", "STACK": "--all"},
