@@ -1,4 +1,4 @@
-"""The rule for reaching a running OpenStack cluster through floating IPs."""
+"""The rule for reaching a running cluster through a gateway's public addresses."""
 
 from collections.abc import Iterator
 
@@ -12,9 +12,9 @@ _API_SERVER_NAMES = ("cluster", "apiServer", "certSANs")
 
 
 def check_certificates(change: StackChange) -> Iterator[Finding]:
-    """Reject calls through a floating IP that the nodes' certificates lack, because they could not deliver it."""
+    """Reject calls through an address that the nodes' certificates lack, because they could not deliver it."""
     platform = change.topology.platform
-    if platform.kind != "openstack" or not platform.port_forward_mode:  # Elsewhere, a gateway is there from the start.
+    if not platform.port_forward_mode:
         return
     if change.topology.remote_access.kubernetes_url:  # It takes the place of the forwards.
         return
@@ -26,6 +26,8 @@ def check_certificates(change: StackChange) -> Iterator[Finding]:
             "first run `up` over your current route with this key, `firewall`, platform.talosApi.open set to false and"
             " no new nodes; if port forwards are that route, see docs/how-to/openstack.md#change-the-floating-ips"
         )
+        if platform.kind == "scaleway":
+            hint = "restore it, or run this update inside the private network with platform.talosApi.open set to false"
         yield Finding.at(("platform", "gateway", "address"), gateway, _describe(names), hint)
         return
     for address in floating:

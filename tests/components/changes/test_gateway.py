@@ -1,4 +1,4 @@
-"""Reaching a running OpenStack cluster through floating IPs."""
+"""Reaching a running cluster through a gateway's public addresses."""
 
 from typing import Any
 
@@ -34,6 +34,19 @@ def test_forwards_open_only_after_the_certificates_have_the_gateway(old: str) ->
     prepared = plan(SECOND, is_open=False)
     assert errors_between(plan(old), prepared) == []
     assert errors_between(prepared, plan(SECOND)) == []
+
+
+def test_scaleway_gateway_is_not_replaced_by_an_update_that_goes_through_it() -> None:
+    def scaleway(address: str, mode: object) -> Plan:
+        cluster = small_cluster("scaleway")
+        cluster["platform"]["gateway"]["address"] = address
+        cluster["platform"]["talosApi"] = {"open": mode}
+        return make_plan(cluster, patches=ROOT / "patches")
+
+    deployed = scaleway(FIRST, "during-up")
+    (error,) = errors_between(deployed, scaleway(SECOND, "during-up"))
+    assert "is not in the certificates" in error and "inside the private network" in error
+    assert errors_between(deployed, scaleway(SECOND, False)) == errors_between(deployed, deployed) == []
 
 
 def test_floating_address_is_used_only_after_the_certificates_have_it() -> None:
