@@ -222,7 +222,9 @@ async def test_volume_attaches_once_and_can_only_grow(openstack: Plugin, factory
         openstack.create(ATTACH, {"instanceId": server_id, "volumeId": volume})
     )
     assert (await openstack.update(VOLUME, volume, state, inputs | {"size": 200}))["size"] == 200
-    assert machines.hardware["disks"][1:] == [{"name": "/dev/vdb", "size": 200 * 1024**3, "serial": volume[:20]}]
+    assert machines.hardware["disks"][1:] == [
+        {"name": "/dev/vdb", "size": 200 * 1024**3, "serial": volume[:20], "persistent": True}
+    ]
     error = await error_of(openstack.update(VOLUME, volume, state, inputs | {"size": 50}))
     assert error.endswith("new size for extend must be greater than current size (200 GiB)")
 
