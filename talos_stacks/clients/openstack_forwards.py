@@ -124,12 +124,16 @@ class FloatingIp:
             found = (await self._session.get("network", f"/v2.0/floatingips?{query}", "list floating IPs"))[
                 "floatingips"
             ]
-            hint = "create one with `openstack floating ip create`, and set it in platform.gateway.address"
+            hint = (
+                "create one with `openstack floating ip create`, and set it in platform.gateway.address. If the nodes"
+                " already run, their certificates lack it, so run the next update from a server in their network, with"
+                " platform.talosApi.open set to false (docs/reference/openstack.md#replace-a-lost-floating-ip)"
+            )
             if not found:
                 raise UnusableError(f"the project has no such floating IP; {hint}", HTTPStatus.NOT_FOUND)
             if found[0].get("port_id"):
                 raise UnusableError(
-                    f"it is attached to a port, but port forwards need an unattached floating IP; {hint}"
+                    f"it is attached to a port, but port forwards need an unattached floating IP; detach it, or {hint}"
                 )
             self._path = f"/v2.0/floatingips/{found[0]['id']}/port_forwardings"
         return self._path

@@ -260,7 +260,7 @@ async def test_advice_frees_only_the_forward_that_is_taken(project: Project) -> 
 
 @pytest.mark.usefixtures("project")
 async def test_unknown_floating_ip_is_reported_before_the_network_exists() -> None:
-    with pytest.raises(CloudError, match="no such floating IP"):
+    with pytest.raises(CloudError, match=r"no such floating IP.* in their network, with .*open set to false"):
         await gateway(cluster(address="203.0.113.99"), "").open(BOTH)
 
 
