@@ -11,6 +11,7 @@ from talos_stacks import progress
 from talos_stacks.clients.talos.client import Client
 from talos_stacks.clients.talos.credentials import Credentials
 from talos_stacks.clients.talos.errors import (
+    NO_RESPONSE,
     Code,
     NotReady,
     ProxiedError,
@@ -124,11 +125,12 @@ async def views(client_pool: ClientPool, control_planes: Sequence[Addressable]) 
 
 
 async def _view(client_pool: ClientPool, machine: Addressable) -> NodeView:
-    view = NodeView(machine.name, str(machine.address), up=None, has_talos=has_talos(machine))
+    view = NodeView(machine.name, str(machine.address), up=None, has_talos=has_talos(machine), is_reached=False)
     logs = f"see `talosctl -n {machine.address} logs etcd`"
     try:
         client = await client_pool.client(machine)
         service = (await client.services()).get("etcd")
+        view = replace(view, is_reached=True)
         if service is None or service.state != "Running":
             problem = f"etcd is {service.state}: {service.message}" if service else "the node has no etcd service"
             hint = f"see `talosctl -n {machine.address} service etcd`"
@@ -145,7 +147,7 @@ async def _view(client_pool: ClientPool, machine: Addressable) -> NodeView:
     except TalosError as error:
         timed_out = view.has_talos and error.code is Code.DEADLINE_EXCEEDED  # a second call would time out too
         if not timed_out and await in_maintenance(client_pool, machine):
-            return replace(view, up=False, problem="the node is in maintenance mode", responds=False)
+            return replace(view, up=False, problem="the node is in maintenance mode", responds=False, is_reached=True)
         is_gone = error.is_node_silent or isinstance(error, ProxiedError)
         return replace(view, problem=error.message, hint=error.hint, responds=not is_gone)
     if is_stopping:  # etcd stays healthy while the pods stop, but the shutdown cannot be canceled
@@ -154,6 +156,21 @@ async def _view(client_pool: ClientPool, machine: Addressable) -> NodeView:
     if problem := member_problem(status) or ("" if service.up else "etcd is not healthy"):
         return replace(view, problem=problem, hint=logs)
     return replace(view, up=True)
+
+
+async def is_unreachable(client_pool: ClientPool, machines: Sequence[Addressable]) -> bool:
+    """Return whether no call gets through to any of the nodes. This works with every role."""
+
+    async def answers(machine: Addressable) -> bool:
+        try:
+            await (await client_pool.client(machine)).services()
+        except TalosError as error:
+            if error.code is Code.UNAUTHENTICATED:
+                return await in_maintenance(client_pool, machine)
+            return error.code not in NO_RESPONSE
+        return True
+
+    return bool(machines) and not any(await asyncio.gather(*map(answers, machines)))
 
 
 async def running_status(client: Client, service: Service) -> EtcdStatus | None:

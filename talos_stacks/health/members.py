@@ -6,6 +6,9 @@ from urllib.parse import urlsplit
 
 from talos_stacks.clients.talos.models import EtcdMember, EtcdStatus
 
+UNREACHABLE = "cannot connect to any control plane, so the state of etcd is unknown"
+UNREACHABLE_HINT = "check the route, the credentials and the machines' power with `talos-stacks doctor`"
+
 
 @dataclass(frozen=True)
 class NodeView:
@@ -21,6 +24,7 @@ class NodeView:
         has_talos: False for a kubeadm machine, whose name and address a Talos node may take over.
         status: The member's own status. Unlike ``members``, it is available without a leader.
         leaderless: The member is running and has no leader.
+        is_reached: False if no call got through, so that nothing is known about the node's etcd.
     """
 
     name: str
@@ -36,6 +40,7 @@ class NodeView:
     has_talos: bool = True
     status: EtcdStatus | None = None
     leaderless: bool = False
+    is_reached: bool = True
 
 
 @dataclass(frozen=True)
@@ -111,6 +116,11 @@ class EtcdCluster:
             return True
         return False if any(view.leaderless for view in self.views) else None
 
+    @property
+    def is_unreachable(self) -> bool:
+        """Whether no call got through to any node."""
+        return bool(self.views) and not any(view.is_reached for view in self.views)
+
     def doubts(self, besides: str = "") -> Iterator[Reason]:
         """Yield the reasons why the membership is unknown or unsettled, except those about the node ``besides``."""
         yield from self.member_list_problems()
@@ -144,6 +154,8 @@ class EtcdCluster:
         lists = {view.name: _content(view.members) for view in self.views if view.members is not None}
         if self.has_quorum is False:
             yield self._quorum_loss()
+        elif self.is_unreachable:
+            yield Reason(UNREACHABLE, UNREACHABLE_HINT)
         elif not lists:
             hint = "run `talosctl etcd members` against each control plane, and restore quorum before any change"
             yield Reason("no control plane returned the etcd member list", hint)

@@ -91,7 +91,7 @@ async def test_gate_fails_without_any_member_list() -> None:
     async with machines.cluster() as cluster:
         for machine in cluster.machines:
             machine.before = down
-        expected = "no control plane returned the etcd member list; the state of cp-1 is unknown: node is down"
+        expected = "so the state of etcd is unknown; the state of cp-1 is unknown: node is down"
         with pytest.raises(NotReady, match=expected):
             await gates.wait_for_other_control_planes(
                 cluster.machines[0],

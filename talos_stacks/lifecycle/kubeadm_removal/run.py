@@ -100,7 +100,9 @@ class _Removal:
         async def probe() -> KubeadmObservation | Unmet:
             membership = await self._membership.membership() if self._removal.is_control_plane else (False, 0)
             if membership is None:
-                return Unmet("no control plane returned it", _QUORUM_HINT, "the etcd member list")
+                return Unmet(
+                    "no control plane returned it", f"if they are reachable, {_QUORUM_HINT}", "the etcd member list"
+                )
             evidence = await self._power.running_evidence()
             if evidence and self._removal.is_control_plane and not self._power.was_on:
                 hint = "resume it, or make its ports reachable; if it is off, Kubernetes notices within a minute"

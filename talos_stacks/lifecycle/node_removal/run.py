@@ -176,7 +176,7 @@ class _Removal:
                 )
                 return RemovalObservation(state, member=False, node=False)
             if member is None:
-                hint = "restore quorum first; run `talosctl etcd members` against each control plane"
+                hint = "run `talos-stacks etcd status`, which tells a failed connection from a lost quorum"
                 return Unmet("no control plane returned it", hint, "the etcd member list")
             if state is RemovalState.UNREACHABLE:
                 is_ready = bool(node and node.ready) and not await self._is_status_frozen()

@@ -11,9 +11,15 @@ from talos_stacks.clients.talos.models import EtcdAlarm, EtcdStatus
 from talos_stacks.clients.talos.pool import Addressable, ClientPool
 from talos_stacks.health import etcd
 from talos_stacks.health.etcd_alarms import CORRUPT, alarms_in
+from talos_stacks.health.members import UNREACHABLE, UNREACHABLE_HINT
 from talos_stacks.health.polling import WaitOptions
 from talos_stacks.lifecycle.snapshots.encryption import encrypt
-from talos_stacks.lifecycle.snapshots.errors import BrokenStreamError, NoHealthyVoterError, SnapshotError
+from talos_stacks.lifecycle.snapshots.errors import (
+    BrokenStreamError,
+    NoHealthyVoterError,
+    SnapshotError,
+    UnreachableError,
+)
 from talos_stacks.lifecycle.snapshots.storage import SnapshotStorage
 
 _NAME = "{cluster}-%Y%m%dT%H%M%SZ.db.age"
@@ -72,6 +78,8 @@ async def take_snapshot(
             else:
                 return StoredSnapshot(storage.location_of(name), voter.name, database.size, database.sha256)
             wait_options.report(f"snapshot failed: {failed[-1]}")
+        if not failed and await etcd.is_unreachable(client_pool, etcd.reachable(client_pool, control_planes)):
+            raise UnreachableError("\n".join([f"no snapshot was taken: {UNREACHABLE}", *unhealthy, UNREACHABLE_HINT]))
     if not failed:
         raise NoHealthyVoterError("\n".join(["cannot take a snapshot: etcd has no healthy voter", *unhealthy]))
     raise SnapshotError("\n".join(["no etcd member returned a complete snapshot", *failed, *unhealthy]))

@@ -11,3 +11,7 @@ class BrokenStreamError(SnapshotError):
 
 class NoHealthyVoterError(SnapshotError):
     """No member can give a snapshot, because etcd is unreachable or has no quorum."""
+
+
+class UnreachableError(NoHealthyVoterError):
+    """No control plane can be reached, so etcd may well be healthy."""

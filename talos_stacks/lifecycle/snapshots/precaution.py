@@ -9,7 +9,7 @@ from talos_stacks.clients.talos import Credentials
 from talos_stacks.clients.talos.pool import Addressable
 from talos_stacks.health.polling import WaitOptions, warn
 from talos_stacks.lifecycle.snapshots.create import take_snapshot
-from talos_stacks.lifecycle.snapshots.errors import NoHealthyVoterError, SnapshotError
+from talos_stacks.lifecycle.snapshots.errors import NoHealthyVoterError, SnapshotError, UnreachableError
 from talos_stacks.lifecycle.snapshots.settings import storage_for
 from talos_stacks.topology import Topology
 
@@ -44,6 +44,7 @@ async def snapshot_before(
         return False
     storage, recipients = storage_for(topology.backup, project), topology.backup.recipients
     problem = "there are no credentials for a control plane"
+    fix = "repair etcd"
     for delay in RETRY_DELAYS:
         await asyncio.sleep(delay)
         for credentials in candidates:
@@ -53,6 +54,7 @@ async def snapshot_before(
                 )
             except NoHealthyVoterError as error:
                 problem = str(error)
+                fix = "restore the connection" if isinstance(error, UnreachableError) else "repair etcd"
             except SnapshotError as error:
                 hint = "fix that, or remove `backup` from the stack file to continue without one"
                 raise SnapshotError(f"{error}\nthe {step} needs an etcd snapshot first; {hint}") from None
@@ -60,6 +62,6 @@ async def snapshot_before(
                 wait_options.report(progress.notice("", str(snapshot)))
                 return True
     if not can_repair:
-        raise SnapshotError(f"{problem}\nthe {step} needs an etcd snapshot first; repair etcd, and run `up` again")
+        raise SnapshotError(f"{problem}\nthe {step} needs an etcd snapshot first; {fix}, and run `up` again")
     warn(wait_options.report, f"the {step} continues without an etcd snapshot, because it may be a repair: {problem}")
     return False

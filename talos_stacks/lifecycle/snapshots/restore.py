@@ -9,15 +9,16 @@ from talos_stacks import progress
 from talos_stacks.clients.talos import Code, Credentials, TalosError
 from talos_stacks.clients.talos.errors import ignore_lost_connection, redact
 from talos_stacks.clients.talos.pool import Addressable, ClientPool
-from talos_stacks.health import quorum_loss
+from talos_stacks.health import etcd, quorum_loss
 from talos_stacks.health.cluster import wait_for_healthy_cluster
 from talos_stacks.health.conditions import API_RESPONDS, ETCD, INSTALLED, Condition, Unmet, etcd_voter
 from talos_stacks.health.etcd import failed_before_start, retrying_failed_joins
 from talos_stacks.health.etcd_alarms import CORRUPT, active_alarms, alarms_in
+from talos_stacks.health.members import UNREACHABLE, UNREACHABLE_HINT
 from talos_stacks.health.polling import Report, WaitOptions, label, poll_until, report_heartbeats, wait, warn
 from talos_stacks.health.quorum import majority
 from talos_stacks.health.quorum_loss import EtcdDataObservation, EtcdDataState
-from talos_stacks.lifecycle.snapshots.errors import SnapshotError
+from talos_stacks.lifecycle.snapshots.errors import SnapshotError, UnreachableError
 
 SnapshotSource = Callable[[], AsyncIterator[bytes]]
 """Returns a new stream of the plaintext snapshot."""
@@ -86,9 +87,12 @@ async def prove_quorum_loss(
     """
     duration = min(LEADERLESS_SECONDS, _ELECTION_SECONDS) if is_repeated else LEADERLESS_SECONDS
     clock = asyncio.get_running_loop().time
-    start_time = leaderless_since = clock()
     heartbeats = report_heartbeats(wait_options.report, "still checking for an etcd leader after {:.0f} s".format)
     async with wait_options.client_pool(credentials) as client_pool, heartbeats:
+        await _wait_for_connection(
+            client_pool, [node for node in control_planes if node.name not in lost], wait_options
+        )
+        start_time = leaderless_since = clock()
         while True:
             observations = await quorum_loss.observe_cluster(client_pool, control_planes, lost)
             serving = [node for node in observations if node.state is EtcdDataState.HAS_LEADER]
@@ -253,3 +257,19 @@ def _not_proven(unknown: Iterable[EtcdDataObservation], *, has_leader: bool) -> 
             "bring them back, or pass --lost NAME for each one that will never come back with its data",
         ]
     )
+
+
+async def _wait_for_connection(
+    client_pool: ClientPool, control_planes: Sequence[Addressable], wait_options: WaitOptions
+) -> None:
+    """Raise UnreachableError unless a control plane answers in time. After an interrupted restore, they all reboot."""
+    if not await etcd.is_unreachable(client_pool, control_planes):
+        return
+    warn(wait_options.report, f"{UNREACHABLE}; waiting in case they reboot, otherwise {UNREACHABLE_HINT}")
+    clock = asyncio.get_running_loop().time
+    deadline = clock() + wait_options.timeout / 4
+    while clock() < deadline:
+        await asyncio.sleep(_PAUSE)
+        if not await etcd.is_unreachable(client_pool, control_planes):
+            return
+    raise UnreachableError(f"nothing was changed: {UNREACHABLE}; {UNREACHABLE_HINT}")

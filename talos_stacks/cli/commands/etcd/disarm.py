@@ -11,6 +11,7 @@ from talos_stacks.clients.talos.pool import has_talos
 from talos_stacks.health import etcd_maintenance
 from talos_stacks.health.etcd_alarms import CORRUPT, NOSPACE
 from talos_stacks.health.etcd_maintenance import EtcdReport
+from talos_stacks.health.members import UNREACHABLE, UNREACHABLE_HINT
 
 _ABOUT = """Clear all etcd alarms. Use this after you have raised the quota of a database with a NOSPACE alarm.
 
@@ -43,6 +44,8 @@ async def report_with_alarms(context: ClusterContext) -> EtcdReport:
     """Query the members. Raises CliError unless they have a leader and list their alarms."""
     async with context.wait_options.client_pool(context.credentials) as client_pool:
         overview = await etcd_maintenance.collect_report(client_pool, list(filter(has_talos, context.members)))
+    if overview.etcd.is_unreachable:
+        raise CliError(f"{UNREACHABLE}; {UNREACHABLE_HINT}")
     if overview.etcd.has_quorum is False:
         raise CliError("etcd has lost quorum; see `talos-stacks etcd status`")
     if overview.alarms is None:

@@ -20,7 +20,7 @@ from talos_stacks.clients.talos.pool import has_talos
 from talos_stacks.deployed.comparison import Requirements
 from talos_stacks.lifecycle.snapshots.copy import copy_database
 from talos_stacks.lifecycle.snapshots.create import StoredSnapshot, snapshot_name, take_snapshot
-from talos_stacks.lifecycle.snapshots.errors import NoHealthyVoterError
+from talos_stacks.lifecycle.snapshots.errors import NoHealthyVoterError, UnreachableError
 from talos_stacks.lifecycle.snapshots.settings import IDENTITY, check_own_recipient, check_recipients, storage_for
 from talos_stacks.lifecycle.snapshots.storage import SnapshotStorage
 from talos_stacks.topology.settings import Backup
@@ -75,6 +75,8 @@ def run(options: argparse.Namespace) -> int:
             return await take(
                 context.credentials, storage, backup.recipients, wait_options=context.wait_options, name=name
             )
+        except UnreachableError:
+            raise
         except NoHealthyVoterError as error:
             raise CliError(f"{error}\nto save the database file of one member instead, add --copy-from NODE") from None
 
