@@ -109,6 +109,7 @@ nav:
           - reference/proxmox.md
           - reference/proxmox-checks.md
           - reference/openstack.md
+          - reference/gateway-ports.md
           - reference/scaleway.md
       - Checks and errors:
           - reference/errors.md

@@ -20,13 +20,15 @@ from talos_stacks.platform_clients import (
     openstack_login,
     platform_client,
 )
-from talos_stacks.pulumi_cli import port_forwards
+from talos_stacks.pulumi_cli import port_access
 from talos_stacks.pulumi_cli.launcher import Launch
+from talos_stacks.pulumi_cli.port_forwards import Purpose
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack
 from talos_stacks.pulumi_state import StateIndex, tokens
 from talos_stacks.topology import load
 from talos_stacks.topology.platform_trust import TRUST_PLATFORM
 from tests.e2e.support.small import small_cluster
+from tests.pulumi_cli.keeper_thread import keep_ports_in_thread
 
 OLD, NEW = "https://old.example.net", "https://new.example.net"
 
@@ -67,6 +69,7 @@ def received(monkeypatch):
 def stack_with(monkeypatch, raw):
     config = {"talos-stacks:cluster": {"objectValue": raw}, "talos-stacks:openstackSecret": {"value": "secret"}}
     stack = Mock(deployment=lambda: {"resources": STATE}, config=lambda *_: config)
+    keep_ports_in_thread(monkeypatch)
     monkeypatch.setattr(PulumiStack, "selected_by", lambda *_: stack)
     return stack
 
@@ -84,14 +87,14 @@ def test_no_client_is_built_for_an_unconfirmed_server(url, insecure, monkeypatch
 
 
 def open_for_a_reset(stack, _):
-    with contextlib.suppress(PulumiError), port_forwards.open_ports(stack):
+    with contextlib.suppress(PulumiError), port_access.open_ports(stack):
         pytest.fail("the login was rejected")
 
 
 READ_REPAIR_OR_DESTROY = {
-    "refresh": lambda *_: port_forwards.run_with_open_ports(Launch(["true", "refresh"], {})),
-    "destroy": lambda *_: port_forwards.run_with_open_ports(Launch(["true", "destroy", "-m", "up"], {})),
-    "recover": lambda stack, _: port_forwards.close_leftover_ports(stack),
+    "refresh": lambda *_: port_access.run_with_open_ports(Launch(["true", "refresh"], {})),
+    "destroy": lambda *_: port_access.run_with_open_ports(Launch(["true", "destroy", "-m", "up"], {})),
+    "recover": lambda stack, _: port_access.close_leftover_ports(stack),
     "reset": open_for_a_reset,
     "status": lambda _, raw: asyncio.run(query_open_ports(load(raw), {"openstackSecret": "x"}, StateIndex(STATE))),
 }
@@ -106,13 +109,13 @@ def test_command_that_does_not_update_logs_in_once_with_the_settings_in_the_stat
 
 def test_update_opens_no_port_until_the_url_is_confirmed(received, monkeypatch, capsys):
     stack = stack_with(monkeypatch, cluster())
-    assert port_forwards.run_with_open_ports(Launch(["true", "up"], {})) == 1
+    assert port_access.run_with_open_ports(Launch(["true", "up"], {})) == 1
     assert f"{TRUST_PLATFORM}={NEW}" in capsys.readouterr().err
-    with pytest.raises(PulumiError, match=TRUST_PLATFORM), port_forwards.open_ports(stack, is_update=True):
+    with pytest.raises(PulumiError, match=TRUST_PLATFORM), port_access.open_ports(stack, Purpose.PREVIEW):
         pass
     assert received == []
     monkeypatch.setenv(TRUST_PLATFORM, NEW)
-    port_forwards.run_with_open_ports(Launch(["true", "up"], {}))
+    port_access.run_with_open_ports(Launch(["true", "up"], {}))
     assert received == [(NEW, True)]
 
 

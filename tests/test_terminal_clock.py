@@ -15,7 +15,7 @@ from tests.checkout import ROOT
 ERASE = "\r\x1b[K"
 WITHOUT_PAUSE = {
     "pulumi_cli/language_host.py": "Pulumi starts it, without a clock",
-    "pulumi_cli/port_keeper.py": "the program or the provider starts it, without a clock",
+    "pulumi_cli/port_keeper.py": "the program and the provider have no clock, and port_access pauses it",
     "project/install_packages.py": "it imports only the standard library, so its caller pauses",
 }
 

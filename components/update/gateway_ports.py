@@ -1,5 +1,7 @@
 """Keep the gateway's ports to the nodes open during an update (ADR 47)."""
 
+import asyncio
+
 import pulumi
 from pulumi.runtime import settings
 from pulumi.runtime.proto.resource_pb2_grpc import ResourceMonitorStub
@@ -37,7 +39,7 @@ async def open_gateway_ports(plan: Plan) -> None:
 
     async def close() -> None:
         try:
-            await keeper.close()
+            await asyncio.to_thread(keeper.close)
         except PortForwardError as error:
             raise pulumi.RunError(str(error)) from None
 

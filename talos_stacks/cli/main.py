@@ -135,7 +135,8 @@ def main(arguments: Sequence[str] | None = None) -> int:
         try:
             options = _parse_arguments(words)
             _select_stack(options, selection)
-            return _run(options, words)
+            with ExitStack() as options.cleanup:  # for what must last until the command ends
+                return _run(options, words)
         except BrokenPipeError:  # the reader is gone, so the entry point exits silently
             raise
         except Exception as error:  # unexpected errors also get one line instead of a traceback

@@ -83,6 +83,11 @@ class FloatingIp:
                 rejection = await self._create(forward, ports[forward.address]) or rejection
         return rejection
 
+    async def add(self, forward: PortForward, subnet: str) -> bool:
+        """Create one forward. Return False if it exists already, or if its port does not."""
+        port = (await self._ports(subnet)).get(forward.address)
+        return port is not None and not await self._create(forward, port)
+
     async def close(self, forwards: Collection[PortForward], subnet: str) -> int:
         """Delete these forwards, and return how many existed."""
         ports = await self._ports(subnet)
@@ -109,7 +114,7 @@ class FloatingIp:
             "internal_port": forward.private,
             "internal_port_id": port,
         }
-        response = await self._session.call("network", "POST", self._path, {"port_forwarding": rule})
+        response = await self._session.call("network", "POST", await self._rules_path(), {"port_forwarding": rule})
         try:
             require_success(response, f"forward a port to {forward.address}")
         except CloudError as error:

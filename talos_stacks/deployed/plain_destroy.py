@@ -68,7 +68,7 @@ class SharedPorts:
         async with self._lock:
             self._users -= 1
             if self._keeper and not self._users:
-                await self._keeper.close()
+                await asyncio.to_thread(self._keeper.close)
 
 
 @dataclass(frozen=True)

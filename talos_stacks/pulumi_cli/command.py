@@ -76,9 +76,9 @@ def _run_checked(executable: Path, arguments: Sequence[str]) -> int:
         sys.stderr.write(address_hints(f"{elsewhere or reason}\n"))
         return 1
     if arguments and _needs_open_ports(arguments):
-        from talos_stacks.pulumi_cli import port_forwards  # imports the topology models, too slow for a preview
+        from talos_stacks.pulumi_cli import port_access  # imports the topology models, too slow for a preview
 
-        code = port_forwards.run_with_open_ports(launch)
+        code = port_access.run_with_open_ports(launch)
     else:
         code = launch.run()
     if on_success and code == 0:

@@ -3,7 +3,7 @@
 import asyncio
 from abc import ABC, abstractmethod
 from collections.abc import Collection, Iterable
-from contextlib import AbstractContextManager
+from contextlib import AbstractContextManager, suppress
 from typing import ClassVar, Self
 
 from talos_stacks.clients.scaleway.gateway import PortForward
@@ -17,6 +17,8 @@ from talos_stacks.topology.node import PortForwardMode
 from talos_stacks.topology.port_forwards import GatewayPort
 
 _PROBE_SECONDS = 5.0
+_RETRY_SECONDS = 0.5
+_APPLY_SECONDS = 15.0
 
 
 class PortForwardError(Exception):
@@ -61,8 +63,25 @@ class Gateway(ABC):
 
     @classmethod
     @abstractmethod
-    async def open_since(cls, topology: Topology, secret: str, state: StateIndex) -> dict[str, str]:
-        """Return, by address, the time since which a node is exposed, or "" if unknown. Raises PortForwardError."""
+    async def open_since(cls, topology: Topology, secret: str, state: StateIndex) -> dict[PortForward, str]:
+        """Return when each forward was created, or "" if unknown. Raises PortForwardError."""
+
+    @staticmethod
+    @abstractmethod
+    def is_exposing(forward: PortForward) -> bool:
+        """Return whether a forward to a node counts as an open port."""
+
+    @abstractmethod
+    async def forwards(self) -> set[PortForward]:
+        """Return the existing forwards, including those of other stacks."""
+
+    @abstractmethod
+    async def add(self, forward: PortForward) -> bool:
+        """Create one forward. Return False if its port is taken, or if the gateway or its target does not exist."""
+
+    @abstractmethod
+    async def remove(self, forwards: Collection[PortForward]) -> None:
+        """Delete these forwards, whatever ``talosApi.open`` says."""
 
     @abstractmethod
     def translate_errors(self) -> AbstractContextManager[None]:
@@ -88,9 +107,18 @@ class Gateway(ABC):
         if is_update and topology.platform.port_forward_mode is True:
             self._joining = {str(node.address) for node in topology.nodes} - await self._read_configured()
 
+    async def wait_for_answers(self, forwards: Collection[PortForward]) -> None:
+        """Wait a few seconds at most until Talos answers behind each forward. A node may be down."""
+
+        async def wait(forward: PortForward) -> None:
+            while await self._is_in_maintenance(forward) is None:
+                await asyncio.sleep(_RETRY_SECONDS)
+
+        with suppress(TimeoutError):
+            await asyncio.wait_for(asyncio.gather(*map(wait, forwards)), _APPLY_SECONDS)
+
     async def _read_configured(self) -> set[str]:
-        state = await self._read_state()
-        return {apply.input("node") for apply in state.existing(tokens.CONFIGURATION_APPLY).values()}
+        return configured_addresses(await self._read_state())
 
     async def _read_state(self) -> StateIndex:
         assert self._stack  # noqa: S101 - ``of`` passes it
@@ -131,6 +159,11 @@ class Gateway(ABC):
             # A configured node may reject the call by closing the connection, which looks like no connection.
             return False if await demands_certificate(self._address, forward.public) else None
         return True
+
+
+def configured_addresses(state: StateIndex) -> set[str]:
+    """Return the addresses of the nodes that have got a machine config."""
+    return {apply.input("node") for apply in state.existing(tokens.CONFIGURATION_APPLY).values()}
 
 
 def as_forwards(ports: Iterable[GatewayPort]) -> frozenset[PortForward]:

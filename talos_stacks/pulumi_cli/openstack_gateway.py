@@ -81,14 +81,31 @@ class OpenStackGateway(Gateway):
         return cls(stack, topology, secret, state)
 
     @classmethod
-    async def open_since(cls, topology: Topology, secret: str, state: StateIndex) -> dict[str, str]:
-        """Return the addresses with a forward to the Talos API, without times. Raises PortForwardError."""
+    async def open_since(cls, topology: Topology, secret: str, state: StateIndex) -> dict[PortForward, str]:
+        """Return the forwards, without times. Raises PortForwardError."""
         settings = cast(OpenStackSettings, topology.platform)
         if settings.gateway is None:
             return {}
         with _translate_errors(settings):
             forwards = await _floating_ip(settings, secret, state).rules()
-        return {forward.address: "" for forward in forwards if forward.private == TALOS_API_PORT}
+        return dict.fromkeys(forwards, "")
+
+    @staticmethod
+    def is_exposing(forward: PortForward) -> bool:
+        """Return whether the forward leads to the Talos API. Security groups decide about the other ports."""
+        return forward.private == TALOS_API_PORT
+
+    async def forwards(self) -> set[PortForward]:
+        """Return the forwards of the floating IP. ``open`` reports one that is unusable."""
+        return set(await self._floating_ip.rules_if_usable())
+
+    async def add(self, forward: PortForward) -> bool:
+        """Create one forward into the subnet, and return whether Neutron has accepted it."""
+        return await self._floating_ip.add(forward, await self._find_subnet())
+
+    async def remove(self, forwards: Collection[PortForward]) -> None:
+        """Delete these forwards, if they lead into the subnet."""
+        await self._floating_ip.close(forwards, self._subnet)
 
     def translate_errors(self) -> contextlib.AbstractContextManager[None]:
         """Raise a CloudError of the block as PortForwardError."""

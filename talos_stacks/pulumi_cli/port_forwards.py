@@ -1,9 +1,8 @@
-"""Open a gateway's port forwards to the nodes while Pulumi runs (``platform.talosApi.open: during-up``).
+"""Open and close a gateway's port forwards to the nodes (``platform.talosApi.open: during-up``).
 
-The port forwards are not Pulumi resources, because a failed or interrupted update would leave them open. A command
-opens them before Pulumi starts, because a refresh precedes the program. Under plain Pulumi, ``port_keeper`` opens them.
-Both keep adding missing ones, since the first update creates the gateway itself, and close them however Pulumi ends.
-See ADR 47.
+The port forwards are not Pulumi resources, because a failed or interrupted update would leave them open. Only
+``port_keeper`` opens them. It keeps adding missing ones, since the first update creates the gateway itself. Several
+keepers can run at once, on any machines, and ``port_leases`` tells which of them closes the ports. See ADR 47.
 
 With ``open: true``, this applies to the forwards to nodes in maintenance mode, and the others stay open.
 """
@@ -11,99 +10,175 @@ With ``open: true``, this applies to the forwards to nodes in maintenance mode, 
 import asyncio
 import contextlib
 import sys
-from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Awaitable, Callable, Collection, Iterator, Mapping, Sequence
+from enum import StrEnum
 from ipaddress import IPv4Address
-from pathlib import Path
-from typing import Any, Self
+from typing import Any
 
 from talos_stacks.clients.scaleway.gateway import PortForward
-from talos_stacks.internal_variables import MANAGED_PORT_FORWARDS
+from talos_stacks.masking import mask
 from talos_stacks.platform_clients import UntrustedError
+from talos_stacks.ports import TALOS_API_PORT
 from talos_stacks.project import PROJECT
-from talos_stacks.pulumi_cli.gateway import Gateway, PortForwardError, as_forwards
+from talos_stacks.pulumi_cli import port_leases
+from talos_stacks.pulumi_cli.gateway import Gateway, PortForwardError, as_forwards, configured_addresses
 from talos_stacks.pulumi_cli.hints import address_hints
-from talos_stacks.pulumi_cli.invocation import Invocation
-from talos_stacks.pulumi_cli.launcher import Launch
 from talos_stacks.pulumi_cli.openstack_gateway import OpenStackGateway
+from talos_stacks.pulumi_cli.port_leases import Lease, LeaseKind, Leases, find_leases
 from talos_stacks.pulumi_cli.scaleway_gateway import ScalewayGateway
-from talos_stacks.pulumi_cli.signals import shell_code
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack, project_folder
 from talos_stacks.pulumi_state import StateIndex, tokens
 from talos_stacks.topology import Topology, TopologyError, load
 from talos_stacks.topology.node import PortForwardMode
 from talos_stacks.topology.platform_trust import with_deployed_api
-from talos_stacks.topology.port_forwards import gateway_ports
-from talos_stacks.topology.stackfile import StackFileError
+from talos_stacks.topology.port_forwards import gateway_ports, node_ports
 from talos_stacks.topology.stackfile.layers import Layer
 from talos_stacks.topology.stackfile.merging import has_extends
 from talos_stacks.topology.stackfile.reading import merge_in_folder
 
 _CLUSTER_CONFIG = f"{PROJECT}:cluster"
 _GATEWAYS: Mapping[str, type[Gateway]] = {"openstack": OpenStackGateway, "scaleway": ScalewayGateway}
-_POLL_SECONDS = 3.0
 _CLOSE_ATTEMPTS = 5
 
 
-@dataclass(frozen=True)
+class Purpose(StrEnum):
+    """Why the ports are opened."""
+
+    UPDATE = "update"
+    PREVIEW = "preview"
+    """The refresh in the preview of an update. Only these two use the platform's URL in the stack file."""
+    REPAIR = "repair"
+    """A refresh or a reset, which must reach nodes in maintenance mode too."""
+    REBUILD = "rebuild"
+    """The state is lost, so it does not say which forwards are meant to stay open."""
+    DESTROY = "destroy"
+    COMMAND = "command"
+    """Any other use of the deployed nodes."""
+
+
 class PortForwards:
-    """The gateway's port forwards to the nodes of one stack."""
+    """One process's use of the port forwards to the nodes of a stack. Methods raise PortForwardError."""
 
-    stack: str
-    gateway: Gateway
-    ports: frozenset[PortForward]
-    has_nodes: bool = True
-    """Whether the state has a node. Without one, a destruction needs no forward."""
-
-    @classmethod
-    def of(cls, stack: PulumiStack, topology: Topology, key: str, *, is_update: bool) -> Self:
-        """Read the state, and return the forwards of a stack that has a gateway. Raises PortForwardError.
-
-        Only an update uses the platform's URL in the stack file, once it is confirmed.
-        """
-        try:
-            state = StateIndex.of_deployment(stack.deployment())
-        except PulumiError as error:
-            raise PortForwardError(f"cannot read the state of {stack.name}: {error}") from None
-        if not is_update:
+    def __init__(self, stack: PulumiStack, topology: Topology, secret: str, purpose: Purpose) -> None:
+        """Read the state of a stack that has a gateway."""
+        state = _read_state(stack)
+        if purpose not in (Purpose.UPDATE, Purpose.PREVIEW):
             topology = with_deployed_api(topology, state)
-        addresses = list(_deployed_addresses(state))
-        ports = as_forwards(gateway_ports(topology, addresses))
-        kind = _GATEWAYS[topology.platform.kind]
         with _translate_untrusted():
-            return cls(stack.name, kind.of(stack, topology, key, state), ports, bool(addresses))
+            self.gateway = _GATEWAYS[topology.platform.kind].of(stack, topology, secret, state)
+        self._stack = stack
+        self._topology = topology
+        self._purpose = purpose
+        self._mode = topology.platform.port_forward_mode
+        deployed = _deployed_addresses(state)
+        self.has_nodes = any(resource.type == tokens.MEMBERSHIP for resource in state)
+        self._ports = as_forwards(gateway_ports(topology, map(IPv4Address, deployed)))
+        unneeded = _unneeded_addresses(topology, state, purpose)
+        self._needed = {port for port in self._ports if port.address not in unneeded}
+        nodes = (*topology.controlplanes, *topology.workers, *topology.retiring)
+        addresses = dict.fromkeys([*(str(node.address) for node in nodes), *sorted(deployed)])
+        self._addresses = sorted(addresses, key=lambda address: address not in deployed)
+        self._leases = Leases(self.gateway, self._addresses)
+        self._last_message = ""
 
-    async def run(self, launch: Launch) -> int:
-        """Run a command with the ports open and return its exit code, which is never 0 if a port may still be open.
-
-        Raises PortForwardError, without starting the command, if the ports cannot be opened.
-        """
-        last_message = await self.open_or_close()
-        with replace(launch, environment={**launch.environment, MANAGED_PORT_FORWARDS: "yes"}).started() as process:
-            exit_code = asyncio.create_task(asyncio.to_thread(process.wait))
-            try:
-                await self.keep_open_until(exit_code, last_message)
-            except PortForwardError as error:
-                _print(f"error: {error}")  # With this prefix, `up` counts it as a cause, also beside a time limit.
-                return shell_code(await exit_code) or 1
-        return shell_code(await exit_code)
-
-    async def open_or_close(self) -> str:
-        """Open the ports and return the last message printed. If that fails, close them and raise PortForwardError."""
+    async def open(self) -> bool:
+        """Open the ports, or close them again if that fails. Return False if they are open, but not ours to close."""
+        with self.gateway.translate_errors():
+            if await self._are_open_without_lease():
+                return False
+            if self._purpose is Purpose.REBUILD:
+                await self.gateway.keep_existing()
+            await self._hold(self._lease_kind)
         try:
-            return await self.open("")
+            with self.gateway.translate_errors():
+                await self._leases.wait_for_closing()
+                await self._open_missing()
+                if self._purpose is Purpose.COMMAND:
+                    await self._wait_until_usable()
         except BaseException as error:
             if not (isinstance(error, PortForwardError) and error.is_permanent):  # Closing would fail too.
                 await self.close()
             raise
+        return True
+
+    async def keep_open_until(self, end: asyncio.Task[Any]) -> None:
+        """Renew the lease and add the missing ports until a task ends, and then close the ports."""
+        try:
+            await asyncio.wait([end], timeout=port_leases.POLL_SECONDS)
+            while not end.done():
+                try:  # This is never canceled, because the platform could still open a port after the closing.
+                    with self.gateway.translate_errors():
+                        await self._hold(self._lease_kind)
+                        await self._open_missing()
+                except PortForwardError as error:
+                    self._print_if_new(str(error))
+                await asyncio.wait([end], timeout=port_leases.POLL_SECONDS)
+        finally:
+            await asyncio.wait([end])
+            await self.close()
 
     async def close(self) -> int:
-        """Close the ports and return how many were open. Raises PortForwardError after several failed attempts."""
-        for attempt in range(_CLOSE_ATTEMPTS):
-            await asyncio.sleep(_POLL_SECONDS if attempt else 0)
+        """Close the ports that no other process uses, and return how many were open."""
+        return await self._try_closing(self._close_unless_used)
+
+    async def close_leftovers(self) -> int:
+        """Close the ports that only killed processes have used, and return how many were open."""
+
+        async def attempt() -> int:
+            forwards = await self.gateway.forwards()
+            if any(forward in self._ports or forward.address in self._addresses for forward in forwards):
+                await self._hold(self._lease_kind)  # It protects the ports while the other leases are missing.
+                await self._leases.remove_abandoned()
+                return await self._close_unless_used()
+            return 0
+
+        return await self._try_closing(attempt)
+
+    @property
+    def _lease_kind(self) -> LeaseKind:
+        if self._mode is True:
+            return LeaseKind.PERMANENT
+        return LeaseKind.COMMAND if self._purpose is Purpose.COMMAND else LeaseKind.UPDATE
+
+    async def _hold(self, kind: LeaseKind) -> None:
+        if self._mode:
+            await self._leases.hold(kind)
+
+    async def _are_open_without_lease(self) -> bool:
+        """Detect the ports of an older release's update, and those of an ``open: true`` that this checkout lacks."""
+        if self._mode is True or self._purpose not in (Purpose.COMMAND, Purpose.PREVIEW):
+            return False
+        if not await self._leases.wait_for_closing():
+            return False
+        forwards = await self.gateway.forwards()
+        kinds = {lease.kind for lease in self._leases.others_among(forwards)}
+        if kinds - {LeaseKind.PERMANENT} or self._needed.isdisjoint(forwards):
+            return False
+        if not self._needed.issubset(forwards):
+            print_notice(f"warning: only some ports to the nodes are open; unless an update runs, {self._recover_hint}")
+        return True
+
+    async def _open_missing(self) -> None:
+        rejection = await self.gateway.open(self._needed)
+        # If two processes create the same forward, the platform rejects one of them.
+        if rejection and not self._needed.issubset(await self.gateway.forwards()):
+            self._print_if_new(rejection)
+
+    async def _wait_until_usable(self) -> None:
+        """A gateway applies a forward some time after its API has accepted it, and a command asks each node once."""
+        talos = {port for port in self._needed if port.private == TALOS_API_PORT}
+        existing = talos.intersection(await self.gateway.forwards())
+        if talos and not existing:
+            address = self._topology.platform.gateway_addresses[0]
+            raise PortForwardError(f"platform.gateway.address: {address}: has accepted no port forward to a node")
+        await self.gateway.wait_for_answers(existing)
+
+    async def _try_closing(self, attempt: Callable[[], Awaitable[int]]) -> int:
+        for number in range(_CLOSE_ATTEMPTS):
+            await asyncio.sleep(port_leases.POLL_SECONDS if number else 0)
             try:
                 with self.gateway.translate_errors():
-                    count = await self.gateway.close(self.ports)
+                    count = await attempt()
             except PortForwardError as error:
                 last_error = error
                 if error.is_permanent:
@@ -112,106 +187,79 @@ class PortForwards:
                 self._warn_of_unchecked()
                 return count
         raise PortForwardError(
-            f"THE NODES OF {self.stack} MAY STILL BE OPEN TO {self.gateway.audience}: {last_error};"
-            f" run `talos-stacks recover --stack {self.stack}`, or another update, to try closing the ports again"
+            f"THE NODES OF {self._stack.name} MAY STILL BE OPEN TO {self.gateway.audience}: {last_error};"
+            f" {self._recover_hint} to try closing the ports again"
         )
+
+    async def _close_unless_used(self) -> int:
+        with contextlib.suppress(PortForwardError), self.gateway.translate_errors():  # A full quota must not stop this.
+            await self._hold(LeaseKind.CLOSING)
+        others = await self._leases.others()
+        # No forward may be left when a destroy deletes the ports that they lead to.
+        is_destroyed = self._purpose is Purpose.DESTROY
+        ended = [lease for lease in others if is_destroyed or not lease.is_valid]
+        users = {lease.kind for lease in others if lease not in ended} - {LeaseKind.CLOSING}
+        ports = await self._unused_ports(users)
+        count = await self.gateway.close(ports) if ports else 0
+        await self._leases.remove(ended)
+        await self._leases.release()
+        if users:
+            print_notice(
+                f"another command or update uses the ports of {self._stack.name}, and closes them when it ends; if it"
+                f" was killed, {self._recover_hint}"
+            )
+        return count
+
+    async def _unused_ports(self, users: Collection[LeaseKind]) -> Collection[PortForward]:
+        """Return the ports to close while processes with these leases keep running."""
+        is_now_permanent = self._purpose is Purpose.COMMAND and LeaseKind.PERMANENT in self._leases.seen
+        if is_now_permanent or LeaseKind.UPDATE in users or LeaseKind.PERMANENT in users:
+            return ()
+        if self._mode is True or not (self._leases.seen or self._purpose is Purpose.COMMAND):
+            return self._ports
+        try:  # An update may have added or removed nodes in the meantime.
+            deployed = _deployed_addresses(await asyncio.to_thread(_read_state, self._stack))
+        except PortForwardError:  # An unreadable state must not keep the known ports open.
+            return () if users else self._ports
+        if users:
+            return [port for port in self._ports if port.address in self._addresses and port.address not in deployed]
+        return self._ports | as_forwards(node_ports(self._topology, map(IPv4Address, deployed)))
+
+    @property
+    def _recover_hint(self) -> str:
+        return f"run `talos-stacks recover --stack {self._stack.name}`"
 
     def _warn_of_unchecked(self) -> None:
         for forward in sorted(self.gateway.unchecked, key=lambda forward: forward.public):
-            _print(
+            print_notice(
                 f"warning: port {forward.public} of the gateway stays open, but {forward.address} did not answer"
                 " through it, so it is not known to be configured. In maintenance mode, it would accept a config from"
-                f" anyone who reaches that port. If it was reset, run `talos-stacks up --stack {self.stack} --refresh`"
+                " anyone who reaches that port. If it was reset, run"
+                f" `talos-stacks up --stack {self._stack.name} --refresh`"
             )
 
-    async def keep_existing(self) -> None:
-        """Never close a forward that is meant to stay open and exists now."""
-        with self.gateway.translate_errors():
-            await self.gateway.keep_existing()
-
-    async def keep_open_until(self, end: asyncio.Task[Any], last_message: str) -> None:
-        """Add the missing ports until a task ends, and then close all. Raises PortForwardError if that fails."""
-        try:
-            await asyncio.wait([end], timeout=_POLL_SECONDS)
-            while not end.done():
-                try:  # This is never canceled, because the platform could still open a port after the closing.
-                    last_message = await self.open(last_message)
-                except PortForwardError as error:
-                    last_message = _print_if_new(str(error), last_message)
-                await asyncio.wait([end], timeout=_POLL_SECONDS)
-        finally:
-            await asyncio.wait([end])
-            await self.close()
-
-    async def open(self, last_message: str) -> str:
-        """Open the missing ports. Print any new reason for failure, and return the last message printed."""
-        with self.gateway.translate_errors():
-            return _print_if_new(await self.gateway.open(self.ports), last_message)
-
-
-def run_with_open_ports(launch: Launch) -> int:
-    """Run Pulumi, with the ports open if its stack needs that, and return its exit code."""
-    executable, *arguments = launch.command
-    try:
-        stack = PulumiStack.selected_by(Path(executable), arguments, launch.folder)
-        operation = Invocation(arguments, launch.folder).operation
-        forwards = _load_forwards(stack, ["during-up"], is_update=operation == "up")
-        if forwards is None:
-            return launch.run()
-        if operation == "destroy" and not forwards.has_nodes:
-            asyncio.run(forwards.close())  # No forward may be left when its port is deleted; see `destroy`.
-            return launch.run()
-        return asyncio.run(forwards.run(launch))
-    except PortForwardError as error:
-        _print(error)
-        return 1
-
-
-@contextlib.contextmanager
-def open_ports(stack: PulumiStack, *, is_state_lost: bool = False, is_update: bool = False) -> Iterator[set[str]]:
-    """Keep the ports of an existing gateway open during the block, as during an update. Raises PulumiError.
-
-    The block adds the address of each node that it resets to the yielded set, so that its port is always closed.
-    ``is_update`` means that the block belongs to an update, which uses the platform's URL in the stack file.
-    """
-    resetting: set[str] = set()
-    try:
-        with contextlib.ExitStack() as cleanup:
-            if forwards := _load_forwards(stack, ["during-up"], is_update=is_update):
-                resetting = forwards.gateway.resetting
-                if is_state_lost:
-                    asyncio.run(forwards.keep_existing())
-                asyncio.run(forwards.open_or_close())
-                cleanup.callback(lambda: asyncio.run(forwards.close()))
-            yield resetting
-    except PortForwardError as error:
-        raise PulumiError(str(error)) from None
-
-
-def close_leftover_ports(stack: PulumiStack) -> int:
-    """Close the ports that an interrupted update left open. Return 0, or 1 on failure."""
-    try:
-        forwards = _load_forwards(stack, [False, "during-up"])
-        if forwards and asyncio.run(forwards.close()):
-            _print(forwards.gateway.closed_message.format(stack=stack.name))
-    except PortForwardError as error:
-        _print(error)
-        return 1
-    return 0
+    def _print_if_new(self, line: str) -> None:
+        if line != self._last_message:
+            print_notice(line)
+        self._last_message = line
 
 
 async def open_since(topology: Topology, secrets: Mapping[str, str], state: StateIndex) -> dict[str, str]:
     """Return, by node address, the time since which a port to it is open, whoever opened it.
 
-    On OpenStack, the time is empty. Raises PortForwardError.
+    With ``during-up``, ports that are in use do not count. On OpenStack, the time is empty. Raises PortForwardError.
     """
     kind = _GATEWAYS.get(topology.platform.kind)
     if kind is None or kind.secret_name not in secrets:
         return {}
     addresses = {str(node.address) for node in topology.nodes}
     with _translate_untrusted():
-        exposed = await kind.open_since(with_deployed_api(topology, state), secrets[kind.secret_name], state)
-    return {address: since for address, since in exposed.items() if address in addresses}
+        forwards = await kind.open_since(with_deployed_api(topology, state), secrets[kind.secret_name], state)
+    is_in_use = any(lease.is_valid for lease in find_leases(forwards, addresses))
+    if is_in_use and topology.platform.port_forward_mode == "during-up":
+        return {}
+    exposed = [forward for forward in forwards if forward.address in addresses and kind.is_exposing(forward)]
+    return {forward.address: forwards[forward] for forward in exposed if not Lease.parse(forward)}
 
 
 def may_need_open_ports(raw_cluster: object) -> bool:
@@ -226,23 +274,6 @@ def gateway_type(topology: Topology, modes: Sequence[PortForwardMode] = ("during
     """Return the platform's gateway if a command for these ``modes`` must open or close its forwards."""
     kind = _GATEWAYS.get(topology.platform.kind)
     return kind if kind and kind.has_unmanaged_forwards(topology, modes) else None
-
-
-def _load_forwards(
-    stack: PulumiStack, modes: Sequence[PortForwardMode], *, is_update: bool = False
-) -> PortForwards | None:
-    """Return the port forwards that a command for these ``modes`` manages, or None, also for an invalid stack.
-
-    Raises PortForwardError.
-    """
-    try:
-        topology = load(configured_cluster(stack))
-    except (TopologyError, StackFileError):
-        return None
-    kind = gateway_type(topology, modes)
-    if kind is None:
-        return None
-    return PortForwards.of(stack, topology, configured_secret(stack, kind), is_update=is_update)
 
 
 def configured_cluster(stack: PulumiStack) -> Any:
@@ -272,19 +303,34 @@ def _translate_untrusted() -> Iterator[None]:
         raise PortForwardError(str(error), is_permanent=True) from None
 
 
-def _deployed_addresses(state: StateIndex) -> Iterator[IPv4Address]:
-    """Yield the node addresses in the state. A node that has left the stack file must be reached to be removed."""
-    for resource in state:
-        if resource.type == tokens.MEMBERSHIP:
-            yield IPv4Address(resource.inputs["address"])
+def _read_state(stack: PulumiStack) -> StateIndex:
+    try:
+        return StateIndex.of_deployment(stack.deployment())
+    except PulumiError as error:
+        raise PortForwardError(f"cannot read the state of {stack.name}: {error}") from None
 
 
-def _print_if_new(line: str, last_message: str) -> str:
-    """Print a line unless it repeats the previous one, and return the last line printed."""
-    if line and line != last_message:
-        _print(line)
-    return line or last_message
+def _deployed_addresses(state: StateIndex) -> set[str]:
+    """Return the node addresses in the state. A node that has left the stack file must be reached to be removed."""
+    members = {resource.inputs["address"] for resource in state if resource.type == tokens.MEMBERSHIP}
+    return members | configured_addresses(state)
 
 
-def _print(line: object) -> None:
-    sys.stderr.write(address_hints(f"{line}\n"))
+def _unneeded_addresses(topology: Topology, state: StateIndex, purpose: Purpose) -> set[str]:
+    """Return the addresses in the stack file that get no port: of retired nodes, and for a command of new ones."""
+    deployed = _deployed_addresses(state)
+    is_state_lost = not deployed and not state.cluster.only(tokens.SECRETS)
+    if purpose is Purpose.REBUILD or (purpose is Purpose.COMMAND and is_state_lost):
+        return set()
+    current = {str(node.address) for node in topology.nodes}
+    retired = {str(node.address) for node in topology.retiring}
+    if purpose is Purpose.COMMAND:
+        return (retired | current) - deployed
+    with_machine = {str(node.address) for node in topology.retiring if node.name in state.cluster.machines}
+    return retired - current - deployed - with_machine
+
+
+def print_notice(line: object) -> None:
+    """Print a line about the ports. A terminal that has been closed must not keep them from closing."""
+    with contextlib.suppress(OSError):
+        sys.stderr.write(address_hints(mask(f"{line}\n")))

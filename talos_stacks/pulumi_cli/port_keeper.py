@@ -1,31 +1,36 @@
-"""The process that opens and closes a gateway's ports for the program or the provider under plain Pulumi (ADR 47).
+"""The process that opens a gateway's ports and closes them again, for a command, the program or the provider (ADR 47).
 
-They cannot do it themselves: after a failure or Ctrl-C, Pulumi kills a plugin's process group within five seconds,
-and closing takes one API call for each port. The keeper has a session of its own, so it survives that. It inherits the
-plugin's stderr, which Pulumi prints and reads to its end before it exits (``Plugin.Close`` in
-pkg/resource/plugin/plugin.go). So Pulumi waits until the ports are closed, and shows a failure to close them.
+They cannot do it themselves, because closing takes one API call for each port: Pulumi kills a plugin's process group
+five seconds after a failure or Ctrl-C, and a command dies with its terminal. The keeper has a session of its own, so it
+survives that. It inherits its owner's stderr. Pulumi prints a plugin's stderr and reads it to its end before it exits
+(``Plugin.Close`` in pkg/resource/plugin/plugin.go). So it waits until the ports are closed, and shows a failure.
 
-The owner writes the request as one line, and an empty line to close the ports. The keeper answers the request with an
-error as JSON, which is empty once the ports are open.
+Each message is a line of JSON. The keeper answers the owner's first one with an error, which is empty once the ports
+are open. Later messages name a Pulumi process that needs the ports, or ask to close them.
 """
 
 import asyncio
 import contextlib
+import io
 import json
 import os
 import signal
 import subprocess
 import sys
-from collections.abc import Mapping, Sequence
+import threading
+from collections.abc import Collection, Mapping, Sequence
+from concurrent.futures import Future
+from dataclasses import asdict, dataclass, field
 from pathlib import Path
-from typing import Any, Self
+from typing import IO, Any, Self
 
 from talos_stacks.masking import add_secrets, mask
 from talos_stacks.pulumi_cli.engine import Engine
 from talos_stacks.pulumi_cli.gateway import PortForwardError
 from talos_stacks.pulumi_cli.plain_hints import address_plain_hints
-from talos_stacks.pulumi_cli.port_forwards import PortForwards
+from talos_stacks.pulumi_cli.port_forwards import PortForwards, Purpose
 from talos_stacks.pulumi_cli.processes import is_running
+from talos_stacks.pulumi_cli.signals import STOP_SIGNALS
 from talos_stacks.pulumi_cli.stack import PulumiStack
 from talos_stacks.topology import load
 
@@ -35,89 +40,144 @@ _LONGEST_STEPS_SECONDS = 600.0
 """How long the ports stay open for the steps that Pulumi still runs after the program has failed."""
 
 
-class PortKeeper:
-    """A running keeper. If ``close`` is never called, it closes the ports when Pulumi stops."""
+@dataclass(frozen=True)
+class PortRequest:
+    """Asks for the ports of a stack file's ``cluster``. ``secret`` is the platform's credential."""
 
-    def __init__(self, process: "subprocess.Popen[bytes]") -> None:
-        self._process = process
+    cluster: Mapping[str, Any]
+    secret: str = field(repr=False)
+    purpose: Purpose
+    engine_processes: Sequence[int] = ()
+    """The processes of the ``Engine`` in which the owner runs. A command has none."""
+
+
+class PortKeeper:
+    """A running keeper. If ``close`` is never called, it closes the ports when its owner and Pulumi have stopped."""
+
+    def __init__(self, stack: PulumiStack, request: PortRequest, environment: Mapping[str, str]) -> None:
+        """Start the keeper, and wait until the ports are open. Raises PortForwardError."""
+        self._process = _start_process(stack, environment)
+        assert self._process.stdout  # noqa: S101 - it is a pipe
+        try:
+            self._send(asdict(request))
+            answer = self._process.stdout.readline()
+            error = json.loads(answer) if answer else "the process that opens the gateway's ports has crashed"
+            if error:
+                raise PortForwardError(error)
+        except BaseException:
+            with contextlib.suppress(PortForwardError):
+                self.close()
+            raise
 
     @classmethod
     async def open(cls, engine: Engine, cluster: Mapping[str, Any], secret: str, *, is_update: bool) -> Self:
-        """Open the ports of a stack file's ``cluster``, for an update or a destroy. Raises PortForwardError."""
-        # A clone has no installed package.
-        paths = filter(None, (str(Path(__file__).parents[2]), engine.environment.get("PYTHONPATH")))
-        process = subprocess.Popen(
-            _COMMAND,
-            stdin=subprocess.PIPE,
-            stdout=subprocess.PIPE,
-            env={**engine.environment, "PYTHONPATH": os.pathsep.join(paths)},
-            start_new_session=True,
-        )
-        request = {
-            "executable": str(engine.stack.executable),
-            "stack": engine.stack.name,
-            "folder": str(engine.stack.folder or ""),
-            "processes": engine.processes,
-            "cluster": cluster,
-            "secret": secret,
-            "isUpdate": is_update,
-        }
-        keeper = cls(process)
-        if error := await asyncio.to_thread(keeper._ask, request):
-            await asyncio.to_thread(process.communicate)
-            raise PortForwardError(error)
-        return keeper
+        """Open the ports from within Pulumi, for an update or a destroy. Raises PortForwardError."""
+        request = PortRequest(cluster, secret, Purpose.UPDATE if is_update else Purpose.DESTROY, engine.processes)
+        return await asyncio.to_thread(cls, engine.stack, request, engine.environment)
 
-    async def close(self) -> None:
-        """Close the ports. Raises PortForwardError, after the keeper has printed the cause."""
-        await asyncio.to_thread(self._process.communicate, b"\n")
+    def keep_for(self, pid: int) -> None:
+        """Keep the ports open for as long as a process runs, even if the owner is killed."""
+        self._send({"process": pid})
+
+    def close(self, resetting: Collection[str] = ()) -> None:
+        """Close the ports; see ``Gateway.resetting``. Raises PortForwardError, after the keeper has printed why."""
+        self._send({"resetting": list(resetting)})
+        self._process.communicate()
         if self._process.returncode:
-            raise PortForwardError("THE GATEWAY'S PORTS MAY STILL BE OPEN; run the same command again to close them")
+            raise PortForwardError("THE GATEWAY'S PORTS MAY STILL BE OPEN; close them with `talos-stacks recover`")
 
-    def _ask(self, request: Mapping[str, Any]) -> str:
-        assert self._process.stdin and self._process.stdout  # noqa: S101 - both are pipes
+    def _send(self, message: Mapping[str, Any]) -> None:
+        assert self._process.stdin  # noqa: S101 - it is a pipe
         with contextlib.suppress(BrokenPipeError):
-            self._process.stdin.write(f"{json.dumps(request)}\n".encode())
+            self._process.stdin.write(f"{json.dumps(message)}\n".encode())
             self._process.stdin.flush()
-        answer = self._process.stdout.readline()
-        return str(json.loads(answer)) if answer else "the process that opens the gateway's ports has crashed"
 
 
-async def _keep(stack: PulumiStack, request: Mapping[str, Any]) -> None:
-    """Keep the ports open until they are released. Raises PortForwardError if they may still be open."""
-    release = asyncio.create_task(_wait_for_release(request["processes"]))
-    for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
-        asyncio.get_running_loop().add_signal_handler(number, release.cancel)
+def _start_process(stack: PulumiStack, environment: Mapping[str, str]) -> "subprocess.Popen[bytes]":
+    # A clone has no installed package.
+    paths = filter(None, (str(Path(__file__).parents[2]), environment.get("PYTHONPATH")))
+    return subprocess.Popen(
+        [*_COMMAND, str(stack.executable), stack.name, str(stack.folder or "")],
+        stdin=subprocess.PIPE,
+        stdout=subprocess.PIPE,
+        env={**environment, "PYTHONPATH": os.pathsep.join(paths)},
+        start_new_session=True,
+    )
+
+
+class _Owner:
+    """The process that has started the keeper."""
+
+    def __init__(self, messages: IO[bytes], answers: IO[bytes]) -> None:
+        self._messages = messages
+        self._answers = answers
+
+    async def read(self) -> dict[str, Any]:
+        """Return the next message, or an empty one if the owner has exited."""
+        line: Future[bytes] = Future()
+        line.set_running_or_notify_cancel()
+        # The process must be able to exit during this read, which a thread of asyncio would prevent.
+        threading.Thread(target=lambda: line.set_result(self._messages.readline()), daemon=True).start()
+        message = await asyncio.wrap_future(line)
+        return dict(json.loads(message)) if message else {}
+
+    def answer(self, error: str) -> bool:
+        """Answer the request, and return whether the owner is still there."""
+        try:
+            self._answers.write(f"{json.dumps(error)}\n".encode())
+        except BrokenPipeError:
+            return False
+        return True
+
+
+async def serve(stack: PulumiStack, messages: IO[bytes], answers: IO[bytes]) -> int:
+    """Serve one request on unbuffered pipes, and return 1 if a port may still be open."""
+    owner = _Owner(messages, answers)
+    fields = await owner.read()
+    if "purpose" not in fields:  # The owner was interrupted before it asked.
+        return 0
+    request = PortRequest(**fields | {"purpose": Purpose(fields["purpose"])})
+    add_secrets([request.secret])
     try:
-        topology = load(request["cluster"])
-        forwards = PortForwards.of(stack, topology, request["secret"], is_update=request["isUpdate"])
-        await forwards.gateway.expect_stale_state(topology, is_update=request["isUpdate"])
-        last_message = await forwards.open_or_close()
+        await _keep(stack, request, owner)
     except PortForwardError as error:
-        if not _answer(str(error)):
+        sys.stderr.write(address_plain_hints(stack.short_name, f"error: {mask(str(error))}\n"))
+        return 1
+    return 0
+
+
+async def _keep(stack: PulumiStack, request: PortRequest, owner: _Owner) -> None:
+    """Keep the ports open until they are released. Raises PortForwardError if they may still be open."""
+    try:
+        topology = load(request.cluster)
+        forwards = PortForwards(stack, topology, request.secret, request.purpose)
+        if request.engine_processes:
+            await forwards.gateway.expect_stale_state(topology, is_update=request.purpose is Purpose.UPDATE)
+        must_close = await forwards.open()
+    except PortForwardError as error:
+        if not owner.answer(str(error)):
             raise
         return
-    _answer("")
-    await forwards.keep_open_until(release, last_message)
+    owner.answer("")
+    if must_close:
+        release = _wait_for_release(owner, request.engine_processes, forwards.gateway.resetting)
+        await forwards.keep_open_until(asyncio.create_task(release))
 
 
-def _answer(error: str) -> bool:
-    """Answer the request, and return whether the owner is still there."""
-    try:
-        os.write(sys.stdout.fileno(), f"{json.dumps(error)}\n".encode())
-    except BrokenPipeError:
-        return False
-    return True
-
-
-async def _wait_for_release(processes: Sequence[int]) -> None:
-    """Wait until the owner asks to close the ports, or until Pulumi runs no more steps."""
-    loop, owner = asyncio.get_running_loop(), asyncio.StreamReader()
-    await loop.connect_read_pipe(lambda: asyncio.StreamReaderProtocol(owner), sys.stdin)
+async def _wait_for_release(owner: _Owner, engine_processes: Sequence[int], resetting: set[str]) -> None:
+    """Wait until the owner asks to close the ports, or until neither it nor Pulumi can need them."""
+    processes = list(engine_processes)
 
     async def wait_for_owner() -> None:
-        if not await owner.readline():  # It has exited, but a provider may be in the middle of a node's upgrade.
+        while message := await owner.read():
+            if "resetting" in message:
+                resetting.update(message["resetting"])
+                return
+            processes.append(message["process"])
+        if engine_processes:  # The program has exited, but a provider may be in the middle of a node's upgrade.
             await asyncio.sleep(_LONGEST_STEPS_SECONDS)
+        elif processes:  # The command was killed, but its Pulumi continues.
+            await asyncio.Event().wait()
 
     waiting = asyncio.create_task(wait_for_owner())
     while not waiting.done() and all(map(is_running, processes)):
@@ -125,16 +185,14 @@ async def _wait_for_release(processes: Sequence[int]) -> None:
 
 
 def main() -> int:
-    """Serve one request, and return 1 if a port may still be open."""
-    request = json.loads(sys.stdin.readline())
-    add_secrets([request["secret"]])
-    stack = PulumiStack(Path(request["executable"]), request["stack"], Path(request["folder"]))
-    try:
-        asyncio.run(_keep(stack, request))
-    except PortForwardError as error:
-        sys.stderr.write(address_plain_hints(stack.short_name, f"error: {mask(str(error))}\n"))
-        return 1
-    return 0
+    """Serve the process that has started this one."""
+    # A CI runner may signal every process of a canceled job, but Pulumi needs the ports to finish its steps.
+    for number in STOP_SIGNALS:
+        signal.signal(number, lambda *_: None)
+    executable, name, folder = sys.argv[1:]
+    messages = io.FileIO(sys.stdin.fileno(), "r", closefd=False)
+    answers = io.FileIO(sys.stdout.fileno(), "w", closefd=False)
+    return asyncio.run(serve(PulumiStack(Path(executable), name, Path(folder)), messages, answers))
 
 
 if __name__ == "__main__":

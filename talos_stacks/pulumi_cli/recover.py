@@ -322,10 +322,14 @@ def main(executable: Path, arguments: Sequence[str], recover_nodes: NodeRecovery
 def run(stack: PulumiStack, force: bool, restore: str, recover_nodes: Callable[[], list[str]] = list) -> int:
     """Recover a stack and print the actions. Return 0 if it is ready for the next update, and 1 otherwise.
 
-    ``recover_nodes`` runs before a gateway's ports are closed, and returns further actions.
+    ``recover_nodes`` runs once a gateway's leftover ports are closed, and returns further actions.
     """
+    from talos_stacks.pulumi_cli.port_access import close_leftover_ports  # slow to import
+
     try:
-        actions = recover(stack, force, restore) + recover_nodes()
+        actions = recover(stack, force, restore)
+        has_open_ports = bool(close_leftover_ports(stack))
+        actions += recover_nodes()
     except PulumiError as error:
         sys.stderr.write(address_hints(f"{explain_error(str(error), stack.name) or error}\n"))
         return 1
@@ -337,9 +341,7 @@ def run(stack: PulumiStack, force: bool, restore: str, recover_nodes: Callable[[
         actions.append(str(error))
     for line in actions or ["nothing to recover"]:
         sys.stdout.write(address_hints(f"{line}\n"))
-    from talos_stacks.pulumi_cli.port_forwards import close_leftover_ports  # slow to import
-
-    if close_leftover_ports(stack) or not has_credentials:
+    if has_open_ports or not has_credentials:
         return 1
     sys.stdout.write(f"{stack.name} is ready for the next run\n")
     return 0

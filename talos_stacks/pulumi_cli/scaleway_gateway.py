@@ -43,13 +43,33 @@ class ScalewayGateway(Gateway):
         return cls(topology, secret, stack)
 
     @classmethod
-    async def open_since(cls, topology: Topology, secret: str, state: StateIndex) -> dict[str, str]:
-        """Return when a PAT rule to each address was created. Raises PortForwardError."""
+    async def open_since(cls, topology: Topology, secret: str, state: StateIndex) -> dict[PortForward, str]:
+        """Return when each PAT rule was created. Raises PortForwardError."""
         gateway = cls(topology, secret)
         with gateway.translate_errors():
             async with gateway._connect() as client:
                 rules = await client.ports()
-        return {port.address: rule.since for port, rule in rules.items() if port.private != api.DISCARD_PORT}
+        return {port: rule.since for port, rule in rules.items()}
+
+    @staticmethod
+    def is_exposing(forward: PortForward) -> bool:
+        """Return True unless the rule is suspended, because every other one admits the Internet."""
+        return forward.private != api.DISCARD_PORT
+
+    async def forwards(self) -> set[PortForward]:
+        """Return the PAT rules."""
+        async with self._connect() as client:
+            return set(await client.ports())
+
+    async def add(self, forward: PortForward) -> bool:
+        """Create one PAT rule, and return whether Scaleway has accepted it."""
+        async with self._connect() as client:
+            return await client.add(forward)
+
+    async def remove(self, forwards: Collection[PortForward]) -> None:
+        """Delete these PAT rules."""
+        async with self._connect() as client:
+            await client.close(forwards)
 
     @contextlib.contextmanager
     def translate_errors(self) -> Iterator[None]:

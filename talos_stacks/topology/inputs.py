@@ -433,7 +433,7 @@ class ForwardedApisArgs:
     them."""
 
     open: Literal[False, True, "during-up"] | None = None
-    """When the port forwards are open: only during an update (during-up), also afterward to the nodes that are
+    """When the port forwards are open: only during a command (during-up), also afterward to the nodes that are
     configured (true), or never (false). With false, nodes are reached at their private addresses."""
 
 
@@ -1223,7 +1223,7 @@ class TalosApiArgs:
     """Gateway port forwards for reaching the nodes from outside. Only `firewall` limits who can use them."""
 
     open: Literal[False, True, "during-up"] | None = None
-    """When the port forwards are open: always (true), only during an update (during-up), or never (false). With
+    """When the port forwards are open: always (true), only during a command (during-up), or never (false). With
     false, nodes are reached at their private addresses."""
 
 

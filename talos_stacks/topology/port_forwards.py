@@ -38,6 +38,13 @@ def gateway_ports(topology: Topology, left: Iterable[IPv4Address | IPv6Address] 
     return tuple(GatewayPort(first + _offset(topology, address), address, port) for first, address, port in targets)
 
 
+def node_ports(topology: Topology, addresses: Iterable[IPv4Address]) -> Iterator[GatewayPort]:
+    """Yield the port forwards that nodes of any role can have at these addresses."""
+    for address in addresses:
+        yield GatewayPort(_TALOS_BASE + _offset(topology, address), address, TALOS_API_PORT)
+        yield GatewayPort(_KUBERNETES_BASE + _offset(topology, address), address, KUBERNETES_API_PORT)
+
+
 def obsolete_ports(topology: Topology) -> Iterator[GatewayPort]:
     """Yield the port forwards to the Kubernetes API that the stack had before its endpoint got a public address."""
     if topology.platform.endpoint_forward:

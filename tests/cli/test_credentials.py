@@ -20,7 +20,7 @@ from talos_stacks.clients import scaleway
 from talos_stacks.deployed import destroy_checks
 from talos_stacks.deployed.state import DeployedState
 from talos_stacks.program_report import report_file
-from talos_stacks.pulumi_cli import command, credentials, port_forwards, recover, update_preview
+from talos_stacks.pulumi_cli import command, credentials, port_access, recover, update_preview
 from talos_stacks.pulumi_cli.credential_hints import credential_hints
 from talos_stacks.pulumi_cli.preview import PulumiPreview, Step
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack
@@ -182,7 +182,7 @@ def test_preview_refreshes_with_the_programs_provider_and_has_the_steps_of_the_l
 def test_wrapper_stores_the_credential_unless_it_previews(scene, monkeypatch, words, writes):
     scene.replace()
     monkeypatch.setattr(command, "prepare_launch", launch := Mock())
-    monkeypatch.setattr(port_forwards, "run_with_open_ports", Mock())
+    monkeypatch.setattr(port_access, "run_with_open_ports", Mock())
     command.main([*words.split(), "--stack", "lab"])
     assert len(scene.imports) == writes
     assert ("--run-program" in launch.call_args.args[1]) == (words == "preview -r")

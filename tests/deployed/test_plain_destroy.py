@@ -119,12 +119,12 @@ def test_vm_that_is_locked_or_unidentified_stops_the_destroy(check, monkeypatch,
 
 
 async def test_last_reset_closes_the_ports_and_fails_if_they_stay_open():
-    keeper = Mock(close=AsyncMock(side_effect=PortForwardError("MAY STILL BE OPEN")))
+    keeper = Mock(close=Mock(side_effect=PortForwardError("MAY STILL BE OPEN")))
     ports = plain_destroy.SharedPorts(open_ports := AsyncMock(return_value=keeper))
     with pytest.raises(OperationError, match="MAY STILL BE OPEN"):
         async with ports.opened(), ports.opened():
             assert open_ports.await_count == 1
-    assert keeper.close.await_count == 1
+    assert keeper.close.call_count == 1
 
 
 @pytest.mark.parametrize(

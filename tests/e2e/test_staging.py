@@ -142,6 +142,11 @@ def test_ports_are_closed_after_a_failed_update(staging: Rehearsal) -> None:
     assert len(staging.journal("port-opened")) > since and open_ports(staging) == set()
 
 
+def test_status_opens_the_ports_and_closes_them_again(staging: Rehearsal) -> None:
+    report = first_json(staging.cli("status", "--output", "json"))
+    assert report["findings"] == [] and report["cluster"]["endpointAnswers"] and open_ports(staging) == set()
+
+
 def test_cloud_secret_key_is_in_no_leftover_file(staging: Rehearsal) -> None:
     secret_key = staging.pulumi("config", "get", "scalewaySecretKey").strip()
     assert len(secret_key) == 36
@@ -184,11 +189,11 @@ def test_recovery_from_killed_image_import_closes_ports_and_deletes_snapshot(sta
 
         def is_reached(progress: Progress) -> bool:
             if reached := any(name.startswith(f"{kind} ") for name in progress.pending):
-                os.killpg(up.pid, signal.SIGKILL)  # Kill the whole group: a surviving wrapper would close the ports.
+                os.killpg(up.pid, signal.SIGKILL)
             return reached
 
         assert kill_engine_when(staging, up, lock_holder(staging, up), is_reached)
-    assert 50011 in open_ports(staging)
+    eventually(lambda: open_ports(staging) == set(), what="the keeper to close the ports")
     recover(staging)
     assert open_ports(staging) == set() and len(snapshots(staging)) == 1
 

@@ -1,75 +1,32 @@
 """The port forwards of an OpenStack stack, against the simulator's Neutron."""
 
 import asyncio
-import contextlib
-import json
 from ipaddress import IPv4Address
-from pathlib import Path
 from typing import Any
 from unittest.mock import AsyncMock, Mock
 
-import httpx
 import pytest
 
 from talos_stacks.cli.commands.recover import rebuild
 from talos_stacks.cli.errors import CliError
 from talos_stacks.clients.openstack import CloudError, Session
 from talos_stacks.clients.scaleway.gateway import PortForward
-from talos_stacks.pulumi_cli import port_forwards
+from talos_stacks.pulumi_cli import port_access, port_forwards
 from talos_stacks.pulumi_cli.launcher import Launch
 from talos_stacks.pulumi_cli.openstack_gateway import OpenStackGateway
+from talos_stacks.pulumi_cli.port_forwards import Purpose
 from talos_stacks.pulumi_cli.stack import PulumiStack
 from talos_stacks.pulumi_state import tokens
-from talos_stacks.simulator.cloud.openstack.floating_ips import FloatingIps
-from talos_stacks.simulator.cloud.openstack.networking import handle_network
 from talos_stacks.simulator.cloud.openstack.security_groups import is_admitted
-from talos_stacks.simulator.machine.http import Request
-from talos_stacks.simulator.stackfile import StackFile
 from talos_stacks.topology import load
-from tests.e2e.support.small import small_cluster
-
-FIRST, SECOND = PortForward(50111, "10.30.0.111", 50000), PortForward(50121, "10.30.0.121", 50000)
-BOTH = {FIRST, SECOND}
-SUBNET = {"name": "small", "cidr": "10.30.0.0/24"}
-
-
-def cluster(mode: object = True, address: str = "203.0.113.20") -> Any:
-    result = small_cluster("openstack")
-    result["platform"] |= {"gateway": {"address": address}, "talosApi": {"open": mode}}
-    return result | {"firewall": {"talosApi": "198.51.100.0/24", "kubernetesApi": "198.51.100.0/24"}}
-
-
-class Project:
-    """Two subnets with the same addresses, and one floating IP."""
-
-    def __init__(self) -> None:
-        self.inventory: dict[str, Any] = {"network": {"kind": "network", "uses": []}}
-        for subnet in ("mine", "copy"):
-            self.inventory[subnet] = {"kind": "subnet", "routed": True, "uses": ["network"], **SUBNET}
-            for forward in BOTH:
-                port = {"kind": "port", "address": forward.address, "uses": [subnet]}
-                self.inventory[f"{subnet}-{forward.public}"] = port
-        self.open_ports: set[int] = set()
-        external = Mock(
-            listen=AsyncMock(side_effect=lambda _, port, __: self.open_ports.add(port)),
-            close=lambda _, port: self.open_ports.remove(port),
-        )
-        self.stack = StackFile("small", Path(), cluster())
-        self.journal = Mock()
-        self._floating_ips = FloatingIps(lambda: self.stack, lambda: self.inventory, external, self.journal)
-
-    async def call(self, _: str, method: str, path: str, body: Any = None) -> httpx.Response:
-        if path.startswith(("/v2.0/ports", "/v2.0/subnets")):
-            response = handle_network(lambda: contextlib.nullcontext(self.inventory), method, path[1:], body)
-        else:
-            request = Request(method, f"/network{path}", {}, json.dumps(body).encode())
-            response = await self._floating_ips.answer(request)
-        return httpx.Response(response.status, content=response.body)
+from tests.pulumi_cli.keeper_thread import keep_ports_in_thread
+from tests.pulumi_cli.openstack_project import BOTH, FIRST, SECOND, Project, cluster
 
 
 @pytest.fixture
 def project(monkeypatch: pytest.MonkeyPatch) -> Project:
     result = Project()
+    keep_ports_in_thread(monkeypatch)
     monkeypatch.setattr(Session, "call", result.call)
     monkeypatch.setattr(OpenStackGateway, "_is_in_maintenance", AsyncMock(return_value=False))
     return result
@@ -94,7 +51,7 @@ def gateway(
         )
     config = {"talos-stacks:cluster": {"objectValue": raw}, "talos-stacks:openstackSecret": {"value": "secret"}}
     stack = Mock(deployment=lambda: {"resources": resources}, config=lambda *_: config)
-    forwards = port_forwards._load_forwards(stack, ())
+    forwards = port_forwards.PortForwards(stack, load(raw), "secret", Purpose.REPAIR)
     assert forwards and isinstance(forwards.gateway, OpenStackGateway)
     return forwards.gateway
 
@@ -141,8 +98,8 @@ async def test_forward_to_a_reset_node_is_closed(project: Project, monkeypatch: 
 
 
 def test_forward_to_a_node_that_reboots_after_its_reset_is_closed(project: Project) -> None:
-    with port_forwards.open_ports(gateway(cluster(), configured=(FIRST, SECOND))._stack) as resetting:
-        assert project.open_ports == {40111, 50111, 50121}
+    with port_access.open_ports(gateway(cluster(), configured=(FIRST, SECOND))._stack) as resetting:
+        assert project.open_ports > {40111, 50111, 50121}
         resetting.add(SECOND.address)
     assert project.open_ports == {40111, 50111}
 
@@ -240,7 +197,7 @@ def test_forwards_are_closed_before_a_destruction_deletes_their_ports(
     asyncio.run(mine.open(BOTH))
     monkeypatch.setattr(PulumiStack, "selected_by", lambda *_: mine._stack)
     if is_prepared:
-        assert port_forwards.run_with_open_ports(Launch(["true", "destroy"], {})) == 0
+        assert port_access.run_with_open_ports(Launch(["true", "destroy"], {})) == 0
     del project.inventory["mine-50111"], project.inventory["mine-50121"]
     assert asyncio.run(mine._floating_ip.rules()) == {}
     assert project.journal.violation.called is not is_prepared

@@ -1,94 +1,199 @@
-"""Gateway ports that are open while Pulumi runs. tests/e2e/test_staging.py covers complete updates."""
+"""Gateway ports that updates and commands share. tests/e2e/test_staging.py covers complete updates."""
 
+import asyncio
 import os
 import sys
-from collections.abc import AsyncIterator, Collection
-from contextlib import asynccontextmanager
-from http import HTTPStatus
-from pathlib import Path
+import time
+from types import SimpleNamespace
 from unittest.mock import AsyncMock
 
 import pytest
 
-from talos_stacks.clients.scaleway import ScalewayError
 from talos_stacks.clients.scaleway.gateway import PortForward
-from talos_stacks.pulumi_cli import port_forwards
-from talos_stacks.pulumi_cli.gateway import PortForwardError
+from talos_stacks.pulumi_cli import port_leases
+from talos_stacks.pulumi_cli.gateway import Gateway, PortForwardError
 from talos_stacks.pulumi_cli.launcher import Launch
-from talos_stacks.pulumi_cli.port_forwards import PortForwards
-from talos_stacks.pulumi_cli.scaleway_gateway import ScalewayGateway
+from talos_stacks.pulumi_cli.port_access import run_with_open_ports
+from talos_stacks.pulumi_cli.port_forwards import Purpose, open_since
+from talos_stacks.pulumi_cli.port_keeper import PortKeeper, PortRequest
+from talos_stacks.pulumi_cli.stack import PulumiStack
+from talos_stacks.pulumi_state import StateIndex
 from talos_stacks.topology import load
-from tests.topology.stacks import valid
+from tests.pulumi_cli.gateways import ALL_PORTS, CONTROL_PLANE, WORKER, Cloud
 
-PORTS = frozenset({PortForward(50011, "172.16.20.11", 50000)})
-
-
-class FakeGateway:
-    """A fake gateway that tracks its open ports. Each name in ``failing`` makes one call of that method fail."""
-
-    def __init__(self, *failing: str) -> None:
-        self.failing = list(failing)
-        self.open_ports: set[PortForward] = set()
-
-    async def open(self, ports: Collection[PortForward]) -> str:
-        self._fail("open")
-        self.open_ports |= set(ports)
-        return ""
-
-    async def close(self, ports: Collection[PortForward]) -> int:
-        self._fail("shut")
-        closed, self.open_ports = self.open_ports & set(ports), self.open_ports - set(ports)
-        return len(closed)
-
-    def _fail(self, call: str) -> None:
-        if call in self.failing:
-            self.failing.remove(call)
-            raise ScalewayError(HTTPStatus.SERVICE_UNAVAILABLE, "out of reach")
+USERS = [Purpose.COMMAND, Purpose.UPDATE]
 
 
-def forwards_for(gateway: FakeGateway, monkeypatch: pytest.MonkeyPatch) -> PortForwards:
-    @asynccontextmanager
-    async def connect(*_: object) -> AsyncIterator[FakeGateway]:
-        yield gateway
-
-    monkeypatch.setattr(ScalewayGateway, "_connect", connect)
-    monkeypatch.setattr(port_forwards, "_POLL_SECONDS", 0.01)
-    return PortForwards("demo", ScalewayGateway(load(valid("scaleway")), "key"), PORTS)
+@pytest.fixture(params=["scaleway", "openstack"])
+def cloud(request, tmp_path, monkeypatch):
+    cloud = Cloud(request.param, tmp_path, monkeypatch)
+    monkeypatch.setattr(PulumiStack, "selected_by", lambda *_: cloud.stack)
+    return cloud
 
 
-async def run(forwards: PortForwards, program: str = "", folder: Path | None = None) -> int:
-    return await forwards.run(Launch([sys.executable, "-c", program], os.environ, folder))
+def run(program="", folder=None):
+    return run_with_open_ports(Launch([sys.executable, "-c", program], os.environ, folder))
 
 
-async def test_ports_are_closed_however_pulumi_exits(monkeypatch: pytest.MonkeyPatch) -> None:
-    gateway = FakeGateway("shut")  # the second attempt succeeds
+def set_clock_ahead(monkeypatch, minutes):
+    monkeypatch.setattr(port_leases, "time", SimpleNamespace(time=lambda: time.time() + 60 * minutes))
+
+
+def test_ports_are_closed_however_pulumi_exits(cloud):
+    cloud.errors["DELETE"] = [503, 503]  # a later attempt succeeds
     for program, code in {"": 0, "raise SystemExit(7)": 7}.items():
-        assert await run(forwards_for(gateway, monkeypatch), program) == code
-        assert gateway.open_ports == set()
+        assert run(program) == code
+        assert asyncio.run(cloud.rules()) == set()
     with pytest.raises(KeyboardInterrupt):
-        await run(forwards_for(gateway, monkeypatch), "import os, signal; os.kill(os.getppid(), signal.SIGINT)")
-    assert gateway.open_ports == set()
+        run("import os, signal; os.kill(os.getppid(), signal.SIGTERM); signal.pause()")
+    assert asyncio.run(cloud.rules()) == set()
 
 
-async def test_failure_to_close_ports_warns_and_fails_the_run(
-    monkeypatch: pytest.MonkeyPatch, capfd: pytest.CaptureFixture[str]
-) -> None:
-    assert await run(forwards_for(FakeGateway(*["shut"] * 9), monkeypatch)) == 1
+def test_ports_are_closed_when_their_command_is_killed(cloud):
+    keeper = PortKeeper(cloud.stack, PortRequest(cloud.cluster, "not-a-key", Purpose.COMMAND), {})
+    assert asyncio.run(cloud.reachable()) == ALL_PORTS
+    keeper._process.communicate()  # closes the pipe without a message
+    assert asyncio.run(cloud.rules()) == set()
+
+
+def test_failure_to_close_ports_warns_and_fails_the_run(cloud, capfd):
+    cloud.errors["DELETE"] = [503] * 99
+    assert run() == 1
     err = capfd.readouterr().err
-    assert (
-        "THE NODES OF demo MAY STILL BE OPEN TO THE WHOLE INTERNET" in err
-        and "talos-stacks recover --stack demo" in err
-    )
+    assert "THE NODES OF small MAY STILL BE OPEN TO THE" in err and "talos-stacks recover --stack small" in err
 
 
-async def test_rejected_key_is_not_tried_again_to_close_the_ports(monkeypatch: pytest.MonkeyPatch) -> None:
-    gateway = FakeGateway()
-    gateway.close = AsyncMock(side_effect=ScalewayError(HTTPStatus.UNAUTHORIZED, "authentication is denied"))
-    with pytest.raises(PortForwardError, match=r"MAY STILL BE OPEN.*authentication is denied"):
-        await forwards_for(gateway, monkeypatch).close()
-    assert gateway.close.await_count == 1
+async def test_rejected_key_is_not_tried_again_to_close_the_ports(cloud):
+    user = await cloud.opened()
+    user.gateway.close = AsyncMock(side_effect=PortForwardError("denied", is_permanent=True))
+    with pytest.raises(PortForwardError, match=r"MAY STILL BE OPEN.*denied"):
+        await user.close()
+    assert user.gateway.close.await_count == 1
 
 
-async def test_pulumi_does_not_start_if_ports_cannot_open(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
-    with pytest.raises(PortForwardError, match="out of reach"):
-        await run(forwards_for(FakeGateway("open"), monkeypatch), folder=tmp_path / "nowhere")
+def test_pulumi_does_not_start_if_ports_cannot_open(cloud, tmp_path, capfd):
+    cloud.errors["POST"] = [403]
+    assert run(folder=tmp_path / "nowhere") == 1
+    assert "MAY STILL" not in capfd.readouterr().err
+
+
+@pytest.mark.parametrize("first", USERS)
+@pytest.mark.parametrize("last", USERS)
+async def test_only_the_last_user_closes_the_ports(first, last, cloud):
+    early, late = await asyncio.gather(cloud.opened(first), cloud.opened(last))
+    assert await early.close() == 0 and await cloud.reachable() == ALL_PORTS
+    await late.close()
+    assert await cloud.rules() == set()
+
+
+async def after(steps, work):
+    for _ in range(steps):
+        await asyncio.sleep(0)
+    return await work
+
+
+async def test_update_keeps_its_ports_whenever_it_starts_during_the_end_of_a_command(cloud):
+    for steps in range(0, 24, 4):
+        command = await cloud.opened()
+        close = command.gateway.close
+        command.gateway.close = lambda ports, close=close: after(40, close(ports))
+        _, update = await asyncio.gather(command.close(), after(steps, cloud.opened(Purpose.UPDATE)))
+        assert await cloud.reachable() == ALL_PORTS
+        await update.close()
+
+
+async def test_users_that_end_together_leave_nothing_open(cloud):
+    users = await asyncio.gather(*(cloud.opened() for _ in range(3)))
+    await asyncio.gather(*(user.close() for user in users))
+    assert await cloud.rules() == set()
+
+
+@pytest.mark.parametrize("has_joined", [True, False])
+async def test_new_node_has_a_port_only_for_its_update_or_once_it_has_joined(has_joined, cloud):
+    cloud.deployed.remove(WORKER)
+    worker = cloud.cluster["nodes"].pop()
+    older_checkout = await cloud.opened()
+    cloud.cluster["nodes"].append(worker)
+    await (await cloud.opened()).close()
+    assert 50121 not in await cloud.reachable()
+    update = await cloud.opened(Purpose.UPDATE)
+    assert await cloud.reachable() == ALL_PORTS
+    cloud.deployed += [WORKER] if has_joined else []
+    await update.close()
+    assert (50121 in await cloud.reachable()) is has_joined
+    await older_checkout.close()
+    assert await cloud.rules() == set()
+
+
+@pytest.mark.parametrize("deployed", [[CONTROL_PLANE, WORKER], [CONTROL_PLANE]])
+async def test_retired_node_has_a_port_only_until_it_is_removed(deployed, cloud):
+    cloud.cluster["nodes"][-1]["retire"] = True
+    cloud.deployed = deployed
+    await cloud.opened(Purpose.UPDATE)
+    assert (50121 in await cloud.reachable()) is (WORKER in deployed)
+
+
+@pytest.mark.parametrize("is_running", [True, False])
+async def test_lease_expires_unless_its_holder_renews_it(is_running, cloud, monkeypatch):
+    update = await cloud.opened(Purpose.UPDATE)
+    for minutes in (7, 14):
+        set_clock_ahead(monkeypatch, minutes)
+        if is_running:
+            await update._hold(update._lease_kind)
+    await (await cloud.opened()).close()
+    assert len(await cloud.rules()) == (len(ALL_PORTS) + 1 if is_running else 0)
+
+
+async def test_recovery_closes_the_ports_of_a_killed_update_but_not_those_of_a_running_command(cloud, monkeypatch):
+    await cloud.opened(Purpose.UPDATE)
+    assert await cloud.user(Purpose.REPAIR).close_leftovers() == len(ALL_PORTS) and await cloud.rules() == set()
+
+    async def until_a_lease_is_back(_):
+        async with asyncio.timeout(60):
+            while len(await cloud.rules()) < len(ALL_PORTS) + 2:
+                pass
+
+    command, end = await cloud.opened(), asyncio.Event()
+    keeping = asyncio.create_task(command.keep_open_until(asyncio.create_task(end.wait())))
+    monkeypatch.setattr(port_leases, "asyncio", SimpleNamespace(sleep=until_a_lease_is_back))
+    closed = await cloud.user(Purpose.REPAIR).close_leftovers()
+    end.set()
+    await keeping
+    assert closed == 0 and await cloud.rules() == set()
+
+
+async def test_command_leaves_ports_without_a_lease_open_and_status_reports_only_those(cloud):
+    async def reported():
+        secrets = dict.fromkeys(("openstackSecret", "scalewaySecretKey"), "not-a-key")
+        return set(await open_since(load(cloud.cluster), secrets, StateIndex.of_deployment(cloud.stack.deployment())))
+
+    update = await cloud.opened(Purpose.UPDATE)
+    assert await reported() == set()
+    await update._leases.release()
+    assert await cloud.user().open() is False
+    assert await reported() == {CONTROL_PLANE, WORKER}
+
+
+async def test_command_leaves_the_ports_to_an_update_that_makes_them_permanent(cloud):
+    command = await cloud.opened()
+    cloud.cluster["platform"]["talosApi"]["open"] = True
+    update = await cloud.opened(Purpose.UPDATE)
+    await command._hold(command._lease_kind)
+    await update.close()
+    await command.close()
+    assert {rule.public for rule in await cloud.rules()} == ALL_PORTS
+
+
+async def test_destroy_leaves_only_the_forwards_of_other_services(cloud):
+    own = PortForward(62000, WORKER, 8080)
+    assert await cloud.user().gateway.add(own)
+    await cloud.opened()
+    await cloud.user(Purpose.DESTROY).close()
+    assert await cloud.rules() == {own}
+
+
+async def test_command_waits_until_the_gateway_applies_its_forwards(cloud, monkeypatch):
+    monkeypatch.setattr("talos_stacks.pulumi_cli.gateway._RETRY_SECONDS", 0)
+    monkeypatch.setattr(Gateway, "_is_in_maintenance", probe := AsyncMock(side_effect=[None, None, False, False]))
+    await cloud.opened()
+    assert probe.await_count == 4

@@ -9,6 +9,7 @@ from tests.waiting import eventually
 
 KEEPER = """\
 import os, sys
+from unittest.mock import AsyncMock
 from talos_stacks.pulumi_cli import port_keeper
 from talos_stacks.pulumi_cli.gateway import PortForwardError
 from talos_stacks.pulumi_cli.scaleway_gateway import ScalewayGateway
@@ -23,6 +24,7 @@ def logging(event):
     return call
 
 ScalewayGateway.open, ScalewayGateway.close = logging("open"), logging("close")
+ScalewayGateway.forwards, ScalewayGateway.add = AsyncMock(return_value=set()), AsyncMock(return_value=False)
 sys.exit(port_keeper.main())
 """
 PROGRAM = """\

@@ -8,11 +8,12 @@ import pytest
 
 from talos_stacks.clients.scaleway.gateway import PortForward
 from talos_stacks.clients.talos import Code, TalosError
-from talos_stacks.pulumi_cli import gateway, port_forwards
+from talos_stacks.pulumi_cli import gateway, port_access
 from talos_stacks.pulumi_cli.scaleway_gateway import ScalewayGateway
 from talos_stacks.pulumi_state import tokens
 from talos_stacks.simulator.fake_providers.store import Store
 from tests.e2e.support.small import small_cluster
+from tests.pulumi_cli.keeper_thread import keep_ports_in_thread
 from tests.simulator.scaleway_api import LabApi, answer_with
 
 FIRST, SECOND = PortForward(50111, "10.30.0.111", 50000), PortForward(50121, "10.30.0.121", 50000)
@@ -31,6 +32,7 @@ def api(tmp_path, monkeypatch):
         rule = {"public_port": port.public, "private_ip": port.address, "private_port": port.private}
         asyncio.run(api.send("POST", RULES, json.dumps(rule | {"gateway_id": "gateway", "protocol": "tcp"}).encode()))
     answer_with(monkeypatch, api)
+    keep_ports_in_thread(monkeypatch)
     monkeypatch.setattr(ScalewayGateway, "_is_in_maintenance", AsyncMock(return_value=False))
     return api
 
@@ -61,34 +63,34 @@ def stack(*configured, mode=True):
 )
 def test_only_forwards_to_configured_nodes_outlast_an_update(configured, left_open, api):
     ids = {rule["id"] for rule in rules(api)}
-    assert port_forwards.close_leftover_ports(stack(*configured)) == 0  # as after a kill
+    assert port_access.close_leftover_ports(stack(*configured)) == 0  # as after a kill
     assert reachable(api) == left_open
-    with port_forwards.open_ports(stack(*configured)):
+    with port_access.open_ports(stack(*configured)):
         assert reachable(api) == {40111, 50111, 50121}
     assert reachable(api) == left_open
     assert {rule["id"] for rule in rules(api)} == ids, "Pulumi must still know every rule"
 
 
 def test_forward_to_a_reset_node_is_closed(api, monkeypatch):
-    with port_forwards.open_ports(stack(FIRST, SECOND)) as resetting:
+    with port_access.open_ports(stack(FIRST, SECOND)) as resetting:
         resetting.add(SECOND.address)
     assert reachable(api) == {40111, 50111}
     monkeypatch.setattr(ScalewayGateway, "_is_in_maintenance", AsyncMock(side_effect=lambda port: port == FIRST))
-    with port_forwards.open_ports(stack(FIRST, SECOND)):
+    with port_access.open_ports(stack(FIRST, SECOND)):
         pass
     assert reachable(api) == {40111, 50121}
 
 
 def test_other_modes_take_over_a_suspended_forward(api):
-    port_forwards.close_leftover_ports(stack(FIRST))
-    with port_forwards.open_ports(stack(FIRST, mode="during-up")):
+    port_access.close_leftover_ports(stack(FIRST))
+    with port_access.open_ports(stack(FIRST, mode="during-up")):
         assert reachable(api) == {40111, 50111, 50121}
     assert rules(api) == []
 
 
 def test_suspended_forward_is_deleted_with_the_others(api):
-    port_forwards.close_leftover_ports(stack(FIRST))
-    port_forwards.close_leftover_ports(stack(FIRST, mode=False))
+    port_access.close_leftover_ports(stack(FIRST))
+    port_access.close_leftover_ports(stack(FIRST, mode=False))
     assert rules(api) == []
 
 
@@ -96,7 +98,7 @@ def test_forward_that_stays_open_without_an_answer_gets_a_warning(api, monkeypat
     monkeypatch.setattr(ScalewayGateway, "_is_in_maintenance", gateway.Gateway._is_in_maintenance)
     monkeypatch.setattr(gateway, "Client", Mock(side_effect=TalosError("gateway", Code.UNAVAILABLE, "closed")))
     monkeypatch.setattr(gateway, "demands_certificate", AsyncMock(side_effect=lambda _, port: port == FIRST.public))
-    assert port_forwards.close_leftover_ports(stack(FIRST, SECOND)) == 0
+    assert port_access.close_leftover_ports(stack(FIRST, SECOND)) == 0
     assert reachable(api) == {40111, 50111, 50121}
     (warning,) = capsys.readouterr().err.splitlines()
     assert warning.startswith("warning: port 50121 of the gateway stays open, but 10.30.0.121 did not answer")

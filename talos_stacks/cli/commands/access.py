@@ -12,6 +12,7 @@ from pathlib import Path
 
 from talos_stacks.cli.deployed import audit, state
 from talos_stacks.cli.deployed.cluster_context import load_topology
+from talos_stacks.cli.deployed.node_ports import note_closed_ports
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import (
     SINGLE_STACK,
@@ -115,6 +116,7 @@ def run(options: argparse.Namespace) -> int:
     sys.stderr.write(
         f"{options.role} of {topology.name} until {issued.expires_at:%Y-%m-%d %H:%M} UTC, logged in {audit_log}\n"
     )
+    note_closed_ports(topology)
     return 0
 
 

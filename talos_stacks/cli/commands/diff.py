@@ -15,6 +15,7 @@ from talos_stacks.cli.configs.rendered_configs import PreparedStack, prepare
 from talos_stacks.cli.configs.secrets_file import SecretDifference, diff_secrets
 from talos_stacks.cli.deployed import running_configs, state
 from talos_stacks.cli.deployed.cluster_context import accepted_credentials
+from talos_stacks.cli.deployed.node_ports import keep_ports_open
 from talos_stacks.cli.deployed.running_configs import RunningConfig
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import (
@@ -178,6 +179,7 @@ def _compare_nodes(options: argparse.Namespace) -> Comparison:
     prepared = prepare(stack, state=stack_state)
     use_routes(prepared.plan.topology)
     nodes = prepared.nodes(options.node)
+    keep_ports_open(options, stack, prepared.plan.topology)
     credentials = (
         running_configs.read_talosconfig(options.talosconfig)
         if stack_state is None

@@ -9,6 +9,7 @@ from ipaddress import ip_address
 from typing import Any, TypeVar
 
 from talos_stacks.cli.deployed import running_configs, state
+from talos_stacks.cli.deployed.node_ports import keep_ports_open
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import selected_stack
 from talos_stacks.cli.output.terminal import print_progress
@@ -114,7 +115,10 @@ class ClusterContext:
 
 
 def load_context(options: argparse.Namespace, requirements: Requirements | None = None) -> ClusterContext:
-    """Read the stack file and the state, and compare them with each other and with the cluster. Raises CliError."""
+    """Read the stack file and the state, and compare them with each other and with the cluster. Raises CliError.
+
+    A gateway's ports to the nodes stay open until ``options.cleanup`` closes.
+    """
     stack = selected_stack(options)
     topology = load_topology(stack)
     deployed: DeployedState | None
@@ -127,8 +131,10 @@ def load_context(options: argparse.Namespace, requirements: Requirements | None 
                 f" {stack.name}, because it trusts another Talos CA; use a talosconfig of that cluster, or omit"
                 " --talosconfig"
             )
+        keep_ports_open(options, stack, topology)
     else:
         deployed = state.read(stack)
+        keep_ports_open(options, stack, topology)
         credentials = accepted_credentials(topology.nodes, deployed)
     requirements = requirements or Requirements()
     if deployed and requirements.release and (problem := describe_newer_state(stack.name, deployed.written_by)):

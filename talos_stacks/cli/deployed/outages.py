@@ -8,6 +8,7 @@ from pathlib import Path
 
 from talos_stacks.cli.deployed import state
 from talos_stacks.cli.deployed.cluster_context import ClusterContext, load_topology, run_async
+from talos_stacks.cli.deployed.node_ports import reaching_nodes
 from talos_stacks.cli.deployed.pulumi import as_cli_error
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.output.terminal import print_progress, warn
@@ -120,9 +121,12 @@ def stack_loss_lines(
 ) -> list[str]:
     """Return ``loss_lines`` and the systems that no health check protects. A failure does not stop the command."""
     try:
-        context = ClusterContext.of(stack, load_topology(stack), state.read(stack))
-        lines = loss_lines(context, drained, erased, old_addresses)
-        unchecked = run_async(lambda: describe_unchecked_systems(context.topology, context.credentials))
+        topology = load_topology(stack)
+        deployed = state.read(stack)
+        with reaching_nodes(stack, topology):
+            context = ClusterContext.of(stack, topology, deployed)
+            lines = loss_lines(context, drained, erased, old_addresses)
+            unchecked = run_async(lambda: describe_unchecked_systems(context.topology, context.credentials))
     except CliError as error:
         return [f"{WARNING_PREFIX}it is unknown which pods and local volumes will be lost: {error}"]
     return [*lines, *(f"{WARNING_PREFIX}{message}; {hint}" for message, hint in unchecked or ())]

@@ -9,12 +9,13 @@ from talos_stacks.cli.deployed.update import PULUMI_WRAPPER
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.output.terminal import print_progress
 from talos_stacks.cli.project.stackfile import StackFile
-from talos_stacks.pulumi_cli import migrations, port_forwards
+from talos_stacks.pulumi_cli import migrations, port_access, port_forwards
 from talos_stacks.pulumi_cli.command import NODE_COMMANDS
 from talos_stacks.pulumi_cli.flags import flag_names
 from talos_stacks.pulumi_cli.launcher import Launch
 from talos_stacks.pulumi_cli.lock_holders import require_unlocked
 from talos_stacks.pulumi_cli.organization import qualify
+from talos_stacks.pulumi_cli.port_forwards import Purpose
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack, prepare_launch
 from talos_stacks.topology.node_ranges import mapping
 
@@ -41,7 +42,7 @@ def run(stack: StackFile, *arguments: str, environment: Mapping[str, str] = _NO_
     launch = _prepare(stack, [*arguments, "--stack", qualify(stack.name)], environment)
     with as_cli_error():
         require_unlocked(pulumi_stack(stack))
-    code = port_forwards.run_with_open_ports(launch) if arguments[0] in NODE_COMMANDS else launch.run()
+    code = port_access.run_with_open_ports(launch) if arguments[0] in NODE_COMMANDS else launch.run()
     if code:
         raise CliError(
             f"`pulumi {arguments[0]}` exited with code {code}; fix the error above and run this command again"
@@ -88,9 +89,12 @@ def reaching_reset_nodes(stack: StackFile, *, is_update: bool = False) -> Iterat
     belongs to an update, which uses the platform's URL in the stack file.
     """
     platform = mapping(mapping(stack.config.get("cluster")).get("platform"))
+    mode = mapping(platform.get("talosApi")).get("open")
     has_openstack_gateway = platform.get("kind") == "openstack" and "gateway" in platform
-    if not (has_openstack_gateway or mapping(platform.get("talosApi")).get("open") is True):
+    is_opened_by_context = mode == "during-up" and not is_update  # see `load_context`
+    if is_opened_by_context or not (has_openstack_gateway or mode):
         yield set()
         return
-    with as_cli_error(), port_forwards.open_ports(pulumi_stack(stack), is_update=is_update) as resetting:
+    purpose = Purpose.PREVIEW if is_update else Purpose.REPAIR
+    with as_cli_error(), port_access.open_ports(pulumi_stack(stack), purpose) as resetting:
         yield resetting

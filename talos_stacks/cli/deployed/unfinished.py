@@ -7,7 +7,6 @@ from talos_stacks.cli.deployed.cluster_context import run_async
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.output.terminal import print_progress
 from talos_stacks.cli.project.stackfile import StackFile
-from talos_stacks.deployed.found_work import with_closed_ports
 from talos_stacks.deployed.state import DeployedState
 from talos_stacks.health.polling import Report
 from talos_stacks.lifecycle.node.routes import use_routes
@@ -18,8 +17,6 @@ def with_unfinished_work(deployed: DeployedState, topology: Topology, report: Re
     """Return the state with what that update has done. With ``report``, wait for its nodes. Raises CliError."""
     if not deployed.begun.targets:
         return deployed
-    if topology.platform.port_forward_mode == "during-up":
-        return with_closed_ports(deployed, topology)
     from talos_stacks.deployed.catch_up import catch_up  # slow to import
 
     use_routes(topology)
@@ -32,5 +29,5 @@ def wait_for_unfinished_nodes(stack: StackFile) -> None:
     with contextlib.suppress(CliError, TopologyError):  # the preview reports these
         topology = load(stack.cluster)
         deployed = state.read(stack)
-    if deployed and topology:
+    if deployed and topology and topology.platform.port_forward_mode != "during-up":  # Its preview queries no node.
         with_unfinished_work(deployed, topology, print_progress)

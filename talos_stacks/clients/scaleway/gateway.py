@@ -52,9 +52,11 @@ class Gateway:
         is an error, because traffic would reach the wrong machine.
         """
         gateway, rejection = await self._id(), ""
-        existing = await self._ports(gateway) if gateway else {}
+        if not gateway:
+            return ""
+        existing = await self._ports(gateway)
         resumed = await self._resume(forwards, existing)
-        missing = set(forwards) - existing.keys() - resumed if gateway else ()
+        missing = set(forwards) - existing.keys() - resumed
         if taken := {port.public for port in missing} & {port.public for port in existing}:
             message = (
                 f"gateway port {min(taken)} forwards to another target; delete its PAT rule, which cuts off any other"
@@ -62,21 +64,34 @@ class Gateway:
             )
             raise ScalewayError(HTTPStatus.CONFLICT, message)
         for port in missing:
-            rule = {"public_port": port.public, "private_ip": port.address, "private_port": port.private}
-            try:
-                await self._client.post(f"{self._path}/pat-rules", {"gateway_id": gateway, "protocol": "tcp", **rule})
-            except ScalewayError as error:
-                if error.status not in _REJECTED:
-                    raise
-                rejection = f"{port.address}: {error}"
+            rejection = await self._create(gateway, port) or rejection
         return rejection
+
+    async def add(self, forward: PortForward) -> bool:
+        """Create one port forward. Return False if Scaleway rejects it, or if the gateway does not exist."""
+        gateway = await self._id()
+        return gateway is not None and not await self._create(gateway, forward)
+
+    async def _create(self, gateway: str, port: PortForward) -> str:
+        rule = {"public_port": port.public, "private_ip": port.address, "private_port": port.private}
+        try:
+            await self._client.post(f"{self._path}/pat-rules", {"gateway_id": gateway, "protocol": "tcp", **rule})
+        except ScalewayError as error:
+            if error.status not in _REJECTED:
+                raise
+            return f"{port.address}: {error}"
+        return ""
 
     async def close(self, forwards: Collection[PortForward]) -> int:
         """Delete these port forwards, also if they are suspended, and return how many existed."""
         unwanted = {*forwards, *map(_suspended, forwards)}
         rules = [existing.rule for port, existing in (await self.ports()).items() if port in unwanted]
         for rule in rules:
-            await self._client.delete(f"{self._path}/pat-rules/{rule}")
+            try:
+                await self._client.delete(f"{self._path}/pat-rules/{rule}")
+            except ScalewayError as error:
+                if error.status != HTTPStatus.NOT_FOUND:  # Another process may be closing it too.
+                    raise
         return len(rules)
 
     async def suspend(self, forwards: Collection[PortForward]) -> int:

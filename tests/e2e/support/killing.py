@@ -77,12 +77,17 @@ def kill_when(rehearsal: Rehearsal, is_reached: Callable[[Progress], bool]) -> P
 
 def kill_command_when(rehearsal: Rehearsal, arguments: Sequence[str], is_reached: Callable[[Progress], bool]) -> None:
     """Run ``talos-stacks ARGUMENTS --yes``, and kill its ``pulumi up`` as soon as ``is_reached``."""
-    command = [sys.executable, "-m", "talos_stacks.cli", *arguments, "--yes", "--project", str(rehearsal.project)]
-    with _in_background(rehearsal, *command, "--stack", rehearsal.stack) as process:
+    with background_command(rehearsal, *arguments, "--yes") as process:
         progress = kill_engine_when(rehearsal, process, lock_holder(rehearsal, process, "up"), is_reached)
         assert progress is not None, f"the command ended before the kill:\n{up_log(rehearsal).read_text()}"
         assert process.wait(LONGEST_RUN) == 1
     eventually(lambda: not orphaned_processes(rehearsal), what="the exit of the killed update's processes")
+
+
+def background_command(rehearsal: Rehearsal, *arguments: str) -> AbstractContextManager["subprocess.Popen[bytes]"]:
+    """Start ``talos-stacks ARGUMENTS`` in a new process group, and kill that group when the block ends."""
+    selection = ("--project", str(rehearsal.project), "--stack", rehearsal.stack)
+    return _in_background(rehearsal, sys.executable, "-m", "talos_stacks.cli", *arguments, *selection)
 
 
 def background_up(rehearsal: Rehearsal, *options: str) -> AbstractContextManager["subprocess.Popen[bytes]"]:

@@ -9,6 +9,7 @@ from itertools import chain
 
 from talos_stacks.cli.commands.doctor.backend import check_backend
 from talos_stacks.cli.commands.doctor.bmcs import check_bmcs
+from talos_stacks.cli.commands.doctor.deployed_nodes import check_deployed_cluster
 from talos_stacks.cli.commands.doctor.hardware import check_hardware
 from talos_stacks.cli.commands.doctor.machine import (
     check_language_host,
@@ -22,7 +23,6 @@ from talos_stacks.cli.commands.doctor.network import check_factory_and_clock, ch
 from talos_stacks.cli.commands.doctor.platforms import check_platform
 from talos_stacks.cli.commands.doctor.proxy import check_proxy
 from talos_stacks.cli.commands.doctor.results import CheckTarget, Diagnosis
-from talos_stacks.cli.commands.doctor.workload import check_workload
 from talos_stacks.cli.configs.rendered_configs import prepare
 from talos_stacks.cli.options import (
     Parsers,
@@ -51,7 +51,7 @@ _CHECKS = (
     check_bmcs,
     check_hardware,
     check_platform,
-    check_workload,
+    check_deployed_cluster,
 )
 """Functions that yield diagnoses. They run concurrently, and are reported in this order."""
 _ABOUT = """Check the tools, the state backend, the secrets and the connections that an update needs. Nothing is
@@ -67,8 +67,9 @@ its certificate, the server's power state and identity, and its virtual CD drive
 On Proxmox VE, OpenStack and Scaleway, it logs in with the stack's secrets and checks privileges, storage,
 networks, machine sizes and quota for the resources that the stack does not have yet.
 
-In a running cluster, it reports Rook-Ceph, Longhorn and CloudNativePG if no health check waits for them.
-It also reports the erased disks that Longhorn no longer uses.
+In a deployed cluster, it calls each node, and opens a gateway's ports for that if needed. It reports Rook-Ceph,
+Longhorn and CloudNativePG if no health check waits for them. It also reports the erased disks that
+Longhorn no longer uses.
 
 Lines with ✗ block an update. Lines with ! are notices, which include what could not be checked."""
 _EPILOG = """examples:

@@ -3,10 +3,13 @@
 import argparse
 import os
 import shlex
+from contextlib import suppress
 from pathlib import Path
 
 from talos_stacks.cli.commands.kubeconfig.merging import merge_kubeconfig
 from talos_stacks.cli.deployed import state
+from talos_stacks.cli.deployed.cluster_context import load_topology
+from talos_stacks.cli.deployed.node_ports import note_closed_ports
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, selected_stack
 from talos_stacks.cli.output.terminal import print_result, print_unmasked
@@ -60,6 +63,8 @@ def run(options: argparse.Namespace) -> int:
     selection = ["--kubeconfig", str(path)] if options.out else []
     print_result(wrap(f"{context} is now the current context in {path}."))
     print_result(wrap(f"Try it with `{shlex.join(['kubectl', *selection, 'get', 'nodes'])}`."))
+    with suppress(CliError):  # An invalid stack file must not withhold the kubeconfig.
+        note_closed_ports(load_topology(stack))
     return 0
 
 

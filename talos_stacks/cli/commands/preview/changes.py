@@ -1,6 +1,7 @@
 """Derive the changes to each node from Pulumi's steps and from the applied and rendered machine configs."""
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Self
@@ -11,6 +12,7 @@ from talos_stacks.cli.configs.compare import running_and_rendered
 from talos_stacks.cli.configs.rendered_configs import PreparedStack, prepare
 from talos_stacks.cli.deployed import running_configs
 from talos_stacks.cli.deployed.cluster_context import accepted_credentials, load_topology, run_async
+from talos_stacks.cli.deployed.node_ports import has_closed_ports, reaching_nodes
 from talos_stacks.cli.deployed.state import read as read_state
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.stackfile import StackFile
@@ -33,7 +35,7 @@ from talos_stacks.pulumi_cli.erasures import Erasure, descriptions_of
 from talos_stacks.pulumi_cli.saved_erasures import plan_file, read_erasures
 from talos_stacks.pulumi_state import tokens
 from talos_stacks.pulumi_state.vm_migrations import VmMigration
-from talos_stacks.topology import Node
+from talos_stacks.topology import Node, TopologyError, load
 
 _RELEASE, _KUBERNETES, _APPLY, _MANIFESTS = "Release", "Kubernetes", "ConfigurationApply", "Manifests"
 _SECRETS, _TALOS_ACCESS = "ManifestSecrets", "TalosAccess"
@@ -202,15 +204,26 @@ class Preview:
 
 def preview_stack(stack: StackFile, *, refresh: bool) -> Preview:
     """Run a preview and summarize it. It refreshes the state where ``up`` will. Raises CliError."""
-    digest = preview_update(stack, "--refresh") if refresh else preview_update(stack)
-    state = _read_cluster(stack)  # A preview does not change the state, so one export serves all that follows.
-    summary = _summarize(stack, digest, state, query_nodes=refresh)
+    with _ports_for_refresh(stack) if refresh else nullcontext():
+        digest = preview_update(stack, "--refresh") if refresh else preview_update(stack)
+        state = _read_cluster(stack)  # A preview does not change the state, so one export serves all that follows.
+        summary = _summarize(stack, digest, state, query_nodes=refresh)
     if summary.is_resumed and not refresh and "--refresh" not in digest.options:
         digest = preview_update(stack, "--refresh")
         summary = _summarize(stack, digest, state)
     if summary.errors:
         return summary
     return replace(summary, erasures=tuple(erasures_of(stack, digest, state.resources if state else None)))
+
+
+def _ports_for_refresh(stack: StackFile) -> AbstractContextManager[None]:
+    try:
+        topology = load(stack.cluster)
+    except (CliError, TopologyError):  # It is a foundation, or the preview reports the errors.
+        return nullcontext()
+    if has_closed_ports(topology) and _read_cluster(stack):
+        return reaching_nodes(stack, topology)
+    return nullcontext()
 
 
 def check_saved_plan(summary: Preview, folder: Path) -> Preview:

@@ -1,6 +1,7 @@
 """Uncordon the nodes that an interrupted update or command left cordoned."""
 
 import argparse
+from contextlib import ExitStack
 
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.output.terminal import warn
@@ -20,14 +21,14 @@ def uncordon(target: PulumiStack) -> list[str]:
 
     lines: list[str] = []
     try:
-        with use_organization(StackName.parse(target.name).organization):
-            context = load_context(argparse.Namespace(stack=target.short_name, project=target.folder))
-        addresses = {str(node.address) for node in (*context.topology.nodes, *context.topology.retiring)}
-        addresses.update(context.state.locations.values() if context.state else ())
-        arguments = addresses, context.members, context.credentials, lines.append, Occasion.RECOVERY
-        with CommandLock(context, "no node was uncordoned", target.executable).held():
-            if not run_async(lambda: remove_leftover_cordons(*arguments)):
-                raise CliError("no API server is ready")
+        with use_organization(StackName.parse(target.name).organization), ExitStack() as cleanup:
+            context = load_context(argparse.Namespace(stack=target.short_name, project=target.folder, cleanup=cleanup))
+            addresses = {str(node.address) for node in (*context.topology.nodes, *context.topology.retiring)}
+            addresses.update(context.state.locations.values() if context.state else ())
+            arguments = addresses, context.members, context.credentials, lines.append, Occasion.RECOVERY
+            with CommandLock(context, "no node was uncordoned", target.executable).held():
+                if not run_async(lambda: remove_leftover_cordons(*arguments)):
+                    raise CliError("no API server is ready")
     except (CliError, StackFileError) as error:
         warn(f"nodes may stay cordoned until the next `talos-stacks up`: {error}")
     return lines

@@ -22,7 +22,8 @@ from talos_stacks.machine_identity import Roster
 from talos_stacks.machinery import Bundle
 from talos_stacks.machinery.secrets import write_secrets_yaml
 from talos_stacks.migration.lost_state import RECOVERED_SECRETS_KEY, check_rebuildable
-from talos_stacks.pulumi_cli import port_forwards, recover
+from talos_stacks.pulumi_cli import port_access, recover
+from talos_stacks.pulumi_cli.port_forwards import Purpose
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack
 from talos_stacks.pulumi_cli.stack_errors import CORRUPT_STATE, NO_STACK
 from talos_stacks.pulumi_state import StateIndex, StateResource, tokens
@@ -105,7 +106,7 @@ def _read_through_gateway(target: PulumiStack, topology: Topology, roster: Roste
     if not topology.platform.has_managed_forwards:
         return read_secrets(topology, roster, credentials)
     recover.create_if_missing(target)
-    with port_forwards.open_ports(target, is_state_lost=True):
+    with port_access.open_ports(target, Purpose.REBUILD):
         return read_secrets(topology, roster, credentials)
 
 

@@ -5,6 +5,7 @@ import asyncio
 import sys
 from collections.abc import Callable, Iterator, Mapping
 from concurrent.futures import Future
+from contextlib import contextmanager
 from dataclasses import asdict, replace
 from pathlib import Path
 from typing import Any
@@ -16,6 +17,7 @@ from talos_stacks.cli.commands.status.evaluate import Status
 from talos_stacks.cli.commands.status.page import render_status_page
 from talos_stacks.cli.deployed import backend, running_configs, state
 from talos_stacks.cli.deployed.cluster_context import ClusterContext, load_topology, run_async
+from talos_stacks.cli.deployed.node_ports import reaching_nodes
 from talos_stacks.cli.deployed.unfinished import with_unfinished_work
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.output.table import format_cell, format_table
@@ -23,6 +25,7 @@ from talos_stacks.cli.output.terminal import colorize, print_json, print_result,
 from talos_stacks.cli.output.wrapping import wrap
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.clients.talos import Credentials
+from talos_stacks.deployed.state import DeployedState
 from talos_stacks.findings import plural
 from talos_stacks.machineconfig.plan import unchecked_plan
 from talos_stacks.pulumi_state import StateIndex
@@ -37,26 +40,34 @@ _ENDPOINT_STATES = {True: "is reachable", False: "is unreachable", None: "was no
 
 def show(options: argparse.Namespace, stack: StackFile, resources: Future[backend.Resources] | None) -> int:
     """Print the status and return the exit code. ``resources`` is the state being read, or None with a talosconfig."""
-    context, desired = load_desired(stack, resources.result if resources else options.talosconfig)
-    return run_async(lambda: _poll_and_print(options, desired, stack, context.credentials))
+    with load_desired(stack, resources.result if resources else options.talosconfig) as (context, desired):
+        return run_async(lambda: _poll_and_print(options, desired, stack, context.credentials))
 
 
+@contextmanager
 def load_desired(
     stack: StackFile, source: Callable[[], backend.Resources] | Path
-) -> tuple[ClusterContext, DesiredState]:
-    """Render a stack, with the credentials from its decrypted resources or from a talosconfig. Raises CliError."""
+) -> Iterator[tuple[ClusterContext, DesiredState]]:
+    """Render a stack, with the credentials from its decrypted resources or from a talosconfig. Raises CliError.
+
+    A gateway's ports to the nodes are open during the block.
+    """
     plan, errors = unchecked_plan(load_topology(stack), stack.patches)
+    identity: Credentials | DeployedState
     if isinstance(source, Path):
-        context = ClusterContext.of(stack, plan.topology, running_configs.read_talosconfig(source))
+        identity = running_configs.read_talosconfig(source)
         resources = None
     else:
         needs_secrets = plan.secrets or PLATFORMS[plan.topology.platform.kind].secrets
         secrets = backend.secret_config(stack) if needs_secrets and stack.may_have_secrets else {}
         entries = source()
         resources = StateIndex(entries)
-        deployed = with_unfinished_work(state.from_resources(stack, entries, secrets), plan.topology)
-        context = ClusterContext.of(stack, plan.topology, deployed)
-    return context, replace(DesiredState.of(context, plan, errors), resources=resources)
+        identity = state.from_resources(stack, entries, secrets)
+    with reaching_nodes(stack, plan.topology):
+        if isinstance(identity, DeployedState):
+            identity = with_unfinished_work(identity, plan.topology)
+        context = ClusterContext.of(stack, plan.topology, identity)
+        yield context, replace(DesiredState.of(context, plan, errors), resources=resources)
 
 
 def clear_screen(options: argparse.Namespace) -> None:

@@ -83,13 +83,13 @@ def _read_row(export: Export, stack: StackFile) -> Row:
     if export.is_missing:
         return _not_deployed(export.error)
     try:
-        context, desired = load_desired(stack, export.result)
+        with load_desired(stack, export.result) as (context, desired):
+            observed = run_async(
+                lambda: observe_cluster(desired.topology, context.credentials, desired.secrets, desired.resources)
+            )
     except NotDeployedError:
         recover = f"talos-stacks recover --stack {stack.name} --talosconfig FILE"
         return _not_deployed(f"if its cluster already runs, the state was lost: rebuild it with `{recover}`")
-    observed = run_async(
-        lambda: observe_cluster(desired.topology, context.credentials, desired.secrets, desired.resources)
-    )
     status = Status.of(stack.name, desired, observed, lambda: backend.is_updating(stack))
     certificate, expiry = min(status.cluster["certificates"].items(), key=lambda item: item[1])
     row: Row = {

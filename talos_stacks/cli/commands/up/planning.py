@@ -203,7 +203,8 @@ def _summarize(plan: PlannedUpdate, preview: PulumiPreview) -> Preview:
     if preview.errors:
         decrypt_for_masking(stack)
         raise CliError("\n".join([*preview.errors, f"nothing was changed in {stack.name}"]))
-    return summarize(stack, preview, query_nodes=plan.request.refresh, query_reapplied=True)
+    with plan.open_ports() if plan.request.refresh else nullcontext():
+        return summarize(stack, preview, query_nodes=plan.request.refresh, query_reapplied=True)
 
 
 def _with_preview(plan: PlannedUpdate, state: StateIndex, preview: PulumiPreview, changes: Preview) -> PlannedUpdate:

@@ -13,7 +13,7 @@ from talos_stacks.cli.output.terminal import print_result
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.pulumi_cli import recover
 from talos_stacks.pulumi_cli.lock_holders import current_holders, require_dead_holders
-from talos_stacks.pulumi_cli.port_forwards import close_leftover_ports
+from talos_stacks.pulumi_cli.port_access import close_leftover_ports
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack, is_cloud
 from talos_stacks.pulumi_cli.stack_errors import NO_STACK, explain_error
 from talos_stacks.pulumi_state import StateIndex

@@ -39,8 +39,8 @@ def assess(stack: StackFile) -> Readiness:
     if load_topology(stack).platform.port_forward_mode == "during-up":
         caveat = "its nodes are reachable only during an update, so only the health gates of that update count"
         return Readiness(changed_at=history.changed_at, caveat=caveat)
-    context, desired = load_desired(stack, lambda: backend.decrypted_resources(stack))
-    return Readiness(run_async(lambda: _find_problems(context, desired)), history.changed_at)
+    with load_desired(stack, lambda: backend.decrypted_resources(stack)) as (context, desired):
+        return Readiness(run_async(lambda: _find_problems(context, desired)), history.changed_at)
 
 
 def assess_with_preview(stack: StackFile) -> Readiness:

@@ -52,7 +52,7 @@ class ForwardedApis(Model):
     """Port forwards from `platform.gateway` for reaching the nodes from outside. `firewall` says who may use them."""
 
     open: PortForwardMode = False
-    """When the port forwards are open: only during an update (during-up), also afterward to the nodes that
+    """When the port forwards are open: only during a command (during-up), also afterward to the nodes that
     are configured (true), or never (false). With false, nodes are reached at their private addresses."""
 
 

@@ -55,7 +55,7 @@ class TalosApi(Model):
     """Gateway port forwards for reaching the nodes from outside. Only `firewall` limits who can use them."""
 
     open: PortForwardMode = False
-    """When the port forwards are open: always (true), only during an update (during-up), or never
+    """When the port forwards are open: always (true), only during a command (during-up), or never
     (false). With false, nodes are reached at their private addresses."""
 
 

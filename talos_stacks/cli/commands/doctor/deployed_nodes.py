@@ -1,0 +1,56 @@
+"""Check that the nodes of a deployed cluster answer, over the route that other commands take."""
+
+from collections.abc import Iterator
+
+from talos_stacks.cli.commands.doctor.results import CheckTarget, Diagnosis
+from talos_stacks.cli.commands.doctor.workload import check_workload
+from talos_stacks.cli.deployed import running_configs, state
+from talos_stacks.cli.deployed.cluster_context import accepted_credentials
+from talos_stacks.cli.deployed.node_ports import reaching_nodes
+from talos_stacks.cli.errors import CliError
+from talos_stacks.deployed.state import DeployedState
+from talos_stacks.findings import join_names
+from talos_stacks.lifecycle.node.routes import use_routes
+from talos_stacks.pulumi_cli.tools import PULUMI, find_tool
+from talos_stacks.topology import Topology
+
+_NAME = "nodes"
+
+
+def check_deployed_cluster(subject: CheckTarget) -> Iterator[Diagnosis]:
+    """Call each deployed node with the stack's credentials, and then check the workload."""
+    if subject.stack is None or subject.topology is None or find_tool(PULUMI) is None:
+        return
+    try:
+        deployed = state.read(subject.stack)
+    except state.NotDeployedError:
+        return
+    except CliError:  # `check_backend` reports why
+        yield Diagnosis(_NAME, "notice", "not checked: the stack has no readable state")
+        return
+    use_routes(subject.topology)
+    try:
+        with reaching_nodes(subject.stack, subject.topology):
+            yield from _probe_nodes(subject.topology, deployed)
+            yield from check_workload(subject.topology, deployed)
+    except CliError as error:
+        message, _, hint = str(error).partition("\n")
+        yield Diagnosis(_NAME, "bad", message, hint)
+
+
+def _probe_nodes(topology: Topology, deployed: DeployedState) -> Iterator[Diagnosis]:
+    nodes = [node for node in topology.nodes if node.name in deployed.nodes]
+    if not nodes:
+        return
+    addresses = deployed.addresses
+    moving = {node.name: addresses[node.name] for node in nodes if addresses[node.name] != str(node.address)}
+    answers = running_configs.fetch_at_either_address(nodes, moving, accepted_credentials(nodes, deployed))
+    failed = [answer for answer in answers if answer.error and not answer.in_maintenance]
+    if not failed:
+        yield Diagnosis(_NAME, "good", f"{len(nodes)} of {len(nodes)} deployed nodes answer")
+        return
+    names = join_names([answer.node.name for answer in failed], limit=5)
+    message = f"{len(failed)} of {len(nodes)} deployed nodes do not answer: {names}"
+    hint = f"{failed[0].node.name}: {failed[0].error}"
+    is_expected = len(failed) < len(nodes) and all(answer.node.hold for answer in failed)
+    yield Diagnosis(_NAME, "notice" if is_expected else "bad", message, hint)

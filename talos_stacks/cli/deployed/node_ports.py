@@ -1,0 +1,68 @@
+"""Open the gateway's ports for a command that calls the nodes, if the stack keeps them closed."""
+
+import argparse
+import asyncio
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
+
+from talos_stacks.cli.errors import CliError
+from talos_stacks.cli.output.terminal import warn
+from talos_stacks.cli.project.stackfile import StackFile
+from talos_stacks.clients.talos import address_map
+from talos_stacks.clients.talos.tls import demands_certificate
+from talos_stacks.ports import TALOS_API_PORT
+from talos_stacks.topology import Topology
+from talos_stacks.topology.port_forwards import forwarded_addresses
+
+
+def has_closed_ports(topology: Topology) -> bool:
+    """Return whether the route to the nodes leads through ports that must be opened first."""
+    return topology.platform.port_forward_mode == "during-up" and not topology.remote_access.kubernetes_url
+
+
+def note_closed_ports(topology: Topology) -> None:
+    """Say how talosctl and kubectl reach the nodes, because they cannot open the ports."""
+    if has_closed_ports(topology):
+        warn(
+            "platform.talosApi.open is during-up, so talosctl and kubectl can use the gateway's ports only while"
+            " `talos-stacks status --watch` runs in another terminal"
+        )
+
+
+def keep_ports_open(options: argparse.Namespace, stack: StackFile, topology: Topology) -> None:
+    """Keep the ports to the deployed nodes open until the command ends. Raises CliError."""
+    if has_closed_ports(topology):
+        options.cleanup.enter_context(reaching_nodes(stack, topology))
+
+
+@contextmanager
+def reaching_nodes(stack: StackFile, topology: Topology) -> Iterator[None]:
+    """Keep the ports to the deployed nodes open during the block. Raises CliError at once if they stay closed."""
+    if not has_closed_ports(topology):
+        yield
+        return
+    from talos_stacks.cli.deployed.pulumi import as_cli_error, pulumi_stack  # these are slow to import
+    from talos_stacks.pulumi_cli.port_access import open_ports
+    from talos_stacks.pulumi_cli.port_forwards import Purpose
+    from talos_stacks.pulumi_cli.stack import PulumiError
+
+    with as_cli_error(), ExitStack() as cleanup:
+        try:
+            cleanup.enter_context(open_ports(pulumi_stack(stack), Purpose.COMMAND))
+        except (CliError, PulumiError) as error:
+            problem = f"platform.talosApi.open: during-up: cannot open the ports to the nodes of {stack.name}: {error}"
+            if not asyncio.run(_is_any_port_open(topology)):
+                raise CliError(
+                    f"{problem}\nopening them needs the state, the stack's secrets and the right to change port"
+                    " forwards; without those, run this command in the nodes' network with open: false"
+                ) from None
+            warn(f"{problem}\nsome are open for now, so this command continues")
+        yield
+
+
+async def _is_any_port_open(topology: Topology) -> bool:
+    forwards = forwarded_addresses(topology)
+    servers = [
+        address_map.split_host_port(forwards[f"{node.address}:{TALOS_API_PORT}"]) for node in topology.controlplanes
+    ]
+    return any(await asyncio.gather(*(demands_certificate(*server) for server in servers)))

@@ -1,0 +1,109 @@
+"""Keep a gateway's ports open while a command runs Pulumi or calls the nodes. ``port_keeper`` does the work."""
+
+import asyncio
+import contextlib
+import os
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from pathlib import Path
+
+from talos_stacks import terminal_clock
+from talos_stacks.internal_variables import MANAGED_PORT_FORWARDS
+from talos_stacks.pulumi_cli.gateway import PortForwardError
+from talos_stacks.pulumi_cli.invocation import Invocation
+from talos_stacks.pulumi_cli.launcher import Launch
+from talos_stacks.pulumi_cli.port_forwards import (
+    PortForwards,
+    Purpose,
+    configured_cluster,
+    configured_secret,
+    gateway_type,
+    print_notice,
+)
+from talos_stacks.pulumi_cli.port_keeper import PortKeeper, PortRequest
+from talos_stacks.pulumi_cli.signals import shell_code
+from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack
+from talos_stacks.topology import TopologyError, load
+from talos_stacks.topology.node import PortForwardMode
+from talos_stacks.topology.stackfile import StackFileError
+
+
+def run_with_open_ports(launch: Launch) -> int:
+    """Run Pulumi, with the ports open if its stack needs that. The exit code is never 0 if one may still be open."""
+    executable, *arguments = launch.command
+    code = 0
+    try:
+        stack = PulumiStack.selected_by(Path(executable), arguments, launch.folder)
+        operation = Invocation(arguments, launch.folder).operation
+        request = _read_request(stack, Purpose.UPDATE if operation == "up" else Purpose.REPAIR)
+        if request is None:
+            return launch.run()
+        if operation == "destroy":
+            forwards = PortForwards(stack, load(request.cluster), request.secret, Purpose.DESTROY)
+            if not forwards.has_nodes:
+                asyncio.run(forwards.close())  # No forward may be left when its port is deleted; see `destroy`.
+                return launch.run()
+        launch = replace(launch, environment={**launch.environment, MANAGED_PORT_FORWARDS: "yes"})
+        with _keeping(stack, request, set()) as keeper, launch.started() as process:
+            keeper.keep_for(process.pid)
+            code = shell_code(process.wait())
+    except PortForwardError as error:
+        print_notice(f"error: {error}")  # With this prefix, `up` counts it as a cause, also beside a time limit.
+        return code or 1
+    return code
+
+
+@contextlib.contextmanager
+def open_ports(stack: PulumiStack, purpose: Purpose = Purpose.REPAIR) -> Iterator[set[str]]:
+    """Keep the ports of a stack's gateway open during the block, if it has one. Raises PulumiError.
+
+    The block adds the address of each node that it resets to the yielded set, so that its port is always closed.
+    """
+    resetting: set[str] = set()
+    try:
+        request = _read_request(stack, purpose)
+        if request is None and purpose is Purpose.COMMAND:
+            raise PortForwardError(f"cannot read the config of {stack.name}; check with `talos-stacks pulumi config`")
+        with _keeping(stack, request, resetting) if request else contextlib.nullcontext():
+            yield resetting
+    except PortForwardError as error:
+        raise PulumiError(str(error)) from None
+
+
+def close_leftover_ports(stack: PulumiStack) -> int:
+    """Close the ports that a killed update or command left open. Return 0, or 1 on failure."""
+    try:
+        if request := _read_request(stack, Purpose.REPAIR, [False, "during-up"]):
+            forwards = PortForwards(stack, load(request.cluster), request.secret, request.purpose)
+            if asyncio.run(forwards.close_leftovers()):
+                print_notice(forwards.gateway.closed_message.format(stack=stack.name))
+    except PortForwardError as error:
+        print_notice(error)
+        return 1
+    return 0
+
+
+@contextlib.contextmanager
+def _keeping(stack: PulumiStack, request: PortRequest, resetting: set[str]) -> Iterator[PortKeeper]:
+    with terminal_clock.paused():  # The keeper prints to this terminal.
+        keeper = PortKeeper(stack, request, os.environ)
+    try:
+        yield keeper
+    finally:
+        with terminal_clock.paused():
+            keeper.close(resetting)
+
+
+def _read_request(
+    stack: PulumiStack, purpose: Purpose, modes: Sequence[PortForwardMode] = ("during-up",)
+) -> PortRequest | None:
+    """Return None if a command for these ``modes`` manages no ports, also for an invalid stack.
+
+    Raises PortForwardError.
+    """
+    try:
+        cluster = configured_cluster(stack)
+        kind = gateway_type(load(cluster), modes)
+    except (TopologyError, StackFileError):
+        return None
+    return PortRequest(cluster, configured_secret(stack, kind), purpose) if kind else None

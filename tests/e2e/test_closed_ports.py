@@ -1,0 +1,42 @@
+"""Operate a cluster in either cloud from outside, with ports that are closed between commands."""
+
+import os
+import signal
+
+import pytest
+
+from talos_stacks.lifecycle.snapshots import keys
+from tests.cli.new_answers import OUTSIDE
+from tests.e2e.support.killing import background_command, up_log
+from tests.e2e.support.new_stack import CONTROL_PLANE_PORT, new_stack, open_ports
+from tests.waiting import eventually
+
+pytestmark = [pytest.mark.stack, pytest.mark.exhaustive]
+
+
+@pytest.mark.parametrize(("platform", "answers"), [("scaleway", {}), ("openstack", OUTSIDE)])
+def test_commands_share_the_ports_and_close_them_however_they_end(platform, answers, tmp_path):
+    with new_stack(tmp_path, platform, **answers) as (lab, _):
+        lab.topology["platform"]["talosApi"] = {"open": "during-up"}
+        lab.topology["backup"] = {"recipients": [keys.recipient_of(keys.new_identity())], "to": "backups"}
+        lab.save()
+        with background_command(lab, "up", "--yes") as update:
+            eventually(lambda: lab.journal("configuration") or update.poll() is not None, within=180)
+            os.killpg(update.pid, signal.SIGINT)
+            assert update.wait(180) == 130, up_log(lab).read_text()
+        assert lab.journal("port-opened") and open_ports(lab) == set()
+        lab.up()
+
+        with background_command(lab, "status", "--watch"):
+            eventually(lambda: "etcd has 1 member" in up_log(lab).read_text(), what="the status")
+            since = len(lab.journal("port-shut"))
+            lab.cli("etcd", "snapshot")
+            assert "cordoned" not in lab.cli("recover")
+            assert CONTROL_PLANE_PORT not in {entry["port"] for entry in lab.journal("port-shut")[since:]}
+        eventually(lambda: open_ports(lab) == set(), what="the ports of the killed command to close")
+
+        assert "no changes" in lab.cli("preview", "--refresh").lower()
+        assert "2 of 2 deployed nodes answer" in lab.cli("doctor", fails=True)  # The project has no .venv.
+        assert open_ports(lab) == set()
+        lab.cli("destroy", "--yes")
+        assert open_ports(lab) == set() and lab.journal("violation") == []
