@@ -8,10 +8,15 @@ from talos_stacks.project.release import describe_newer_state, installed_release
 from talos_stacks.pulumi_state import Resource, StateIndex
 from talos_stacks.pulumi_state.release import WRITTEN_BY, stored_releases
 
+from .saved_plan import planned_release
+
 
 def release_output() -> dict[str, str]:
-    """Return the component output that names this release."""
-    return {WRITTEN_BY: installed_release()}
+    """Return the component output that names this release.
+
+    An update with a saved plan names the release that made the plan, because Pulumi rejects any other output.
+    """
+    return {WRITTEN_BY: planned_release() or installed_release()}
 
 
 def is_newer_state(resources: Sequence[Resource]) -> bool:

@@ -63,6 +63,13 @@ def test_program_rejects_the_state_of_a_newer_release(kind, monkeypatch):
         requests(cluster, foundation=foundation, secrets=SECRETS, preview=True)
 
 
+def test_update_stores_the_release_that_its_saved_plan_expects(tmp_path, monkeypatch):
+    planned = {component(tokens.FOUNDATION, {})["urn"]: {"steps": ["same"], "state": {WRITTEN_BY: "0.8.0"}}}
+    (tmp_path / "plan.json").write_text(json.dumps({"resourcePlans": planned}))
+    monkeypatch.setenv("PULUMI_OPTION_PLAN", str(tmp_path / "plan.json"))
+    assert stored_outputs({"foundation": staging()}, preview=True)[tokens.FOUNDATION] == {WRITTEN_BY: "0.8.0"}
+
+
 def test_state_of_a_newer_release_is_not_migrated():
     migration = Mock()
     state = [component(tokens.MACHINE_SECRETS, {WRITTEN_BY: "9.0.0"})]

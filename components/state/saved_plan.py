@@ -1,0 +1,42 @@
+"""Read the plan of ``pulumi up --plan``."""
+
+import json
+from contextlib import suppress
+from pathlib import Path
+
+import pulumi
+
+from talos_stacks.pulumi_cli.errors import PulumiError
+from talos_stacks.pulumi_cli.invocation import invocations, option_values
+from talos_stacks.pulumi_cli.plan_origin import require_unused
+from talos_stacks.pulumi_state import StateIndex, tokens, urn_type
+from talos_stacks.pulumi_state.release import WRITTEN_BY
+
+
+def reject_used_plan(state: StateIndex) -> None:
+    """Raise ``pulumi.RunError`` if the cluster has had an update since the plan of this update was saved."""
+    if file := _plan_file():
+        try:
+            require_unused(state, file)
+        except PulumiError as error:
+            raise pulumi.RunError(str(error)) from None
+
+
+def planned_release() -> str:
+    """Return the release that saved the plan of this update, or "" if there is no plan or it names none."""
+    if file := _plan_file():
+        with suppress(OSError, ValueError, LookupError):
+            for urn, resource in json.loads(file.read_bytes())["resourcePlans"].items():
+                if urn_type(urn) in (tokens.MACHINE_SECRETS, tokens.FOUNDATION) and resource.get("state"):
+                    return str(resource["state"][WRITTEN_BY])
+    return ""
+
+
+def _plan_file() -> Path | None:
+    stack = pulumi.get_stack()
+    plans = option_values("--plan", stack=stack)
+    if not plans:
+        return None
+    folder = next((command.folder for command in invocations(stack)), None) or Path()
+    file = folder / plans[-1]
+    return file if file.is_file() else None  # a pipe cannot be read again
