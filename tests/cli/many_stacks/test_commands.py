@@ -180,7 +180,7 @@ def test_second_plan_after_a_foundation_keeps_to_the_confirmed_files(run, update
 
 
 def test_file_that_changes_during_a_soak_is_not_applied(run, updates, checkout, monkeypatch):
-    def soak(order, name):
+    def soak(order, name, deadline):
         if name == "west":
             (checkout / "patches/all/80-new.yaml").write_text("{}")
 
