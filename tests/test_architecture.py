@@ -232,6 +232,7 @@ OTHER_PROGRAMS = {
     "cli/commands/login/kubectl.py": "kubectl",
     "cli/commands/manifests/helm.py": "Helm",
     "cli/commands/update/environment.py": "the installer",
+    "cli/commands/update/workflow_copies.py": "Git",
     "cli/project/revisions.py": "Git",
     "machineconfig/checks/talosctl.py": "talosctl",
     "project/git_ignore.py": "Git",
