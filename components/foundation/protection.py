@@ -5,7 +5,7 @@ import pulumi
 from talos_stacks.pulumi_cli.invocation import is_enabled
 from talos_stacks.pulumi_state import StateResource, tokens
 
-from .saved_plan import is_allowed_by_plan
+from ..state.saved_plan import is_allowed_by_plan
 
 _MARK = "protected"
 """Stays in the state after `pulumi state unprotect`, and so tells a lifted protection from one that never existed.

@@ -5,7 +5,7 @@ import pulumi
 from talos_stacks.pulumi_state import tokens
 from talos_stacks.pulumi_state.resource_outputs import decode_resources, has_stack_outputs
 
-from .saved_plan import is_allowed_by_plan
+from ..state.saved_plan import is_allowed_by_plan
 
 
 async def find_aliases(name: str, parent: pulumi.Resource | None) -> list[str]:

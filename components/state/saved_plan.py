@@ -3,13 +3,14 @@
 import json
 from contextlib import suppress
 from pathlib import Path
+from typing import Any
 
 import pulumi
 
 from talos_stacks.pulumi_cli.errors import PulumiError
 from talos_stacks.pulumi_cli.invocation import invocations, option_values
 from talos_stacks.pulumi_cli.plan_origin import require_unused
-from talos_stacks.pulumi_state import StateIndex, tokens, urn_type
+from talos_stacks.pulumi_state import StateIndex, StateResource, tokens, urn_type
 from talos_stacks.pulumi_state.release import WRITTEN_BY
 
 
@@ -24,12 +25,26 @@ def reject_used_plan(state: StateIndex) -> None:
 
 def planned_release() -> str:
     """Return the release that saved the plan of this update, or "" if there is no plan or it names none."""
+    for urn, resource in _planned_resources().items():
+        if urn_type(urn) in (tokens.MACHINE_SECRETS, tokens.FOUNDATION) and resource.get("state"):
+            return str(resource["state"].get(WRITTEN_BY, ""))
+    return ""
+
+
+def is_allowed_by_plan(urn_suffix: str, *, as_protected: bool = False) -> bool:
+    """Return False if the plan of this update lacks a resource, or its protection. Pulumi would reject either."""
+    resources = _planned_resources()
+    if not resources:
+        return True
+    goals = (resource.get("goal") for urn, resource in resources.items() if urn.endswith(urn_suffix))
+    return any(goal and (StateResource.of(goal).is_protected or not as_protected) for goal in goals)
+
+
+def _planned_resources() -> dict[str, Any]:
     if file := _plan_file():
         with suppress(OSError, ValueError, LookupError):
-            for urn, resource in json.loads(file.read_bytes())["resourcePlans"].items():
-                if urn_type(urn) in (tokens.MACHINE_SECRETS, tokens.FOUNDATION) and resource.get("state"):
-                    return str(resource["state"][WRITTEN_BY])
-    return ""
+            return dict(json.loads(file.read_bytes())["resourcePlans"])
+    return {}
 
 
 def _plan_file() -> Path | None:

@@ -52,6 +52,7 @@ def state(monkeypatch):
             "type": request.type,
             "id": f"fr-par/{ID}",
             "provider": f"{FOUNDATION}$pulumi:providers:scaleway::staging::fr-par/{ID}",
+            "inputs": decode(request.object),
             "outputs": decode(request.object),
             "protect": request.protect,
             "replacementTrigger": request.replacement_trigger.string_value,
