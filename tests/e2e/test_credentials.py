@@ -35,10 +35,11 @@ def set_token(lab, token_id):
 def test_replaced_token_serves_the_drift_job_a_saved_plan_and_a_destroy(tmp_path):
     with new_stack(tmp_path, "proxmox") as (lab, _):
         lab.up()
-        lab.node(WORKER)["memory"] = 6144
+        lab.node(WORKER)["memory"] = 12288
         lab.save()
         # Only the provider reads this variable, so the update passes the program's checks before it fails.
-        assert "401" in lab.command("env", "LAB_PROXMOX_TOKEN=none", "pulumi", "up", "--yes", "-f", fails=True)
+        failed = lab.command("env", "LAB_PROXMOX_TOKEN=none", "pulumi", "up", "--yes", "-f", fails=True)
+        assert "401" in failed, failed
         revoke(lab, "lab@pve!talos")
 
         token, before, plan = set_token(lab, "lab@pve!second"), lab.state(), str(tmp_path / "plan.json")
