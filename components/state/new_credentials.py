@@ -44,5 +44,5 @@ async def _configured(config: pulumi.Config, topology: Topology | None) -> Stack
         if output is not None and (value := await output.future()):
             secrets[name] = value
     if topology and isinstance(topology.platform, OpenStackSettings):
-        return StackCredentials(secrets, topology.platform.identity)
+        return StackCredentials(secrets, topology.platform.login_inputs())
     return StackCredentials(secrets)

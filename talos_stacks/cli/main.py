@@ -13,7 +13,7 @@ from typing import Any, NoReturn
 
 from talos_stacks.cli.command_table import COMMAND_GROUPS, COMMANDS
 from talos_stacks.cli.errors import describe_error
-from talos_stacks.cli.output.terminal import colorize, print_result, print_verbatim
+from talos_stacks.cli.output.terminal import colorize, print_progress, print_result, print_verbatim
 from talos_stacks.cli.output.wrapping import wrap
 from talos_stacks.findings import nearest
 from talos_stacks.masking import masked_streams
@@ -149,7 +149,7 @@ def _run(options: argparse.Namespace, words: Sequence[str]) -> int:
     except KeyboardInterrupt:
         if getattr(options, "resumes", False):
             command = address_command(shlex.join(["talos-stacks", *words]))
-            sys.stderr.write(f"\ninterrupted; to continue, run: {command}\n")
+            print_progress(f"interrupted; to continue, run: {command}")
         raise
     return code
 

@@ -120,5 +120,5 @@ def _openstack_identity(stack: PulumiStack) -> Mapping[str, str]:
         if cluster is None:
             return run_program(stack, ["preview"], {ONLY_STATE: "yes"})[1].openstack_identity
         if isinstance(platform := load(cluster).platform, OpenStackSettings):
-            return platform.identity
+            return platform.login_inputs()
     return {}

@@ -78,7 +78,7 @@ def test_provider_that_stops_kubeadm_servers_gets_what_the_program_would_give_it
     topology = load(small_cluster("openstack"))
     provider = resource(LIFECYCLE, "machines", inputs={"cloud": secret(connection(topology, "old"))})
     for value, changes in (("old", {}), ("new", {provider["urn"]: {"cloud": connection(topology, "new")}})):
-        configured = StackCredentials({"openstackSecret": value}, topology.platform.identity)
+        configured = StackCredentials({"openstackSecret": value}, topology.platform.login_inputs())
         assert replaced_logins(StateIndex([provider]), configured) == changes
 
 

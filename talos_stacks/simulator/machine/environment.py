@@ -40,8 +40,6 @@ class Simulation:
     """Lets one control plane node at a time apply the bootstrap manifests."""
     machines: dict[str, MachineView] = field(default_factory=dict)
     """The Talos machines by UUID."""
-    detached_volumes: dict[str, DetachedVolume] = field(default_factory=dict)
-    """The cloud volumes that machines have left behind, by serial number."""
     blocked_by_pdb: set[str] = field(default_factory=set)
     """The names of the machines that have the pod of the ``budget-at-zero`` fault."""
     members: dict[int, str] = field(default_factory=dict)
@@ -62,6 +60,8 @@ class Simulation:
     """The last reports of each cluster whose etcd has an alarm, and so rejects newer ones."""
     daemon_sets: dict[str, DaemonSetRollout] = field(default_factory=lambda: defaultdict(DaemonSetRollout))
     """The pods of the mini API server's DaemonSets, by UID."""
+    detached_volumes: dict[str, DetachedVolume] = field(default_factory=dict)
+    """The cloud volumes that machines have left behind, by serial number."""
 
     def __post_init__(self) -> None:
         self.invariants = Invariants(self.journal)

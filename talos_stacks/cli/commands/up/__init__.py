@@ -57,7 +57,7 @@ its foundation and the stacks in its `rollout.after` are up to date and healthy.
 the rest. Without --all, skipping that order is only a warning. See docs/how-to/many-clusters.md.
 
 With --stop-after, no further node or stack begins after that time. Nodes that have begun finish, and the next
-`up` continues. Some changes, such as a rotation, run to their end. See docs/reference/up.md#time-limit.
+`up` continues. Some changes, such as a rotation, run to their end. See docs/reference/up.md.
 
 Other options are passed on to `pulumi up`. Without a terminal, a change needs --yes."""
 _EPILOG = """examples:

@@ -124,9 +124,8 @@ class OpenStackSettings(Platform):
     talos_api: ForwardedApis = ForwardedApis()
     """Access to the Talos and Kubernetes APIs from outside the cloud's network."""
 
-    @property
-    def identity(self) -> dict[str, str]:
-        """The provider's inputs that say who logs in."""
+    def login_inputs(self) -> dict[str, str]:
+        """Return the provider's inputs that say who logs in."""
         if self.user is None:
             return {"applicationCredentialId": self.application_credential or ""}
         domains = dict.fromkeys(("userDomainName", "projectDomainName"), self.user.domain)
