@@ -59,7 +59,6 @@ def follow_hint(lab, log, *flags):
     (hint,) = HINT.findall(log.read_text())
     words = shlex.split(hint.rpartition(" -- ")[2])  # This is already inside the lab.
     lab.command(*in_new_job(lab, [*words, *flags]))
-    assert lab.journal("violation") == []
 
 
 def cancel_and_resume(lab, cancel, command, point):
@@ -69,8 +68,11 @@ def cancel_and_resume(lab, cancel, command, point):
     follow_hint(lab, log, *{"--yes"}.intersection(command.split()))
 
 
-def assert_healthy(lab):
-    assert "SchedulingDisabled" not in lab.cli("status")
+def assert_healthy(lab, *, has_lost_quorum=False):
+    lab.cli("status")
+    cordons = {entry["machine"]: entry["event"] for entry in lab.journal() if entry["event"].endswith("cordoned")}
+    assert "node-cordoned" not in cordons.values()
+    assert has_lost_quorum or lab.journal("violation") == []
 
 
 @pytest.fixture(
@@ -126,16 +128,16 @@ def test_operation(lab, cancel, command, point):
     assert_healthy(lab)
 
 
-def test_restore(lab, cancel, tmp_path):
-    lab.cli("etcd", "snapshot", "--out", f"{tmp_path}/snapshot.db.age")
-    cancel_and_resume(lab, cancel, f"etcd restore {tmp_path}/snapshot.db.age --yes", "reset")
-    assert_healthy(lab)
-
-
 @pytest.mark.parametrize("command", ["rotate-token", "rotate-ca talos"])
 def test_rotation(lab, cancel, command):
     cancel_and_resume(lab, cancel, f"{command} --yes", "configuration")
     assert_healthy(lab)
+
+
+def test_restore(lab, cancel, tmp_path):
+    lab.cli("etcd", "snapshot", "--out", f"{tmp_path}/snapshot.db.age")
+    cancel_and_resume(lab, cancel, f"etcd restore {tmp_path}/snapshot.db.age --discard-current --yes", "reset")
+    assert_healthy(lab, has_lost_quorum=True)
 
 
 def test_reset(lab, cancel):

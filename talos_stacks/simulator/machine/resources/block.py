@@ -8,7 +8,7 @@ from talos_stacks.simulator.machine.block.install_disk import UNATTENDED
 from talos_stacks.simulator.machine.block.volume_config import SYSTEM_VOLUMES
 from talos_stacks.simulator.machine.resources.base import Item, ResourceContext, ResourceType
 
-_FORMATS_WITH_UUID = frozenset(("xfs", "ext4", "btrfs", "luks", "swap"))
+_FORMATS_WITH_UUID = frozenset(("xfs", "ext4", "btrfs", "luks", "swap", "gpt"))
 """Source: the probers in blkid/internal/filesystems of siderolabs/go-blockdevice v2.0.32."""
 
 
