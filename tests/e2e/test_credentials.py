@@ -39,7 +39,7 @@ def test_replaced_token_serves_the_drift_job_a_saved_plan_and_a_destroy(tmp_path
         lab.save()
         # Only the provider reads this variable, so the update passes the program's checks before it fails.
         failed = lab.command("env", "LAB_PROXMOX_TOKEN=none", "pulumi", "up", "--yes", "-f", fails=True)
-        assert "401" in failed, failed
+        assert "the platform rejects proxmoxApiToken" in failed, failed
         revoke(lab, "lab@pve!talos")
 
         token, before, plan = set_token(lab, "lab@pve!second"), lab.state(), str(tmp_path / "plan.json")

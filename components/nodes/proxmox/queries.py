@@ -8,6 +8,7 @@ import pulumi
 
 from talos_stacks.clients.proxmox import Client, ProxmoxError, is_token
 from talos_stacks.platform_clients import platform_client, proxmox_login
+from talos_stacks.pulumi_cli.credential_hints import credential_hints
 from talos_stacks.pulumi_state import Resource, StateIndex
 from talos_stacks.topology import ProxmoxNode, ProxmoxSettings
 
@@ -47,7 +48,9 @@ class Queries:
             result = await pulumi.runtime.invoke_async(
                 "proxmoxve:index/getVm:getVm", {"nodeName": host or vm.host, "id": vm.vm_id}, options
             )
-        except Exception:  # the SDK raises a plain Exception
+        except Exception as error:  # the SDK raises a plain Exception
+            for hint in credential_hints(str(error)):
+                pulumi.log.warn(hint)
             return None
         return bool(result["status"] != "stopped")
 
