@@ -91,7 +91,7 @@ def pulumi_command(executable: Path, arguments: Sequence[str]) -> PulumiCommand:
 
 
 def _plan(stack: PulumiStack, state: StateIndex, file: Path, flags: Sequence[str]) -> PulumiCommand:
-    file.unlink(missing_ok=True)
+    _remove_old_plan(file)
     origin = PlanOrigin.of(stack, state)
     files = _digest_files_of(stack)
     preview = preview_update(stack, flags, {})
@@ -109,6 +109,14 @@ def _plan(stack: PulumiStack, state: StateIndex, file: Path, flags: Sequence[str
     file.write_text(json.dumps(summary), encoding="utf-8")
     _annotate(file, origin, erasures)
     return PulumiCommand(["preview", *preview.options], preview.environment)
+
+
+def _remove_old_plan(file: Path) -> None:
+    """A failed run must not leave an earlier plan to apply. An interrupted run may have left only a part of one."""
+    content = file.read_text("utf-8", "replace") if file.is_file() else ""
+    if content.strip() and not any(f'"{key}' in content for key in ("resourcePlans", "talosStacks")):
+        raise PulumiError(f"{file} exists and is not a plan, so it was not overwritten; name another file")
+    file.unlink(missing_ok=True)
 
 
 def _annotate(file: Path, origin: PlanOrigin, erasures: Sequence[Erasure]) -> None:

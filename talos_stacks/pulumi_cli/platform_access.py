@@ -58,7 +58,7 @@ class _Probe:
     async def proxmox(self) -> str:
         login = deployed_proxmox_login(self._inputs, self._inputs.get("apiToken"))
         if login is None:
-            return "does not have the form USER@REALM!NAME=SECRET"
+            return "does not have the form USER@REALM!NAME=SECRET, without spaces"
         needed = {"VM.Audit", "VM.Allocate", "VM.PowerMgmt"} if self.must_delete else {"VM.Audit"}
         async with platform_client(login, self.state) as client:
             guests = await client.guests()

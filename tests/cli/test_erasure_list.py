@@ -167,7 +167,7 @@ def test_plan_flag_holds_the_update_to_the_list_and_reaches_no_preview(
     (saved,) = json.loads((checkout / "plan-prod.json").read_text())["talosStacksErasures"]
     (fake_pulumi / "arguments").unlink()
     assert run("up", "--stack", "prod", *plan, *options, "--yes")[0] == 0
-    assert updates.options == [["--stack", "prod", *plan]]
+    assert updates.options == [["--stack", "prod", "--plan", str(checkout / "plan-prod.json")]]
     assert updates.environments[0][CONFIRMED_ERASURES] == saved["key"]
     assert "plan-prod.json" not in (fake_pulumi / "arguments").read_text(), "`pulumi preview` has no flag --plan"
 

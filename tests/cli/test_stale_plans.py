@@ -84,7 +84,7 @@ def test_plan_survives_a_new_credential_new_ciphertexts_and_markdown(command, ru
     edit("Pulumi.prod.yaml", "^", "encryptionsalt: v1:abc\n")
     edit("patches/README.md", "^", "Ours")
     assert run(*command, "--yes")[0] == 0
-    assert "--plan" in updates.options[0]
+    assert Path(updates.options[0][updates.options[0].index("--plan") + 1]).is_absolute()
 
 
 @pytest.mark.parametrize("command", UP_COMMANDS)

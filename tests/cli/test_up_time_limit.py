@@ -63,6 +63,7 @@ def test_only_a_stop_without_another_error_is_a_time_limit(errors, code, run, up
         output.observe({"diagnosticEvent": {"severity": "error", "message": error}})
     updates.results.append(UpdateResult(1, "\n".join(output.errors), rows=(Row("w2", queued=["upgrading"]),)))
     result, out, _ = run("up", "--yes", "--stop-after", "1m")
+    assert ("--stop-after 1m" in out) is bool(result)
     assert (result, "left          w2: upgrading" in out, "failed" in out) == (code, code == 3, code == 1)
 
 

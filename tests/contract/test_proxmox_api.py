@@ -18,7 +18,7 @@ from talos_stacks.simulator.fake_providers.proxmoxve import hosts, power
 from talos_stacks.simulator.fake_providers.proxmoxve.errors import ApiError
 from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
 from talos_stacks.simulator.machine.http import Request
-from tests.simulator.fake_providers.proxmox import FakeMachines
+from tests.simulator.fake_providers.proxmox import TOKEN, FakeMachines
 
 RECORDED = Path(__file__).parent / "recorded" / "proxmox-api"
 DIRECTORY = {"type": "dir", "content": ["images"]}
@@ -107,7 +107,7 @@ class Replay:
 
     async def send(self, method, path, **parameters):
         target = f"/api2/json{path.replace('UPID', quote(self.task, safe=''))}?{urlencode(parameters)}"
-        response = await self.api.answer(Request(method, target, {"authorization": "PVEAPIToken=x"}))
+        response = await self.api.answer(Request(method, target, {"authorization": f"PVEAPIToken={TOKEN}"}))
         body = response.json() if response.body else None
         if body and isinstance(body["data"], str):
             self.task, body["data"] = body["data"], "UPID"

@@ -132,3 +132,10 @@ def test_migration_that_pulumi_rejects_is_an_error(pulumi, tmp_path):
     (tmp_path / "up").write_text("error: the snapshot has 1 pending operation(s)\n")
     with pytest.raises(PulumiError, match="pending operation"):
         migrate(PulumiStack(pulumi, "prod"))
+
+
+def test_plan_does_not_overwrite_another_kind_of_file(pulumi, tmp_path):
+    (tmp_path / "plan.json").write_text("config: {}")
+    with pytest.raises(PulumiError, match="is not a plan"):
+        pulumi_arguments(pulumi, PLAN)
+    assert (tmp_path / "plan.json").read_text() == "config: {}"

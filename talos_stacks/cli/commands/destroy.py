@@ -36,8 +36,8 @@ if that cannot be checked. No node is reset unless the platform accepts the stac
 Without --yes, you must type the stack's name. After a failure or an interruption, run the same command again
 to resume.
 
-For a foundation, the database and the buckets are kept, along with what they depend on. Nothing is
-deleted while a cluster still uses the foundation."""
+For a foundation, the database and the buckets are kept, along with what they depend on. The registry and the
+secrets are erased. Nothing is deleted while a cluster still uses the foundation."""
 _EPILOG = """examples:
   talos-stacks destroy --stack homelab
   talos-stacks destroy --stack homelab --yes"""

@@ -15,7 +15,7 @@ from talos_stacks.simulator.cloud.proxmox_vms import Vms
 from talos_stacks.simulator.fake_providers.machines import SimulatorClient
 from talos_stacks.simulator.fake_providers.proxmoxve import hosts, power, site, tags
 from talos_stacks.simulator.fake_providers.proxmoxve.errors import ApiError
-from talos_stacks.simulator.fake_providers.proxmoxve.session import is_revoked
+from talos_stacks.simulator.fake_providers.proxmoxve.session import is_valid_token
 from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
 from talos_stacks.simulator.fake_providers.resource import ProviderError
 from talos_stacks.simulator.fake_providers.store import State
@@ -40,9 +40,9 @@ class Api:
         self._ha_manager: asyncio.Task[None] | None = None
 
     async def answer(self, request: Request) -> Response:
-        """Handle a request. Any API token is accepted until it is revoked."""
+        """Handle a request. Any well-formed API token is accepted until it is revoked."""
         scheme, _, token = request.headers.get("authorization", "").partition("=")
-        if scheme != "PVEAPIToken" or is_revoked(self._store, token):
+        if scheme != "PVEAPIToken" or not is_valid_token(self._store, token):
             return Response(HTTPStatus.UNAUTHORIZED)
         state = self._store.read()
         route = f"{request.method} {urlsplit(request.path).path.removeprefix('/api2/json')}"

@@ -133,8 +133,11 @@ def update_request(stack: StackFile, options: argparse.Namespace) -> UpdateReque
     plans = flag_values(flags, "--plan")
     if plans:  # Pulumi's plan does not limit the erasures, so a preview must compare them with the saved list.
         has_preview = True
+        flags = [*without_flag(flags, "--plan"), "--plan", str((stack.folder / plans[-1]).absolute())]
     repeated = ["--refresh", *flags] if options.refresh else flags
     repeated = [*repeated, *(f"--migrate={name}" for name in options.migrate)]
+    if options.stop_after:
+        repeated += ["--stop-after", options.stop_after]
     environment = deadline_environment(start_deadline(options.stop_after))
     environment |= power_cycle_environment(stack, options.power_cycle) | migrate_environment(stack, options.migrate)
     return UpdateRequest(

@@ -198,6 +198,8 @@ class _ProjectRollout:
         words = ["talos-stacks", "up", "--all"]
         if self._options.refresh:
             words.append("--refresh")
+        if self._options.stop_after:
+            words += ["--stop-after", self._options.stop_after]
         if self._options.project:
             words += ["--project", str(self._options.project)]
         return address_command(shlex.join(words))

@@ -85,16 +85,15 @@ class Session:
     def authorize(self) -> None:
         """Raise the API's error for invalid credentials.
 
-        A valid token has a UUID as its secret, is not revoked, and equals ``LAB_PROXMOX_TOKEN`` when that is set.
+        A token must also equal ``LAB_PROXMOX_TOKEN`` when that is set.
         """
         if not self.configured:
             raise ProviderError("the provider is not configured: its endpoint or credentials are unknown")
         if self.token is None:
             return
-        match = _TOKEN.fullmatch(self.token)
         expected = os.environ.get("LAB_PROXMOX_TOKEN")
         is_wrong = expected is not None and not hmac.compare_digest(expected, self.token)
-        if match is None or is_wrong or is_revoked(self.store, self.token) or not _is_uuid(match["secret"]):
+        if is_wrong or not is_valid_token(self.store, self.token):
             raise ProviderError("received an HTTP 401 response - Reason: invalid API token value")
 
     def reach(self, host: str) -> None:
@@ -103,7 +102,13 @@ class Session:
         check_online(self.store.read(), host)
 
 
-def is_revoked(store: Store, token: str) -> bool:
+def is_valid_token(store: Store, token: str) -> bool:
+    """Return whether a token has a UUID as its secret, and is not revoked."""
+    match = _TOKEN.fullmatch(token)
+    return match is not None and _is_uuid(match["secret"]) and not _is_revoked(store, token)
+
+
+def _is_revoked(store: Store, token: str) -> bool:
     """Return whether the lab lists a token, or its ID, as revoked."""
     return store.is_revoked(token, token.rpartition("=")[0])
 

@@ -160,9 +160,9 @@ class Foundation(Model):
     buckets: dict[Name, Bucket] = Field(default_factory=dict)
     """Object Storage buckets, keyed by purpose. They are protected from deletion."""
     registry: Registry | None = None
-    """A private Container Registry namespace. Use `{}` to create one. It is protected from deletion."""
+    """A private Container Registry namespace. Use `{}` to create one. It is protected, but `destroy` erases it."""
     secrets: dict[Name, SecretContainer] = Field(default_factory=dict)
-    """Empty Secret Manager secrets by name, whose values you add yourself. They are protected from deletion."""
+    """Empty Secret Manager secrets by name, whose values you add yourself. They are protected like the registry."""
 
     @property
     def region(self) -> str:
