@@ -7,7 +7,7 @@ import pulumi
 from talos_stacks.pulumi_cli.credential_copies import StackCredentials, replaced_logins, with_inputs
 from talos_stacks.pulumi_cli.credential_hints import MANUAL, REPLACE_HINT
 from talos_stacks.pulumi_state import Resource, StateIndex
-from talos_stacks.topology import OpenStackSettings, Topology
+from talos_stacks.topology import Topology
 from talos_stacks.topology.platform_trust import PlatformApi, with_deployed_api
 from talos_stacks.topology.platforms import PLATFORMS
 
@@ -43,6 +43,6 @@ async def _configured(config: pulumi.Config, topology: Topology | None) -> Stack
         output = config.get_secret(name)
         if output is not None and (value := await output.future()):
             secrets[name] = value
-    if topology and isinstance(topology.platform, OpenStackSettings):
+    if topology:
         return StackCredentials(secrets, topology.platform.login_inputs())
     return StackCredentials(secrets)

@@ -28,7 +28,7 @@ from talos_stacks.pulumi_cli.port_forwards import configured_cluster
 from talos_stacks.pulumi_cli.preview import run_program
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack, parse_json, project_name
 from talos_stacks.pulumi_state import StateIndex
-from talos_stacks.topology import OpenStackSettings, load
+from talos_stacks.topology import load
 
 RUN_PROGRAM = "--run-program"
 """Makes a preview refresh with the program's providers, and so needs no write to the state.
@@ -119,6 +119,5 @@ def _openstack_identity(stack: PulumiStack) -> Mapping[str, str]:
         cluster = configured_cluster(stack)
         if cluster is None:
             return run_program(stack, ["preview"], {ONLY_STATE: "yes"})[1].openstack_identity
-        if isinstance(platform := load(cluster).platform, OpenStackSettings):
-            return platform.login_inputs()
+        return load(cluster).platform.login_inputs()
     return {}

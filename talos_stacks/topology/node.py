@@ -178,6 +178,10 @@ class Platform(Model):
         """Whether nodes can have IPv6 addresses. DHCP reservations are IPv4 only."""
         return not self.leases
 
+    def login_inputs(self) -> dict[str, str]:
+        """Return the provider's inputs that say who logs in, unless the stack's secrets say that."""
+        return {}
+
     @property
     def gateway_addresses(self) -> tuple[IPv4Address, ...]:
         """The gateway addresses that forward to the nodes' APIs."""
