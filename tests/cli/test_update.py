@@ -66,7 +66,8 @@ def test_unmodified_project_becomes_a_new_one(project: Path, update: Update, run
     before = configs(project)
     code, out, _ = update("--yes")
     assert code == 0 and "the patch files change no machine config" in out
-    (note,) = out.partition("left to you:\n")[2].partition("\nupdated to")[0].splitlines()
+    note, gitlab = sorted(out.partition("left to you:\n")[2].partition("\nupdated to")[0].splitlines())
+    assert gitlab.startswith("  if you use GitLab, renew your copy")
     assert note.startswith("  follow the upgrade notes") and "`talos-stacks preview` shows every change" in out
     assert configs(project) == before
     run("new", str(tmp_path / "new"), "--empty")
