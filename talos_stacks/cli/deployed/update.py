@@ -19,6 +19,7 @@ from talos_stacks.private_keys import redact_keys
 from talos_stacks.program_report import ProgramReport, ReportError, ReportFile, report_file
 from talos_stacks.pulumi_cli.entrypoint import INTERRUPTED
 from talos_stacks.pulumi_cli.launcher import Launch
+from talos_stacks.pulumi_cli.signals import shell_code
 
 PULUMI_WRAPPER = (sys.executable, "-P", "-m", "talos_stacks.pulumi_cli")
 """Runs Pulumi with a language host, after checking the lock and with a gateway's ports open."""
@@ -100,7 +101,7 @@ def run_update(
     if code == INTERRUPTED:
         cause = "interrupted"
     elif code < 0:
-        code, cause = 128 - code, f"Pulumi was killed by {signal.Signals(-code).name}"
+        code, cause = shell_code(code), f"Pulumi was killed by {signal.Signals(-code).name}"
     return UpdateResult(code, cause if code else "", view.warnings, view.rows, report)
 
 
