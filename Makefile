@@ -75,15 +75,15 @@ test-integration: setup protoc $(TEST_TOOLS) ## run the other tests of every CI 
 	@$(PYTEST) $(JUNIT) $(or $(TESTS),--suite integration)
 
 .PHONY: test-shard
-test-shard: setup $(TEST_TOOLS) ## run the shard of slow tests that has waited longest, or a given one: make test-shard [SHARD=3]
-	@$(RUN_SHARDS) $(if $(SHARD),--shard $(SHARD)) $(if $(SHARD_DEADLINE),--deadline $(SHARD_DEADLINE))
+test-shard: setup $(TEST_TOOLS) ## run the shard of slow tests whose turn it is, or a given one: make test-shard [SHARD=3]
+	@$(RUN_SHARDS) $(if $(SHARD),--shard $(SHARD))
 
 .PHONY: test-exhaustive
 test-exhaustive: setup $(if $(TESTS),tools talhelper wheels,$(TEST_TOOLS)) kubernetes ## run all shards, or some tests with the marker `exhaustive`: make test-exhaustive TESTS=tests/chaos REPORT=chaos
 	@$(if $(TESTS),$(PYTEST) $(JUNIT) -m exhaustive $(TESTS),$(RUN_SHARDS) --all)
 
 .PHONY: shards
-shards: setup ## list the shards with their last pass, or the files of one: make shards [SHARD=3]
+shards: setup ## list the shards, or the files of one: make shards [SHARD=3]
 	@$(BIN)/python -m tests.shards list $(if $(SHARD),--shard $(SHARD))
 
 .PHONY: durations

@@ -71,7 +71,6 @@ def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
 
 def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption("--suite", choices=("check", "fast", "integration"), help="run a suite of tests/suites.py")
-    parser.addoption("--keep-order", action="store_true", help="start the files in the given order, not the slow first")
     parser.addoption("--without-lab", action="store_true", help="run only the tests that need no lab, as on macOS")
 
 
@@ -79,6 +78,7 @@ def pytest_configure(config: pytest.Config) -> None:
     allow_loopback_only()
     os.environ["TALOS_STACKS_DOWNLOADS"] = "off"  # for child processes too; tests of downloads name a local server
     config.addinivalue_line("markers", "exhaustive: runs only in its shard, apart from the file's other tests")
+    config.addinivalue_line("markers", "independent: shares a cluster, but needs none of the earlier tests")
     # Trade memory for time: collect garbage less often, here and in every Go program that a test starts.
     gc.set_threshold(50_000)
     os.environ.setdefault("GOGC", "300")
@@ -117,9 +117,8 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
         items[:] = [item for item in items if not _part_of(item).is_exhaustive]
     if config.option.without_lab:
         items[:] = without_lab(items)
-    if not config.option.keep_order:
-        order = cache(start_order)
-        items.sort(key=lambda item: order(_part_of(item)))
+    order = cache(start_order)
+    items.sort(key=lambda item: order(_part_of(item)))
 
 
 def _part_of(item: pytest.Item) -> Part:

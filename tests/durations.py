@@ -10,7 +10,6 @@ from statistics import median
 
 from tests.checkout import ROOT
 from tests.junit import Case, read_cases
-from tests.shards.deadline import is_out_of_time
 
 TABLE = ROOT / "tests/durations.txt"
 _HEADER = """\
@@ -62,13 +61,17 @@ def _committed_table() -> dict[Part, Duration]:
     return parse_table(TABLE.read_text())
 
 
+def deploys_stack(file: str) -> bool:
+    path = ROOT / file
+    has_marker = path.is_file() and "pytest.mark.stack" in path.read_text(encoding="utf-8")
+    return has_marker or file.startswith("tests/e2e/")
+
+
 def duration_of(part: Part) -> Duration:
     """Return a part's row. Without one, exhaustive tests and whole stacks count as slow, and all else as quick."""
     if known := _committed_table().get(part):
         return known
-    path = ROOT / part.file
-    is_stack = path.is_file() and "pytest.mark.stack" in path.read_text(encoding="utf-8")
-    is_slow = part.is_exhaustive or part.file.startswith("tests/e2e/") or is_stack
+    is_slow = part.is_exhaustive or deploys_stack(part.file)
     return Duration(180 if is_slow else 0, 1, is_estimate=True)
 
 
@@ -76,7 +79,7 @@ def measure(cases: Iterable[Case]) -> dict[Part, Duration]:
     """Return the duration of each part that ran completely and passed. tests/conftest.py records the properties."""
     by_part = defaultdict(dict)
     for case in cases:
-        if "tests" in case.properties and not case.has_failed and not is_out_of_time(case.skip_reason or ""):
+        if "tests" in case.properties and not case.has_failed:
             by_part[Part(case.file, "exhaustive" in case.properties)][case.name] = case
     measured = {}
     for part, by_name in by_part.items():

@@ -5,14 +5,11 @@ import os
 import pytest
 
 from tests.guarantees import EVERY_RUN
-from tests.shards.deadline import is_out_of_time
 
 
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_makereport(item):
     report = yield
-    if is_out_of_time(str(report.longrepr)):  # a shard only repeats the test
-        return report
     if report.skipped and os.environ.get("CI") and item.nodeid.partition("[")[0] in EVERY_RUN:
         report.outcome = "failed"
         report.longrepr = f"docs/maintainers/guarantees.md cites this test, so CI must not skip it: {report.longrepr}"

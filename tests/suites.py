@@ -9,7 +9,7 @@ from collections.abc import Collection
 from functools import cache
 
 from tests.checkout import ROOT
-from tests.durations import Duration, Part, duration_of
+from tests.durations import Duration, Part, deploys_stack, duration_of
 from tests.guarantees import EVERY_RUN
 
 CHECKS = (
@@ -21,25 +21,25 @@ CHECKS = (
 """The tests of the source itself."""
 WHOLE_STACK = "tests/e2e/test_bring_up.py"
 """The only slow file of ``make test``."""
-IN_EVERY_CI_RUN = (
-    # The rules for stack files, patches and changes.
-    "tests/components/changes/",
-    "tests/machineconfig/",
-    "tests/topology/",
-    # The fault table, and the comparison with Talos's library.
-    "tests/components/rollout/test_faults.py",
-    "tests/oracle/",
-    # What users already have: released projects and states, the manual and the commands in hints.
-    "tests/advice/test_commands.py",
-    "tests/compatibility/",
-    "tests/docs/",
-    "tests/e2e/test_released_states.py",
-    # The first use: plain Pulumi in a fresh clone.
-    "tests/e2e/test_fresh_clone.py",
-    # What users bring: a cluster from each source of an import.
-    "tests/migration/talos/test_journey.py",
+IN_EVERY_CI_RUN = ("tests/e2e/test_fresh_clone.py", "tests/e2e/test_released_states.py")
+"""The whole stacks that never wait for a shard: the first use, and what users already have."""
+WITHOUT_GUARDS = (
+    # They test the simulator.
+    "tests/contract/",
+    "tests/simulator/",
+    # They sweep over inputs, and other files test each rule.
+    "tests/components/test_every_key.py",
+    "tests/fuzz/",
+    # They change no cluster.
+    "tests/cli/test_login.py",
+    "tests/cli/test_status.py",
+    "tests/cli/test_update.py",
+    "tests/components/test_run_with_mocks.py",
+    "tests/migration/talos/test_operation.py",
+    "tests/migration/talos/test_raise.py",
+    "tests/pulumi_cli/test_language_host.py",
 )
-"""The paths whose tests never wait for their shard, however slow they are, unless they are marked as exhaustive."""
+"""The only in-process tests that wait for a shard if their file is slow. All others run in every CI run."""
 
 REAL_KUBERNETES = (
     "tests/simulator/machine/test_kubernetes.py",
@@ -90,9 +90,9 @@ def suite_of_file(file: str) -> str:
         return "check"
     if file == WHOLE_STACK or is_quick(duration):
         return "fast"
-    if file.startswith(IN_EVERY_CI_RUN) or is_cheap(duration):
+    if file in IN_EVERY_CI_RUN or is_cheap(duration):
         return "integration"
-    return "shards"
+    return "shards" if deploys_stack(file) or file.startswith(WITHOUT_GUARDS) else "integration"
 
 
 def suite_of(test_id: str, markers: Collection[str]) -> str:

@@ -6,7 +6,6 @@ import pytest
 
 from tests.durations import TABLE, Duration, Part, format_table, measure, parse_table, updated
 from tests.junit import Case
-from tests.shards.deadline import STOPPED
 from tests.suites import all_files
 
 FILE = "tests/test_sharing.py"
@@ -31,11 +30,10 @@ def test_exhaustive_tests_have_their_own_row_and_a_repeated_test_counts_once():
     [
         [FIRST],
         [FIRST, replace(SECOND, has_failed=True)],
-        [FIRST, replace(SECOND, skip_reason=STOPPED)],
         [replace(FIRST, skip_reason="no sops"), replace(SECOND, skip_reason="no sops")],
         [replace(FIRST, properties={})],
     ],
-    ids=["partial", "failed", "stopped", "skipped", "selected-by-id"],
+    ids=["partial", "failed", "skipped", "selected-by-id"],
 )
 def test_incomplete_run_measures_nothing(cases):
     assert measure(cases) == {}

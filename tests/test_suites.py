@@ -11,7 +11,7 @@ from talos_stacks.releases.versions import Contract
 from talos_stacks.simulator.tools.kubernetes import ensure_programs
 from tests import other_tools, suites
 from tests.checkout import ROOT
-from tests.durations import Part
+from tests.durations import Duration, Part
 from tests.guarantees import EVERY_RUN
 from tests.oracle.library import RELEASES, query_library
 from tests.suites import all_files, files_of, parts_in_shards, suite_of, suite_of_file
@@ -22,6 +22,7 @@ QUICK = "tests/test_sharing.py"
 
 def test_every_entry_names_a_file():
     entries = (*suites.CHECKS, suites.WHOLE_STACK, *suites.IN_EVERY_CI_RUN, *suites.REAL_KUBERNETES, *suites.KUBEADM)
+    entries += suites.WITHOUT_GUARDS
     assert [entry for entry in entries if not (ROOT / entry).exists()] == []
 
 
@@ -62,6 +63,14 @@ def test_every_file_is_found_by_the_suites_of_its_tests():
 def test_suite_follows_from_the_file_the_markers_and_the_guarantees(test, markers, suite, monkeypatch):
     monkeypatch.setattr(suites, "EVERY_RUN", {f"{SLOW}::test_cited"})
     assert suite_of(test, markers) == suite
+
+
+@pytest.mark.parametrize(
+    ("folder", "suite"), [("lifecycle", "integration"), ("new", "integration"), ("simulator", "shards")]
+)
+def test_slow_file_runs_in_every_ci_run_unless_it_is_known_to_test_no_guard(folder, suite, monkeypatch):
+    monkeypatch.setattr(suites, "duration_of", lambda _: Duration(900, 1))
+    assert suite_of_file(f"tests/{folder}/test_slow.py") == suite
 
 
 def test_fast_suite_covers_every_tested_package_the_contract_and_whole_stacks():

@@ -4,9 +4,10 @@ on:
   schedule:
     - cron: "41 1 * * *"
   workflow_dispatch:
+  workflow_call:
 permissions: {}
 concurrency:
-  group: nightly
+  group: nightly-${{ github.ref }}
   cancel-in-progress: false
 
 jobs:

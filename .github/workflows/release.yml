@@ -9,7 +9,18 @@ concurrency:
   cancel-in-progress: false
 
 jobs:
+  test:
+    uses: ./.github/workflows/test.yml # zizmor: ignore[self-repository] actionlint rejects the newer syntax
+    permissions:
+      contents: read
+
+  shards:
+    uses: ./.github/workflows/nightly.yml # zizmor: ignore[self-repository] actionlint rejects the newer syntax
+    permissions:
+      contents: read
+
   release:
+    needs: [test, shards]
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     environment: release

@@ -4,6 +4,7 @@ on:
   pull_request:
   push:
     branches: [main]
+  workflow_call:
 permissions: {}
 concurrency:
   group: test-${{ github.ref }}
@@ -20,22 +21,9 @@ jobs:
         with:
           persist-credentials: false
       - uses: ./.github/actions/prepare # zizmor: ignore[self-repository] actionlint rejects the newer syntax
-      - name: Restore the record of the shards
-        uses: actions/cache/restore@27d5ce7f107fe9357f9df03efb73ab90386fccae # v5.0.5
-        with:
-          path: ~/.cache/talos-stacks/shards
-          key: shards-${{ github.run_id }}-${{ github.run_attempt }}
-          restore-keys: shards-
       - run: .ci/run
         env:
-          BASE_COMMIT: ${{ github.event.pull_request.base.sha || github.event.before }}
           WITHOUT_SHARED: "yes" # the schemas and recordings of other projects are not in this repository
-      - name: Save the record, also after a failure, so that a failed shard stays next
-        uses: actions/cache/save@27d5ce7f107fe9357f9df03efb73ab90386fccae # v5.0.5
-        if: ${{ !cancelled() }}
-        with:
-          path: ~/.cache/talos-stacks/shards
-          key: shards-${{ github.run_id }}-${{ github.run_attempt }}
       - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
         if: ${{ !cancelled() }}
         with:

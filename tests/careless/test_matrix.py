@@ -5,7 +5,7 @@ import pytest
 from tests.careless.matrix import all_combinations, sample
 from tests.careless.site import Site
 
-pytestmark = pytest.mark.stack
+pytestmark = [pytest.mark.stack, pytest.mark.independent]
 
 
 @pytest.fixture(scope="module")

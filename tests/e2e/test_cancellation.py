@@ -20,7 +20,7 @@ from tests.e2e.support.rehearsal import LONGEST_RUN, Rehearsal, next_patch
 from tests.e2e.support.small import small_cluster
 from tests.waiting import eventually
 
-pytestmark = pytest.mark.stack
+pytestmark = [pytest.mark.stack, pytest.mark.independent]
 WORKER = "small-worker"
 HINT = re.compile(r"[Tt]o (?:resume|continue), run:\s+(.+)")
 

@@ -81,10 +81,12 @@ def test_first_update_killed_at_a_risky_point_converges(
 
 @pytest.mark.exhaustive
 @pytest.mark.timeout(3600)
-def test_first_update_killed_after_any_step_converges(new_lab: NewRehearsal) -> None:
+@pytest.mark.parametrize("first", [1, 2, 3, 4])
+def test_first_update_killed_after_any_step_converges(new_lab: NewRehearsal, first: int) -> None:
+    """Each case takes every fourth step, so that it fits into a shard."""
     rehearsal = new_lab()
     rehearsal.up()
-    for steps in range(1, len(read_progress(rehearsal).recorded) + 1):
+    for steps in range(first, len(read_progress(rehearsal).recorded) + 1, 4):
         assert_survives_kill_after(steps, new_lab)
 
 

@@ -72,7 +72,7 @@ def test_github_jobs_with_secrets_restore_no_cache() -> None:
 
 def test_github_steps_that_run_pulumi_download_plugins_with_a_token() -> None:
     jobs = [job for path in WORKFLOWS for job in yaml.safe_load(path.read_text())["jobs"].values()]
-    steps = [step for job in jobs for step in job["steps"] if "PULUMI_BACKEND_URL" in step.get("env", {})]
+    steps = [step for job in jobs for step in job.get("steps", ()) if "PULUMI_BACKEND_URL" in step.get("env", {})]
     assert [step["env"].get("GITHUB_TOKEN") for step in steps] == ["${{ github.token }}"] * 5
 
 

@@ -2,19 +2,16 @@
 
 import argparse
 import json
-import math
+import os
 import shlex
+import subprocess
 import sys
 from collections.abc import Sequence
-from datetime import UTC, datetime
-from pathlib import Path
 
-from tests.checkout import ROOT
-from tests.shards.base_commit import starting_point
+from pytest import ExitCode
+
 from tests.shards.cutting import Shard, cut, expected_seconds
-from tests.shards.record import Record
-from tests.shards.running import run_shard
-from tests.suites import parts_in_shards
+from tests.suites import parts_in_shards, starts_kubernetes
 
 
 def parser(count: int) -> argparse.ArgumentParser:
@@ -26,39 +23,57 @@ def parser(count: int) -> argparse.ArgumentParser:
     result = argparse.ArgumentParser(prog="python -m tests.shards")
     commands = result.add_subparsers(dest="command", required=True)
     commands.add_parser("numbers", help="print the numbers of the shards as JSON")
-    listing = commands.add_parser("list", help="print the shards, or the files of one, with their last pass")
+    listing = commands.add_parser("list", help="print the shards, or the files of one")
     listing.add_argument("--shard", type=number)
     run = commands.add_parser("run", help="run the next shard")
     run.add_argument("--shard", type=number, help="run this shard instead")
     run.add_argument("--all", action="store_true", help="run all shards instead")
-    run.add_argument("--deadline", type=float, default=math.inf, help="start no file after this Unix time")
     run.add_argument("--pytest", type=shlex.split, required=True, help="the pytest command")
     run.add_argument("--report", required=True, help="write the JUnit reports to REPORT-NUMBER.xml")
     return result
 
 
-def describe(shard: Shard, record: Record) -> str:
-    oldest = min(record[part].last_pass for part in shard)
-    last_pass = f"{datetime.fromtimestamp(oldest, UTC):%Y-%m-%d %H:%M} UTC" if oldest else "never"
-    files = shard[0].file if len(shard) == 1 else f"{len(shard)} files from {shard[0].file} to {shard[-1].file}"
-    kind = "the exhaustive tests of " if shard[0].is_exhaustive else ""
-    failure = ", and failed since" if record.has_failed(shard) else ""
-    return f"{kind}{files}; about {expected_seconds(shard) / 60:.0f} min; last passed {last_pass}{failure}"
+def next_shard(count: int) -> int:
+    """Return the shard whose turn it is, by a counter that every machine knows and that a retry does not change."""
+    counter = os.environ.get("GITHUB_RUN_NUMBER")
+    if not counter:
+        commits = subprocess.run(["git", "rev-list", "--count", "HEAD"], capture_output=True, text=True)
+        counter = commits.stdout or 0
+    return int(counter) % count + 1
+
+
+def describe(shard: Shard) -> str:
+    others = f" and {len(shard) - 1} more" if len(shard) > 1 else ""
+    return f"{shard[0]}{others}; about {expected_seconds(shard) / 60:.0f} min"
+
+
+def run_shard(shard: Shard, pytest: Sequence[str]) -> bool:
+    """Run a shard with a pytest command, and return whether it passed."""
+    files = [piece.part.file for piece in shard]
+    options = ["-p", "tests.shards.slicing"]
+    options += [f"--slice={piece.part.file}:{piece.number}:{piece.count}" for piece in shard]
+    if shard[0].part.is_exhaustive:
+        options += ["-m", "exhaustive"]
+        # These tests use every minor version. A build inside a test would count against that test's timeouts.
+        if any(map(starts_kubernetes, files)):
+            subprocess.run([sys.executable, "-m", "talos_stacks.simulator.tools.kubernetes"], check=True)
+    # A slice is empty if its file's tests stay together in another one.
+    return subprocess.run([*pytest, *options, *files]).returncode in (ExitCode.OK, ExitCode.NO_TESTS_COLLECTED)
 
 
 def main(arguments: Sequence[str]) -> int:
-    shards, record = cut(parts_in_shards()), Record()
+    shards = cut(parts_in_shards())
     options = parser(len(shards)).parse_args(arguments)
     numbers = list(range(1, len(shards) + 1))
-    next_number = record.next_shard(shards, starting_point(ROOT)) + 1
+    next_number = next_shard(len(shards))
     if options.command == "numbers":
         _print(json.dumps(numbers))
     elif options.command == "list" and options.shard:
-        for part in shards[options.shard - 1]:
-            _print(describe([part], record))
+        for piece in shards[options.shard - 1]:
+            _print(describe([piece]))
     elif options.command == "list":
         for number, shard in enumerate(shards, 1):
-            _print(f"{'next' if number == next_number else '':4} {number:2}: {describe(shard, record)}")
+            _print(f"{'next' if number == next_number else '':4} {number:2}: {describe(shard)}")
     else:
         return _run(shards, numbers if options.all else [options.shard or next_number], options)
     return 0
@@ -68,8 +83,8 @@ def _run(shards: Sequence[Shard], numbers: Sequence[int], options: argparse.Name
     failed = []
     for number in numbers:
         shard = shards[number - 1]
-        _print(f"==> shard {number} of {len(shards)}: {describe(shard, Record())}")
-        if not run_shard(shard, options.pytest, Path(f"{options.report}-{number}.xml"), options.deadline):
+        _print(f"==> shard {number} of {len(shards)}: {describe(shard)}")
+        if not run_shard(shard, [*options.pytest, f"--junit-xml={options.report}-{number}.xml"]):
             failed.append(number)
     for number in failed:
         _print(f"==> shard {number} failed; run it again with `make test-shard SHARD={number}`")

@@ -6,7 +6,7 @@ from tests.careless.matrix import vm_combinations
 from tests.careless.vms.clusters import MEMBERS, PAIR
 from tests.careless.vms.site import VmSite
 
-pytestmark = pytest.mark.stack
+pytestmark = [pytest.mark.stack, pytest.mark.independent]
 
 COMBINATIONS = {str(combination): combination for combination in vm_combinations()}
 
