@@ -40,7 +40,7 @@ def up(run: Run, *options: str) -> tuple[int, str, str]:
     return run("up", "--yes", "--skip-preview", *options)
 
 
-@pytest.mark.parametrize("name", [ACME, pytest.param("acme/prod", marks=pytest.mark.exhaustive)])
+@pytest.mark.parametrize("name", [ACME, "acme/prod"])
 def test_qualified_name_selects_the_organization(name: str, run: Run, cloud: Cloud, updates: Updates) -> None:
     cloud.stacks[OWN] = []
     assert up(run, "--stack", name)[0] == 0
@@ -48,7 +48,6 @@ def test_qualified_name_selects_the_organization(name: str, run: Run, cloud: Clo
     assert Path(".engine/logs/prod").is_dir()
 
 
-@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     "variables", [{"PULUMI_STACK": "acme/prod"}, {"PULUMI_STACK": "prod", "PULUMI_DEFAULT_ORGANIZATION": "acme"}]
 )
@@ -64,10 +63,10 @@ def test_variables_select_the_organization(
     "command",
     [
         "up --all --yes",
-        pytest.param("up --stack acne/prod --yes", marks=pytest.mark.exhaustive),
-        pytest.param("recover --stack prod", marks=pytest.mark.exhaustive),
-        pytest.param("status --stack prod", marks=pytest.mark.exhaustive),
-        pytest.param("pulumi preview --stack prod", marks=pytest.mark.exhaustive),
+        "up --stack acne/prod --yes",
+        "recover --stack prod",
+        "status --stack prod",
+        "pulumi preview --stack prod",
     ],
 )
 def test_stack_of_another_organization_is_named_and_not_created_again(command: str, run: Run, cloud: Cloud) -> None:
@@ -76,7 +75,6 @@ def test_stack_of_another_organization_is_named_and_not_created_again(command: s
     assert [*cloud.stacks] == [ACME]
 
 
-@pytest.mark.exhaustive
 def test_stack_is_not_created_if_the_organizations_cannot_be_searched(run: Run, cloud: Cloud) -> None:
     cloud.can_list = False
     code, _, err = up(run, "--stack", "prod")
@@ -95,7 +93,6 @@ def test_first_update_creates_a_new_stack_in_the_organization(run: Run, cloud: C
     assert code == 0 and "created stack acme/prod" in out and ACME in cloud.stacks
 
 
-@pytest.mark.exhaustive
 def test_encrypted_value_shows_a_stack_that_the_token_cannot_see(run: Run, cloud: Cloud, checkout: Path) -> None:
     cloud.stacks.clear()
     with (checkout / "Pulumi.prod.yaml").open("a") as file:
@@ -105,7 +102,6 @@ def test_encrypted_value_shows_a_stack_that_the_token_cannot_see(run: Run, cloud
     assert "`talos-stacks recover --stack other/prod`" in err and "stack init other/prod`" in err
 
 
-@pytest.mark.exhaustive
 def test_copy_of_a_deployed_stack_file_gets_no_stack(run: Run, cloud: Cloud, checkout: Path) -> None:
     cloud.stacks[ACME] = [
         {"urn": "urn:pulumi:prod::talos-stacks::pulumi:pulumi:Stack::x", "type": "pulumi:pulumi:Stack"}
@@ -115,7 +111,6 @@ def test_copy_of_a_deployed_stack_file_gets_no_stack(run: Run, cloud: Cloud, che
     assert (code, [*cloud.stacks]) == (1, [ACME]) and "the deployed stack prod has the same cluster name" in err
 
 
-@pytest.mark.exhaustive
 def test_directory_backend_has_one_organization(
     run: Run, cloud: Cloud, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -259,7 +259,6 @@ def lost_since(before: dict[str, str], stack: Deployment) -> set[str]:
 WORKER_WITH_VOLUMES = {WORKER, f"{WORKER}-data", f"{WORKER}-logs"}
 
 
-@pytest.mark.exhaustive
 def test_volume_is_removed_by_retiring_its_node(stack: Deployment) -> None:
     before, volumes = storage(stack), {"data": VOLUMES["data"]}
     advice = f"from {WORKER} while .* retire the node and add it again, which erases it and all its volumes"
@@ -272,7 +271,6 @@ def test_volume_is_removed_by_retiring_its_node(stack: Deployment) -> None:
     assert slots(stack) == ["data"] and lost_since(before, stack) == WORKER_WITH_VOLUMES
 
 
-@pytest.mark.exhaustive
 def test_instance_of_another_architecture_succeeds_the_old_one(stack: Deployment) -> None:
     before = storage(stack)
     raw = cluster(type="BASIC2-A2C-8G", image="arm") | {"images": {"default": {}, "arm": {"architecture": "arm64"}}}
@@ -352,7 +350,6 @@ def test_node_name_of_another_stack_is_rejected(stack: Deployment) -> None:
     assert "delete" not in str(error.value)
 
 
-@pytest.mark.exhaustive
 def test_instance_of_an_interrupted_update_is_deleted(stack: Deployment) -> None:
     before, raw = storage(stack), with_workers(1)
     drift(stack, lambda things, entry: things.update({f"fr-par-1/{ID}": entry | {"name": "more-0"}}))

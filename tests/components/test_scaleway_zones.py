@@ -169,7 +169,6 @@ def test_nocloud_image_boots_when_the_instance_is_replaced(stack: Deployment, wa
     assert stack.resource("Server", "worker")["outputs"]["image"] == image["id"]
 
 
-@pytest.mark.exhaustive
 def test_nocloud_image_boots_when_the_stack_is_created_again(stack: Deployment, warnings: list[str]) -> None:
     raw = cluster((), bootImage="nocloud")
     stack.preview(raw)

@@ -63,14 +63,12 @@ def test_difference_from_an_earlier_release_migrates_only_on_request(stack, monk
     assert hosts(stack) == ["pve", "pve2"]
 
 
-@pytest.mark.exhaustive
 def test_changed_default_migrates_only_the_vms_on_the_old_default(stack):
     migrate_outside_pulumi(stack, "pve3")
     stack.up(cluster({"host": "pve2"}))
     assert hosts(stack) == ["pve2", "pve3"]
 
 
-@pytest.mark.exhaustive
 def test_failed_migration_is_repeated(stack, describe_site):
     describe_site(memory={"pve2": 1})
     with pytest.raises(StepError, match="pve2 cannot allocate the memory"):
@@ -81,7 +79,6 @@ def test_failed_migration_is_repeated(stack, describe_site):
     assert hosts(stack) == ["pve", "pve2"]
 
 
-@pytest.mark.exhaustive
 def test_offline_host_is_no_target(stack):
     with Store(stack.site.path).transaction() as proxmox:
         proxmox["hosts"]["pve2"] = {"offline": True}
@@ -90,7 +87,6 @@ def test_offline_host_is_no_target(stack):
     assert hosts(stack) == ["pve", "pve"]
 
 
-@pytest.mark.exhaustive
 def test_migration_that_waits_for_another_key_is_not_forgotten(stack):
     assert vm_steps(stack.up(cluster(host="pve2", adopt=True, vmId=121))) == []
     assert vm_steps(stack.up(cluster(host="pve2"))) == [UPDATE]
@@ -178,14 +174,12 @@ def test_iso_that_only_a_snapshot_has_is_freed_by_deleting_that_snapshot(stack):
     assert plan_migration(stack) == ([], [])
 
 
-@pytest.mark.exhaustive
 def test_replacement_needs_no_migration(stack, describe_site):
     describe_site(missingPrivileges=["VM.Migrate"])
     steps = stack.up(cluster(host="pve2"), replace=[stack.resource("VmLegacy", WORKER)["urn"]])
     assert (vm_steps(steps), hosts(stack)) == ([REPLACE], ["pve", "pve2"])
 
 
-@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("site", "entry", "has"),
     [

@@ -245,7 +245,6 @@ def test_request_for_a_new_machine_does_not_cover_its_volume(tmp_path, monkeypat
     assert Step("replace", "Volume", "small-worker-data") in stack.preview(topology, replace=[volume["urn"]])
 
 
-@pytest.mark.exhaustive
 def test_volume_that_an_instance_lists_is_replaced_by_retiring_its_node(tmp_path, monkeypatch):
     topology = small_cluster("scaleway")
     topology["nodes"][1]["volumes"] = {"data": {"size": 100}, "kept": {"size": 50}}

@@ -90,7 +90,6 @@ async def test_change_that_cuts_the_node_off_is_reverted(site, patches):
     assert site.runs(site.before) and site.modes == ["TRY"] and await site.lab.is_reachable(site.machine)
 
 
-@pytest.mark.exhaustive
 async def test_open_connection_outlives_the_firewall_and_proves_nothing(site):
     async with Client(site.machine.hardware.address, site.lab.credentials()) as client:
         await client.version()
@@ -99,7 +98,6 @@ async def test_open_connection_outlives_the_firewall_and_proves_nothing(site):
         assert not await site.lab.is_reachable(site.machine)
 
 
-@pytest.mark.exhaustive
 async def test_change_that_moves_the_address_is_reverted(site):
     moved = document("LinkConfig", name="eth0", addresses=[{"address": f"{site.lab.network}.99/24"}])
     with pytest.raises(pulumi.RunError, match=REVERTED):
@@ -130,7 +128,6 @@ async def test_node_that_was_unhealthy_before_only_has_to_stay_reachable(site):
     assert site.runs(site.config(ROUTE))
 
 
-@pytest.mark.exhaustive
 async def test_stopped_timer_is_reported_and_the_next_update_tries_again(site, monkeypatch):
     for module in ("health.try_mode", "lifecycle.node.config_trial"):
         monkeypatch.setattr(f"talos_stacks.{module}.GRACE", 0)
@@ -164,7 +161,6 @@ async def test_amendment_after_a_kill_does_not_keep_the_tried_config(site):
     assert site.runs(site.before)
 
 
-@pytest.mark.exhaustive
 async def test_reboot_during_the_trial_ends_it(site):
     async def reboot(*_, **__):
         if site.modes:

@@ -1,0 +1,93 @@
+"""The score counts a mutant as caught only if a test fails because of it."""
+
+import os
+import subprocess
+import sys
+
+import pytest
+from cosmic_ray import work_item
+from cosmic_ray.mutating import mutate_code
+
+from tests.checkout import ROOT
+from tests.mutations.__main__ import draw, main, summarize
+from tests.mutations.mutants import harmless, mutants_of
+from tests.mutations.operators import OPERATORS
+from tests.mutations.scope import GUARDS, all_modules, modules_of
+
+MODULE = "talos_stacks/masking.py"
+TESTS = """
+from talos_stacks.masking import add_secrets, masked_line
+
+def test_strong():
+    add_secrets(["a-long-secret-value"])
+    assert "value" not in masked_line("a-long-secret-value")
+
+def test_weak():
+    assert masked_line("public") == "public"
+
+def test_broken():
+    assert False
+"""
+TRIALS = f"""
+import pytest
+from tests.mutations.mutants import mutants_of
+from tests.mutations.selection import Candidate
+from tests.mutations.trials import Trials
+
+(mutant,) = [mutant for mutant in mutants_of("{MODULE}") if "masked_line unprotected" in mutant.job_id]
+tests = [Candidate("", 0, f"test_a.py::test_{{name}}", 30, 0, frozenset()) for name in ("strong", "weak", "broken")]
+results = []
+pytest.main([], plugins=[Trials([(mutant, [[test]]) for test in tests], lambda _, result: results.append(result))])
+print(*(result.test_outcome.value for result in results))
+"""
+
+
+def test_only_a_test_that_fails_because_of_the_mutant_catches_it(tmp_path):
+    (tmp_path / "test_a.py").write_text(TESTS)
+    (tmp_path / "pytest.ini").touch()
+    variables = os.environ | {"PYTHONPATH": str(ROOT), "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1", "PYTEST_ADDOPTS": ""}
+    output = subprocess.check_output([sys.executable, "-c", TRIALS], cwd=tmp_path, env=variables, text=True)
+    assert output.splitlines()[-1] == "killed survived survived"
+
+
+@pytest.mark.parametrize("name", OPERATORS)
+def test_operator_follows_its_examples(name):
+    for example in OPERATORS[name].examples():
+        assert mutate_code(example.pre_mutation_code, OPERATORS[name], example.occurrence) == example.post_mutation_code
+
+
+def test_dropped_secret_is_still_an_output():
+    assert mutate_code("a = pulumi.Output.secret(b)", OPERATORS["unprotected"], 0) == "a = pulumi.Output.from_input(b)"
+
+
+def test_moved_module_does_not_leave_the_scope_unnoticed():
+    assert [pattern for patterns in GUARDS.values() for pattern in patterns if not modules_of(pattern)] == []
+
+
+@pytest.mark.parametrize("section", ["equivalent", "wording"])
+def test_harmless_mutant_is_in_the_scope_and_has_a_reason(section):
+    assert [name for name, why in harmless(section).items() if not why or name.split()[0] not in all_modules()] == []
+
+
+def test_seed_decides_the_sample():
+    mutants = mutants_of(MODULE)
+    assert len(draw(mutants, 5, "1")) == 5
+    assert draw(mutants, 5, "1") == draw(mutants, 5, "1") != draw(mutants, 5, "2")
+
+
+@pytest.mark.parametrize(("survivors", "passes"), [(1, True), (2, False)])
+def test_score_leaves_out_the_equivalent_mutants(survivors, passes, capsys):
+    equivalent, *mutants = mutants_of(MODULE)[:21]
+    results = {
+        mutant.job_id: work_item.WorkResult("normal", "", "survived" if index < survivors else "killed")
+        for index, mutant in enumerate(mutants)
+    }
+    assert summarize([equivalent, *mutants], results, {equivalent.job_id: "a reason"}) == passes
+    assert f"{20 - survivors} of 20" in capsys.readouterr().out
+
+
+@pytest.mark.parametrize("option", ["--module", "--tests", "--sample"])
+def test_unknown_value_is_rejected(option, capsys):
+    with pytest.raises(SystemExit):
+        main([option, "typo"])
+    assert '"typo"' in capsys.readouterr().err
