@@ -27,7 +27,13 @@ from tests.without_lab import without_lab
 if TYPE_CHECKING:
     from tests.simulator.machine.lab import Lab
 
-pytest_plugins = ("tests.guarantee_skips", "tests.other_tools", "tests.progress_line", "tests.unretrieved")
+pytest_plugins = (
+    "tests.guarantee_skips",
+    "tests.memory_cluster.fixtures",
+    "tests.other_tools",
+    "tests.progress_line",
+    "tests.unretrieved",
+)
 
 # Hypothesis uses the same examples every time. `make fuzz` tries new ones.
 settings.register_profile("tests", derandomize=True, database=None, deadline=None)

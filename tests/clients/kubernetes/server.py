@@ -91,12 +91,12 @@ class Api:
                 return httpx.Response(200, json=target)
             case "POST", ["api", "v1", "namespaces", _, "pods", name, "eviction"]:
                 return self._evict(name, json.loads(request.content))
-        return _status(404, "the server could not find the requested resource")
+        return status_response(404, "the server could not find the requested resource")
 
     def _patch_node(self, name: str, patch: Json) -> httpx.Response:
         if name not in self.nodes:
-            return _status(404, f'nodes "{name}" not found')
-        self.nodes[name] = _merge(self.nodes[name], patch)
+            return status_response(404, f'nodes "{name}" not found')
+        self.nodes[name] = merge_patch(self.nodes[name], patch)
         return httpx.Response(200, json=self.nodes[name])
 
     def _pod(self, name: str) -> Json | None:
@@ -105,13 +105,13 @@ class Api:
     def _evict(self, name: str, eviction: Json) -> httpx.Response:
         target = self._pod(name)
         if target is None:
-            return _status(404, f'pods "{name}" not found')
+            return status_response(404, f'pods "{name}" not found')
         if eviction["deleteOptions"].get("preconditions") not in (None, {"uid": target["metadata"]["uid"]}):
-            return _status(409, "the UID in the precondition does not match")
+            return status_response(409, "the UID in the precondition does not match")
         if self.refusals:
-            return _status(self.refusals.pop(0), "a webhook denied the request")
+            return status_response(self.refusals.pop(0), "a webhook denied the request")
         if self.budget == 0:
-            return _status(429, "Cannot evict pod as it would violate the pod's disruption budget.")
+            return status_response(429, "Cannot evict pod as it would violate the pod's disruption budget.")
         self.budget = None if self.budget is None else self.budget - 1
         self.evicted.append(name)
         self.pods.remove(target)
@@ -120,12 +120,12 @@ class Api:
         return httpx.Response(201, json={"kind": "Status", "status": "Success"})
 
 
-def _status(code: int, message: str) -> httpx.Response:
+def status_response(code: int, message: str) -> httpx.Response:
     return httpx.Response(code, json={"kind": "Status", "message": message, "code": code})
 
 
-def _merge(old: Any, patch: Any) -> Any:
+def merge_patch(old: Any, patch: Any) -> Any:
     if not isinstance(old, dict) or not isinstance(patch, dict):
         return patch
-    merged = {**old, **{key: _merge(old.get(key, {}), value) for key, value in patch.items()}}
+    merged = {**old, **{key: merge_patch(old.get(key, {}), value) for key, value in patch.items()}}
     return {key: value for key, value in merged.items() if value is not None}

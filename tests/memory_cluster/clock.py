@@ -1,0 +1,86 @@
+"""Virtual time: an event loop of the test's thread jumps to its next timer instead of waiting for it."""
+
+import asyncio
+import contextlib
+import heapq
+import itertools
+import selectors
+import threading
+import time
+
+import pytest
+
+from talos_stacks.health.workload.probe import WorkloadProbe
+
+_MONOTONIC_START = 1024.0
+_LIMIT = 3600.0
+
+
+class VirtualClock:
+    """``now`` is the seconds since the test began. The test fails when it passes ``limit``."""
+
+    def __init__(self):
+        self.now = 0.0
+        self.limit = _LIMIT
+        self._events = []
+        self._order = itertools.count()
+        self._thread = None
+        self._jobs = set()
+
+    def later(self, seconds, action):
+        """Call ``action()`` after this time, whichever event loop runs then."""
+        heapq.heappush(self._events, (self.now + seconds, next(self._order), action))
+
+    def advance(self, seconds):
+        end = self.now + seconds
+        while self._events and self._events[0][0] <= end:
+            self.now, _, action = heapq.heappop(self._events)
+            action()
+        self.now = end
+        if self.now > self.limit:
+            self.limit += _LIMIT  # The event loop still has to cancel its tasks.
+            pytest.fail(f"still waiting after {self.now:.0f} s of virtual time")
+
+    @contextlib.contextmanager
+    def installed(self, monkeypatch):
+        """Replace ``time.monotonic`` and ``time.time``. Time stands still while a job of ``asyncio.to_thread`` runs."""
+        real_select = selectors.DefaultSelector.select
+        real_run_in_executor = asyncio.BaseEventLoop.run_in_executor
+
+        def select(selector, timeout=None):
+            if not timeout or self._jobs or not self._is_active():
+                return real_select(selector, timeout)
+            events = real_select(selector, 0)
+            if not events:
+                self.advance(timeout)
+            return events
+
+        def run_in_executor(loop, *arguments):
+            job = real_run_in_executor(loop, *arguments)
+            if self._is_active():
+                self._jobs.add(job)
+                job.add_done_callback(self._jobs.discard)
+            return job
+
+        async def shutdown_executor(loop, timeout=None):
+            await real_shutdown(loop)  # From Python 3.12 on there is a timeout, which would pass at once.
+
+        real_shutdown = asyncio.BaseEventLoop.shutdown_default_executor
+        monkeypatch.setattr(selectors.DefaultSelector, "select", select)
+        monkeypatch.setattr(asyncio.BaseEventLoop, "run_in_executor", run_in_executor)
+        monkeypatch.setattr(asyncio.BaseEventLoop, "shutdown_default_executor", shutdown_executor)
+        monkeypatch.setattr(time, "monotonic", self._reader(time.monotonic, _MONOTONIC_START))
+        monkeypatch.setattr(time, "time", self._reader(time.time, int(time.time())))
+        monkeypatch.setitem(WorkloadProbe.__init__.__kwdefaults__, "clock", time.monotonic)
+        self._thread = threading.get_ident()
+        try:
+            yield self
+        finally:
+            self._thread = None
+
+    def _reader(self, real, start):
+        """A module that is imported during the test may keep the function, so it returns the real time afterward."""
+        return lambda: start + self.now if self._is_active() else real()
+
+    def _is_active(self):
+        return threading.get_ident() == self._thread

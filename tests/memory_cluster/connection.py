@@ -1,0 +1,107 @@
+"""Replace the gRPC connection below the real Talos client.
+
+A call has the name of its gRPC method. LifecycleService's Upgrade is `Install`, and a read of resources has the name
+of their type, such as `MachineStatuses`.
+"""
+
+import asyncio
+import ssl
+from functools import partial
+
+from talos_stacks.clients.talos import Code
+from talos_stacks.clients.talos.connection import Connection
+from talos_stacks.clients.talos.models import Stage
+from tests.memory_cluster import etcd_calls, machine_calls
+from tests.memory_cluster.calls import Call
+from tests.memory_cluster.errors import LostConnectionError, RpcError
+from tests.memory_cluster.resources import RESOURCES
+
+_CHANGES = machine_calls.CHANGES | etcd_calls.CHANGES
+HANDLERS = machine_calls.QUERIES | etcd_calls.QUERIES | _CHANGES
+
+
+class MemoryConnection(Connection):
+    channel = None
+    certificate = None
+
+    def __init__(self, cluster, node, address, port, context, relay_to):
+        self._cluster = cluster
+        self._node = node
+        self._address = relay_to or address
+        self._port = port
+        self._has_credentials = context.verify_mode is ssl.CERT_REQUIRED
+
+    def close(self):
+        pass
+
+    async def call(self, method, requests, timeout):
+        fields = await self._exchange(method, requests[0], timeout) or {}
+        if "messages" in method.reply_type.DESCRIPTOR.fields_by_name:
+            return method.reply_type(messages=[fields])
+        return method.reply_type(**fields)
+
+    async def upload(self, method, requests, timeout):
+        return await self.call(method, [[request async for request in requests]], timeout)
+
+    async def stream(self, method, request, timeout):
+        for fields in await self._exchange(method, request, timeout):
+            yield method.reply_type(**fields)
+
+    async def download(self, method, request, timeout):
+        for fields in await self._exchange(method, request, timeout):
+            yield fields["bytes"]
+
+    async def _exchange(self, method, request, timeout):
+        try:
+            async with asyncio.timeout(timeout):
+                machine = await self._connect()
+                name, handler = self._route(method, request)
+                is_change = name in _CHANGES and not getattr(request, "dry_run", False)
+                call = Call(name, machine.name, server=machine.name, request=request, is_change=is_change)
+                return await self._cluster.serve(call, partial(handler, machine, request))
+        except TimeoutError:
+            raise self.error(Code.DEADLINE_EXCEEDED, f"no response within {timeout:g} s") from None
+        except LostConnectionError:
+            raise self.error(Code.UNAVAILABLE, f"no connection to {self._address}") from None
+        except RpcError as error:
+            raise self.error(error.code, str(error)) from None
+
+    async def _connect(self):
+        machine = await self._cluster.connect(self._address, self._port)
+        if machine.stage is Stage.MAINTENANCE and self._has_credentials:
+            raise RpcError(Code.UNAUTHENTICATED, "certificate verification failed: self-signed certificate")
+        if machine.stage is not Stage.MAINTENANCE and not self._has_credentials:
+            raise RpcError(Code.UNAUTHENTICATED, "tlsv13 alert certificate required")
+        return machine
+
+    def _route(self, method, request):
+        service, _, name = method.name.rpartition("/")
+        if service.endswith(".State"):
+            return _kind(request), _get_resource if name == "Get" else _list_resources
+        if service.endswith(".LifecycleService"):
+            name = "Install"
+        if name not in self._cluster.handlers:
+            self._cluster.fail_test(f"unknown Talos call {method.name}")
+        return name, self._cluster.handlers[name]
+
+
+def _kind(request):
+    return request.type.partition(".")[0]
+
+
+def _list_resources(machine, request):
+    kind = _kind(request)
+    if kind not in machine.resources and kind not in RESOURCES:
+        machine.cluster.fail_test(f"unknown resource type {request.type}")
+    specs = machine.resources[kind] if kind in machine.resources else RESOURCES[kind](machine)
+    return [
+        {"resource": {"metadata": {"id": name, "version": "1"}, "spec": {"proto_spec": spec.SerializeToString()}}}
+        for name, spec in specs.items()
+    ]
+
+
+def _get_resource(machine, request):
+    for response in _list_resources(machine, request):
+        if response["resource"]["metadata"]["id"] == request.id:
+            return response
+    raise RpcError(Code.NOT_FOUND, "resource doesn't exist")

@@ -1,0 +1,64 @@
+"""The membership, leadership and alarms of etcd."""
+
+import itertools
+from dataclasses import dataclass
+
+from talos_stacks.clients.talos import Code
+from tests.memory_cluster.errors import RpcError
+
+
+@dataclass
+class Member:
+    id: int
+    name: str
+    address: str
+    is_learner: bool = False
+
+
+class Etcd:
+    """``alarms`` has pairs of a member ID and NOSPACE or CORRUPT. The first of ``members`` that can lead does so."""
+
+    def __init__(self, machines):
+        self.members = []
+        self.alarms = []
+        self.snapshot = b""
+        self.preferred_leader = None
+        self._machines = machines
+        self._ids = itertools.count(0xA1)
+
+    @property
+    def names(self):
+        return [member.name for member in self.members]
+
+    @property
+    def leader(self):
+        """The leading member, or None without quorum."""
+        voters = [member for member in self.members if not member.is_learner]
+        active = self._active_voters()
+        if len(active) <= len(voters) // 2:
+            return None
+        return self.preferred_leader if self.preferred_leader in active else active[0]
+
+    def add(self, name, address, *, is_learner=False):
+        member = Member(next(self._ids), name, address, is_learner)
+        self.members.append(member)
+        return member
+
+    def join_waiting_machines(self):
+        for machine in self._machines.values():
+            if self.leader and machine.is_up and machine.etcd_state == "Preparing" and machine.name not in self.names:
+                machine.join_etcd()
+
+    def remove(self, member_id):
+        """Unlike etcd, this does not protect quorum, so that only the guards under test do."""
+        if member_id not in [member.id for member in self.members]:
+            raise RpcError(Code.NOT_FOUND, "etcdserver: member not found")
+        self.members = [member for member in self.members if member.id != member_id]
+
+    def forfeit(self, member):
+        if self.leader == member:
+            self.preferred_leader = next((other for other in self._active_voters() if other != member), None)
+
+    def _active_voters(self):
+        active = [machine.member for machine in self._machines.values() if machine.reaches_etcd_peers]
+        return [member for member in self.members if member in active and not member.is_learner]

@@ -1,0 +1,136 @@
+"""The requests to an API server.
+
+The calls are `readyz cp1`, `list pods`, `get nodes/w1`, `cordon w1`, `uncordon w1`, `annotate w1`, `evict app-w1`,
+and `create`, `patch` or `delete` with a target such as nodes/w1.
+"""
+
+import re
+from functools import partial
+
+from tests.clients.kubernetes.server import merge_patch
+from tests.memory_cluster.calls import Call
+from tests.memory_cluster.errors import HttpError
+
+_PATH = re.compile(
+    r"/(?:api|apis/(?P<group>[^/]+))/[^/]+(?:/namespaces/(?P<namespace>[^/]+))?"
+    r"/(?P<plural>[^/]+)(?:/(?P<name>[^/]+))?(?P<eviction>/eviction)?"
+)
+_ALARMS = {"NOSPACE": "etcdserver: mvcc: database space exceeded", "CORRUPT": "etcdserver: corrupt cluster"}
+
+
+async def serve(machine, request, body):
+    cluster = machine.cluster
+    is_change = request.method != "GET"
+    name, target, handler = _route(machine, request, body)
+
+    def respond():
+        if not (machine.is_api_ready and machine.etcd_leader):
+            raise HttpError(500, "etcdserver: request timed out")
+        if is_change and cluster.etcd.alarms:
+            raise HttpError(500, _ALARMS[cluster.etcd.alarms[0][1]])
+        return handler()
+
+    return await cluster.serve(Call(name, target, server=machine.name, request=body, is_change=is_change), respond)
+
+
+def _route(machine, request, body):
+    cluster = machine.cluster
+    path = request.url.path
+    if handler := cluster.handlers.get(f"{request.method} {path}"):
+        return request.method, path, partial(handler, machine, request)
+    if path == "/readyz":
+        return "readyz", machine.name, dict
+    parts = _PATH.fullmatch(path) or cluster.fail_test(f"unknown request {request.method} {path}")
+    return _ObjectRequest(cluster, parts, request.url.params, body).route(request.method)
+
+
+class _ObjectRequest:
+    def __init__(self, cluster, parts, query, body):
+        group = parts["group"] or ""
+        self._is_custom = "." in group and not group.endswith(".k8s.io")
+        self._resource = f"{parts['plural']}.{group}" if self._is_custom else parts["plural"]
+        self._cluster = cluster
+        self._kubernetes = cluster.kubernetes
+        self._parts = parts
+        self._name = parts["name"]
+        self._query = query
+        self._body = body
+
+    def route(self, method):
+        target = f"{self._resource}/{self._name}"
+        match method:
+            case "GET":
+                return ("get", target, self._get) if self._name else ("list", self._resource, self._list)
+            case "POST" if self._parts["eviction"]:
+                return "evict", self._name, self._evict
+            case "POST":
+                return "create", f"{self._resource}/{self._body['metadata']['name']}", self._create
+            case "PATCH" if self._resource == "nodes":
+                return _name_node_patch(self._body), self._name, self._patch_node
+            case "PATCH" if "fieldManager" not in self._query:
+                return "patch", target, self._patch
+            case "DELETE":
+                return "delete", target, partial(self._delete, self._body)
+        return self._cluster.fail_test(f"unknown request {method} {target}")
+
+    def _objects(self):
+        if self._resource not in self._kubernetes.objects:
+            if self._is_custom:
+                raise HttpError(404, "the server could not find the requested resource")
+            self._cluster.fail_test(f"unknown resource {self._resource}")
+        if self._resource == "leases":
+            for machine in self._cluster.machines.values():
+                if machine.is_up and machine.name in self._kubernetes.nodes:
+                    self._kubernetes.renew_lease(machine.name)
+        return self._kubernetes.objects[self._resource]
+
+    def _is_selected(self, item):
+        metadata = item["metadata"]
+        values = {**metadata.get("labels", {}), "spec.nodeName": item.get("spec", {}).get("nodeName")}
+        terms = f"{self._query.get('labelSelector', '')},{self._query.get('fieldSelector', '')}".split(",")
+        for term in filter(None, terms):
+            key, has_value, value = term.partition("=")
+            if key not in values or (has_value and values[key] != value):
+                return False
+        return self._parts["namespace"] in (None, metadata.get("namespace"))
+
+    def _list(self):
+        return {"metadata": {}, "items": list(filter(self._is_selected, self._objects().values()))}
+
+    def _get(self):
+        item = self._objects().get(self._name)
+        if item is None or not self._is_selected(item):
+            raise HttpError(404, f'{self._resource} "{self._name}" not found')
+        return item
+
+    def _create(self):
+        if self._body["metadata"]["name"] in self._objects():
+            raise HttpError(409, "the object already exists")
+        item = merge_patch(self._body, {"metadata": {"namespace": self._parts["namespace"]}})
+        self._kubernetes.add(self._resource, item)
+        return item
+
+    def _patch(self):
+        self._kubernetes.add(self._resource, merge_patch(self._get(), self._body))
+        return self._get()
+
+    def _patch_node(self):
+        item = self._get()
+        self._kubernetes.patch_node(self._name, self._body)
+        return item
+
+    def _evict(self):
+        if self._name in self._kubernetes.protected:
+            raise HttpError(429, "Cannot evict pod as it would violate the pod's disruption budget.")
+        self._delete(self._body["deleteOptions"])
+
+    def _delete(self, options):
+        if options.get("preconditions") not in (None, {"uid": self._get()["metadata"].get("uid")}):
+            raise HttpError(409, "the UID in the precondition does not match")
+        del self._objects()[self._name]
+
+
+def _name_node_patch(patch):
+    if "unschedulable" not in patch.get("spec", {}):
+        return "annotate"
+    return "cordon" if patch["spec"]["unschedulable"] else "uncordon"

@@ -1,0 +1,171 @@
+"""The state of one machine, and how it goes down and boots."""
+
+import json
+from dataclasses import dataclass, field
+
+from talos_stacks.clients.talos import Code
+from talos_stacks.clients.talos.models import Stage
+from talos_stacks.lifecycle.node.spec import KubeadmMachine, NodeRef
+from tests.memory_cluster.errors import RpcError
+from tests.memory_cluster.etcd import Member
+
+CLUSTER_NAME = "memory"
+VERSION = "v1.13.8"
+NODE_GRACE = 2.0
+"""Seconds after which Kubernetes notices that a machine is gone. All delays are short, because polls cost CPU time."""
+
+
+@dataclass
+class Disk:
+    """``filesystem`` is empty after a wipe."""
+
+    name: str
+    serial: str
+    filesystem: str = "xfs"
+    is_system: bool = False
+    size: int = 100 << 30
+
+
+@dataclass(eq=False, slots=True)
+class Machine:
+    """Tests set these fields directly."""
+
+    cluster: object = field(repr=False)
+    name: str
+    address: str
+    role: str
+    hostname: str
+    cluster_name: str = CLUSTER_NAME
+    has_talos: bool = True
+    is_on: bool = True
+    is_reachable: bool = True
+    """False if only the clients cannot connect to it."""
+    is_partitioned: bool = False
+    """Its etcd member runs, but reaches no other."""
+    is_api_ready: bool = True
+    stage: Stage = Stage.RUNNING
+    unmet: tuple[str, ...] = ()
+    boots: int = 1
+    stop_seconds: float = 0.15
+    boot_seconds: float = 0.15
+    version: str = VERSION
+    schematic: str = ""
+    images: set[str] = field(default_factory=set)
+    installed: str = ""
+    """The installer image whose version the next boot runs."""
+    installer_exit_code: int = 0
+    rolls_back: bool = False
+    aborted_resets: int = 0
+    """How many of the next resets erase nothing, and reboot."""
+    config: str = ""
+    """Replaces the config that follows from the hostname, the role and the cluster name."""
+    staged_config: str = ""
+    member: Member | None = None
+    """The member whose data is on its disk, even if etcd has removed it."""
+    uploaded_snapshot: bytes | None = None
+    services: dict = field(default_factory=dict)
+    """Replaces a service's state, health and message until the next boot. None removes the service."""
+    resources: dict = field(default_factory=dict)
+    """Replaces the resources of a type such as VolumeStatuses, with protobuf specs by ID."""
+    files: dict[str, bytes] = field(default_factory=dict)
+    disks: list[Disk] = field(default_factory=lambda: [Disk("sda", "SYSTEM", "gpt", True), Disk("sdb", "DATA")])
+
+    @property
+    def ref(self):
+        kind = KubeadmMachine if self.is_control_plane and not self.has_talos else NodeRef
+        return kind(self.name, self.address)
+
+    @property
+    def is_control_plane(self):
+        return self.role == "controlplane"
+
+    @property
+    def is_up(self):
+        return self.is_on and self.stage is not Stage.MAINTENANCE
+
+    @property
+    def boot_id(self):
+        return f"{self.name}-boot-{self.boots}"
+
+    @property
+    def active_config(self):
+        machine = {"type": self.role, "network": {"hostname": self.hostname}}
+        document = {"version": "v1alpha1", "machine": machine, "cluster": {"clusterName": self.cluster_name}}
+        return self.config or json.dumps(document)
+
+    @property
+    def etcd_state(self):
+        """The state of the etcd service, or None if there is none."""
+        if "etcd" in self.services:
+            return self.services["etcd"] and self.services["etcd"][0]
+        if not self.is_control_plane:
+            return None
+        if self.member is None:
+            return "Preparing"
+        return "Running" if self.member in self.cluster.etcd.members else "Waiting"
+
+    @property
+    def reaches_etcd_peers(self):
+        return self.is_up and self.etcd_state == "Running" and not self.is_partitioned
+
+    @property
+    def etcd_leader(self):
+        return self.cluster.etcd.leader if self.reaches_etcd_peers else None
+
+    def join_etcd(self):
+        self.member = self.cluster.etcd.add(self.hostname, self.address)
+
+    def stop_etcd(self):
+        self.services["etcd"] = ("Failed", False, "the service has stopped")
+
+    def power_off(self):
+        """Make the machine dead, for long enough that its Node is not ready."""
+        self.is_on = False
+        self._expire_node()
+
+    def enter_maintenance(self):
+        """Erase the machine. Its etcd member and its Node stay in the cluster."""
+        self.member = None
+        self.stage = Stage.MAINTENANCE
+        self._expire_node()
+
+    def boot(self):
+        self.is_on = True
+        self.boots += 1
+        self.services = {}
+        if self.stage is Stage.MAINTENANCE:
+            return
+        self.stage = Stage.RUNNING
+        if self.installed and not self.rolls_back:
+            repository, _, self.version = self.installed.rpartition(":")
+            self.schematic = repository.partition("installer/")[2]
+        self.installed = ""
+        self.config = self.staged_config or self.config
+        self.staged_config = ""
+        self.cluster.etcd.join_waiting_machines()
+        self.cluster.kubernetes.register(self)
+
+    def go_down(self, stage=Stage.REBOOTING, *, reboot=True, effect=lambda: None):
+        """Start a sequence that ends this boot. ``effect()`` is its last step."""
+        if self.stage.is_going_down:
+            raise RpcError(Code.FAILED_PRECONDITION, "another sequence is running")
+
+        def stop():
+            effect()
+            self.is_on = False
+            self.release_vip()
+            self.cluster.clock.later(NODE_GRACE, self._expire_node)
+            if reboot:
+                self.cluster.clock.later(self.boot_seconds, self.boot)
+
+        self.stage = stage
+        self.cluster.clock.later(self.stop_seconds, stop)
+
+    def release_vip(self):
+        if self.cluster.vip == self.name:
+            others = (other for other in self.cluster.machines.values() if other is not self and other.has_talos)
+            self.cluster.vip = next((other.name for other in others if other.etcd_leader), self.name)
+
+    def _expire_node(self):
+        if not self.is_up and self.name in self.cluster.kubernetes.nodes:
+            self.cluster.kubernetes.set_ready(self.name, "Unknown")
