@@ -4,7 +4,6 @@ The fields are shuffled into batches, each with a secret of its own. Every CI ru
 stored most often, and the first batch of each form of the config.
 """
 
-import base64
 import difflib
 import random
 import re
@@ -17,6 +16,7 @@ from talos_stacks.machineconfig.redaction import as_talos_writes
 from talos_stacks.releases.versions import parse_tag
 from tests.canaries.fields import fields_of
 from tests.canaries.stack import NODE, Stack, run
+from tests.leak_search import with_decodings
 from tests.versions import CONTRACT_1_13, DEFAULT
 
 pytestmark = pytest.mark.usefixtures("without_masking")
@@ -62,11 +62,11 @@ def assert_no_canary(outputs, fields):
         for pair in secrets_of(fields, variant, is_valid=is_valid).items()
     ]
     forms = {form: titles.get(name, name) for name, value in values for form in as_talos_writes(value)}
-    forms |= {base64.b64encode(form.encode()).decode()[:-4]: title for form, title in forms.items() if len(form) > 12}
     forms["canary"] = "a part of a secret"
+    texts = {name: with_decodings(text.encode()).decode(errors="replace") for name, text in outputs.items()}
     leaks = {
         f"{title} in {name}: {line.strip()[:200]}"
-        for name, text in outputs.items()
+        for name, text in texts.items()
         for form, title in forms.items()
         if form in text
         for line in text.splitlines()

@@ -7,14 +7,17 @@ import sys
 import pytest
 import yaml
 
+from talos_stacks.pulumi_state import tokens
+from talos_stacks.pulumi_state.begun_update import TARGETS
 from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
 from talos_stacks.simulator.rehearsal.replay import History
 from tests.docs.outputs import assert_documented
 from tests.e2e.support.killing import kill_and_recover, kill_when, recover
-from tests.e2e.support.leaks import ProcessWatcher, leaks, leftover_files, secrets_of
+from tests.e2e.support.leaks import ProcessWatcher, leftover_files, secrets_of
 from tests.e2e.support.lost_state import DISRUPTIVE_EVENTS, LostState
-from tests.e2e.support.rehearsal import Rehearsal, next_patch
+from tests.e2e.support.rehearsal import Rehearsal, first_json, next_patch
 from tests.e2e.support.small import small_cluster
+from tests.leak_search import leaks
 
 pytestmark = pytest.mark.stack
 
@@ -58,6 +61,11 @@ def assert_matches_files(cluster):
     status = json.loads(cluster.cli_result("status", "--output", "json").stdout)
     assert (status["todo"], status["findings"]) == ([], [])
     assert cluster.journal("violation") == []
+
+
+def begun_targets(cluster, *options):
+    resources = first_json(cluster.pulumi("stack", "export", *options))["deployment"]["resources"]
+    return next(item["outputs"][TARGETS] for item in resources if item["type"] == tokens.MACHINE_SECRETS)
 
 
 def disruptions(cluster, since):
@@ -139,6 +147,9 @@ def test_state_logs_and_output_have_no_plaintext_secret(cluster):
     arguments = [(location, text) for location, text in processes.exposed() if location.startswith("the arguments")]
     assert any(b"-v=9" in text for _, text in arguments)
     assert leaks(secrets, [*exposed, *arguments]) == []
+    assert "ciphertext" in begun_targets(cluster)
+    decrypted = begun_targets(cluster, "--show-secrets")["plaintext"]
+    assert "talos-stacks:registryPassword in the targets" in leaks(secrets, [("the targets", decrypted.encode())])
 
 
 def test_import_into_another_stack_changes_no_node(cluster, tmp_path):

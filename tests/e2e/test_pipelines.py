@@ -15,9 +15,10 @@ import pytest
 from talos_stacks.simulator.rehearsal import html_summary
 from talos_stacks.simulator.rehearsal.outcome import Kind, Outcome
 from talos_stacks.simulator.stackfile import read
-from tests.e2e.support.leaks import encodings, leaks, secrets_of
+from tests.e2e.support.leaks import secrets_of
 from tests.e2e.support.rehearsal import CHECKOUT, Rehearsal
 from tests.e2e.support.talos_api import apply_configs
+from tests.leak_search import fragments, leaks
 from tests.pipelines import gitlab
 from tests.pipelines.npm import gitlab_ci_local, or_skip
 from tests.versions import KUBERNETES, PREVIOUS_KUBERNETES
@@ -133,7 +134,7 @@ def test_drift_job_opens_an_issue(lab: Rehearsal, secrets: dict[bytes, str], tmp
     result, texts = run_job(lab, tmp_path, *SCHEDULED, "drift: [--all]", host="gitlab")
     assert (result.returncode, texts) == (0, {}), result.stdout + result.stderr
     text = lab.configurations()["lab-worker-01"].replace("SeccompProfileEnabled: true", "SeccompProfileEnabled: false")
-    secrets |= dict.fromkeys(encodings(manual_secret := token_hex(16)), "a secret that was applied manually")
+    secrets |= dict.fromkeys(fragments(manual_secret := token_hex(16)), "a secret that was applied manually")
     text = text.replace(lab.pulumi("config", "get", "own").strip(), manual_secret)
     text = text.replace(f"/kubelet:{KUBERNETES}", f"/kubelet:{PREVIOUS_KUBERNETES}")
     lab.call(apply_configs, lab.talosconfig(), {lab.node("lab-worker-01")["address"]: text})

@@ -11,8 +11,9 @@ import pytest
 
 from tests.docs.outputs import assert_documented
 from tests.e2e.support.killing import kill_and_recover
-from tests.e2e.support.leaks import encodings, leaks, leftover_files
+from tests.e2e.support.leaks import leftover_files
 from tests.e2e.support.rehearsal import CHECKOUT, LONGEST_RUN, Rehearsal
+from tests.leak_search import fragments, leaks
 from tests.pipelines.gitlab import commit, git
 from tests.waiting import eventually
 
@@ -94,7 +95,7 @@ def test_servers_are_booted_replaced_and_powered_off(stack: Rehearsal) -> None:
 
     password = stack.command("pulumi", "config", "get", "bmcPassword").strip()
     exposed = [("the output", output.encode()), *leftover_files(stack.run.folder, stack.project)]
-    assert password and leaks(dict.fromkeys(encodings(password), "the password"), exposed) == []
+    assert password and leaks(dict.fromkeys(fragments(password), "the password"), exposed) == []
 
 
 def test_discover_boots_servers_and_doctor_checks_their_bmcs(stack: Rehearsal) -> None:

@@ -8,8 +8,9 @@ from talos_stacks.lifecycle.rotation.spec import KINDS
 from talos_stacks.machinery import parse_configuration
 from tests.e2e.support.killing import kill_and_recover, read_progress
 from tests.e2e.support.kubernetes_api import node_leftovers
-from tests.e2e.support.leaks import ProcessWatcher, leaks, leftover_files, secrets_of
+from tests.e2e.support.leaks import ProcessWatcher, leftover_files, secrets_of
 from tests.e2e.support.rehearsal import Json, Rehearsal
+from tests.leak_search import leaks
 
 pytestmark = pytest.mark.stack
 

@@ -13,9 +13,10 @@ import pytest
 from talos_stacks.machinery import parse_configuration
 from talos_stacks.machinery.secrets import encode_pem
 from talos_stacks.simulator.lab.plugins import uses_real_plugins
-from tests.e2e.support.leaks import UNKNOWN_KEY, ProcessWatcher, encodings, leaks, leftover_files, secrets_of
+from tests.e2e.support.leaks import ProcessWatcher, leftover_files, secrets_of
 from tests.e2e.support.patches import node_label
 from tests.e2e.support.rehearsal import CHECKOUT, UP, Rehearsal
+from tests.leak_search import UNKNOWN_KEY, fragments, leaks
 from tests.migration.kubeadm.fake_pki import packed, pki
 from tests.versions import CONTRACT_1_13
 from tests.waiting import eventually
@@ -113,7 +114,7 @@ def test_nodes_have_imported_secrets_and_workers_no_ca_key(watched: WatchedStack
         config = parse_configuration(text)
         assert config.find("cluster", "ca", "crt") == encode_pem(watched.pki["ca.crt"])
         assert config.find("cluster", "token") == watched.token
-        found = [any(form.decode() in text for form in encodings(key)) for key in keys]
+        found = [bool(leaks(dict.fromkeys(fragments(key), "a key"), [(node, text.encode())])) for key in keys]
         assert found == ["controlplane" in node] * len(keys)
 
 

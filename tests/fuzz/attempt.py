@@ -13,6 +13,7 @@ from talos_stacks.machinery import Bundle, generate_configuration, generate_secr
 from talos_stacks.machinery import ConfigError as MachineryError
 from talos_stacks.machinery.problems import ConfigProblem
 from talos_stacks.simulator.machine.configuration import ConfigRejectedError, validate_config
+from tests.leak_search import with_decodings
 
 CANARY = "hunter2-canary"
 
@@ -97,5 +98,5 @@ def _plan_or_none(make: Callable[[], Any]) -> Any:
 
 def _assert_no_leak(*texts: str) -> None:
     for text in texts:
-        if CANARY in text:
+        if CANARY.encode() in with_decodings(text.encode(errors="replace")):
             raise LeakError(text)

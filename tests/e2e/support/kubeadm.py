@@ -11,8 +11,9 @@ from talos_stacks.simulator.machine.kubernetes.arguments import NODE_MONITOR_ARG
 from tests.e2e.support.etcd_api import inventory, kubeadm_identity
 from tests.e2e.support.killing import background_up, up_log
 from tests.e2e.support.kubernetes_api import pin_pods, unpin_pods
-from tests.e2e.support.leaks import leaks, leftover_files, secrets_of
+from tests.e2e.support.leaks import leftover_files, secrets_of
 from tests.e2e.support.rehearsal import LONGEST_RUN, Json, Rehearsal
+from tests.leak_search import leaks
 from tests.versions import CONTRACT_1_13, INSTALLED_KUBERNETES
 
 MAX_API_GAP = 30.0

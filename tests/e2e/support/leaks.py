@@ -1,18 +1,12 @@
-"""Search command output, files and processes for a cluster's secrets.
+"""Collect a cluster's secrets, and the files and processes in which ``tests.leak_search`` looks for them."""
 
-Each secret is searched for as it is, base64-encoded and base64-decoded. Each line of a PEM key is searched for
-separately, so a partial leak counts. A leak is reported by the secret's name and the location, never by the value.
-"""
-
-import base64
-import binascii
 import io
 import json
 import os
 import re
 import threading
 import time
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
 from typing import Any
@@ -20,9 +14,8 @@ from typing import Any
 import yaml
 
 from tests.e2e.support.rehearsal import Rehearsal, first_json
+from tests.leak_search import ANY_PRIVATE_KEY, fragments
 
-MIN_LENGTH = 12
-"""Shorter strings would match by chance."""
 SIGNATURE = "4dabf18193072939515e22adb298388d"
 """The key that marks a secret in an exported state."""
 CONFIDENTIAL = frozenset(
@@ -35,7 +28,6 @@ MACHINE_FOLDERS = frozenset({"machines", "kubeadm"})
 """Folders with the simulated disks, which hold etcd's keys, and with the kubeadm administrator's files."""
 CREDENTIAL_FILES = frozenset({"kubeconfig", "talosconfig", "passphrase", "factory.pem"})
 """Files of a lab that exist to hold a credential. They have mode 0600."""
-UNKNOWN_KEY = "an unknown private key"
 PROGRAM = b"pulumi-language-python-exec"
 PROGRAM_CONFIG = re.compile(rb"PULUMI_CONFIG=[^\0]*\0")
 """The variable in which the language host passes plaintext secrets. Only the program's process may have it."""
@@ -44,50 +36,19 @@ SCAN_INTERVAL, SLOW_SCAN_INTERVAL, NEW_PROCESS_AGE = 0.02, 0.5, 5.0  # seconds
 
 
 def secrets_of(rehearsal: Rehearsal) -> dict[bytes, str]:
-    """Return every encoding of every secret of a deployed stack, mapped to the secret's name."""
+    """Return every fragment of every secret of a deployed stack, mapped to the secret's name."""
     secrets: dict[bytes, str] = {}
     exported = first_json(rehearsal.pulumi("stack", "export", "--show-secrets"))
     for name, value in _state_secrets(exported, ""):
         for location, text in _confidential(value, name):
-            secrets |= dict.fromkeys(encodings(text), location)
+            secrets |= dict.fromkeys(fragments(text), location)
     config = first_json(rehearsal.pulumi("config", "--show-secrets", "--json"))
     for name, entry in config.items():
         if entry.get("secret"):
             for location, text in _confidential(entry["value"], name):
-                secrets |= dict.fromkeys(encodings(text), location)
-    secrets |= dict.fromkeys(encodings(rehearsal.run.passphrase.read_text()), "the passphrase of the state")
-    return secrets | dict.fromkeys(_private_key_markers(), UNKNOWN_KEY)
-
-
-def _private_key_markers() -> Iterator[bytes]:
-    """Yield strings that any PEM private key contains: in plain text, in JSON, and in base64 at each alignment."""
-    marker = b"PRIVATE KEY-----\n"
-    yield marker
-    yield marker.replace(b"\n", b"\\n")
-    for before in range(3):
-        skipped = 0 if before == 0 else 4
-        yield base64.b64encode(b"-" * before + marker)[skipped:-4]
-
-
-def encodings(text: str) -> Iterator[bytes]:
-    """Yield the strings whose presence reveals a secret."""
-    pieces = {text, *text.split("."), *_lines(text)}
-    with suppress(binascii.Error, UnicodeDecodeError):
-        decoded = base64.b64decode(text, validate=True).decode()
-        pieces |= {decoded, *_lines(decoded)}
-    for piece in pieces:
-        if len(piece) >= MIN_LENGTH and "\n" not in piece and not piece.startswith("-----"):
-            yield piece.encode()
-            yield base64.b64encode(piece.encode()).rstrip(b"=")[:-1]
-    if "\n" in text:
-        yield base64.b64encode(text.encode())[:200]
-
-
-def leaks(secrets: Mapping[bytes, str], exposed: Iterable[tuple[str, bytes]]) -> list[str]:
-    """Return the secrets that occur in ``exposed``, which holds pairs of a location and its content."""
-    return sorted(
-        {f"{name} in {location}" for location, text in exposed for form, name in secrets.items() if form in text}
-    )
+                secrets |= dict.fromkeys(fragments(text), location)
+    secrets |= dict.fromkeys(fragments(rehearsal.run.passphrase.read_text()), "the passphrase of the state")
+    return secrets | ANY_PRIVATE_KEY
 
 
 def leftover_files(*folders: Path) -> Iterator[tuple[str, bytes]]:
@@ -194,7 +155,3 @@ def _confidential_keys(value: Any, name: str) -> Iterator[tuple[str, str]]:
     elif isinstance(value, list):
         for inner in value:
             yield from _confidential_keys(inner, name)
-
-
-def _lines(text: str) -> list[str]:
-    return text.splitlines() if "\n" in text else []

@@ -1,6 +1,5 @@
 """No value from an encrypted file is written or printed in plaintext. The files are encrypted by the real sops."""
 
-import base64
 import json
 import re
 from pathlib import Path
@@ -11,6 +10,7 @@ import pytest
 from talos_stacks.cli.main import main
 from talos_stacks.machinery import parse_configuration
 from talos_stacks.migration.talos import Machine, import_cluster
+from tests.leak_search import with_decodings
 from tests.migration.talos.clusters import NAME, STATIC, OlderCluster, bundle, configurations
 from tests.migration.talos.projects import PROJECTS, Project, write_project
 
@@ -26,11 +26,10 @@ def talhelper(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Any:
 
 
 def run_import(project: Project, capsys: Capture, *options: str) -> tuple[int, str]:
-    """Return the exit code and all output, which is also checked for secrets in base64."""
+    """Return the exit code and all output, which is also checked for encoded secrets."""
     code = main([*project.arguments, "--name=imported", *options])
     output = "".join(capsys.readouterr())
-    for run in re.findall(r"[A-Za-z0-9+/]{8,}", output):
-        assert b"hush" not in base64.b64decode(run[: len(run) // 4 * 4])
+    assert b"hush" not in with_decodings(output.replace("hush", "").encode())
     return code, output
 
 
