@@ -69,8 +69,11 @@ def require_own_cluster(stack: PulumiStack, topology: Topology | None, resources
     return deployed
 
 
-def require_access(stack: PulumiStack, resources: StateIndex) -> None:
-    """Require that the credentials in the state, which Pulumi destroys with, can reset and delete the machines."""
+def require_access(stack: PulumiStack, resources: StateIndex, *, may_be_unchecked: bool = False) -> list[str]:
+    """Require that the credentials in the state, which Pulumi destroys with, can reset and delete the machines.
+
+    ``may_be_unchecked`` accepts a Proxmox VE that does not answer for a VM either. The result then has a warning.
+    """
     store = f"`talos-stacks recover --stack {stack.name}`"
     if renewed_certificates(resources):
         raise PulumiError(
@@ -78,13 +81,22 @@ def require_access(stack: PulumiStack, resources: StateIndex) -> None:
             f" day; renew it with {store} ({MANUAL})"
         )
     problem = asyncio.run(find_access_problem(resources, must_delete=True))
-    if problem and problem.is_denied:
+    if problem is None:
+        return []
+    if problem.is_denied:
         raise PulumiError(
             f"nothing was destroyed, because the state's {problem.message}; {REPLACE_HINT}. Plain Pulumi uses a new"
             f" credential only after {store} ({MANUAL})"
         )
-    if problem and not proxmox_vms(resources):  # `require_own_vms` decides about VMs that cannot be read.
-        raise PulumiError(f"nothing was destroyed, because {problem.message}; try again when the platform answers")
+    error = f"nothing was destroyed, because {problem.message}; try again when the platform answers"
+    if not any(found.error for found in find_guests(proxmox_vms(resources), resources)):
+        raise PulumiError(error)
+    if not may_be_unchecked:
+        raise PulumiError(
+            f"{error}. If you have checked the token and the VMs yourself, run"
+            " `talos-stacks destroy --delete-unchecked-vms`"
+        )
+    return [f"{problem.message}, so the VMs may stay after their nodes are reset"]
 
 
 def require_own_vms(resources: StateIndex, outage: HostOutage, *, may_be_unchecked: bool) -> list[str]:
@@ -144,9 +156,11 @@ def require_removable(
     deployed: DeployedState,
     *,
     warn: Callable[[str], None],
+    may_be_unchecked: bool = False,
 ) -> HostOutage:
     """Require that the platform would delete all VMs, or that all machines have a route. Return what to give up."""
-    require_access(stack, resources)
+    for warning in require_access(stack, resources, may_be_unchecked=may_be_unchecked):
+        warn(warning)
     if topology and (resources.machines or stale_vms(resources)):
         return _require_deletable(stack, warn)
     if topology and topology.platform.kind == "bare-metal":

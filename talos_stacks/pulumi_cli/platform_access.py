@@ -135,7 +135,8 @@ async def find_access_problem(state: StateIndex, *, must_delete: bool = False) -
         secret, method = _PROBES[provider.kind]
         name = secret if provider in own else f"credential of the provider {provider.name}"
         problem = await _interpret(name, method(_Probe(state, provider, resources, must_delete=must_delete)))
-        if problem and (problem.is_denied or provider in own):  # A user's provider may have a CA that we lack.
+        # A user's provider may have a CA that we lack. Only on Proxmox VE can the user waive the check for that reason.
+        if problem and (problem.is_denied or provider in own or provider.kind == "proxmoxve"):
             return problem
     return None
 

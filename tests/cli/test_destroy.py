@@ -1,6 +1,6 @@
 """`destroy` describes and guards what is in the state, whatever the stack file says."""
 
-from unittest.mock import Mock
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 import yaml
@@ -8,13 +8,17 @@ import yaml
 from talos_stacks.cli.commands import destroy
 from talos_stacks.internal_variables import DEPLOYED_ROSTER
 from talos_stacks.machine_identity import MachineIdentity, Roster
-from talos_stacks.pulumi_cli.stack import PulumiStack
 from talos_stacks.pulumi_state import tokens
-from talos_stacks.topology import load
+from tests.cli.memory_pulumi import memory_pulumi
 from tests.deployed.entries import configured, membership, resource
-from tests.e2e.support.small import small_cluster
 
 IMPORTED_SECRETS = resource(tokens.SECRETS, "machine-secrets", importID="secrets.yaml")
+
+
+@pytest.fixture(autouse=True)
+def offline(tmp_path, monkeypatch):
+    memory_pulumi(tmp_path, monkeypatch)
+    monkeypatch.setattr("asyncio.open_connection", AsyncMock(side_effect=ConnectionRefusedError))
 
 
 @pytest.fixture
@@ -38,16 +42,6 @@ def test_question_names_the_nodes_of_the_state_and_the_provider_gets_their_ident
     assert "real will be destroyed, with all data on its nodes: joining (127.0.10.98), newer (127.0.10.99)" in err
     roster = Roster.parse(call.kwargs["environment"][DEPLOYED_ROSTER])
     assert roster == Roster({name: (MachineIdentity("real", name, "worker"),) for name in ("newer", "joining")})
-
-
-def test_nodes_behind_openstack_port_forwards_are_removed_before_the_ports(destroying, monkeypatch):
-    raw = small_cluster("openstack") | {"firewall": dict.fromkeys(("talosApi", "kubernetesApi"), "198.51.100.0/24")}
-    raw["platform"] |= {"gateway": {"address": "203.0.113.20"}, "talosApi": {"open": True}}
-    monkeypatch.setattr(destroy, "load_topology", lambda _: load(raw))
-    node = membership("joining", "10.30.0.121")
-    _, _, (first, second) = destroying([node])
-    assert first.args[1:4] == ("destroy", f"--target={node['urn']}", "--target-dependents")
-    assert second.args[1:3] == ("destroy", "--exclude-protected") and first.kwargs == second.kwargs
 
 
 def test_machines_of_a_refused_import_are_left_alone(destroying):
@@ -104,13 +98,3 @@ def test_interruption_starts_no_further_step_and_names_the_same_command(run, che
         run("destroy", "--stack", "lab", "--yes")
     assert [call.args[1] for call in pulumi.call_args_list] == ["state"]
     assert "to continue, run: talos-stacks destroy --stack lab --yes" in capsys.readouterr().err
-
-
-def test_machine_whose_deletion_was_abandoned_is_refreshed_first(destroying, monkeypatch):
-    machine, node = resource(min(tokens.MACHINES), "gone"), membership("joining", "127.0.10.98")
-    pending = [{"type": "deleting", "resource": item} for item in (machine, node)]
-    monkeypatch.setattr(PulumiStack, "deployment", lambda _: {"pending_operations": pending})
-    monkeypatch.setattr(destroy, "recover_dead_update", recover := Mock())
-    _, _, (first, second) = destroying([node])
-    assert recover.called and (first.args[1], second.args[1]) == ("refresh", "destroy")
-    assert [word for word in first.args[2:] if "--target" in word] == [f"--target={machine['urn']}"]

@@ -1,14 +1,16 @@
 """What the provider makes of the flags and the state of a plain destroy. tests/e2e/test_plain_destroy.py runs it."""
 
-import json
+import asyncio
 import os
-import subprocess
 from unittest.mock import AsyncMock, Mock
 
+import httpx
+import psutil
 import pytest
 from pulumi.runtime.proto.provider_pb2 import ConfigureRequest
 
-from talos_stacks.deployed import destroy_checks, plain_destroy
+from talos_stacks.clients.talos import address_map
+from talos_stacks.deployed import plain_destroy
 from talos_stacks.internal_variables import DESTROY
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.provider.plugin import Plugin
@@ -16,32 +18,52 @@ from talos_stacks.lifecycle.provider.server import Servicer
 from talos_stacks.program_report import ProgramReport
 from talos_stacks.pulumi_cli import invocation
 from talos_stacks.pulumi_cli.gateway import PortForwardError
-from talos_stacks.pulumi_cli.stack import PulumiStack
+from talos_stacks.pulumi_cli.port_keeper import PortKeeper
 from talos_stacks.pulumi_state import tokens
-from tests.deployed.entries import configured, membership, resource
+from talos_stacks.pulumi_state.host_outage import HostOutage
+from tests.cli.memory_pulumi import memory_pulumi
+from tests.deployed import proxmox_host
+from tests.deployed.entries import behind_gateway, configured, membership, migrating, resource
+from tests.deployed.proxmox_host import ProxmoxHost, platform
 from tests.e2e.support.small import small_cluster
+from tests.network import mock_http
 
 PROVIDER = resource("pulumi:providers:talos-lifecycle", "machines", id="provider")
 NODE = configured("w-1", "127.0.10.21")
 SECRETS = resource(tokens.SECRETS, "machine-secrets", protect=True)
 DATABASE = {"urn": "urn:pulumi:lab::talos-stacks::a:b:Database::data", "type": "a:b:Database", "protect": True}
 VM = resource(tokens.PROXMOX_VM, "w-1", tokens.PROXMOX_NODE, id="121", inputs={"vmId": 121}, outputs={"vmId": 121})
+ON_HOST = (proxmox_host.PROVIDER, proxmox_host.POOL, proxmox_host.VM)
 
 
 @pytest.fixture
-def check(monkeypatch):
+def pulumi(tmp_path, monkeypatch):
+    pulumi = memory_pulumi(tmp_path, monkeypatch)
+    pulumi.report = ProgramReport(deletion_obstacles=[])
+    yield pulumi
+    assert pulumi.changes == []
+
+
+@pytest.fixture
+def host(monkeypatch):
+    host = ProxmoxHost()
+    mock_http(monkeypatch, host.respond)
+    return host
+
+
+@pytest.fixture
+def check(pulumi, monkeypatch):
     """Check a destroy with these flags and variables, on a state with one node and these resources."""
+    monkeypatch.setattr(psutil.Process, "environ", lambda _: {})
 
     def run(words="", *resources, cluster=None, provider="provider"):
         variables = dict(word.split("=") for word in words.split() if word.startswith("PULUMI_"))
         flags = [word for word in words.split() if not word.startswith("PULUMI_")]
-        monkeypatch.setattr(os, "environ", variables)
+        monkeypatch.setattr(os, "environ", variables | {"PATH": os.environ["PATH"]})
         command = invocation.Invocation(["destroy", "--stack", "acme/lab", *flags], None, pid=os.getpid())
         monkeypatch.setattr(invocation, "_invocations_of", lambda _: [command])
-        export = json.dumps({"deployment": {"resources": [PROVIDER, *NODE, *resources]}})
-        monkeypatch.setattr(PulumiStack, "run", lambda *_: subprocess.CompletedProcess([], 0, export))
-        monkeypatch.setattr(PulumiStack, "config", lambda *_: {"talos-stacks:cluster": {"objectValue": cluster}})
-        monkeypatch.setattr(plain_destroy, "use_routes", Mock())
+        pulumi.resources = [PROVIDER, *NODE, *resources]
+        pulumi.config["talos-stacks:cluster"] = {"objectValue": cluster}
         return plain_destroy.check_destroy("lab", provider)
 
     return run
@@ -112,10 +134,95 @@ def test_unfinished_kubeadm_migration_is_not_destroyed(check):
 
 
 @pytest.mark.parametrize(("obstacles", "error"), [(["w-1 has a locked VM"], "locked VM"), ([], "may not be the VM of")])
-def test_vm_that_is_locked_or_unidentified_stops_the_destroy(check, monkeypatch, obstacles, error):
-    monkeypatch.setattr(destroy_checks, "run_program", lambda *_: (None, ProgramReport(deletion_obstacles=obstacles)))
+def test_vm_that_is_locked_or_unidentified_stops_the_destroy(check, pulumi, obstacles, error):
+    pulumi.report = ProgramReport(deletion_obstacles=obstacles)
     with pytest.raises(OperationError, match=error):
         check("", VM, cluster=small_cluster("proxmox"))
+
+
+def test_protection_of_a_superseded_resource_does_not_count(check):
+    assert check("", SECRETS | {"delete": True}).roster.identities
+
+
+def test_state_that_cannot_be_decrypted_stops_the_destroy(check, pulumi):
+    pulumi.errors["stack export"] = "error: incorrect passphrase"
+    with pytest.raises(OperationError, match="incorrect passphrase"):
+        check()
+
+
+@pytest.mark.parametrize(
+    ("cluster", "fact"), [(migrating(), "kubeadm.md#go-back"), (small_cluster("proxmox") | {"nodez": []}, "nodez")]
+)
+def test_config_that_is_invalid_or_has_kubeadm_nodes_stops_the_destroy(check, cluster, fact):
+    with pytest.raises(OperationError, match=fact):
+        check(cluster=cluster)
+
+
+def test_checks_that_cannot_run_are_warnings(check, pulumi, host):
+    assert check("", *ON_HOST, cluster=small_cluster("proxmox")).warnings == []
+    assert len(check("", *ON_HOST).warnings) == 1
+    pulumi.errors["preview"] = "error: a patch is invalid"
+    assert len(check("", *ON_HOST, cluster=small_cluster("proxmox")).warnings) == 1
+
+
+def test_unanswered_query_for_the_permissions_stops_the_destroy(check, host):
+    host.unanswered = ("/access",)
+    with pytest.raises(OperationError, match="proxmoxApiToken"):
+        check("", *ON_HOST, cluster=small_cluster("proxmox"))
+
+
+@pytest.mark.parametrize("is_back", [False, True])
+def test_vm_on_a_host_that_is_or_was_offline_needs_the_command(check, pulumi, host, is_back):
+    *shared, vm = ON_HOST
+    pulumi.report = ProgramReport(deletion_obstacles=[], outage=HostOutage(urns=[] if is_back else [vm["urn"]]))
+    resources = [*shared, platform(staleVms={"121": "w-1"}), vm | {"retainOnDelete": is_back}]
+    with pytest.raises(OperationError, match="`talos-stacks destroy`"):
+        check("", *resources, cluster=small_cluster("proxmox"))
+
+
+def reset_node(checked):
+    async def reset():
+        async with checked.ports.opened():
+            pass
+
+    asyncio.run(reset())
+
+
+def test_ports_of_a_gateway_are_opened_only_for_a_reset(check, pulumi, monkeypatch):
+    monkeypatch.setattr(PortKeeper, "open", open_ports := AsyncMock(return_value=Mock()))
+    pulumi.config["talos-stacks:scalewaySecretKey"] = {"value": "key"}
+    mock_http(monkeypatch, lambda _: httpx.Response(200, json={"gateways": [], "ips": [], "total_count": 0}))
+    reset_node(check(cluster=small_cluster("proxmox")))
+    checked = check(cluster=behind_gateway("scaleway"))
+    assert address_map.in_use() and not open_ports.called
+    reset_node(checked)
+    assert open_ports.call_args.kwargs == {"is_update": False} and open_ports.return_value.close.called
+
+
+def test_key_that_the_gateway_rejects_stops_the_destroy(check, pulumi, monkeypatch):
+    pulumi.config["talos-stacks:scalewaySecretKey"] = {"value": "key"}
+    mock_http(monkeypatch, lambda _: httpx.Response(401, json={"message": "denied"}))
+    with pytest.raises(OperationError, match="scalewaySecretKey"):
+        check(cluster=behind_gateway("scaleway"))
+
+
+async def test_resets_that_start_together_open_the_ports_once():
+    keepers = []
+
+    async def open_ports():
+        await asyncio.sleep(0)
+        keepers.append(Mock())
+        return keepers[-1]
+
+    async def reset():
+        async with ports.opened():
+            await both.wait()
+            assert not keepers[0].close.called
+
+    ports = plain_destroy.SharedPorts(open_ports)
+    both = asyncio.Barrier(2)
+    await asyncio.gather(reset(), reset())
+    assert [keeper.close.call_count for keeper in keepers] == [1]
 
 
 async def test_last_reset_closes_the_ports_and_fails_if_they_stay_open():

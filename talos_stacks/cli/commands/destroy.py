@@ -1,7 +1,8 @@
 """`talos-stacks destroy`: destroy a cluster or a foundation."""
 
 import argparse
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any
 
 from talos_stacks.cli.commands.up.preparation import recover_dead_update
 from talos_stacks.cli.deployed import backend, pulumi, state
@@ -21,6 +22,7 @@ from talos_stacks.findings import WARNING_PREFIX
 from talos_stacks.internal_variables import DEPLOYED_ROSTER, DESTROY
 from talos_stacks.pulumi_cli.credentials import store_credentials
 from talos_stacks.pulumi_cli.errors import PulumiError
+from talos_stacks.pulumi_cli.lock_holders import current_holders, require_dead_holders
 from talos_stacks.pulumi_state import StateIndex, StateResource, tokens
 from talos_stacks.topology import Topology
 
@@ -67,7 +69,7 @@ def run(options: argparse.Namespace) -> int:
 def _destroy(stack: StackFile, options: argparse.Namespace) -> None:
     topology = load_topology(stack) if stack.has_cluster else None
     destroy_checks.reject_migration(topology)
-    _recover_abandoned_run(stack, yes=options.yes)
+    _recover_abandoned_run(stack, options)
     target = pulumi.pulumi_stack(stack)
     for action in store_credentials(target):
         print_progress(f"==> {action}")
@@ -76,7 +78,7 @@ def _destroy(stack: StackFile, options: argparse.Namespace) -> None:
     deployed = destroy_checks.require_own_cluster(target, topology, resources)
     effects = list(_describe_effects(stack, resources, deployed))
     outage = destroy_checks.require_removable(
-        target, topology, resources, deployed, warn=lambda line: print_progress(f"==> {line}")
+        target, topology, resources, deployed, warn=_warn, may_be_unchecked=options.delete_unchecked_vms
     )
     effects += [f"{WARNING_PREFIX}{caution}" for caution in outage.cautions]
     if topology and resources.machines:
@@ -86,9 +88,10 @@ def _destroy(stack: StackFile, options: argparse.Namespace) -> None:
     effects += destroy_checks.require_own_vms(resources, outage, may_be_unchecked=options.delete_unchecked_vms)
     confirm(options, "\n".join(effects), stack.name)
     if tuple(StateIndex(backend.decrypted_resources(stack))) != tuple(resources):
-        raise CliError(f"nothing was destroyed, because the state of {stack.name} has changed; run this command again")
+        raise _changed_state_error(stack)
     if not options.yes:  # the question may have waited for hours
-        destroy_checks.require_access(target, resources)
+        for warning in destroy_checks.require_access(target, resources, may_be_unchecked=options.delete_unchecked_vms):
+            _warn(warning)
         destroy_checks.require_own_vms(resources, outage, may_be_unchecked=options.delete_unchecked_vms)
     require_unused_foundation(stack.name, resources)
     revoke_unused_consent(stack, resources)
@@ -100,10 +103,19 @@ def _destroy(stack: StackFile, options: argparse.Namespace) -> None:
     pulumi.run(stack, "destroy", "--exclude-protected", *_UNATTENDED, environment=environment)
 
 
-def _recover_abandoned_run(stack: StackFile, *, yes: bool) -> None:
+def _warn(line: str) -> None:
+    print_progress(f"==> {line}")
+
+
+def _changed_state_error(stack: StackFile) -> CliError:
+    return CliError(f"nothing was destroyed, because the state of {stack.name} has changed; run this command again")
+
+
+def _recover_abandoned_run(stack: StackFile, options: argparse.Namespace) -> None:
     """Recover the stack if Pulumi was killed, or has abandoned its steps at a second signal.
 
     The platform finishes an abandoned deletion, and the provider of Proxmox VE fails to delete a VM that is gone.
+    The recovery can delete an orphan VM, and the checks need the recovered state, so it has a question of its own.
     """
     target = pulumi.pulumi_stack(stack)
     try:
@@ -112,10 +124,24 @@ def _recover_abandoned_run(stack: StackFile, *, yes: bool) -> None:
         return
     if not operations:
         return
-    recover_dead_update(target, yes=yes)
+    require_dead_holders(target, current_holders(target), force=False)  # so that nobody confirms in vain
+    confirm(options, "\n".join(_describe_recovery(stack, operations)), stack.name)
+    if target.deployment().get("pending_operations") != operations:
+        raise _changed_state_error(stack)
+    recover_dead_update(target, yes=True)
     deleted = [StateResource.of(item["resource"]) for item in operations if item["type"] == "deleting"]
     if targets := [f"--target={item.urn}" for item in deleted if item.type in tokens.MACHINES]:
         pulumi.run(stack, "refresh", *targets, *_UNATTENDED)
+
+
+def _describe_recovery(stack: StackFile, operations: Sequence[Mapping[str, Any]]) -> Iterator[str]:
+    yield (
+        f"{stack.name} must be recovered from an interrupted run before it can be destroyed; this deletes what that run"
+        " created but did not store in the state, such as a VM"
+    )
+    for operation in operations:
+        resource = StateResource.of(operation["resource"])
+        yield f"  interrupted while {operation['type']}: {resource.kind} {resource.name}"
 
 
 def _remove_nodes_first(

@@ -1,0 +1,43 @@
+"""A project whose Pulumi, nodes and Proxmox VE host are fakes."""
+
+from unittest.mock import AsyncMock
+
+import pytest
+
+from talos_stacks.program_report import ProgramReport
+from tests.cli.destroy.support import CLUSTER, write_stack
+from tests.cli.memory_pulumi import memory_pulumi
+from tests.deployed.entries import configured
+from tests.deployed.proxmox_host import POOL, PROVIDER, TOKEN, VM, ProxmoxHost
+from tests.e2e.support.small import small_cluster
+from tests.network import mock_http
+
+
+@pytest.fixture(autouse=True)
+def pulumi(tmp_path, monkeypatch):
+    """A cluster on bare metal."""
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "Pulumi.yaml").write_text("name: talos-stacks\nruntime: python\n")
+    write_stack(small_cluster("bare-metal"))
+    pulumi = memory_pulumi(tmp_path, monkeypatch)
+    pulumi.resources = [CLUSTER, *configured("small-worker", "10.30.0.121")]
+    pulumi.report = ProgramReport(deletion_obstacles=[])
+    return pulumi
+
+
+@pytest.fixture(autouse=True)
+def connect(monkeypatch):
+    """Every address has a route, and refuses the connection."""
+    monkeypatch.setattr("asyncio.open_connection", connect := AsyncMock(side_effect=ConnectionRefusedError))
+    return connect
+
+
+@pytest.fixture
+def host(pulumi, monkeypatch):
+    """Move the cluster to Proxmox VE."""
+    write_stack(small_cluster("proxmox"))
+    pulumi.resources = [CLUSTER, PROVIDER, POOL, *configured("w-1", "10.30.0.121"), VM]
+    pulumi.config = {"talos-stacks:proxmoxApiToken": {"value": TOKEN, "secret": True}}
+    host = ProxmoxHost()
+    mock_http(monkeypatch, host.respond)
+    return host
