@@ -199,5 +199,6 @@ async def _evict(client: Client, pod: Pod) -> str:
     try:
         await client.post(f"/api/v1/namespaces/{pod.namespace}/pods/{pod.name}/eviction", eviction)
     except KubernetesError as error:
-        return "" if error.status in {HTTPStatus.NOT_FOUND, HTTPStatus.CONFLICT} else error.message
+        # A conflict can mean a replaced pod, but also a concurrent write to its budget. The next listing tells which.
+        return "" if error.status == HTTPStatus.NOT_FOUND else error.message
     return _TERMINATING
