@@ -5,6 +5,8 @@ import asyncio
 import pytest
 
 from talos_stacks.clients.kubernetes import DrainError, drain
+from talos_stacks.lifecycle.node.kubernetes_node import any_api
+from talos_stacks.progress import EventKind, ProgressEvent
 from tests.clients.kubernetes.server import Api, Json, node, pod
 
 
@@ -120,3 +122,68 @@ async def test_existing_pod_is_evicted_despite_tolerating_the_cordon() -> None:
     async with api.client() as client:
         await drain(client, "a", timeout=60, pause=0)
     assert api.evicted == ["operator"]
+
+
+async def test_late_pod_of_another_controller_is_evicted_despite_a_common_owner() -> None:
+    first, late = pod("first", "a"), pod("late", "a", "Job")
+    for item in (first, late):
+        item["metadata"]["ownerReferences"].insert(0, {"kind": "DaemonSet", "name": "no controller"})
+    api = Api(pods=[first], arrivals={"first": late})
+    async with api.client() as client:
+        await drain(client, "a", timeout=60, pause=0)
+    assert api.evicted == ["first", "late"]
+
+
+async def test_pod_that_replaces_a_listed_one_under_its_name_is_not_evicted(memory) -> None:
+    memory.after("list pods", lambda: memory.kubernetes.add_pod("app-w1", "w2", uid="another"))
+    async with any_api(memory.control_planes, memory.credentials) as client:
+        await drain(client, "w1", timeout=5)
+    assert memory.changes == []
+
+
+async def test_pod_that_is_gone_before_its_eviction_ends_the_drain_at_once() -> None:
+    api = Api(pods=[pod("one", "a")], refusals=[404])
+    async with api.client() as client:
+        await drain(client, "a", timeout=0)
+    assert api.refusals == []
+
+
+async def test_pod_without_uid_and_status_is_evicted_without_a_precondition(memory) -> None:
+    bare = memory.kubernetes.pods["app-w1"]
+    del bare["status"], bare["metadata"]["uid"], bare["metadata"]["ownerReferences"]
+    async with any_api(memory.control_planes, memory.credentials) as client:
+        await drain(client, "w1", timeout=5)
+    assert memory.changes == ["evict app-w1"]
+
+
+async def test_pod_of_another_node_stays_even_if_the_server_lists_it(memory) -> None:
+    memory.handlers["GET /api/v1/pods"] = lambda *_: {"items": list(memory.kubernetes.pods.values())}
+    async with any_api(memory.control_planes, memory.credentials) as client:
+        await drain(client, "w1", timeout=5)
+    assert memory.changes == ["evict app-w1"]
+
+
+async def test_blocked_drain_uses_its_whole_timeout_and_reports_every_half_minute(virtual_clock) -> None:
+    events = []
+
+    def report(line: str) -> None:
+        events.append((virtual_clock.now, ProgressEvent.parse(line).kind))
+
+    async with Api(pods=[pod("one", "a")], budget=0).client() as client:
+        with pytest.raises(DrainError):
+            await drain(client, "a", timeout=60, report=report, pause=15)
+    assert events == [(0, EventKind.WAIT), (30, EventKind.HEARTBEAT), (60, EventKind.HEARTBEAT)]
+
+
+async def test_timeout_has_no_hint_for_a_pod_that_has_left(virtual_clock) -> None:
+    api = Api(pods=[pod("database", "a", labels={"cnpg.io/podRole": "instance"}), pod("web", "a")], budget=1)
+    async with api.client() as client:
+        with pytest.raises(DrainError, match="kubectl get pdb") as raised:
+            await drain(client, "a", timeout=2)
+    assert "enablePDB" not in str(raised.value)
+
+
+async def test_drain_that_cannot_list_the_pods_fails() -> None:
+    async with Api(fails=2).client() as client:
+        with pytest.raises(DrainError, match="connection refused"):
+            await drain(client, "a", timeout=0)

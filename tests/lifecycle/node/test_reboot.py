@@ -1,0 +1,160 @@
+"""A node reboots or shuts down once, whichever call or run is interrupted."""
+
+import asyncio
+import time
+from functools import partial
+
+import pytest
+
+from talos_stacks.clients.talos import ApplyMode, Code, NotReady, RebootMode, TalosError
+from talos_stacks.clients.talos.errors import EndpointError
+from talos_stacks.clients.talos.models import Stage
+from talos_stacks.lifecycle.node.annotations import (
+    CommandMarker,
+    command_annotation,
+    command_marker_in,
+    recorded_disks_in,
+)
+from talos_stacks.lifecycle.node.power_off import prepare_power_off
+from talos_stacks.lifecycle.node.spec import Outage, PriorState
+from tests.lifecycle.node.outages import outage_of, refusal, run, stall_kubernetes, steps
+from tests.memory_cluster.errors import HttpError, LostConnectionError, RpcError
+
+DENIED = RpcError(Code.PERMISSION_DENIED)
+NO_ENDPOINT = EndpointError("w1", "no endpoint responds")
+
+
+def after_drain(memory, action, *arguments, **options):
+    memory.after("evict", partial(action, *arguments, **options))
+
+
+async def shut_down(memory, is_running=None):
+    task = memory.task(Outage, "w1")
+    await prepare_power_off(task, memory.credentials, memory.report, shut_down=True, is_running=is_running)
+
+
+@pytest.mark.parametrize(("power_cycle", "mode"), [(False, RebootMode.DEFAULT), (True, RebootMode.POWERCYCLE)])
+async def test_config_is_staged_and_booted_with_the_stacks_reboot_mode(memory, power_cycle, mode):
+    await run(memory, "config", "w1", power_cycle=power_cycle)
+    assert [request.mode for request in memory.requests("ApplyConfiguration")] == [ApplyMode.STAGED.value]
+    assert [request.mode for request in memory.requests("Reboot")] == [mode.value]
+    assert memory["w1"].config == "# new"
+
+
+async def test_earlier_reboot_does_not_count_for_a_new_config(memory):
+    memory["w1"].go_down()
+    await run(memory, "config", "w1")
+    assert (memory["w1"].boots, memory["w1"].config) == (3, "# new")
+
+
+@pytest.mark.parametrize(
+    ("operation", "call"), [("config", "MachineStatuses"), ("config", "Reboot"), ("shutdown", "Shutdown")]
+)
+async def test_rejected_call_is_not_repeated(memory, operation, call):
+    memory.fail(f"{call} w1", DENIED)
+    with pytest.raises(TalosError):
+        await run(memory, operation, "w1")
+    assert len(memory.requests(f"{call} w1")) == 1
+    assert memory.kubernetes.cordoned == []
+
+
+@pytest.mark.parametrize(("operation", "call"), [("reboot", "Reboot w1"), ("config", "ApplyConfiguration w1")])
+async def test_lost_request_is_repeated(memory, operation, call):
+    memory.fail(call, LostConnectionError(), times=3)
+    await run(memory, operation, "w1")
+    assert memory.changes.count(call) == 1
+
+
+async def test_network_that_drops_the_first_request_of_every_poll_does_not_stop_a_reboot(memory):
+    memory.after("Read w1", partial(memory.fail, "Reboot", LostConnectionError(), times=1), skip=1, times=100)
+    await run(memory, "reboot", "w1")
+    assert memory["w1"].boots == 2
+
+
+@pytest.mark.parametrize("has_booted", [False, True])
+async def test_node_that_reboots_by_itself_gets_no_second_request(memory, has_booted):
+    memory.after("annotate", memory["w1"].boot if has_booted else memory["w1"].go_down)
+    await run(memory, "reboot", "w1")
+    assert not memory.requests("Reboot")
+
+
+async def test_node_that_does_not_come_back_stays_cordoned(memory):
+    memory["w1"].boot_seconds = 10
+    await refusal(memory, "reboot", "w1", drain_timeout=0)
+    assert steps(memory) == ["cordon w1", "Reboot w1"]
+
+
+async def test_interrupted_command_does_not_reboot_the_node_again(memory):
+    first = asyncio.create_task(run(memory, "reboot", "w1"))
+    memory.after("Reboot", first.cancel)
+    await asyncio.wait([first])
+    assert await run(memory, "reboot", "w1") == PriorState(was_ready=True, was_serving=True)
+    assert steps(memory) == ["cordon w1", "evict app-w1", "Reboot w1"]
+    assert "`reboot`" in memory.lines[-1]
+
+
+@pytest.mark.parametrize(("command", "boot"), [("wipe", "earlier"), ("reboot", "w1-boot-1")])
+async def test_marker_of_another_command_or_of_this_boot_spares_no_reboot(memory, command, boot):
+    marker = CommandMarker(command, boot, time.time(), was_ready=True, was_serving=True)
+    memory.kubernetes.annotations("w1").update(command_annotation(marker, ["disk"]))
+    await run(memory, "reboot", "w1")
+    assert memory["w1"].boots == 2
+    assert recorded_disks_in(memory.kubernetes.annotations("w1")) == ["disk"]
+
+
+async def test_command_is_recorded_although_the_first_read_of_the_node_failed(memory):
+    memory.fail("get nodes/w1", HttpError(403), times=1)
+    await run(memory, "reboot", "w1")
+    assert command_marker_in(memory.kubernetes.annotations("w1")).boot == "w1-boot-1"
+
+
+async def test_command_that_cannot_be_recorded_continues_with_a_warning(memory):
+    memory.fail("annotate", HttpError(403))
+    await run(memory, "reboot", "w1")
+    assert memory["w1"].boots == 2
+    assert len(memory.warnings) == 1
+
+
+@pytest.mark.parametrize(("count", "name", "waits"), [(2, "cp1", True), (2, "w1", False), (3, "cp1", False)])
+async def test_marker_is_awaited_only_if_the_nodes_own_reboot_stops_kubernetes(empty_memory, count, name, waits):
+    memory = empty_memory.populate(control_planes=count)
+    stall_kubernetes(memory)
+    async with outage_of(memory, name, timeout=240) as outage:
+        assert bool(await outage.read_marked_node()) is waits
+
+
+@pytest.mark.parametrize("answer", [True, None])
+async def test_shutdown_lasts_until_the_platform_reports_the_machine_as_off(memory, answer):
+    async def is_running():
+        return False if memory.clock.now > 2 else answer
+
+    await shut_down(memory, is_running)
+    assert memory.clock.now > 2
+    assert [request.force for request in memory.requests("Shutdown")] == [True]
+
+
+async def test_shutdown_fails_if_the_machine_keeps_running(memory):
+    memory["w1"].stop_seconds = 60
+    with pytest.raises(NotReady):
+        await shut_down(memory)
+    assert memory.kubernetes.cordoned == []
+
+
+async def test_failed_endpoint_is_no_evidence_of_a_shutdown(memory):
+    after_drain(memory, memory.fail, "MachineStatuses w1", NO_ENDPOINT)
+    with pytest.raises(NotReady):
+        await shut_down(memory)
+    assert memory["w1"].stage is Stage.RUNNING
+
+
+async def test_node_that_was_its_own_endpoint_counts_as_shut_down(memory):
+    memory.after("Shutdown", partial(memory.fail, "MachineStatuses w1", NO_ENDPOINT))
+    memory["w1"].stop_seconds = 60
+    await shut_down(memory)
+    assert memory.changes[-1] == "Shutdown w1"
+
+
+async def test_machine_that_stops_during_its_drain_needs_no_shutdown(memory):
+    after_drain(memory, memory["w1"].power_off)
+    await shut_down(memory)
+    assert memory.changes == ["cordon w1", "evict app-w1"]
