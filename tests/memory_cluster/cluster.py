@@ -3,9 +3,9 @@
 import asyncio
 import tempfile
 from dataclasses import replace
-from functools import partial
+from functools import cache, partial
 
-from talos_stacks.clients.talos import client, stacked_etcd
+from talos_stacks.clients.talos import client, stacked_etcd, tls
 from talos_stacks.clients.talos.api_transport import ApiTransport
 from talos_stacks.health.polling import WaitOptions
 from talos_stacks.lifecycle.node.spec import Outage
@@ -24,6 +24,7 @@ from tests.memory_cluster.machine import Machine
 TIMEOUT = 4.0
 """Seconds. It is short because the polls of a wait cost CPU time."""
 _KUBELET_PORT = 10250
+_cached_context = cache(tls.client_context)
 
 
 class MemoryCluster(CallLog):
@@ -124,6 +125,8 @@ class MemoryCluster(CallLog):
         """Lead all clients of this process to this cluster."""
         monkeypatch.setattr(client, "Connection", partial(MemoryConnection, self))
         monkeypatch.setattr(ApiTransport, "handle_async_request", staticmethod(partial(transport.send_request, self)))
+        monkeypatch.setattr("talos_stacks.clients.kubernetes.client.node_client", transport.DirectClient)
+        monkeypatch.setattr(tls, "client_context", _cached_context)
         monkeypatch.setattr(asyncio, "open_connection", partial(transport.open_connection, self))
         monkeypatch.setattr(tempfile, "tempdir", str(lock_folder))
 

@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+from functools import cache
 from types import SimpleNamespace
 
 import httpx
@@ -10,6 +11,25 @@ from talos_stacks.ports import KUBERNETES_API_PORT
 from tests.clients.kubernetes.server import status_response
 from tests.memory_cluster import etcd_gateway, kubernetes_api
 from tests.memory_cluster.errors import HttpError, LostConnectionError, RpcError
+
+_parse_url = cache(httpx.URL)
+
+
+class DirectClient(httpx.AsyncClient):
+    """Passes a request straight to its transport. Merging URLs and cookies would take a third of a test's time."""
+
+    def __init__(self, transport, base_url, timeout):
+        super().__init__(transport=transport, base_url=_parse_url(base_url), timeout=timeout, trust_env=False)
+        self._send_directly = transport.handle_async_request
+        self._server = base_url
+
+    async def request(self, method, path, params=None, **options):
+        query = f"?{httpx.QueryParams(params)}" if params else ""
+        url = _parse_url(self._server + path + query)
+        request = httpx.Request(method, url, extensions={"timeout": self.timeout.as_dict()}, **options)
+        response = await self._send_directly(request)
+        response.request = request
+        return response
 
 
 async def send_request(cluster, request):
