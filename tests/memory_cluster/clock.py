@@ -24,7 +24,7 @@ class VirtualClock:
         self.limit = _LIMIT
         self._events = []
         self._order = itertools.count()
-        self._thread = None
+        self._threads = set()
         self._jobs = set()
 
     def later(self, seconds, action):
@@ -40,6 +40,10 @@ class VirtualClock:
         if self.now > self.limit:
             self.limit += _LIMIT  # The event loop still has to cancel its tasks.
             pytest.fail(f"still waiting after {self.now:.0f} s of virtual time")
+
+    def include_thread(self):
+        """Give the calling thread virtual time too. The test's thread must be waiting for it."""
+        self._threads.add(threading.current_thread())
 
     @contextlib.contextmanager
     def installed(self, monkeypatch):
@@ -72,15 +76,15 @@ class VirtualClock:
         monkeypatch.setattr(time, "monotonic", self._reader(time.monotonic, _MONOTONIC_START))
         monkeypatch.setattr(time, "time", self._reader(time.time, int(time.time())))
         monkeypatch.setitem(WorkloadProbe.__init__.__kwdefaults__, "clock", time.monotonic)
-        self._thread = threading.get_ident()
+        self.include_thread()
         try:
             yield self
         finally:
-            self._thread = None
+            self._threads.clear()
 
     def _reader(self, real, start):
         """A module that is imported during the test may keep the function, so it returns the real time afterward."""
         return lambda: start + self.now if self._is_active() else real()
 
     def _is_active(self):
-        return threading.get_ident() == self._thread
+        return threading.current_thread() in self._threads

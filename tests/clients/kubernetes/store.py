@@ -50,7 +50,7 @@ class Store:
 
     def client(self) -> Client:
         """Return a client of this server."""
-        client = Client(URL, ssl.create_default_context())
+        client = Client(URL, ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT))
         client._http = httpx.AsyncClient(transport=httpx.MockTransport(self._handle), base_url=URL)
         return client
 
