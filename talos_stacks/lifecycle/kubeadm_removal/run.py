@@ -122,7 +122,8 @@ class _Removal:
         """Drain the Node once the cluster can do without it, and ``stop`` its machine or its etcd member."""
         if not self._removal.address_is_kept:
             await self._wait_for_successor()
-        is_member = self._removal.is_control_plane and await self._membership.is_member()
+        # Without a member list, a control plane counts as a member, so that its quorum check is not skipped.
+        is_member = self._removal.is_control_plane and await self._membership.is_member() is not False
         if is_member:
             await self._membership.wait_until_safe_to_leave()
             if talos_nodes := [node for node in self._removal.control_planes if has_talos(node)]:

@@ -1,21 +1,23 @@
-"""Serve the simulator's OpenStack API on loopback, with servers that the stack did not create."""
+"""Serve the simulator's OpenStack API in memory, with servers that the stack did not create."""
 
+import asyncio
 import contextlib
 import json
-import ssl
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping
-from pathlib import Path
 from typing import Any
+from unittest.mock import patch
+
+import httpx
 
 from talos_stacks.simulator.cloud.openstack.api import Api, build_services
 from talos_stacks.simulator.cloud.openstack.compute import ServerMachine
 from talos_stacks.simulator.fake_providers.cloud import Inventory
-from talos_stacks.simulator.lab.certificates import issue_server_certificate
-from talos_stacks.simulator.machine.http import HttpServer, Request, Response
+from talos_stacks.simulator.machine.http import Request, Response
 
 CREDENTIAL = {"id": "0d5c1f6be2a44d7c8f0f3c9a7b6e5d41", "secret": "hunter2"}
 AUTH = {"identity": {"methods": ["application_credential"], "application_credential": CREDENTIAL}}
 SUBNET, POOL = (f"6c0c0f0a-53a2-4b0e-9d0e-0d6f5f0b7c1{end}" for end in (2, 6))
+_URL = "https://openstack.invalid"
 Stop = Callable[[str], Awaitable[object]]
 
 
@@ -31,11 +33,16 @@ def server_resources(server: str, port: str, address: str, *, made_with: str = "
 
 @contextlib.asynccontextmanager
 async def cloud(
-    folder: Path, servers: Mapping[str, ServerMachine], stop: Stop, things: Inventory | None = None, **changes: Any
+    servers: Mapping[str, ServerMachine],
+    stop: Stop,
+    things: Inventory | None = None,
+    fault: Callable[[Request], int | None] = lambda _: None,
+    **changes: Any,
 ) -> AsyncIterator[tuple[str, list[Request]]]:
-    """Yield the provider's ``cloud`` configuration and the list of requests. `SSL_CERT_FILE` must name the test CA.
+    """Yield the provider's ``cloud`` configuration and the list of requests.
 
-    Without ``things``, each server gets a port with its machine's address.
+    Without ``things``, each server gets a port with its machine's address. ``fault`` returns the status with which a
+    request fails, if any.
     """
     requests: list[Request] = []
     resources = things if things is not None else {}
@@ -46,18 +53,18 @@ async def cloud(
     def change() -> Iterator[Inventory]:
         yield resources
 
-    async def answer(request: Request) -> Response:
+    async def answer(sent: httpx.Request) -> httpx.Response:
+        await asyncio.sleep(0)
+        request = Request(sent.method, sent.url.raw_path.decode(), sent.headers, sent.content)
         requests.append(request)
-        return await api.answer(request)
+        status = fault(request)
+        response = Response(status) if status else await api.answer(request)
+        return httpx.Response(response.status, content=response.body, headers=response.headers)
 
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-    context.load_cert_chain(issue_server_certificate(folder, "127.0.0.1")[1])
-    web = HttpServer(answer)
-    listening = await web.listen("127.0.0.1", 0, context)
-    url = f"https://127.0.0.1:{listening.sockets[0].getsockname()[1]}"
-    api = Api(url, "RegionOne", build_services(servers, stop, change))
-    config = {"auth_url": f"{url}/v3", "region": "RegionOne", "insecure": False, "auth": AUTH}
-    try:
+    def client(**_: object) -> httpx.AsyncClient:
+        return httpx.AsyncClient(transport=httpx.MockTransport(answer))
+
+    api = Api(_URL, "RegionOne", build_services(servers, stop, change))
+    config = {"auth_url": f"{_URL}/v3", "region": "RegionOne", "insecure": True, "auth": AUTH}
+    with patch("talos_stacks.clients.openstack.async_client", client):
         yield json.dumps({**config, **changes}), requests
-    finally:
-        web.close()

@@ -11,16 +11,23 @@ from tests.lifecycle.kubeadm_removal.support import kube_vip_pod
 NODES = [
     {
         "metadata": {"name": name},
-        "status": {"conditions": [{"type": "Ready", "status": "True"}], "nodeInfo": {"osImage": system}},
+        "status": {"conditions": [{"type": "Ready", "status": ready}], "nodeInfo": {"osImage": system}},
     }
-    for name, system in (("master-1", "Debian"), ("cp-1", "Talos"), ("worker-1", "Talos"))
+    for name, system, ready in (
+        ("master-1", "Debian", "True"),
+        ("cp-1", "Talos", "True"),
+        ("cp-down", "Talos", "Unknown"),
+        ("cp-reverted", "Debian", "True"),
+        ("worker-1", "Talos", "True"),
+    )
 ]
+CONTROL_PLANES = [NodeRef("cp-1", "10.0.0.31"), NodeRef("cp-down", "10.0.0.32"), NodeRef("cp-reverted", "10.0.0.33")]
 
 
 @pytest.fixture
 def poll(monkeypatch):
     """Poll with the given pods, ten seconds after the previous poll."""
-    probe, clock = kube_vip.KubeVipProbe([NodeRef("cp-1", "10.0.0.31")]), SimpleNamespace(now=0.0)
+    probe, clock = kube_vip.KubeVipProbe(CONTROL_PLANES), SimpleNamespace(now=0.0)
     monkeypatch.setattr(kube_vip, "time", SimpleNamespace(monotonic=lambda: clock.now))
 
     async def poll_with(*pods):
@@ -34,7 +41,7 @@ def poll(monkeypatch):
 
 
 async def test_only_a_stable_pod_on_a_talos_control_plane_counts(poll):
-    others = kube_vip_pod("master-1"), kube_vip_pod("worker-1")
+    others = [kube_vip_pod(node) for node in ("master-1", "worker-1", "cp-down", "cp-reverted")]
     for _ in range(2):
         assert (await poll(*others)).seen == "no ready Talos control plane node has a kube-vip pod"
     for _ in range(2):
@@ -42,6 +49,19 @@ async def test_only_a_stable_pod_on_a_talos_control_plane_counts(poll):
     for restarts in (1, 2, 3):
         assert await poll(*others, kube_vip_pod("cp-1", restarts=restarts))
     assert await poll(*others, kube_vip_pod("cp-1", restarts=3)) is None
+
+
+async def test_pod_that_was_not_ready_must_stay_ready_again(poll):
+    for crashes in (False, True, False):
+        assert await poll(kube_vip_pod("cp-1", crashes=crashes))
+    assert await poll(kube_vip_pod("cp-1")) is None
+
+
+async def test_terminating_pod_does_not_count(poll):
+    pod = kube_vip_pod("cp-1")
+    pod["metadata"]["deletionTimestamp"] = "2026-12-01T00:00:00Z"
+    for _ in range(2):
+        assert await poll(pod)
 
 
 async def test_static_pods_and_kube_vip_for_services_do_not_block(poll):

@@ -142,12 +142,9 @@ async def test_control_plane_leaves_etcd_only_after_power_off(cluster: Lab) -> N
     assert await is_back(removal(cluster, "cp3"), credentials(cluster)) is True
 
 
-async def test_openstack_server_is_stopped_automatically(
-    cluster: Lab, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setenv("SSL_CERT_FILE", str(tmp_path / "ca.pem"))
+async def test_openstack_server_is_stopped_automatically(cluster: Lab) -> None:
     server, messages, machine = "6c0c0f0a-53a2-4b0e-9d0e-0d6f5f0b7c11", list[str](), cluster.named("cp3")
-    async with cloud(tmp_path, {server: machine}, lambda _: machine.power_off()) as (config, _):
+    async with cloud({server: machine}, lambda _: machine.power_off()) as (config, _):
         await remove_kubeadm_machine(
             removal(cluster, "cp3", server=server), credentials(cluster), messages.append, config
         )

@@ -13,6 +13,7 @@ from talos_stacks.lifecycle.kubeadm_removal.steps import KubeadmObservation, Kub
         (KubeadmObservation(on=True, member=True, voters=2, node=True), KubeadmRemovalStep.LEAVE),
         (KubeadmObservation(on=True, member=False, voters=0, node=True), KubeadmRemovalStep.POWER_OFF),
         (KubeadmObservation(on=True, member=False, voters=0, node=False), KubeadmRemovalStep.POWER_OFF),
+        (KubeadmObservation(on=False, member=True, voters=2, node=True), KubeadmRemovalStep.REMOVE),
         (KubeadmObservation(on=False, member=True, voters=4, node=True), KubeadmRemovalStep.REMOVE),
         (KubeadmObservation(on=False, member=False, voters=0, node=True), KubeadmRemovalStep.DELETE_NODE),
         (KubeadmObservation(on=False, member=False, voters=0, node=False), KubeadmRemovalStep.NOTHING),

@@ -25,16 +25,21 @@ class Server:
     issuer: str = "kubeadm"
     key: str = ""
     etcd: dict[str, str] = field(default_factory=dict)
+    drops_reads: bool = False
 
     async def post(self, path: str, body: Any) -> dict[str, Any]:
         if path.endswith("/token"):
             return {"status": {"token": self.issuer}}
         if path.endswith("/tokenreviews"):
             return {"status": {"authenticated": body["spec"]["token"] == self.issuer}}
+        if body["metadata"]["name"] in self.etcd:
+            raise KubernetesError("it", 409, "already exists")
         self.etcd[body["metadata"]["name"]] = self.key
         return {}
 
     async def get(self, path: str) -> dict[str, Any]:
+        if self.drops_reads:
+            raise KubernetesError("it", None, "connection reset")
         if self.etcd[path.rpartition("/")[2]] not in ("", self.key):
             raise KubernetesError("it", 500, "unable to transform key: illegal base64 data")
         return {}
@@ -77,3 +82,13 @@ async def test_mismatched_issuer_or_encryption_key_is_detected(
     with pytest.raises(NotReady, match=expected):
         await run_check(monkeypatch, new)
     assert new.etcd == {}
+
+
+async def test_secret_of_an_interrupted_check_is_replaced(monkeypatch):
+    assert await run_check(monkeypatch, Server(etcd={"talos-stacks-trial": "key2"})) == {}
+
+
+async def test_lost_connection_is_not_blamed_on_the_encryption_key(monkeypatch):
+    with pytest.raises(NotReady, match="connection reset") as error:
+        await run_check(monkeypatch, Server(drops_reads=True))
+    assert "encryption" not in error.value.hint

@@ -1,0 +1,68 @@
+"""A half-migrated cluster in memory, and the removal of its kubeadm machines through their resource."""
+
+import json
+
+from talos_stacks.lifecycle.kubeadm_removal.spec import KubeadmRemoval
+from talos_stacks.lifecycle.provider.resources.base import Call
+from talos_stacks.lifecycle.provider.resources.departure import DepartureResource
+from talos_stacks.progress import EventKind, ProgressEvent
+
+
+def serve_tokens(memory, *, other_issuer=""):
+    """Let the API servers accept each other's tokens, except for the one named ``other_issuer``."""
+
+    def token_of(machine):
+        return "other" if machine.name == other_issuer else "kubeadm"
+
+    def issue(machine, _):
+        return {"status": {"token": token_of(machine)}}
+
+    def review(machine, request):
+        return {"status": {"authenticated": json.loads(request.content)["spec"]["token"] == token_of(machine)}}
+
+    memory.handlers["POST /api/v1/namespaces/kube-system/serviceaccounts/default/token"] = issue
+    memory.handlers["POST /apis/authentication.k8s.io/v1/tokenreviews"] = review
+
+
+class Migration:
+    """old1, old2, ... and old-worker run kubeadm. cp1, cp2, ... and w1 run Talos."""
+
+    def __init__(self, memory, *, kubeadm=3, talos=1):
+        self.memory = memory
+        self.has_operator = True
+        """Whether someone powers the machine off when the removal asks for that."""
+        memory.populate(control_planes=talos, workers=1)
+        for number in range(1, kubeadm + 1):
+            memory.add(f"old{number}", "controlplane", has_talos=False)
+        memory.add("old-worker", "worker", has_talos=False)
+        serve_tokens(memory)
+
+    @property
+    def changes(self):
+        """The changes, without the tokens and the Secret with which the API servers are compared."""
+        return [change for change in self.memory.changes if "token" not in change and "secrets/" not in change]
+
+    def inputs(self, name, *, successor="", **fields):
+        """Without a ``successor`` that has joined, the next machine gets the same address."""
+        memory = self.memory
+        others = tuple(node for node in memory.control_planes if node.name != name)
+        fields |= {"successor": memory[successor or name].ref, "control_planes": others}
+        return memory.task(KubeadmRemoval, name, **fields).properties()
+
+    async def remove(self, name, cloud="", **inputs):
+        def report(line):
+            self.memory.report(line)
+            if self.has_operator and ProgressEvent.parse(line).kind is EventKind.NOTICE and "poweroff" in line:
+                self.memory.clock.later(0.2, lambda: self.power_off(name))
+
+        call = Call(lambda: self.memory.credentials, report, cloud=cloud)
+        await DepartureResource().create(self.inputs(name, **inputs), call)
+
+    async def refresh(self, name, **inputs):
+        call = Call(lambda: self.memory.credentials, self.memory.report)
+        return await DepartureResource().read(self.inputs(name, **inputs), call)
+
+    def power_off(self, name):
+        """Kubernetes does not notice this during the removal."""
+        self.memory[name].is_on = False
+        self.memory.changes.append(f"power off {name}")
