@@ -62,6 +62,8 @@ class SnapshotFile:
         self._encrypted = False
         self.cas: frozenset[str] = frozenset()
         """The fingerprints of the Kubernetes CAs in the snapshot, which `check` finds."""
+        self.size = 0
+        """The bytes of plaintext that `check` has read."""
 
     def check(self, *, skip_hash: bool = False) -> SnapshotVerifier:
         """Read and verify the whole snapshot. Raises SnapshotError for a bad file or a wrong key."""
@@ -76,6 +78,7 @@ class SnapshotFile:
         self._read_plaintext(consume)
         database.check(skip_hash=skip_hash)
         self.cas = scanner.finish()
+        self.size = database.size
         return database
 
     def origin(self) -> ClusterIdentity:

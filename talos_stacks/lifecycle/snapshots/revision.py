@@ -26,7 +26,10 @@ _SMALLEST_INCREASE = 10**9
 
 
 def with_new_revision(snapshot: SnapshotFile, report: Report) -> SnapshotSource:
-    """Return the stream to upload. If the database cannot be changed, warn and return it as it is."""
+    """Return the stream to upload. If the database cannot be changed, warn and return it as it is.
+
+    Raises SnapshotError if the database lacks pages, which no hash shows for a copied file. Call `check` first.
+    """
     try:
         compacted = _REVISION.pack(_choose_revision(snapshot), b"_", 0)
         update = bolt.update_bucket(snapshot.read_at, _BUCKET, dict.fromkeys(_COMPACTION_KEYS, compacted))
@@ -37,7 +40,13 @@ def with_new_revision(snapshot: SnapshotFile, report: Report) -> SnapshotSource:
             " workers with `talos-stacks reboot` after the restore",
         )
         return snapshot.chunks
+    _require_all_pages(snapshot.size, update)
     return partial(_updated_chunks, snapshot, update)
+
+
+def _require_all_pages(size: int, update: bolt.Update) -> None:
+    if size < update.end:
+        raise SnapshotError(f"the database is truncated after {size} bytes; use another snapshot")
 
 
 def _choose_revision(snapshot: SnapshotFile) -> int:
@@ -61,7 +70,6 @@ async def _updated_chunks(snapshot: SnapshotFile, update: bolt.Update) -> AsyncI
             digest.update(kept)
             yield kept
     original.check(skip_hash=True)
-    if original.size < update.end:
-        raise SnapshotError(f"the database is truncated after {original.size} bytes; use another snapshot")
+    _require_all_pages(original.size, update)
     digest.update(update.tail)
     yield update.tail + digest.digest()

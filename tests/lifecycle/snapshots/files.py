@@ -1,8 +1,10 @@
 """Sample etcd snapshots, and an in-process fake of an S3 bucket."""
 
 import hashlib
+import json
 import re
-from collections.abc import Iterator
+import struct
+from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from datetime import timedelta
@@ -12,14 +14,43 @@ from unittest.mock import patch
 from urllib.parse import parse_qs
 
 from talos_stacks.clients import object_store
+from talos_stacks.lifecycle.snapshots.origin import Member
 from tests.serving import serve_in_thread
 
 _HEADER = bytes(16) + bytes.fromhex("edda0ced02000000")
 
 
-def snapshot(pages: int = 64, filling: bytes = b"k") -> bytes:
-    """Return a database of 4 KiB pages, followed by its hash."""
-    database = _HEADER + filling * (pages * 4096 - len(_HEADER))
+def snapshot(pages: int = 64, filling: bytes = b"k", records: bytes = b"") -> bytes:
+    """Return a database of 4 KiB pages without readable buckets, followed by its hash."""
+    return _with_hash((_HEADER + records).ljust(pages * 4096, filling))
+
+
+def cluster_snapshot(members: Iterable[Member], certificates: str = "", data: bytes = b"") -> bytes:
+    """Return a snapshot with a cluster's etcd members and CAs, in the layout of bbolt's internal/common."""
+    entries = {}
+    for member in members:
+        urls = [f"https://{address}:2380" for address in member.addresses]
+        entries[b"%x" % member.id] = json.dumps({"id": member.id, "peerURLs": urls, "name": member.name}).encode()
+    buckets = {b"members": bytes(16) + _leaf(entries), b"meta": bytes(16) + _leaf({})}
+    meta = _HEADER + struct.pack("<IIQQQQQ", 4096, 0, 2, 0, 0, 4, 1)  # the root is page 2 of 4
+    checksum = 0xCBF29CE484222325  # FNV-1a
+    for byte in meta[16:]:
+        checksum = (checksum ^ byte) * 0x100000001B3 % 2**64
+    meta += struct.pack("<Q", checksum)
+    pages = (meta, meta, _leaf(buckets, flags=1), trust_record(certificates) + data)
+    return _with_hash(b"".join(page.ljust(4096, b"\0") for page in pages))
+
+
+def _leaf(items: dict[bytes, bytes], flags: int = 0) -> bytes:
+    page = struct.pack("<QHHI", 0, 2, len(items), 0)
+    content = b""
+    for index, (key, value) in enumerate(items.items()):
+        page += struct.pack("<IIII", flags, 16 * (len(items) - index) + len(content), len(key), len(value))
+        content += key + value
+    return page + content
+
+
+def _with_hash(database: bytes) -> bytes:
     return database + hashlib.sha256(database).digest()
 
 

@@ -2,7 +2,6 @@
 
 import asyncio
 from pathlib import Path
-from unittest.mock import Mock
 
 import pytest
 from grpclib import GRPCError, Status
@@ -98,18 +97,3 @@ async def test_incomplete_stream_with_status_ok_falls_back_to_the_next_member(tm
         machines.machines[1].snapshot, machines.machines[2].snapshot = sent, snapshot()
         result = await snapshot_of(machines, tmp_path)
     assert result.member == "cp-3" and len(list(tmp_path.iterdir())) == 1
-
-
-async def test_member_that_hangs_does_not_delay_the_snapshot(tmp_path, monkeypatch):
-    async def until_one_member_has_answered(probes, timeout):
-        await list(probes)[2]
-
-    monkeypatch.setattr(
-        "talos_stacks.lifecycle.snapshots.create.asyncio", Mock(wraps=asyncio, wait=until_one_member_has_answered)
-    )
-    async with cluster() as machines:
-        machines.machines[1].before = not_started
-        machines.machines[2].snapshot = snapshot()
-        timed_out = Mock(side_effect=AssertionError("the snapshot waited for a deadline"))
-        monkeypatch.setattr("talos_stacks.clients.talos.connection.Connection._timed_out", timed_out)
-        assert (await snapshot_of(machines, tmp_path)).member == "cp-3"

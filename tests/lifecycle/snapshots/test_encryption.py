@@ -143,6 +143,42 @@ async def test_closing_the_stream_early_stops_decryption() -> None:
     await asyncio.wait_for(stream.aclose(), 10)  # type: ignore[attr-defined]  # a generator
 
 
+@pytest.mark.parametrize("is_encrypted", [False, True])
+async def test_part_is_read_without_the_rest_of_the_file(is_encrypted):
+    data = snapshot(256, records=bytes(range(251)) * 2000)
+    stored = await encrypted(data) if is_encrypted else io.BytesIO(data)
+    file = SnapshotFile(stored, IDENTITY)
+    file.check()
+    for offset, length in ((0, 24), (262_000, 1000), (300_000, 4096)):
+        assert file.read_at(offset, length) == data[offset : offset + length]
+        assert stored.tell() < len(data)
+
+
+def test_read_error_is_not_taken_for_the_end_of_a_copied_database():
+    class Damaged(io.BytesIO):
+        def read(self, size):
+            if self.tell():
+                raise OSError(5, "Input/output error")
+            return super().read(size)
+
+    with pytest.raises(SnapshotError, match="Input/output error"):
+        SnapshotFile(Damaged(SNAPSHOT), "").check(skip_hash=True)
+
+
+async def test_file_that_is_truncated_after_its_check_fails_the_stream():
+    stored = await encrypted()
+    file = SnapshotFile(stored, IDENTITY)
+    file.check()
+    stored.truncate(100_000)
+    with pytest.raises(SnapshotError):
+        await decrypted(file)
+
+
+async def test_damaged_header_is_not_blamed_on_the_key():
+    with pytest.raises(SnapshotError, match="corrupt"):
+        SnapshotFile(io.BytesIO((await encrypted()).getvalue()[:40]), IDENTITY).check()
+
+
 def test_recipient_with_a_typo_is_detected() -> None:
     wrong = RECIPIENT[:-1] + ("q" if RECIPIENT[-1] != "q" else "p")
     assert list(keys.invalid_recipients([RECIPIENT, wrong])) == [wrong]

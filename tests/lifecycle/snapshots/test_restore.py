@@ -1,23 +1,18 @@
 """Checks before and after a restore, against control planes whose etcd has no leader."""
 
-from argparse import Namespace
 from unittest.mock import AsyncMock, Mock
 
 import pytest
 
-from talos_stacks.cli.commands.etcd.restore import _confirm
 from talos_stacks.clients.talos import Client, Code, TalosError
 from talos_stacks.clients.talos.models import ClusterMember
 from talos_stacks.health import etcd, quorum_loss
 from talos_stacks.health.members import EtcdCluster
 from talos_stacks.health.quorum_loss import EtcdDataObservation, EtcdDataState
 from talos_stacks.lifecycle.snapshots import restore
-from talos_stacks.lifecycle.snapshots.database import SnapshotVerifier
 from talos_stacks.lifecycle.snapshots.errors import SnapshotError
-from talos_stacks.topology import load
 from tests.clients.talos import machines
 from tests.clients.talos.polls import wait_options
-from tests.topology.stacks import valid
 
 PRE_STAGE = "Failed to run pre stage: error verifying snapshot: invalid database"
 
@@ -110,21 +105,6 @@ async def test_restore_failing_after_bootstrap_is_reported_immediately(monkeypat
             )
 
 
-@pytest.mark.parametrize("workloads", [True, False])
-def test_confirmation_names_local_volumes(capsys, workloads):
-    topology = load({**valid(), "allowSchedulingOnControlPlanes": workloads})
-    node = topology.controlplanes[0]
-    _confirm(
-        Namespace(snapshot="file", yes=True),
-        Mock(topology=topology),
-        [EtcdDataObservation(node, EtcdDataState.HAS_DATA)],
-        SnapshotVerifier(),
-    )
-    question = capsys.readouterr().err
-    assert f"/var (the EPHEMERAL partition) is erased on {node.name}, including local volumes" in question
-    assert ("these control planes run workloads" in question) is workloads
-
-
 def observed(state, name="cp-1", member_id=0):
     status = Mock(member_id=member_id) if member_id else None
     return EtcdDataObservation(etcd.UnknownMember(name, "10.0.0.1"), EtcdDataState[state], status=status)
@@ -134,6 +114,7 @@ def observed(state, name="cp-1", member_id=0):
     ("confirmed", "current"),
     [
         ([observed("HAS_DATA")], [observed("HAS_LEADER")]),
+        ([observed("HAS_DATA")], []),
         ([observed("EMPTY")], [observed("HAS_DATA")]),
         ([observed("UNCONFIGURED")], [observed("HAS_DATA")]),
         ([observed("HAS_DATA")], [observed("UNCONFIGURED")]),
@@ -151,9 +132,12 @@ def test_further_decay_during_the_question_does_not_stop_the_repair(before, afte
     assert restore.require_as_confirmed([observed(before)], [observed(after)]) is None
 
 
-def test_confirmation_names_the_new_machines(capsys):
-    topology = load(valid())
-    node = topology.controlplanes[0]
-    observations = [EtcdDataObservation(node, EtcdDataState.UNCONFIGURED)]
-    _confirm(Namespace(snapshot="file", yes=True), Mock(topology=topology), observations, SnapshotVerifier())
-    assert f"the install disk is erased on {node.name} ({node.address})" in capsys.readouterr().err
+@pytest.mark.parametrize(("before", "after"), [(0, 1), (1, 0), (1, 1)])
+def test_member_that_starts_or_stops_without_a_leader_is_still_the_confirmed_one(before, after):
+    confirmed = [observed("HAS_DATA", member_id=before)]
+    assert restore.require_as_confirmed(confirmed, [observed("HAS_DATA", member_id=after)]) is None
+
+
+def test_replaced_member_is_reported_with_both_ids():
+    with pytest.raises(SnapshotError, match=r"0a1.*0b2"):
+        restore.require_as_confirmed([observed("HAS_DATA", member_id=0xA1)], [observed("HAS_DATA", member_id=0xB2)])

@@ -1,0 +1,80 @@
+"""What a confirmed `etcd restore` does to the control planes and the workers."""
+
+from dataclasses import replace
+
+import pytest
+
+from talos_stacks.health.reconfigure import RECONFIGURE
+from talos_stacks.lifecycle.snapshots import bolt
+from tests.cli.etcd_restore.project import IDENTITY, RESTORED, checkpoints, secrets
+from tests.cli.updates import Keyboard
+
+
+def test_restore_erases_all_control_planes_and_starts_etcd_from_the_snapshot(project, memory, monkeypatch):
+    project.lose_quorum()
+    project.encrypt_snapshot(IDENTITY)
+    monkeypatch.setattr("sys.stdin", Keyboard("memory\n"))
+    code, out, err = project.run()
+    assert (code, memory.changes, checkpoints()) == (0, RESTORED, [])
+    assert err.count("Type memory") == 1
+    restored = memory.etcd.snapshot
+    assert b"yesterday" in restored
+    assert b"finishedCompactRev" in bolt.read_bucket(lambda start, size: restored[start : start + size], b"meta")
+    assert "restored" in out and "kubectl get nodes" in out and "up --refresh" in out
+
+
+def test_etcd_starts_on_the_bootstrap_node_of_the_stack_file(project, memory):
+    project.stack["bootstrapNode"] = "cp2"
+    project.restore("--discard-current")
+    assert memory.changes[-1] == "Bootstrap cp2"
+
+
+def test_lost_nodes_are_left_out(project, memory):
+    memory["cp1"].power_off()
+    memory["cp3"].power_off()
+    out = project.restore("--lost=cp1", "--lost=cp3").out
+    assert memory.changes == ["Reset cp2", "EtcdRecover cp2", "Bootstrap cp2"]
+    assert "replace cp1" in out and "replace cp3" in out
+
+
+def test_new_machine_is_configured_after_the_old_members_are_erased(project, memory, monkeypatch):
+    memory["cp3"].enter_maintenance()
+    assert f"{RECONFIGURE}=cp3" in project.rejection("--discard-current", "--yes")
+    monkeypatch.setenv(RECONFIGURE, "cp3")
+    shown = project.restore("--discard-current").err
+    assert memory.changes == ["Reset cp1", "Reset cp2", "ApplyConfiguration cp3", "EtcdRecover cp1", "Bootstrap cp1"]
+    assert secrets().trustd_token in memory["cp3"].config and "hostname: cp3" in memory["cp3"].config
+    (erasure,) = (line for line in shown.splitlines() if "install disk" in line)
+    assert "cp3" in erasure
+
+
+def test_restore_fails_if_a_control_plane_does_not_join(project, memory):
+    memory.after("Bootstrap", memory["cp3"].power_off)
+    code, out, _ = project.run("--discard-current", "--yes")
+    assert (code, out, len(checkpoints())) == (1, "", 1)
+
+
+def test_deployed_worker_registers_again_although_the_stack_file_lacks_it(project, memory):
+    del project.stack["nodes"][-1]
+    del memory.kubernetes.nodes["w2"]
+    del memory.kubernetes.nodes["cp3"]
+    memory["cp3"].power_off()
+    shown = project.restore("--discard-current", "--lost=cp3").err
+    assert memory.changes[-1] == "ServiceRestart w2" and "warning" not in shown
+
+
+@pytest.mark.parametrize("has_state", [False, True])
+def test_workers_come_from_the_stack_file_if_no_state_has_them(project, memory, has_state):
+    project.state = replace(project.state, nodes={}, memberships=frozenset(), is_bootstrapped=False)
+    options = [] if has_state else [project.lose_state()]
+    del memory.kubernetes.nodes["w2"]
+    project.restore("--discard-current", *options)
+    assert memory.changes == [*RESTORED, "ServiceRestart w2"]
+
+
+def test_erased_longhorn_disks_are_reported(project, memory):
+    for name in ("cp2", "w1"):
+        metadata = {"name": name, "namespace": "longhorn-system"}
+        memory.kubernetes.add("nodes.longhorn.io", {"metadata": metadata, "spec": {"disks": {"default": {}}}})
+    (warning,) = (line for line in project.restore("--discard-current").err.splitlines() if "doctor" in line)
+    assert "cp2" in warning
