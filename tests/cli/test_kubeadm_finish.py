@@ -2,14 +2,19 @@
 
 import argparse
 import json
+import sys
+from contextlib import redirect_stdout
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 
+from talos_stacks.cli.commands.kubeadm import finish
 from talos_stacks.cli.commands.preview.pulumi_preview import PulumiPreview, Step
+from talos_stacks.cli.main import main
 from talos_stacks.clients.kubernetes import Client
 from talos_stacks.clients.talos.models import EtcdMember
 from talos_stacks.deployed.state import DeployedState
@@ -24,7 +29,9 @@ from tests.cli.support import Run
 from tests.clients.kubernetes.store import Store
 from tests.compatibility.pins import assert_pinned_keys
 from tests.docs.outputs import assert_documented
+from tests.examples import lab_cluster
 from tests.migration.kubeadm import leftovers
+from tests.topology.stacks import CLUSTER_KEY, valid
 
 CONTROL_PLANES = ("lab-controlplane-01", "lab-controlplane-02", "lab-controlplane-03")
 NAMESPACE = "/api/v1/namespaces/kube-system"
@@ -47,7 +54,7 @@ class Cluster:
 
 
 @pytest.fixture
-def cluster(fake_nodes: FakeNodes, monkeypatch: pytest.MonkeyPatch) -> Cluster:
+def cluster(fake_nodes: FakeNodes, empty_memory, monkeypatch: pytest.MonkeyPatch) -> Cluster:
     """The lab stack as a migrated cluster that has all of kubeadm's leftovers."""
     store = Store()
     store.put(NAMESPACE, "Namespace")
@@ -77,7 +84,12 @@ def cluster(fake_nodes: FakeNodes, monkeypatch: pytest.MonkeyPatch) -> Cluster:
     monkeypatch.setattr("talos_stacks.cli.commands.kubeadm.cleanup.ready_api", api)
     monkeypatch.setattr("talos_stacks.cli.commands.kubeadm.cleanup.etcd.views", views)
     monkeypatch.setattr("talos_stacks.cli.deployed.state.read", lambda _: fake.state)
+    monkeypatch.setattr(finish, "run_preview", Mock(side_effect=AssertionError("the token must not be replaced")))
     return fake
+
+
+def write_cluster(cluster: Cluster, stack: Any) -> None:
+    (cluster.fake_nodes.checkout / "Pulumi.lab.yaml").write_text(json.dumps({"config": {CLUSTER_KEY: stack}}))
 
 
 def test_remaining_steps_are_listed_in_order_without_changes(cluster: Cluster, run: Run) -> None:
@@ -88,6 +100,7 @@ def test_remaining_steps_are_listed_in_order_without_changes(cluster: Cluster, r
     assert code == 2 and cluster.store.calls == []
     assert [line.split()[0] for line in lines] == ["1.", "2.", "3.", "4."]
     assert lines[0].endswith("`talos-stacks kubeadm finish --stack lab --yes` replaces it on all nodes")
+    assert "kubeadm's bootstrap token" in lines[0]
     assert lines[1].startswith(
         "2. only kubeadm needs ConfigMap kube-public/cluster-info, ConfigMap kube-system/kubelet"
     )
@@ -147,6 +160,47 @@ def test_token_is_replaced_only_without_other_pending_changes(
     code, out, err = run("kubeadm", "finish", "--stack", "lab", "--yes")
     assert code == 0 and rotated == ["token"] and "token" not in out
     assert "ClusterRoleBinding kubeadm:kubelet-bootstrap was deleted" in err, "only the old token needed it"
+
+
+@pytest.mark.parametrize(
+    ("errors", "rotations"), [(("the patch is invalid",), 0), ((), 1)], ids=["preview", "rotation"]
+)
+def test_nothing_is_deleted_if_the_token_cannot_be_replaced(cluster, run, monkeypatch, errors, rotations):
+    cluster.store.put(f"{TOKENS}/bootstrap-token-ownown", "", **leftovers.token("ownown", leftovers.OLD))
+    monkeypatch.setattr(finish, "run_preview", lambda _: replace(PulumiPreview((), (), ()), errors=errors))
+    monkeypatch.setattr(finish, "rotate", rotate := Mock(return_value=1))
+    code, _, _ = run("kubeadm", "finish", "--stack", "lab", "--yes")
+    assert (code, rotate.call_count, cluster.store.calls) == (1, rotations, [])
+
+
+def test_output_of_the_rotation_stays_out_of_the_json(cluster, monkeypatch, capfd):
+    del cluster.store.objects[f"{TOKENS}/bootstrap-token-ownown"]
+    monkeypatch.setattr(finish, "run_preview", lambda _: PulumiPreview((), (), ()))
+    monkeypatch.setattr(finish, "rotate", lambda *_: sys.stdout.writelines(["rotated\n"]))
+    with open(1, "w", closefd=False) as buffered, redirect_stdout(buffered):
+        main(["kubeadm", "finish", "--stack", "lab", "--yes", "--output", "json"])
+    captured = capfd.readouterr()
+    assert json.loads(captured.out) and "rotated" in captured.err
+
+
+def test_token_is_kept_while_the_stack_file_describes_the_migration(cluster, run):
+    old = {"name": "old-1", "role": "controlplane", "address": "127.0.10.31"}
+    stack = lab_cluster() | {"kubeadm": {"nodes": [old]}, "secrets": {"importFrom": "pki"}}
+    stack["backup"] = valid("kubeadm")["backup"]
+    stack["nodes"][0]["replaces"] = "old-1"
+    write_cluster(cluster, stack)
+    del cluster.store.objects[f"{TOKENS}/bootstrap-token-ownown"]
+    code, out, err = run("kubeadm", "finish", "--stack", "lab", "--yes")
+    assert code == 2 and "`replaces`" in out and "no new node can join" in out, err
+    cluster.members.append("old-1")
+    code, out, _ = run("kubeadm", "finish", "--stack", "lab")
+    assert code == 2 and "`replaces`" not in out
+
+
+def test_rotated_ca_leaves_no_certificates_to_revoke(cluster, run):
+    write_cluster(cluster, lab_cluster() | {"secrets": {"generate": True, "rotations": {"kubernetes": 1}}})
+    code, out, _ = run("kubeadm", "finish", "--stack", "lab")
+    assert code == 2 and "rotate-ca" not in out
 
 
 @pytest.mark.parametrize(

@@ -5,14 +5,16 @@ from unittest.mock import AsyncMock, Mock
 
 import pulumi
 import pytest
-from talos_stacks.components.changes.irreversible_steps import KUBERNETES_UPGRADE, TALOS_UPGRADE
+from talos_stacks.components.changes.irreversible_steps import KUBERNETES_UPGRADE, MIGRATION, TALOS_UPGRADE
 from talos_stacks.components.rollout import etcd_backup
 from talos_stacks.components.runtime.registry import ProgramRegistry
 
 from talos_stacks.components import cluster
-from talos_stacks.deployed.state import DeployedState
+from talos_stacks.deployed.state import AppliedConfig, DeployedState
+from talos_stacks.health.polling import WaitOptions
+from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.snapshots import precaution
-from talos_stacks.lifecycle.snapshots.errors import NoHealthyVoterError, SnapshotError
+from talos_stacks.lifecycle.snapshots.errors import NoHealthyVoterError, SnapshotError, UnreachableError
 from talos_stacks.machinery import generate_secrets
 from tests.components.mocked import requests
 from tests.components.rollout.support import CREDENTIALS, lab_topology
@@ -21,6 +23,10 @@ from tests.topology.stacks import valid
 
 REMOVAL = "removal of cp-3"
 ETCD_DOWN = NoHealthyVoterError("etcd has no healthy voter")
+NODES = {
+    name: AppliedConfig(f"::::::{name}", address, f"version: v1alpha1\nmachine:\n    type: {role}\n")
+    for name, address, role in (("cp-1", "192.0.2.11", "controlplane"), ("worker-1", "192.0.2.21", "worker"))
+}
 
 
 @pytest.fixture
@@ -35,10 +41,19 @@ def update(monkeypatch):
     return update
 
 
+def topology_of(*, has_backup: bool):
+    return lab_topology(backup=valid("kubeadm")["backup"]) if has_backup else lab_topology()
+
+
+async def pass_gate(step: str, *, has_backup: bool = True) -> None:
+    topology = topology_of(has_backup=has_backup)
+    await etcd_backup.back_up_etcd(topology, topology.controlplanes, CREDENTIALS, WaitOptions(), before=step)
+
+
 async def run(*steps: str, has_backup: bool = True, cas: int = 1) -> None:
     """Start an update, and pass the gate of its Kubernetes resource."""
-    topology = lab_topology(backup=valid("kubeadm")["backup"]) if has_backup else lab_topology()
-    state = DeployedState(rotated_talos_cas=[generate_secrets("v1.6").os for _ in range(cas)])
+    topology = topology_of(has_backup=has_backup)
+    state = DeployedState(nodes=NODES, rotated_talos_cas=[generate_secrets("v1.6").os for _ in range(cas)])
     await etcd_backup.protect_steps(steps, topology, state)
     if gate := etcd_backup.kubernetes_snapshot_gate(steps, topology, state, pulumi.Output.from_input(CREDENTIALS)):
         await gate.before_update[0](None)
@@ -48,6 +63,45 @@ async def run(*steps: str, has_backup: bool = True, cas: int = 1) -> None:
 async def test_update_takes_one_snapshot(update, steps):
     await run(*steps)
     assert (update.snapshot.await_count, update.warnings) == (1, [])
+    assert update.snapshot.await_args.args[1] == [NodeRef("cp-1", "192.0.2.11")]
+
+
+@pytest.mark.parametrize("step", [TALOS_UPGRADE, MIGRATION])
+async def test_step_with_a_gate_takes_its_snapshot_at_the_first_gate(update, step):
+    await run(step)
+    update.snapshot.assert_not_awaited()
+    await pass_gate(step)
+    await pass_gate(step)
+    update.snapshot.assert_awaited_once()
+
+
+async def test_upgrade_that_the_state_does_not_show_warns_once_of_a_missing_backup(update):
+    await pass_gate(TALOS_UPGRADE, has_backup=False)
+    await pass_gate(TALOS_UPGRADE, has_backup=False)
+    (warning,) = update.warnings
+    assert "`backup`" in warning
+
+
+async def test_stack_without_backup_has_no_gate_and_takes_no_snapshot(update, tmp_path):
+    topology = lab_topology()
+    credentials = pulumi.Output.from_input(CREDENTIALS)
+    assert etcd_backup.kubernetes_snapshot_gate([KUBERNETES_UPGRADE], topology, DeployedState(), credentials) is None
+    assert not await precaution.snapshot_before(REMOVAL, topology, [], [CREDENTIALS], tmp_path, WaitOptions())
+    update.snapshot.assert_not_awaited()
+
+
+async def test_talos_upgrade_that_repairs_etcd_takes_the_snapshot_at_the_next_gate(update):
+    update.snapshot.side_effect = [ETCD_DOWN, ETCD_DOWN, "stored"]
+    await pass_gate(TALOS_UPGRADE)
+    await pass_gate(TALOS_UPGRADE)
+    assert update.snapshot.await_count == 3
+
+
+@pytest.mark.parametrize(("error", "fix"), [(ETCD_DOWN, "repair"), (UnreachableError("no route"), "connection")])
+async def test_migration_does_not_start_without_a_snapshot(update, error, fix):
+    update.snapshot.side_effect = error
+    with pytest.raises(SnapshotError, match=fix):
+        await pass_gate(MIGRATION)
 
 
 async def test_preview_takes_no_snapshot_and_warns_of_a_missing_backup(update):

@@ -1,19 +1,27 @@
-"""The VIP handover from keepalived to Talos, and the start of a kubeadm migration."""
+"""The VIP handover from keepalived to Talos, the start of a kubeadm migration, and the joins during it."""
 
 import asyncio
 import contextlib
 from unittest.mock import AsyncMock
 
+import pulumi
 import pytest
-from talos_stacks.components.rollout import migration_gates, migration_preflight
+from talos_stacks.components.rollout import etcd_backup, migration_gates, migration_preflight
 from talos_stacks.components.rollout.context import RolloutContext
 from talos_stacks.components.rollout.migration_gates import MigrationGates
+from talos_stacks.components.runtime.registry import ProgramRegistry
 
 from talos_stacks.clients.talos import NotReady, https
+from talos_stacks.deployed.state import DeployedState
 from talos_stacks.health.polling import WaitOptions
+from talos_stacks.lifecycle.snapshots.errors import SnapshotError
 from talos_stacks.topology import load
 from tests.components.rollout.support import CREDENTIALS
+from tests.lifecycle.kubeadm_removal.migration import serve_tokens
+from tests.lifecycle.snapshots.files import snapshot
 from tests.topology.stacks import valid
+
+pytestmark = pytest.mark.usefixtures("virtual_clock")
 
 VIP = "192.168.1.120"
 
@@ -23,7 +31,7 @@ def use_vip(cluster):
     cluster["network"]["vip"] = VIP
 
 
-async def wait_for_vip(monkeypatch, certificates: dict[str, bytes]) -> None:
+async def wait_for_vip(monkeypatch, certificates: dict[str, bytes], report=pytest.fail) -> None:
     """Wait for the VIP while the API servers at these addresses present these certificates."""
 
     async def certificate(address, port):
@@ -33,16 +41,22 @@ async def wait_for_vip(monkeypatch, certificates: dict[str, bytes]) -> None:
     monkeypatch.setattr(https, "certificate", certificate)
     topology = load(valid("kubeadm", use_vip))
     credentials = AsyncMock(side_effect=AssertionError("this check needs no credentials"))
-    gates = MigrationGates(RolloutContext(topology, topology.members, credentials, WaitOptions(timeout=0.1)))
+    gates = MigrationGates(
+        RolloutContext(topology, topology.members, credentials, WaitOptions(timeout=1, report=report))
+    )
     await gates.wait_for_vip_release(topology.controlplanes[0])
 
 
 async def test_gate_blocks_while_a_kubeadm_node_holds_the_vip(monkeypatch):
+    lines = []
     with pytest.raises(NotReady, match=rf"192\.168\.1\.13 holds {VIP}.*systemctl stop keepalived"):
-        await wait_for_vip(monkeypatch, {VIP: b"third", "192.168.1.12": b"second", "192.168.1.13": b"third"})
+        await wait_for_vip(
+            monkeypatch, {VIP: b"third", "192.168.1.12": b"second", "192.168.1.13": b"third"}, lines.append
+        )
+    assert sum("systemctl stop keepalived" in line for line in lines) == 1
 
 
-@pytest.mark.parametrize("certificates", [{}, {VIP: b"cp-1"}, {"192.168.1.13": b"third"}])
+@pytest.mark.parametrize("certificates", [{}, {VIP: b"cp-1", "192.168.1.121": b"cp-1"}, {"192.168.1.13": b"third"}])
 async def test_gate_passes_if_the_vip_is_free_or_on_talos(monkeypatch, certificates):
     await wait_for_vip(monkeypatch, certificates)
 
@@ -66,3 +80,83 @@ async def test_preflight_and_snapshot_run_once_per_update(monkeypatch):
     )
     await asyncio.gather(*(gates.wait_until_can_join(worker) for worker in topology.workers), gates.start())
     assert steps == ["preflight through master-1", "snapshot before the migration"]
+
+
+@pytest.fixture
+def topology():
+    return load(valid("kubeadm", lambda cluster: cluster["backup"].update(to="backups")))
+
+
+@pytest.fixture
+def memory(empty_memory, topology, tmp_path, monkeypatch):
+    """The kubeadm cluster, whose preflight an earlier update has passed."""
+    for node in topology.kubeadm.nodes:
+        empty_memory.add(node.name, node.role, node.address, has_talos=False)
+    annotations = {migration_preflight.PASSED_ANNOTATION: "2026-12-01T00:00:00Z"}
+    empty_memory.kubernetes.add("namespaces", {"metadata": {"name": "kube-system", "annotations": annotations}})
+    empty_memory.etcd.snapshot = snapshot(1)
+    monkeypatch.setattr(etcd_backup, "current_program", ProgramRegistry)
+    monkeypatch.setattr(etcd_backup, "project_folder", lambda: tmp_path)
+    return empty_memory
+
+
+def gates_of(memory, topology, removed=()):
+    credentials = AsyncMock(return_value=memory.credentials)
+    state = DeployedState(removed_kubeadm_nodes=frozenset(removed))
+    return MigrationGates(RolloutContext(topology, topology.members, credentials, memory.wait_options(), state))
+
+
+def join(memory, node):
+    memory.add(node.name, "controlplane", node.address)
+    return node
+
+
+async def test_no_node_joins_without_a_snapshot(memory, topology, tmp_path):
+    await gates_of(memory, topology).wait_until_can_join(topology.controlplanes[0])
+    assert len(list(tmp_path.glob("backups/*.age"))) == 1
+    memory.etcd.snapshot = b""
+    with pytest.raises(SnapshotError):
+        await gates_of(memory, topology).wait_until_can_join(topology.workers[0])
+
+
+async def test_only_workers_join_while_a_member_is_down(memory, topology):
+    memory["master-3"].power_off()
+    gates = gates_of(memory, topology)
+    await gates.wait_until_can_join(topology.workers[0])
+    with pytest.raises(NotReady, match="master-3"):
+        await gates.wait_until_can_join(topology.controlplanes[0])
+
+
+async def test_migration_does_not_continue_while_a_removed_node_is_back(memory, topology):
+    with pytest.raises(pulumi.RunError, match=r"master-2 .*up --refresh"):
+        await gates_of(memory, topology, ["master-2"]).start()
+    assert memory.changes == []
+    del memory.kubernetes.nodes["master-2"]
+    await gates_of(memory, topology, ["master-2"]).start()
+
+
+async def test_kubernetes_is_not_asked_for_reverted_nodes_before_the_first_removal(memory, topology):
+    await gates_of(memory, topology).check_no_node_reverted()
+    await gates_of(memory, load(valid())).check_no_node_reverted()
+    assert memory.calls == []
+
+
+async def test_new_control_plane_is_compared_with_a_running_kubeadm_one(memory, topology):
+    join(memory, topology.controlplanes[0])
+    node = join(memory, topology.controlplanes[1])
+    memory["master-1"].power_off()
+    serve_tokens(memory, other_issuer="master-2")
+    with pytest.raises(NotReady, match=r"cp-2 .*token .*master-2"):
+        await gates_of(memory, topology).wait_until_serving(node)
+    serve_tokens(memory)
+    await gates_of(memory, topology).wait_until_serving(node)
+
+
+async def test_new_control_plane_is_not_compared_with_itself(memory, topology):
+    for machine in memory.machines.values():
+        machine.is_reachable = False
+    node = join(memory, topology.controlplanes[0])
+    serve_tokens(memory)
+    with pytest.raises(NotReady):
+        await gates_of(memory, topology).wait_until_serving(node)
+    assert memory.changes == []
