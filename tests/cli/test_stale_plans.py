@@ -3,6 +3,7 @@
 import json
 import re
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
@@ -97,3 +98,22 @@ def test_hint_after_a_stopped_update_works_without_the_plan(command, code, run, 
     (hint,) = set(re.findall(r"talos-stacks (up .*)", out))
     assert run(*hint.split(), "--yes")[0] == 0
     assert "--plan" not in updates.options[1]
+
+
+@pytest.mark.parametrize("command", UP_COMMANDS)
+def test_plan_is_not_called_used_if_its_update_has_not_begun(command, run, updates, monkeypatch):
+    with monkeypatch.context() as interrupted:
+        for check in ("stack_update.with_order_warnings", "all_stacks.wait_for_predecessors"):
+            interrupted.setattr(f"talos_stacks.cli.commands.up.{check}", Mock(side_effect=KeyboardInterrupt))
+        code, out, _ = run(*command, "--yes")
+    assert (code, updates.options) == (130, []) and "#resume-an-update" not in out
+    code, out, _ = run(*command, "--yes")
+    assert code == 0 and "#resume-an-update" not in out
+
+
+def test_all_stacks_are_held_to_the_steps_that_their_plans_list(run, updates, fake_pulumi):
+    fake_report(fake_pulumi, unplannable=["rotates secrets"])
+    pulumi_command(fake_pulumi / "pulumi", ["plan", "--stack", "prod", PLAN.name])
+    edit(fake_pulumi / "preview", "dns", "mail")
+    code, _, err = run(*UP_COMMANDS[0], "--yes")
+    assert (code, updates.options) == (1, []) and "Record::mail" in err

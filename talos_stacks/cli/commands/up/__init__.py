@@ -117,10 +117,21 @@ def run(options: argparse.Namespace) -> int:
         raise CliError("--plans needs --all; for one stack, run `talos-stacks pulumi apply --stack NAME FILE`")
     request = update_request(selected_stack(options), options)
     if request.saved_plan:
-        with as_cli_error():
-            require_fresh(pulumi_stack(request.stack), request.saved_plan)
-    code = update_stack(request)
-    if code and request.saved_plan:
+        return _apply_saved_plan(request, request.saved_plan)
+    return update_stack(request)
+
+
+def _apply_saved_plan(request: UpdateRequest, file: Path) -> int:
+    with as_cli_error():
+        require_fresh(pulumi_stack(request.stack), file)
+    is_used = False
+
+    def mark_as_used() -> None:
+        nonlocal is_used
+        is_used = True
+
+    code = update_stack(request, on_confirmed=mark_as_used)
+    if code and is_used:
         print_result(wrap(SINGLE_USE))
     return code
 

@@ -227,5 +227,5 @@ class _ProjectRollout:
             if names:
                 yield f"  {title:14}{', '.join(names)}"
         yield f"  {'resume with':14}{self._command}"
-        if self._options.plans:
+        if self._options.plans and self._started:
             yield wrap(SINGLE_USE)
