@@ -91,6 +91,18 @@ def store_credentials(stack: PulumiStack) -> list[str]:
     return [f"stored {outdated.description} in the state"]
 
 
+def require_accepted_credential(stack: PulumiStack, consequence: str) -> None:
+    """Raise PulumiError if the platform rejects the credential in the stack's config. No answer is no rejection."""
+    deployment = _decrypted_deployment(stack)
+    state = StateIndex.of_deployment(deployment)
+    if not own_providers(state):
+        return
+    current = StateIndex.of_deployment(with_inputs(deployment, _replaced_logins(stack, state)))
+    problem = asyncio.run(find_access_problem(current))
+    if problem and problem.is_denied:
+        raise PulumiError(f"{problem.message}, so {consequence}; {REPLACE_HINT}, and run this command again ({MANUAL})")
+
+
 def _decrypted_deployment(stack: PulumiStack) -> Mapping[str, Any]:
     result = stack.run("stack", "export", "--show-secrets")
     return {} if result.returncode else parse_json(result.stdout).get("deployment") or {}

@@ -76,6 +76,7 @@ def recover(stack: PulumiStack, force: bool, restore: str = "") -> list[str]:
         actions += _restore_backup(stack, url, _list_backups(stack, url), restore, force)
     try:
         deployment = _export(stack)
+        _require_access_to_orphans(stack, deployment)
         if Leftovers(deployment).is_state_invalid:  # Pulumi would clear nothing in it
             actions += _repair(stack, deployment, force)
         holders = _clear_pending(stack, deployment)
@@ -100,6 +101,19 @@ def recover(stack: PulumiStack, force: bool, restore: str = "") -> list[str]:
     if Leftovers(deployment):  # Only now is it known that no update runs.
         actions += _repair(stack, stack.deployment(), force=False)
     return actions
+
+
+def _require_access_to_orphans(stack: PulumiStack, deployment: dict[str, Any]) -> None:
+    """Raise PulumiError for a rejected credential. Once an operation is cleared, no later run can find its orphan."""
+    from talos_stacks.pulumi_cli.credentials import require_accepted_credential  # slow to import
+
+    if any(map(_can_leave_orphan, deployment.get("pending_operations") or ())):
+        require_accepted_credential(stack, f"what the last update of {stack.name} was creating cannot be cleaned up")
+
+
+def _can_leave_orphan(operation: dict[str, Any]) -> bool:
+    resource = StateResource.of(operation["resource"])
+    return operation["type"] == "creating" and _REPEATABLE.isdisjoint((resource.package, resource.type))
 
 
 def _clean_up(stack: PulumiStack, operations: Sequence[dict[str, Any]]) -> list[str]:
@@ -260,7 +274,7 @@ def clean_up_operation(stack: PulumiStack, operation: dict[str, Any]) -> list[st
     """Describe a cleared pending operation, and delete the resource it orphaned if that can be identified."""
     resource = StateResource.of(operation["resource"])
     lines = [f"no longer pending, interrupted while {operation['type']}: {resource.type} {resource.name}"]
-    if operation["type"] == "creating" and _REPEATABLE.isdisjoint((resource.package, resource.type)):
+    if _can_leave_orphan(operation):
         lines.append(f"  {_handle_orphan(stack, operation['resource'])}")
     return lines
 

@@ -292,6 +292,19 @@ def test_only_recover_drops_pending_operations_and_it_cleans_up_with_the_new_cre
     assert "after 1 import" in recover.recover(STACK, force=False)
 
 
+def test_orphan_stays_pending_until_a_credential_can_delete_it(scene, monkeypatch):
+    machine = next(item for item in scene.resources if item["type"] in tokens.MACHINES)
+    scene.pending = [{"type": "creating", "resource": machine}]
+    delete = Mock(return_value="deleted")
+    monkeypatch.setattr(f"talos_stacks.pulumi_cli.{scene.kind}_orphans.delete_orphan", delete)
+    with pytest.raises(PulumiError, match=scene.name):
+        recover.recover(STACK, force=True)
+    assert scene.pending and not delete.called
+    scene.replace()
+    recover.recover(STACK, force=False)
+    assert not scene.pending and delete.call_count == 1
+
+
 @on("openstack")
 def test_update_that_ran_during_the_check_is_not_overwritten(scene):
     scene.replace()
