@@ -7,6 +7,24 @@ from pathlib import Path
 import pytest
 
 from tests.checkout import ROOT
+from tests.pulumi_cli.fake_backend import FakeBackend, running
+
+
+@pytest.fixture
+def fake_backend(tmp_path, monkeypatch):
+    """Change to a project whose Pulumi is in memory, outside CI."""
+    pulumi = FakeBackend(tmp_path)
+    monkeypatch.setattr("talos_stacks.pulumi_cli.stack.run_pulumi", pulumi.run)
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.delenv("CI", raising=False)
+    return pulumi
+
+
+@pytest.fixture(scope="module")
+def update_pid():
+    """The PID of a process that looks like a running update."""
+    with running("pulumi up") as process:
+        yield process.pid
 
 
 @pytest.fixture

@@ -2,19 +2,20 @@
 
 import json
 import os
-import socket
 import subprocess
 import sys
-from datetime import UTC, datetime, timedelta
+from datetime import timedelta
 from pathlib import Path
+from unittest.mock import Mock
 
 import psutil
 import pytest
 
 from talos_stacks.pulumi_cli.lock_holders import START_KEY, current_holders, holders_in_error, holders_in_files
-from talos_stacks.pulumi_cli.processes import current_user, process_start
+from talos_stacks.pulumi_cli.processes import process_start
 from talos_stacks.pulumi_cli.stack import PulumiStack
 from talos_stacks.pulumi_cli.stack_lock import remove_killed_command_locks
+from tests.pulumi_cli.fake_backend import UNUSED_PID, lock_of, running
 from tests.waiting import eventually
 
 HOLDER = """
@@ -33,16 +34,6 @@ AN_HOUR = timedelta(hours=1)
 @pytest.fixture(autouse=True)
 def outside_ci(monkeypatch):
     monkeypatch.delenv("CI", raising=False)
-
-
-def running(command):
-    """Start a process that shows this command line, and ends with its input."""
-    return subprocess.Popen([command], executable="cat", stdin=subprocess.PIPE)
-
-
-def lock_of(pid, age=timedelta(), **changes):
-    holder = {"pid": pid, "username": current_user().name, "hostname": socket.gethostname()}
-    return holder | {"timestamp": (datetime.now(UTC) - age).astimezone().isoformat()} | changes
 
 
 def is_alive(lock):
@@ -108,3 +99,39 @@ def test_process_that_may_or_may_not_be_the_holder_cannot_be_checked(changes):
 
 def test_lock_from_an_earlier_container_with_the_own_pid_is_stale():
     assert is_alive(lock_of(os.getpid())) is False
+
+
+@pytest.mark.parametrize(
+    ("ci", "changes", "expected"),
+    [
+        ("0", {}, False),
+        ("False", {}, False),
+        ("true", {}, None),
+        ("", {"username": "colleague"}, None),
+        ("", {"hostname": "elsewhere"}, None),
+        ("", {START_KEY: ["1", "earlier boot", "pid:[1]"]}, False),
+    ],
+)
+def test_missing_process_is_dead_only_for_this_user_on_this_host_outside_ci(ci, changes, expected, monkeypatch):
+    monkeypatch.setenv("CI", ci)
+    assert is_alive(lock_of(UNUSED_PID, **changes)) is expected
+
+
+def test_running_update_is_recognized_in_ci_too(update_pid, monkeypatch):
+    monkeypatch.setenv("CI", "true")
+    assert is_alive(lock_of(update_pid)) is True
+
+
+@pytest.mark.parametrize(("seconds", "expected"), [(2, True), (3, False)])
+def test_holder_may_seem_two_seconds_younger_than_its_lock(seconds, expected, monkeypatch):
+    monkeypatch.setattr(psutil.Process, "create_time", lambda _: seconds)
+    with running("other") as process:
+        assert is_alive(lock_of(process.pid, timestamp="1970-01-01T00:00:00Z")) is expected
+
+
+@pytest.mark.parametrize("start", [None, ["1"]])
+def test_holder_cannot_be_checked_if_the_system_hides_start_times(start, monkeypatch):
+    with running("other") as process, monkeypatch.context() as hidden:
+        hidden.setattr(psutil.Process, "create_time", Mock(side_effect=psutil.AccessDenied))
+        hidden.setattr(Path, "readlink", Mock(side_effect=PermissionError))
+        assert is_alive(lock_of(process.pid, **{START_KEY: start})) is None

@@ -1,5 +1,6 @@
 """File locks between processes."""
 
+import fcntl
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -73,3 +74,11 @@ for _ in range(50):
     runs = [subprocess.Popen(command, cwd=ROOT) for _ in range(4)]
     assert [run.wait(timeout=60) for run in runs] == [0, 0, 0, 0]
     assert list(tmp_path.iterdir()) == []
+
+
+def test_waiter_gets_the_lock_without_a_garbage_collection(tmp_path, monkeypatch):
+    monkeypatch.setattr("filelock.BaseFileLock.__del__", lambda _: None)
+    with (tmp_path / "lock").open("w") as waiter:
+        with hold(tmp_path / "lock"), pytest.raises(BlockingIOError):
+            fcntl.flock(waiter, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        fcntl.flock(waiter, fcntl.LOCK_EX | fcntl.LOCK_NB)
