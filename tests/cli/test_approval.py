@@ -8,13 +8,16 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
+import httpx
 import pytest
 import yaml
 
 from tests.checkout import ROOT
 from tests.cli.actions import APPLYING, PLANNING, Actions, serve
 from tests.cli.hosts import Api
+from tests.cli.many_stacks.support import write_stacks
 from tests.cli.support import Run
+from tests.network import mock_http
 from tests.serving import serve_in_thread
 
 WORKFLOW = ROOT / "pipelines/github/apply.yml"
@@ -110,6 +113,21 @@ def test_plans_of_another_attempt_or_expired_ones_are_not_fetched(run: Run, acti
 def test_other_text_is_no_plan_id(run: Run, actions: Actions) -> None:
     for text in ("", PLANNING, f"../{actions.plan}", f"{actions.plan}; true"):
         assert "is not a plan ID" in fetch(run, text)
+
+
+def test_nothing_is_fetched_outside_github_or_without_its_api(run, actions, monkeypatch):
+    mock_http(monkeypatch, lambda _: httpx.Response(403, json={"message": "Resource not accessible by integration"}))
+    assert "403" in fetch(run, actions.plan)
+    monkeypatch.delenv("GITHUB_ACTIONS")
+    assert "talos-stacks up" in fetch(run, actions.plan)
+
+
+def test_id_covers_the_states_of_all_stacks_unless_one_is_named(run, actions, checkout, fake_pulumi):
+    write_stacks(checkout, prod=[], west=[])
+    for options, expected in [([], {"prod", "west"}), (["--stack", "west"], {"west"})]:
+        (fake_pulumi / "arguments").write_text("")
+        assert run("approval", *options)[0] == 0
+        assert set(re.findall(r"--stack (\w+)", (fake_pulumi / "arguments").read_text())) == expected
 
 
 def review(state: str, environment: str) -> dict[str, Any]:

@@ -3,13 +3,17 @@
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
+from unittest.mock import Mock
 
 import pulumi
 import pytest
 from talos_stacks.components.inputs.cluster_args import ClusterArgs
+from talos_stacks.components.inputs.plan import render_patches
+from talos_stacks.components.runtime.confirmed_inputs import bind_input, bind_plan, bind_program
 from talos_stacks.components.stack import load_stack
 
 from talos_stacks.internal_variables import CONFIRMED_INPUTS
+from talos_stacks.migration.secrets_source import SecretsSource
 from talos_stacks.topology import stackfile
 from tests.components.mocked import run_program
 from tests.examples import lab_stack_file
@@ -95,3 +99,44 @@ def test_topology_that_a_program_computes_is_bound_too(project: Path, confirm: C
     validate()
     with pytest.raises(pulumi.RunError, match="a setting of the cluster differs"):
         validate(name="other")
+
+
+def test_configs_that_a_program_renders_without_a_cluster_are_bound_too(project, confirm):
+    def render(**changes):
+        topology = stackfile.read("lab", project).config["cluster"] | changes
+        run_program(lambda: render_patches(topology, pulumi.Config()), preview=True)
+
+    confirm(render)
+    with pytest.raises(pulumi.RunError, match="of lab differs"):
+        render(data={"site": "other"})
+
+
+@pytest.mark.parametrize(("text", "ca"), [("two", "one"), ("one", "two")])
+def test_other_secrets_are_not_imported(tmp_path, confirm, text, ca):
+    def bind(text="one", ca="one"):
+        source = SecretsSource(tmp_path / "secrets.yaml", ca_certificates=frozenset([ca]))
+        source.path.write_text(text)
+        run_program(lambda: bind_plan({}, Mock(patches={}, withheld=()), source))
+
+    confirm(bind)
+    bind()
+    with pytest.raises(pulumi.RunError, match=r"secrets\.importFrom"):
+        bind(text, ca)
+
+
+def test_only_an_input_that_the_preview_has_reached_is_compared(confirm):
+    confirm(lambda: run_program(lambda: bind_input("early", 1)))
+    run_program(lambda: bind_input("late", 2))
+    with pytest.raises(pulumi.RunError, match="early"):
+        run_program(lambda: bind_input("early", 2))
+
+
+def test_unreadable_file_or_folder_beside_the_program_is_no_error(tmp_path, monkeypatch):
+    (tmp_path / "folder.py").mkdir()
+    (tmp_path / "private.py").touch()
+    monkeypatch.chdir(tmp_path)
+    request_report(tmp_path, monkeypatch)
+    monkeypatch.setattr("os.access", lambda path, _: Path(path).name != "private.py")  # root may read any file
+    monkeypatch.setattr(Path, "read_bytes", Mock(side_effect=PermissionError))
+    run_program(lambda: bind_program(None))
+    assert len(reported().inputs) == 2

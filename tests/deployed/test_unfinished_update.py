@@ -9,7 +9,7 @@ from unittest.mock import AsyncMock
 import pytest
 
 from talos_stacks.clients.kubernetes import KubernetesError, nodes
-from talos_stacks.clients.talos import Client, Code, Credentials, TalosError
+from talos_stacks.clients.talos import Client, Code, TalosError
 from talos_stacks.deployed import catch_up as module
 from talos_stacks.deployed.found_work import found_work, with_config, with_found_work
 from talos_stacks.deployed.state import Ahead
@@ -25,7 +25,6 @@ from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.rollout import outcome
 from talos_stacks.lifecycle.rollout.outcome import OutcomeCheck
 from talos_stacks.lifecycle.talos_upgrade.interrupted import nodes_by_address
-from talos_stacks.machinery import client_certificate, generate_secrets
 from talos_stacks.program_report import ProgramReport, send
 from talos_stacks.pulumi_state import SIGNATURE_KEY, StateIndex, tokens
 from talos_stacks.pulumi_state.begun_update import (
@@ -39,25 +38,23 @@ from talos_stacks.pulumi_state.begun_update import (
     needs_refresh,
 )
 from tests.advice.reading import named_in
-from tests.components.changes.support import deployed_resources, lab_plan, read_state
+from tests.components.changes.support import lab_plan
+from tests.deployed.unfinished import (
+    APPLIED,
+    CREDENTIALS,
+    MOVED,
+    NEW,
+    OLD,
+    OTHER,
+    PLAN,
+    STATE,
+    TARGET,
+    WORKER,
+    with_setting,
+)
 from tests.reports import reported, request_report
-from tests.versions import CONTRACT, KUBERNETES, NEXT_KUBERNETES_PATCH, NEXT_TALOS_PATCH, TALOS
+from tests.versions import KUBERNETES, NEXT_KUBERNETES_PATCH, NEXT_TALOS_PATCH, TALOS
 
-PLAN = lab_plan()
-STATE = read_state(deployed_resources(PLAN))
-WORKER, OTHER, OLD, NEW = "lab-worker-01", "lab-worker-02", "127.0.10.21", "127.0.10.121"
-APPLIED = STATE.nodes[WORKER].text
-MOVED = APPLIED.replace(f"{OLD}/", f"{NEW}/")
-AUTHORITY = generate_secrets(CONTRACT).os
-ADMIN = client_certificate(AUTHORITY)
-CREDENTIALS = Credentials(AUTHORITY.crt.encode(), ADMIN.crt.encode(), ADMIN.key.encode())
-
-
-def with_setting(config, setting):
-    return config.replace("machine:\n", f"machine:\n    {setting}\n", 1)
-
-
-TARGET = with_setting(APPLIED, "env: {A: b}")
 CONFIG_ONLY = Targets([TARGET])
 NEW_TALOS = Targets([APPLIED.replace(TALOS, NEXT_TALOS_PATCH)])
 CORDONED = {OLD: SimpleNamespace(annotations={CORDON: "true"})}
@@ -96,6 +93,15 @@ def test_update_is_finished_once_its_end_is_stored_and_its_nodes_have_left(state
     begun = BegunUpdate.of(state)
     assert (begun.is_unfinished, needs_refresh(state), set(begun.targets)) == (is_unfinished, is_unfinished, names)
     assert "machine:" not in repr(begun)
+
+
+def test_repeated_target_is_stored_once_as_the_newest():
+    targets = Targets().adding("a", NEW).adding("b", OLD).adding("c").adding("a", NEW)
+    assert targets == Targets(["b", "c", "a"], [NEW, OLD])
+
+
+def test_record_without_growing_volumes_keeps_the_form_of_earlier_releases():
+    assert begun_output("b", [OTHER]) == {"id": "b", "leaving": [OTHER]}
 
 
 def test_earlier_targets_stay_only_while_a_node_may_have_them():

@@ -1,0 +1,179 @@
+"""The program stores that an update has begun, ends that record only after a check, and resumes from an open one."""
+
+from dataclasses import replace
+from types import SimpleNamespace
+from unittest.mock import AsyncMock, Mock
+
+import pulumi
+import pytest
+from talos_stacks.components.update import unfinished_update
+from talos_stacks.components.update.unfinished_update import StoredUpdate, reject_obstacles, with_unfinished_work
+
+from talos_stacks.deployed.state import Ahead, DeployedState
+from talos_stacks.health.reconfigure import RECONFIGURE
+from talos_stacks.lifecycle.node.annotations import CORDON
+from talos_stacks.pulumi_state import StateIndex, tokens
+from talos_stacks.pulumi_state.begun_update import BEGUN, FINISHED, TARGETS, BegunUpdate, Targets
+from talos_stacks.pulumi_state.release import WRITTEN_BY
+from tests.components.mocked import requests
+from tests.deployed import unfinished
+from tests.deployed.unfinished import AUTHORITY, PLAN, TARGET, WORKER
+from tests.examples import lab_cluster
+from tests.pulumi_state.replacement import entry
+from tests.reports import reported, request_report
+from tests.versions import TALOS
+
+TOPOLOGY = PLAN.topology
+STATE = replace(unfinished.STATE, rotated_talos_cas=[AUTHORITY])
+OPEN_TARGETS = {WORKER: Targets([TARGET], [])}
+UNFINISHED = replace(STATE, begun=BegunUpdate(OPEN_TARGETS, is_unfinished=True))
+
+
+def known(value):
+    return Mock(future=AsyncMock(return_value=value))
+
+
+@pytest.fixture
+def program(empty_memory, tmp_path, monkeypatch):
+    """A running program with the deployed nodes. ``stored`` has the outputs that Pulumi has written to the state."""
+    run = SimpleNamespace(nodes=empty_memory, is_preview=False, warnings=[], registered={}, stored={})
+    run.uncordon = AsyncMock()
+    for node in TOPOLOGY.nodes:
+        role = "controlplane" if node.is_controlplane else "worker"
+        talos = {"version": TALOS, "schematic": STATE.releases[node.name].schematic}
+        empty_memory.add(node.name, role, node.address, config=STATE.nodes[node.name].text, **talos)
+
+    async def store(_, outputs):
+        assert await outputs[TARGETS].is_secret()
+        run.stored = outputs | {TARGETS: await outputs[TARGETS].future()}
+
+    monkeypatch.setattr(unfinished_update, "store_outputs", store)
+    monkeypatch.setattr(pulumi.runtime, "is_dry_run", lambda: run.is_preview)
+    monkeypatch.setattr(pulumi.log, "warn", lambda message, **_: run.warnings.append(message))
+    monkeypatch.setattr(pulumi.log, "info", Mock())
+    monkeypatch.setattr("talos_stacks.pulumi_cli.invocation.invocations", lambda _: [])
+    request_report(tmp_path, monkeypatch)
+    return run
+
+
+async def begin(program, state=STATE, topology=TOPOLOGY):
+    update = StoredUpdate(state, topology, growing=[WORKER])
+    await update.begin(SimpleNamespace(register_outputs=program.registered.update), {WORKER: known(TARGET)})
+    return update
+
+
+async def finish(program, update, *, has_failed=False):
+    return await update.finish(known(program.nodes.credentials), program.uncordon, has_failed=has_failed)
+
+
+def read_back(program, finished=None):
+    secrets = entry(tokens.CLUSTER, tokens.MACHINE_SECRETS, outputs=program.stored)
+    return BegunUpdate.of(StateIndex([entry(tokens.CLUSTER, outputs={FINISHED: finished}), secrets]))
+
+
+async def test_state_has_the_targets_from_the_beginning_until_the_nodes_are_checked(program):
+    update = await begin(program)
+    assert read_back(program) == BegunUpdate(OPEN_TARGETS, is_unfinished=True, growing=(WORKER,))
+    assert WRITTEN_BY in program.stored
+    assert read_back(program, await finish(program, update)) == BegunUpdate()
+    program.uncordon.assert_awaited_once()
+
+
+async def test_end_of_an_earlier_update_does_not_finish_the_next(program):
+    earlier = await finish(program, await begin(program))
+    await begin(program)
+    assert read_back(program, earlier).is_unfinished
+
+
+async def test_preview_leaves_the_record_unknown(program):
+    program.is_preview = True
+    await begin(program)
+    assert program.registered[BEGUN] is program.registered[TARGETS] is pulumi.UNKNOWN
+    assert program.stored == {}
+
+
+@pytest.mark.parametrize(
+    ("state", "topology"),
+    [
+        (replace(STATE, is_bootstrapped=False), TOPOLOGY),
+        (replace(STATE, nodes={}, rotated_talos_cas=()), TOPOLOGY),
+        (STATE, Mock(migration="kubeadm")),
+    ],
+    ids=["new cluster", "no control plane", "migration"],
+)
+async def test_update_without_a_way_back_stores_only_its_release(program, state, topology):
+    assert await finish(program, await begin(program, state, topology)) is None
+    assert (program.stored, list(program.registered)) == ({}, [WRITTEN_BY])
+    assert program.uncordon.await_count == state.is_bootstrapped
+
+
+async def test_update_that_continued_after_an_error_stays_unfinished(program):
+    assert await finish(program, await begin(program), has_failed=True) is None
+    program.uncordon.assert_awaited_once()
+
+
+async def test_update_fails_while_its_own_cordon_remains(program):
+    program.nodes.kubernetes.cordon(WORKER, CORDON)
+    with pytest.raises(pulumi.RunError, match=WORKER):
+        await finish(program, await begin(program))
+
+
+@pytest.mark.parametrize(
+    ("earlier", "stays_open"),
+    [(BegunUpdate(), False), (BegunUpdate(is_unfinished=True), True), (BegunUpdate(OPEN_TARGETS), True)],
+)
+async def test_partial_update_does_not_finish_the_work_of_an_earlier_one(program, earlier, stays_open, monkeypatch):
+    monkeypatch.setenv("PULUMI_OPTION_TARGET", "**dns")
+    finished = await finish(program, await begin(program, replace(STATE, begun=earlier)))
+    assert (read_back(program, finished).is_unfinished, program.nodes.calls) == (stays_open, [])
+    program.uncordon.assert_awaited_once()
+
+
+async def test_new_cluster_has_no_work_to_find(program):
+    state = DeployedState.of(StateIndex())
+    assert await with_unfinished_work(state, TOPOLOGY) is state
+    assert program.nodes.calls == []
+
+
+async def test_preview_plans_from_the_config_that_the_unfinished_update_has_applied(program):
+    program.is_preview = True
+    program.nodes[WORKER].config = TARGET
+    state = await with_unfinished_work(UNFINISHED, TOPOLOGY)
+    assert (state.nodes[WORKER].text, list(reported().found.configs)) == (TARGET, [WORKER])
+    assert program.warnings == program.nodes.changes == []
+
+
+@pytest.mark.parametrize("is_preview", [False, True])
+async def test_only_an_update_waits_for_the_node_that_was_left_rebooting(program, is_preview):
+    program.is_preview = is_preview
+    program.nodes.kubernetes.cordon(WORKER, CORDON)
+    program.nodes[WORKER].power_off()
+    program.nodes.clock.later(20, program.nodes[WORKER].boot)
+    state = await with_unfinished_work(UNFINISHED, TOPOLOGY)
+    assert state.ahead.unchecked == ({WORKER} if is_preview else set())
+
+
+@pytest.mark.parametrize("is_unfinished", [False, True])
+async def test_preview_behind_closed_ports_queries_no_node_and_warns_after_a_failure(program, is_unfinished):
+    program.is_preview = True
+    topology = SimpleNamespace(nodes=TOPOLOGY.nodes, platform=SimpleNamespace(port_forward_mode="during-up"))
+    state = await with_unfinished_work(replace(STATE, begun=BegunUpdate(OPEN_TARGETS, is_unfinished)), topology)
+    assert (state.ahead.unchecked, program.nodes.calls) == ({WORKER}, [])
+    assert [WORKER in warning for warning in program.warnings] == [True] * is_unfinished
+
+
+def test_lost_node_is_no_obstacle_once_it_is_replaced_or_confirmed(monkeypatch):
+    monkeypatch.setenv(RECONFIGURE, "w-2")
+    state = replace(STATE, ahead=Ahead(obstacles={name: f"{name} is lost" for name in ("w-1", "w-2", "w-3")}))
+    reject_obstacles(state, replaced={"w-1", "w-3"})
+    with pytest.raises(pulumi.RunError, match="w-3 is lost"):
+        reject_obstacles(state, replaced={"w-1"})
+
+
+def test_program_stops_at_an_obstacle_that_it_has_found(monkeypatch):
+    async def find(state, _):
+        return replace(state, ahead=Ahead(obstacles={WORKER: "lost between two addresses"}))
+
+    monkeypatch.setattr("talos_stacks.components.update.checks.with_unfinished_work", find)
+    with pytest.raises(pulumi.RunError, match="lost between two addresses"):
+        requests(lab_cluster(), preview=True)
