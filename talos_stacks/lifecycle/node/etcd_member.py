@@ -98,6 +98,9 @@ class EtcdMembership:
             nonlocal has_handed_off
             views = await self._views()
             cluster = EtcdCluster.of(views)
+            # Without a reliable list, the node may still be a member, and the caller may erase it next.
+            if reason := next(cluster.member_list_problems(), None):
+                return Unmet(reason.message, reason.hint, "the etcd member list")
             own = self._own(cluster)
             if own is None:
                 return None

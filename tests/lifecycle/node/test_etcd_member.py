@@ -1,0 +1,108 @@
+"""The calls with which another member removes one. The tests of the removal and the rejoin cover the rejections."""
+
+import pytest
+
+from talos_stacks.clients.talos import Code, NotReady, TalosError
+from talos_stacks.lifecycle.node.etcd_member import EtcdMembership
+from talos_stacks.lifecycle.node.spec import Task
+from tests.memory_cluster.errors import RpcError
+
+REMOVE = "EtcdRemoveMemberByID"
+BUSY = RpcError(Code.UNKNOWN, "etcdserver: unhealthy cluster")
+
+
+async def call(method, memory, name="cp1", **fields):
+    async with memory.client_pool() as client_pool:
+        task = memory.task(Task, name, **fields)
+        return await method(EtcdMembership(task, client_pool, memory.wait_options(timeout=1)))
+
+
+@pytest.mark.parametrize(
+    ("error", "takes_effect"), [(BUSY, False), (RpcError(Code.CANCELLED), True), (RpcError(Code.NOT_FOUND), True)]
+)
+async def test_removal_outlasts_a_transient_error(memory, error, takes_effect):
+    memory.fail(REMOVE, error, times=1, takes_effect=takes_effect)
+    await call(EtcdMembership.force_remove, memory)
+    assert memory.changes == [f"{REMOVE} cp2"]
+    assert memory.etcd.names == ["cp2", "cp3"]
+
+
+async def test_rejected_removal_is_not_repeated(memory):
+    memory.fail(REMOVE, RpcError(Code.PERMISSION_DENIED), times=1)
+    with pytest.raises(TalosError):
+        await call(EtcdMembership.force_remove, memory)
+    assert memory.changes == []
+
+
+async def test_quorum_is_checked_again_before_each_attempt(memory):
+    memory.before(REMOVE, memory["cp3"].stop_etcd)
+    memory.fail(REMOVE, BUSY, times=1)
+    with pytest.raises(NotReady, match="cp3"):
+        await call(EtcdMembership.force_remove, memory)
+    assert memory.changes == []
+
+
+async def test_dead_member_is_removed_through_one_that_is_up(empty_memory):
+    memory = empty_memory.populate(5, 0)
+    memory.fail("ServiceList cp1", RpcError(Code.UNAVAILABLE))
+    memory["cp2"].power_off()
+    await call(EtcdMembership.force_remove, memory)
+    assert memory.changes == [f"{REMOVE} cp3"]
+    assert not memory.requests("AddressSpecs")
+
+
+async def test_kubeadm_member_is_removed_without_a_talos_call_for_the_vip(memory):
+    memory.add("old", "controlplane", has_talos=False)
+    await call(EtcdMembership.force_remove, memory, "old")
+    assert memory.changes == [f"{REMOVE} cp1"]
+
+
+async def test_vip_is_handed_off_once_before_the_member_is_cut_off(memory):
+    memory.vip = "cp1"
+    memory.before(REMOVE, lambda: setattr(memory, "vip", "cp1"))
+    memory.fail(REMOVE, BUSY, times=1)
+    await call(EtcdMembership.force_remove, memory)
+    assert memory.changes == ["ServiceRestart cp1", f"{REMOVE} cp2"]
+
+
+async def test_only_control_plane_keeps_the_vip(empty_memory):
+    memory = empty_memory.populate(1, 0)
+    memory.vip = "cp1"
+    await call(EtcdMembership.hand_off_vip, memory)
+    assert memory.changes == []
+
+
+async def test_member_that_is_newer_than_the_state_blocks_a_removal_only_if_it_is_silent(empty_memory):
+    memory = empty_memory.populate(5, 0)
+    known = memory.control_planes[:4]
+    memory["cp1"].power_off()
+    memory["cp5"].power_off()
+    with pytest.raises(NotReady, match="cp5"):
+        await call(EtcdMembership.force_remove, memory, control_planes=known)
+    assert memory.changes == []
+    memory["cp5"].boot()
+    await call(EtcdMembership.force_remove, memory, control_planes=known)
+    assert memory.changes == [f"{REMOVE} cp2"]
+
+
+async def test_leftover_member_at_the_address_of_another_is_not_the_nodes_own(memory):
+    memory.etcd.remove(memory["cp1"].member.id)
+    memory.etcd.add("cp2", memory["cp2"].address)
+    assert await call(EtcdMembership.membership, memory) == (False, 3)
+
+
+async def test_alarm_is_read_from_the_node_itself_first(memory):
+    memory.etcd.alarms.append((memory["cp1"].member.id, "NOSPACE"))
+    assert await call(EtcdMembership.active_alarm, memory, "cp3") == "NOSPACE"
+    assert {made.server for made in memory.calls} == {"cp3"}
+
+
+async def test_obsolete_alarm_is_cleared_through_a_healthy_talos_member(empty_memory):
+    memory = empty_memory
+    memory.add("old", "controlplane", has_talos=False)
+    memory.populate(3, 0)["cp1"].is_partitioned = True
+    await call(EtcdMembership.clear_obsolete_alarms, memory)
+    assert not memory.requests("EtcdAlarmList")
+    memory.etcd.alarms.append((0xDEAD, "CORRUPT"))
+    await call(EtcdMembership.clear_obsolete_alarms, memory)
+    assert memory.changes == ["EtcdAlarmDisarm cp2"]
