@@ -246,6 +246,7 @@ class _Removal:
         async with self._uncordon_on_error():
             if await self._was_reset_aborted():
                 await self._wait_for_etcd_recovery()
+                return  # The next observation tells whether it is still a member.
         if await self._etcd_member.is_healthy() and not await self._etcd_member.active_alarm():
             await self._reset(leaves=True)
         else:
@@ -270,7 +271,7 @@ class _Removal:
         if not self._reset_boot_id or boot == self._reset_boot_id:
             return False
         problem = f"{label(self._machine)}: the reset failed, and the node rebooted with its machine config"
-        if not self._membership.is_control_plane or self._resets == _RESETS:
+        if not self._membership.is_control_plane or self._resets >= _RESETS:
             raise OperationError(
                 f"{problem}; see `talosctl -n {self._machine.address} dmesg` and its console, then run `up` again"
             )
