@@ -145,7 +145,7 @@ class EtcdCluster:
                 continue
             if self.members:
                 yield f"{view.name} is not a voting member: {view.problem or 'it is not in the member list'}"
-            elif self.has_quorum is False and view.responds and not view.up:
+            elif self.has_quorum is False and view.responds:
                 # Without quorum there is no member list, so the node may still be a member.
                 yield f"{view.name} answers, but runs no etcd member: {view.problem}; {view.hint}"
 

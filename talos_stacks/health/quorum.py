@@ -169,7 +169,7 @@ def _objections_to_losing_a_vote(
         return  # The quorum shrinks with the member list.
     keeps_quorum = len(others) >= majority(len(etcd.voters))
     if not keeps_quorum and not _is_downtime_intended(step, etcd, accept_loss):
-        yield _too_few_voters(step, etcd, accept_loss)
+        yield _too_few_voters(etcd, accept_loss)
 
 
 def _is_downtime_intended(step: MemberOperation, etcd: EtcdCluster, accept_loss: bool) -> bool:
@@ -181,7 +181,7 @@ def _is_downtime_intended(step: MemberOperation, etcd: EtcdCluster, accept_loss:
     return is_outage_accepted(etcd.control_planes, accept_loss=accept_loss)
 
 
-def _too_few_voters(step: MemberOperation, etcd: EtcdCluster, accept_loss: bool) -> Reason:
+def _too_few_voters(etcd: EtcdCluster, accept_loss: bool) -> Reason:
     if etcd.not_voting:
         member_views = [member.view for member in etcd.members]  # learners already have their own hint
         hints = [
@@ -194,7 +194,7 @@ def _too_few_voters(step: MemberOperation, etcd: EtcdCluster, accept_loss: bool)
     if len(etcd.voters) == 1:
         return Reason("the node is the last voter and has the only copy of the data", "add a control plane first")
     hint = "add a third control plane first"
-    if step is MemberOperation.GOES_DOWN and not accept_loss:
+    if not accept_loss:
         hint += f"; if two are intended, set {ACCEPT}: true; etcd then stops while one of them is down"
     return Reason("quorum would be lost", hint)
 

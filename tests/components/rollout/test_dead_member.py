@@ -1,55 +1,117 @@
 """A dead, retiring node leaves etcd and Kubernetes before the steps that it would block."""
 
-from types import SimpleNamespace
-from unittest.mock import AsyncMock
+from functools import cache
 
 import pytest
-from talos_stacks.components.rollout import dead_member
+from talos_stacks.components.rollout.dead_member import remove_dead_member
 
-from talos_stacks.clients.kubernetes import KubernetesError
-from talos_stacks.clients.talos import Credentials
-from talos_stacks.lifecycle.errors import OperationError
-from tests.components.rollout.support import lab_topology
+from talos_stacks.clients.talos import Code
+from tests.components.rollout.support import CONTROL_PLANES, WORKERS, lab_topology
+from tests.memory_cluster.errors import HttpError, RpcError
+from tests.memory_cluster.storage import add_replica
 
-DEAD = SimpleNamespace(is_reporting=False, is_foreign=False)
+PEER, OTHER_PEER, MEMBER = CONTROL_PLANES
+WORKER = WORKERS[0]
+REMOVAL = f"EtcdRemoveMemberByID {PEER}"
 
 
-@pytest.mark.parametrize("name", ["lab-controlplane-03", "lab-worker-01"])
+@cache
+def topology():
+    return lab_topology(rollout={"timeout": 20})
+
+
+@pytest.fixture
+def memory(empty_memory):
+    for node in topology().nodes:
+        empty_memory.add(node.name, node.machine_type, node.address)
+    return empty_memory
+
+
+@pytest.fixture(autouse=True)
+def warnings(monkeypatch):
+    lines = []
+    monkeypatch.setattr("pulumi.log.info", lambda _: None)
+    monkeypatch.setattr("pulumi.log.warn", lines.append)
+    return lines
+
+
+async def remove(memory, name):
+    return await remove_dead_member(topology(), topology().node(name), memory.credentials)
+
+
+async def test_dead_control_plane_loses_its_member_and_its_node_once(memory):
+    memory[MEMBER].power_off()
+    assert await remove(memory, MEMBER)
+    add_replica(memory, MEMBER)
+    assert await remove(memory, MEMBER)
+    assert memory.changes == [REMOVAL, f"delete nodes/{MEMBER}"]
+    assert memory.etcd.names == [PEER, OTHER_PEER]
+
+
 @pytest.mark.parametrize(
-    ("responds", "node", "is_deleted"),
-    [
-        (False, DEAD, True),
-        (True, DEAD, False),
-        (False, SimpleNamespace(is_reporting=True, is_foreign=False), False),
-        (False, SimpleNamespace(is_reporting=False, is_foreign=True), False),
-        (False, None, False),
-        (False, KubernetesError("GET", None, "no response"), False),
-    ],
+    ("responds", "ready", "is_deleted"), [(False, "Unknown", True), (True, "Unknown", False), (False, False, False)]
 )
-async def test_node_is_deleted_only_if_talos_and_its_kubelet_are_silent(monkeypatch, name, responds, node, is_deleted):
-    is_gone, member, machine_node = await remove(monkeypatch, name, responds, node)
-    assert machine_node.delete.called == is_deleted and is_gone == (is_deleted or node is None)
-    assert member.force_remove.called == ("controlplane" in name and not responds)
+async def test_node_is_deleted_only_if_talos_and_its_kubelet_are_silent(memory, responds, ready, is_deleted):
+    memory[WORKER].is_on = responds
+    memory.kubernetes.set_ready(WORKER, ready)
+    assert await remove(memory, WORKER) is is_deleted
+    assert memory.changes == [f"delete nodes/{WORKER}"] * is_deleted
 
 
-@pytest.mark.parametrize(("renewals", "is_removed"), [((10, 20), False), ((0, 20), True), ((10, 0), True)])
-async def test_member_stays_if_its_kubelet_is_seen_to_renew_its_lease(monkeypatch, renewals, is_removed):
-    _, member, _ = await remove(monkeypatch, "lab-controlplane-03", False, DEAD, renewals)
-    assert member.force_remove.called == is_removed
+async def test_dead_worker_takes_no_etcd_member_with_it(memory):
+    memory[WORKER].power_off()
+    memory.etcd.add(WORKER, memory[WORKER].address)
+    await remove(memory, WORKER)
+    assert memory.changes == [f"delete nodes/{WORKER}"]
 
 
-async def test_node_with_a_last_replica_is_not_deleted(monkeypatch):
-    is_gone, _, machine_node = await remove(monkeypatch, "lab-worker-01", False, DEAD, replicas=OperationError("last"))
-    assert not is_gone and not machine_node.delete.called
+@pytest.mark.parametrize(("name", "is_gone"), [(MEMBER, False), (WORKER, True)])
+async def test_control_plane_gets_longer_than_a_lease_renewal_to_respond(memory, name, is_gone):
+    memory[name].power_off()
+    memory.clock.later(15, memory[name].boot)
+    assert await remove(memory, name) is is_gone
+    assert bool(memory.changes) is is_gone
 
 
-async def remove(monkeypatch, name, responds, node, renewals=(10, 10), replicas=None):
-    topology, member, machine_node = lab_topology(), AsyncMock(), AsyncMock()
-    machine_node.last_heartbeat.side_effect = renewals
-    machine_node.require_other_replicas.side_effect = replicas
-    machine_node.read.side_effect = [node]
-    monkeypatch.setattr(dead_member, "find_failing", AsyncMock(return_value=[] if responds else [name]))
-    monkeypatch.setattr("talos_stacks.lifecycle.node.etcd_member.EtcdMembership", lambda *_: member)
-    monkeypatch.setattr("talos_stacks.lifecycle.node.kubernetes_node.MachineNode", lambda *_: machine_node)
-    is_gone = await dead_member.remove_dead_member(topology, topology.node(name), Credentials(b"", b"", b""))
-    return is_gone, member, machine_node
+async def test_member_stays_if_its_kubelet_is_seen_to_renew_its_lease(memory, warnings):
+    memory[MEMBER].is_reachable = False
+    assert not await remove(memory, MEMBER)
+    assert memory.changes == []
+    assert MEMBER in warnings[0]
+
+
+@pytest.mark.parametrize("skip", [0, 1])
+async def test_lease_that_could_be_read_only_once_is_no_renewal(memory, skip):
+    memory[MEMBER].power_off()
+    memory.fail("get leases/*", HttpError(403), times=1, skip=skip)
+    assert await remove(memory, MEMBER)
+
+
+async def test_member_stays_with_a_warning_if_the_quorum_check_fails(memory, warnings):
+    memory[MEMBER].power_off()
+    memory.fail(f"ServiceList {OTHER_PEER}", RpcError(Code.INTERNAL))
+    await remove(memory, MEMBER)
+    assert MEMBER in memory.etcd.names
+    assert OTHER_PEER in warnings[0]
+
+
+async def test_node_of_another_system_is_not_deleted(memory):
+    memory[WORKER].has_talos = False
+    memory.kubernetes.register(memory[WORKER])
+    memory[WORKER].power_off()
+    assert not await remove(memory, WORKER)
+    assert memory.changes == []
+
+
+async def test_node_with_a_last_replica_is_not_deleted(memory):
+    add_replica(memory, WORKER)
+    memory[WORKER].power_off()
+    assert not await remove(memory, WORKER)
+    assert memory.changes == []
+
+
+async def test_failed_deletion_is_only_a_warning(memory, warnings):
+    memory[WORKER].power_off()
+    memory.fail("delete", HttpError(403))
+    assert not await remove(memory, WORKER)
+    assert WORKER in warnings[0]

@@ -1,0 +1,27 @@
+"""A preview tells what happens to a machine that Pulumi is going to replace."""
+
+from types import SimpleNamespace
+
+import pytest
+from talos_stacks.components.changes.node_removal import describe_replacement, replacement_hooks
+
+from tests.components.rollout.support import CONTROL_PLANES, WORKERS, lab_topology
+
+
+@pytest.mark.parametrize(("is_preview", "reported"), [(True, [WORKERS[0]]), (False, [])])
+async def test_only_a_membership_in_the_state_is_reported_as_replaced(monkeypatch, is_preview, reported):
+    lines = []
+    monkeypatch.setattr("pulumi.resource_hooks.register_resource_hook", lambda _: None)
+    monkeypatch.setattr("pulumi.runtime.is_dry_run", lambda: is_preview)
+    monkeypatch.setattr("pulumi.log.info", lines.append)
+    topology = lab_topology()
+    (hook,) = replacement_hooks(topology, existing=[WORKERS[0]]).before_create
+    for name in WORKERS:
+        await hook(SimpleNamespace(name=name))
+    assert lines == [describe_replacement(topology, name) for name in reported]
+
+
+def test_without_a_drain_only_a_control_plane_gets_the_time_of_talos_to_evict_its_pods():
+    topology = lab_topology(rollout={"drain": {"timeout": 0}})
+    assert "300 s" in describe_replacement(topology, CONTROL_PLANES[0])
+    assert "300 s" not in describe_replacement(topology, WORKERS[0])

@@ -1,0 +1,107 @@
+"""Whether etcd has been bootstrapped, and the control planes that have given up joining it."""
+
+import asyncio
+
+import pytest
+
+from talos_stacks.clients.talos import Code
+from talos_stacks.clients.talos.gen.resources_pb2 import UnattendedInstallStatusSpec
+from talos_stacks.health import etcd
+from tests.memory_cluster.errors import LostConnectionError, RpcError
+
+JOIN_ERROR = "Failed to run pre stage: failed to build initial etcd cluster: timeout"
+GAVE_UP = ("Failed", False, JOIN_ERROR)
+BAD_SNAPSHOT = ("Failed", False, "Failed to run pre stage: error verifying snapshot: invalid database")
+
+
+@pytest.fixture
+def new(memory):
+    """A cluster that waits to be bootstrapped."""
+    memory.etcd.members.clear()
+    for machine in memory.machines.values():
+        machine.member = None
+    return memory
+
+
+def call(function, memory, **options):
+    return function(memory.control_planes, memory.credentials, wait_options=memory.wait_options(), **options)
+
+
+@pytest.mark.parametrize(
+    ("service", "exists"),
+    [
+        (("Running", False, ""), True),
+        (("Preparing", False, ""), False),
+        (GAVE_UP, False),
+        (BAD_SNAPSHOT, False),
+        (("Failed", False, "Condition failed"), None),
+        (("Waiting", False, JOIN_ERROR), None),
+        (None, None),
+    ],
+)
+async def test_missing_data_proves_nothing_until_the_service_has_its_volume(new, service, exists):
+    new["cp2"].services["etcd"] = service
+    assert (await call(etcd.existence, new)).exists is exists
+
+
+async def test_data_of_a_stopped_member_is_found_without_waiting_for_the_others(new):
+    new["cp1"].power_off()
+    new["cp3"].join_etcd()
+    new["cp3"].stop_etcd()
+    tasks = asyncio.all_tasks()
+    assert (await call(etcd.existence, new)).where == new["cp3"].ref
+    assert new.clock.now < 1
+    assert asyncio.all_tasks() == tasks
+
+
+async def test_machine_in_maintenance_mode_has_no_etcd(new):
+    new["cp2"].enter_maintenance()
+    assert (await call(etcd.existence, new)).exists is False
+
+
+@pytest.mark.parametrize(("service", "exists"), [(None, False), (("Waiting", False, ""), None)])
+async def test_machine_that_is_not_installed_has_no_etcd(new, service, exists):
+    new["cp2"].services["etcd"] = service
+    new["cp2"].resources["UnattendedInstallStatuses"] = {"install": UnattendedInstallStatusSpec(phase="INSTALLING")}
+    assert (await call(etcd.existence, new)).exists is exists
+
+
+@pytest.mark.parametrize(("without_etcd", "exists"), [(["cp1"], None), (["cp2"], False)])
+async def test_silent_node_may_have_etcd_unless_it_is_known_to_have_none(new, without_etcd, exists):
+    new["cp2"].power_off()
+    assert (await call(etcd.existence, new, without_etcd=without_etcd)).exists is exists
+
+
+async def test_booting_node_is_waited_for(new):
+    new["cp2"].services["etcd"] = None
+    new.clock.later(1, new["cp2"].services.clear)
+    assert (await call(etcd.existence, new)).exists is False
+
+
+@pytest.mark.parametrize("service", [None, BAD_SNAPSHOT, ("Preparing", False, JOIN_ERROR)])
+async def test_only_a_node_that_gave_up_joining_is_rebooted(memory, service):
+    memory["cp2"].services["etcd"] = GAVE_UP
+    memory["cp3"].services["etcd"] = service
+    memory.fail("Reboot", LostConnectionError(), takes_effect=True)
+    assert await call(etcd.retry_failed_joins, memory) == [memory["cp3"].ref]
+    assert memory.changes == ["Reboot cp2"]
+
+
+async def test_node_that_gives_up_during_the_wait_is_rebooted_once(new):
+    new.fail("ServiceList cp2", RpcError(Code.INTERNAL), times=1)
+    async with call(etcd.retrying_failed_joins, new):
+        for _ in range(3):
+            await asyncio.sleep(3)
+            new["cp2"].services["etcd"] = GAVE_UP
+        new.clock.limit = new.clock.now + 10
+    new["cp3"].services["etcd"] = GAVE_UP
+    await asyncio.sleep(3)
+    assert new.changes == ["Reboot cp2"]
+
+
+async def test_unexpected_error_of_the_watch_is_not_lost(empty_memory):
+    memory = empty_memory.populate(1, 0)
+    memory.fail("ServiceList", ZeroDivisionError())
+    with pytest.raises(ZeroDivisionError):
+        async with call(etcd.retrying_failed_joins, memory):
+            await asyncio.sleep(1)

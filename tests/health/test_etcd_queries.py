@@ -1,0 +1,157 @@
+"""What the answers of a node prove about its etcd member. The quorum check decides from these views."""
+
+from dataclasses import replace
+
+import pytest
+
+from talos_stacks.clients.talos import Code
+from talos_stacks.clients.talos.errors import EndpointError, ProxiedError
+from talos_stacks.clients.talos.models import Stage
+from talos_stacks.health import etcd
+from talos_stacks.ports import TALOS_API_PORT
+from tests.memory_cluster.calls import hang
+from tests.memory_cluster.errors import RpcError
+
+UNHEALTHY = ("Running", False, "")
+
+
+async def views(memory, control_planes=None):
+    async with memory.client_pool() as client_pool:
+        return {view.name: view for view in await etcd.views(client_pool, control_planes or memory.control_planes)}
+
+
+async def test_healthy_members_are_up_and_one_leads(memory):
+    found = (await views(memory)).values()
+    assert [view.is_leader for view in found] == [True, False, False]
+    assert all(view.up and len(view.members) == 3 and not view.leaderless for view in found)
+
+
+@pytest.mark.parametrize(
+    ("service", "up", "cause"),
+    [(None, False, ""), (("Failed", False, "disk full"), False, "disk full"), (UNHEALTHY, None, "")],
+)
+async def test_member_is_known_to_be_down_only_if_its_service_does_not_run(memory, service, up, cause):
+    memory["cp3"].services["etcd"] = service
+    view = (await views(memory))["cp3"]
+    assert (view.up, view.responds, view.is_reached) == (up, True, True)
+    assert cause in view.problem
+
+
+async def test_healthy_member_of_a_node_that_is_going_down_is_not_up(memory):
+    memory["cp3"].stage = Stage.REBOOTING
+    assert (await views(memory))["cp3"].up is None
+
+
+@pytest.mark.parametrize("is_learner", [False, True])
+async def test_learner_or_member_without_leader_is_not_up_and_is_not_asked_for_the_members(memory, is_learner):
+    memory["cp3"].services["etcd"] = ("Running", True, "")
+    memory["cp3"].member.is_learner = is_learner
+    memory["cp3"].is_partitioned = not is_learner
+    view = (await views(memory))["cp3"]
+    assert (view.up, view.leaderless) == (None, not is_learner)
+    assert not memory.requests("EtcdMemberList cp3")
+
+
+@pytest.mark.parametrize(
+    ("code", "is_healthy", "stops_responding", "leaderless"),
+    [
+        (Code.DEADLINE_EXCEEDED, False, False, True),
+        (Code.DEADLINE_EXCEEDED, False, True, False),
+        (Code.DEADLINE_EXCEEDED, True, False, False),
+        (Code.INTERNAL, False, False, False),
+    ],
+)
+async def test_status_that_hangs_on_a_working_node_means_a_start_without_quorum(
+    memory, code, is_healthy, stops_responding, leaderless
+):
+    memory["cp3"].services["etcd"] = ("Running", is_healthy, "")
+    memory.fail("EtcdStatus cp3", RpcError(code))
+    if stops_responding:
+        memory.hang("ServiceList cp3", skip=1)
+    view = (await views(memory))["cp3"]
+    assert (view.up, view.leaderless) == (None, leaderless)
+
+
+@pytest.mark.parametrize(
+    ("error", "responds"),
+    [
+        (RpcError(Code.UNAVAILABLE), False),
+        (ProxiedError("cp3", Code.UNAUTHENTICATED, "cannot verify"), False),
+        (EndpointError("cp3", "no route"), True),
+        (RpcError(Code.PERMISSION_DENIED), True),
+    ],
+)
+async def test_failed_call_leaves_the_state_unknown(memory, error, responds):
+    memory.fail("ServiceList cp3", error)
+    view = (await views(memory))["cp3"]
+    assert (view.up, view.responds, view.is_reached) == (None, responds, False)
+
+
+async def test_machine_in_maintenance_mode_has_lost_its_member(memory):
+    memory["cp3"].enter_maintenance()
+    view = (await views(memory))["cp3"]
+    assert (view.up, view.responds, view.is_reached) == (False, False, True)
+
+
+@pytest.mark.parametrize(("has_talos", "up"), [(True, None), (False, False)])
+async def test_timeout_ends_the_query_unless_talos_may_have_replaced_a_kubeadm_machine(memory, has_talos, up):
+    machine = memory.add("slow", "controlplane", has_talos=has_talos)
+    connect = memory.connect
+
+    async def time_out_while_talos_is_installed(address, port):
+        if address == machine.address:
+            machine.has_talos = True
+            machine.enter_maintenance()
+            if port != TALOS_API_PORT or not attempts:
+                attempts.append(port)
+                await hang()
+        return await connect(address, port)
+
+    attempts = []
+    memory.connect = time_out_while_talos_is_installed
+    async with memory.wait_options(attempts=1).client_pool(memory.credentials) as client_pool:
+        (view,) = await etcd.views(client_pool, [machine.ref])
+    assert view.up is up
+
+
+async def test_member_that_the_stack_file_lacks_is_queried_too(memory):
+    *_, unknown = (await views(memory, memory.control_planes[:2])).values()
+    assert (unknown.address, unknown.up, unknown.in_file) == (memory["cp3"].address, True, False)
+
+
+@pytest.mark.parametrize(
+    ("retire", "has_left", "has_quorum", "counts"),
+    [(True, True, True, False), (False, True, True, True), (True, False, True, True), (True, True, False, True)],
+)
+async def test_retiring_node_counts_until_it_is_known_to_have_left(memory, retire, has_left, has_quorum, counts):
+    *staying, last = memory.control_planes
+    memory["cp1"].is_partitioned = not has_quorum
+    if has_left:
+        memory.etcd.remove(memory["cp3"].member.id)
+    assert ("cp3" in await views(memory, [*staying, replace(last, retire=retire)])) is counts
+
+
+async def test_kubeadm_member_is_queried_directly_as_long_as_there_are_credentials(empty_memory):
+    memory = empty_memory
+    old = memory.add("old", "controlplane", has_talos=False)
+    assert (await views(memory))["old"].up
+    old.is_partitioned = True
+    assert len((await views(memory))["old"].members) == 1
+    memory.credentials = replace(memory.credentials, kubeadm=None)
+    assert await views(memory) == {}
+
+
+async def is_unreachable(memory, machines):
+    async with memory.client_pool() as client_pool:
+        return await etcd.is_unreachable(client_pool, machines)
+
+
+@pytest.mark.parametrize(
+    ("code", "expected"), [(Code.UNAVAILABLE, True), (Code.UNAUTHENTICATED, True), (Code.PERMISSION_DENIED, False)]
+)
+async def test_cluster_is_unreachable_if_no_node_accepts_a_connection(memory, code, expected):
+    memory.fail("ServiceList", RpcError(code))
+    assert await is_unreachable(memory, memory.control_planes) is expected
+    memory["cp3"].enter_maintenance()
+    assert not await is_unreachable(memory, memory.control_planes)
+    assert not await is_unreachable(memory, [])

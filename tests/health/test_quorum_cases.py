@@ -1,0 +1,101 @@
+"""The boundaries of the quorum check, which a random cluster rarely hits. Each decision is about cp1."""
+
+import re
+
+import pytest
+
+from talos_stacks.health.quorum import ACCEPT, MemberOperation, check_quorum
+from tests.health.etcd_views import views_of
+
+GOES_DOWN, LEAVES = MemberOperation
+
+
+def decide(step, states, **options):
+    return check_quorum(step, "cp1", views_of(states), **options)
+
+
+def answer(decision):
+    if decision.allowed:
+        return "while down" if decision.while_down else "yes"
+    return "never" if decision.is_final else "wait"
+
+
+@pytest.mark.parametrize(
+    ("states", "may_go_down", "may_leave"),
+    [
+        ("", "wait", "wait"),
+        ("up", "yes", "never"),
+        ("up up", "never", "yes"),
+        ("up up up", "yes", "yes"),
+        ("up removed", "wait", "wait"),
+        ("up up removed", "wait", "yes"),
+        ("up up stopped", "wait", "wait"),
+        ("up up up up silent", "wait", "wait"),
+        ("up up up stopped-learner", "wait", "wait"),
+        ("up up up up?", "wait", "wait"),
+        ("up? up up", "yes", "yes"),
+        ("removed up up", "yes", "yes"),
+        ("stopped up", "yes", "wait"),
+        ("stopped up up", "yes", "yes"),
+        ("stopped up up stopped", "while down", "wait"),
+        ("stopped silent silent", "while down", "wait"),
+        ("silent up up", "yes", "yes"),
+        ("silent up up up silent", "wait", "yes"),
+        ("silent up up up unhealthy", "wait", "wait"),
+        ("silent up up up leaderless", "wait", "wait"),
+        ("learner up up stopped", "yes", "yes"),
+        ("learner up stopped", "yes", "wait"),
+        ("learner up up silent", "wait", "wait"),
+        ("leaderless leaderless leaderless", "while down", "wait"),
+        ("leaderless leaderless silent", "wait", "wait"),
+    ],
+)
+def test_node_may_go_only_if_the_others_are_known_to_keep_quorum(states, may_go_down, may_leave):
+    assert answer(decide(GOES_DOWN, states)) == may_go_down
+    assert answer(decide(LEAVES, states)) == may_leave
+
+
+@pytest.mark.parametrize("states", ["up stopped", "up removed", "up up removed", "up? up", "up? up removed"])
+def test_accepted_loss_needs_both_control_planes_to_be_the_healthy_voters(states):
+    decision = decide(GOES_DOWN, states, accept_loss=True)
+    assert not decision.allowed
+    assert ACCEPT not in decision.hint
+
+
+@pytest.mark.parametrize("own", ["up", "silent"])
+def test_member_on_no_known_node_blocks_a_removal(own):
+    views = views_of(f"{own} up up up up")[:-1]
+    assert answer(check_quorum(LEAVES, "cp1", views)) == "wait"
+
+
+@pytest.mark.parametrize(
+    ("step", "states", "numbers"),
+    [
+        (GOES_DOWN, "up up up up", "4 4 3 4 3"),
+        (LEAVES, "up up up up", "4 4 2 3 3"),
+        (LEAVES, "up", "1 1 0"),
+        (LEAVES, "learner up up stopped", "3 2 2"),
+        (LEAVES, "silent silent", ""),
+    ],
+)
+def test_decision_counts_the_voters_those_that_are_up_and_the_quorum(step, states, numbers):
+    assert re.findall(r"\b\d\b", decide(step, states).message) == numbers.split()
+
+
+def test_non_voters_are_told_apart_from_learners():
+    assert not decide(LEAVES, "up up up").non_voters
+    assert "learner" in decide(LEAVES, "up up learner").non_voters
+    assert "learner" not in decide(LEAVES, "up up removed").non_voters
+
+
+@pytest.mark.parametrize(
+    ("states", "command"),
+    [
+        ("up up removed", "etcd rejoin cp3"),
+        ("up up learner", "etcd rejoin cp3"),
+        ("up up stopped", "talosctl -n 192.0.2.3"),
+        ("up up unhealthy", "talosctl"),
+    ],
+)
+def test_rejection_gives_the_command_for_the_blocking_node_once(states, command):
+    assert decide(GOES_DOWN, states).hint.count(command) == 1
