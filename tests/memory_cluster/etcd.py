@@ -31,6 +31,10 @@ class Etcd:
         return [member.name for member in self.members]
 
     @property
+    def status_errors(self):
+        return [f"memberID:{member} alarm:{kind} " for member, kind in self.alarms]
+
+    @property
     def leader(self):
         """The leading member, or None without quorum."""
         voters = [member for member in self.members if not member.is_learner]

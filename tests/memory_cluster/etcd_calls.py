@@ -27,7 +27,7 @@ async def _status(machine, _):
         "member_id": machine.member.id,
         "leader": leader.id if leader else 0,
         "is_learner": machine.member.is_learner,
-        "errors": [f"memberID:{member} alarm:{kind} " for member, kind in etcd.alarms],
+        "errors": etcd.status_errors,
     }
     return {"member_status": status}
 

@@ -9,7 +9,11 @@ from tests.memory_cluster.etcd_calls import CHANGES, etcd_with_leader
 
 def _status(machine, _):
     leader = machine.etcd_leader
-    return {"header": {"member_id": str(machine.member.id)}, "leader": str(leader.id if leader else 0)}
+    return {
+        "header": {"member_id": str(machine.member.id)},
+        "leader": str(leader.id if leader else 0),
+        "errors": machine.cluster.etcd.status_errors,
+    }
 
 
 async def _members(machine, body):
