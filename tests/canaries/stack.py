@@ -8,6 +8,7 @@ import re
 import shutil
 from contextlib import ExitStack, redirect_stderr, redirect_stdout
 from dataclasses import dataclass, field
+from functools import partial
 from unittest.mock import patch
 
 import pulumi
@@ -37,6 +38,7 @@ from tests.components.mocked import RecordingMonitor, run_program, standard_prog
 from tests.components.platforms.engine import _call_hook
 
 NODE = "cp-1"
+ENCRYPTED = "(encrypted)"
 
 
 @dataclass
@@ -64,6 +66,33 @@ class Update:
             # The digest of the config changes with any secret. Only the command that runs the program gets it.
             "the program's report": re.sub(r"config=\w{64}", "config", repr(self.report)),
         }
+
+
+class StateMonitor(RecordingMonitor):
+    """Stores what the program registers in an ``Update``."""
+
+    def __init__(self, update, mocks):
+        super().__init__(mocks)
+        self.update = update
+
+    def make_urn(self, parent, type_, name):
+        """Name all ancestors, as Pulumi does. The mock names only the parent."""
+        ancestors = f"{parent.split('::')[2]}$" if parent else ""
+        return f"urn:pulumi:own::talos-stacks::{ancestors}{type_}::{name}"
+
+    def RegisterResource(self, request):  # noqa: N802 - the gRPC method name
+        response = super().RegisterResource(request)
+        urn, values = response.urn, {"inputs": request.object, "outputs": response.object}
+        new = {"urn": urn, "type": request.type, "id": response.id, "parent": request.parent}
+        self.update.state[urn] = new | {name: _known(value) for name, value in values.items()}
+        self.update.public[urn] = {"inputs": unencrypted(request.object)}
+        return response
+
+    def RegisterResourceOutputs(self, request):  # noqa: N802 - the gRPC method name
+        if request.urn in self.update.state:
+            self.update.state[request.urn]["outputs"] = _known(request.outputs)
+            self.update.public[request.urn]["outputs"] = unencrypted(request.outputs)
+        return super().RegisterResourceOutputs(request)
 
 
 class Stack:
@@ -99,30 +128,16 @@ class Stack:
         update, old, hooks = Update(), previous.state if previous else {}, {}
         masking._registry = masking._Registry()  # as in a new process
 
-        class Monitor(RecordingMonitor):
-            def make_urn(self, parent, type_, name):
-                """Name all ancestors, as Pulumi does. The mock names only the parent."""
-                ancestors = f"{parent.split('::')[2]}$" if parent else ""
-                return f"urn:pulumi:own::talos-stacks::{ancestors}{type_}::{name}"
-
+        class Monitor(StateMonitor):
             def RegisterResource(self, request):  # noqa: N802 - the gRPC method name
                 response = super().RegisterResource(request)
-                urn, values = response.urn, {"inputs": request.object, "outputs": response.object}
-                new = {"urn": urn, "type": request.type, "id": response.id, "parent": request.parent}
-                update.state[urn] = new = new | {name: _known(value) for name, value in values.items()}
-                update.public[urn] = {"inputs": _without_secrets(MessageToDict(request.object))}
+                urn, new = response.urn, update.state[response.urn]
                 is_update = urn in old and old[urn]["inputs"] != new["inputs"]
                 for name in request.hooks.before_update if is_update else ():
                     hook, loop = hooks[name]
                     if name.startswith("report "):
                         asyncio.run_coroutine_threadsafe(_call_hook(hook, new, old[urn]), loop).result()
                 return response
-
-            def RegisterResourceOutputs(self, request):  # noqa: N802 - the gRPC method name
-                if request.urn in update.state:
-                    update.state[request.urn]["outputs"] = _known(request.outputs)
-                    update.public[request.urn]["outputs"] = _without_secrets(MessageToDict(request.outputs))
-                return super().RegisterResourceOutputs(request)
 
         def keep_hook(_, hook):
             hooks[hook.name] = hook, asyncio.get_running_loop()
@@ -144,7 +159,7 @@ class Stack:
                     secrets={f"talos-stacks:{name}": value for name, value in secrets.items()},
                     stack="own",
                     preview=True,
-                    engine=Monitor,
+                    engine=partial(Monitor, update),
                 )
             except pulumi.RunError as error:
                 errors.add(str(error))
@@ -250,9 +265,14 @@ def _known(values):
     return {name: value for name, value in decode(values).items() if value is not UNKNOWN}
 
 
+def unencrypted(message):
+    """Return a message for Pulumi as it can be read without the stack's key."""
+    return _without_secrets(MessageToDict(message))
+
+
 def _without_secrets(value):
     if is_secret(value):
-        return "(encrypted)"
+        return ENCRYPTED
     if isinstance(value, dict):
         return {key: _without_secrets(item) for key, item in value.items()}
     if isinstance(value, list):

@@ -26,7 +26,9 @@ async def report(old, new, old_talos=TALOS, **outputs):
 async def test_preview_lists_changed_manifests_and_pruned_objects(logged):
     two_objects = f"{CONFIG_MAP}---\n{CONFIG_MAP.replace('hello', 'more')}"
     old = {"a": two_objects, "b": CONFIG_MAP.replace("hello", "b"), "c": "digest"}
-    await report(old, {"a": CONFIG_MAP, "d": CONFIG_MAP}, drift={"Secret x/y": "is in no manifest"})
+    await report(
+        old, {"a": CONFIG_MAP, "d": CONFIG_MAP}, drift=pulumi.Output.secret({"Secret x/y": "is in no manifest"})
+    )
     pruned = "; deleted from Kubernetes, unless another manager has taken it over: "
     assert logged == [
         f"manifest a: changed{pruned}ConfigMap more",
