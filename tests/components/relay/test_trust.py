@@ -4,16 +4,20 @@ from types import SimpleNamespace
 from unittest.mock import AsyncMock
 
 import pytest
-from talos_stacks.components.relay.trust import NodeTrust
+from talos_stacks.components.relay.trust import NodeTrust, may_find_running_nodes
 
 from talos_stacks.deployed.state import AppliedConfig, DeployedState
 from talos_stacks.health.reconfigure import RECONFIGURE
 from talos_stacks.pulumi_state import StateResource
 from talos_stacks.topology import load
+from tests.components.options import cluster
 from tests.e2e.support.small import small_cluster
 
 NODE = load(small_cluster("bare-metal")).nodes[-1]
 IMPORT = {"secrets": {"importFrom": "machineSecrets"}}
+QUERY = "talos_stacks.lifecycle.talos_upgrade.interrupted.nodes_by_address"
+MOVED = {NODE.name: AppliedConfig("urn", "10.30.0.99", "", resource=StateResource.of({}))}
+FROM_SNAPSHOT = IMPORT | {"bootstrap": {"recoverFrom": "a.db"}}
 
 
 def applied(name=NODE.name, **resource):
@@ -36,7 +40,9 @@ async def is_allowed(state, kind="bare-metal", **keys):
         pytest.param(DeployedState(), IMPORT, False, id="imported"),
         pytest.param(DeployedState(kubeconfig=("urn", "url")), IMPORT, True, id="added after an import"),
         pytest.param(DeployedState(), IMPORT | {"kind": "proxmox"}, True, id="new VM with imported secrets"),
-        pytest.param(DeployedState(), IMPORT | {"bootstrap": {"recoverFrom": "a.db"}}, True, id="from a snapshot"),
+        pytest.param(DeployedState(), FROM_SNAPSHOT, True, id="from a snapshot"),
+        pytest.param(DeployedState(MOVED, is_bootstrapped=True), {}, False, id="moved"),
+        pytest.param(DeployedState(MOVED), {}, True, id="address corrected before the bootstrap"),
     ],
 )
 async def test_state_decides_whether_a_node_is_verified(state, keys, expected):
@@ -53,14 +59,45 @@ async def test_confirmation_covers_only_the_named_nodes(value, expected, monkeyp
     ("nodes", "expected"), [({}, True), ({str(NODE.address): SimpleNamespace(is_foreign=False)}, False), (None, None)]
 )
 async def test_cluster_tells_whether_an_interrupted_update_configured_the_node(nodes, expected, monkeypatch):
-    query = "talos_stacks.lifecycle.talos_upgrade.interrupted.nodes_by_address"
-    monkeypatch.setattr(query, AsyncMock(return_value=nodes))
+    monkeypatch.setattr(QUERY, AsyncMock(return_value=nodes))
     assert await is_allowed(DeployedState(memberships={NODE.name}, is_bootstrapped=True)) is expected
 
 
 async def test_node_that_has_rejoined_unrecorded_is_verified(monkeypatch):
     nodes = {str(NODE.address): SimpleNamespace(is_foreign=False)}
-    query = "talos_stacks.lifecycle.talos_upgrade.interrupted.nodes_by_address"
-    monkeypatch.setattr(query, AsyncMock(return_value=nodes))
+    monkeypatch.setattr(QUERY, AsyncMock(return_value=nodes))
     names = dict.fromkeys(("memberships", "replaced_nodes", "rejoining_nodes"), frozenset({NODE.name}))
     assert not await is_allowed(DeployedState(applied(pendingReplacement=True), is_bootstrapped=True, **names))
+
+
+@pytest.mark.parametrize(
+    ("state", "keys", "is_foreign", "expected"),
+    [
+        pytest.param({}, {}, True, True, id="Node of kubeadm"),
+        pytest.param({"nodes": applied(pendingReplacement=True)}, {}, True, True, id="interrupted replacement"),
+        pytest.param({"memberships": set()}, {}, False, True, id="new"),
+        pytest.param({"is_bootstrapped": False}, {}, False, True, id="before the bootstrap"),
+        pytest.param({"replaced_nodes": {NODE.name}}, {}, False, True, id="replaced"),
+        pytest.param({}, FROM_SNAPSHOT, False, True, id="Node from a snapshot"),
+        pytest.param({"kubeconfig": ("urn", "url")}, FROM_SNAPSHOT, False, False, id="after a recovery"),
+    ],
+)
+async def test_node_object_counts_only_if_this_stack_may_have_created_it(
+    state, keys, is_foreign, expected, monkeypatch
+):
+    monkeypatch.setattr(QUERY, AsyncMock(return_value={str(NODE.address): SimpleNamespace(is_foreign=is_foreign)}))
+    deployed = DeployedState(**{"memberships": {NODE.name}, "is_bootstrapped": True} | state)
+    assert await is_allowed(deployed, **keys) is expected
+    monkeypatch.setenv(RECONFIGURE, NODE.name)
+    assert await is_allowed(deployed, **keys)
+
+
+@pytest.mark.parametrize(("replaced", "confirmed"), [(set(), ""), ({NODE.name}, ""), (set(), NODE.name)])
+def test_configured_node_counts_as_blank_only_if_it_is_replaced_or_confirmed(replaced, confirmed, monkeypatch):
+    monkeypatch.setenv(RECONFIGURE, confirmed)
+    trust = NodeTrust(load(small_cluster("bare-metal")), DeployedState(applied(), replaced_nodes=replaced))
+    assert trust.is_unconfigured(NODE) is bool(replaced or confirmed)
+
+
+def test_secrets_of_kubeadm_are_no_sign_of_running_talos_nodes():
+    assert not may_find_running_nodes(load(cluster("takeover")), DeployedState())

@@ -1,0 +1,6 @@
+equivalent:
+  components/nodes/proxmox/identity.py:
+    'outputs never vm is None (2)': A node without a VM is new, which the other operand tests. This one narrows the type.
+wording:
+  talos_stacks/lifecycle/inspection/disk_identity.py:
+    'describe_contents always formats': It chooses the text for a disk that has nothing to list.
