@@ -53,7 +53,7 @@ class _Registry:
         if self._spellings[0] != len(self.values):
             values = self.values.copy()
             found = (spelling for value in values for part in _parts(value) for spelling in _spellings(part))
-            self._spellings = len(values), frozenset(text for text in found if len(text) >= MIN_LENGTH)
+            self._spellings = len(values), frozenset(found)
         return self._spellings[1]
 
 

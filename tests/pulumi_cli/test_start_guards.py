@@ -1,5 +1,6 @@
 """Pulumi does not start if its plugins would log a secret, or send one to another server."""
 
+from contextlib import nullcontext
 from pathlib import Path
 from unittest.mock import Mock
 
@@ -10,6 +11,7 @@ from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.pulumi_cli import command, stack
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack
+from talos_stacks.pulumi_cli.start_guards import is_preview
 from talos_stacks.pulumi_state import tokens
 
 STACK = PulumiStack(Path("pulumi"), "mine")
@@ -90,3 +92,35 @@ def test_variable_that_redirects_nothing_of_the_stack_is_accepted(parent, argume
 )
 def test_ports_are_left_to_the_provider_only_in_a_whole_destroy(words, opens):
     assert command._needs_open_ports(words) is opens
+
+
+@pytest.mark.parametrize(
+    ("arguments", "variables", "is_rejected"),
+    [
+        ("up", {}, False),
+        ("up", {"PULUMI_OPTION_REFRESH": "true"}, True),
+        ("stack export", {"PULUMI_OPTION_REFRESH": "true", "PULUMI_OPTION_LOGFLOW": "true"}, False),
+        ("--stack config destroy", {}, True),
+        ("--option-of-a-later-release value destroy", {}, True),
+    ],
+)
+def test_only_a_command_that_starts_the_providers_of_the_state_is_checked(
+    arguments, variables, is_rejected, started, monkeypatch
+):
+    deploy(monkeypatch, "openstack")
+    with pytest.raises(PulumiError, match="OS_CACERT") if is_rejected else nullcontext():
+        STACK.run(*arguments.split(), environment={"OS_CACERT": "other.pem", **variables})
+    assert started.called is not is_rejected
+
+
+@pytest.mark.parametrize(
+    ("arguments", "unlocks"), [("up", True), ("stack import", True), ("preview", False), ("preview --stack up", False)]
+)
+def test_only_a_command_that_takes_the_lock_removes_it_after_a_signal(arguments, unlocks, monkeypatch):
+    monkeypatch.setattr(stack, "pulumi_environment", lambda *_: {})
+    assert bool(stack.prepare_launch(STACK.executable, arguments.split()).unlock) is unlocks
+
+
+def test_preview_is_recognized_by_its_command_and_not_by_a_value():
+    commands = ["preview", "-v 3 pre", "up", "--stack preview refresh"]
+    assert [words for words in commands if is_preview(words.split())] == commands[:2]

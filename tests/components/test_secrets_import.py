@@ -1,0 +1,102 @@
+"""``MachineSecrets`` never generates new secrets in place of those that it should import."""
+
+from pathlib import Path
+from unittest.mock import Mock
+
+import pulumi
+import pytest
+from talos_stacks.components.state.previous import StateReader
+from talos_stacks.components.testing.run import run_with_mocks
+
+from talos_stacks import MachineSecrets, MachineSecretsArgs
+from talos_stacks.components import machine_secrets
+from talos_stacks.findings import Finding
+from talos_stacks.migration.secrets_source import SecretsSource
+from talos_stacks.pulumi_state import tokens
+from talos_stacks.topology import load
+from tests.components.mocked import RecordingMonitor, run_program
+from tests.components.options import cluster
+from tests.e2e.support.small import small_cluster
+
+FILE = Path("secrets.yaml")
+FINDING = Finding.at(("secrets", "importFrom"), FILE.name, "has a problem", "correct it")
+IMPORTING = small_cluster("bare-metal") | {"secrets": {"importFrom": "machineSecrets"}}
+
+
+def register(source, engine=None):
+    args = MachineSecretsArgs("v1.13", source)
+    return run_program(lambda: MachineSecrets("own", args), preview=True, engine=engine).requests
+
+
+def assert_rejected(create, fact, **options):
+    def program():
+        with pytest.raises(pulumi.RunError, match=fact):
+            create()
+
+    assert ("Secrets", "own") not in run_program(program, preview=True, **options).requests
+
+
+@pytest.mark.parametrize("namespace", ["talos-stacks", "own"])
+def test_malformed_secrets_are_rejected(namespace):
+    def create():
+        MachineSecretsArgs.from_topology(IMPORTING, pulumi.Config("own") if namespace == "own" else None)
+
+    assert_rejected(create, "importFrom", secrets={f"{namespace}:machineSecrets": "certs: 1"})
+
+
+@pytest.mark.parametrize("source", [SecretsSource(FILE, missing=(FINDING,)), SecretsSource(FILE, text="converted")])
+def test_missing_secrets_and_those_that_would_need_a_temporary_file_are_rejected(source, monkeypatch):
+    monkeypatch.setattr(machine_secrets, "IN_MEMORY", False)
+    assert_rejected(lambda: MachineSecrets("own", MachineSecretsArgs("v1.13", source)), FILE.name)
+
+
+def test_file_that_needs_no_conversion_is_imported_without_in_memory_files(monkeypatch):
+    monkeypatch.setattr(machine_secrets, "IN_MEMORY", False)
+    assert register(SecretsSource(FILE))["Secrets", "own"].importId == str(FILE)
+
+
+def test_unit_test_of_a_user_needs_no_in_memory_files(monkeypatch):
+    monkeypatch.setattr(machine_secrets, "IN_MEMORY", False)
+    monkeypatch.setattr(machine_secrets, "share", share := Mock())
+    run_with_mocks(lambda: MachineSecrets("own", MachineSecretsArgs("v1.13", SecretsSource(FILE, text="converted"))))
+    share.assert_not_called()
+
+
+@pytest.mark.parametrize("source", [None, SecretsSource(FILE, warnings=(FINDING,))])
+def test_warnings_about_the_source_are_shown(source, monkeypatch):
+    monkeypatch.setattr(machine_secrets, "read_secrets_source", lambda *_: source)
+    monkeypatch.setattr(pulumi.log, "warn", warn := Mock())
+    run_program(lambda: MachineSecretsArgs.from_topology(IMPORTING), preview=True)
+    assert warn.called is bool(source)
+
+
+def test_state_that_arrives_with_the_registration_prevents_a_second_import(monkeypatch):
+    class Engine(RecordingMonitor):
+        def RegisterResource(self, request):  # noqa: N802 - the gRPC method name
+            if request.state_migrations:
+                stored = {"type": tokens.SECRETS, "outputs": {"machineSecrets": {}}}
+                monkeypatch.setattr(StateReader, "resources", [stored])
+            return super().RegisterResource(request)
+
+    assert not register(SecretsSource(FILE), Engine)["Secrets", "own"].importId
+
+
+def test_generated_secrets_need_no_state():
+    assert not register(None)["MachineSecrets", "own"].state_migrations
+
+
+@pytest.mark.parametrize("is_alone", [True, False])
+def test_component_inside_a_cluster_leaves_its_outputs_to_the_cluster(is_alone, monkeypatch):
+    monkeypatch.setattr(MachineSecrets, "register_outputs", register_outputs := Mock())
+
+    async def program():
+        secrets = MachineSecrets("own", MachineSecretsArgs("v1.13", SecretsSource(FILE), registers_outputs=is_alone))
+        assert await secrets.credentials.is_known() is not is_alone
+
+    run_program(program, preview=True)
+    assert register_outputs.called is is_alone
+
+
+@pytest.mark.parametrize("stack", ["lab", "takeover"])
+def test_only_a_migration_gets_access_to_kubeadm(stack):
+    assert MachineSecretsArgs.with_source(load(cluster(stack)), None).kubeadm_access is (stack == "takeover")
