@@ -17,4 +17,4 @@ def assert_declined(run, monkeypatch, arguments, *, name, observe):
         monkeypatch.setattr("sys.stdin", stdin)
         code, _, err = run(*arguments)
         assert (code, observe()) == (1, before), f"after the answer {stdin.readline()!r}"
-        assert (f"Type {name} " if stdin.isatty() else "--yes") in err
+        assert (f"Type {name} " if stdin.isatty() else "--yes") in err, err
