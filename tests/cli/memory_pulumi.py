@@ -50,11 +50,20 @@ class MemoryPulumi:
                 return json.dumps(self.config)
             case ["stack", "export", *_]:
                 return json.dumps({"deployment": {"resources": self.resources, "pending_operations": self.pending}})
-            case ["stack", "tag", "get", *_]:
+            case ["stack", "tag", "get", *_] | ["stack", "--show-name", *_]:
                 return ""
             case ["preview", *_]:
                 self.previews += 1
                 return json.dumps(self.preview)
+        self._write(launch, stdin)
+        return ""
+
+    def _write(self, launch, stdin):
+        match launch.command[1:]:
+            case ["config", "set", "--secret", "--raw", key, *_]:
+                self.config[key] = {"value": stdin, "secret": True}
+            case ["config", "rm", key, *_]:
+                del self.config[key]
             case ["stack", "import", *_]:
                 self.resources = json.loads(stdin)["deployment"]["resources"]
             case ["refresh", *flags] if "--clear-pending-creates" in flags:
@@ -64,7 +73,6 @@ class MemoryPulumi:
             case arguments:
                 raise AssertionError(f"unexpected command: pulumi {arguments}")
         self.writes.append(launch)
-        return ""
 
 
 def memory_pulumi(folder: Path, monkeypatch) -> MemoryPulumi:

@@ -1,5 +1,6 @@
 """The hardware check, the wait for an installation and the check of effects, against simulated machines."""
 
+from types import SimpleNamespace
 from unittest.mock import AsyncMock, Mock
 
 import pulumi
@@ -7,6 +8,7 @@ import pytest
 from talos_stacks.components.rollout.context import RolloutContext
 from talos_stacks.components.rollout.effect_gate import EffectGate
 from talos_stacks.components.rollout.hardware_gate import HardwareGate
+from talos_stacks.components.rollout.hooks import Rollout
 from talos_stacks.components.rollout.registry import NodeRegistry
 
 from talos_stacks.clients.talos import NotReady
@@ -39,7 +41,7 @@ class Update:
             for name, octet in OCTETS.items()
         ]
         network = {"nodes": f"{lab.network}.0/24", "vip": lab.vip, "interface": "e"}
-        topology = lab_topology(nodes=nodes, network=network, **stack)
+        self.topology = topology = lab_topology(nodes=nodes, network=network, **stack)
         self.a, self.b, self.c = topology.nodes
 
         def text(name, patches):
@@ -96,6 +98,17 @@ async def test_faults_of_all_new_machines_are_reported_once_with_their_hardware(
     assert "disk /dev/sdb (4.0 GiB): model: LAB-DISK, serial: DATA" in message and "link eth0 (up)" in message
     with pytest.raises(pulumi.RunError, match="b was not changed because"):
         await update.hardware.check_all(update.b, is_new=True)
+    assert lab.events("configuration") == []
+
+
+async def test_fault_of_one_new_machine_stops_the_installation_of_another(lab, hooks_without_engine):
+    await boot(lab)
+    update = Update(lab, {"c": [TOO_LARGE]})
+    rollout = Rollout(update.topology, {}, pulumi.Output.from_input(lab.credentials()))
+    rollout.registry.configs.update({name: pulumi.Output.from_input(text) for name, text in update.configs.items()})
+    (before_join,) = rollout.configuration_gates(Mock()).before_create
+    with pytest.raises(pulumi.RunError, match="volume u-local"):
+        await before_join(SimpleNamespace(name="a", new_inputs={"machineConfigurationInput": update.configs["a"]}))
     assert lab.events("configuration") == []
 
 

@@ -8,12 +8,15 @@ from typing import Any
 import pulumi
 from talos_stacks.components.state.cert_renewal import CertRenewal
 
+from talos_stacks import Cluster, ClusterArgs
 from talos_stacks.lifecycle.rotation import generate
 from talos_stacks.lifecycle.rotation.spec import CA_KINDS
 from talos_stacks.machinery import client_certificate, generate_secrets
 from talos_stacks.machinery.identity import certificate_expiry
 from talos_stacks.machinery.secrets import KeyPair
 from talos_stacks.pulumi_state import SIGNATURE_KEY
+from tests.components.mocked import run_program
+from tests.e2e.support.small import small_cluster
 from tests.pulumi_state.replacement import UNFINISHED
 
 NOW = datetime.now(UTC)
@@ -42,7 +45,8 @@ def state(issued: datetime) -> list[dict[str, Any]]:
     outputs["talosClient"] = as_properties(client)
     outputs["kubernetesClient"] = as_properties(client_certificate(kubernetes, "system:masters", "admin", now=issued))
     applied = {
-        "clientConfiguration": {"clientCertificate": encoded(client.crt), "clientKey": secret(encoded(client.key))}
+        "node": "10.30.0.111",
+        "clientConfiguration": {"clientCertificate": encoded(client.crt), "clientKey": secret(encoded(client.key))},
     }
     return [
         {
@@ -113,3 +117,13 @@ def test_kubeconfig_certificate_is_renewed_with_the_deployed_ca() -> None:
 def test_kubeconfig_from_another_ca_is_not_renewed() -> None:
     other = generate_secrets("v1.6").k8s
     assert CertRenewal().migrate(pulumi.StateMigrationArgs("urn", with_kubeconfig(other))) is None
+
+
+def test_cluster_gives_pulumi_the_renewal_as_its_state_migration() -> None:
+    registrations = []
+    options = pulumi.ResourceOptions(transformations=[registrations.append])
+    run_program(lambda: Cluster("main", ClusterArgs(small_cluster("bare-metal")), options), preview=True)
+    (migrate,) = registrations[0].opts.state_migrations
+    _, applied = migrate(pulumi.StateMigrationArgs("urn", state(NOW - timedelta(days=400)))).new_state
+    certificate = base64.b64decode(applied["inputs"]["clientConfiguration"]["clientCertificate"]).decode()
+    assert certificate_expiry(certificate) > NOW

@@ -8,6 +8,7 @@ import shlex
 import pytest
 
 from talos_stacks.clients.kubernetes import KubernetesError
+from talos_stacks.clients.talos import NotReady
 from talos_stacks.health.unmet import Unmet
 from talos_stacks.health.workload.erased_disk_watch import REPAIR_SECONDS, ErasedDiskWatch
 from talos_stacks.health.workload.erased_disks import LonghornDisks
@@ -17,6 +18,7 @@ from talos_stacks.lifecycle.node.kubernetes_node import any_api
 from talos_stacks.lifecycle.node.rejoin import rejoin
 from talos_stacks.simulator.machine.storage import StorageLayout
 from tests.clients.kubernetes.server import Api
+from tests.lifecycle.node.outages import outage_of
 from tests.lifecycle.talos_upgrade.support import TalosUpgrade
 from tests.simulator.machine.lab import bring_up, etcd, running, until
 
@@ -77,6 +79,21 @@ async def test_wait_warns_once_and_ends_early_only_without_a_spare_node(others, 
         assert unmet.final_after == REPAIR_SECONDS and "do not repeat a command" in unmet.hint
     else:
         assert unmet == DEGRADED
+
+
+async def test_wait_for_a_degraded_volume_prints_the_commands(memory):
+    kinds = [{"kind": kind, "name": f"{kind.lower()}s", "namespaced": True} for kind in ("Node", "Volume", "Replica")]
+    memory.handlers["GET /apis/longhorn.io/v1beta2"] = lambda *_: {"resources": kinds}
+    status = {"state": "attached", "robustness": "degraded"}
+    volume = {"metadata": {"name": "pvc"}, "spec": {"numberOfReplicas": 3}, "status": status}
+    memory.kubernetes.add("volumes.longhorn.io", volume)
+    memory.kubernetes.add("nodes.longhorn.io", ERASED)
+    memory.kubernetes.add("replicas.longhorn.io")
+    async with outage_of(memory, "w1", health_checks=HealthChecks((Check("longhorn"),), 1)) as outage:
+        with pytest.raises(NotReady):
+            await outage.node.wait_for_workload()
+    assert len(patches_in("\n".join(memory.warnings))) == 3
+    assert memory.changes == []
 
 
 @pytest.mark.exhaustive

@@ -1,0 +1,94 @@
+"""`recover --talosconfig` rebuilds a lost state from a running cluster, and erases nothing."""
+
+from functools import partial
+
+import pytest
+import yaml
+
+from talos_stacks.cli.deployed.update import UpdateResult
+from talos_stacks.clients.talos.models import Stage
+from talos_stacks.internal_variables import CONFIRMED_ERASURES
+from talos_stacks.machinery import client_certificate, read_secrets_yaml, talosconfig
+from talos_stacks.migration.lost_state import RECOVERED_SECRETS_KEY
+from talos_stacks.pulumi_state import tokens
+from tests.cli.fake_nodes import FakeNodes
+from tests.cli.memory_pulumi import memory_pulumi
+from tests.cli.updates import fake_updates, step
+from tests.deployed.entries import membership
+from tests.e2e.support.small import small_cluster
+
+CONTROL_PLANE, WORKER = "small-controlplane", "small-worker"
+
+
+@pytest.fixture
+def pulumi(tmp_path, monkeypatch):
+    return memory_pulumi(tmp_path, monkeypatch)
+
+
+@pytest.fixture
+def updates(monkeypatch):
+    return fake_updates(monkeypatch)
+
+
+@pytest.fixture
+def platform():
+    return "bare-metal"
+
+
+@pytest.fixture
+def machines(platform, empty_memory, checkout, bundle):
+    """The running nodes of the stack file. No test may change one."""
+    topology = small_cluster(platform)
+    (checkout / "Pulumi.lab.yaml").write_text(yaml.safe_dump({"config": {"talos-stacks:cluster": topology}}))
+    (checkout / "talosconfig").write_text(talosconfig("small", bundle.os.crt, client_certificate(bundle.os)))
+    rendered = FakeNodes(checkout, bundle, empty_memory.credentials)
+    rendered.apply()
+    for node in topology["nodes"]:
+        empty_memory.add(node["name"], node["role"], node["address"], config=rendered.texts[node["name"]])
+    yield empty_memory
+    assert empty_memory.changes == []
+
+
+@pytest.fixture
+def rebuild(run, machines, pulumi, updates):
+    return partial(run, "recover", "--stack", "lab", "--talosconfig", "talosconfig")
+
+
+def test_stack_has_the_secrets_of_the_cluster_until_the_update_has_succeeded(rebuild, pulumi, updates, bundle):
+    updates.results.append(UpdateResult(1, "a node has another config"))
+    assert rebuild("--yes")[0] == 1
+    stored = read_secrets_yaml(pulumi.config[f"talos-stacks:{RECOVERED_SECRETS_KEY}"]["value"])
+    assert (stored.cluster_id, stored.os, stored.etcd) == (bundle.cluster_id, bundle.os, bundle.etcd)
+    code, _, err = rebuild("--yes")
+    assert (code, len(updates.options), pulumi.config) == (0, 2, {}), err
+
+
+def test_nodes_of_a_rejected_attempt_are_forgotten_and_the_update_may_erase_nothing(rebuild, pulumi, updates):
+    pulumi.resources = [membership("left-out", "10.30.0.122")]
+    code, _, err = rebuild("--yes")
+    assert (code, pulumi.resources) == (0, []), err
+    assert [environment[CONFIRMED_ERASURES] for environment in updates.environments] == [""]
+
+
+@pytest.mark.parametrize("platform", ["proxmox"])
+def test_preview_that_erases_a_vm_stops_the_rebuild(rebuild, pulumi, updates):
+    pulumi.preview = {"steps": [step("replace", tokens.PROXMOX_VM, WORKER, "121", WORKER)]}
+    code, _, err = rebuild("--yes")
+    assert (code, pulumi.previews, updates.options) == (1, 1, []) and WORKER in err, err
+
+
+def test_rebuild_needs_a_confirmation(rebuild, pulumi, updates):
+    code, _, err = rebuild()
+    assert (code, pulumi.changes, updates.options) == (1, [], []) and "--yes" in err
+
+
+def test_node_that_the_update_would_install_stops_the_rebuild(rebuild, machines, pulumi, updates):
+    machines[WORKER].stage = Stage.MAINTENANCE
+    code, _, err = rebuild("--yes")
+    assert (code, pulumi.changes, updates.options) == (1, [], []) and WORKER in err
+
+
+def test_cluster_that_the_update_would_bootstrap_stops_the_rebuild(rebuild, machines, pulumi, updates):
+    machines[CONTROL_PLANE].member = None
+    code, _, err = rebuild("--yes")
+    assert (code, pulumi.changes, updates.options) == (1, [], []) and "etcd restore" in err

@@ -1,0 +1,71 @@
+"""The program passes the state of a running cluster to its guards, and obeys them."""
+
+import json
+
+import pulumi
+import pytest
+from talos_stacks.components.state.previous import StateReader
+
+from talos_stacks import Cluster, ClusterArgs
+from talos_stacks.machineconfig import make_plan
+from talos_stacks.pulumi_state import tokens
+from tests.checkout import ROOT
+from tests.components.changes.support import deployed_resources
+from tests.components.mocked import KUBECONFIG, Mocks, plain, run_program
+from tests.e2e.support.small import small_cluster
+
+
+@pytest.fixture
+def topology():
+    return small_cluster("bare-metal")
+
+
+@pytest.fixture
+def state(topology, monkeypatch):
+    resources = deployed_resources(make_plan(topology, patches=ROOT / "patches"))
+    monkeypatch.setattr(StateReader, "resources", resources)
+    return resources
+
+
+def preview(topology, **options):
+    return run_program(lambda: Cluster("main", ClusterArgs(topology), pulumi.ResourceOptions(**options)), preview=True)
+
+
+def test_deleted_entry_of_a_node_stops_the_program_before_its_resources(topology, state):
+    worker = topology["nodes"].pop()
+    registered = set()
+    with pytest.raises(pulumi.RunError, match=f"{worker['name']} .*retire"):
+        preview(topology, transformations=[lambda args: registered.add(args.type_)])
+    assert registered == {tokens.CLUSTER, tokens.BRING_UP}
+
+
+def test_provider_gets_the_removal_settings_of_the_update_that_retires_a_node(topology, state):
+    topology["nodes"][1]["retire"] = True
+    topology["rollout"] = {"reset": {"systemLabelsToWipe": ["STATE"]}}
+    provider = plain(preview(topology).registered["talos-lifecycle", "machines"])
+    assert ["STATE"] in json.loads(provider["removal"]).values()
+
+
+def test_running_cluster_gets_no_bootstrap_only_manifest(topology, state):
+    topology["manifests"]["bootstrapOnly"] = ["runtime-classes"]
+    inputs = plain(preview(topology).registered["BootstrapManifests", "bootstrap-manifests"])
+    assert (inputs["isNew"], inputs["manifests"]) == (False, {})
+
+
+def test_preview_names_the_kubernetes_provider_that_has_the_old_endpoint(topology, state, monkeypatch):
+    old = {"kubeconfig": KUBECONFIG.replace("127.0.10.5", "192.0.2.5")}
+    state.append({"urn": f"urn:pulumi:lab::p::{tokens.CLUSTER}::main", "type": tokens.CLUSTER, "outputs": old})
+    kind = "pulumi:providers:kubernetes"
+    stack = {f"urn:pulumi:lab::p::{kind}::shop": {"type": kind, "outputs": old}}
+    call = Mocks.call
+
+    def call_with_stack(mocks, args):
+        if args.token == "pulumi:pulumi:readStackResourceOutputs":
+            return {"outputs": stack}, []
+        return call(mocks, args)
+
+    monkeypatch.setattr(Mocks, "call", call_with_stack)
+    warnings = []
+    monkeypatch.setattr(pulumi.log, "warn", warnings.append)
+    preview(topology)
+    assert any('"shop"' in warning for warning in warnings)
