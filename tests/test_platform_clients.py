@@ -2,8 +2,6 @@
 
 import asyncio
 import contextlib
-import ssl
-from functools import partial
 from unittest.mock import Mock
 
 import httpx
@@ -61,7 +59,6 @@ def received(monkeypatch):
         return httpx.Response(401)
 
     monkeypatch.setattr(httpx.AsyncHTTPTransport, "handle_async_request", reject)
-    monkeypatch.setattr("ssl.create_default_context", partial(ssl.SSLContext, ssl.PROTOCOL_TLS_CLIENT))
     monkeypatch.delenv(TRUST_PLATFORM, raising=False)
     return requests
 

@@ -4,6 +4,8 @@ import os
 import ssl
 from collections.abc import Iterator
 from contextlib import contextmanager
+from functools import lru_cache
+from pathlib import Path
 from typing import Any, Generic, TypeVar
 
 import httpx
@@ -36,18 +38,24 @@ def provider_verification(*, insecure: bool) -> ssl.SSLContext | bool:
 
     That means the system's CAs, because the bundle of httpx lacks private ones. It also means not the strict mode of
     Python 3.13, which rejects a CA without a key usage extension, such as that of Proxmox VE.
+
+    Clients share the context, so do not change it.
     """
     if insecure:
         return False
+    paths = ssl.get_default_verify_paths()
+    stores = tuple((path, Path(path).stat().st_mtime_ns) for path in (paths.cafile, paths.capath) if path)
+    return _load_cas(stores)
+
+
+@lru_cache(maxsize=1)
+def _load_cas(stores: tuple[tuple[str, int], ...]) -> ssl.SSLContext:
+    """Load the system's CAs, which takes up to 0.1 s. ``stores`` has their paths and modification times."""
+    has_system_cas = bool(stores) or os.name == "nt"
     # The Python of python.org finds no CAs on macOS, so it gets the bundle of httpx.
-    context = ssl.create_default_context() if _has_system_cas() else httpx.create_ssl_context(trust_env=False)
+    context = ssl.create_default_context() if has_system_cas else httpx.create_ssl_context(trust_env=False)
     context.verify_flags &= ~ssl.VERIFY_X509_STRICT
     return context
-
-
-def _has_system_cas() -> bool:
-    paths = ssl.get_default_verify_paths()
-    return bool(paths.cafile or paths.capath) or os.name == "nt"
 
 
 class _Router(Generic[_Transport]):

@@ -1,5 +1,6 @@
 """The TLS settings and retries of the platform clients."""
 
+import os
 import ssl
 
 import httpx
@@ -7,14 +8,32 @@ import pytest
 
 from talos_stacks.clients.http_clients import provider_verification
 from talos_stacks.clients.proxmox import Client, ProxmoxError
+from talos_stacks.simulator.machine.pki import new_ca
 
 
+@pytest.fixture
+def ca_file(tmp_path, monkeypatch):
+    file = tmp_path / "ca.pem"
+    file.write_bytes(new_ca("first").crt)
+    monkeypatch.setenv("SSL_CERT_FILE", str(file))
+    return file
+
+
+def test_cas_are_loaded_again_only_after_they_change(ca_file):
+    os.utime(ca_file, (0, 0))
+    assert provider_verification(insecure=False) is provider_verification(insecure=False)
+    ca_file.write_bytes(new_ca("second").crt)
+    (trusted,) = provider_verification(insecure=False).get_ca_certs()
+    assert trusted["subject"] == ((("organizationName", "second"),),)
+
+
+@pytest.mark.usefixtures("ca_file")
 def test_certificates_are_verified_without_strict_mode(monkeypatch):
     strict = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     strict.verify_flags |= ssl.VERIFY_X509_STRICT  # the default from Python 3.13 on
     monkeypatch.setattr(ssl, "create_default_context", lambda: strict)
     context = provider_verification(insecure=False)
-    assert context.verify_mode == ssl.CERT_REQUIRED and context.check_hostname
+    assert context is strict and context.verify_mode == ssl.CERT_REQUIRED and context.check_hostname
     assert not context.verify_flags & ssl.VERIFY_X509_STRICT
     assert provider_verification(insecure=True) is False
 

@@ -1,8 +1,6 @@
 """Run the platform checks against an API in memory."""
 
-import ssl
 from collections.abc import Callable, Sequence
-from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -34,7 +32,6 @@ def diagnose(
 
     with pytest.MonkeyPatch.context() as patch:
         mock_http(patch, respond)
-        patch.setattr("ssl.create_default_context", partial(ssl.SSLContext, ssl.PROTOCOL_TLS_CLIENT))  # loads no CAs
         patch.setattr("talos_stacks.cli.commands.doctor.platforms.find_tool", lambda _: Path("pulumi"))
         patch.setattr("talos_stacks.cli.deployed.backend.secret_config", lambda _: config)
         patch.setattr("talos_stacks.cli.deployed.backend.resources", lambda _: state)
