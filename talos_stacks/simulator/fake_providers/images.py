@@ -23,8 +23,9 @@ _FIRST_BYTES = 40 << 10  # enough for the volume descriptor of an ISO image, 32 
 
 def fetch(url: str, *, verify: bool = True, timeout: float = _TIMEOUT) -> tuple[bytes, int]:
     """Return an image's first bytes and its size. Raises ProviderError if the download fails."""
-    context = ssl.create_default_context()
+    context = None  # urllib then verifies with the system's CAs, which it loads only for HTTPS
     if not verify:
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
         context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
     request = urllib.request.Request(url, headers={"Range": f"bytes=0-{_FIRST_BYTES - 1}"})  # noqa: S310
     try:

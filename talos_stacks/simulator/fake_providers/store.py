@@ -56,5 +56,5 @@ class Store:
             state = self.read()
             yield state
             temporary = self._path.with_suffix(".new")
-            temporary.write_text(json.dumps(state, indent=1, sort_keys=True))
+            temporary.write_text(json.dumps(state, sort_keys=True))  # with `indent`, json uses no C encoder
             temporary.replace(self._path)

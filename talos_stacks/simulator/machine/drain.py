@@ -2,7 +2,9 @@
 
 import asyncio
 import ssl
+import time
 from collections.abc import Iterator, Mapping
+from functools import lru_cache
 from http import HTTPStatus
 from typing import Any
 
@@ -11,7 +13,7 @@ from talos_stacks.ports import KUBERNETES_API_PORT
 from talos_stacks.simulator.journal import JournalEvent
 from talos_stacks.simulator.machine.context import BootContext
 from talos_stacks.simulator.machine.http import Response, send_request
-from talos_stacks.simulator.machine.pki import client_context
+from talos_stacks.simulator.machine.pki import CertificateAuthority, client_context
 from talos_stacks.simulator.machine.routing import has_route
 
 _CORDONED_ANNOTATION = "talos.dev/cordoned"
@@ -139,8 +141,12 @@ async def _request(
 
 def _servers(session: BootContext) -> Iterator[tuple[str, ssl.SSLContext]]:
     for peer in session.control_planes():
-        if not has_route(session, peer):
-            continue
-        authority = peer.settings.kubernetes_ca
-        pair = authority.issue("talos", [CLIENT_AUTH], organization="system:masters")
-        yield peer.address, client_context(authority.crt, pair)
+        if has_route(session, peer):
+            yield peer.address, _admin_context(peer.settings.kubernetes_ca, hour=time.time() // 3600)
+
+
+@lru_cache(maxsize=8)
+def _admin_context(authority: CertificateAuthority, hour: float) -> ssl.SSLContext:
+    """Return an admin TLS context. Its certificate expires after a day, so each ``hour`` gets a new one."""
+    pair = authority.issue("talos", [CLIENT_AUTH], organization="system:masters")
+    return client_context(authority.crt, pair)

@@ -28,7 +28,7 @@ def primary_address(hardware: Hardware, settings: Settings) -> str:
     A static address does that if it is in the same subnet, or on the uplink of a machine without a DHCP client.
     """
     own = hardware.address
-    if own in settings.addresses:
+    if own in settings.addresses or not settings.addresses:
         return own
     declared = [*links.declared(settings.documents)]
     static = [(link, ip_interface(address)) for link in declared for address in link.addresses]
