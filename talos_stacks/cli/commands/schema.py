@@ -2,6 +2,7 @@
 
 import argparse
 import json
+from functools import cache
 from pathlib import Path
 
 from talos_stacks.cli.options import Parsers, add_command, resolve_project
@@ -35,6 +36,7 @@ def run(options: argparse.Namespace) -> int:
     return 0
 
 
+@cache
 def schema_text() -> str:
     """Return the content of the schema file."""
     return f"{json.dumps(stack_schema(), indent=2)}\n"
