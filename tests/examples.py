@@ -1,13 +1,22 @@
 """Example stacks as fixtures. ``lab`` has the versions of a new cluster, unless a test names others."""
 
+import copy
 import re
 from collections.abc import Mapping
+from functools import cache
 from typing import Any
 
 import yaml
 
 from tests.checkout import ROOT
 from tests.versions import DEFAULT
+
+_parse_once = cache(yaml.safe_load)
+
+
+def parse_stack_file(text: str) -> Any:
+    """Return the content of a stack file, which the caller may change. Copying is much faster than PyYAML's parser."""
+    return copy.deepcopy(_parse_once(text))
 
 
 def lab_stack_file(versions: Mapping[str, str] = DEFAULT) -> str:
@@ -20,7 +29,7 @@ def lab_stack_file(versions: Mapping[str, str] = DEFAULT) -> str:
 
 def lab_cluster(versions: Mapping[str, str] = DEFAULT) -> Any:
     """Return the cluster of ``lab_stack_file``."""
-    return yaml.safe_load(lab_stack_file(versions))["config"]["talos-stacks:cluster"]
+    return parse_stack_file(lab_stack_file(versions))["config"]["talos-stacks:cluster"]
 
 
 def staging_with_charts() -> Any:

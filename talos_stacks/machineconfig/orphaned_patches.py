@@ -16,8 +16,13 @@ def find_orphaned_patches(topology: Topology, project: Path) -> tuple[Finding, .
     if not any(check_folder_names(patches, [topology])):
         return ()
     try:
-        clusters = (cluster for name in stackfile.names(project) for cluster in stackfile.read_clusters(name, project))
-        others = [load(cluster.values) for cluster in clusters]
+        others = load_topologies(project)
     except (stackfile.StackFileError, TopologyError):
         return ()
     return (*check_folder_names(patches, [topology, *others]), *check_copied_nodes(patches, topology, others))
+
+
+def load_topologies(project: Path) -> list[Topology]:
+    """Load the clusters of all stack files in a project. Raises StackFileError or TopologyError."""
+    clusters = (cluster for name in stackfile.names(project) for cluster in stackfile.read_clusters(name, project))
+    return [load(cluster.values) for cluster in clusters]

@@ -1,21 +1,30 @@
 """Run a Pulumi program against Pulumi's mocks, without an engine, providers or machines."""
 
 import json
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import contextmanager
+from functools import cache
+from pathlib import Path
 from typing import Any, cast
 from unittest.mock import AsyncMock, patch
 
+import psutil
 import pulumi
-from pulumi.runtime import mocks
+from pulumi.runtime import mocks, resource
 from pulumi.runtime.proto import resource_pb2
 from talos_stacks.components.nodes import machine_reports
 from talos_stacks.components.nodes.machine_reports import MachineReport
+from talos_stacks.components.runtime.sdk_patches import disable_debug_data
 from talos_stacks.components.stack import assemble
 from talos_stacks.components.testing.engine import Monitor, run_in_monitor
 from talos_stacks.components.testing.mocks import ClusterMocks
 from talos_stacks.components.testing.mocks import plain as plain
 
 from talos_stacks.lifecycle.rollout.health import HealthProbe
+from talos_stacks.machineconfig import orphaned_patches
+from talos_stacks.machineconfig.orphaned_patches import load_topologies
+from talos_stacks.topology import Topology
+from tests.checkout import ROOT
 from tests.topology.samples import FOUNDATION_OUTPUTS
 
 KUBECONFIG = """apiVersion: v1
@@ -102,6 +111,10 @@ def run_program(
         patch.object(HealthProbe, "etcd_exists", AsyncMock(return_value=None)),  # no control plane responds
         patch.object(machine_reports, "query_machine", AsyncMock(side_effect=lambda node, *_, **__: talos(node))),
         patch.object(HealthProbe, "leases", AsyncMock()),
+        # No Pulumi command runs, and the program would search all processes of the host for one a dozen times.
+        patch.multiple(psutil.Process, children=lambda _: [], parents=lambda _: []),
+        patch.object(orphaned_patches, "load_topologies", _load_examples_once),
+        _without_debug_data(),
     ):
         run_in_monitor(
             program,
@@ -113,6 +126,26 @@ def run_program(
             preview=preview,
         )
     return recorded
+
+
+@cache
+def _example_topologies() -> list[Topology]:
+    return load_topologies(ROOT)
+
+
+def _load_examples_once(project: Path) -> list[Topology]:
+    return _example_topologies() if project.resolve() == ROOT else load_topologies(project)
+
+
+@contextmanager
+def _without_debug_data() -> Iterator[None]:
+    """Set the SDK up as the program's entry point does, and restore it afterward."""
+    with (
+        patch.object(pulumi.log, "debug", pulumi.log.debug),
+        patch.object(resource, "_get_stack_trace", resource._get_stack_trace),
+    ):
+        disable_debug_data()
+        yield
 
 
 async def standard_program() -> None:

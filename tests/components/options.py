@@ -2,13 +2,13 @@
 
 from pathlib import Path
 
-import yaml
+from tests.examples import parse_stack_file
 
 ROOT = Path(__file__).parents[2]
 
 
 def cluster(stack: str) -> dict[str, object]:
-    topology: dict[str, object] = yaml.safe_load((ROOT / f"Pulumi.{stack}.yaml").read_text())["config"][
+    topology: dict[str, object] = parse_stack_file((ROOT / f"Pulumi.{stack}.yaml").read_text())["config"][
         "talos-stacks:cluster"
     ]
     return topology

@@ -6,8 +6,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-import yaml
-
+from tests.examples import parse_stack_file
 from tests.versions import DEFAULT
 
 HERE = Path(__file__).parent
@@ -33,7 +32,7 @@ def stack_text(file: Path) -> str:
 
 def read(file: Path) -> Any:
     """Parse a whole stack file."""
-    return yaml.safe_load(stack_text(file))
+    return parse_stack_file(stack_text(file))
 
 
 def cluster(file: Path) -> Any:

@@ -1,10 +1,10 @@
 """Compare an edited lab stack file with the state of a deployed lab stack."""
 
+import json
 from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Any
 
-import yaml
 from talos_stacks.components.changes.analysis import ERRORS, WARNINGS, analyze, describe
 from talos_stacks.components.changes.change import StackChange
 from talos_stacks.components.nodes.bare_metal import BareMetal
@@ -78,7 +78,7 @@ def deployed_resources(
             resources.append(resource("talos-lifecycle:index:Membership", node.name))
         config = build_final_config(topology, node, plan.patches[node.name])
         assert not isinstance(config, Finding)
-        plaintext = yaml.safe_dump(config.text, default_style='"', width=10**9).strip()
+        plaintext = json.dumps(config.text)
         secret = {SIGNATURE_KEY: "1b47061264138c4ac30d75fd1eb44270", "plaintext": plaintext}
         inputs = {"node": str(node.address), "machineConfigurationInput": secret}
         resources.append(resource("talos:machine/configurationApply:ConfigurationApply", node.name, inputs=inputs))
