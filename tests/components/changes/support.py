@@ -2,6 +2,7 @@
 
 import json
 from collections.abc import Callable, Mapping
+from functools import cache
 from pathlib import Path
 from typing import Any
 
@@ -49,9 +50,16 @@ def unchanged(cluster: Any) -> None:
 
 def lab_plan(edit: Edit = unchanged, patches: Path = ROOT / "patches", start: Mapping[str, str] = DEFAULT) -> Plan:
     """Return the plan of the edited lab. ``start`` has its versions before the edit."""
+    if edit is unchanged and patches == ROOT / "patches":
+        return _unedited_plan(**start)
     cluster = lab_cluster(start)
     edit(cluster)
     return make_plan(cluster, patches=patches)
+
+
+@cache
+def _unedited_plan(**start: str) -> Plan:
+    return make_plan(lab_cluster(start), patches=ROOT / "patches")
 
 
 def deployed_resources(

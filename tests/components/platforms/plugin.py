@@ -2,6 +2,7 @@
 
 import asyncio
 import io
+from contextlib import closing
 from typing import Any, NoReturn
 from unittest.mock import patch
 from urllib.request import Request
@@ -33,8 +34,9 @@ class LocalPlugin:
 
     def call(self, method: str, request: Any) -> Any:
         """Return the response of a method such as ``Diff``. Raises StepError."""
-        with patch("urllib.request.urlopen", _download):
-            return asyncio.run(getattr(self._servicer, method)(request, _Context()))
+        # `asyncio.run` would search the program's thousands of tasks for its own, and a provider starts none.
+        with patch("urllib.request.urlopen", _download), closing(asyncio.new_event_loop()) as loop:
+            return loop.run_until_complete(getattr(self._servicer, method)(request, _Context()))
 
     async def _warn(self, urn: str, message: str) -> None:
         self.warnings.append(message)
