@@ -224,7 +224,7 @@ class NodeOutage:
     async def _check_upgrade_marker(self, disruption: Disruption, node: Node | None) -> None:
         """Reject a reboot into another version, unless that would block a repair or the upgrade itself."""
         marker = marker_in(node.annotations) if node else None
-        if node is None or marker is None or disruption in (Disruption.UPGRADE, *_REMOVALS):
+        if marker is None or disruption in (Disruption.UPGRADE, *_REMOVALS):
             return
         if disruption in (Disruption.REBOOT, Disruption.WIPE):  # A machine change precedes the upgrade in an update.
             is_unbooted = marker.boot == await (await self._client_pool.client(self._machine)).boot_id()

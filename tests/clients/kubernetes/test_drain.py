@@ -176,7 +176,10 @@ async def test_blocked_drain_uses_its_whole_timeout_and_reports_every_half_minut
 
 
 async def test_timeout_has_no_hint_for_a_pod_that_has_left(virtual_clock) -> None:
-    api = Api(pods=[pod("database", "a", labels={"cnpg.io/podRole": "instance"}), pod("web", "a")], budget=1)
+    api = Api(
+        pods=[pod("database", "a", labels={"cnpg.io/podRole": "instance"}), pod("web", "a", labels={"app": "web"})],
+        budget=1,
+    )
     async with api.client() as client:
         with pytest.raises(DrainError, match="kubectl get pdb") as raised:
             await drain(client, "a", timeout=2)

@@ -12,6 +12,7 @@ from talos_stacks.clients.kubernetes import DrainError
 from talos_stacks.clients.talos import NotReady
 from talos_stacks.clients.talos.models import Stage
 from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.lifecycle.node.annotations import CORDON
 from talos_stacks.lifecycle.rollout.scheduler import RolloutStopped
 from tests.components.rollout.memory_stack import HEALTH_CHECKS
 from tests.memory_cluster.storage import Ceph
@@ -297,3 +298,10 @@ async def test_dead_retiring_node_is_removed_before_a_machine_changes(stack):
     stack.start_update(**LIVE)
     await stack.change_machine("w1")
     assert stack.steps == ["delete nodes/w2", "update w1"]
+
+
+async def test_live_change_keeps_the_cordon_of_an_interrupted_upgrade(stack):
+    stack.deploy().kubernetes.cordon("w1", CORDON)
+    stack.start_update(**LIVE)
+    await stack.change_machine("w1")
+    assert stack.steps == ["update w1"]

@@ -49,6 +49,14 @@ async def test_later_steps_stay_in_the_drain_of_a_machine_change(stack, patches,
     assert stack.steps == [*POWER_OFF, *shared, "uncordon w1"]
     assert memory["w1"].version == version
     assert memory["w1"].config == (MARK if patches else "") + config_of("worker", *patches)
+    assert bool(memory.requests("ApplyConfiguration")) is bool(patches)
+
+
+async def test_any_config_reboots_in_the_same_drain_if_the_apply_mode_says_so(stack):
+    stack.deploy()
+    stack.start_update(SYSCTL, rollout={"applyMode": "reboot"})
+    await stack.change_machine("w1")
+    assert stack.steps == [*POWER_OFF, *CONFIG, "uncordon w1"]
 
 
 async def test_live_machine_change_shares_no_drain(stack):
@@ -127,9 +135,9 @@ async def test_shared_drain_waits_for_the_health_checks(stack, running, fails_af
 @pytest.mark.parametrize("call", ["ApplyConfiguration", "Reboot"])
 async def test_failed_upgrade_leaves_no_staged_config(stack, call):
     memory = stack.deploy()
-    memory.fail(call, RpcError(Code.INTERNAL), times=1)
+    memory.fail(call, RpcError(Code.INTERNAL, "no space left"), times=1)
     stack.start_update(NEEDS_REBOOT, version=NEW_VERSION)
-    with pytest.raises(OperationError):
+    with pytest.raises(OperationError, match="no space left"):
         await stack.pass_upgrade_gates("w1")
     assert (memory["w1"].boots, memory.kubernetes.cordoned) == (1, [])
     memory["w1"].boot()

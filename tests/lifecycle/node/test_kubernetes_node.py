@@ -94,3 +94,11 @@ async def test_old_name_is_deleted_only_beside_a_new_node_of_the_same_machine(me
     async with outage_of(memory, "w1") as outage:
         await outage.node.delete_old_name()
     assert memory.changes == changes
+
+
+async def test_wait_for_an_api_server_names_each_that_is_not_ready(memory):
+    memory.fail("readyz", HttpError(500))
+    async with outage_of(memory, "w1", timeout=0.2) as outage:
+        with pytest.raises(NotReady, match=r"cp1.*cp2.*cp3"):
+            await outage.node.delete()
+    assert memory.changes == []

@@ -284,3 +284,9 @@ async def test_only_a_rejoin_erases_a_node_whose_replicas_are_unknown(memory, ha
     await run(memory, "rejoin", "cp2")
     assert "Reset cp2" in memory.changes
     assert any("replica" in warning for warning in memory.warnings)
+
+
+async def test_erasure_without_a_last_replica_does_not_depend_on_the_drain_policy(memory):
+    memory.fail("list settings.longhorn.io", HttpError(403))
+    await run(memory, "removal", "w1")
+    assert "Reset w1" in memory.changes

@@ -227,3 +227,16 @@ async def test_shared_drain_gets_the_state_before_the_installation_and_keeps_the
     assert seen == [(PriorState(was_ready=True, was_serving=True), "Install w1")]
     assert memory["w1"].unmet == ()
     assert list(memory.kubernetes.annotations("w1")) == [CORDON]
+
+
+@both_calls
+async def test_nothing_is_installed_without_a_node_to_record_it_on(memory, operation):
+    del memory.kubernetes.nodes["w1"]
+    assert "kubectl get nodes" in await refusal(memory, operation, "w1")
+    assert memory.changes == []
+
+
+async def test_staged_upgrade_gets_no_time_for_a_drain_by_talos(memory):
+    memory["w1"].stop_seconds = 1.5
+    await refusal(memory, "staged upgrade", "w1", drain_timeout=0)
+    assert steps(memory) == ["cordon w1", "Upgrade w1"]

@@ -117,3 +117,13 @@ def test_non_running_node_is_only_rebooted_into_its_installation() -> None:
         if observed.stage is not Stage.RUNNING and step not in (UpgradeStep.NOTHING, UpgradeStep.WAIT):
             assert step in (UpgradeStep.REBOOT, UpgradeStep.AWAIT_INSTALLER), observed
             assert observed.marker and observed.marker.boot == observed.boot
+
+
+@pytest.mark.parametrize(("stage", "ready"), [(Stage.BOOTING, True), (Stage.RUNNING, False)])
+def test_node_without_unmet_conditions_must_still_be_running_and_ready(stage: Stage, ready: bool) -> None:
+    assert not is_ready(MachineStatus(stage, ready, ()), None)
+
+
+def test_legacy_call_that_never_began_is_not_repeated_once_the_target_is_the_running_version() -> None:
+    observed = replace(AFTER, marker=marker(Phase.UPGRADING, AFTER.boot, OTHER_IMAGE))
+    assert next_step(TARGET, observed) is UpgradeStep.FINISH
