@@ -114,6 +114,7 @@ async def test_worker_needs_neither_quorum_nor_its_lock(memory):
     with cluster_lock(memory.credentials):
         assert await run(memory, "reboot", "w1") == PriorState(was_ready=True, was_serving=True)
     assert steps(memory) == ["cordon w1", "evict app-w1", "Reboot w1"]
+    assert not memory.requests("Etcd*")
 
 
 async def test_removal_of_a_former_member_needs_no_quorum_lock(memory):
