@@ -5,6 +5,7 @@ import asyncio
 import pytest
 
 from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.progress import EventKind
 from tests.lifecycle.kubeadm_removal.fake_openstack import POOL, SUBNET, cloud, server_resources
 from tests.lifecycle.kubeadm_removal.migration import Migration
 from tests.lifecycle.kubeadm_removal.support import OldMachine
@@ -46,7 +47,7 @@ async def test_server_leaves_the_pool_first_and_loses_its_port_only_to_its_succe
     await migration.remove_server(successor=successor)
     assert migration.changes == ["cordon old1", "power off old1", "EtcdRemoveMemberByID cp1", "delete nodes/old1"]
     assert (migration.kinds_at_stop, migration.kinds) == ({"server", "port"}, left)
-    assert not any("poweroff" in line for line in migration.memory.lines)
+    assert migration.memory.reported(EventKind.NOTICE) == [], "the operator has nothing to do"
 
 
 async def test_server_that_is_already_off_leaves_the_pool(migration):

@@ -1,0 +1,10 @@
+equivalent:
+  components/rollout/etcd_backup.py:
+    'kubernetes_snapshot_gate always admin is not None': The assertion narrows a type. Hooks run only in updates, where the credentials are known.
+  talos_stacks/lifecycle/snapshots/encryption.py:
+    'read_at GtE_Gt position >= offset + length': One more chunk is read, of which an empty slice is kept.
+  talos_stacks/lifecycle/snapshots/origin.py:
+    'write always len(self._buffer) > _BATCH': The buffer is scanned more often, with the same overlap.
+    'write Gt_GtE len(self._buffer) > _BATCH': The buffer is scanned one chunk earlier, with the same overlap.
+  talos_stacks/lifecycle/snapshots/restore.py:
+    '_reject_hidden_members always node.status': The operand narrows a type. A node counts as having a leader only by its status.
