@@ -41,7 +41,8 @@ def test_database_is_copied_if_no_member_gives_a_snapshot(project, memory):
 
 def test_local_folder_replaces_a_backup_location_that_fails(project):
     Path("kept").touch()
-    project.restore("--discard-current")
+    shown = project.restore("--discard-current").err
+    assert "kept" in shown.partition("warning:")[2]
     assert saved_data("backups") == project.current_data
 
 
