@@ -69,9 +69,10 @@ def test_file_that_is_saved_during_the_planning_makes_the_plan_stale(pulumi):
         prepare("apply")
 
 
-def test_only_a_saved_erasure_is_confirmed(pulumi):
+def test_only_an_erasure_that_was_shown_and_saved_is_confirmed(pulumi, capsys):
     pulumi.preview = {"steps": [DELETION]}
     save_plan()
+    assert "w-2" in capsys.readouterr().err
     assert len(prepare("apply").environment[CONFIRMED_ERASURES].split()) == 1
     FILE.write_text(json.dumps(json.loads(FILE.read_text()) | {"talosStacksErasures": []}))
     with pytest.raises(PulumiError, match="w-2"):
