@@ -72,6 +72,12 @@ async def test_silent_node_may_have_etcd_unless_it_is_known_to_have_none(new, wi
     assert (await call(etcd.existence, new, without_etcd=without_etcd)).exists is exists
 
 
+async def test_unknown_state_comes_with_the_message_of_the_service(new):
+    new["cp2"].services["etcd"] = ("Waiting", False, "Waiting for time sync")
+    (error,) = (await call(etcd.existence, new)).unknown
+    assert "time sync" in str(error)
+
+
 async def test_booting_node_is_waited_for(new):
     new["cp2"].services["etcd"] = None
     new.clock.later(1, new["cp2"].services.clear)

@@ -1,4 +1,4 @@
-"""The boundaries of the quorum check, which a random cluster rarely hits. Each decision is about cp1."""
+"""The boundaries of the quorum check, which a random cluster rarely hits. The tables are about cp1."""
 
 import re
 
@@ -60,6 +60,10 @@ def test_accepted_loss_needs_both_control_planes_to_be_the_healthy_voters(states
     decision = decide(GOES_DOWN, states, accept_loss=True)
     assert not decision.allowed
     assert ACCEPT not in decision.hint
+
+
+def test_decision_is_about_the_named_member():
+    assert not check_quorum(LEAVES, "cp2", views_of("stopped up up")).allowed
 
 
 @pytest.mark.parametrize("own", ["up", "silent"])

@@ -1,10 +1,13 @@
 """The calls with which another member removes one. The tests of the removal and the rejoin cover the rejections."""
 
+from unittest.mock import Mock
+
 import pytest
 
 from talos_stacks.clients.talos import Code, NotReady, TalosError
 from talos_stacks.lifecycle.node.etcd_member import EtcdMembership
 from talos_stacks.lifecycle.node.spec import Task
+from talos_stacks.ports import TALOS_API_PORT
 from tests.memory_cluster.errors import RpcError
 
 REMOVE = "EtcdRemoveMemberByID"
@@ -52,8 +55,10 @@ async def test_dead_member_is_removed_through_one_that_is_up(empty_memory):
 
 
 async def test_kubeadm_member_is_removed_without_a_talos_call_for_the_vip(memory):
-    memory.add("old", "controlplane", has_talos=False)
+    old = memory.add("old", "controlplane", has_talos=False)
+    memory.connect = Mock(wraps=memory.connect)
     await call(EtcdMembership.force_remove, memory, "old")
+    assert (old.address, TALOS_API_PORT) not in [made.args for made in memory.connect.call_args_list]
     assert memory.changes == [f"{REMOVE} cp1"]
 
 

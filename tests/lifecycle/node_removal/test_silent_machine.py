@@ -76,10 +76,10 @@ async def test_machine_that_runs_another_system_keeps_its_node(memory):
     assert memory.changes == []
 
 
-async def test_talos_machine_is_reset_although_its_node_still_names_another_system(memory):
-    memory.add("old", "worker", has_talos=False).has_talos = True
-    await remove(memory, "old")
-    assert "Reset old" in memory.changes
+async def test_talos_machine_leaves_etcd_although_its_node_still_names_another_system(memory):
+    memory.kubernetes.nodes["cp1"]["status"]["nodeInfo"]["osImage"] = "Ubuntu 24.04"
+    await remove(memory, "cp1")
+    assert [request.graceful for request in memory.requests("Reset")] == [True]
 
 
 async def test_member_with_the_name_of_another_node_is_not_removed(memory):

@@ -30,6 +30,7 @@ def unbootstrapped(empty_memory):
 
 async def test_destroy_resets_all_machines_together(destroyed):
     times = []
+    destroyed["w1"].boot_seconds = 0  # No poll finds this machine off.
     destroyed.after("Reset", lambda: times.append(destroyed.clock.now), times=2)
     await asyncio.gather(remove(destroyed, "cp1"), remove(destroyed, "w1"))
     assert sorted(destroyed.changes) == ["Reset cp1", "Reset w1"]
@@ -47,7 +48,7 @@ async def test_destroy_leaves_another_machine_alone_with_a_warning(destroyed):
 async def test_destroy_needs_neither_the_endpoints_nor_kubernetes(destroyed):
     destroyed.fail("MachineStatuses w1", EndpointError("w1", "no route"))
     await remove(destroyed, "w1")
-    assert {call.server for call in destroyed.calls} == {"w1"}
+    assert set(map(str, destroyed.calls)) == {"MachineStatuses w1"}
 
 
 async def test_failed_destroy_leaves_kubernetes_alone(destroyed):

@@ -1,0 +1,40 @@
+"""What `etcd rejoin` requires before it erases a node."""
+
+import pytest
+
+from talos_stacks.clients.talos import Code
+from talos_stacks.lifecycle.snapshots import keys
+from tests.cli.destroy.support import write_stack
+from tests.memory_cluster.errors import RpcError
+
+BACKUP_GUIDE = "etcd.md#set-up-backups"
+
+
+def test_worker_is_not_erased(run, memory):
+    code, _, err = run("etcd", "rejoin", "w1", "--yes")
+    assert (code, memory.changes) == (1, [])
+    assert "talos-stacks etcd status" in err
+
+
+class TestOnlyControlPlane:
+    @pytest.fixture
+    def memory(self, empty_memory):
+        return empty_memory.populate(1, 1)
+
+    def test_restore_is_advised_instead(self, run, memory):
+        code, _, err = run("etcd", "rejoin", "cp1", "--yes")
+        assert (code, memory.changes) == (1, [])
+        assert "talos-stacks etcd restore" in err
+
+
+def test_stack_without_backups_gets_a_warning_before_the_question(run):
+    assert BACKUP_GUIDE in run("etcd", "rejoin", "cp3")[2]
+
+
+def test_failed_snapshot_stops_the_rejoin(run, memory, settings):
+    write_stack(settings | {"backup": {"recipients": [keys.recipient_of(keys.new_identity())], "to": "backups"}})
+    memory.fail("EtcdSnapshot", RpcError(Code.PERMISSION_DENIED))
+    code, _, err = run("etcd", "rejoin", "cp3", "--yes")
+    assert (code, memory.changes) == (1, [])
+    assert memory.requests("EtcdSnapshot")
+    assert BACKUP_GUIDE not in err
