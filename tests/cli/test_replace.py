@@ -102,6 +102,11 @@ def test_new_machine_is_kept_until_the_replacement_has_finished(interrupted: Bac
     assert interrupted.erasures == [True, False, False, True]
 
 
+def test_resumed_replacement_names_the_flag_that_erases_the_new_machine(interrupted: Backend, run: Run) -> None:
+    interrupted.membership["created"] = soon()
+    assert "--again" in run("replace", NODE, "--yes")[1]
+
+
 def test_new_machine_is_erased_on_request(interrupted: Backend, run: Run) -> None:
     interrupted.membership["created"] = soon()
     assert run("replace", NODE, "--yes", "--again")[0] == 0 and interrupted.erasures == [True, True]

@@ -9,9 +9,10 @@ from unittest.mock import AsyncMock, Mock
 import pulumi
 import pytest
 from talos_stacks.components.foundation import changes
+from talos_stacks.components.foundation.deletions import Deletions
 
 from talos_stacks.pulumi_cli import invocation
-from talos_stacks.pulumi_state import StateIndex, tokens
+from talos_stacks.pulumi_state import StateIndex, StateResource, tokens
 from talos_stacks.topology.platforms.scaleway.foundation import Foundation
 from talos_stacks.topology.platforms.scaleway.foundation.settings import bucket_name, registry_name
 from tests.topology.samples import ID, PROJECT, staging
@@ -122,3 +123,9 @@ async def test_requested_replacement_names_what_withdraws_the_request(monkeypatc
     errors = await rejections({}, {})
     assert len(errors) == count and all("--replace" in error for error in errors)
     assert ("provider" in errors[0]) is (name == "provider")
+
+
+def test_missing_network_and_gateway_have_one_cause_each():
+    deletions = Deletions(SETTINGS.model_copy(update={"network": None, "gateway": None}), StateIndex(STATE.values()))
+    causes = [*deletions.of_network(StateResource.of(STATE["network"])), *deletions.of_gateway()]
+    assert [cause.path for cause in causes] == [("network",), ("gateway",)]

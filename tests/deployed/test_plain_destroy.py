@@ -140,6 +140,12 @@ def test_vm_that_is_locked_or_unidentified_stops_the_destroy(check, pulumi, obst
         check("", VM, cluster=small_cluster("proxmox"))
 
 
+def test_adopted_vm_of_an_unfinished_import_stays_even_without_a_config(check):
+    adopted = proxmox_host.vm("copy-1", 122, protect=True)
+    with pytest.raises(OperationError, match="stack rm acme/lab"):
+        check("--ignore-protect", SECRETS | {"importID": "secrets.yaml"}, adopted)
+
+
 def test_protection_of_a_superseded_resource_does_not_count(check):
     assert check("", SECRETS | {"delete": True}).roster.identities
 

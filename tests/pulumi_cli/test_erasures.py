@@ -1,5 +1,6 @@
 """Which steps of a preview erase data, and what the user is shown of each."""
 
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -8,7 +9,8 @@ from talos_stacks.program_report import ProgramReport
 from talos_stacks.program_report.machines import Disk, Machine, MachineChange
 from talos_stacks.pulumi_cli.erasures import find_erasures
 from talos_stacks.pulumi_cli.preview import run_preview
-from talos_stacks.pulumi_cli.stack import PulumiStack
+from talos_stacks.pulumi_cli.saved_erasures import require_saved, save_erasures
+from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack
 from talos_stacks.pulumi_state import StateIndex, tokens
 from talos_stacks.pulumi_state.erasures import erasure_key
 from talos_stacks.pulumi_state.host_outage import HostOutage
@@ -111,3 +113,32 @@ def test_part_of_a_foundation_is_listed_if_no_update_can_restore_its_data(erased
     for outputs, name in (({"name": "physical"}, "physical"), ({}, "logical")):
         erasures = erased({"op": "delete", "urn": urn, "oldState": {"id": "1", "outputs": outputs}})
         assert [name in erasure.description for erasure in erasures] == [True] * is_listed
+
+
+def test_interrupted_replacement_lists_only_the_vm_that_is_left(erased):
+    gone, old, kept = (step("replace", tokens.OPENSTACK_SERVER, name, f"id-{name}", "w-1") for name in "abc")
+    state = [gone["oldState"] | {"pendingReplacement": True}, old["oldState"] | {"delete": True}, kept["oldState"]]
+    (erasure,) = erased(gone, state=[*state, member("same")["oldState"]])
+    assert all(fact in erasure.description for fact in ("id-b", ADDRESS, "system disk"))
+
+
+def test_replacement_of_what_the_state_lacks_erases_nothing(erased):
+    assert erased(step("create", VOLUME, "data", "", "w-1") | {"op": "create-replacement"}) == []
+
+
+def test_missing_plan_and_plans_that_lack_an_erasure_are_each_rejected_for_their_own_reason(erased, tmp_path):
+    def rejection():
+        with pytest.raises(PulumiError, match=ADDRESS) as error:
+            require_saved(file, erasures)
+        return str(error.value)
+
+    file = tmp_path / "plan.json"
+    erasures = erased(member("delete"))
+    missing = rejection()
+    file.write_text("{}")
+    without_list = rejection()
+    save_erasures(file, [replace(erasures[0], description="fewer disks")])
+    assert len({missing, without_list, rejection()}) == 3
+    file.write_text("{}")
+    save_erasures(file, erasures)
+    require_saved(file, erasures)

@@ -7,6 +7,7 @@ from talos_stacks.pulumi_state.host_outage import HostOutage
 from tests.cli.destroy.support import CLUSTER, DESTROY
 from tests.cli.updates import Keyboard
 from tests.deployed.proxmox_host import POOL, PROVIDER, VM, platform, vm
+from tests.network import mock_http
 
 pytestmark = pytest.mark.usefixtures("host")
 UNCHECKED = "--delete-unchecked-vms"
@@ -106,3 +107,19 @@ def test_waived_check_that_fails_only_after_the_question_is_a_warning(run, pulum
     monkeypatch.setattr("sys.stdin", Keyboard("lab\n", lambda: setattr(host, "unanswered", ("/",))))
     code, _, err = run(*DESTROY, UNCHECKED)
     assert (code, pulumi.changes) == (0, ["destroy"]) and "proxmoxApiToken" in err
+
+
+def test_waived_check_is_not_repeated_without_a_question(run, host):
+    host.unanswered = ("/",)
+    code, _, err = run(*DESTROY, UNCHECKED, "--yes")
+    assert (code, err.count("proxmoxApiToken")) == (0, 1)
+
+
+def test_api_that_would_return_during_the_preview_does_not_replace_the_missed_check(run, pulumi, host, monkeypatch):
+    def respond(request):
+        host.unanswered = () if pulumi.previews else ("/",)
+        return host.respond(request)
+
+    mock_http(monkeypatch, respond)
+    code, _, err = run(*DESTROY, "--yes")
+    assert (code, pulumi.changes) == (1, []) and "proxmoxApiToken" in err

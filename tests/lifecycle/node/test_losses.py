@@ -1,5 +1,7 @@
 """What draining and erasing a node destroys."""
 
+from unittest.mock import AsyncMock, Mock
+
 import pytest
 
 from talos_stacks.health.workload.last_replicas import find_last_replicas, moves_replicas_on_cordon
@@ -56,6 +58,11 @@ CASES = {
     "copy on an erased disk": ([replica("a"), replica("b")], longhorn_node("b", has_ready_disk=False), True),
     "copy on a dead node": ([replica("a"), replica("b")], longhorn_node("b", is_ready=False), True),
     "copy on a deleted Node": ([replica("a"), replica("c")], longhorn_node("c"), True),
+    "copy that is being deleted": (
+        [replica("a"), replica("b") | {"metadata": {"deletionTimestamp": THEN}}],
+        longhorn_node("b"),
+        True,
+    ),
     "never written": ([replica("a", healthyAt="")], longhorn_node("b"), False),
     "already lost": ([replica("a", diskID="old")], longhorn_node("b"), False),
 }
@@ -81,3 +88,20 @@ async def test_drain_policy_says_whether_replicas_move(policy, moves):
     settings = [{"metadata": {"name": "node-drain-policy"}, "value": policy}]
     async with Api(others={"settings": settings}).client() as client:
         assert await moves_replicas_on_cordon(client) is moves
+
+
+async def test_copy_on_a_node_whose_failure_longhorn_has_not_noticed_does_not_count():
+    failed = node("b", "192.0.2.2")
+    failed["status"]["conditions"][0]["status"] = "Unknown"
+    objects = {
+        "replicas": [replica("a"), replica("b")],
+        "nodes": [longhorn_node("a"), longhorn_node("b")],
+        "volumes": [{"metadata": {"name": "v"}}],
+    }
+    async with Api(nodes=NODES | {"b": failed}, others=objects).client() as client:
+        assert await find_last_replicas(client, ["a"]) == ["v"]
+
+
+async def test_node_without_replicas_needs_only_one_request():
+    client = Mock(spec=["get"], get=AsyncMock(side_effect=[{"items": [replica("b")]}]))
+    assert await find_last_replicas(client, ["a"]) == []

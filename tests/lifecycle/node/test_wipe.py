@@ -139,3 +139,11 @@ async def test_node_that_returns_unhealthy_stays_cordoned_until_a_repetition(mem
     memory[node].services.clear()
     await wipe(*arguments(memory, node=node))
     assert (memory.kubernetes.cordoned, len(memory.requests("Reset"))) == ([], 1)
+
+
+async def test_repetition_fails_too_while_the_node_cannot_be_uncordoned(memory):
+    memory.fail("uncordon", HttpError(403))
+    for _ in range(2):
+        with pytest.raises(OperationError):
+            await wipe(*arguments(memory))
+    assert (memory.kubernetes.cordoned, len(memory.requests("Reset"))) == (["w1"], 1)

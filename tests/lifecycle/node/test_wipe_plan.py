@@ -126,7 +126,7 @@ def test_wipe_of_another_disk_keeps_the_meaning_of_a_name():
 def test_without_a_node_a_device_name_is_accepted_only_for_the_only_data_disk():
     with pytest.raises(OperationError, match=r"repeat the command with these names: A$"):
         FAILED.require_stable_names("its Node cannot be read")
-    make_plan("w1", ["A"], FIRST, {}).require_stable_names("")
+    make_plan("w1", ["A", "naa.b"], FIRST, {}).require_stable_names("")
     make_plan("w1", ["/dev/sdb"], boot("1", sdb=(A, "a")), {}).require_stable_names("")
 
 
@@ -136,3 +136,27 @@ def test_marker_without_disks_resumes_after_the_reboot_and_wipes_before_it():
     assert make_plan("w1", ["/dev/sdb"], FIRST, annotations).locate(FIRST) == ("/dev/sdb",)
     plan = make_plan("w1", ["/dev/sdb"], SWAPPED, annotations)
     assert plan.resumed and not plan.targets
+    assert plan.command == marker["command"]
+
+
+def test_disk_that_is_gone_does_not_count_as_wiped():
+    with pytest.raises(OperationError, match="serial A"):
+        make_plan("w1", ["/dev/sdb"], boot("2", sdb=(B, "b")), left_by(FAILED))
+
+
+def test_finished_wipe_forgets_the_earlier_name_of_its_disk():
+    assert make_plan("w1", ["A"], SWAPPED, left_by(FAILED)).record(is_finished=True) == []
+
+
+def test_last_of_two_unfinished_wipes_is_resumed():
+    other = make_plan("w1", ["/dev/sdd"], FIRST, left_by(FAILED))
+    assert make_plan("w1", ["/dev/sdd"], boot("2", sdb=(A, "a"), sdd=(C, "")), left_by(other)).resumed
+
+
+def test_disk_without_an_identifier_has_only_its_device_name():
+    plan = make_plan("w1", ["/dev/sdc"], boot("1", sdb=(disk(), "a"), sdc=(disk(), "b")), {})
+    plan.require_stable_names("")
+    wiped = boot("2", sdb=(disk(), "a"), sdc=(disk(), ""))
+    assert make_plan("w1", ["/dev/sdc"], wiped, left_by(plan)).stable_names == ["/dev/sdc"]
+    with pytest.raises(OperationError, match="/virtual"):
+        make_plan("w1", ["/virtual"], wiped, left_by(plan))
