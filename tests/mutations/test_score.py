@@ -20,10 +20,10 @@ from talos_stacks.masking import add_secrets, masked_line
 
 def test_strong():
     add_secrets(["a-long-secret-value"])
-    assert "value" not in masked_line("a-long-secret-value")
+    assert "value" not in masked_line("a-long-secret-value", 80)
 
 def test_weak():
-    assert masked_line("public") == "public"
+    assert masked_line("public", 80) == "public"
 
 def test_broken():
     assert False
