@@ -79,8 +79,6 @@ class Engine(StateMonitor):
 
 
 def provider_outputs(kind, name):
-    if kind in ("Manifests", "ManifestSecrets"):  # A secret may be an object's name, or a key that Kubernetes rejects.
-        return {"drift": {f"ConfigMap default/{CONFIG['appPassword']}": "differs"}}
     return PASSWORD if kind == "Password" else scaleway.outputs(kind, name)
 
 

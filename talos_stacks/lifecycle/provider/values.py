@@ -8,6 +8,9 @@ from pulumi.provider.experimental.property_value import Computed, PropertyValue
 from talos_stacks.lifecycle.provider.unknown import UNKNOWN
 
 Properties = Mapping[str, PropertyValue]
+_SECRET_OUTPUTS = ("drift",)
+"""The drift names objects and keys, which may come from a secret. The resource option for secret outputs would not
+reach a refresh of an earlier state, and Pulumi would reject the plans that were saved without it."""
 
 
 def plain(properties: Properties) -> dict[str, Any]:
@@ -18,7 +21,8 @@ def plain(properties: Properties) -> dict[str, Any]:
 def with_changes(properties: Properties, changes: Mapping[str, Any]) -> dict[str, PropertyValue]:
     """Return the properties with the plain values in ``changes`` applied. None removes a property."""
     unchanged = {name: value for name, value in properties.items() if name not in changes}
-    return unchanged | {name: _property(value) for name, value in changes.items() if value is not None}
+    changed = {name: _property(value) for name, value in changes.items() if value is not None}
+    return unchanged | {name: value.with_secret(name in _SECRET_OUTPUTS) for name, value in changed.items()}
 
 
 def _plain(value: PropertyValue) -> Any:
