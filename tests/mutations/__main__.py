@@ -85,14 +85,14 @@ def run_trials(mutants: Sequence[WorkItem], files: Sequence[str], options: argpa
         caught = {name for name, result in session.results if result.is_killed}
         selection = Selection(files)
         pending = [mutant for mutant in mutants if mutant.job_id not in caught]
-        work = [(mutant, selection.tests_for(mutant.mutations[0], options.budget)) for mutant in pending]
+        work = [(mutant, selection.rounds_for(mutant.mutations[0], options.budget)) for mutant in pending]
 
         def save(mutant: WorkItem, result: WorkResult) -> None:
             session.set_result(mutant.job_id, result)
             _print(f"{'caught  ' if result.is_killed else 'SURVIVED'}  {_describe(mutant)}  [{result.output}]")
 
-        needed = sorted({file[0].file for _, tests in work for file in tests}) or files[:1]
-        arguments = ["-qq", "--tb=no", "-p", "no:warnings", "-o", "addopts=", *needed]
+        needed = sorted({test.file for _, rounds in work for tests in rounds for test in tests}) or files[:1]
+        arguments = ["-qq", "--tb=no", "--max-warnings=1000", *needed]
         if work and pytest.main(arguments, plugins=[Trials(work, save)]) != pytest.ExitCode.OK:
             sys.exit("==> pytest did not finish; continue with RESUME=yes")
         return dict(session.results)

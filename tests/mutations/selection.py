@@ -9,6 +9,9 @@ from cosmic_ray.work_item import MutationSpec
 
 from tests.mutations.reach import line_names, record_path
 
+_SHARES = (0.005, 0.025, 0.12, 0.85)
+"""How the rounds divide the budget of a mutant."""
+
 
 @dataclass(frozen=True)
 class Candidate:
@@ -38,16 +41,15 @@ class Selection:
                     candidate = Candidate(file, position, test, entry["seconds"], setup, frozenset(lines))
                     self._by_function[function].append(candidate)
 
-    def tests_for(self, mutation: MutationSpec, seconds: float) -> list[list[Candidate]]:
-        """Return as many tests as fit into the time, by file, and the quickest file first."""
-        by_file, times = defaultdict(list), Counter()
-        for candidate in _most_promising_first(self._reaching(mutation)):
-            time = candidate.seconds + (0 if candidate.file in by_file else candidate.setup)
-            if times.total() + time <= seconds:
-                by_file[candidate.file].append(candidate)
-                times[candidate.file] += time
-        files = sorted(by_file, key=lambda file: times[file] / len(by_file[file]))
-        return [sorted(by_file[file], key=lambda candidate: candidate.position) for file in files]
+    def rounds_for(self, mutation: MutationSpec, budget: float) -> list[list[Candidate]]:
+        """Return as many tests as fit into the budget. The first rounds are short, because they catch most mutants."""
+        rounds = []
+        remaining = _most_promising_first(self._reaching(mutation))
+        for share in _SHARES:
+            tests = _fitting(remaining, share * budget)
+            remaining = [candidate for candidate in remaining if candidate not in tests]
+            rounds.append(sorted(tests, key=lambda candidate: (candidate.setup, candidate.file, candidate.position)))
+        return rounds
 
     def _reaching(self, mutation: MutationSpec) -> list[Candidate]:
         module = mutation.module_path.as_posix()
@@ -55,10 +57,21 @@ class Selection:
         return [test for test in self._by_function[module, mutation.definition_name] if test.lines & lines]
 
 
+def _fitting(candidates: list[Candidate], seconds: float) -> set[Candidate]:
+    tests, files = set(), set()
+    for candidate in candidates:
+        time = candidate.seconds + (0 if candidate.file in files else candidate.setup)
+        if time <= seconds:
+            seconds -= time
+            tests.add(candidate)
+            files.add(candidate.file)
+    return tests
+
+
 def _most_promising_first(candidates: list[Candidate]) -> list[Candidate]:
-    """Prefer quick tests, and those that take a path through the function that few quicker ones take."""
+    """Prefer quick tests, and those that take a path through the function that few others of their file take."""
     paths, costs = Counter(), {}
     for candidate in sorted(candidates, key=lambda candidate: candidate.seconds + candidate.setup):
-        paths[candidate.lines] += 1
-        costs[candidate] = (candidate.seconds + candidate.setup) * paths[candidate.lines]
+        paths[candidate.file, candidate.lines] += 1
+        costs[candidate] = (candidate.seconds + candidate.setup) * paths[candidate.file, candidate.lines]
     return sorted(candidates, key=costs.get)

@@ -33,7 +33,6 @@ class Trials:
         self._on_result = on_result
         self._items = {}
         self._functions = defaultdict(list)
-        self._passes_unmutated = {}
 
     @pytest.hookimpl(tryfirst=True)
     def pytest_runtestloop(self, session):
@@ -41,8 +40,8 @@ class Trials:
             raise session.Interrupted("a test file cannot be collected")
         self._items = {item.nodeid: item for item in session.items}
         self._find_functions()
-        for mutant, files in self._work:
-            self._on_result(mutant, self._test(mutant.mutations[0], files))
+        for mutant, rounds in self._work:
+            self._on_result(mutant, self._test(mutant.mutations[0], rounds))
         return True
 
     def _find_functions(self) -> None:
@@ -55,21 +54,21 @@ class Trials:
                 self._functions[found.__code__.co_filename].append(found)
         gc.freeze()
 
-    def _test(self, mutation: MutationSpec, files: list[list[Candidate]]) -> WorkResult:
+    def _test(self, mutation: MutationSpec, rounds: list[list[Candidate]]) -> WorkResult:
         path = ROOT / mutation.module_path
         source = mutate_code(path.read_text(encoding="utf-8"), OPERATORS[mutation.operator_name], mutation.occurrence)
         code = compile(source, path, "exec", dont_inherit=True)
-        tests = [test for file in files for test in file if test.test in self._items]
-        unusable = []
-        while failed := self._first_failure(tests, code):
-            if failed.test not in self._passes_unmutated:
-                up_to_failure = [test for test in tests[: tests.index(failed) + 1] if test.file == failed.file]
-                self._passes_unmutated[failed.test] = self._first_failure(up_to_failure, None) is None
-            if self._passes_unmutated[failed.test]:
-                return WorkResult(WorkerOutcome.NORMAL, failed.test, TestOutcome.KILLED, diff="")
-            unusable.append(f"; {failed.test} also fails without the mutant")
-            tests.remove(failed)
-        return WorkResult(WorkerOutcome.NORMAL, f"{len(tests)} tests" + "".join(unusable), TestOutcome.SURVIVED, "")
+        passed, unusable = 0, ""
+        for candidates in rounds:
+            tests = [test for test in candidates if test.test in self._items]
+            while failed := self._first_failure(tests, code):
+                broken = self._first_failure(tests[: tests.index(failed) + 1], None)
+                if broken is None:
+                    return WorkResult(WorkerOutcome.NORMAL, failed.test, TestOutcome.KILLED, diff="")
+                unusable += f"; {broken.test} fails without the mutant"
+                tests.remove(broken)
+            passed += len(tests)
+        return WorkResult(WorkerOutcome.NORMAL, f"{passed} tests{unusable}", TestOutcome.SURVIVED, diff="")
 
     def _first_failure(self, tests: Sequence[Candidate], code: CodeType | None) -> Candidate | None:
         """Return the first test that fails, hangs or ends its process."""
