@@ -13,7 +13,6 @@ from talos_stacks.clients.talos.models import EtcdMember
 from talos_stacks.health import quorum
 from talos_stacks.health.members import NodeView
 from talos_stacks.health.quorum import Decision, MemberOperation
-from talos_stacks.lifecycle.node.spec import KubeadmMachine, NodeRef
 from talos_stacks.simulator.journal import Journal
 from talos_stacks.simulator.machine.invariants import Invariants
 from tests.fuzz.profile import examples
@@ -197,23 +196,6 @@ def test_dead_member_may_leave_if_healthy_members_have_quorum() -> None:
     assert not decide(MemberOperation.LEAVES, "d", [*map(voter, "ab"), *dead]).allowed
 
 
-def test_two_members_need_a_third_or_accepted_quorum_loss() -> None:
-    state = [voter("a"), voter("b")]
-    decision = decide(MemberOperation.GOES_DOWN, "a", state)
-    assert decision.is_final and "add a third control plane" in decision.hint
-    assert "rollout.acceptQuorumLoss: true" in decision.hint
-    assert decide(MemberOperation.GOES_DOWN, "a", state, accept=True).allowed
-
-
-def test_single_control_plane_may_reboot_but_not_leave() -> None:
-    state = [voter("a")]
-    assert decide(MemberOperation.GOES_DOWN, "a", state).allowed
-    decision = decide(MemberOperation.LEAVES, "a", state)
-    assert not decision.allowed and decision.message.endswith(
-        "the node is the last voter and has the only copy of the data"
-    )
-
-
 def test_non_voter_is_reported_even_if_operation_is_allowed() -> None:
     state = [voter("a"), voter("b"), voter("c"), voter("d", member="none")]
     decision = decide(MemberOperation.GOES_DOWN, "a", state)
@@ -227,24 +209,3 @@ def test_member_may_reboot_if_all_members_run_without_a_leader() -> None:
     assert not quorum.check_quorum(MemberOperation.LEAVES, "cp1", views).allowed
     views[2] = NodeView("cp3", "10.0.0.3", up=None, responds=False)
     assert not quorum.check_quorum(MemberOperation.GOES_DOWN, "cp1", views).allowed
-
-
-@pytest.mark.parametrize(
-    ("staying", "retiring", "accept_loss", "expected"),
-    [
-        (1, 0, False, True),
-        (1, 1, False, True),
-        (2, 0, False, False),
-        (2, 0, True, True),
-        (2, 1, True, True),
-        (3, 0, True, False),
-    ],
-)
-def test_outage_is_accepted_by_the_number_of_control_planes_that_stay(staying, retiring, accept_loss, expected):
-    nodes = [NodeRef(f"cp-{index}", f"10.0.0.{index}", retire=index >= staying) for index in range(staying + retiring)]
-    assert quorum.is_outage_accepted(nodes, accept_loss=accept_loss) is expected
-
-
-def test_kubeadm_control_planes_count_against_an_outage():
-    nodes = [NodeRef("cp-1", "10.0.0.1"), KubeadmMachine("old-1", "10.0.0.2")]
-    assert not quorum.is_outage_accepted(nodes, accept_loss=False)

@@ -4,7 +4,8 @@ import re
 
 import pytest
 
-from talos_stacks.health.quorum import ACCEPT, MemberOperation, check_quorum
+from talos_stacks.health.quorum import ACCEPT, MemberOperation, check_quorum, is_outage_accepted
+from talos_stacks.lifecycle.node.spec import KubeadmMachine, NodeRef
 from tests.health.etcd_views import views_of
 
 GOES_DOWN, LEAVES = MemberOperation
@@ -103,3 +104,30 @@ def test_non_voters_are_told_apart_from_learners():
 )
 def test_rejection_gives_the_command_for_the_blocking_node_once(states, command):
     assert decide(GOES_DOWN, states).hint.count(command) == 1
+
+
+def test_quorum_loss_can_be_accepted_for_one_of_two_members_but_not_for_the_last():
+    assert ACCEPT in decide(GOES_DOWN, "up up").hint
+    assert decide(GOES_DOWN, "up up", accept_loss=True).allowed
+    assert ACCEPT not in decide(LEAVES, "up").hint
+
+
+@pytest.mark.parametrize(
+    ("staying", "retiring", "accept_loss", "expected"),
+    [
+        (1, 0, False, True),
+        (1, 1, False, True),
+        (2, 0, False, False),
+        (2, 0, True, True),
+        (2, 1, True, True),
+        (3, 0, True, False),
+    ],
+)
+def test_outage_is_accepted_by_the_number_of_control_planes_that_stay(staying, retiring, accept_loss, expected):
+    nodes = [NodeRef(f"cp-{index}", f"10.0.0.{index}", retire=index >= staying) for index in range(staying + retiring)]
+    assert is_outage_accepted(nodes, accept_loss=accept_loss) is expected
+
+
+def test_kubeadm_control_planes_count_against_an_outage():
+    nodes = [NodeRef("cp-1", "10.0.0.1"), KubeadmMachine("old-1", "10.0.0.2")]
+    assert not is_outage_accepted(nodes, accept_loss=False)

@@ -95,6 +95,14 @@ async def test_member_stays_with_a_warning_if_the_quorum_check_fails(memory, war
     assert OTHER_PEER in warnings[0]
 
 
+async def test_update_that_may_repair_etcd_does_not_wait_for_the_member_list(memory):
+    memory[MEMBER].power_off()
+    memory.fail("EtcdMemberList", RpcError(Code.INTERNAL))
+    await remove(memory, MEMBER)
+    assert MEMBER in memory.etcd.names
+    assert len(memory.requests(f"EtcdMemberList {PEER}")) == 1
+
+
 async def test_node_of_another_system_is_not_deleted(memory):
     memory[WORKER].has_talos = False
     memory.kubernetes.register(memory[WORKER])

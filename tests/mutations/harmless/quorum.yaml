@@ -16,6 +16,7 @@ equivalent:
     '_has_room LtE_Lt self._holders.keys() <= group.roles.keys()': The waiting node is in the group and holds no slot, so the sets are never equal.
 wording:
   talos_stacks/health/quorum.py:
+    'check_quorum always non_voters': Without non-voters, it only adds a semicolon to the message.
     'check_quorum always reason.hint': An empty hint only adds a semicolon to the others.
   talos_stacks/lifecycle/node_removal/run.py:
     '_reason_to_wait always self._reset_boot_id': The progress line calls a dead machine powered off, after the same wait.
