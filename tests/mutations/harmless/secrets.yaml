@@ -2,6 +2,8 @@ equivalent:
   components/bring_up.py:
     '_add_kubeconfig unprotected pulumi.Output.secret(texts.apply(lambda pair: self._with_cur': It derives from a machine config and from kubeconfigRaw, which are both secret.
     '_build_talosconfig unprotected pulumi.Output.secret(values.apply(partial(_render_talosconfi': It derives from the credentials, which MachineSecrets always marks.
+  components/config_apply.py:
+    'apply_config unprotected pulumi.Output.secret(sent_config(stored.inputs, stored.outpu': The Talos SDK marks machine_configuration_input itself.
   components/inputs/plan.py:
     'filled_patches unprotected pulumi.Output.secret(pulumi.Output.all(**secrets).apply(fill': It derives from at least one result of require_secret.
   components/relay/recovery.py:
