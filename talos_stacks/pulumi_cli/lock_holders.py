@@ -99,6 +99,11 @@ def current_holders(stack: PulumiStack) -> list[LockHolder]:
     return holders_in_files(_read_locks(stack))
 
 
+def blocking_holders(stack: PulumiStack, error: str) -> list[LockHolder]:
+    """Return the holders that made Pulumi fail. Only the lock files tell a process in a container from a dead one."""
+    return current_holders(stack) or holders_in_error(error)
+
+
 def require_dead_holders(
     stack: PulumiStack, holders: Sequence[LockHolder], force: bool, consequence: str = _UNCHANGED
 ) -> None:

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 from talos_stacks.findings import join_names
 from talos_stacks.pulumi_cli.help_page import HelpParser
 from talos_stacks.pulumi_cli.hints import address_hints
-from talos_stacks.pulumi_cli.lock_holders import LockHolder, holders_in_error, holders_in_files, require_dead_holders
+from talos_stacks.pulumi_cli.lock_holders import LockHolder, blocking_holders, holders_in_files, require_dead_holders
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack, combined_output, project_name
 from talos_stacks.pulumi_cli.stack_errors import CORRUPT_STATE, LOCKED, NO_STACK, explain_error
 from talos_stacks.pulumi_cli.state_copy import save_copy
@@ -163,7 +163,7 @@ def _clear_pending(stack: PulumiStack, deployment: dict[str, Any]) -> list[LockH
     output = combined_output(result)
     if not LOCKED.search(output):
         raise PulumiError(output)
-    return holders_in_error(output)
+    return blocking_holders(stack, output)
 
 
 def _list_backups(stack: PulumiStack, url: str) -> "list[StateBackup]":
@@ -241,7 +241,7 @@ def _import_state(stack: PulumiStack, deployment: dict[str, Any]) -> list[LockHo
     except PulumiError as error:
         if not LOCKED.search(str(error)):
             raise
-        return holders_in_error(str(error))
+        return blocking_holders(stack, str(error))
     return []
 
 

@@ -1,8 +1,11 @@
 """On each of its routes, `recover` changes nothing while an update may still run."""
 
+import os
+
 import pytest
 
 from talos_stacks.pulumi_cli import recover
+from talos_stacks.pulumi_cli.processes import process_start
 from tests.pulumi_cli.fake_backend import CORRUPT, MISSING, ROOT
 from tests.pulumi_state.replacement import membership, release
 
@@ -55,6 +58,14 @@ def test_lock_of_another_host_is_removed_only_with_force(fake_backend, route, ca
     assert backend_of(fake_backend) == before and "--force" in capsys.readouterr().err
     assert run(fake_backend, route, "--force") == 0
     assert fake_backend.locks == [] and "@elsewhere" in capsys.readouterr().out
+
+
+@pytest.mark.skipif(process_start(os.getpid()) is None, reason="this system has no PID namespaces")
+def test_command_in_a_container_with_the_same_host_name_keeps_its_lock(fake_backend, route):
+    fake_backend.lock(processStart=process_start(os.getpid())._replace(namespace="pid:[1]"))
+    before = backend_of(fake_backend)
+    assert run(fake_backend, route) == 1
+    assert backend_of(fake_backend) == before
 
 
 def test_killed_update_is_recovered_in_one_run_without_force(fake_backend, route):
