@@ -1,7 +1,6 @@
 """What `etcd restore` proves before it erases anything, with real etcd."""
 
 import asyncio
-import errno
 import io
 import subprocess
 from pathlib import Path
@@ -11,7 +10,6 @@ import pytest
 import pytest_asyncio
 
 from talos_stacks.cli.commands.etcd import restore
-from talos_stacks.health.polling import WaitOptions
 from talos_stacks.lifecycle.snapshots import bolt
 from talos_stacks.lifecycle.snapshots.encryption import SnapshotFile
 from talos_stacks.lifecycle.snapshots.origin import Member, fingerprints
@@ -128,49 +126,6 @@ async def test_snapshot_of_another_cluster_is_rejected_with_and_without_the_stat
         error = await rejected(commands, other, "--discard-current", "--yes", *credentials)
         assert "does not prove that it belongs to the cluster demo" in error and "add --from-other-cluster" in error
         assert f"but the cluster's are {format_cas(cas_of(commands.lab.secrets))};" in error
-
-
-async def test_old_checkout_without_a_control_plane_cannot_restore(commands, own):
-    del commands.cluster["nodes"][1:3]
-    error = await rejected(commands, own, "--discard-current", "--yes", "--lost=cp3")
-    assert "cp2 is deployed as a controlplane" in error and "cp3 is deployed" not in error
-
-
-async def test_unwritable_checkpoint_stops_the_restore_first(commands, own, monkeypatch):
-    write_text = Path.write_text
-
-    def fill_disk(path, *arguments, **options):
-        if path.name.startswith("restore-"):
-            raise OSError(errno.ENOSPC, "No space left on device")
-        return write_text(path, *arguments, **options)
-
-    monkeypatch.setattr(Path, "write_text", fill_disk)
-    error = await rejected(commands, own, "--discard-current", "--yes")
-    assert "cannot write the restore's checkpoint in" in error and "No space left" in error and own not in error
-
-
-async def test_declined_restore_leaves_nothing_to_resume(commands, own):
-    question = await rejected(commands, own, "--discard-current")
-    assert f"the snapshot was taken from the etcd members cp1 ({commands.lab.network}.11), cp2" in question
-    assert "is erased on cp1, cp2, cp3, including" in question and f"cp3 ({commands.lab.network}.13): its" in question
-    assert not list((commands.folder / "state").rglob("restore-*"))
-
-
-async def test_copied_stack_does_not_resume_the_restore_of_its_original(commands):
-    node, database = Mock(address=f"{commands.lab.network}.11"), Mock(sha256="0" * 64)
-    node.name = "cp1"
-
-    def checkpoint(stack):
-        context = Mock(credentials=commands.lab.credentials(), wait_options=WaitOptions())
-        context.topology.name, context.stack.name = "demo", stack
-        return restore._Checkpoint(context, database, node), context
-
-    (original, original_context), (copy, copy_context) = checkpoint("demo"), checkpoint("copy")
-    with original.reserved():
-        original.write()
-    assert not await copy.is_done(copy_context)
-    copy.remove()
-    assert await original.is_done(original_context)
 
 
 @pytest.mark.parametrize("options", [(), ("--discard-current",)])

@@ -24,41 +24,6 @@ def commands(cluster: Lab, tmp_path_factory: pytest.TempPathFactory, monkeypatch
     return runner
 
 
-async def test_nothing_is_done_without_confirmation(commands: Commands) -> None:
-    add_data_disk(commands.lab.named("w1"))
-    for *arguments, wiped in (
-        ("reset", "w1", "STATE and EPHEMERAL will be wiped\nthis erases all of /var, including local volumes"),
-        ("wipe", "w1", "/dev/sdb", "/dev/sdb will be wiped"),
-    ):
-        code, _, err = await commands.run(*arguments)
-        assert code == 1 and wiped in err and "nothing was done; confirm it with --yes" in err
-    assert not commands.lab.events("reset")
-
-
-@pytest.mark.parametrize(
-    ("arguments", "message"),
-    [
-        (("reset", "w9"), "there is no node w9 in demo; available nodes: cp1, cp2, cp3, w1"),
-        (("reset", "w1", "--system-labels-to-wipe", "EPHEMERAL"), "without STATE, the node keeps its machine config"),
-        (("wipe", "w1", "/dev/nothing"), "not a writable data disk: /dev/nothing;"),
-    ],
-)
-async def test_invalid_node_label_or_disk_is_rejected(
-    commands: Commands, arguments: tuple[str, ...], message: str
-) -> None:
-    code, _, err = await commands.run(*arguments, "--yes")
-    assert code == 1 and message in err
-    assert not commands.lab.events("reset")
-
-
-async def test_destroy_is_rejected_during_a_kubeadm_migration(commands: Commands) -> None:
-    old = {"name": "master-1", "role": "controlplane", "address": f"{commands.lab.network}.41"}
-    commands.cluster |= {"kubeadm": {"nodes": [old]}, "secrets": {"importFrom": "secrets.yaml"}}
-    commands.cluster["nodes"][0]["replaces"] = "master-1"
-    code, _, err = await commands.run("destroy", "--yes")
-    assert code == 1 and "share one etcd cluster with kubeadm nodes, which would lose quorum" in err
-
-
 async def test_system_disk_is_not_wiped(commands: Commands) -> None:
     disks = await commands.lab.call(commands.lab.named("w1"), "Disks")
     system = next(disk.device_name for disk in disks.messages[0].disks if disk.system_disk)

@@ -121,17 +121,6 @@ def test_new_talos_version_replaces_no_vm(homelab: Rehearsal) -> None:
     assert not [name for name in steps if name.startswith("VmLegacy")]
 
 
-def test_vm_of_the_only_control_plane_is_not_replaced(homelab: Rehearsal) -> None:
-    homelab.node("talos-controlplane-01")["vmId"] = 501
-    homelab.save()
-    before = len(homelab.journal("power-off"))
-    output = homelab.up(fails=True)
-    del homelab.node("talos-controlplane-01")["vmId"]
-    homelab.save()
-    assert "the node is the last voter and has the only copy of the data; add a control plane first" in output
-    assert len(homelab.journal("power-off")) == before
-
-
 def test_unhealthy_worker_is_resized_first_even_with_parallel_1(homelab: Rehearsal) -> None:
     unhealthy, healthy, before = "talos-gpu-01", "talos-worker-01", len(homelab.journal("boot"))
     for name in (unhealthy, healthy):

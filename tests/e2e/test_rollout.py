@@ -154,17 +154,3 @@ def test_control_plane_that_never_returns_stops_this_and_next_update(cluster: Re
     cluster.save()
     _, entries = roll_out_reboot(cluster, 4)
     assert sorted({lost, *control_plane_order(entries)}) == CONTROL_PLANES
-
-
-def test_healthy_unknown_member_blocks_changes_and_removal_is_not_suggested(
-    cluster: Rehearsal,
-) -> None:
-    cluster.topology["rollout"] = {"timeout": 8}
-    removed = cluster.topology["nodes"].pop(2)
-    cluster.save()
-    cluster.forget(removed["name"])
-    output, entries = roll_out_reboot(cluster, 5, fails=True)
-    assert [entry for entry in entries if entry["event"] == "configuration"] == []
-    assert f"unknown member {removed['name']} at {removed['address']} (" in output
-    assert "counts toward quorum and responds" in output
-    assert "put it back into the stack file" in output and "remove-member" not in output

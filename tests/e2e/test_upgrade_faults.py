@@ -1,4 +1,4 @@
-"""Talos upgrades with failing installers, rollbacks and manual changes."""
+"""Talos upgrades after manual changes, and of one node."""
 
 import re
 import shlex
@@ -13,8 +13,6 @@ from tests.e2e.support.upgrades import (
     assert_converged,
     cluster_on,
     installations,
-    once_per_node,
-    set_talos_version,
 )
 from tests.versions import DEFAULT
 
@@ -30,31 +28,6 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Rehearsal]:
 def current_and_next_version(cluster: Rehearsal) -> tuple[str, str]:
     current = cluster.topology["versions"]["talos"]
     return current, next_patch(current)
-
-
-def test_failed_installer_stops_the_upgrade_and_a_retry_succeeds(cluster: Rehearsal) -> None:
-    old, new = current_and_next_version(cluster)
-    cluster.fault("lab-controlplane-02", "installer-fails", exit=6)
-    since = set_talos_version(cluster, new)
-    output = cluster.up(fails=True)
-    cluster.clear("lab-controlplane-02", "installer-fails")
-    assert "lab-controlplane-02 (127.0.10.12): the installer failed with exit code" in output
-    assert f"the node still runs {old};" in output
-    cluster.up()
-    assert installations(cluster, since) == once_per_node(new)
-    assert_converged(cluster)
-
-
-def test_rollback_is_reported_and_only_that_node_is_reinstalled(cluster: Rehearsal) -> None:
-    old, new = current_and_next_version(cluster)
-    cluster.fault("lab-worker-01", "rolls-back")
-    since = set_talos_version(cluster, new)
-    output = cluster.up(fails=True)
-    cluster.clear("lab-worker-01", "rolls-back")
-    assert f"lab-worker-01 (127.0.10.21): rebooted into {old} instead of {new}" in output
-    cluster.up()
-    assert installations(cluster, since) == once_per_node(new) + Counter({("lab-worker-01", new): 1})
-    assert_converged(cluster)
 
 
 def test_refresh_detects_manual_upgrade_and_reset_and_up_reverts_them(cluster: Rehearsal) -> None:

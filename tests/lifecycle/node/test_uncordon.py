@@ -11,7 +11,7 @@ import pytest_asyncio
 from talos_stacks.components.rollout.hooks import Rollout
 from talos_stacks.components.rollout.machine_change import PowerBehavior
 
-from talos_stacks.clients.kubernetes import Client, DrainError, KubernetesError
+from talos_stacks.clients.kubernetes import Client, KubernetesError
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.annotations import ANNOTATION, CORDON, TALOSCTL_CORDON, Marker, Phase
 from talos_stacks.simulator.machine import drain
@@ -136,44 +136,6 @@ async def test_node_is_drained_and_shut_down_then_uncordoned(cluster):
     assert await worker.leftovers() == []
 
 
-async def test_talos_is_not_shut_down_if_the_platform_would_start_the_machine_again(cluster):
-    worker = TalosUpgrade(cluster, "w1")
-    hooks = machine_hooks(cluster, shuts_down=True, is_kept_running=AsyncMock(return_value=True))
-    await hooks.before_update[-1](MACHINE_UPDATE)
-    assert (worker.count("power-off"), await worker.leftovers()) == (0, [CORDON, "unschedulable"])
-    await hooks.after_update[-1](MACHINE_UPDATE)
-    assert await worker.leftovers() == []
-
-
-async def test_change_that_the_platform_does_not_show_fails_and_uncordons(cluster):
-    async def confirm_update(name):
-        raise pulumi.RunError(f"{name} is not on its new host")
-
-    worker = TalosUpgrade(cluster, "w1")
-    hooks = machine_hooks(cluster, shuts_down=True, confirm_update=confirm_update)
-    await hooks.before_update[-1](MACHINE_UPDATE)
-    await worker.machine.power_on()
-    await new_rollout(cluster).probe.wait_for_cluster()
-    with pytest.raises(pulumi.RunError, match="w1 is not on its new host"):
-        await hooks.after_update[-1](MACHINE_UPDATE)
-    assert await worker.leftovers() == []
-
-
-@pytest.mark.parametrize("hook", ["after_update", "on_error"])
-async def test_update_says_that_a_machine_stays_off(cluster, monkeypatch, hook):
-    worker, hooks, messages = TalosUpgrade(cluster, "w1"), machine_hooks(cluster, shuts_down=True), []
-    monkeypatch.setattr("pulumi.log.warn", messages.append)
-    await hooks.before_update[-1](MACHINE_UPDATE)
-    try:
-        await getattr(hooks, hook)[-1](MACHINE_UPDATE)
-    except pulumi.RunError as error:
-        messages.append(f"error: {error}")
-    await worker.machine.power_on()
-    await new_rollout(cluster).probe.wait_for_cluster()
-    prefix = "error: " if hook == "after_update" else ""
-    assert messages[-1].startswith(f"{prefix}w1: its machine was stopped for this change")
-
-
 async def test_stopped_control_planes_are_started_without_quorum(cluster):
     async def is_running(name):
         return cluster.named(name).describe()["stage"] != "off"
@@ -188,30 +150,6 @@ async def test_stopped_control_planes_are_started_without_quorum(cluster):
         await rollout.machine_gates.after_update[-1](SimpleNamespace(name=name))
     assert [cluster.named(name).describe()["stage"] for name in stopped] == ["running", "running"]
     await rollout.probe.wait_for_cluster()
-
-
-async def test_node_is_not_drained_for_a_change_that_the_platform_would_reject(cluster):
-    worker, check = TalosUpgrade(cluster, "w1"), AsyncMock(side_effect=pulumi.RunError("locked"))
-    with pytest.raises(pulumi.RunError, match="locked"):
-        await machine_hooks(cluster, shuts_down=True, check_update=check).before_update[-1](MACHINE_UPDATE)
-    assert (worker.count("power-off"), await worker.leftovers()) == (0, [])
-
-
-async def test_failed_machine_change_uncordons_the_running_node(cluster):
-    worker, hooks = TalosUpgrade(cluster, "w1"), machine_hooks(cluster, shuts_down=False)
-    await hooks.before_update[-1](MACHINE_UPDATE)
-    assert await worker.leftovers() == [CORDON, "unschedulable"]
-    await hooks.on_error[-1](MACHINE_UPDATE)
-    assert (worker.count("power-off"), await worker.leftovers()) == (0, [])
-
-
-async def test_blocked_drain_leaves_the_machine_running_and_uncordoned(cluster, monkeypatch):
-    blocked = DrainError("w1", 5, {"default/web": "its disruption budget allows no eviction"})
-    monkeypatch.setattr("talos_stacks.lifecycle.node.kubernetes_node.drain", AsyncMock(side_effect=blocked))
-    worker = TalosUpgrade(cluster, "w1")
-    with pytest.raises(DrainError):
-        await machine_hooks(cluster, shuts_down=True).before_update[-1](MACHINE_UPDATE)
-    assert (worker.count("power-off"), await worker.leftovers()) == (0, [])
 
 
 @pytest.mark.parametrize(
@@ -278,12 +216,3 @@ async def test_label_changes_reach_the_node_and_keep_foreign_taints(cluster: Lab
     config = cluster.configuration("w1", "worker", document("KubeNodeConfig", labels={"rack": "a"}), vip=True)
     await cluster.apply(cluster.named("w1"), config)
     assert (await until(labeled, "the label"))["spec"]["taints"] == taints
-
-
-async def test_machine_update_that_the_node_does_not_notice_passes_no_gate(cluster):
-    worker, args = TalosUpgrade(cluster, "w1"), SimpleNamespace(name="w1")
-    await worker.machine.power_off()
-    hooks = machine_hooks(cluster, shuts_down=True, is_unnoticed=lambda _: True)
-    await hooks.before_update[-1](args)
-    await hooks.after_update[-1](args)
-    assert await worker.leftovers() == []

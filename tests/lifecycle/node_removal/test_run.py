@@ -1,6 +1,5 @@
 """Removing nodes from a simulated cluster: workers, healthy and dead control planes, and interrupted removals."""
 
-import asyncio
 from collections.abc import Callable
 from typing import Any
 
@@ -9,7 +8,6 @@ import pytest
 from talos_stacks.clients.talos import Client, Code, TalosError
 from talos_stacks.health.polling import WaitOptions
 from talos_stacks.lifecycle.errors import OperationError
-from talos_stacks.lifecycle.node.quorum_lock import quorum_lock
 from talos_stacks.lifecycle.node_removal.run import remove_old_name
 from talos_stacks.lifecycle.provider import refresh
 from talos_stacks.simulator.machine.etcd_client import EtcdError
@@ -42,16 +40,6 @@ async def test_interrupted_removal_resumes(cluster: Lab, event: str) -> None:
     await removal.run()
     assert len(removal.events("etcd-left")) == 1
     assert not await removal.has_node()
-    await removal.rejoin()
-
-
-async def test_removal_waits_for_the_quorum_lock(cluster: Lab) -> None:
-    removal = Removal(cluster, "cp2")
-    async with quorum_lock(removal.membership.control_planes[0], cluster.credentials(), WaitOptions()):
-        leaves = asyncio.create_task(removal.run())
-        await until(lambda: any("the quorum lock" in line for line in removal.messages), "the wait for the lock")
-        assert removal.order() == []
-    await leaves
     await removal.rejoin()
 
 

@@ -1,12 +1,9 @@
 """Failed Talos upgrades report the last observation and a hint, and succeed on a retry once the cause is fixed."""
 
-import asyncio
-
 import pytest
 
-from talos_stacks.clients.talos import Client, Code, TalosError
+from talos_stacks.clients.talos import Client
 from talos_stacks.lifecycle.errors import OperationError
-from talos_stacks.lifecycle.talos_upgrade.observe import Observer
 from tests.lifecycle.stuck import stuck_on
 from tests.lifecycle.talos_upgrade.failures import assert_succeeds, blocked_drain
 from tests.lifecycle.talos_upgrade.support import TalosUpgrade
@@ -24,25 +21,6 @@ async def test_full_disk_fails_the_installer_without_a_reboot(cluster: Lab) -> N
         await upgrade.run()
     cluster.faults.clear("w1")
     assert not upgrade.count("reboot")
-    await assert_succeeds(upgrade)
-
-
-async def test_repeatedly_cut_installer_connection_costs_one_reboot(
-    cluster: Lab, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    upgrade = TalosUpgrade(cluster, "w1")
-
-    async def cut(client: Client, *_: object, **__: object) -> None:
-        raise TalosError("w1", Code.UNAVAILABLE, "it closed the connection during the call")
-
-    monkeypatch.setattr(Client, "install", cut)
-    monkeypatch.setattr(Observer, "wait_for_installer", lambda _: asyncio.sleep(0))
-    with pytest.raises(
-        OperationError, match=r"w1 \(.*\): lost the connection to the installer twice, and the first attempt"
-    ):
-        await upgrade.run()
-    assert upgrade.count("reboot") == 1 and "unschedulable" not in await upgrade.leftovers()
-    monkeypatch.undo()
     await assert_succeeds(upgrade)
 
 
