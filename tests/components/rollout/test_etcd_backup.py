@@ -143,3 +143,11 @@ def test_snapshot_precedes_the_resources_of_secrets_and_nodes(monkeypatch):
     with pytest.raises(pulumi.RunError, match="cannot write backups"):
         requests(small_cluster("bare-metal") | {"backup": valid("kubeadm")["backup"]}, preview=False)
     secrets.assert_not_called()
+
+
+def test_kubernetes_resource_has_the_snapshot_gate_in_an_upgrade(monkeypatch):
+    monkeypatch.setattr("talos_stacks.components.update.checks.irreversible_steps", lambda *_: [KUBERNETES_UPGRADE])
+    registered = requests(small_cluster("bare-metal") | {"backup": valid("kubeadm")["backup"]}, preview=True)
+    (hooks,) = (request.hooks for (kind, _), request in registered.items() if kind == "Kubernetes")
+    for names in (hooks.before_create, hooks.before_update):
+        assert any("snapshot" in name for name in names)

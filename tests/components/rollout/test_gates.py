@@ -1,6 +1,7 @@
 """The runner of an update obeys each gate of a config. The gates that are fakes here have their own tests."""
 
 import json
+from dataclasses import replace
 from functools import cache
 from operator import attrgetter
 from unittest.mock import AsyncMock
@@ -13,8 +14,9 @@ from talos_stacks.components.rollout.gates import Gates
 from talos_stacks.clients.talos import NotReady
 from talos_stacks.deployed.state import AppliedConfig, DeployedState
 from talos_stacks.lifecycle.node.annotations import SOAK
+from talos_stacks.lifecycle.node.spec import PriorState
 from talos_stacks.lifecycle.rollout.operation import NodeOperation
-from talos_stacks.lifecycle.rollout.scheduler import NodeChange
+from talos_stacks.lifecycle.rollout.scheduler import NodeChange, RolloutStopped
 from talos_stacks.lifecycle.rollout.steps import StepKind
 from talos_stacks.topology import load
 from tests.components.rollout.support import CONTROL_PLANES, WORKERS, lab_topology
@@ -150,3 +152,29 @@ async def test_first_node_is_marked_for_its_soak_except_in_a_preview(empty_memor
     update = Update(empty_memory, probe, topology)
     await update.gates.runner.begin(update.operation(topology.workers[0], change=NodeChange("config")))
     assert (SOAK in empty_memory.kubernetes.annotations(WORKERS[0])) is not is_preview
+
+
+@pytest.mark.parametrize("has_config", [True, False])
+@pytest.mark.parametrize("gate", ["probe.lease_gate.wait_for_unverified", "probe.lease_gate.record", "effects.record"])
+async def test_failed_gate_stops_a_change_with_or_without_a_config(empty_memory, probe, gate, has_config):
+    node = topology_of("lab").workers[0]
+    update = Update(empty_memory, probe, topology_of("lab"))
+    attrgetter(gate)(update.gates).side_effect = GateError
+    operation = update.operation(node) if has_config else replace(update.operation(node, None), config="")
+    with pytest.raises(GateError):
+        await update.gates.runner.begin(operation)
+    assert update.changed == []
+    probe.lease_gate.abandon.assert_awaited_once_with(node)
+
+
+@pytest.mark.parametrize("gate", ["probe.lease_gate.wait", "probe.wait_until_ready", "effects.wait"])
+async def test_failed_gate_after_a_change_stops_the_next_node(empty_memory, probe, gate):
+    first, second = topology_of("lab").workers
+    probe.wait_until_ready = AsyncMock()
+    update = Update(empty_memory, probe, topology_of("lab"))
+    attrgetter(gate)(update.gates).side_effect = GateError
+    with pytest.raises(GateError):
+        await update.gates.runner.run(update.operation(first, prior=PriorState(was_ready=True)))
+    with pytest.raises(RolloutStopped):
+        await update.gates.runner.begin(update.operation(second))
+    assert update.changed == [first.name]

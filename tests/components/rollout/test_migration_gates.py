@@ -2,12 +2,14 @@
 
 import asyncio
 import contextlib
+from types import SimpleNamespace
 from unittest.mock import AsyncMock
 
 import pulumi
 import pytest
 from talos_stacks.components.rollout import etcd_backup, migration_gates, migration_preflight
 from talos_stacks.components.rollout.context import RolloutContext
+from talos_stacks.components.rollout.hooks import Rollout
 from talos_stacks.components.rollout.migration_gates import MigrationGates
 from talos_stacks.components.runtime.registry import ProgramRegistry
 
@@ -159,4 +161,41 @@ async def test_new_control_plane_is_not_compared_with_itself(memory, topology):
     serve_tokens(memory)
     with pytest.raises(NotReady):
         await gates_of(memory, topology).wait_until_serving(node)
+    assert memory.changes == []
+
+
+def rollout_of(memory, topology, removed=(), probe=None):
+    pulumi.runtime.settings.reset_options()
+    credentials = pulumi.Output.from_input(memory.credentials)
+    state = DeployedState(removed_kubeadm_nodes=frozenset(removed))
+    return Rollout(topology, {}, credentials, topology.migration.control_planes, state, probe=probe)
+
+
+async def test_no_kubeadm_node_is_removed_without_a_snapshot(memory, topology, hooks_without_engine):
+    memory.etcd.snapshot = b""
+    (before_removal,) = rollout_of(memory, topology).kubeadm_removal_gate().before_create
+    with pytest.raises(SnapshotError):
+        await before_removal(SimpleNamespace(name="master-1"))
+    assert memory.changes == []
+
+
+async def test_no_machine_changes_while_a_removed_node_is_back(memory, topology, probe):
+    (before_change,) = rollout_of(memory, topology, ["master-2"], probe).machine_gates.before_update
+    with pytest.raises(pulumi.RunError, match="master-2"):
+        await before_change(SimpleNamespace(name="cp-1"))
+    assert memory.changes == []
+
+
+@pytest.mark.parametrize("reuses_address", [True, False])
+async def test_join_fails_if_a_control_plane_at_a_reused_address_does_not_serve(
+    memory, topology, probe, monkeypatch, reuses_address
+):
+    monkeypatch.setattr(MigrationGates, "wait_until_serving", AsyncMock(side_effect=NotReady("cp-1", "", "", "")))
+    if reuses_address:
+        topology = load(
+            valid("kubeadm", lambda cluster: cluster["nodes"][0].update(address=memory["master-1"].address))
+        )
+    (after_join,) = rollout_of(memory, topology, probe=probe).configuration_gates(None).after_create
+    with pytest.raises(NotReady) if reuses_address else contextlib.nullcontext():
+        await after_join(SimpleNamespace(name="cp-1"))
     assert memory.changes == []
