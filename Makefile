@@ -93,7 +93,7 @@ durations: setup ## update tests/durations.txt from the JUnit reports in out/
 .PHONY: mutations
 mutations: setup $(if $(TESTS),,protoc $(TEST_TOOLS)) ## break the guards, and count what the tests catch: make mutations [MODULE=quorum] [SAMPLE=200 SEED=7] [TESTS=tests/health]
 	@$(BIN)/python -m tests.mutations --workers $(WORKERS) $(if $(MODULE),--module $(MODULE)) $(if $(TESTS),--tests $(TESTS)) \
-		$(if $(SAMPLE),--sample $(SAMPLE)) $(if $(SEED),--seed $(SEED)) $(if $(BUDGET),--budget $(BUDGET)) $(if $(RESUME),--resume)
+		$(if $(SAMPLE),--sample $(SAMPLE)) $(if $(SEED),--seed $(SEED)) $(if $(BUDGET),--budget $(BUDGET)) $(if $(filter yes,$(RESUME)),--resume)
 
 .PHONY: test-real
 test-real: setup ## test the whole lifecycle on four real machines, and ERASE them after asking: see docs/maintainers/test-on-real-machines.md

@@ -2,6 +2,8 @@
 
 import argparse
 import hashlib
+import os
+import signal
 import subprocess
 import sys
 from collections.abc import Mapping, Sequence
@@ -41,7 +43,7 @@ def _count(text: str) -> int:
 
 
 def _modules(name: str) -> list[str]:
-    modules = [module for module in all_modules() if f"{module}/".startswith(f"{name.rstrip('/')}/")]
+    modules = [module for module in all_modules() if f"{module}/".startswith(f"{os.path.relpath(name, ROOT)}/")]
     if not modules and name not in GUARDS:
         hint = f"add it to tests/mutations/scope.py, or choose from {', '.join(GUARDS)}"
         raise argparse.ArgumentTypeError(f'"{name}" is not in the scope; {hint}')
@@ -49,10 +51,11 @@ def _modules(name: str) -> list[str]:
 
 
 def _test_files(path: str) -> list[str]:
+    path = os.path.relpath(path, ROOT)
     every_run = {*files_of("fast"), *files_of("integration")}
     files = [file for file in every_run if file.startswith(path) and not file.startswith("tests/e2e/")]
     if not files:
-        raise argparse.ArgumentTypeError(f'"{path}" has no in-process test of every CI run; see tests/suites.py')
+        raise argparse.ArgumentTypeError(f'"{path}" is no file or folder with in-process tests of every CI run')
     return files
 
 
@@ -140,4 +143,8 @@ def _print(line: str) -> None:
 
 
 if __name__ == "__main__":
-    sys.exit(main(sys.argv[1:]))
+    signal.signal(signal.SIGTERM, signal.default_int_handler)  # so that a running mutant is killed too
+    try:
+        sys.exit(main(sys.argv[1:]))
+    except KeyboardInterrupt:
+        sys.exit("==> interrupted; continue with RESUME=yes")

@@ -85,13 +85,17 @@ class _Recorder:
         self._reports.setdefault(item, []).append(report)
         return report
 
-    def pytest_sessionfinish(self):
+    def pytest_sessionfinish(self, session):
+        """Save the records of the files whose tests have all passed, so that the next run repeats the others."""
         if self._running is None:
             return
         self._coverage.stop()
         reached = self._lines_by_context()
         files = defaultdict(dict)
+        unproven = {item.path for item in session.items if not self._has_passed(item)}
         for item, reports in self._reports.items():
+            if item.path in unproven:
+                continue
             file = item.nodeid.partition("::")[0]
             lines = defaultdict(list)
             for context in (item.nodeid, *(f"{item.path}:{name}" for name in item.fixturenames)):
@@ -101,6 +105,10 @@ class _Recorder:
             files[file][item.nodeid] = {"setup": setup, "seconds": sum(rest), "lines": lines}
         for file, tests in files.items():
             save_record(file, tests)
+
+    def _has_passed(self, item):
+        reports = self._reports.get(item)
+        return bool(reports) and reports[-1].when == "teardown" and not any(report.failed for report in reports)
 
     def _lines_by_context(self):
         data = self._coverage.get_data()
