@@ -31,9 +31,15 @@ def fill_blanks(text: str) -> str:
         "kind": "bare-metal",
         "nodes": "[10.0.0.0/24]",
         "name": "cp-1",
-        "address": "10.0.0.11",
+        "address": "10.0.0.31",
+        "replaces": "master-1",
+        "recipients": "[age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p]",
+        "to": "s3://backups/corp",
         "installDisk": "/dev/disk/by-id/x",
     }
+    text = re.sub("# fill in: the name of the kubeadm .*", "master-1", text)
+    text = re.sub("# fill in: the kubeadm machine's .*", "10.0.0.11", text)
+    text = re.sub("# fill in: a new hostname.*", "talos-1", text)
     return re.sub(r"(\w+): # fill in: .*", lambda match: f"{match[1]}: {answers[match[1]]}", text)
 
 
@@ -77,12 +83,16 @@ def transcribe(run: Run, checkout: Path, texts: Mapping[str, str], *options: str
 def test_output_passes_check_once_the_blanks_are_filled_in(texts: Mapping[str, str], checkout: Path, run: Run) -> None:
     assert transcribe(run, checkout, texts, "--out", ".")[0] == 0
     code, out, _ = run("check", "--stack", "corp", "--without-secrets")
-    assert code == 2 and [re.sub(r".*: ([\w.\[\]]+): .*", r"\1", line) for line in out.splitlines()[1:]] == [
+    assert code == 2 and {re.sub(r".*: ([\w.\[\]]+): .*", r"\1", line) for line in out.splitlines()[1:]} == {
         "network.nodes",
+        "backup.recipients",
+        "backup.to",
+        "kubeadm.nodes[0].name",
+        "kubeadm.nodes[0].address",
         "nodes[0].name",
         "nodes[0].address",
         "nodes[0].installDisk",
-    ]
+    }
     file = checkout / "Pulumi.corp.yaml"
     file.write_text(fill_blanks(file.read_text()))
     code, summary, _ = run("check", "--stack", "corp", "--without-secrets")
@@ -97,7 +107,9 @@ def test_realistic_cluster_matches_the_golden_files_and_passes_check(checkout: P
     assert (code, err) == (0, "wrote 5 files to .; next: `talos-stacks check --stack corp`\n")
     file = checkout / "Pulumi.corp.yaml"
     assert "kind: # fill in: one of bare-metal, " in file.read_text()
-    file.write_text(fill_blanks(file.read_text()).replace("role:", "installDisk: /dev/disk/by-id/x\n        role:"))
+    file.write_text(
+        fill_blanks(file.read_text()).replace("replaces:", "installDisk: /dev/disk/by-id/x\n        replaces:")
+    )
     code, summary, _ = run("check", "--stack", "corp", "--without-secrets")
     assert code == 0 and summary.startswith("corp: no findings")
 
@@ -277,6 +289,7 @@ def test_own_encryption_config_survives_a_contract_raise_and_is_never_in_plainte
         assert "EncryptionSecret:" not in final
 
     assert_same_providers("before")
+    stack.write_text(re.sub(r"    kubeadm:\n(      .*\n)+| +replaces: .*\n", "", stack.read_text()))
     code, out, err = run("raise-contract", "--stack", "corp", "--yes")
     assert code == 0 and "contract: v1.14" in stack.read_text(), out + err
     assert_same_providers("after")

@@ -34,12 +34,20 @@ _KEY_ORDER = (
         "apiServer",
         "allowSchedulingOnControlPlanes",
     ),
-    *("platform", "nodes", "waivers"),
+    *("platform", "backup", "kubeadm", "nodes", "waivers"),
 )
 _SECRETS = Commented(
     {"importFrom": "machineSecrets"}, ("The cluster's PKI. Import it with `talos-stacks kubeadm import`.",)
 )
 _NETWORK = {"nodes": Blank("the subnet of the nodes, such as 10.0.0.0/24; also add gateway and nameservers")}
+_BACKUP = {
+    "recipients": Blank("a list of public keys for the etcd snapshots; create one with `talos-stacks etcd key`"),
+    "to": Blank("where to store the snapshots, such as s3://backups/prod"),
+}
+_KUBEADM_NOTES = (
+    "The machines that run now. Add `upTo: NODE` to pause after that node. A machine is removed after the node that",
+    "`replaces` it has joined, or before if that node reuses its address.",
+)
 
 
 @dataclass(frozen=True)
@@ -67,7 +75,7 @@ def convert(
     convert_api_server(existing, talos, out)
     convert_control_plane(existing, out)
     convert_kubelet(existing, out)
-    convert_nodes(existing, out)
+    convert_nodes(existing, out, platform)
     out.reject_unused_waivers()
     files = (
         {}
@@ -86,6 +94,8 @@ def _stack_file(name: str, platform: str | None, out: ConversionBuilder) -> str:
         "imported": True,
         "network": {**_NETWORK, **out.stack["network"]},
         "platform": settings,
+        "backup": _BACKUP,
+        "kubeadm": Commented(out.stack["kubeadm"], _KUBEADM_NOTES),
         "nodes": [{**node, **node_blanks} for node in out.stack["nodes"]],
     }
     ordered = {key: topology[key] for key in _KEY_ORDER if key in topology}

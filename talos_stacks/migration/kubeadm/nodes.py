@@ -11,6 +11,7 @@ from talos_stacks.migration.kubeadm.objects import Object
 from talos_stacks.migration.kubeadm.source_cluster import SourceCluster
 from talos_stacks.migration.yaml_writer import Blank
 from talos_stacks.topology.labels import worker_may_set
+from talos_stacks.topology.rules.kubeadm import ADDRESS_REUSE_PLATFORMS
 
 _CONTROL_PLANE = "node-role.kubernetes.io/control-plane"
 _AUTOMATIC_LABELS = re.compile(
@@ -24,13 +25,15 @@ _TRANSIENT_TAINTS = ("node.kubernetes.io/", "node.cloudprovider.kubernetes.io/")
 """The prefixes of taints that Kubernetes adds and removes automatically."""
 
 
-def convert_nodes(existing: SourceCluster, out: ConversionBuilder) -> None:
-    """Add an entry for each Node. Without Nodes, add one for each API server manifest."""
+def convert_nodes(existing: SourceCluster, out: ConversionBuilder, platform: str | None = None) -> None:
+    """Add a kubeadm machine and its replacement for each Node, or else for each API server manifest."""
     kubeadm_nodes = kubeadm_node_objects(existing)
-    out.stack["nodes"] = [_entry(_name(node), is_control_plane(node), address_of(node)) for node in kubeadm_nodes]
+    machines = [
+        _machine(node.value["metadata"]["name"], is_control_plane(node), address_of(node)) for node in kubeadm_nodes
+    ]
     if not kubeadm_nodes:
         addresses = [pod.address for pod in existing.pods if pod.address] or [""]
-        out.stack["nodes"] = [_entry("", True, address.rpartition(":")[0]) for address in addresses]
+        machines = [_machine("", True, address.rpartition(":")[0]) for address in addresses]
     _convert_scheduling(existing, kubeadm_nodes, out)
     _convert_architecture(kubeadm_nodes, out)
     for node in kubeadm_nodes:
@@ -40,6 +43,8 @@ def convert_nodes(existing: SourceCluster, out: ConversionBuilder) -> None:
             out.change(node.location("metadata", "name"), full_name, f"becomes {name}, without the domain")
         _convert_labels(node, out)
         _convert_taints(node, out)
+    out.stack["kubeadm"] = {"nodes": machines}
+    out.stack["nodes"] = [_replacement(old, out, _can_reuse_address(old, machines, platform)) for old in machines]
 
 
 def kubeadm_node_objects(existing: SourceCluster) -> list[Object]:
@@ -54,12 +59,33 @@ def control_plane_addresses(existing: SourceCluster) -> set[str]:
     return addresses - {""}
 
 
-def _entry(name: str, is_control_plane: bool, address: str) -> dict[str, Any]:
+def _machine(name: str, is_control_plane: bool, address: str) -> dict[str, Any]:
     return {
-        "name": name or Blank("the node's hostname"),
+        "name": name or Blank("the name of the kubeadm machine's Node; list every machine"),
         "role": "controlplane" if is_control_plane else "worker",
-        "address": address or Blank("the node's IPv4 address"),
+        "address": address or Blank("the kubeadm machine's IPv4 address"),
     }
+
+
+def _can_reuse_address(machine: Mapping[str, Any], machines: list[dict[str, Any]], platform: str | None) -> bool:
+    control_planes = [other for other in machines if other["role"] == "controlplane"]
+    return platform in (None, *ADDRESS_REUSE_PLATFORMS) and control_planes != [machine]
+
+
+def _replacement(machine: Mapping[str, Any], out: ConversionBuilder, reuses_address: bool) -> dict[str, Any]:
+    """Return the Talos node for a kubeadm machine. It can keep the machine's name only along with its address."""
+    node = {
+        "name": Blank("the Talos node's hostname"),
+        "role": machine["role"],
+        "address": machine["address"] if reuses_address else Blank("a new IPv4 address"),
+        "replaces": Blank("a name from kubeadm.nodes"),
+    }
+    if not isinstance(machine["name"], Blank):
+        name = machine["name"].partition(".")[0]
+        note = f"; also rename patches/node/{name}" if node_patch(name) in out.patches else ""
+        node["name"] = name if reuses_address else Blank(f"a new hostname{note}")
+        node["replaces"] = machine["name"]
+    return node
 
 
 def _name(node: Object) -> str:

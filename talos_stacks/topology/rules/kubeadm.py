@@ -7,7 +7,7 @@ from talos_stacks.topology.kubeadm import machine_address_path
 from talos_stacks.topology.topology import Topology
 
 _SECTION = ("kubeadm",)
-_ADDRESS_REUSE_PLATFORMS = ("bare-metal", "openstack")
+ADDRESS_REUSE_PLATFORMS = ("bare-metal", "openstack")
 """The platforms on which a node can be created or installed after the old machine has released its address."""
 
 
@@ -70,7 +70,7 @@ def check_address_reuse(topology: Topology) -> Iterator[Finding]:
             if reuses and node.replaces != machine.name:
                 hint = f"set `replaces: {machine.name}`, or give {node.name} another address"
                 yield Finding.at(path, node.address, owned, hint, also)
-            elif reuses and topology.platform.kind not in _ADDRESS_REUSE_PLATFORMS:
+            elif reuses and topology.platform.kind not in ADDRESS_REUSE_PLATFORMS:
                 message = f"{owned}, which is still running when {node.name} is created"
                 yield Finding.at(path, node.address, message, "use another address", also)
             elif (

@@ -35,12 +35,27 @@ config:
     allowSchedulingOnControlPlanes: false
     platform:
       kind: bare-metal
+    backup:
+      recipients: # fill in: a list of public keys for the etcd snapshots; create one with `talos-stacks etcd key`
+      to: # fill in: where to store the snapshots, such as s3://backups/prod
+    # The machines that run now. Add `upTo: NODE` to pause after that node. A machine is removed after the node that
+    # `replaces` it has joined, or before if that node reuses its address.
+    kubeadm:
+      nodes:
+        - name: cp-1
+          role: controlplane
+          address: 10.0.0.11
+        - name: gpu-1
+          role: worker
+          address: 10.0.0.21
     nodes:
-      - name: cp-1
+      - name: # fill in: a new hostname
         role: controlplane
-        address: 10.0.0.11
+        address: # fill in: a new IPv4 address
+        replaces: cp-1
         installDisk: # fill in: such as {"busPath": "/pci0000:00/0000:00:17.0/ata1/host0/target0:0:0/0:0:0:0"}
       - name: gpu-1
         role: worker
         address: 10.0.0.21
+        replaces: gpu-1
         installDisk: # fill in: such as {"busPath": "/pci0000:00/0000:00:17.0/ata1/host0/target0:0:0/0:0:0:0"}

@@ -7,8 +7,10 @@ import pytest
 from talos_stacks.findings import Finding, FindingsError
 from talos_stacks.machinery.yaml.load import load
 from talos_stacks.migration.kubeadm.conversion_report import ReportLine
+from talos_stacks.migration.kubeadm.convert import convert
 from talos_stacks.migration.kubeadm.objects import read_texts
 from talos_stacks.releases.compatibility import MIGRATION_TALOS, SUPPORT
+from talos_stacks.releases.versions import Version
 from tests.migration.kubeadm.clusters import arguments, configuration, converted
 from tests.migration.kubeadm.conversions import CONTROL_PLANES, NODES, at, patch
 
@@ -484,7 +486,24 @@ def test_control_plane_scheduling_follows_existing_taints(taint: str, takes_pods
     result = converted(configuration(), NODE.format(name="cp-1.example.net", taint=taint, cpu="arm64"))
     cluster = load(result.files["Pulumi.corp.yaml"])[0]["config"]["talos-stacks:cluster"]
     assert (cluster["allowSchedulingOnControlPlanes"], cluster["architecture"]) == (takes_pods, "arm64")
-    assert cluster["nodes"] == [{"name": "cp-1", "role": "controlplane", "address": "10.0.0.11"}]
+
+
+@pytest.mark.parametrize(
+    ("count", "platform", "name", "address"),
+    [
+        (2, None, "cp-0", "10.0.0.11"),
+        (2, "openstack", "cp-0", "10.0.0.11"),
+        (1, None, None, None),
+        (2, "proxmox", None, None),
+    ],
+)
+def test_each_node_replaces_a_listed_machine_and_reuses_its_address_if_it_can(count, platform, name, address) -> None:
+    texts = {f"{index}.yaml": NODE.format(name=f"cp-{index}.test", taint="", cpu="amd64") for index in range(count)}
+    result = convert(read_texts({"kubeadm.yaml": configuration(), **texts}), "corp", Version(1, 13, 9), platform, {})
+    cluster = load(result.files["Pulumi.corp.yaml"])[0]["config"]["talos-stacks:cluster"]
+    assert len(cluster["kubeadm"]["nodes"]) == len(cluster["nodes"]) == count
+    assert cluster["kubeadm"]["nodes"][0] == {"name": "cp-0.test", "role": "controlplane", "address": "10.0.0.11"}
+    assert cluster["nodes"][0].items() >= {"name": name, "address": address, "replaces": "cp-0.test"}.items()
 
 
 def test_mixed_taints_and_architectures_are_rejected() -> None:
