@@ -81,6 +81,8 @@ def _is_healthy_voter(member: MemberState) -> bool:
 
 
 def _join_blocker(member: MemberState, cluster: EtcdCluster) -> Reason:
+    if member.view and not member.view.in_file and not member.view.has_talos:
+        return describe_unknown_member(member, cluster)
     if member.up is True:
         return Reason(f"{member.name} is still a learner", "wait until it is promoted")
     detail = f": {member.view.problem}" if member.view and member.view.problem else ""

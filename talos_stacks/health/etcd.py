@@ -8,6 +8,7 @@ from dataclasses import dataclass, replace
 from urllib.parse import urlsplit
 
 from talos_stacks import progress
+from talos_stacks.clients.talos import https, kubernetes, stacked_etcd
 from talos_stacks.clients.talos.client import Client
 from talos_stacks.clients.talos.credentials import Credentials
 from talos_stacks.clients.talos.errors import (
@@ -28,6 +29,10 @@ from talos_stacks.health.quorum import Decision, MemberOperation
 
 DATA = "/var/lib/etcd/member/snap/db"
 WAITS_FOR_QUORUM = "etcd fails its health check and serves no clients, as it does after starting without quorum"
+_KUBEADM_HINT = (
+    "keep the member: if it is a kubeadm node, list it in the `kubeadm` section of the stack file"
+    " (docs/how-to/migrate-from-kubeadm.md); otherwise check its console"
+)
 _JOIN_FAILURE = "failed to build initial etcd cluster"
 """The error of a service that has tried to join for 30 minutes (Talos: services/etcd.go, EtcdJoinTimeout)."""
 
@@ -120,8 +125,33 @@ async def views(client_pool: ClientPool, control_planes: Sequence[Addressable]) 
     if member_views := [member.view for member in EtcdCluster.of(known).members]:
         known = [view for view, node in zip(known, nodes, strict=True) if view in member_views or not is_leaving(node)]
     unknown = [UnknownMember.of(state.info) for state in EtcdCluster.of(known).unknown_members]
-    unknown_views = await asyncio.gather(*(_view(client_pool, member) for member in unknown))
+    unknown_views = await asyncio.gather(*(_unknown_view(client_pool, member, known) for member in unknown))
     return known + [replace(view, in_file=False) for view in unknown_views]
+
+
+async def _unknown_view(client_pool: ClientPool, member: Addressable, known: Sequence[NodeView]) -> NodeView:
+    """A silent Talos API does not make a member dead, because a kubeadm machine has none."""
+    view = await _view(client_pool, member)
+    if view.responds or view.is_reached:
+        return view
+    is_kubeadm = await _has_kubeadm_node(client_pool, view.address, known)
+    if is_kubeadm or await https.certificate(view.address, stacked_etcd.PORT):
+        return replace(view, responds=True, has_talos=False, problem="it runs without a Talos API", hint=_KUBEADM_HINT)
+    return view
+
+
+async def _has_kubeadm_node(client_pool: ClientPool, address: str, known: Sequence[NodeView]) -> bool:
+    """Return whether a kubelet without Talos reports from this address, which this host may be unable to reach."""
+    from talos_stacks.clients.kubernetes.nodes import Node  # not needed in a preview
+
+    port, timeout = client_pool.ports.kubernetes, client_pool.call_timeout
+    for peer in (view for view in known if view.up):
+        with contextlib.suppress(TalosError, kubernetes.KubernetesProbeError):
+            context = await client_pool.kubernetes_context(peer)
+            listed = await kubernetes.get(peer.address, context, "/api/v1/nodes", port=port, timeout=timeout)
+            nodes = map(Node.of, listed.get("items") or ())
+            return any(node.is_foreign and node.is_reporting and address in node.addresses for node in nodes)
+    return False
 
 
 async def _view(client_pool: ClientPool, machine: Addressable) -> NodeView:

@@ -186,6 +186,8 @@ def describe_unknown_member(state: MemberState, etcd: EtcdCluster) -> Reason:
     message = f"unknown member {state.name}{f' ({state.id})' if view else ''} counts toward quorum"
     if not view:
         return Reason(message, "check its console: it may still be running")
+    if not view.has_talos:
+        return Reason(f"etcd member {state.name} runs without a Talos API, and is not a node of this stack", view.hint)
     if view.responds:
         return Reason(f"{message} and responds", _keep_hint(state, view, etcd))
     endpoint = next((node.address for node in etcd.control_planes if node.up), "ADDRESS")

@@ -1,13 +1,17 @@
 """What the answers of a node prove about its etcd member. The quorum check decides from these views."""
 
 from dataclasses import replace
+from unittest.mock import AsyncMock
 
 import pytest
 
-from talos_stacks.clients.talos import Code
+from talos_stacks.clients.talos import Code, NotReady
 from talos_stacks.clients.talos.errors import EndpointError, ProxiedError
 from talos_stacks.clients.talos.models import Stage
 from talos_stacks.health import etcd
+from talos_stacks.health.cluster import wait_to_join
+from talos_stacks.health.members import EtcdCluster
+from talos_stacks.health.polling import WaitOptions
 from talos_stacks.ports import TALOS_API_PORT
 from tests.memory_cluster.calls import hang
 from tests.memory_cluster.errors import RpcError
@@ -35,6 +39,21 @@ async def test_member_is_known_to_be_down_only_if_its_service_does_not_run(memor
     view = (await views(memory))["cp3"]
     assert (view.up, view.responds, view.is_reached) == (up, True, True)
     assert cause in view.problem
+
+
+@pytest.mark.parametrize("evidence", ["Node", "etcd port"])
+async def test_running_kubeadm_member_that_the_stack_lacks_is_not_called_lost(memory, monkeypatch, evidence):
+    known = list(memory.control_planes)
+    memory.add("master", "controlplane", has_talos=False)
+    if evidence == "etcd port":
+        monkeypatch.setattr(etcd.kubernetes, "get", AsyncMock(side_effect=etcd.kubernetes.KubernetesProbeError("down")))
+        monkeypatch.setattr(etcd.https, "certificate", AsyncMock(return_value=b"certificate"))
+    (doubt,) = EtcdCluster.of([*(await views(memory, known)).values()]).doubts()
+    with pytest.raises(NotReady) as blocked:
+        await wait_to_join(known[0], known, memory.credentials, wait_options=WaitOptions(timeout=30))
+    for text in (str(doubt), str(blocked.value)):
+        assert "`kubeadm` section" in text
+        assert not any(words in text for words in ("not respond", "not up", "remove", "reset"))
 
 
 async def test_healthy_member_of_a_node_that_is_going_down_is_not_up(memory):

@@ -125,9 +125,9 @@ class EtcdMembership:
         await poll_until(self._machine, probe, self._wait_options)
 
     async def _views(self) -> list[NodeView]:
-        """Query all members. Any that responds counts as known, because it may be newer than the Pulumi state."""
+        """Query all members. A Talos node that responds counts as known, because it may be newer than the state."""
         views = await etcd.views(self._client_pool, self._control_planes)
-        return [replace(view, in_file=view.in_file or view.responds) for view in views]
+        return [replace(view, in_file=view.in_file or (view.responds and view.has_talos)) for view in views]
 
     def _own(self, cluster: EtcdCluster) -> MemberState | None:
         return next(
