@@ -21,6 +21,13 @@ def _reject_other_hosts(event, arguments):
         host = arguments[1][0]
         if not _is_loopback(host):
             raise OSError(errno.ENETUNREACH, f"tests do not connect to {host}")
+    if event == "socket.getaddrinfo" and _needs_nameserver(arguments[0]):
+        raise socket.gaierror(socket.EAI_NONAME, "Name or service not known")
+
+
+def _needs_nameserver(host):
+    name = host.decode() if isinstance(host, bytes) else host or ""
+    return "." in name and ":" not in name and not name.replace(".", "").isdigit()
 
 
 def _is_loopback(host):

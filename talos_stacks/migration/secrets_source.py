@@ -7,7 +7,7 @@ from pathlib import Path
 
 from talos_stacks import limits
 from talos_stacks.findings import Finding
-from talos_stacks.machinery import Bundle
+from talos_stacks.machinery import Bundle, KeyPair
 from talos_stacks.machinery.importing import ImportedSecrets, SecretsImportError, import_secrets_yaml, secrets_finding
 from talos_stacks.machinery.secrets import encode_pem, write_secrets_yaml
 from talos_stacks.migration.kubeadm import pki
@@ -37,6 +37,8 @@ class SecretsSource:
     """The certificates of the Kubernetes CA and the aggregator CA, in PEM."""
     bundle: Bundle | None = field(default=None, repr=False)
     """The secrets that the first update imports. None for a kubeadm PKI, to which that update adds new ones."""
+    kubernetes_ca: KeyPair | None = field(default=None, repr=False)
+    """The Kubernetes CA with its key, from any kind of source."""
 
 
 def secrets_source(topology: Topology, folder: Path, secrets: Mapping[str, str | None]) -> SecretsSource | None:
@@ -71,7 +73,7 @@ def secrets_source(topology: Topology, folder: Path, secrets: Mapping[str, str |
     encoded = frozenset(encode_pem(ca.crt) for ca in cas)
     kubernetes_cas = imported.bundle.k8s.crt + imported.bundle.k8s_aggregator.crt
     bundle = None if path.is_dir() else imported.bundle
-    return SecretsSource(path, (), warnings, missing, encoded, text, kubernetes_cas, bundle)
+    return SecretsSource(path, (), warnings, missing, encoded, text, kubernetes_cas, bundle, imported.bundle.k8s)
 
 
 def pki_files(folder: Path) -> dict[str, str]:

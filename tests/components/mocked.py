@@ -2,7 +2,7 @@
 
 import json
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 from functools import cache
 from pathlib import Path
 from typing import Any, cast
@@ -19,6 +19,7 @@ from talos_stacks.components.stack import assemble
 from talos_stacks.components.testing.engine import Monitor, run_in_monitor
 from talos_stacks.components.testing.mocks import ClusterMocks
 from talos_stacks.components.testing.mocks import plain as plain
+from talos_stacks.components.update import imported_pki
 
 from talos_stacks.lifecycle.rollout.health import HealthProbe
 from talos_stacks.machineconfig import orphaned_patches
@@ -101,10 +102,11 @@ def run_program(
     preview: bool = False,
     engine: Callable[["Mocks"], "RecordingMonitor"] | None = None,
     talos: Callable[[Any], MachineReport] = adopted_server,
+    has_endpoint: bool = False,
 ) -> "Mocks":
     """Run any program. The keys of ``config`` and ``secrets`` include their namespace.
 
-    ``talos`` returns what a node reports about its machine.
+    ``talos`` returns what a node reports about its machine. The endpoint is queried only with ``has_endpoint``.
     """
     recorded = Mocks(outputs)
     with (
@@ -114,6 +116,7 @@ def run_program(
         # No Pulumi command runs, and the program would search all processes of the host for one a dozen times.
         patch.multiple(psutil.Process, children=lambda _: [], parents=lambda _: []),
         patch.object(orphaned_patches, "load_topologies", _load_examples_once),
+        nullcontext() if has_endpoint else patch.object(imported_pki, "_find_cluster", AsyncMock(return_value=None)),
         _without_debug_data(),
     ):
         run_in_monitor(

@@ -62,6 +62,11 @@ class Node:
         return bool(self.system) and "Talos" not in self.system
 
     @property
+    def is_control_plane(self) -> bool:
+        """Whether the Node has the label of a control plane node."""
+        return "node-role.kubernetes.io/control-plane" in self.labels
+
+    @property
     def is_initialized(self) -> bool:
         """Whether the Node needs no cloud controller manager, or one has initialized it."""
         return all(key != UNINITIALIZED for key, _, _ in self.taints)

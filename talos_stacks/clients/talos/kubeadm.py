@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from functools import cached_property
 
 from cryptography import x509
-from cryptography.hazmat.primitives.asymmetric import ec
+from cryptography.hazmat.primitives.asymmetric import ec, ed25519
 from cryptography.hazmat.primitives.hashes import SHA256
 from cryptography.hazmat.primitives.serialization import (
     Encoding,
@@ -39,15 +39,21 @@ class CertificateAuthority:
         key_pem = key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
         return tls.client_context(self.crt, self._issue(key, organization), key_pem, alpn=("http/1.1",))
 
+    def administrator(self) -> ssl.SSLContext:
+        """Return a TLS context for a Kubernetes administrator. Raises CredentialsError."""
+        return self.client(_ADMINISTRATORS)
+
     def _issue(self, key: ec.EllipticCurvePrivateKey, organization: str) -> bytes:
         names = ((NameOID.ORGANIZATION_NAME, organization), (NameOID.COMMON_NAME, _NAME))
         now = datetime.datetime.now(datetime.UTC)
         try:
-            issuer, signer = x509.load_pem_x509_certificate(self.crt), load_pem_private_key(self.key, password=None)
+            issuer = x509.load_pem_x509_certificate(self.crt)
+            signer = load_pem_private_key(tls.loadable_key(self.key), password=None)
         except (ValueError, TypeError):
             raise CredentialsError(
                 "a CA of the kubeadm cluster or its key is not in PEM form, or is encrypted"
             ) from None
+        digest = None if isinstance(signer, ed25519.Ed25519PrivateKey) else SHA256()
         certificate = (
             x509.CertificateBuilder()
             .subject_name(x509.Name([x509.NameAttribute(kind, value) for kind, value in names if value]))
@@ -57,7 +63,7 @@ class CertificateAuthority:
             .not_valid_before(now - _CLOCK_SKEW)
             .not_valid_after(now + _LIFETIME)
             .add_extension(x509.ExtendedKeyUsage([ExtendedKeyUsageOID.CLIENT_AUTH]), critical=False)
-            .sign(signer, SHA256())  # type: ignore[arg-type]  # kubeadm's are RSA or ECDSA
+            .sign(signer, digest)  # type: ignore[arg-type]  # a CA's key can sign
         )
         return certificate.public_bytes(Encoding.PEM)
 
@@ -90,4 +96,4 @@ class KubeadmCredentials:
     @cached_property
     def administrator(self) -> ssl.SSLContext:
         """A TLS context in the group system:masters, which needs no role binding. Raises CredentialsError."""
-        return self.kubernetes.client(_ADMINISTRATORS)
+        return self.kubernetes.administrator()

@@ -1,0 +1,120 @@
+"""Keep nodes with imported secrets out of a kubeadm cluster that the stack does not describe.
+
+A control plane node joins whichever etcd it finds through the endpoint, and only the ``kubeadm`` section turns on the
+preflight, the snapshot and the order of a migration.
+"""
+
+import os
+from collections.abc import Set
+from typing import TYPE_CHECKING
+
+import pulumi
+from cryptography import x509
+
+from talos_stacks.deployed.state import DeployedState
+from talos_stacks.findings import NOTHING, Finding, join_names
+from talos_stacks.machinery import KeyPair
+from talos_stacks.machinery.secrets import from_properties
+from talos_stacks.migration.secrets_source import SecretsSource
+from talos_stacks.pulumi_state import StateIndex, tokens
+from talos_stacks.topology import Topology
+
+from ..inputs.plan import validation_error
+
+if TYPE_CHECKING:
+    from talos_stacks.migration.running_cluster import RunningCluster
+
+NO_KUBEADM = "TALOS_STACKS_NO_KUBEADM"
+"""The environment variable that confirms that an endpoint whose Nodes cannot be listed is no kubeadm cluster."""
+_MANUAL = "docs/reference/kubeadm-migration.md#the-endpoint-check"
+_TALOS_SUBJECT = "O=kubernetes"
+"""The subject of a Kubernetes CA that Talos has generated. That of kubeadm is ``CN=kubernetes``."""
+_SECONDS = 2.0
+_FIRST_SECONDS = 6.0  # A resolver tries its second nameserver after 5 s.
+
+
+def kubernetes_ca(source: SecretsSource | None, deployed: DeployedState, state: StateIndex) -> KeyPair | None:
+    """Return the CA that the nodes get, unless it has yet to be generated. The state overrides the source."""
+    for node in deployed.nodes.values():
+        if node.is_controlplane:
+            return node.configuration.key_pair("cluster", "ca")
+    secrets = state.only(tokens.SECRETS)
+    if stored := secrets.output("machineSecrets") if secrets else None:
+        return from_properties(stored).k8s
+    return source.kubernetes_ca if source else None
+
+
+async def check_endpoint(
+    topology: Topology, ca: KeyPair | None, deployed: DeployedState, replaced: Set[str] = frozenset()
+) -> None:
+    """Raise ``pulumi.RunError`` if the endpoint has kubeadm nodes that the stack lacks, or may have them."""
+    if ca is None or not ca.key:
+        return
+    is_from_talos = x509.load_pem_x509_certificate(ca.crt.encode()).subject.rfc4514_string() == _TALOS_SUBJECT
+    if is_from_talos and not deployed.has_imported_secrets:
+        return
+    is_new = not deployed.is_bootstrapped
+    has_joins = is_new or bool(replaced) or any(node.name not in deployed.joined for node in topology.nodes)
+    if not has_joins and (is_from_talos or deployed.is_migrated):
+        return
+    # Later, a failing API is the stack's own, and must not block its repair.
+    needs_proof = is_new and not is_from_talos
+    cluster = await _find_cluster(topology, ca, _FIRST_SECONDS if needs_proof else _SECONDS)
+    if cluster and not cluster.problem:
+        _check_nodes(topology, cluster)
+    elif topology.kubeadm:
+        return  # The gates of the migration wait for the cluster.
+    elif cluster:
+        _report_unchecked(topology, cluster.problem, is_error=needs_proof and os.environ.get(NO_KUBEADM) != "1")
+    elif is_new and topology.bootstrap_given is None:
+        _warn_of_empty_cluster(topology)
+
+
+async def _find_cluster(topology: Topology, ca: KeyPair, within: float) -> "RunningCluster | None":
+    from talos_stacks.migration.running_cluster import find_running_cluster  # not needed in most previews
+
+    return await find_running_cluster(topology, ca, within=within)
+
+
+def _check_nodes(topology: Topology, cluster: "RunningCluster") -> None:
+    described = topology.kubeadm.nodes if topology.kubeadm else ()
+    missing = []
+    for node in cluster.kubeadm_nodes:
+        candidates = (old for old in described if old.is_controlplane or not node.is_control_plane)
+        if not any(node.is_at(str(old.address), old.name) for old in candidates):
+            missing.append(node)
+    if not missing:
+        return
+    names = join_names([f"{node.name} ({'controlplane' if node.is_control_plane else 'worker'})" for node in missing])
+    has_only_workers = not any(node.is_control_plane for node in missing)
+    if has_only_workers and cluster.has_talos_control_plane:
+        pulumi.log.warn(f"the cluster has nodes without Talos, which this stack does not manage: {names}")
+        return
+    if topology.kubeadm:
+        message = f"lacks kubeadm nodes that run at {cluster.url}: {names}"
+        hint = "list every machine with its role, also those that no node replaces"
+        raise validation_error([Finding.at(("kubeadm", "nodes"), NOTHING, message, hint)])
+    message = (
+        f"is missing, but a kubeadm cluster with the imported CAs runs at {cluster.url}, with {names}, and"
+        " Talos nodes would join it without a preflight or an etcd snapshot"
+    )
+    hint = f"to migrate that cluster, add the `kubeadm` section; for a separate one, use another endpoint ({_MANUAL})"
+    raise validation_error([Finding.at(("kubeadm",), NOTHING, message, hint)])
+
+
+def _report_unchecked(topology: Topology, problem: str, *, is_error: bool) -> None:
+    message = f"answers, but cannot be checked for kubeadm nodes with the imported CA: {problem}"
+    hint = "check that server, the endpoint and the imported secrets"
+    if is_error:
+        hint += f"; to migrate a cluster, add the `kubeadm` section; if no kubeadm node runs there, set {NO_KUBEADM}=1"
+        raise validation_error([Finding.at(("endpoint",), topology.endpoint, message, hint)])
+    pulumi.log.warn(str(Finding.at(("endpoint",), topology.endpoint, message, hint)))
+
+
+def _warn_of_empty_cluster(topology: Topology) -> None:
+    message = (
+        "does not answer, so this update will create an empty cluster with the imported CAs, unless the nodes already"
+        " run as a Talos cluster"
+    )
+    hint = f"to migrate a kubeadm cluster instead, add the `kubeadm` section first ({_MANUAL})"
+    pulumi.log.warn(str(Finding.at(("endpoint",), topology.endpoint, message, hint)))
