@@ -18,7 +18,13 @@ from talos_stacks.machineconfig import NodeFacts
 from talos_stacks.machineconfig.diff import Change, parse_documents
 from talos_stacks.machineconfig.immutable_fields import parse_pair
 from talos_stacks.machineconfig.impact import effects_of_texts
-from talos_stacks.machineconfig.network_changes import network_changes, reason_not_to_try, subject_of, trial_seconds
+from talos_stacks.machineconfig.network_changes import (
+    left_after_revert,
+    network_changes,
+    reason_not_to_try,
+    subject_of,
+    trial_seconds,
+)
 from talos_stacks.machinery import parse_configuration
 from talos_stacks.topology import Node
 
@@ -63,13 +69,15 @@ class NetworkGate(RolloutPart):
         if not self._needs_trial(node, running, config):
             return
         gate = await self._choose_gate(node) if has_cluster else None
-        effects = effects_of_texts(running, config, self._topology.talos_of(node).minor)
+        minor = self._topology.talos_of(node).minor
+        effects = effects_of_texts(running, config, minor)
         seconds = trial_seconds(self._topology.rollout, effects, is_control_plane=node.is_controlplane)
         if leases.is_required(node):
             seconds = max(seconds, math.ceil(config_trial.SETTLE + renewal_timeout(config)))
         self._untried.discard(node.name)
+        trial = ConfigTrial(node, config, seconds, await self._credentials(), self._wait_options)
         try:
-            await ConfigTrial(node, config, seconds, await self._credentials(), self._wait_options).run(gate)
+            await trial.run(gate, lasting=left_after_revert(running, config, minor))
         except TrialError as error:
             causes = join_names(self._describe_causes(node, running, config), limit=_MAX_CAUSES)
             raise pulumi.RunError(

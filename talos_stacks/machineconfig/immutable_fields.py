@@ -14,6 +14,7 @@ from talos_stacks.machineconfig.placeholder import has_placeholder
 from talos_stacks.machinery import ConfigError
 from talos_stacks.machinery.encryption import ENCRYPTION_KIND, document_keys
 from talos_stacks.machinery.fields import SECRETBOX_KEY
+from talos_stacks.machinery.go_formats import parse_byte_size
 from talos_stacks.machinery.sections import parse_shared
 from talos_stacks.machinery.values import get
 
@@ -28,12 +29,21 @@ _DISK = (
     " `rollout.reset.systemLabelsToWipe: []`, which erases its whole system disk; then remove that key, boot the"
     " machine from installation media, and add it again"
 )
+_INSTALLATION = "only an installation reads it, so nothing changes on this node"
 _TYPE = (
     "a node keeps the machine type that it was installed with; restore it, retire the node, which erases it, and add it"
     " as a new one"
 )
 _NETWORK = "existing pods and Services keep their addresses, splitting the cluster's network; this needs a new cluster"
 _VOLUME = "the volume already exists and is not changed; this needs a wipe of the volume"
+_FILESYSTEM = (
+    "Talos does not format the volume again, and cannot mount it after the next boot; restore the type, or wipe the"
+    " volume, which loses its data"
+)
+_OTHER_PLACE = "the data does not move, so the volume may be an empty one after the next boot; restore the value"
+_LAYOUT = "Talos reads it only at creation, so the layout stays as it is; create another volume and copy the data"
+_SMALLER = "Talos never shrinks a logical volume; restore the size, or create another volume and copy the data"
+_OTHER_GROUP = "Talos creates an empty volume in the new group, and the data stays in the old one"
 _REGISTERED = "a node registers only once, so its taints do not change; set them through the Kubernetes API"
 _WORKER_TAINTS = (
     "a worker may not change its own taints, and Talos updates none of its labels and annotations until they match;"
@@ -58,8 +68,8 @@ _FIELDS: dict[tuple[str, ...], str] = {
     ("machine", "ca"): f"{_OLD_CA} `talos-stacks rotate-ca talos`",
     ("machine", "install", "disk"): _DISK,
     ("machine", "install", "diskSelector"): _DISK,
-    ("machine", "install", "wipe"): _DISK,
-    ("machine", "install", "legacyBIOSSupport"): _DISK,
+    ("machine", "install", "wipe"): _INSTALLATION,
+    ("machine", "install", "legacyBIOSSupport"): _INSTALLATION,
     ("machine", "disks"): "partitions are created only once, and a disk that already has partitions is not changed",
     ("machine", "kubelet", "extraConfig", "registerWithTaints"): _REGISTERED,
 }
@@ -68,6 +78,27 @@ _SYSTEM = "VolumeConfig"
 _CACHE = ("machine", "features", "imageCache", "localEnabled")
 """The setting that creates the IMAGECACHE volume."""
 _VOLUMES = (_SYSTEM, "UserVolumeConfig", "RawVolumeConfig", "SwapVolumeConfig")
+_LOGICAL = "LVMLogicalVolumeConfig"
+_READ_AT_CREATION: dict[str, dict[tuple[str, ...], tuple[object, str]]] = {
+    _SYSTEM: {("filesystem", "xfs"): (None, _VOLUME)},
+    "UserVolumeConfig": {
+        ("volumeType",): ("partition", _OTHER_PLACE),
+        ("filesystem", "type"): ("xfs", _FILESYSTEM),
+        ("filesystem", "xfs"): (None, _VOLUME),
+    },
+    _LOGICAL: {
+        ("type",): ("linear", _LAYOUT),
+        ("mirrors",): (1, _LAYOUT),
+        ("stripes",): (None, _LAYOUT),
+        ("provisioning", "volumeGroup"): (None, _OTHER_GROUP),
+    },
+    "RAIDArrayConfig": {("level",): ("raid1", _LAYOUT), ("metadata",): ("1.0", _LAYOUT)},
+}
+"""Each key's default, and the consequence of a change. Source: Talos v1.14.0-rc.1, controllers/block and storage."""
+_DIRECTORIES = ("ETCD", "CRI", "KUBELET", "LOG")
+"""The system volumes that are directories, unless they have any ``provisioning``."""
+_LUKS_FORMAT = {"cipher": "aes-xts-plain64", "keySize": None, "blockSize": None}
+"""The settings that a volume's LUKS header stores, with their defaults. Talos opens a volume without them."""
 _DISK_SIZE = re.compile(r"disk\.size *[<>=]+ *\d+u")
 _PARTITIONS = {"STATE": "state", "EPHEMERAL": "ephemeral"}
 """The volumes that machine.systemDiskEncryption configures, with their keys in that section."""
@@ -92,7 +123,7 @@ class ImmutableChange:
     @property
     def is_of_volume(self) -> bool:
         """Whether the field belongs to an existing volume."""
-        return self.setting[0] in _VOLUMES
+        return self.setting[0] in (*_VOLUMES, *_READ_AT_CREATION)
 
     @property
     def is_cluster_wide(self) -> bool:
@@ -159,40 +190,79 @@ def _encryption_keys(old: Documents, new: Documents) -> Iterator[ImmutableChange
             yield ImmutableChange(ConfigPath(ENCRYPTION_KIND, ("config",)), (ENCRYPTION_KIND, "config"), consequence)
 
 
+def has_volume(title: str, old: Documents, new: Documents) -> bool:
+    """Return whether the volume of a document exists before and after a change.
+
+    A new non-system volume is created as described, and one that is removed from the config stays on disk.
+    """
+    kind, _, name = title.partition("/")
+    if kind == _SYSTEM and (name != "IMAGECACHE" or get(as_v1alpha1(old), *_CACHE)):
+        return True
+    return title in old and title in new
+
+
 def _volumes(old: Documents, new: Documents) -> Iterator[ImmutableChange]:
     for title in dict.fromkeys((*old, *new)):
+        if not has_volume(title, old, new):
+            continue
         kind, _, name = title.partition("/")
-        always_exists = kind == _SYSTEM and (name != "IMAGECACHE" or get(as_v1alpha1(old), *_CACHE))
-        # A new non-system volume is created as described, and one that is removed from the config stays on disk.
-        if kind in _VOLUMES and (always_exists or (title in old and title in new)):
-            before, after = old.get(title) or {}, new.get(title) or {}
-            for key in ("provisioning", "filesystem"):
-                sides = before.get(key), after.get(key)
-                if _fixed_settings(sides[0]) != _fixed_settings(sides[1]) and not _follows_its_disk(*sides):
-                    yield ImmutableChange(ConfigPath(title, (key,)), (kind, key), _VOLUME)
-            if kind != _SYSTEM or name not in _PARTITIONS:
-                location = ConfigPath(title, ("encryption",))
-                yield from _encryption_changes(kind, location, before.get("encryption"), after.get("encryption"))
+        before, after = old.get(title) or {}, new.get(title) or {}
+        for path, consequence in _layout_changes(title, before, after):
+            yield ImmutableChange(ConfigPath(title, path), (kind, *path), consequence)
+        if kind in _VOLUMES and (kind != _SYSTEM or name not in _PARTITIONS):
+            location = ConfigPath(title, ("encryption",))
+            yield from _encryption_changes(kind, location, before.get("encryption"), after.get("encryption"))
     for name in _PARTITIONS:
         old_location, before = _partition_encryption(old, name)
         new_location, after = _partition_encryption(new, name)
         yield from _encryption_changes(_SYSTEM, new_location if after else old_location, before, after)
 
 
+def _layout_changes(title: str, before: Any, after: Any) -> Iterator[tuple[Path, str]]:
+    """Yield the path and the consequence of each change to the place, size or filesystem of an existing volume."""
+    kind, _, name = title.partition("/")
+    for path, (default, consequence) in _READ_AT_CREATION.get(kind, {}).items():
+        if str(get(before, *path) or default) != str(get(after, *path) or default):
+            yield path, consequence
+    old, new = get(before, "provisioning"), get(after, "provisioning")
+    if kind == _LOGICAL and _is_smaller(str(get(new, "maxSize")), str(get(old, "maxSize"))):
+        yield ("provisioning", "maxSize"), _SMALLER
+    elif kind == _SYSTEM and name in _DIRECTORIES and bool(old) != bool(new):
+        yield ("provisioning",), _VOLUME
+    elif kind in _VOLUMES and _fixed_settings(old) != _fixed_settings(new) and not _follows_its_disk(old, new):
+        # Each boot finds a whole disk by its selector, and a partition by its label.
+        yield ("provisioning",), _OTHER_PLACE if get(after, "volumeType") == "disk" else _VOLUME
+
+
+def _is_smaller(size: str, other: str) -> bool:
+    """Compare two sizes or two percentages. Any other pair depends on the disks."""
+    if size.endswith("%") != other.endswith("%"):
+        return False
+    try:
+        return parse_byte_size(size.removesuffix("%")) < parse_byte_size(other.removesuffix("%"))
+    except ValueError:
+        return False
+
+
 def _partition_encryption(documents: Documents, name: str) -> tuple[ConfigPath, Any]:
     """Return the location and the value of a system partition's encryption, in either format."""
     title, field = f"{_SYSTEM}/{name}", ("machine", "systemDiskEncryption", _PARTITIONS[name])
-    if encryption := get(documents, title, "encryption"):
+    if _is_encrypted(encryption := get(documents, title, "encryption")):
         return ConfigPath(title, ("encryption",)), encryption
     return ConfigPath(MAIN, field), get(documents, MAIN, *field)
 
 
 def _encryption_changes(kind: str, location: ConfigPath, before: Any, after: Any) -> Iterator[ImmutableChange]:
-    """Report a change in a volume's encryption. Only the keys of an existing volume can be changed."""
+    """Report a change in a volume's encryption, apart from the settings that apply whenever Talos opens it."""
     before, after = before or {}, after or {}
-    if _without_keys(before) != _without_keys(after):
+    if _is_encrypted(before) != _is_encrypted(after):
         yield ImmutableChange(location, (kind, "encryption"), _ENCRYPTED, locks_out=True)
-    elif before.get("keys") != after.get("keys"):
+        return
+    for key, default in _LUKS_FORMAT.items():
+        if (before.get(key) or default) != (after.get(key) or default):
+            path = ConfigPath(location.title, (*location.keys, key))
+            yield ImmutableChange(path, (kind, "encryption", key), _ENCRYPTED)
+    if before.get("keys") != after.get("keys"):
         keys = ConfigPath(location.title, (*location.keys, "keys"))
         locks_out = not _keeps_a_key(before.get("keys") or [], after.get("keys") or [])
         yield ImmutableChange(keys, (kind, "encryption", "keys"), _KEYS, locks_out=locks_out)
@@ -200,11 +270,17 @@ def _encryption_changes(kind: str, location: ConfigPath, before: Any, after: Any
 
 def _keeps_a_key(before: Any, after: Any) -> bool:
     """Return whether one of the old keys is still present. A secret placeholder may be an old key, so it counts."""
-    return any(key in before or has_placeholder(str(key)) for key in after)
+    old_keys = [_unlocking_part(key) for key in before]
+    return any(_unlocking_part(key) in old_keys or has_placeholder(str(key)) for key in after)
 
 
-def _without_keys(encryption: Any) -> dict[str, Any]:
-    return {key: value for key, value in encryption.items() if key != "keys"}
+def _unlocking_part(key: Any) -> dict[str, Any]:
+    """Return a key with its defaults, and without the TPM's options, which Talos reads only to enroll the key."""
+    return {"slot": 0, "lockToState": False, **(key or {}), "tpm": get(key, "tpm") is not None}
+
+
+def _is_encrypted(encryption: Any) -> bool:
+    return bool(get(encryption, "provider") or get(encryption, "keys"))
 
 
 def _fixed_settings(part: Any) -> dict[str, Any]:

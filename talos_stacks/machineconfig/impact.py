@@ -1,5 +1,6 @@
 """Predict what each changed config field will do to a running node. Covers Talos 1.10 to 1.14."""
 
+import re
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field, replace
 from itertools import takewhile
@@ -8,9 +9,10 @@ from talos_stacks.findings import Path
 from talos_stacks.machineconfig.contracts.meaning import format_of, in_same_format
 from talos_stacks.machineconfig.diff import Change, compare
 from talos_stacks.machineconfig.disk_settings import is_selector_repair
-from talos_stacks.machineconfig.immutable_fields import ENCRYPTION_KEYS, immutable_changes, parse_pair
+from talos_stacks.machineconfig.immutable_fields import ENCRYPTION_KEYS, has_volume, immutable_changes, parse_pair
 from talos_stacks.machineconfig.impact_table import Impact as Impact
-from talos_stacks.machineconfig.impact_table import impact_of, is_accepted_live
+from talos_stacks.machineconfig.impact_table import impact_of, impact_on_existing_volume, is_accepted_live
+from talos_stacks.machineconfig.kept_link_values import kept_link_values
 from talos_stacks.machineconfig.paths import MAIN, ConfigPath, Documents, as_v1alpha1, is_within, kind_of
 from talos_stacks.machinery.go_formats import parse_byte_size
 from talos_stacks.machinery.values import get
@@ -33,6 +35,10 @@ NO_KEXEC = ("machine", "sysctls", "kernel.kexec_load_disabled")
 """The sysctl that disables kexec. The kernel rejects every attempt to reset it, and Talos keeps trying."""
 _REGISTRIES = ("machine", "registries", "config")
 _MODULES = ("machine", "kernel", "modules")
+_UDEV_RULES = ("machine", "udev", "rules")
+_SYSFS_CHOICE = re.compile(r"transparent_hugepage.(?!khugepaged).*(enabled|defrag)$|queue.scheduler$")
+"""The files that read as a list of choices. Talos undoes a value by writing back what it read, which they reject."""
+_NEVER_REMOVED = ("LVMLogicalVolumeConfig", "LVMVolumeGroupConfig", "RAIDArrayConfig")
 _SIZE_LIMITS = (("provisioning", "maxSize"), ("provisioning", "grow"))
 _PLACEMENT = (("provisioning", "minSize"), ("provisioning", "diskSelector", "match"))
 _HEADER = (("apiVersion",), ("kind",), ("name",))
@@ -103,15 +109,18 @@ class _Comparison:
             if change.document != MAIN and change.path in _HEADER and change.document in with_settings:
                 continue  # the document's settings decide
             setting = self._setting_of(change)
-            impact = self._impact_of(change, setting)
-            if change.document not in self._new:
-                yield Effect(ConfigPath(change.document), impact, "is removed", setting)
-            elif change.document not in self._old:
-                yield Effect(ConfigPath(change.document), impact, "is new", setting)
-            elif change.reordered and not change.path:
-                yield Effect(ConfigPath(change.document), impact, "has moved", setting)
-            else:
-                yield Effect(ConfigPath(change.document, _truncate(change.path)), impact, "", setting)
+            yield self._effect(change, self._impact_of(change, setting), setting)
+        for kept in kept_link_values(self._old, self._new):
+            yield self._effect(Change(kept.title, kept.keys), Impact.REBOOT, kept.setting)
+
+    def _effect(self, change: Change, impact: Impact, setting: Path) -> Effect:
+        if change.document not in self._new:
+            return Effect(ConfigPath(change.document), impact, "is removed", setting)
+        if change.document not in self._old:
+            return Effect(ConfigPath(change.document), impact, "is new", setting)
+        if change.reordered and not change.path:
+            return Effect(ConfigPath(change.document), impact, "has moved", setting)
+        return Effect(ConfigPath(change.document, _truncate(change.path)), impact, "", setting)
 
     def _setting_of(self, change: Change) -> Path:
         """Return the setting that a change belongs to. A read-once field can be spelled as a part of another key."""
@@ -134,20 +143,43 @@ class _Comparison:
         if is_within(setting, _REGISTRIES) and setting[4:5] == ("auth",):
             # containerd reads the credentials at its start.
             return Impact.SERVICE if restarts_containerd_for_credentials(Contract(1, self._minor)) else Impact.REBOOT
-        if setting == NO_KEXEC and str(change.old) == "1":
+        if self._keeps_old_value(change, setting):
             return Impact.REBOOT
-        if is_within(setting, _MODULES) and not all(module in _modules(self._new) for module in _modules(self._old)):
-            return Impact.REBOOT  # Talos loads added modules at once, but never unloads one or changes its parameters
         return self._impact_on_volume(change, setting) or impact_of(setting, self._minor)
+
+    def _keeps_old_value(self, change: Change, setting: Path) -> bool:
+        """Return whether only a boot replaces the old value of a key that Talos sets at once."""
+        if setting == NO_KEXEC:
+            return str(change.old) == "1"
+        if is_within(setting, _MODULES):  # Talos never unloads a module or changes its parameters
+            return not all(module in _modules(self._new) for module in _modules(self._old))
+        if is_within(setting, _UDEV_RULES):  # a device keeps what a removed rule has set
+            before, after = (get(as_v1alpha1(side), *_UDEV_RULES) or () for side in (self._old, self._new))
+            return len(after) < len(before)
+        if is_within(setting, ("machine", "sysfs")) and _SYSFS_CHOICE.search(str(setting[-1])):
+            return get(as_v1alpha1(self._new), *setting) is None
+        if setting == ("EtcFileConfig", "mode"):  # Talos writes only a file whose contents differ
+            return self._is_unchanged(change.document, "contents")
+        if setting == ("VLANConfig", "parent"):  # Talos recreates a VLAN only for another ID or mode
+            return self._is_unchanged(change.document, "vlanID", "vlanMode")
+        return False
+
+    def _is_unchanged(self, title: str, *keys: str) -> bool:
+        """Return whether both configs have a document, with the same values of these keys."""
+        exists = title in self._old and title in self._new
+        return exists and all(get(self._old, title, key) == get(self._new, title, key) for key in keys)
 
     def _impact_on_volume(self, change: Change, setting: Path) -> Impact | None:
         """Return the impact of a change that an existing volume can take, or None for any other change."""
-        exists = change.document in self._old and change.document in self._new
-        if setting[1:] in _SIZE_LIMITS and (exists or kind_of(change.document) == "VolumeConfig"):
+        if kind_of(change.document) in _NEVER_REMOVED:  # these grow at once
+            return None if change.document in self._new else Impact.NOTHING
+        if not has_volume(change.document, self._old, self._new):
+            return None
+        if setting[1:] in _SIZE_LIMITS:
             return Impact.REBOOT if _volume_grows(change.document, self._old, self._new) else Impact.NOTHING
-        if setting[1:] in _PLACEMENT and exists and not is_selector_repair(change.old, change.new):
+        if setting[1:] in _PLACEMENT and not is_selector_repair(change.old, change.new):
             return Impact.NOTHING  # the disk has grown, and the volume follows at the next boot
-        return None
+        return impact_on_existing_volume(setting)
 
 
 def with_apply_mode(changes: Iterable[Effect], mode: str, minor: int) -> tuple[Effect, ...]:

@@ -2,6 +2,7 @@
 
 A setting is listed once, by its identity (``ConfigPath.setting``), so a document has the impact of the field that it
 replaces. A setting that is not listed has an unknown impact, and a test fails if Talos's schema has one.
+The table has the impact of setting a key. ``impact`` knows where changing or removing the key has another one.
 """
 
 from collections.abc import Mapping
@@ -10,7 +11,7 @@ from enum import Enum
 from talos_stacks.findings import Path
 from talos_stacks.machinery.fields import MAPPINGS_BY_KIND
 from talos_stacks.machinery.structure import DOCUMENTS
-from talos_stacks.releases.talos_features import never_reboots_to_apply
+from talos_stacks.releases.talos_features import never_reboots_to_apply, registers_worker_taints
 from talos_stacks.releases.versions import Contract
 
 
@@ -63,14 +64,15 @@ _ACCEPTED_LIVE = _fields(
             cluster.network.cni cluster.externalCloudProvider.manifests
         """,
         Impact.LIVE: """
-            debug cluster.token cluster.discovery cluster.adminKubeconfig cluster.allowSchedulingOnControlPlanes
-            cluster.allowSchedulingOnMasters machine.acceptedCAs machine.time machine.certSANs machine.network
+            debug cluster.discovery cluster.adminKubeconfig machine.acceptedCAs machine.certSANs machine.network
             machine.sysfs machine.sysctls machine.logging machine.kernel machine.registries machine.pods
             machine.seccompProfiles machine.nodeAnnotations machine.nodeLabels machine.nodeTaints
             machine.features.kubernetesTalosAPIAccess machine.features.hostDNS machine.features.imageCache
             machine.features.nodeAddressSortAlgorithm
         """,
+        # A new token or time status renews the kubeconfigs of all static pods (controllers/secrets/kubernetes.go).
         Impact.SERVICE: """
+            cluster.token machine.time cluster.allowSchedulingOnControlPlanes cluster.allowSchedulingOnMasters
             cluster.apiServer cluster.controllerManager cluster.scheduler cluster.controlPlane cluster.acceptedCAs
             cluster.externalCloudProvider.enabled machine.kubelet machine.controlPlane machine.features.kubePrism
         """,
@@ -126,7 +128,6 @@ _NETWORK = f"""
     RoutingRuleConfig: src dst table action iifName oifName fwMark fwMask
     SideroLinkConfig: apiUrl uniqueToken
     TCPProbeConfig: interval failureThreshold endpoint timeout
-    TimeSyncConfig: ntp.useNTS
     VLANConfig: {_LINK} vlanID vlanMode parent
     VRFConfig: {_LINK} hardwareAddr links table
     VethConfig: {_LINK} peer
@@ -147,6 +148,19 @@ _STORAGE = """
     ZswapConfig: maxPoolPercent shrinkerEnabled
 """
 """These are the impacts on a new volume. ``immutable_fields`` finds the changes that an existing one cannot take."""
+_ONCE_CREATED = _documents(
+    {
+        Impact.REBOOT: """
+            ExistingVolumeConfig: discovery
+            ExternalVolumeConfig: filesystemType mount.virtiofs
+            RawVolumeConfig: encryption.allowDiscards encryption.options
+            SwapVolumeConfig: encryption.allowDiscards encryption.options
+            UserVolumeConfig: encryption.allowDiscards encryption.options filesystem.projectQuotaSupport
+            VolumeConfig: encryption.allowDiscards encryption.options
+        """,
+    }
+)
+"""Talos reads these when it locates, opens or mounts a volume, and leaves a ready one alone (volume_manager.go)."""
 _DOCUMENTS = _documents(
     {
         Impact.NOTHING: "UnattendedInstallConfig: reboot",
@@ -178,6 +192,7 @@ _DOCUMENTS = _documents(
             KubeNetworkConfig: nodeCIDRMaskSizeIPv4 nodeCIDRMaskSizeIPv6
             KubePrismConfig: tlsServerName
             KubeServiceAccountConfig: issuer.issuerURL accepted
+            TimeSyncConfig: ntp.useNTS
         """,
         # Only the boot starts sandboxd, and CRI's next start waits for it (Talos v1.14.0-rc.1, system/services/cri.go).
         # containerd and other Go services load the system's CAs once, and Talos restarts none of them for new ones.
@@ -198,7 +213,14 @@ def impact_of(setting: Path, minor: int) -> Impact:
     """Return the impact of a changed setting on a node that runs Talos 1.``minor``."""
     if not is_accepted_live(setting, minor):
         return Impact.REBOOT
+    if setting[:2] == ("machine", "nodeTaints") and registers_worker_taints(Contract(1, minor)):
+        return Impact.SERVICE  # the taints are in the kubelet's config
     return _lookup(_ALL, setting) or _impact_of_section(setting)
+
+
+def impact_on_existing_volume(setting: Path) -> Impact | None:
+    """Return the impact of a changed setting on an existing volume, if it differs from that on a new one."""
+    return _lookup(_ONCE_CREATED, setting)
 
 
 def is_accepted_live(setting: Path, minor: int) -> bool:

@@ -3,9 +3,13 @@
 from collections.abc import Iterable, Mapping
 
 from talos_stacks.findings import join_names
+from talos_stacks.machineconfig.contracts.meaning import in_same_format
 from talos_stacks.machineconfig.diff import Change, compare
-from talos_stacks.machineconfig.impact import Effect, Impact
-from talos_stacks.machineconfig.paths import MAIN, ConfigPath, Documents
+from talos_stacks.machineconfig.immutable_fields import parse_pair
+from talos_stacks.machineconfig.impact import Effect, Impact, effects_of_texts
+from talos_stacks.machineconfig.kept_link_values import kept_link_values
+from talos_stacks.machineconfig.link_settings import INTERFACES
+from talos_stacks.machineconfig.paths import MAIN, ConfigPath, Documents, is_within
 from talos_stacks.machinery.values import get
 from talos_stacks.topology.settings import Rollout
 
@@ -45,10 +49,49 @@ def reason_not_to_try(rollout: Rollout, effects: Iterable[Effect]) -> str:
         return "rollout.tryTimeout is 0"
     if rollout.apply_mode in ("reboot", "staged"):
         return f"with rollout.applyMode {rollout.apply_mode}, it needs a reboot; use auto for this update"
-    paths = [effect.subject for effect in effects if effect.impact is Impact.REBOOT]
-    if paths and rollout.apply_mode == "auto":
-        return f"the same config needs a reboot ({join_names(paths, limit=3)}); make that change in a separate update"
+    rebooting = [effect for effect in effects if effect.impact is Impact.REBOOT]
+    if not rebooting or rollout.apply_mode != "auto":
+        return ""
+    paths = join_names([effect.subject for effect in rebooting], limit=3)
+    if all(map(_is_of_link, rebooting)):
+        return (
+            f"a link keeps its old value until a reboot ({paths}); to try a default, set it instead of removing the key"
+        )
+    return f"the same config needs a reboot ({paths}); make that change in a separate update"
+
+
+def reason_not_reverted(old: Documents, new: Documents) -> str:
+    """Return why a failed trial of ``new`` would not restore the network, with the fix. Empty if it would."""
+    if paths := _first_link_values(old, new):
+        return (
+            f"only a reboot undoes the first value of {join_names(paths, limit=3)}; unless the link has that value"
+            " already, set its present value in a separate update first"
+        )
     return ""
+
+
+def left_after_revert(old_text: str, new_text: str, minor: int) -> list[str]:
+    """Return the settings of a tried config that stay in effect after its revert, until the node reboots."""
+    sides = parse_pair(old_text, new_text)
+    if sides is None:
+        return []
+    applied = {
+        effect.location for effect in effects_of_texts(old_text, new_text, minor) if effect.impact is Impact.LIVE
+    }
+    others = [
+        str(effect.location)
+        for effect in effects_of_texts(new_text, old_text, minor)
+        if effect.impact is Impact.REBOOT and effect.location in applied and not _is_of_link(effect)
+    ]
+    return [*_first_link_values(*sides), *others]
+
+
+def _first_link_values(old: Documents, new: Documents) -> list[str]:
+    return [str(location) for location in kept_link_values(*in_same_format(new, old))]
+
+
+def _is_of_link(effect: Effect) -> bool:
+    return is_within(effect.setting, INTERFACES, *((kind,) for kind in NETWORK_KINDS))
 
 
 def trial_seconds(rollout: Rollout, effects: Iterable[Effect], *, is_control_plane: bool) -> int:

@@ -59,7 +59,7 @@ def changed_paths(old: str, new: str) -> list[str]:
         (STATE, "", "VolumeConfig/STATE:encryption"),
         ("", STATE.replace("STATE", "EPHEMERAL"), "VolumeConfig/EPHEMERAL:encryption"),
         (CACHE, f"{CACHE}---\n{STATE.replace('STATE', 'IMAGECACHE')}", "VolumeConfig/IMAGECACHE:encryption"),
-        (STATE, STATE.replace("luks2,", "luks2, cipher: aes-xts-plain64,"), "VolumeConfig/STATE:encryption"),
+        (STATE, STATE.replace("luks2,", "luks2, blockSize: 4096,"), "VolumeConfig/STATE:encryption.blockSize"),
         (STATE, STATE.replace("nodeID: {}", "static: {passphrase: hunter2}"), "VolumeConfig/STATE:encryption.keys"),
         ("", OLD_STATE, "machine.systemDiskEncryption.state"),
         (OLD_STATE, "", "machine.systemDiskEncryption.state"),

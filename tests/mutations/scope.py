@@ -56,6 +56,7 @@ GUARDS = {
         "talos_stacks/lifecycle/node/outage.py",
         "talos_stacks/lifecycle/node/reboot.py",
         "talos_stacks/lifecycle/talos_upgrade/run.py",
+        "talos_stacks/machineconfig/kept_link_values.py",
     ),
     "snapshots": (
         "components/rollout/etcd_backup.py",

@@ -36,6 +36,7 @@ from talos_stacks.machineconfig.address_move import (
     with_etcd_at,
     with_network_of,
 )
+from talos_stacks.machineconfig.network_changes import left_after_revert
 from talos_stacks.machinery import Configuration, parse_configuration
 from talos_stacks.topology import Topology
 
@@ -151,7 +152,8 @@ class NodeMove:
                 await outdated.wait_before_reboot()
 
         trial = AddressTrial(move, tried.text, self._config, seconds, self._credentials, self._wait_options)
-        await self._run_trial(trial, gate)
+        lasting = left_after_revert(location.active.text, tried.text, tried.release[1])
+        await self._run_trial(trial, gate, lasting)
 
     async def _advertise_and_stage(self, location: Location, outdated: PeerUrl) -> None:
         """Leave the node's network as it is. Try mode removes the second address if the update is interrupted."""
@@ -164,10 +166,10 @@ class NodeMove:
         """With both, the others find the member after its reboot as well as after a revert."""
         return with_etcd_at(config, (self._move.old_address, self._move.new.address))
 
-    async def _run_trial(self, trial: StagingTrial, gate: config_trial.Gate) -> None:
+    async def _run_trial(self, trial: StagingTrial, gate: config_trial.Gate, lasting: Sequence[str] = ()) -> None:
         move = self._move
         try:
-            if not await trial.run(gate):
+            if not await trial.run(gate, lasting=lasting):
                 raise config_trial.TrialError("Talos accepts this change only with a reboot, so it cannot be tried")
         except config_trial.TrialError as error:
             raise OperationError(

@@ -4,13 +4,14 @@ Nothing here undoes a change. Talos's timer does, so the node also comes back if
 """
 
 import asyncio
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import replace
 
 from talos_stacks import progress
 from talos_stacks.clients.talos import ApplyMode, Client, Code, Credentials, NotReady, TalosError
 from talos_stacks.clients.talos.errors import INTERRUPTED, NEEDS_REBOOT
 from talos_stacks.clients.talos.pool import Addressable
+from talos_stacks.findings import join_names
 from talos_stacks.health.conditions import Unmet
 from talos_stacks.health.polling import WaitOptions, poll_until
 from talos_stacks.health.try_mode import GRACE, mark_as_tried
@@ -48,9 +49,14 @@ class ConfigTrial:
         self._tried = ""
         self._deadline = 0.0
         self._lost = ""  # the error of the last connection that failed
+        self._lasting = ""
 
-    async def run(self, gate: Gate | None) -> bool:
-        """Try the config and keep it, or return False if it needs a reboot. Raises TrialError and TalosError."""
+    async def run(self, gate: Gate | None, *, lasting: Sequence[str] = ()) -> bool:
+        """Try the config and keep it, or return False if it needs a reboot. Raises TrialError and TalosError.
+
+        ``lasting`` names the settings of the config that a revert does not undo.
+        """
+        self._lasting = join_names(lasting, limit=3) if lasting else ""
         if not await self._start():
             return False
         await asyncio.sleep(SETTLE)
@@ -67,11 +73,10 @@ class ConfigTrial:
 
     async def _start(self) -> bool:
         """Return whether the trial has started. A request is repeated only if it is known not to have arrived."""
-        self._wait_options.report(
-            progress.activity(
-                self._machine, f"trying its network change; Talos reverts it after {self._seconds} s unless it works"
-            )
-        )
+        message = f"trying its network change; Talos reverts it after {self._seconds} s unless it works"
+        if self._lasting:
+            message += f", except for {self._lasting}"
+        self._wait_options.report(progress.activity(self._machine, message))
         attempts = self._wait_options.attempts
         while True:
             attempts -= 1
@@ -95,7 +100,7 @@ class ConfigTrial:
     async def _prove(self, gate: Gate | None) -> str:
         """Keep the config, or wait for its revert and return what failed. Raises NotReady if the node stays away."""
         if not await self._poll(self._is_tried, "a new connection with its network change"):
-            return _reverted(f"no new connection reached the node: {self._lost}" if self._lost else _ENDED_EARLY)
+            return self._reverted(f"no new connection reached the node: {self._lost}" if self._lost else _ENDED_EARLY)
         try:
             if gate:
                 await gate(max(self._remaining, 1))
@@ -104,7 +109,7 @@ class ConfigTrial:
         self._lost = ""
         if await self._poll(self._keep, "a new connection to keep its network change"):
             return ""
-        return _reverted(f"no new connection reached the node: {self._lost}" if self._lost else _ENDED_EARLY)
+        return self._reverted(f"no new connection reached the node: {self._lost}" if self._lost else _ENDED_EARLY)
 
     async def _is_tried(self, client: Client) -> bool:
         return await client.machine_configuration() == self._tried
@@ -125,7 +130,7 @@ class ConfigTrial:
             return self._remaining > -GRACE and Unmet(failure, "", waiting_for)
 
         if await self._poll(is_reverted, waiting_for):
-            return _reverted(failure)
+            return self._reverted(failure)
         return (
             f"{failure}. Talos has not reverted the change, because another apply or a dry run has stopped its timer."
             " The change is not on the node's disk, so a reboot removes it"
@@ -162,6 +167,10 @@ class ConfigTrial:
     def _remaining(self) -> float:
         return self._deadline - asyncio.get_running_loop().time()
 
-
-def _reverted(failure: str) -> str:
-    return f"{failure}. Talos has reverted the change, and the node runs its previous config"
+    def _reverted(self, failure: str) -> str:
+        if self._lasting:
+            return (
+                f"{failure}. The node has its previous config again, but Talos does not undo {self._lasting}: the tried"
+                f" value stays until you run `talos-stacks reboot {self._machine.name}`"
+            )
+        return f"{failure}. Talos has reverted the change, and the node runs its previous config"

@@ -10,7 +10,7 @@ from typing import Any, Self, Unpack
 from grpclib.const import Handler
 
 from talos_stacks.clients.talos.gen.machine_pb2 import MachineStatusEvent
-from talos_stacks.clients.talos.gen.resources_pb2 import UnattendedInstallStatusSpec
+from talos_stacks.clients.talos.gen.resources_pb2 import LinkStatusSpec, UnattendedInstallStatusSpec
 from talos_stacks.simulator.journal import Details, JournalEvent
 from talos_stacks.simulator.machine import durations, kernel, sequences
 from talos_stacks.simulator.machine.apid.port import ApiPort
@@ -25,6 +25,7 @@ from talos_stacks.simulator.machine.controllers.static_pods import StaticPods
 from talos_stacks.simulator.machine.controllers.user_pods import UserPods
 from talos_stacks.simulator.machine.hardware import Hardware
 from talos_stacks.simulator.machine.invariants import KUBELET_LOCKED_OUT
+from talos_stacks.simulator.machine.kernel_network import KernelNetwork
 from talos_stacks.simulator.machine.kubernetes.cloud_controller import CloudController
 from talos_stacks.simulator.machine.kubernetes.control_plane import ControlPlane
 from talos_stacks.simulator.machine.kubernetes.host import TalosHost
@@ -75,6 +76,7 @@ class BootSession:
         self.applying = asyncio.Lock()
         self.applied_with_reboot = False
         self.is_kexec_disabled = False  # the kernel never enables it again
+        self.links: dict[str, LinkStatusSpec] = {}
         self.cri = False
         self.etcd: Etcd | None = None
         self.kubeapi: KubeApi | ControlPlane | None = None
@@ -315,6 +317,7 @@ class BootSession:
     def _reconcile(self) -> None:
         self.volumes.reconcile()
         self.is_kexec_disabled |= kernel.is_kexec_disabled(self.settings, self.entry)
+        self.links = KernelNetwork(self.settings.documents, self.hardware.ports, self.links.items()).links
         self.user_pods.reconcile()
         for kind in (MACHINE_CONFIGS, RENDERED_PODS):  # the order matters: clients compare their timestamps
             versions(self, kind)

@@ -1,6 +1,6 @@
 """The links, addresses and routes that a machine's kernel has for its ports and its configuration."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from ipaddress import IPv4Interface, IPv6Interface, ip_interface
 
 from talos_stacks.clients.talos.gen.resources_pb2 import LinkStatusSpec
@@ -12,12 +12,14 @@ from talos_stacks.simulator.machine.links import Link, Reference, Selector
 _MAX_LINK_NAME = 15  # the kernel's limit
 _LOOPBACK, _TUNNEL = 772, 65534  # ARPHRD_LOOPBACK and ARPHRD_NONE
 _MTU = 1500
+NamedLink = tuple[str, LinkStatusSpec]
 
 
 class KernelNetwork:
     """The result of Talos's network controllers. Settings for a port that does not exist have no effect."""
 
-    def __init__(self, documents: Sequence[Document], ports: Sequence[Port]) -> None:
+    def __init__(self, documents: Sequence[Document], ports: Sequence[Port], earlier: Iterable[NamedLink] = ()) -> None:
+        """``earlier`` has the links before this configuration. Talos leaves their MTUs alone unless it has new ones."""
         self._ports = ports
         self._declared = [*links.declared(documents)]
         self.links = {"lo": LinkStatusSpec(index=1, type=_LOOPBACK, mtu=65536, link_state=True)}
@@ -27,6 +29,9 @@ class KernelNetwork:
             self._assign_alias(alias, selector)
         for link in sorted(self._declared, key=lambda link: link.kind == "vlan"):
             self._create(link)
+        self._existing: set[int] = set()
+        for name, before in earlier:
+            self._keep_mtu(name, before)
         self._applied = [(name, link) for link in self._declared for name in self._names(link) if name in self.links]
         for name, link in sorted(self._applied, key=lambda entry: (entry[1].kind != "", entry[1].kind == "vlan")):
             self._configure(self.links[name], link)
@@ -89,9 +94,18 @@ class KernelNetwork:
                     vlan=LinkStatusSpec.Vlan(vid=link.vlan) if link.vlan else None,
                 )
 
+    def _keep_mtu(self, name: str, before: LinkStatusSpec) -> None:
+        """A recreated link starts over, and so does a port that a bond has released."""
+        link = self.links.get(name)
+        if link and (link.kind, link.vlan) == (before.kind, before.vlan) and not before.master_index:
+            link.mtu = before.mtu
+            self._existing.add(link.index)
+
     def _configure(self, status: LinkStatusSpec, link: Link) -> None:
         """A VLAN starts with the MTU of its parent, and a bond passes its own to its members."""
         inherited = next((parent.mtu for parent in self.links.values() if parent.index == status.link_index), 0)
+        if status.index in self._existing:  # the kernel only ever lowers it with the parent's
+            inherited = min(inherited, status.mtu)
         status.mtu = link.mtu or inherited or status.mtu
         for member in (self.links[name] for reference in link.members for name in self.resolve(reference)):
             member.master_index, status.link_state = status.index, True

@@ -26,6 +26,8 @@ SINGLE_PULL = 14
 """First minor version whose image API makes one attempt (v1.14.0-rc.1, internal/pkg/containers/image/pull.go)."""
 REGISTERS_TAINTS = 14
 """First minor version whose kubelet registers with the taints of the configuration."""
+SECURE_TIME = 14
+"""First minor version that can use NTS, and does so for the default time server."""
 INVENTORY = 13
 """First minor version that keeps an inventory of the Kubernetes objects it created, and never recreates them."""
 # An installer accepts hosts up to _BEHIND minor versions older than itself, and less than _AHEAD newer.

@@ -15,7 +15,7 @@ Talos patch release: {stack: {versions.talos: NEXT_TALOS_PATCH}, expect: [UPGRAD
 Kubernetes patch release: {stack: {versions.kubernetes: NEXT_KUBERNETES_PATCH}, expect: [MANIFESTS, SERVICE]}
 extension: {stack: {images.default.extensions: [siderolabs/zfs]}, expect: [UPGRADE]}
 nameservers: {stack before: {network.nameservers: [10.9.0.2]}, stack: {network.nameservers: [10.9.0.3]}, expect: [LIVE]}
-time servers: {stack: {network.timeServers: [time.example.net]}, expect: [LIVE]}
+time servers: {stack: {network.timeServers: [time.example.net]}, expect: [SERVICE]}
 proxy: {stack: {network.proxy: {https: "http://proxy.example.net:3128"}}, expect: [REBOOT]}
 registry mirror: {stack: {network.registryMirrors: {ghcr.io: ["https://mirror.example.net"]}}, expect: [LIVE]}
 no CNI: {stack: {network.cni: none}, expect: [MANIFESTS]}
@@ -27,7 +27,7 @@ certificate names: {stack: {apiServer.certSANs: [api.example.net]}}
 single sign-on: {stack: {apiServer.oidc: {issuer: "https://login.example.net", clientId: kubernetes}}, expect: [SERVICE]}
 encryption at rest: {stack before: {apiServer.encryption: reads}, stack: {apiServer.encryption: writes}, expect: [SERVICE]}
 no encryption at rest: {stack before: {apiServer.encryption: reads}, stack: {apiServer.encryption: none}}
-scheduling on control planes: {stack: {allowSchedulingOnControlPlanes: true}, expect: [LIVE]}
+scheduling on control planes: {stack: {allowSchedulingOnControlPlanes: true}, expect: [LIVE, SERVICE]}
 firewall: {stack: {firewall: {talosApi: [10.8.0.0/24], kubernetesApi: [10.8.0.0/24]}}, expect: [LIVE]}
 Talos API access: {stack: {talosAccess: {on-call: "os:operator"}}}
 serving certificates: {stack: {kubelet.servingCertificates: {approver: v0.10.0, metricsServer: v0.9.1}}, expect: [MANIFESTS, SERVICE]}
@@ -40,8 +40,8 @@ node label:
   stack before: {nodes.1.role: gpu, roles.gpu: {}}
   stack: {nodes.1.role: gpu, roles.gpu.labels: {example.net/a: b}}
   expect: [LIVE]
-control plane taint: {after: "machine: {nodeTaints: {example.net/a: 'b:NoSchedule'}}", expect: [LIVE]}
-worker taint: {for: worker, after: "machine: {nodeTaints: {example.net/a: 'b:NoSchedule'}}", expect: [LIVE]}
+control plane taint: {after: "machine: {nodeTaints: {example.net/a: 'b:NoSchedule'}}", expect: [SERVICE]}
+worker taint: {for: worker, after: "machine: {nodeTaints: {example.net/a: 'b:NoSchedule'}}", expect: [SERVICE]}
 taint of a role:
   stack before: {nodes.1.role: gpu, roles.gpu: {}}
   stack: {nodes.1.role: gpu, roles.gpu.taints: {example.net/a: "b:NoSchedule"}}

@@ -44,10 +44,11 @@ def report(monkeypatch):
     monkeypatch.setattr("pulumi.ResourceHook", lambda name, callback, options: callback)
 
     def report(old: dict[str, str], plan: Plan) -> list[str]:
-        hook, new = ConfigImpactReporter(plan.topology, SourceLookup(plan, "lab")).hook, render(plan)
+        reporter, new = ConfigImpactReporter(plan.topology, SourceLookup(plan, "lab")), render(plan)
         for name in NODES:
             old_inputs, new_inputs = ({"machineConfigurationInput": configs[name]} for configs in (old, new))
-            asyncio.run(hook(SimpleNamespace(name=name, old_inputs=old_inputs, new_inputs=new_inputs)))
+            asyncio.run(reporter.hook(SimpleNamespace(name=name, old_inputs=old_inputs, new_inputs=new_inputs)))
+        reporter._log_summary()
         return [warning.partition(" has changed: ")[0] for warning in warnings]
 
     return report
@@ -72,6 +73,19 @@ def test_warning_covers_stack_file_keys_and_removed_fields(report, patches):
         "no file sets it (lab-controlplane-01): KubeletConfig:config.registerWithTaints",
         "no file sets it (lab-controlplane-02): KubeletConfig:config.registerWithTaints",
     ]
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "reason"),
+    [({}, {"mtu": 9000}, "set its present value"), ({"mtu": 9000}, {}, "set it instead of removing the key")],
+)
+def test_first_or_removed_mtu_is_not_called_protected(report, patches, before, after, reason):
+    def plan(keys):
+        links = {"eth1": {"addresses": ["192.0.2.4/24"], **keys}}
+        return lab_plan(lambda cluster: cluster["nodes"][-1].update(otherLinks=links), patches)
+
+    (warning,) = report(render(plan(before)), plan(after))
+    assert "is not protected by try mode" in warning and reason in warning
 
 
 def test_rotated_ca_is_left_to_the_rotation_rule(report, patches):

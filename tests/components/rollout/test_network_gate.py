@@ -112,6 +112,20 @@ async def test_change_that_fails_the_health_gate_is_reverted(site):
     assert site.runs(site.before)
 
 
+async def test_revert_names_the_first_mtu_which_stays_until_a_reboot(site):
+    site.health.side_effect = [None, UNHEALTHY]
+    with pytest.raises(
+        pulumi.RunError, match=f"does not undo LinkConfig/eth0:mtu.*talos-stacks reboot {NAME}"
+    ) as error:
+        await site.update(ROUTE, document("LinkConfig", name="eth0", mtu=9000), seconds=2)
+    assert REVERTED not in str(error.value) and "except for LinkConfig/eth0:mtu" in site.messages[0]
+    assert site.runs(site.before) and site.machine.session.links["eth0"].mtu == 9000
+    await site.machine.power_off()
+    await site.machine.power_on()
+    await until(lambda: site.machine.session and site.machine.session.running, "the boot")
+    assert site.machine.session.links["eth0"].mtu == 1500
+
+
 async def test_health_after_the_revert_does_not_keep_the_change(site):
     async def recover_late(*_, **__):
         await until(lambda: not site.modes or site.lab.events("configuration-taken-back"), "the revert")

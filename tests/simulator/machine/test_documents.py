@@ -187,6 +187,11 @@ RESTARTS = {
         document("KubeNodeConfig", taints={"a": "NoSchedule"}),
         {KUBELET},
     ),
+    "first time server": (
+        field("machine.time.servers", ["192.0.2.1"]),
+        document("TimeSyncConfig", ntp={"servers": ["192.0.2.1"]}),
+        {*PODS},
+    ),
     "label": (field("machine.nodeLabels", {"a": "b"}), document("KubeNodeConfig", labels={"a": "b"}), set()),
     "sysctl": (field("machine.sysctls", NO_KEXEC), document("SysctlConfig", params=NO_KEXEC), set()),
 }

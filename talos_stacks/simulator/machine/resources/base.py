@@ -8,7 +8,7 @@ from typing import Protocol, Self
 
 from google.protobuf.message import Message
 
-from talos_stacks.clients.talos.gen.resources_pb2 import UnattendedInstallStatusSpec
+from talos_stacks.clients.talos.gen.resources_pb2 import LinkStatusSpec, UnattendedInstallStatusSpec
 from talos_stacks.simulator.machine.block.volume_manager import VolumeManager
 from talos_stacks.simulator.machine.services.registry import ServiceContext
 from talos_stacks.simulator.machine.views import UserPodsView
@@ -19,6 +19,7 @@ class ResourceContext(ServiceContext, Protocol):
 
     boot_id: str
     versions: "Versions"
+    links: dict[str, LinkStatusSpec]
     volumes: VolumeManager
     install_status: UnattendedInstallStatusSpec
 

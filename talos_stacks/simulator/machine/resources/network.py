@@ -9,7 +9,7 @@ from talos_stacks.simulator.machine.resources.base import Item, ResourceContext,
 
 
 def _network(session: ResourceContext) -> KernelNetwork:
-    return KernelNetwork(session.settings.documents, session.hardware.ports)
+    return KernelNetwork(session.settings.documents, session.hardware.ports, session.links.items())
 
 
 def _links(session: ResourceContext) -> Iterator[Item]:
