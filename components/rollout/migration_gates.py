@@ -1,17 +1,14 @@
 """The checks of a kubeadm migration: before a node joins, leaves or takes over the VIP."""
 
-import asyncio
-
 from talos_stacks import progress
-from talos_stacks.clients.talos import https
 from talos_stacks.clients.talos.pool import has_talos
 from talos_stacks.health import etcd
 from talos_stacks.health.cluster import wait_to_join
 from talos_stacks.health.conditions import Unmet
 from talos_stacks.health.polling import poll_until
+from talos_stacks.lifecycle.kubeadm_removal.vip_holder import find_vip_holder
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.once import Once
-from talos_stacks.ports import KUBERNETES_API_PORT
 from talos_stacks.topology import Node
 
 from .context import RolloutContext, RolloutPart
@@ -57,11 +54,9 @@ class MigrationGates(RolloutPart):
         reported: set[str] = set()
 
         async def find_holder() -> Unmet | None:
-            requests = (https.certificate(address, KUBERNETES_API_PORT) for address in (vip, *addresses))
-            vip_certificate, *certificates = await asyncio.gather(*requests)
-            if vip_certificate is None or vip_certificate not in certificates:
+            holder = await find_vip_holder(vip, addresses)
+            if holder is None:
                 return None
-            holder = addresses[certificates.index(vip_certificate)]
             if holder not in reported:
                 reported.add(holder)
                 self._wait_options.report(progress.notice(node, f"{holder} holds {vip}; {_RELEASE_HINT}"))

@@ -31,7 +31,8 @@ _SHARED_ETCD = (
     "{evidence}, so its nodes share one etcd cluster with kubeadm nodes, which would lose quorum;"
     " finish the migration and remove `kubeadm` first. To return to kubeadm instead, undo one step at a time: the old"
     " machine rejoins, and `talos-stacks reset NODE` erases its successor with its local volumes. A successor that"
-    " reused the address must be reset first (docs/how-to/migrate-from-kubeadm.md#go-back)"
+    " reused the address must be reset first. `reset` also returns an old machine to service that was only drained"
+    " (docs/how-to/migrate-from-kubeadm.md#go-back)"
 )
 
 

@@ -16,7 +16,7 @@ from tests.e2e.support.kubeadm import (
     migrate,
     operator,
 )
-from tests.e2e.support.kubernetes_api import wait_for_missed_heartbeats
+from tests.e2e.support.kubernetes_api import node_leftovers, wait_for_missed_heartbeats
 from tests.e2e.support.probing import monitor_readyz
 from tests.e2e.support.rehearsal import Json, Rehearsal
 from tests.migration.kubeadm.real import OTHERS, certificates
@@ -60,6 +60,15 @@ def expect_timeout(migration: Rehearsal, node: str, pattern: str) -> str:
     pytest.fail(output)
 
 
+def assert_reverted_step_leaves_nothing(migration: Rehearsal) -> None:
+    """Nobody powers master-2 off, and `upTo` is set back."""
+    expect_timeout(migration, "master-2", "to be powered off")
+    set_up_to(migration, "cp-1")
+    assert "master-2: its removal is unfinished, so it is cordoned" in migration.cli_result("status").stdout
+    assert "put 10.5.0.12 back" in migration.up()
+    assert migration.call(node_leftovers, admin_kubeconfig(migration))["master-2"] == []
+
+
 @pytest.mark.parametrize("migration", [without_localhost_sans], indirect=True)
 def test_each_fault_stops_the_migration_until_it_is_fixed(migration: Rehearsal) -> None:
     """The faults: a dead control plane, certificates without localhost, an expired token, and a stuck learner."""
@@ -83,6 +92,7 @@ def test_each_fault_stops_the_migration_until_it_is_fixed(migration: Rehearsal) 
     migration.fault("cp-1", "etcd-behind")
     expect_timeout(migration, "cp-1", "is still a learner|still lists cp-1 as a learner")
     migration.clear("cp-1", "etcd-behind")
+    assert_reverted_step_leaves_nothing(migration)
 
     set_up_to(migration, "master-2")
     with operator(migration) as powered_off:

@@ -3,6 +3,7 @@
 import argparse
 
 from talos_stacks.cli.deployed.cluster_context import ClusterContext, load_context, run_async
+from talos_stacks.cli.deployed.kubeadm_machines import revert_removals
 from talos_stacks.cli.deployed.outages import CommandLock, loss_lines, warn_about_erased_disks
 from talos_stacks.cli.deployed.pulumi import reaching_reset_nodes
 from talos_stacks.cli.errors import CliError
@@ -24,7 +25,7 @@ from talos_stacks.lifecycle.node.task_inputs import task_fields
 from talos_stacks.lifecycle.node_removal.run import remove_node
 from talos_stacks.lifecycle.node_removal.spec import Membership
 from talos_stacks.lifecycle.snapshots.precaution import describe_missing_backup, snapshot_before
-from talos_stacks.topology import Node, Topology
+from talos_stacks.topology import Migration, Node, Topology
 
 _ABOUT = """Erase a node's system partitions, including the local volumes in /var, and remove the node from the
 cluster, as when it retires. Its machine then waits in maintenance mode.
@@ -86,6 +87,7 @@ def _reset(options: argparse.Namespace, resetting: set[str]) -> int:
     with lock.held():
         if node.is_controlplane:
             back_up_before(step, context)
+        revert_removals(context, print_progress, resetting=node)  # first, because the drain may need those machines
         resetting.add(str(node.address))
         if options.talosconfig:
             _warn_about_port_forward(context, node)
@@ -95,7 +97,18 @@ def _reset(options: argparse.Namespace, resetting: set[str]) -> int:
     if node.hold:
         advice = f"remove its `hold`, and {advice}"
     print_result(f"{node.name} was reset; {advice}")
+    if (migration := context.topology.migration) and node in migration.now:
+        print_result(_describe_going_back(migration, node))
     return 0
+
+
+def _describe_going_back(migration: Migration, node: Node) -> str:
+    earlier = migration.order[: migration.order.index(node)]
+    advice = f"set kubeadm.upTo to {earlier[-1].name} before that update" if earlier else "run no further update"
+    replaced = migration.replaced_by(node)
+    if node.is_controlplane and (replaced is None or replaced.address != node.address):
+        advice += f", and take {node.address} out of your load balancer"
+    return f"to go back to kubeadm instead, {advice}"
 
 
 def _warn_about_port_forward(context: ClusterContext, node: Node) -> None:

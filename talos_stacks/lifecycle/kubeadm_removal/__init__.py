@@ -7,5 +7,6 @@
 5. Remove its etcd member. With fewer than three voters, this happens before step 4.
 6. Delete its Node, and free its address if the successor needs it (``openstack_ports``).
 
-``steps`` picks the next step from the observed state, and ``run`` carries it out.
+``steps`` picks the next step from the observed state, and ``run`` carries it out. ``revert`` undoes a removal that
+did not finish, from the ``marker`` that step 3 leaves on the Node.
 """

@@ -1,15 +1,18 @@
-"""Release the Neutron port and the load balancer pool member of a kubeadm server, for its successor."""
+"""Release the Neutron port and the load balancer pool member of a kubeadm server, or restore that member."""
 
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import replace
 from http import HTTPStatus
-from typing import Any
+from typing import Any, TypeVar
 
 from talos_stacks.clients.openstack import CloudError, Session, require_success
 from talos_stacks.health.conditions import Unmet
 from talos_stacks.health.polling import WaitOptions, poll_until
 from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.lifecycle.kubeadm_removal.marker import PoolMember
 from talos_stacks.lifecycle.node.spec import NodeRef
+
+T = TypeVar("T")
 
 _ACCESS_HINT = "check that the stack's OpenStack credentials allow this"
 _HINTS: Mapping[int | None, str] = {
@@ -29,6 +32,30 @@ class ServerNetwork:
         self._machine = machine
         self._server = server
         self._wait_options = wait_options
+        self._members_path = f"/v2.0/lbaas/pools/{session.cloud.pool}/members"
+
+    async def pool_members(self) -> Sequence[PoolMember]:
+        """Return the machine's members in the stack's load balancer pool, if there is one."""
+        if not self._session.cloud.pool:
+            return []
+        return await self._poll(self._list_members, "the members of the load balancer's pool")
+
+    async def rejoin_pool(self, members: Sequence[PoolMember]) -> None:
+        """Create those of the machine's former pool members that are missing, and wait until all are provisioned."""
+
+        async def add_members() -> Unmet | None:
+            statuses = {member["protocol_port"]: member["provisioning_status"] for member in await self._list_members()}
+            for member in members:
+                status = statuses.get(member["protocol_port"])
+                if status is None:
+                    body = {"member": {**member, "address": self._machine.address}}
+                    response = await self._session.call("load-balancer", "POST", self._members_path, body)
+                    require_success(response, "add the pool member")
+                if status != "ACTIVE":
+                    return Unmet(f"its pool member is {status or 'new'}", "see `openstack loadbalancer list`")
+            return None
+
+        await self._poll(add_members, "the machine to be added to the load balancer")
 
     async def leave_pool(self) -> None:
         """Remove the machine from the stack's load balancer pool, if there is one."""
@@ -39,11 +66,13 @@ class ServerNetwork:
         """Free the machine's address: detach its port if a node takes that port over, and otherwise delete it."""
         await self._poll(self._release_port, "the machine's address to be free")
 
+    async def _list_members(self) -> Sequence[PoolMember]:
+        return await self._list("load-balancer", f"{self._members_path}?address={self._machine.address}", "members")
+
     async def _remove_members(self) -> Unmet | None:
-        members = f"/v2.0/lbaas/pools/{self._session.cloud.pool}/members"
-        listed = await self._list("load-balancer", f"{members}?address={self._machine.address}", "members")
+        listed = await self._list_members()
         for member in listed:
-            await self._delete("load-balancer", f"{members}/{member['id']}", "remove the pool member")
+            await self._delete("load-balancer", f"{self._members_path}/{member['id']}", "remove the pool member")
         return Unmet("the machine is still a pool member", "see `openstack loadbalancer list`") if listed else None
 
     async def _release_port(self) -> Unmet | None:
@@ -88,15 +117,15 @@ class ServerNetwork:
     async def _detach(self, port: str) -> None:
         await self._delete("compute", f"/servers/{self._server}/os-interface/{port}", "detach the port")
 
-    async def _poll(self, step: Callable[[], Awaitable[Unmet | None]], what: str) -> None:
-        async def probe() -> Unmet | None:
+    async def _poll(self, step: Callable[[], Awaitable[T | Unmet]], what: str) -> T:
+        async def probe() -> T | Unmet:
             try:
-                unmet = await step()
+                result = await step()
             except CloudError as error:
-                unmet = Unmet(str(error), _HINTS.get(error.status, _ACCESS_HINT), final=error.is_permanent)
-            return unmet and replace(unmet, waiting_for=what)
+                result = Unmet(str(error), _HINTS.get(error.status, _ACCESS_HINT), final=error.is_permanent)
+            return replace(result, waiting_for=what) if isinstance(result, Unmet) else result
 
-        await poll_until(self._machine, probe, self._wait_options)
+        return await poll_until(self._machine, probe, self._wait_options)
 
     async def _list(self, service: str, path: str, name: str) -> list[dict[str, Any]]:
         return list((await self._session.get(service, path, f"list {name}"))[name])

@@ -62,8 +62,7 @@ class Power:
 
         Closed ports only prove that it is off if they were open before, because a firewall may block them.
         """
-        open_ports = await asyncio.gather(*(_is_port_open(self._machine.address, port) for port in _PORTS))
-        listening = [name for name, is_open in zip(_PORTS.values(), open_ports, strict=True) if is_open]
+        listening = await listening_services(self._machine.address)
         self.was_on |= bool(listening)
         if listening:
             return f"{listening[0]} accepts connections"
@@ -96,6 +95,12 @@ class Power:
             return Unmet(evidence, self._hint, "the machine to be powered off") if evidence else None
 
         await poll_until(self._machine, probe, self._wait_options)
+
+
+async def listening_services(address: str) -> list[str]:
+    """Return the names of a kubeadm machine's services that accept connections from here."""
+    open_ports = await asyncio.gather(*(_is_port_open(address, port) for port in _PORTS))
+    return [name for name, is_open in zip(_PORTS.values(), open_ports, strict=True) if is_open]
 
 
 async def _is_port_open(address: str, port: int) -> bool:

@@ -12,6 +12,7 @@ from talos_stacks.clients.talos.pool import ClientPool, has_talos
 from talos_stacks.health.conditions import Unmet
 from talos_stacks.health.polling import Report, WaitOptions, poll_until
 from talos_stacks.lifecycle.kubeadm_removal.kube_vip import KubeVipProbe
+from talos_stacks.lifecycle.kubeadm_removal.marker import removal_annotation
 from talos_stacks.lifecycle.kubeadm_removal.openstack_ports import ServerNetwork
 from talos_stacks.lifecycle.kubeadm_removal.power import Power
 from talos_stacks.lifecycle.kubeadm_removal.spec import KubeadmRemoval
@@ -133,6 +134,9 @@ class _Removal:
             await poll_api(self._client_pool, others, self._machine, self._wait_options, KubeVipProbe(others).poll)
 
         async def leave_pool() -> None:
+            if node := await self._node.read():
+                members = await self._network.pool_members() if self._network else ()
+                await self._node.annotate(removal_annotation(node, members))
             if self._network:
                 await self._network.leave_pool()
 

@@ -40,7 +40,8 @@ async def remove_leftover_cordons(
     try:
         async with any_api(control_planes, credentials) as api:
             for node in await nodes.nodes(api):
-                if own := node.addresses.intersection(addresses):
+                own = node.addresses.intersection(addresses)
+                if own and not node.is_foreign:  # A kubeadm machine can have its successor's address.
                     await _clean_up(api, node, NodeRef(node.name, min(own)), credentials, report, occasion)
     except (NotReady, KubernetesError):
         return False

@@ -30,6 +30,8 @@ def settings(memory, tmp_path, monkeypatch):
     ]
     nodes = []
     for name, machine in memory.machines.items():
+        if not machine.has_talos:
+            continue
         inputs = {"node": machine.address, "machineConfigurationInput": machine.active_config}
         state.append(membership(name, machine.address, machineType=machine.role))
         state.append(resource(tokens.CONFIGURATION_APPLY, name, inputs=inputs))

@@ -87,7 +87,9 @@ def test_reverted_nodes_can_migrate_again_one_by_one():
         (
             {"up_to": "cp-1"},
             "kubeadm.upTo: cp-1 comes before cp-2, which has already joined; set it to cp-2 or a later node; if you"
-            " reverted nodes to kubeadm, run `up --refresh`",
+            " reverted nodes to kubeadm, run `up --refresh`;"
+            " going back needs `talos-stacks reset cp-2` first, with upTo at that node"
+            " (docs/how-to/migrate-from-kubeadm.md#go-back)",
         ),
         (
             {"versions": {"talos": NEXT_TALOS}},

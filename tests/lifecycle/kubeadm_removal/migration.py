@@ -1,11 +1,16 @@
 """A half-migrated cluster in memory, and the removal of its kubeadm machines through their resource."""
 
 import json
+import re
 
+import pytest
+
+from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.kubeadm_removal.spec import KubeadmRemoval
 from talos_stacks.lifecycle.provider.resources.base import Call
 from talos_stacks.lifecycle.provider.resources.departure import DepartureResource
 from talos_stacks.progress import EventKind, ProgressEvent
+from tests.topology.stacks import valid
 
 
 def serve_tokens(memory, *, other_issuer=""):
@@ -39,8 +44,30 @@ class Migration:
 
     @property
     def changes(self):
-        """The changes, without the tokens and the Secret with which the API servers are compared."""
-        return [change for change in self.memory.changes if "token" not in change and "secrets/" not in change]
+        """The changes, without the marker, and the tokens and the Secret with which the API servers are compared."""
+        return [change for change in self.memory.changes if not re.search("annotate|token|secrets/", change)]
+
+    def settings(self):
+        """The stack file's cluster, in which cp1 replaces old1, and then w1 replaces old-worker."""
+        entries = {
+            name: {"name": name, "role": machine.role, "address": machine.address}
+            for name, machine in self.memory.machines.items()
+        }
+        pairs = {"cp1": "old1", "w1": "old-worker"}
+        nodes = [
+            entries.pop(new) | {"replaces": old, "installDisk": {"serial": "SYSTEM"}} for new, old in pairs.items()
+        ]
+        kubeadm = {"nodes": list(entries.values())}
+        cluster = valid("kubeadm") | {"name": "memory", "nodes": nodes, "kubeadm": kubeadm, "rollout": {"timeout": 30}}
+        cluster["network"] |= {"nodes": "192.0.2.0/24", "gateway": "192.0.2.254"}
+        del cluster["backup"]
+        return cluster
+
+    async def abandon(self, name, cloud="", **inputs):
+        """Let a removal time out at the power-off prompt."""
+        self.has_operator = False
+        with pytest.raises(OperationError, match="to be powered off"):
+            await self.remove(name, cloud, **inputs)
 
     def inputs(self, name, *, successor="", **fields):
         """Without a ``successor`` that has joined, the next machine gets the same address."""

@@ -44,7 +44,7 @@ async def test_first_control_plane_with_a_reused_address_has_no_successor_to_wai
     migration = Migration(memory, talos=0)
     memory.kubernetes.set_ready("old2", False)
     await migration.remove("old2")
-    assert memory.changes == ["power off old2", "EtcdRemoveMemberByID old1", "delete nodes/old2"]
+    assert memory.changes == ["annotate old2", "power off old2", "EtcdRemoveMemberByID old1", "delete nodes/old2"]
 
 
 async def test_worker_is_removed_whatever_the_state_of_etcd_and_kube_vip(memory):

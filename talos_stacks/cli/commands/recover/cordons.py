@@ -1,9 +1,10 @@
-"""Uncordon the nodes that an interrupted update or command left cordoned."""
+"""Uncordon the nodes that an interrupted update or command left cordoned, including kubeadm's."""
 
 import argparse
 from contextlib import ExitStack
 
 from talos_stacks.cli.errors import CliError
+from talos_stacks.cli.options import selected_stack
 from talos_stacks.cli.output.terminal import warn
 from talos_stacks.pulumi_cli.organization import StackName, use_organization
 from talos_stacks.pulumi_cli.stack import PulumiStack
@@ -12,9 +13,11 @@ from talos_stacks.pulumi_state import DeployedCluster, StateIndex
 
 def uncordon(target: PulumiStack) -> list[str]:
     """Remove our cordons from the healthy nodes, and return a line for each. A failure is only a warning."""
-    if not DeployedCluster.of(StateIndex.of_deployment(target.deployment())).is_bootstrapped:
+    deployed = DeployedCluster.of(StateIndex.of_deployment(target.deployment()))
+    if not (deployed.is_bootstrapped or deployed.has_imported_secrets):
         return []
-    from talos_stacks.cli.deployed.cluster_context import load_context, run_async  # these are slow to import
+    from talos_stacks.cli.deployed.cluster_context import load_context, load_topology, run_async  # slow to import
+    from talos_stacks.cli.deployed.kubeadm_machines import revert_removals
     from talos_stacks.cli.deployed.outages import CommandLock
     from talos_stacks.lifecycle.node.leftover_cordons import Occasion, remove_leftover_cordons
     from talos_stacks.topology.stackfile import StackFileError
@@ -22,11 +25,15 @@ def uncordon(target: PulumiStack) -> list[str]:
     lines: list[str] = []
     try:
         with use_organization(StackName.parse(target.name).organization), ExitStack() as cleanup:
-            context = load_context(argparse.Namespace(stack=target.short_name, project=target.folder, cleanup=cleanup))
+            options = argparse.Namespace(stack=target.short_name, project=target.folder, cleanup=cleanup)
+            if not deployed.is_bootstrapped and load_topology(selected_stack(options)).migration is None:
+                return []  # Only a migration drains nodes in a stack's first update.
+            context = load_context(options)
             addresses = {str(node.address) for node in (*context.topology.nodes, *context.topology.retiring)}
             addresses.update(context.state.locations.values() if context.state else ())
             arguments = addresses, context.members, context.credentials, lines.append, Occasion.RECOVERY
             with CommandLock(context, "no node was uncordoned", target.executable).held():
+                revert_removals(context, lines.append)
                 if not run_async(lambda: remove_leftover_cordons(*arguments)):
                     raise CliError("no API server is ready")
     except (CliError, StackFileError) as error:

@@ -20,6 +20,7 @@ from talos_stacks.health.node_status import NodeReport
 from talos_stacks.health.polling import WaitOptions
 from talos_stacks.lifecycle.inspection.effects import Inspection, inspect_node
 from talos_stacks.lifecycle.inspection.probes import RunningNode
+from talos_stacks.lifecycle.kubeadm_removal.marker import has_unfinished_removal
 from talos_stacks.lifecycle.manifests.survey import describe_takeovers
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.machinery import ConfigError, Configuration, parse_configuration
@@ -55,6 +56,8 @@ class ClusterObservation:
     """A line for each manifest that another tool has taken over."""
     offline_hosts: tuple[str, ...] = ()
     """A line for each offline Proxmox VE host that has a node which does not respond."""
+    unfinished_removals: tuple[KubernetesNode, ...] = ()
+    """The kubeadm Nodes that an update has begun to remove."""
 
     @property
     def is_unreachable(self) -> bool:
@@ -117,6 +120,7 @@ async def observe_cluster(
     if isinstance(kubernetes, str):
         return replace(observed, kubernetes_error=kubernetes)
     foreign = frozenset(node.name for node in listed if "Talos" not in node.system)
+    observed = replace(observed, unfinished_removals=tuple(filter(has_unfinished_removal, listed)))
     takeovers = await _query_takeovers(topology, reports, credentials, resources)
     return replace(observed, foreign=foreign, cut_off=frozenset(cut_off), takeovers=tuple(takeovers))
 
@@ -165,7 +169,8 @@ async def _inspect(
 async def _list_kubernetes_nodes(client_pool: ClientPool, topology: Topology) -> list[Heartbeat] | str | NoKubeconfig:
     """Return the Nodes and their Leases from the endpoint, or the reason why that failed."""
     last_error = ""
-    for control_plane in topology.controlplanes:  # any of them can issue a kubeconfig
+    control_planes = topology.members if client_pool.has_kubeadm_credentials else topology.controlplanes
+    for control_plane in control_planes:  # any of them can issue a kubeconfig
         try:
             context = await client_pool.kubernetes_context(control_plane)
         except (TalosError, CredentialsError) as error:

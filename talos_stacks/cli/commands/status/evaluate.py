@@ -72,6 +72,7 @@ class Status:
             *gateway.findings(stack, topology, observed.open_ports, observed.machines),
             *observed.stale_vms.findings,
             *_row_findings(nodes, is_updating),
+            *_removal_findings(observed),
             *_cluster_findings(topology, observed),
             *_expiry_findings(expiries),
         )
@@ -168,6 +169,15 @@ def _pending_migrations(topology: Topology, observed: ClusterObservation) -> Ite
         if old.name in observed.foreign or (old.is_controlplane and old.name in members):
             plan = f"{successors[old.name]} replaces it" if old.name in successors else "no node replaces it"
             yield f"{old.name}: still runs kubeadm; {plan}"
+
+
+def _removal_findings(observed: ClusterObservation) -> Iterator[str]:
+    for node in observed.unfinished_removals:
+        cordon = "it is cordoned, and " if node.unschedulable else ""
+        yield (
+            f"{node.name}: its removal is unfinished, so {cordon}it may be off or out of the load balancer; to return"
+            " it to service, run `talos-stacks recover`"
+        )
 
 
 def _node_row(node: Node, observed: ClusterObservation, desired: DesiredState) -> dict[str, Any]:

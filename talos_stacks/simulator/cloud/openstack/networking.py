@@ -1,5 +1,6 @@
 """The network (Neutron) and load balancer (Octavia) services: a server's ports and pool memberships."""
 
+import uuid
 from collections.abc import Callable, Mapping
 from contextlib import AbstractContextManager
 from http import HTTPStatus
@@ -40,8 +41,8 @@ def handle_network(change: Transaction, method: str, path: str, _: Any) -> Respo
         return Response(HTTPStatus.NO_CONTENT)
 
 
-def handle_load_balancer(change: Transaction, method: str, path: str, _: Any) -> Response:
-    """List a pool's members by address, or remove a member."""
+def handle_load_balancer(change: Transaction, method: str, path: str, body: Any) -> Response:
+    """List a pool's members by address, or add or remove a member."""
     url = urlsplit(path)
     pool, _, member = url.path.removeprefix("v2.0/lbaas/pools/").partition("/members")
     with change() as inventory:
@@ -50,6 +51,8 @@ def handle_load_balancer(change: Transaction, method: str, path: str, _: Any) ->
             return Response.of(error, HTTPStatus.NOT_FOUND)
         if (method, member) == ("GET", ""):
             return _list_members(inventory, pool, dict(parse_qsl(url.query))["address"])
+        if (method, member) == ("POST", ""):
+            return _add_member(inventory, pool, body["member"])
         entry = inventory.get(member.removeprefix("/"), {})
         if method != "DELETE" or entry.get("kind") != "member":
             return _octavia_error(HTTPStatus.FORBIDDEN, "Policy does not allow this request to be performed.")
@@ -84,8 +87,21 @@ def _list_members(inventory: Inventory, pool: str, address: str) -> Response:
         if "pending_lists" in entry:
             entry["pending_lists"] -= 1
             status = "PENDING_DELETE"
-        members.append({"id": resource_id, "address": address, "provisioning_status": status})
+        fields = {"id": resource_id, "address": address, "protocol_port": entry["member"][2]}
+        members.append({**entry.get("settings", {}), **fields, "provisioning_status": status})
     return Response.of({"members": members})
+
+
+def _add_member(inventory: Inventory, pool: str, settings: Mapping[str, Any]) -> Response:
+    """Add a member, unless the pool has its address and port (Octavia's ``DuplicateMemberEntry``)."""
+    key = [pool, settings["address"], settings["protocol_port"]]
+    if any(entry.get("member") == key for entry in inventory.values()):
+        return _octavia_error(HTTPStatus.CONFLICT, "The pool has a member with this address and port.")
+    member_id = str(uuid.uuid4())
+    name = settings.get("name", "")
+    inventory[member_id] = {"kind": "member", "name": name, "uses": [pool], "member": key, "settings": dict(settings)}
+    member = {**settings, "id": member_id, "provisioning_status": "PENDING_CREATE"}
+    return Response.of({"member": member}, HTTPStatus.CREATED)
 
 
 def _octavia_error(status: HTTPStatus, message: str) -> Response:

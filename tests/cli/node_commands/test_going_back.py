@@ -1,0 +1,44 @@
+"""The commands after an update has drained kubeadm machines, and has not removed them."""
+
+import pytest
+
+from talos_stacks.lifecycle.node.annotations import CORDON
+from tests.cli.destroy.support import write_stack
+from tests.lifecycle.kubeadm_removal.migration import Migration
+
+
+@pytest.fixture
+def migration(empty_memory):
+    return Migration(empty_memory)
+
+
+@pytest.fixture
+def memory(migration):
+    return migration.memory
+
+
+@pytest.mark.parametrize(
+    ("node", "old", "advice"), [("cp1", "old1", "run no further update, and take"), ("w1", "old-worker", "upTo to cp1")]
+)
+def test_reset_uncordons_the_old_machine_before_its_own_drain(run, migration, memory, node, old, advice):
+    write_stack(migration.settings())
+    memory.kubernetes.cordon(old, CORDON)
+    code, out, err = run("reset", node, "--yes")
+    assert code == 0, err
+    assert memory.changes[:2] == [f"uncordon {old}", f"cordon {node}"] and advice in out
+
+
+def test_reset_names_the_old_machine_that_is_off(run, migration, memory):
+    write_stack(migration.settings())
+    memory.kubernetes.cordon("old-worker", CORDON)
+    memory["old-worker"].power_off()
+    assert "old-worker is down" in run("reset", "w1", "--yes")[2]
+
+
+def test_recover_lifts_only_our_cordon(run, migration, memory):
+    write_stack(migration.settings())
+    memory.kubernetes.cordon("old1", CORDON)
+    memory.kubernetes.cordon("old2")
+    code, out, err = run("recover")
+    assert (code, memory.changes) == (0, ["uncordon old1"]), err
+    assert "your load balancer" in out

@@ -1,0 +1,159 @@
+"""A kubeadm machine returns to service after a removal that did not finish."""
+
+import asyncio
+from unittest.mock import AsyncMock
+
+import pytest
+
+from talos_stacks.clients.openstack import Cloud
+from talos_stacks.clients.talos import https
+from talos_stacks.lifecycle.kubeadm_removal.marker import REMOVAL
+from talos_stacks.lifecycle.kubeadm_removal.revert import RemovalRevert
+from talos_stacks.topology import load
+from tests.lifecycle.kubeadm_removal.fake_openstack import POOL, cloud, server_resources
+from tests.lifecycle.kubeadm_removal.migration import Migration
+
+SETTINGS = {"name": "old", "weight": 0, "backup": True, "monitor_port": 8080}
+
+
+@pytest.fixture
+def migration(empty_memory):
+    return Migration(empty_memory)
+
+
+@pytest.fixture
+def memory(migration):
+    return migration.memory
+
+
+@pytest.fixture
+def things(memory):
+    things = server_resources("server", "port", memory["old1"].address)
+    things["server-member"]["settings"] = SETTINGS | {"subnet_id": None, "operating_status": "ONLINE"}
+    return things
+
+
+def members(things):
+    return [thing["settings"] for thing in things.values() if thing["kind"] == "member"]
+
+
+async def revert(migration, name, config="", *, is_resumable=False, settings=None, **fields):
+    """Return the problems that remain."""
+    topology, memory = load(settings or migration.settings()), migration.memory
+    old = [node.model_copy(update=fields) for node in topology.kubeadm.nodes if node.name == name]
+    undo = RemovalRevert(topology, memory.credentials, memory.report, Cloud.of(config) if config else None)
+    problems = await (undo.run([], old) if is_resumable else undo.run(old))
+    assert all(problem in "".join(memory.warnings) for problem in problems)
+    return "\n".join(problems)
+
+
+@pytest.mark.parametrize("is_resumable", [False, True])
+@pytest.mark.parametrize("name", ["old1", "old-worker"])
+async def test_machine_that_was_not_powered_off_is_uncordoned(migration, memory, name, is_resumable):
+    await migration.abandon(name)
+    assert await revert(migration, name, is_resumable=is_resumable) == ""
+    assert not memory.kubernetes.cordoned and not memory.kubernetes.annotations(name)
+    warnings = "".join(memory.warnings)
+    assert ("your load balancer" in warnings) == (name == "old1") and "power it on" in warnings
+
+
+async def test_interrupted_drain_is_undone(migration, memory):
+    removal = asyncio.create_task(migration.remove("old-worker"))
+    memory.after("cordon old-worker", removal.cancel)
+    await asyncio.wait([removal])
+    assert memory.kubernetes.cordoned
+    await revert(migration, "old-worker")
+    assert not memory.kubernetes.cordoned and not memory.warnings
+
+
+@pytest.mark.parametrize("is_earlier", [True, False])
+async def test_cordon_of_the_user_stays(migration, memory, is_earlier):
+    if is_earlier:
+        memory.kubernetes.cordon("old1")
+        del memory.kubernetes.nodes["old1"]["metadata"]["managedFields"]
+    await migration.abandon("old1")
+    if not is_earlier:
+        memory.kubernetes.uncordon("old1")
+        memory.kubernetes.cordon("old1")
+    await revert(migration, "old1")
+    assert "old1" in memory.kubernetes.cordoned and not memory.kubernetes.annotations("old1")
+
+
+async def test_untouched_machine_gets_no_change_and_no_warning(migration, memory):
+    await revert(migration, "old1")
+    assert memory.changes == memory.warnings == []
+
+
+@pytest.mark.parametrize("name", ["old1", "old-worker"])
+async def test_stopped_machine_is_named_until_it_runs(migration, memory, name):
+    await migration.abandon(name)
+    migration.power_off(name)
+    memory.kubernetes.set_ready("old-worker", "Unknown")
+    assert await revert(migration, name, is_resumable=True) == "" and name in memory.kubernetes.cordoned
+    assert "power it on" in await revert(migration, name) and not memory.kubernetes.cordoned
+    assert "`openstack server start abc`" in await revert(migration, name, server="abc")
+
+
+async def test_removed_machine_must_join_again(migration):
+    await migration.remove("old1")
+    assert "old1 has no Node" in await revert(migration, "old1")
+    assert await revert(migration, "old1", is_resumable=True) == ""
+
+
+async def test_pool_member_returns_with_its_settings_after_two_attempts(migration, memory, things):
+    async with cloud({}, None, things, pool=POOL) as (config, _):
+        await migration.abandon("old1", config)
+        await migration.abandon("old1", config)
+        assert members(things) == []
+        marker = dict(memory.kubernetes.annotations("old1"))
+        assert await revert(migration, "old1", config) == ""
+        memory.kubernetes.annotations("old1").update(marker)  # as if the revert had been interrupted
+        assert await revert(migration, "old1", config) == ""
+    assert members(things) == [SETTINGS | {"address": memory["old1"].address, "protocol_port": 6443}]
+
+
+async def test_pool_member_that_cannot_be_added_is_named_and_remembered(migration, memory, things):
+    async with cloud({}, None, things, pool=POOL) as (config, _):
+        await migration.abandon("old1", config)
+    assert "still out of the load balancer's pool" in await revert(migration, "old1")
+    async with cloud({}, None, things, lambda sent: 403 if b"weight" in sent.body else None, pool=POOL) as (config, _):
+        assert "failed to add the pool member" in await revert(migration, "old1", config)
+    assert not memory.kubernetes.cordoned and REMOVAL in memory.kubernetes.annotations("old1")
+
+
+async def test_machine_that_has_left_etcd_stays_out_of_the_pool(empty_memory):
+    migration = Migration(empty_memory, kubeadm=1)
+    things = server_resources("server", "port", empty_memory["old1"].address)
+    async with cloud({}, None, things, pool=POOL) as (config, _):
+        await migration.abandon("old1", config, successor="cp1")
+        assert await revert(migration, "old1", config, is_resumable=True) == ""
+        assert "has left etcd" in await revert(migration, "old1", config)
+    assert members(things) == []
+
+
+async def test_unknown_membership_is_not_taken_for_a_removal(migration, monkeypatch):
+    await migration.abandon("old1")
+    monkeypatch.setattr("talos_stacks.health.etcd.views", AsyncMock(return_value=[]))
+    assert "the etcd member list" in await revert(migration, "old1")
+
+
+@pytest.mark.parametrize("marker", ["", "[]", '{"members": [1]}', '{"members": [{}]}'])
+async def test_invalid_marker_is_removed(migration, memory, marker):
+    memory.kubernetes.annotations("old1")[REMOVAL] = marker
+    assert await revert(migration, "old1") == "" and not memory.kubernetes.annotations("old1")
+
+
+async def test_unreachable_cluster_is_a_problem(migration, memory):
+    for machine in memory.machines.values():
+        machine.is_reachable = False
+    assert "may still be cordoned" in await revert(migration, "old1")
+
+
+@pytest.mark.parametrize(
+    ("name", "certificate", "is_named"), [("old1", None, True), ("old1", b"old", False), ("old-worker", None, False)]
+)
+async def test_stopped_keepalived_is_named(migration, monkeypatch, name, certificate, is_named):
+    monkeypatch.setattr(https, "certificate", AsyncMock(return_value=certificate))
+    settings = migration.settings()
+    settings["network"]["vip"] = "192.0.2.250"
+    assert ("start keepalived" in await revert(migration, name, settings=settings)) == is_named
