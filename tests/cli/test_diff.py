@@ -60,9 +60,7 @@ class TestFolders:
             "  - ResolverConfig:hostDNS.forwardKubeDNSToHost: true  patches/worker/70-own.yaml:4 (deletes it)",
             "  ~ UnattendedInstallConfig:provisioning.wipe: false -> true  patches/node/lab-worker-01/70-d.yaml.j2:4",
             "  ! UnattendedInstallConfig:provisioning.wipe has changed:"
-            " an installed Talos stays on its disk, even after the default"
-            " reset; retire the node with `rollout.reset.systemLabelsToWipe: []`, which erases its whole system disk;"
-            " then remove that key, boot the machine from installation media, and add it again",
+            " only an installation reads it, so nothing changes on this node",
             "1 of 1 nodes differ",
         ]
 
