@@ -16,7 +16,8 @@ def revert_removals(context: ClusterContext, report: Report, resetting: Node | N
         return
     revert = RemovalRevert(context.topology, context.credentials, report)
     settings, state = context.topology.platform, context.state
-    if isinstance(settings, OpenStackSettings) and state and (secret := state.config.get("openstackSecret")):
+    secret = state.config.get("openstackSecret") if state else None
+    if isinstance(settings, OpenStackSettings) and secret and state and state.resources is not None:
         cloud = replace(openstack_login(settings, secret), pool=settings.load_balancer_pool or "")
         revert = replace(revert, cloud=cloud, state=state.resources)
     staying = list(migration.left)

@@ -1,7 +1,10 @@
 """The commands after an update has drained kubeadm machines, and has not removed them."""
 
+from unittest.mock import AsyncMock, Mock
+
 import pytest
 
+from talos_stacks.cli.commands.status import collect
 from talos_stacks.lifecycle.node.annotations import CORDON
 from tests.cli.destroy.support import write_stack
 from tests.lifecycle.kubeadm_removal.migration import Migration
@@ -42,3 +45,15 @@ def test_recover_lifts_only_our_cordon(run, migration, memory):
     code, out, err = run("recover")
     assert (code, memory.changes) == (0, ["uncordon old1"]), err
     assert "your load balancer" in out
+
+
+def test_status_names_our_cordon_without_a_talos_control_plane(run, migration, memory, monkeypatch):
+    monkeypatch.setattr(collect, "_query_takeovers", AsyncMock(return_value=[]))
+    monkeypatch.setattr(collect, "address_map", Mock(url=lambda *_: f"https://{memory['old3'].address}:6443"))
+    write_stack(migration.settings())
+    memory["cp1"].power_off()
+    memory["w1"].power_off()
+    memory.kubernetes.cordon("old1", CORDON)
+    memory.kubernetes.cordon("old2")
+    _, out, err = run("status")
+    assert "old1: its removal is unfinished, so it is cordoned" in out and "old2: its removal" not in out, err
