@@ -28,8 +28,10 @@ _SMALLEST_INCREASE = 10**9
 def with_new_revision(snapshot: SnapshotFile, report: Report) -> SnapshotSource:
     """Return the stream to upload. If the database cannot be changed, warn and return it as it is.
 
-    Raises SnapshotError if the database lacks pages, which no hash shows for a copied file. Call `check` first.
+    Raises SnapshotError if the database lacks pages, which no hash shows for a copied file.
     """
+    if not snapshot.size:  # Only the check finds the size, and whether the file is encrypted.
+        snapshot.check(skip_hash=True)
     try:
         compacted = _REVISION.pack(_choose_revision(snapshot), b"_", 0)
         update = bolt.update_bucket(snapshot.read_at, _BUCKET, dict.fromkeys(_COMPACTION_KEYS, compacted))

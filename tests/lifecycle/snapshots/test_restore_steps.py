@@ -118,6 +118,13 @@ async def test_alarm_in_the_snapshot_is_cleared_with_a_warning(memory):
     assert memory.etcd.alarms == [] and "NOSPACE" in warning
 
 
+async def test_revision_is_raised_without_an_earlier_check():
+    original = cluster_snapshot([])
+    source = with_new_revision(SnapshotFile(io.BytesIO(original), ""), pytest.fail)
+    updated = b"".join([chunk async for chunk in source()])
+    assert SnapshotFile(io.BytesIO(updated), "").check().size >= len(original) and updated != original
+
+
 @pytest.mark.parametrize("size", [3 * 4096, 4 * 4096 + 32], ids=["truncated", "overwritten"])
 async def test_etcd_does_not_start_from_a_file_that_is_damaged_after_its_check(memory, size):
     stored = io.BytesIO(cluster_snapshot([]))
