@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+from collections.abc import Iterator
 from itertools import compress
 
 import pulumi
@@ -43,11 +44,19 @@ class EffectGate(EffectCheck):
 
         Pulumi records an apply as done even if its gate fails, so each repeated update would break one more node.
         """
-        pending = (await self._inspect_all([node], config))[node.name].new_since(self._before[node.name])
-        for name, inspection in (await self._unchanged()).items() if pending else ():
-            for fault in inspection.all_faults:
-                if name != node.name and fault.blocks and any(map(fault.is_like, pending)):
-                    raise pulumi.RunError(f"{node.name} was not changed, because the change fails on {name}: {fault}")
+        before = self._before[node.name]
+        desired = (await self._inspect_with_retry([node], config))[node.name]
+        pending = desired.new_since(before)
+        if not (pending or before.unknown or desired.unknown):
+            return
+        for name, other in (await self._unchanged()).items():
+            if name == node.name:
+                continue
+            if reason := next(_objections(before, desired, name, other), None):
+                raise pulumi.RunError(f"{node.name} was not changed, because {reason}")
+            # A node that is down must not block the others, whose change may be its repair.
+            if any(fault in pending for effect in other.unknown for fault in desired.faults.get(effect, ())):
+                pulumi.log.warn(f"{node.name}: cannot check whether its change has already failed on {name}")
 
     async def wait_for_new_cluster(self) -> None:
         """Wait for the nodes that were configured without a rollout slot, in this update or in an interrupted one."""
@@ -69,7 +78,8 @@ class EffectGate(EffectCheck):
 
     async def _inspect_unchanged_nodes(self) -> dict[str, Inspection]:
         nodes = [node for node in self._topology.nodes if node.name in self._state.nodes]
-        return await self._inspect_all(compress(nodes, await asyncio.gather(*map(self._has_new_config, nodes))))
+        has_new_config = await asyncio.gather(*map(self._has_new_config, nodes))
+        return await self._inspect_with_retry(list(compress(nodes, has_new_config)))
 
     async def _has_new_config(self, node: Node) -> bool:
         """A shared drain and a move give a node its config before the state has it."""
@@ -83,3 +93,19 @@ class EffectGate(EffectCheck):
                     return True
                 return is_same_except_for_rules(parse_configuration(active, lenient=True), parse_configuration(desired))
         return False
+
+
+def _objections(before: Inspection, desired: Inspection, name: str, other: Inspection) -> Iterator[str]:
+    """Describe each fault of the node ``name`` that a change repeats, or may repeat because a probe has failed."""
+    pending = desired.new_since(before)
+    unknown = before.unknown | desired.unknown
+    for effect, faults in other.faults.items():
+        for fault in (fault for fault in faults if fault.blocks):
+            may_be_requested = effect in desired.unknown or any(map(fault.is_like, desired.faults.get(effect, ())))
+            if any(map(fault.is_like, pending)):
+                yield f"the change fails on {name}: {fault}"
+            elif effect in unknown and may_be_requested:
+                yield (
+                    f"its {effect} cannot be checked ({unknown[effect]}), and the change may be what fails on {name}:"
+                    f" {fault}; try again, or fix or waive that fault"
+                )

@@ -47,10 +47,7 @@ class EffectCheck:
     async def record(self, node: Node, *, is_new: bool = False) -> None:
         """Note the faults that a node has before a change."""
         self._after.pop(node.name, None)
-        before = _NO_FAULTS if is_new else (await self._inspect_all([node]))[node.name]
-        if before.unknown:  # then the gate can only warn, so one lost call must not decide
-            before = (await self._inspect_all([node]))[node.name]
-        self._before[node.name] = before
+        self._before[node.name] = _NO_FAULTS if is_new else (await self._inspect_with_retry([node]))[node.name]
 
     async def wait(self, *nodes: Node, timeout: float | None = None) -> None:
         """Wait until the nodes have no new fault. Raises NotReady, early if Talos has given up."""
@@ -85,6 +82,13 @@ class EffectCheck:
             if name not in before.unknown:
                 return Unmet(f"cannot check the {name}: {error}", "see `talos-stacks status`", _WAITING_FOR)
         return now
+
+    async def _inspect_with_retry(self, nodes: Sequence[Node], config: str = "") -> dict[str, Inspection]:
+        """Repeat each incomplete inspection once, so that one lost call does not decide a gate."""
+        inspections = await self._inspect_all(nodes, config)
+        if incomplete := [node for node in nodes if inspections[node.name].unknown]:
+            inspections |= await self._inspect_all(incomplete, config)
+        return inspections
 
     async def _inspect_all(self, nodes: Iterable[Node], config: str = "") -> dict[str, Inspection]:
         async with ONE_SLOW_TRY.client_pool(await self._credentials()) as client_pool:
