@@ -1,7 +1,7 @@
 """Remove the etcd member and the Node of a dead, retiring node at the start of an update.
 
 A retiring node is otherwise removed last. Until then, every health gate would wait for its member, and every
-DaemonSet's rolling update for its Node.
+DaemonSet's rolling update for its Node. The gates would also wait for a learner, so that loses its member too.
 """
 
 from typing import TYPE_CHECKING
@@ -18,6 +18,7 @@ from talos_stacks.lifecycle.node.task_inputs import task_fields
 from talos_stacks.topology import Node, Topology
 
 if TYPE_CHECKING:
+    from talos_stacks.lifecycle.node.etcd_member import EtcdMembership
     from talos_stacks.lifecycle.node.kubernetes_node import MachineNode
 
 
@@ -38,23 +39,27 @@ async def remove_dead_member(topology: Topology, node: Node, credentials: Creden
     wait_options = WaitOptions(timeout=silence, report=pulumi.log.info)
     async with wait_options.client_pool(credentials) as client_pool:
         machine_node = MachineNode(task, client_pool, wait_options)
+        member = EtcdMembership(task, client_pool, wait_options)
         renewed = await machine_node.last_heartbeat()
         if not await find_failing([(node, [API_RESPONDS])], credentials, wait_options=wait_options):
+            if node.is_controlplane and await member.is_learner():
+                await _remove_member(node, member, "is only a learner")
             return False
         # Its Node's Ready condition would be no evidence: that outlasts the machine while Kubernetes cannot write.
         if 0 < renewed < await machine_node.last_heartbeat():
             pulumi.log.warn(f"{node.name} does not respond, but its kubelet renews its Lease, so it is not dead")
             return False
-        member = EtcdMembership(task, client_pool, wait_options)
         if node.is_controlplane and await member.is_member():
-            pulumi.log.info(
-                progress.activity(node, "is retiring and does not respond, so its etcd member is removed first")
-            )
-            try:
-                await member.force_remove()
-            except (NotReady, TalosError) as error:
-                pulumi.log.warn(f"{error}; {node.name} remains an etcd member for now")
+            await _remove_member(node, member, "does not respond")
         return await _delete_node(task, machine_node)
+
+
+async def _remove_member(node: Node, member: "EtcdMembership", reason: str) -> None:
+    pulumi.log.info(progress.activity(node, f"is retiring and {reason}, so its etcd member is removed first"))
+    try:
+        await member.force_remove()
+    except (NotReady, TalosError) as error:
+        pulumi.log.warn(f"{error}; {node.name} remains an etcd member for now")
 
 
 async def _delete_node(task: Task, machine_node: "MachineNode") -> bool:

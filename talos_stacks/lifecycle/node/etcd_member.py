@@ -41,11 +41,15 @@ class EtcdMembership:
         return (self._own(cluster) is not None, len(cluster.voters)) if known else None
 
     async def wait_until_safe_to_leave(self) -> None:
-        """Wait until the others have quorum without this node, and every control plane of the stack is a voter."""
+        """Wait until the others have quorum without this node, and every control plane of the stack is a voter.
+
+        A learner needs only the quorum. It has no vote to lose, and keeps the other control planes from joining.
+        """
 
         async def probe() -> Unmet | None:
-            decision = quorum.check_quorum(quorum.MemberOperation.LEAVES, self._machine.name, await self._views())
-            if decision.allowed and not decision.non_voters:
+            views = await self._views()
+            decision = quorum.check_quorum(quorum.MemberOperation.LEAVES, self._machine.name, views)
+            if decision.allowed and (not decision.non_voters or self._is_learner_in(views)):
                 return None
             if decision.is_final:
                 hint = f"{decision.hint}; to remove the whole cluster with its data, run `talos-stacks destroy`"
@@ -54,6 +58,10 @@ class EtcdMembership:
             return Unmet(decision.message, hint, _LEAVE_CONDITION)
 
         await poll_until(self._machine, probe, self._wait_options)
+
+    async def is_learner(self) -> bool:
+        """Return whether the node is known to be a member that has not been promoted."""
+        return self._is_learner_in(await self._views())
 
     async def is_healthy(self) -> bool:
         """Return whether the node is a healthy member, which can leave by itself."""
@@ -128,6 +136,10 @@ class EtcdMembership:
         """Query all members. A Talos node that responds counts as known, because it may be newer than the state."""
         views = await etcd.views(self._client_pool, self._control_planes)
         return [replace(view, in_file=view.in_file or (view.responds and view.has_talos)) for view in views]
+
+    def _is_learner_in(self, views: list[NodeView]) -> bool:
+        own = self._own(EtcdCluster.of(views))
+        return own is not None and own.info.is_learner
 
     def _own(self, cluster: EtcdCluster) -> MemberState | None:
         return next(

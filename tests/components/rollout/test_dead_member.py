@@ -123,3 +123,10 @@ async def test_failed_deletion_is_only_a_warning(memory, warnings):
     memory.fail("delete", HttpError(403))
     assert not await remove(memory, WORKER)
     assert WORKER in warnings[0]
+
+
+@pytest.mark.parametrize("is_learner", [True, False])
+async def test_running_control_plane_loses_its_member_early_only_as_a_learner(memory, is_learner):
+    memory[MEMBER].member.is_learner = is_learner
+    assert not await remove(memory, MEMBER)
+    assert memory.changes == [REMOVAL] * is_learner

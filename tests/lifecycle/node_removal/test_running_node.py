@@ -138,3 +138,11 @@ async def test_only_a_machine_with_a_ready_node_is_up(memory):
     assert [name for name in ("cp1", "w1", "w2") if await is_up(membership(memory, name), memory.credentials)] == [
         "cp1"
     ]
+
+
+@pytest.mark.parametrize("retiring", [(), ("cp3",)])
+async def test_learner_is_removed_by_a_voter_and_then_reset(memory, retiring):
+    memory["cp3"].member.is_learner = True
+    await remove(memory, "cp3", retiring=retiring)
+    assert memory.changes[-3:] == ["EtcdRemoveMemberByID cp1", "Reset cp3", "delete nodes/cp3"]
+    assert not memory.requests("Reset")[0].graceful
