@@ -10,7 +10,7 @@ from talos_stacks.clients.talos.models import EtcdAlarm, EtcdStatus
 from talos_stacks.clients.talos.pool import Addressable, ClientPool
 from talos_stacks.health import etcd
 from talos_stacks.health.conditions import ETCD, etcd_voter
-from talos_stacks.health.etcd_alarms import NOSPACE, WHOLE_CLUSTER
+from talos_stacks.health.etcd_alarms import NOSPACE, WHOLE_CLUSTER, alarms_in
 from talos_stacks.health.members import EtcdCluster, MemberState, NodeView
 from talos_stacks.health.polling import WaitOptions, wait
 from talos_stacks.health.quorum import MemberOperation
@@ -77,7 +77,10 @@ async def collect_report(client_pool: ClientPool, control_planes: Sequence[Addre
     """Query every control plane. The state of one that does not respond is unknown."""
     cluster = EtcdCluster.of(await etcd.views(client_pool, control_planes))
     statuses = {view.name: view.status for view in cluster.views if view.status}
-    return EtcdReport(cluster, statuses, await _alarms(client_pool, serving_members(cluster)))
+    alarms = await _alarms(client_pool, serving_members(cluster))
+    if alarms is None and cluster.has_quorum:  # Each status has the alarms too, and they are current with a leader.
+        alarms = tuple(dict.fromkeys(alarm for status in statuses.values() for alarm in alarms_in(status)))
+    return EtcdReport(cluster, statuses, alarms)
 
 
 def serving_members(cluster: EtcdCluster) -> list[NodeView]:

@@ -18,6 +18,7 @@ from talos_stacks.cli.project.stackfile import read
 from talos_stacks.internal_variables import CONFIRMED_ERASURES, CONFIRMED_INPUTS, LAB_PREFIX
 from talos_stacks.program_report import ProgramReport
 from talos_stacks.program_report.machines import Disk, Machine, MachineChange
+from talos_stacks.pulumi_cli.lock_holders import LockHolder
 from talos_stacks.pulumi_cli.processes import current_user
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack
 from talos_stacks.pulumi_state import SIGNATURE_KEY, StateIndex, tokens
@@ -297,6 +298,20 @@ def test_lock_that_only_pulumi_can_read_is_removed_only_if_its_holder_is_dead(
     code, out, err = run("up", "--yes")
     assert (code, len(updates.options), "lock removed" in out) == ((1, 1, False) if error else (0, 2, True))
     assert error in err and "cancel" not in out + err
+
+
+def test_lock_file_decides_over_the_holder_in_the_error(
+    run: Run, updates: Updates, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    holder = f"created by {current_user().name}@{socket.gethostname()} (pid {os.getpid() + 1}) at noon"
+    updates.results.append(UpdateResult(1, f"the stack is currently locked by 1 lock(s).\n  {holder}"))
+    unknown = [LockHolder("container", 1, "an update in a container")]
+    module = "talos_stacks.pulumi_cli.lock_holders"
+    monkeypatch.setattr(f"{module}.command_line", lambda _: "")
+    monkeypatch.setattr(f"{module}.current_holders", lambda _: unknown if updates.options else [])
+    monkeypatch.setattr("talos_stacks.pulumi_cli.recover.recover", lambda *_, **__: [])
+    code, _, err = run("up", "--yes")
+    assert (code, len(updates.options)) == (1, 1) and "an update in a container" in err
 
 
 def test_failure_names_the_progress_the_cause_and_the_next_command(run: Run, updates: Updates) -> None:

@@ -69,3 +69,12 @@ async def test_report_has_what_the_members_that_answer_know(memory):
         report = await etcd_maintenance.collect_report(client_pool, memory.control_planes)
     assert list(report.statuses) == ["cp2", "cp3"]
     assert list(map(report.owner_of, report.alarms)) == ["cp1"]
+
+
+@pytest.mark.parametrize("kinds", [[], ["NOSPACE"]])
+async def test_alarms_come_from_the_statuses_if_no_member_lists_them(memory, kinds):
+    memory.etcd.alarms += [(memory["cp1"].member.id, kind) for kind in kinds]
+    memory.fail("EtcdAlarmList", RpcError(Code.INTERNAL), times=3)
+    async with memory.client_pool() as client_pool:
+        report = await etcd_maintenance.collect_report(client_pool, memory.control_planes)
+    assert [alarm.kind for alarm in report.alarms] == kinds

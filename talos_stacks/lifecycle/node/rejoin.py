@@ -1,6 +1,5 @@
 """Give a control plane a new etcd member: remove the old one, erase its data, and wait until the node has joined."""
 
-from dataclasses import replace
 from functools import partial
 
 from talos_stacks import progress
@@ -8,7 +7,6 @@ from talos_stacks.clients.talos import Credentials
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.health import etcd_maintenance
 from talos_stacks.health.conditions import API_RESPONDS, ETCD, etcd_voter
-from talos_stacks.health.etcd_alarms import alarms_in
 from talos_stacks.health.polling import Report, wait
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.etcd_member import EtcdMembership
@@ -55,9 +53,6 @@ async def _is_only_corrupt_member(task: Outage, client_pool: ClientPool) -> bool
     overview, name = await etcd_maintenance.collect_report(client_pool, task.control_planes), task.machine.name
     for reason in overview.etcd.member_list_problems():
         raise OperationError(f"{name} was not erased: {reason.message}; {reason.hint}")
-    if overview.alarms is None:  # That call has failed, but each member's status has the alarms too.
-        alarms = {alarm for status in overview.statuses.values() for alarm in alarms_in(status)}
-        overview = replace(overview, alarms=tuple(alarms))
     for alarm in overview.damage:
         if overview.owner_of(alarm) != name:
             raise OperationError(f"{name} was not erased, because it could copy damage: {overview.describe(alarm)}")

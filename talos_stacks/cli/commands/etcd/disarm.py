@@ -48,7 +48,7 @@ async def report_with_alarms(context: ClusterContext) -> EtcdReport:
         raise CliError(f"{UNREACHABLE}; {UNREACHABLE_HINT}")
     if overview.etcd.has_quorum is False:
         raise CliError("etcd has lost quorum; see `talos-stacks etcd status`")
-    if overview.alarms is None:
+    if not etcd_maintenance.serving_members(overview.etcd):
         raise CliError("no etcd member returned the list of alarms; see `talos-stacks etcd status`")
     return overview
 
