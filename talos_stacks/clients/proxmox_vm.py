@@ -184,7 +184,8 @@ async def observe_vm(client: Client, host: str, vm_id: int) -> ObservedVm:
         config,
         pending,
         is_running=status["status"] != "stopped",
-        ha_state=ha.get("state", "started") if ha.get("managed") else None,
+        # The state is null until the HA manager has seen a new resource (get_service_status in PVE/HA/Config.pm).
+        ha_state=(ha.get("state") or "started") if ha.get("managed") else None,
         snapshots=[snapshot["name"] for snapshot in snapshots if snapshot["name"] != "current"],
         tasks=[Task(task["upid"], task["type"]) for task in active if task["type"] not in _CONSOLE_TASKS],
     )

@@ -9,6 +9,7 @@ from talos_stacks.machineconfig.firewall import RuleSet
 from talos_stacks.machineconfig.link_settings import LINK_KINDS, link_settings
 from talos_stacks.machinery.documents import Document
 from talos_stacks.machinery.values import get
+from talos_stacks.releases.talos_features import always_uses_rbac
 
 MOUNTED_KINDS = ("UserVolumeConfig", "ExistingVolumeConfig", "ExternalVolumeConfig")
 SEARCH_DOMAINS = ("machine", "network", "searchDomains")
@@ -46,6 +47,21 @@ def has_default_lockdown(final: FinalConfig) -> bool:
 def has_nvidia_toolkit(final: FinalConfig) -> bool:
     """Return whether the node's image has NVIDIA's container toolkit."""
     return any("nvidia-container-toolkit" in name for name in final.topology.image_of(final.node).extensions)
+
+
+def has_default_oom_handler(final: FinalConfig) -> bool:
+    """Return whether the config leaves the OOM handler to Talos."""
+    return all(document.kind != "OOMConfig" for document in final.configuration.documents)
+
+
+def lacks_rbac(final: FinalConfig) -> bool:
+    """Return whether the Talos API has ignored roles, which it does by default. Newer contracts omit the setting."""
+    return not always_uses_rbac(final.topology.versions.contract) and not final.find("machine", "features", "rbac")
+
+
+def deploys_flannel(final: FinalConfig) -> bool:
+    """Return whether the node renders the manifest of Talos's Flannel."""
+    return final.node.is_controlplane and final.topology.network.cni == "flannel"
 
 
 def mirrors_old_etcd_registry(final: FinalConfig) -> bool:

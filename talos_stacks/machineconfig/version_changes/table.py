@@ -49,6 +49,27 @@ _TALOS_1_12 = (
         "in a sticky directory such as /tmp, even root cannot open another user's file or FIFO with O_CREAT",
         {"fs.protected_regular": 0, "fs.protected_fifos": 0},
     ),
+    _sysctls(
+        "kernel-pointers",
+        "kernel addresses, as in /proc/kallsyms, are hidden even from privileged profilers and eBPF tools",
+        {"kernel.kptr_restrict": 1},
+    ),
+    # controllers/runtime/oom.go, and DefaultOOMCgroupRankingExpression in pkg/machinery/constants
+    VersionChange(
+        id="oom-handler",
+        affects="Nodes without an OOMConfig",
+        applies=conditions.has_default_oom_handler,
+        effect="under memory pressure, Talos kills pods that have no memory limit, which can include those of the CNI",
+        patch='{apiVersion: v1alpha1, kind: OOMConfig, triggerExpression: "false"}',
+    ),
+    # system/services/apid.go, which no longer reads the setting
+    VersionChange(
+        id="talos-api-rbac",
+        affects="Nodes with an older contract whose config does not enable `machine.features.rbac`",
+        applies=conditions.lacks_rbac,
+        effect="the Talos API always enforces the roles in client certificates",
+        advice="before the upgrade, give each client a talosconfig with the role that it needs",
+    ),
     # EtcdImage in pkg/machinery/constants
     VersionChange(
         id="etcd-registry",
@@ -176,6 +197,14 @@ _TALOS_1_14 = (
         "icmp-redirects",
         "ICMP redirects are no longer sent, which matters only if other hosts use the node as a gateway",
         {"net.ipv4.conf.all.send_redirects": 1, "net.ipv4.conf.default.send_redirects": 1},
+    ),
+    # controllers/k8s/internal/k8stemplates/flannel.go
+    VersionChange(
+        id="flannel-nftables",
+        affects="Control plane nodes of a cluster with Talos's Flannel",
+        applies=conditions.deploys_flannel,
+        effect="Flannel writes its forwarding and masquerading rules with nftables instead of iptables, on all nodes",
+        advice="before the upgrade, update any rules or tools that rely on Flannel's iptables chains",
     ),
     # SecureBootArgs in pkg/machinery/kernel/kernel.go of v1.14.1
     VersionChange(

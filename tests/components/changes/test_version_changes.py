@@ -76,6 +76,9 @@ CASES = {
         BOTH,
         patched("machine: {sysctls: {fs.protected_fifos: '2', fs.protected_regular: '2'}}"),
     ),
+    "kernel-pointers": (Stack(), BOTH, patched("machine: {sysctls: {kernel.kptr_restrict: '2'}}")),
+    "oom-handler": (Stack(), BOTH, patched(document("OOMConfig", sampleInterval="1s"))),
+    "talos-api-rbac": (patched("machine: {features: {rbac: false}}"), BOTH, Stack()),
     "etcd-registry": (Stack({"network__registryMirrors": {"gcr.io": ["https://a.example"]}}), CONTROL_PLANE, Stack()),
     "volume-nosuid": (Stack(VOLUMES), WORKER, patched(document("UserVolumeConfig", name="a", volumeType="directory"))),
     "nameserver-families": (Stack({"network__nameservers": ["2001:db8::53"]}), BOTH, Stack()),
@@ -98,6 +101,7 @@ CASES = {
     ),
     "containerd-nri": (Stack(), BOTH, patched(containerd('[plugins."io.containerd.nri.v1.nri"]\ndisable = false'))),
     "icmp-redirects": (Stack(), BOTH, patched(ROWS["icmp-redirects"].patch.replace('"1"', '"0"'))),
+    "flannel-nftables": (Stack(IPVS), CONTROL_PLANE, Stack()),
     "kernel-lockdown": (
         image(secureBoot=True),
         BOTH,
