@@ -344,7 +344,7 @@ class BringUp(pulumi.ComponentResource):
         args, deployed = self._args, self._deployed
         if deployed.kubeconfig or deployed.is_migrated or deployed.recover_from or args.recovery:
             return False
-        if not (args.topology.secrets.import_from or deployed.import_from):
+        if not deployed.is_import(args.topology):
             return True
         if deployed.is_bootstrapped:  # The nodes can no longer tell whether this stack has started their etcd.
             return deployed.is_new
@@ -438,7 +438,7 @@ class BringUp(pulumi.ComponentResource):
         if self._migration:
             return
         is_first = not self._deployed.kubeconfig
-        if args.topology.secrets.import_from and await args.rollout.etcd_exists():
+        if self._deployed.is_import(args.topology) and await args.rollout.etcd_exists():
             if is_first and self._deployed.is_bootstrapped:  # An unfinished update may have created the cluster.
                 await usable_cluster.warn_unless_usable(self._changing, credentials, wait_options)
             return

@@ -13,7 +13,7 @@ from talos_stacks.topology import Node, Topology
 
 def may_find_running_nodes(topology: Topology, state: DeployedState) -> bool:
     """Return whether this is the first update of a stack with the secrets of an existing Talos cluster."""
-    return state.kubeconfig is None and bool(topology.secrets.import_from) and not topology.migration
+    return state.kubeconfig is None and state.is_import(topology) and not topology.migration
 
 
 def is_importing(topology: Topology, state: DeployedState) -> bool:

@@ -60,7 +60,7 @@ class EffectGate(EffectCheck):
 
     async def wait_for_new_cluster(self) -> None:
         """Wait for the nodes that were configured without a rollout slot, in this update or in an interrupted one."""
-        has_run_before = self._state.kubeconfig or self._topology.secrets.import_from
+        has_run_before = self._state.kubeconfig or self._state.is_import(self._topology)
         if not has_run_before:
             self._before, self._after = {}, {}
         nodes = (node for node in self._topology.nodes if node.name in self._before or not has_run_before)

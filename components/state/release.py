@@ -6,6 +6,7 @@ import pulumi
 
 from talos_stacks.project.release import describe_newer_state, installed_release
 from talos_stacks.pulumi_state import Resource, StateIndex
+from talos_stacks.pulumi_state.cluster import IS_IMPORTED
 from talos_stacks.pulumi_state.release import WRITTEN_BY, stored_releases
 
 from .saved_plan import planned_release
@@ -17,6 +18,11 @@ def release_output() -> dict[str, str]:
     An update with a saved plan names the release that made the plan, because Pulumi rejects any other output.
     """
     return {WRITTEN_BY: planned_release() or installed_release()}
+
+
+def import_output() -> dict[str, bool]:
+    """Return the output that marks an unfinished import, unless the saved plan of another release may lack it."""
+    return {IS_IMPORTED: True} if release_output()[WRITTEN_BY] == installed_release() else {}
 
 
 def is_newer_state(resources: Sequence[Resource]) -> bool:

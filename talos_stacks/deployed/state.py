@@ -215,6 +215,11 @@ class DeployedState(DeployedCluster):
         """Return this state, with imported secrets if the stack file imports them."""
         return replace(self, has_imported_secrets=self.has_imported_secrets or bool(topology.secrets.import_from))
 
+    def is_import(self, topology: Topology) -> bool:
+        """Return whether the stack file imports the secrets, or did so in a first update that has not finished."""
+        was_imported = self.has_imported_secrets or bool(self.import_from)
+        return bool(topology.secrets.import_from) or (was_imported and self.kubeconfig is None)
+
     @property
     def bundle(self) -> Bundle:
         """The newest machine secrets."""

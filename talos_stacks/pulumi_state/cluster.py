@@ -13,6 +13,8 @@ CONTRACT = "configContract"
 """The output of ``BringUp`` with the Talos version contract. Releases before 0.8.0 had it in ``contract``."""
 IS_NEW = "isNew"
 """The output of ``BringUp`` that says that this update, or an unfinished one before it, has started an empty etcd."""
+IS_IMPORTED = "isImported"
+"""The output of ``MachineSecrets`` that keeps the guards of an unfinished import on if ``importFrom`` is removed."""
 STOP_FOR_EARLIER_RELEASES = {"contract": "v0.8"}
 """The output of ``BringUp`` that keeps releases before 0.8.0 from updating the stack.
 
@@ -73,6 +75,7 @@ class DeployedCluster:
         memberships, facts = state.recorded(tokens.MEMBERSHIP), state.outputs(tokens.BRING_UP)
         bootstrap = state.only(tokens.BOOTSTRAP)
         secrets = (platform or state).only(tokens.SECRETS)
+        is_marked = (platform or state).outputs(tokens.MACHINE_SECRETS).get(IS_IMPORTED) is True
         left = frozenset(name for name, item in memberships.items() if item.is_pending_replacement)
         rejoining = _rejoining_nodes(state)
         return cls(
@@ -98,7 +101,7 @@ class DeployedCluster:
                 for node in item.inputs.get("controlPlanes") or ()
                 if node.get("kubeadm")
             ),
-            has_imported_secrets=secrets is not None and secrets.is_imported,
+            has_imported_secrets=secrets is not None and (secrets.is_imported or is_marked),
         )
 
     @property

@@ -72,6 +72,15 @@ def test_copy_that_has_imported_the_original_cluster_gets_a_warning(destroying, 
     assert "warning" in err.lower() and "original" in err
 
 
+def test_copy_gets_the_warning_after_import_from_was_removed(destroying, checkout):
+    content = yaml.safe_load((checkout / "Pulumi.lab.yaml").read_text())
+    content["config"]["talos-stacks:cluster"]["imported"] = True
+    for name in ("lab", "original"):
+        (checkout / f"Pulumi.{name}.yaml").write_text(yaml.safe_dump(content))
+    _, err, _ = destroying(configured("lab-worker-01", "127.0.10.21"))
+    assert "warning" in err.lower() and "original" in err
+
+
 def test_adopted_vms_of_a_refused_import_are_not_deleted(destroying):
     vm = resource(tokens.PROXMOX_VM, "copy-1", tokens.PROXMOX_NODE, protect=True)
     code, err, calls = destroying([IMPORTED_SECRETS, vm])

@@ -6,6 +6,7 @@ from unittest.mock import AsyncMock, Mock
 
 import pulumi
 import pytest
+from talos_stacks.components.relay.trust import may_find_running_nodes
 from talos_stacks.components.update import unfinished_update
 from talos_stacks.components.update.unfinished_update import StoredUpdate, reject_obstacles, with_unfinished_work
 
@@ -177,3 +178,11 @@ def test_program_stops_at_an_obstacle_that_it_has_found(monkeypatch):
     monkeypatch.setattr("talos_stacks.components.update.checks.with_unfinished_work", find)
     with pytest.raises(pulumi.RunError, match="lost between two addresses"):
         requests(lab_cluster(), preview=True)
+
+
+@pytest.mark.parametrize("is_imported", [True, False])
+async def test_unfinished_import_keeps_its_guards_without_import_from(program, is_imported):
+    await StoredUpdate(DeployedState(has_imported_secrets=is_imported), TOPOLOGY).begin(holder := Mock(), {})
+    stored = {tokens.MACHINE_SECRETS: holder.register_outputs.call_args.args[0], tokens.SECRETS: {}}
+    resources = [{"urn": f"urn:pulumi:a::b::{kind}::c", "type": kind, "outputs": stored[kind]} for kind in stored]
+    assert may_find_running_nodes(TOPOLOGY, DeployedState.of(StateIndex(resources))) is is_imported

@@ -83,7 +83,7 @@ def _destroy(stack: StackFile, options: argparse.Namespace) -> None:
     effects += [f"{WARNING_PREFIX}{caution}" for caution in outage.cautions]
     if topology and resources.machines:
         effects += describe_leftovers(stack, exported)
-    if deployed.has_imported_secrets:  # Two stacks can then manage the same machines.
+    if deployed.has_imported_secrets or (topology and topology.imported):  # Two stacks may manage the same machines.
         effects += [f"{WARNING_PREFIX}{finding}" for finding in conflicts_with_other_stacks(stack)]
     effects += destroy_checks.require_own_vms(resources, outage, may_be_unchecked=options.delete_unchecked_vms)
     confirm(options, "\n".join(effects), stack.name)
