@@ -17,13 +17,12 @@ from talos_stacks.topology import Topology
 from .. import machine_secrets
 from .. import program as standard_program
 from ..changes import firewall_lockout
-from ..inputs import plan
+from ..inputs import imported_pki, plan
 from ..nodes.base import FoundationNetwork
 from ..nodes.proxmox import queries as proxmox_queries
 from ..outputs import unknown
 from ..relay.recovery import Recovery
 from ..runtime.registry import current_program
-from ..update import imported_pki
 from .engine import Monitor, run_in_monitor
 from .mocks import ClusterMocks, plain
 from .project import PLACEHOLDER, MockedProject, run_main

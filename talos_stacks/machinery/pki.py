@@ -56,6 +56,11 @@ def generate_kubernetes_ca(now: datetime) -> KeyPair:
     return create_ca(ec.generate_private_key(ec.SECP256R1()), now, organization="kubernetes")
 
 
+def is_talos_kubernetes_ca(ca: KeyPair) -> bool:
+    """Return whether a Kubernetes CA has the subject that Talos gives it. That of kubeadm is ``CN=kubernetes``."""
+    return x509.load_pem_x509_certificate(ca.crt.encode()).subject == subject_name(organization="kubernetes")
+
+
 def new_token() -> str:
     """Generate a token in the bootstrap token format."""
     first, second = ("".join(secrets.choice(_LETTERS) for _ in range(length)) for length in (6, 16))

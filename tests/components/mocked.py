@@ -12,6 +12,7 @@ import psutil
 import pulumi
 from pulumi.runtime import mocks, resource
 from pulumi.runtime.proto import resource_pb2
+from talos_stacks.components.inputs import imported_pki
 from talos_stacks.components.nodes import machine_reports
 from talos_stacks.components.nodes.machine_reports import MachineReport
 from talos_stacks.components.runtime.sdk_patches import disable_debug_data
@@ -19,7 +20,6 @@ from talos_stacks.components.stack import assemble
 from talos_stacks.components.testing.engine import Monitor, run_in_monitor
 from talos_stacks.components.testing.mocks import ClusterMocks
 from talos_stacks.components.testing.mocks import plain as plain
-from talos_stacks.components.update import imported_pki
 
 from talos_stacks.lifecycle.rollout.health import HealthProbe
 from talos_stacks.machineconfig import orphaned_patches

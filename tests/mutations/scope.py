@@ -100,7 +100,7 @@ GUARDS = {
     ),
     "kubeadm": (
         "components/rollout/migration_gates.py",
-        "components/update/imported_pki.py",
+        "components/inputs/imported_pki.py",
         "talos_stacks/migration/running_cluster.py",
         "talos_stacks/cli/commands/kubeadm/finish.py",
         "talos_stacks/lifecycle/kubeadm_removal/*.py",

@@ -9,17 +9,17 @@ from collections.abc import Set
 from typing import TYPE_CHECKING
 
 import pulumi
-from cryptography import x509
 
 from talos_stacks.deployed.state import DeployedState
 from talos_stacks.findings import NOTHING, Finding, join_names
 from talos_stacks.machinery import KeyPair
+from talos_stacks.machinery.pki import is_talos_kubernetes_ca
 from talos_stacks.machinery.secrets import from_properties
 from talos_stacks.migration.secrets_source import SecretsSource
 from talos_stacks.pulumi_state import StateIndex, tokens
 from talos_stacks.topology import Topology
 
-from ..inputs.plan import validation_error
+from .plan import validation_error
 
 if TYPE_CHECKING:
     from talos_stacks.migration.running_cluster import RunningCluster
@@ -27,8 +27,6 @@ if TYPE_CHECKING:
 NO_KUBEADM = "TALOS_STACKS_NO_KUBEADM"
 """The environment variable that confirms that an endpoint whose Nodes cannot be listed is no kubeadm cluster."""
 _MANUAL = "docs/reference/kubeadm-migration.md#the-endpoint-check"
-_TALOS_SUBJECT = "O=kubernetes"
-"""The subject of a Kubernetes CA that Talos has generated. That of kubeadm is ``CN=kubernetes``."""
 _SECONDS = 2.0
 _FIRST_SECONDS = 6.0  # A resolver tries its second nameserver after 5 s.
 
@@ -50,7 +48,7 @@ async def check_endpoint(
     """Raise ``pulumi.RunError`` if the endpoint has kubeadm nodes that the stack lacks, or may have them."""
     if ca is None or not ca.key:
         return
-    is_from_talos = x509.load_pem_x509_certificate(ca.crt.encode()).subject.rfc4514_string() == _TALOS_SUBJECT
+    is_from_talos = is_talos_kubernetes_ca(ca)
     if is_from_talos and not deployed.has_imported_secrets:
         return
     is_new = not deployed.is_bootstrapped
