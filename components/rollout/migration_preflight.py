@@ -6,7 +6,7 @@ from datetime import UTC, datetime
 
 import pulumi
 
-from talos_stacks.clients.kubernetes import Client
+from talos_stacks.clients.kubernetes import Client, nodes
 from talos_stacks.clients.kubernetes.kubeadm import read
 from talos_stacks.clients.talos import Credentials, https
 from talos_stacks.findings import FindingsError, Location
@@ -34,17 +34,29 @@ async def require_preflight(
 ) -> AsyncIterator[None]:
     """Run the block only if the preflight passes, and record the pass once the block has succeeded.
 
-    A recorded pass skips the preflight. Raises ``pulumi.RunError`` with all findings, NotReady and KubernetesError.
+    A recorded pass skips the preflight only while the migration is under way. A cluster that went back to kubeadm may
+    have changed since. Raises ``pulumi.RunError`` with all findings, NotReady and KubernetesError.
     """
     async with wait_options.client_pool(credentials) as client_pool:
         client = await ready_api(client_pool, control_planes, control_planes[-1], wait_options)
-        if PASSED_ANNOTATION in ((await client.get(_KUBE_SYSTEM))["metadata"].get("annotations") or {}):
+        has_passed = PASSED_ANNOTATION in ((await client.get(_KUBE_SYSTEM))["metadata"].get("annotations") or {})
+        if has_passed and await _is_under_way(topology, client):
             yield
             return
         _enforce(await _run_preflight(topology, client, credentials.access.token))
         yield
         annotations = {PASSED_ANNOTATION: f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%SZ}"}
         await client.merge(_KUBE_SYSTEM, {"metadata": {"annotations": annotations}})
+
+
+async def _is_under_way(topology: Topology, client: Client) -> bool:
+    """Return whether a Talos node has joined, or a kubeadm machine is cordoned, down or gone."""
+    registered = list(await nodes.nodes(client))
+    if not all(node.is_foreign for node in registered):
+        return True
+    in_service = [node for node in registered if node.ready and not node.unschedulable]
+    machines = topology.kubeadm.nodes if topology.kubeadm else ()
+    return not all(any(node.is_at(str(old.address), old.name) for node in in_service) for old in machines)
 
 
 async def _run_preflight(topology: Topology, client: Client, token: str) -> Report:

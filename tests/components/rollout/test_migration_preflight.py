@@ -1,6 +1,7 @@
-"""A kubeadm migration starts only after a clean preflight, which is not repeated."""
+"""A kubeadm migration starts only after a clean preflight, which is not repeated while it is under way."""
 
 import re
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -8,7 +9,7 @@ import pulumi
 import pytest
 from talos_stacks.components.rollout import migration_preflight
 
-from talos_stacks.clients.kubernetes import Client
+from talos_stacks.clients.kubernetes import Client, nodes
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.clients.talos.kubeadm import KubeadmCredentials
 from talos_stacks.health.polling import WaitOptions
@@ -100,3 +101,28 @@ async def test_pass_is_not_recorded_if_the_snapshot_fails(
     with pytest.raises(SnapshotError):
         await start_migration(FailingSnapshot())
     assert "annotations" not in namespace["metadata"]
+
+
+@pytest.mark.parametrize("step", ["join", "cordon", "power off", "removal"])
+async def test_preflight_runs_again_once_the_first_step_is_undone(namespace, monkeypatch, step):
+    status = {"nodeInfo": {"osImage": "Debian"}, "conditions": [{"type": "Ready", "status": "True"}]}
+    machines = valid("kubeadm")["kubeadm"]["nodes"]
+    first, *others = (nodes.Node.of({"metadata": {"name": old["name"]}, "status": status}) for old in machines)
+    changed = {
+        "join": [first, replace(first, name="new", system="Talos (v1.14.9)")],
+        "cordon": [replace(first, unschedulable=True)],
+        "power off": [replace(first, ready=False)],
+        "removal": [],
+    }[step]
+
+    async def registered(_):
+        return iter([*changed, *others])
+
+    monkeypatch.setattr(nodes, "nodes", registered)
+    namespace["metadata"]["annotations"] = {migration_preflight.PASSED_ANNOTATION: "2026-12-01T00:00:00Z"}
+    migrated = []
+    await start_migration(migrated)
+    changed = [first]
+    with pytest.raises(pulumi.RunError, match="clock"):
+        await start_migration(migrated)
+    assert migrated == ["node"]
