@@ -28,6 +28,10 @@ _SYSTEM_CAS = ("/usr/share/ca-certificates", "/etc/pki/tls", "/etc/pki/ca-trust"
 _PASSWORD = re.compile(r"://[^/@]*:[^/@]+@")
 _SECRET = re.compile(r"(?i)passw|secret|token|credential|_key$")
 _MOUNT_HINT = "add and mount the file in your own patch (machine.files, under /var), then waive this"
+_FLAG_FILE_HINT = (
+    "add the file, its mount and this flag in your own patch"
+    " (docs/reference/kubeadm-migration.md#files-that-flags-name), then waive this"
+)
 
 
 @dataclass(frozen=True)
@@ -57,7 +61,7 @@ class ComponentConverter:
             hint = "remove the flag from the cluster first, or waive this to use Talos's value"
             self.out.reject(first.location, first.value, message, hint, waiver)
         elif first.name != "etcd-prefix" and any(argument.value.startswith("/") for argument in arguments):
-            self.out.reject(first.location, first.value, MISSING_HOST_PATH, _MOUNT_HINT, waiver)
+            self.out.reject(first.location, first.value, MISSING_HOST_PATH, _FLAG_FILE_HINT, waiver)
         else:
             convert_argument(section, arguments, self.out)
 

@@ -15,6 +15,7 @@ from talos_stacks.migration.kubeadm.kube_vip import convert_kube_vip
 from talos_stacks.migration.kubeadm.kubelet import convert_kubelet
 from talos_stacks.migration.kubeadm.nodes import convert_nodes
 from talos_stacks.migration.kubeadm.objects import Object
+from talos_stacks.migration.kubeadm.preflight.settings import convert_running_settings
 from talos_stacks.migration.kubeadm.source_cluster import SourceCluster
 from talos_stacks.migration.yaml_writer import Blank, Commented, block, stack_file
 from talos_stacks.releases.versions import Version
@@ -77,12 +78,24 @@ def convert(
     convert_kubelet(existing, out)
     convert_nodes(existing, out, platform)
     out.reject_unused_waivers()
+    if carried_waivers := list(_preflight_waivers(existing, talos, out)):
+        out.stack["kubeadm"]["waivers"] = carried_waivers
     files = (
         {}
         if out.unsupported
         else {f"Pulumi.{name}.yaml": _stack_file(name, platform, out), **dict(_patches(name, out))}
     )
     return Conversion(out.carried, out.changed, out.unsupported, out.waived, files)
+
+
+def _preflight_waivers(existing: SourceCluster, talos: Version, out: ConversionBuilder) -> Iterator[dict[str, str]]:
+    """Waive what this conversion has settled, because the update repeats the preflight without its flags and files."""
+    reasons = {waived.finding.check: waived.reason for waived in out.waived}
+    for name in dict.fromkeys(finding.check for finding in convert_running_settings(existing, talos).unsupported):
+        if name in reasons:
+            yield {"check": "settings", "object": name, "reason": reasons[name]}
+    if "encryption-provider-config" in existing.effective_settings("apiServer", ConversionBuilder({})).arguments:
+        yield {"check": "encryption-keys", "reason": "transcribe has converted the EncryptionConfiguration"}
 
 
 def _stack_file(name: str, platform: str | None, out: ConversionBuilder) -> str:

@@ -55,7 +55,8 @@ OVERLAP = "patches/controlplane/70-corp-overlap.yaml.j2"
         (
             {"apiServer__extraArgs": arguments(oidc_ca_file="/etc/kubernetes/sso.crt")},
             "apiServer.extraArgs.oidc-ca-file: /etc/kubernetes/sso.crt is a host path that does not exist on Talos;"
-            " add and mount the file in your own patch (machine.files, under /var), then waive this"
+            " add the file, its mount and this flag in your own patch"
+            " (docs/reference/kubeadm-migration.md#files-that-flags-name), then waive this"
             " [apiServer.oidc-ca-file]",
         ),
         (

@@ -24,7 +24,10 @@ from talos_stacks.migration.kubeadm.preflight import (
 )
 from talos_stacks.releases.compatibility import ETCD, MIGRATION_TALOS
 from talos_stacks.releases.versions import Version, read_version
-from tests.migration.kubeadm.clusters import arguments, configuration
+from talos_stacks.topology import load as load_topology
+from tests.migration.kubeadm.clusters import arguments, configuration, converted
+from tests.migration.kubeadm.encrypted import encryption_file, parse_entries
+from tests.topology.stacks import valid
 
 NOW = datetime(2026, 12, 1, tzinfo=UTC)
 GROUPS = "system:bootstrappers:kubeadm:default-node-token,system:bootstrappers:nodes"
@@ -456,3 +459,23 @@ def test_running_flags_take_precedence_over_cluster_configuration() -> None:
     assert findings_of(run_preflight(api_server("--token-auth-file=/etc/tokens"), **stale), "settings") == [
         "stop 1.yaml: --token-auth-file: /etc/tokens is a host path that does not exist on Talos"
     ]
+
+
+def test_renewed_certificate_takes_precedence_over_earlier_evidence():
+    names = ("kubernetes.default.svc", "localhost", "127.0.0.1")
+    earlier = evidence("cp-1", certificate=certificate("cp-1", names[0]))
+    assert findings_of(run_preflight(CP, earlier, certificate("cp-2", *names)), "api-certificate")
+    assert not findings_of(run_preflight(CP, earlier, certificate("cp-1", *names)), "api-certificate")
+
+
+def test_transcribed_stack_waives_what_the_conversion_has_settled():
+    flags = arguments(oidc_ca_file="/ca.crt", encryption_provider_config="/keys.yaml", audit_policy_file="/audit.yaml")
+    waive = {"apiServer.oidc-ca-file": "a patch: 80-oidc", "apiServer.audit-policy-file": "not needed"}
+    keys = encryption_file(parse_entries("[secrets: aescbc key1, identity]"))
+    conversion = converted(configuration(apiServer__extraArgs=flags), json.dumps(keys), waive=waive)
+    (stack,) = load(conversion.files["Pulumi.corp.yaml"])
+    waivers = stack["config"]["talos-stacks:cluster"]["kubeadm"]["waivers"]
+    waived = load_topology(valid("kubeadm", lambda raw: raw["kubeadm"].update(waivers=waivers))).kubeadm.waived
+    report = run_preflight(waive=waived, apiServer__extraArgs=flags)
+    assert len(waivers) == 2 and [item.finding.check for item in report.waived] == ["settings", "encryption-keys"]
+    assert report.waived[0].reason == "a patch: 80-oidc"

@@ -1,6 +1,6 @@
 """Check that Talos nodes can use the kubeadm API servers: certificate SANs and encryption at rest."""
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, replace
 
 from cryptography import x509
@@ -17,7 +17,8 @@ _API_SERVER_SAN = "kubernetes.default.svc"
 """A SAN that only API server certificates have."""
 _RENEW_HINT = (
     "add both to apiServer.certSANs in the ConfigMap kubeadm-config; then, on each control plane node, move away"
-    " pki/apiserver.crt and .key, run `kubeadm init phase certs apiserver --config` with it, and restart the pod"
+    " pki/apiserver.crt and .key, and run `kubeadm init phase certs apiserver --config` with it; the API server"
+    " loads the new files without a restart"
 )
 _KEYS_HINT = (
     "keep its keys out of the project: pass it to `talos-stacks kubeadm transcribe`, store the stack secrets that its"
@@ -40,7 +41,7 @@ class _Certificate:
 
 def check_certificates(cluster: PreflightCluster) -> Iterator[Problem]:
     """Find API server certificates that fail through KubePrism, which nodes reach at 127.0.0.1 or localhost."""
-    provided = list(_parse_certificates(cluster))
+    provided = _provided_certificates(cluster)
     for certificate in provided:
         if certificate.missing:
             message = f"the API server's certificate lacks {certificate.missing}"
@@ -62,13 +63,23 @@ def _check_cert_sans(cluster: PreflightCluster, unchecked: list[InspectedMachine
     return unknown(location, message, _PROVIDE_HINT)
 
 
-def _parse_certificates(cluster: PreflightCluster) -> Iterator[_Certificate]:
-    """Yield the API server certificates among the provided files and the node evidence."""
-    texts = [(item.location(), str(item.value["text"])) for item in cluster.all(CERTIFICATE)]
+def _provided_certificates(cluster: PreflightCluster) -> list[_Certificate]:
+    """Return the certificates that were served or passed as files, and those in the evidence of the other machines.
+
+    Evidence is usually collected before the certificates are renewed.
+    """
+    current = list(_parse_certificates((item.location(), str(item.value["text"])) for item in cluster.all(CERTIFICATE)))
+    owners = {_owner(cluster, certificate) for certificate in current} - {""}
+    collected = []
     for machine in cluster.control_planes:
         evidence = cluster.evidence(machine)
-        if evidence and evidence.value.get("certificate"):
-            texts.append((evidence.location("certificate"), str(evidence.value["certificate"])))
+        if machine.name not in owners and evidence and evidence.value.get("certificate"):
+            collected.append((evidence.location("certificate"), str(evidence.value["certificate"])))
+    return [*current, *_parse_certificates(collected)]
+
+
+def _parse_certificates(texts: Iterable[tuple[Location, str]]) -> Iterator[_Certificate]:
+    """Yield the API server certificates among these PEM texts."""
     for location, text in texts:
         try:
             parsed = x509.load_pem_x509_certificate(text.encode())

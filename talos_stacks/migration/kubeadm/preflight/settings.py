@@ -16,6 +16,7 @@ from talos_stacks.migration.kubeadm.preflight.cluster import PreflightCluster
 from talos_stacks.migration.kubeadm.preflight.report import Problem, Severity, blocker
 from talos_stacks.migration.kubeadm.source_cluster import SourceCluster
 from talos_stacks.migration.kubeadm.spellings import normalize_subnet, parse_version
+from talos_stacks.releases.versions import Version
 
 
 class _WithoutFiles(SourceCluster):
@@ -26,12 +27,17 @@ class _WithoutFiles(SourceCluster):
 
 
 def convert_settings(cluster: PreflightCluster) -> ConversionBuilder:
+    """Convert the control plane's settings for the Talos version that the preflight checks."""
+    return convert_running_settings(cluster, cluster.plan.talos)
+
+
+def convert_running_settings(cluster: SourceCluster, talos: Version) -> ConversionBuilder:
     """Convert the control plane's settings from the ClusterConfiguration and the provided static pods."""
     existing = _WithoutFiles([*cluster.all("ClusterConfiguration"), *cluster.all("Pod"), *cluster.all("Node")])
     out = ConversionBuilder({})
-    out.stack["versions"] = {"talos": str(cluster.plan.talos)}
+    out.stack["versions"] = {"talos": str(talos)}
     convert_endpoint(existing, out)
-    convert_api_server(existing, cluster.plan.talos, out)
+    convert_api_server(existing, talos, out)
     convert_control_plane(existing, out)
     return out
 

@@ -15,6 +15,10 @@ GROUPS = ("system:bootstrappers:kubeadm:default-node-token", "system:bootstrappe
 _USAGE = "usage-bootstrap-authentication"
 _SOON = timedelta(days=1)
 _HINT = "generate a Secret for the stack's token with --out and --token, then apply it"
+_NO_STACK_HINT = (
+    "waive this here if you have not imported the secrets yet, because that step creates the token and the update"
+    f" checks it; otherwise {_HINT}"
+)
 
 
 def check_tokens(cluster: PreflightCluster) -> Iterator[Problem]:
@@ -23,20 +27,21 @@ def check_tokens(cluster: PreflightCluster) -> Iterator[Problem]:
     if not secrets and not cluster.all("SecretList"):
         yield unknown(INPUT, "no bootstrap token was provided", "use --kubeconfig, with permission to read Secrets")
         return
+    hint = _HINT if cluster.plan.token else _NO_STACK_HINT
     candidates = [secret for secret in secrets if cluster.plan.token in ("", token_fields(secret).get("token-id"))]
     if not candidates:
         description = f"bootstrap token {cluster.plan.token}" if cluster.plan.token else "bootstrap token"
-        yield blocker(INPUT, f"there is no {description}, so Talos nodes cannot join", _HINT)
+        yield blocker(INPUT, f"there is no {description}, so Talos nodes cannot join", hint)
         return
     errors = {id(secret): list(_token_errors(token_fields(secret), cluster.plan.now)) for secret in candidates}
     usable = [secret for secret in candidates if not errors[id(secret)]]
     for secret in () if usable else candidates:
-        yield blocker(location_of(secret), f"the bootstrap token {join_names(errors[id(secret)])}", _HINT)
+        yield blocker(location_of(secret), f"the bootstrap token {join_names(errors[id(secret)])}", hint)
     expirations = [_expiration(token_fields(secret)) for secret in usable]
     lasting = [expiration for expiration in expirations if expiration is None or expiration - cluster.plan.now > _SOON]
     if usable and not lasting:
         message = "the bootstrap token expires within a day, after which nodes cannot join"
-        yield warning(location_of(usable[0]), message, _HINT)
+        yield warning(location_of(usable[0]), message, hint)
 
 
 def _token_errors(token: Mapping[str, str], now: datetime) -> Iterator[str]:
