@@ -25,12 +25,14 @@ def describe_removal_steps(topology: Topology, *, voters: int | None) -> str:
 def describe_replacement(topology: Topology, name: str) -> str:
     """Describe what happens before a new machine takes over a node's name and address."""
     node = topology.node(name)
-    if topology.controlplanes == (node,):
+    kubeadm_members = [old for old in topology.migration.left if old.is_controlplane] if topology.migration else []
+    others = len(topology.controlplanes) - 1 + len(kubeadm_members)
+    if node.is_controlplane and not others:
         return (
             f"{name} ({node.address}) is to be erased and replaced, but it is the only control plane; if it is still"
             " the last etcd member, the update fails before erasing it, so add a second control plane first"
         )
-    steps = describe_removal_steps(topology, voters=len(topology.controlplanes) - 1 if node.is_controlplane else None)
+    steps = describe_removal_steps(topology, voters=others if node.is_controlplane else None)
     steps = "; then ".join(filter(None, (steps, describe_boot(node))))
     return f"{name} ({node.address}) is removed, and rejoins as a new machine: {steps}"
 

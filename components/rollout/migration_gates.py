@@ -18,6 +18,7 @@ _RELEASE_HINT = (
     "run `sudo systemctl stop keepalived` on that node, or move kube-vip's manifest out of /etc/kubernetes/manifests;"
     " the Talos nodes then take over the VIP at once"
 )
+_READY_FOR_TRAFFIC = "its API server is ready; if you removed this address from a load balancer, add it again"
 
 
 class MigrationGates(RolloutPart):
@@ -80,6 +81,7 @@ class MigrationGates(RolloutPart):
         async with self._wait_options.client_pool(await self._credentials()) as client_pool:
             reference = await poll_until(node, find_reference, self._wait_options)
             await wait_until_interoperable(reference, NodeRef.of(node), client_pool, self._wait_options)
+        self._wait_options.report(progress.notice(node, _READY_FOR_TRAFFIC))
 
     async def _check_no_node_reverted(self) -> None:
         from .reverted_nodes import reject_reverted_nodes  # not needed in a preview

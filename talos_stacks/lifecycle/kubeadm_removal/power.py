@@ -5,7 +5,7 @@ import asyncio
 from talos_stacks import progress
 from talos_stacks.clients.openstack import CloudError, Session
 from talos_stacks.health.conditions import Unmet
-from talos_stacks.health.polling import WaitOptions, poll_until
+from talos_stacks.health.polling import WaitOptions, label, poll_until
 from talos_stacks.lifecycle.kubeadm_removal.openstack_server import Server, UnknownServerError
 from talos_stacks.lifecycle.kubeadm_removal.spec import KubeadmRemoval
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode
@@ -13,10 +13,6 @@ from talos_stacks.ports import KUBERNETES_API_PORT
 
 _PORTS = {2379: "etcd", KUBERNETES_API_PORT: "the API server", 10250: "the kubelet"}
 _CONNECT_TIMEOUT = 2.0  # seconds
-_MANUAL_HINT = (
-    "power it off (`sudo poweroff`), after removing a control plane from any load balancer, and do not start it"
-    " again: etcd would reject it"
-)
 _CLOUD_HINT = "check `openstack server show {}`; unlock, unpause or resume the server, or stop it in OpenStack"
 _LOGIN_HINT = "check the stack's OpenStack credentials, `platform.authUrl` and `platform.region`"
 _UNKNOWN_HINT = "correct `server` in kubeadm.nodes, or use credentials of the project that owns the server"
@@ -33,7 +29,7 @@ class Power:
         self._wait_options = wait_options
         session = cloud if removal.server else None
         self._server = Server(session, removal.server, removal.machine.address) if session else None
-        self._hint = _CLOUD_HINT.format(removal.server) if session else _MANUAL_HINT
+        self._hint = _CLOUD_HINT.format(removal.server) if session else _manual_hint(removal)
         self.was_on = False
         """Whether any of its ports has ever accepted a connection from here."""
 
@@ -101,6 +97,20 @@ async def listening_services(address: str) -> list[str]:
     """Return the names of a kubeadm machine's services that accept connections from here."""
     open_ports = await asyncio.gather(*(_is_port_open(address, port) for port in _PORTS))
     return [name for name, is_open in zip(_PORTS.values(), open_ports, strict=True) if is_open]
+
+
+def _manual_hint(removal: KubeadmRemoval) -> str:
+    """Tell the operator what to do. Only now is the successor's API server known to be ready for a load balancer.
+
+    Its pod is ready and its port is open some seconds earlier, while it still answers requests with 403.
+    """
+    if not removal.is_control_plane:
+        return "power it off (`sudo poweroff`), and do not start it again: its Node would come back"
+    change = "removing it from" if removal.address_is_kept else f"replacing it with {label(removal.successor)} in"
+    return (
+        f"power it off (`sudo poweroff`), after {change} any load balancer, and do not start it again: etcd would"
+        " reject it"
+    )
 
 
 async def _is_port_open(address: str, port: int) -> bool:

@@ -5,7 +5,9 @@ from types import SimpleNamespace
 import pytest
 from talos_stacks.components.changes.node_removal import describe_replacement, replacement_hooks
 
+from talos_stacks.topology import load
 from tests.components.rollout.support import CONTROL_PLANES, WORKERS, lab_topology
+from tests.topology.stacks import valid
 
 
 @pytest.mark.parametrize(("is_preview", "reported"), [(True, [WORKERS[0]]), (False, [])])
@@ -25,3 +27,8 @@ def test_without_a_drain_only_a_control_plane_gets_the_time_of_talos_to_evict_it
     topology = lab_topology(rollout={"drain": {"timeout": 0}})
     assert "300 s" in describe_replacement(topology, CONTROL_PLANES[0])
     assert "300 s" not in describe_replacement(topology, WORKERS[0])
+
+
+def test_first_talos_node_of_a_migration_is_not_called_the_only_control_plane():
+    topology = load(valid("kubeadm", lambda raw: raw["kubeadm"].update(upTo="cp-1"))).without_inactive_nodes()
+    assert "control planes left in the stack: 2" in describe_replacement(topology, "cp-1")

@@ -91,11 +91,10 @@ def topology():
 
 @pytest.fixture
 def memory(empty_memory, topology, tmp_path, monkeypatch):
-    """The kubeadm cluster, whose preflight an earlier update has passed."""
+    """The kubeadm cluster, which passes the preflight."""
     for node in topology.kubeadm.nodes:
         empty_memory.add(node.name, node.role, node.address, has_talos=False)
-    annotations = {migration_preflight.PASSED_ANNOTATION: "2026-12-01T00:00:00Z"}
-    empty_memory.kubernetes.add("namespaces", {"metadata": {"name": "kube-system", "annotations": annotations}})
+    monkeypatch.setattr(migration_preflight, "require_preflight", lambda *_: contextlib.nullcontext())
     empty_memory.etcd.snapshot = snapshot(1)
     monkeypatch.setattr(etcd_backup, "current_program", ProgramRegistry)
     monkeypatch.setattr(etcd_backup, "project_folder", lambda: tmp_path)
@@ -150,8 +149,10 @@ async def test_new_control_plane_is_compared_with_a_running_kubeadm_one(memory, 
     serve_tokens(memory, other_issuer="master-2")
     with pytest.raises(NotReady, match=r"cp-2 .*token .*master-2"):
         await gates_of(memory, topology).wait_until_serving(node)
+    assert not any("load balancer" in line for line in memory.lines)
     serve_tokens(memory)
     await gates_of(memory, topology).wait_until_serving(node)
+    assert "load balancer" in memory.lines[-1]
 
 
 async def test_new_control_plane_is_not_compared_with_itself(memory, topology):
