@@ -1,7 +1,6 @@
 """A simulated machine acts on a document as on the v1alpha1 field that it replaces."""
 
 import json
-from contextlib import asynccontextmanager
 
 import pytest
 import pytest_asyncio
@@ -11,17 +10,16 @@ from talos_stacks.simulator.machine.configuration import parse_config
 from talos_stacks.simulator.machine.controllers.node_apply import CONTROL_PLANE, node_spec
 from talos_stacks.simulator.machine.kubernetes import arguments, audit
 from talos_stacks.simulator.machine.kubernetes.files import ComponentFiles
-from talos_stacks.simulator.machine.resources.kubernetes import KUBELET_INPUTS, ROOT_SECRETS, versions
 from tests.documents import document
-from tests.simulator.machine.lab import etcd, running, until
+from tests.simulator.machine.lab import until
 from tests.simulator.machine.patches import NO_CNI, deletion, joined
+from tests.simulator.machine.single_node import KUBELET, started
 from tests.simulator.machine.support import kubernetes
 from tests.versions import CONTRACT_1_13, DEFAULT
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 
 API_SERVER, CONTROLLER_MANAGER, SCHEDULER = PODS = ("kube-apiserver", "kube-controller-manager", "kube-scheduler")
-KUBELET = "kubelet"
 DELETE = {"$patch": "delete"}
 FLAG = {"v": "2"}
 ISSUER = "https://issuer.example.com"
@@ -36,45 +34,6 @@ def field(path, value):
     for key in reversed(path.split(".")):
         value = {key: value}
     return json.dumps(value)
-
-
-class Node:
-    """The only control plane node of a cluster."""
-
-    def __init__(self, lab):
-        self.lab = lab
-        self.machine = lab.named("cp1")
-
-    @property
-    def session(self):
-        return self.machine.session
-
-    async def apply(self, *patches):
-        """Apply a configuration, and wait until Talos has rendered the static pods from it."""
-        await self.lab.apply(self.machine, self.lab.configuration("cp1", "controlplane", *patches))
-        await until(lambda: self.session.static_pods.issued_for == versions(self.session, ROOT_SECRETS), "certificates")
-
-    async def restarts_for(self, *patches):
-        """Return the components that restart when the patches are added to the plain configuration."""
-        await self.apply()
-        before = self._inputs()
-        await self.apply(*patches)
-        after = self._inputs()
-        return {name for name in before if after.get(name) != before[name]}
-
-    def _inputs(self):
-        return {**self.session.static_pods.rendered, KUBELET: [versions(self.session, it) for it in KUBELET_INPUTS]}
-
-
-@asynccontextmanager
-async def started(directory, contract):
-    async with asynccontextmanager(running)(directory, etcd()) as lab:
-        lab.use({**DEFAULT, "contract": contract})
-        machine = await lab.in_maintenance("cp1", 11, platform="nocloud")
-        await lab.apply(machine, lab.configuration("cp1"))
-        await lab.bootstrap(machine)
-        await until(lambda: lab.events("apiserver-up"), "the API server")
-        yield Node(lab)
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")

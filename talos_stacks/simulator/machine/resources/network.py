@@ -18,7 +18,10 @@ def _links(session: ResourceContext) -> Iterator[Item]:
 
 
 def _addresses(session: ResourceContext) -> Iterator[Item]:
-    for link, address in _network(session).addresses(session.address):
+    addresses = [*_network(session).addresses(session.address)]
+    primary = next(link for link, address in addresses if address.ip == ip_address(session.address))
+    addresses += [(primary, ip_interface(vip.ip)) for vip in session.vips if vip.held]
+    for link, address in addresses:
         spec = specs.AddressStatusSpec(address=_prefix(address), link_name=link)
         yield Item.of(f"{link}/{address}", spec, address=str(address))
 
