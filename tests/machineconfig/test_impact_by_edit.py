@@ -95,6 +95,8 @@ def test_edit_that_leaves_the_old_value_needs_a_reboot(old, new):
         (interface("interface: eth0, vlans: [{vlanId: 7, mtu: 1400}]"), interface("interface: eth0")),
         (interface("interface: eth0, routes: [{mtu: 1400}]"), interface("interface: eth0")),
         (VLAN, ""),
+        (doc("BridgeConfig", "mtu: 9000"), doc("BondConfig", "links: [eth0]")),
+        (interface("interface: dummy0, dummy: true, mtu: 9000"), ""),
         (VLAN, doc("VLANConfig", "parent: eth1, vlanID: 8")),
         (FILE, doc("EtcFileConfig", "mode: 384, contents: z")),
         (HUGE_PAGES, HUGE_PAGES.replace("never", "always")),
