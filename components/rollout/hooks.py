@@ -211,6 +211,10 @@ class Rollout:
         """Uncordon the nodes that an earlier run left drained. Call this early, and once every node has finished."""
         await self._preparation.remove_leftover_cordons(is_early=is_early)
 
+    async def check_no_node_reverted(self) -> None:
+        """Raise ``pulumi.RunError`` if a migrated node went back to kubeadm, even if the update changed no node."""
+        await self._gates.migration.check_no_node_reverted()
+
     async def report_faults(self) -> None:
         """Warn about each part of a config that is not in effect. Call this once every node has finished."""
         await self._gates.effects.report()

@@ -2,6 +2,8 @@
 
 from collections.abc import Sequence
 
+import pulumi
+
 from talos_stacks.clients.kubernetes import KubernetesError, nodes
 from talos_stacks.clients.talos import Credentials, NotReady
 from talos_stacks.health.polling import WaitOptions
@@ -25,14 +27,15 @@ async def reject_reverted_nodes(
 ) -> None:
     """Raise ``pulumi.RunError`` if any removed node has a Node again, because the state is then out of date.
 
-    If no API server is ready, the check passes.
+    If no API server is ready, it only warns, because the update may be the repair.
     """
     machines = [NodeRef.of(node) for node in control_planes]
     try:
         async with _WAIT.client_pool(credentials) as client_pool:
             client = await ready_api(client_pool, machines, machines[0], _WAIT)
             non_talos = [node for node in await nodes.nodes(client) if node.is_foreign]
-    except (NotReady, KubernetesError):
+    except (NotReady, KubernetesError) as error:
+        pulumi.log.warn(f"cannot check whether a migrated node has gone back to kubeadm: {error}")
         return
     if reverted := [old for old in removed if any(node.is_at(str(old.address), old.name) for node in non_talos)]:
         raise validation_error(

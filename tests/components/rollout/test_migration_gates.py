@@ -3,7 +3,7 @@
 import asyncio
 import contextlib
 from types import SimpleNamespace
-from unittest.mock import AsyncMock
+from unittest.mock import AsyncMock, Mock
 
 import pulumi
 import pytest
@@ -12,6 +12,7 @@ from talos_stacks.components.rollout.context import RolloutContext
 from talos_stacks.components.rollout.hooks import Rollout
 from talos_stacks.components.rollout.migration_gates import MigrationGates
 from talos_stacks.components.runtime.registry import ProgramRegistry
+from talos_stacks.components.update.machines import finish_update
 
 from talos_stacks.clients.talos import NotReady, https
 from talos_stacks.deployed.state import DeployedState
@@ -200,3 +201,20 @@ async def test_join_fails_if_a_control_plane_at_a_reused_address_does_not_serve(
     with pytest.raises(NotReady) if reuses_address else contextlib.nullcontext():
         await after_join(SimpleNamespace(name="cp-1"))
     assert memory.changes == []
+
+
+async def test_update_without_changes_does_not_succeed_while_a_removed_node_is_back(memory, topology, probe):
+    change, shared = Mock(), AsyncMock()
+    change.plan.topology, change.previous.resources, change.previous.deployed = topology, [], DeployedState()
+    rollout = rollout_of(memory, topology, ["master-2"], probe)
+    finished = finish_update(change, shared, rollout, AsyncMock())
+    with pytest.raises(pulumi.RunError, match=r"master-2 .*up --refresh"):
+        await finished.future()
+    shared.update.finish.assert_not_called()
+
+
+async def test_check_for_reverted_nodes_says_so_if_it_cannot_run(memory, topology, capfd):
+    for machine in memory.machines.values():
+        machine.is_reachable = False
+    await gates_of(memory, topology, ["master-2"]).check_no_node_reverted()
+    assert "cannot check" in capfd.readouterr().err
