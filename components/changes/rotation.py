@@ -11,8 +11,8 @@ _CA_STEPS = "all nodes trust the new CA, then switch to it, then drop the old on
 _STEPS = {
     "talos": _CA_STEPS,
     "kubernetes": _CA_STEPS,
-    "token": "the new token is created in Kubernetes, all nodes get it and restart their kubelets, then the old one is"
-    " deleted",
+    "token": "the new token is created in Kubernetes, all nodes get it and restart their kubelets, the control"
+    " planes also restart their API servers one at a time, then the old one is deleted",
 }
 _FOLLOW_UP = {
     "talos": "Old talosconfigs stop working: export the output again, and repeat `talos-stacks access`",

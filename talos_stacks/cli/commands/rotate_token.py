@@ -13,7 +13,8 @@ and asks for confirmation.
 It increments `secrets.rotations.token` in the stack file and runs `up`. You can also edit the counter yourself.
 
 The new token's Secret is created, all nodes receive the token, and the old Secret is deleted. Kubelets
-restart, and pods keep running. After a failure or an interruption, resume with `talos-stacks up`."""
+restart, and so do the static pods of one control plane node at a time. Other pods keep running.
+After a failure or an interruption, resume with `talos-stacks up`."""
 _EPILOG = """examples:
   talos-stacks rotate-token --stack homelab
   talos-stacks rotate-token --stack homelab --yes"""

@@ -137,13 +137,14 @@ class _Sync:
         for reference, by in self._outcome.taken_over.items():
             groups[self._listing.display_name(self._desired[reference].manifest), by].append(str(reference))
         for (manifest, by), objects in groups.items():
-            self._wait_options.report(
-                progress.notice(
-                    "",
-                    f"{', '.join(objects)} of {manifest}: skipped, because {by} took over the fields that would change;"
-                    f" remove it from the patch to hand it over permanently, or take it back ({MANUAL})",
-                )
+            reason = (
+                f"{by} took over the fields that would change; remove it from the patch to hand it over permanently,"
+                " or take it back"
             )
+            if by == "kubeadm":
+                reason = "kubeadm set the fields that would change; they can stay, or you can hand them over to Talos"
+            line = f"{', '.join(objects)} of {manifest}: skipped, because {reason} ({MANUAL})"
+            self._wait_options.report(progress.notice("", line))
 
     def _name(self, reference: Reference) -> str:
         return f"{reference} of {self._listing.display_name(self._desired[reference].manifest)}"

@@ -148,7 +148,7 @@ def _report_changed_defaults(
     """Report unset flags whose default differs on Talos."""
     config = existing.configuration
     if "anonymous-auth" not in arguments:
-        why = "defaults to false on Talos, so anonymous health checks fail; use TCP checks in load balancers"
+        why = "defaults to false on Talos, so anonymous health checks fail; authenticate them, or use TCP checks"
         out.change(config.location("apiServer", "extraArgs", "anonymous-auth"), "", why)
     if "audit-policy-file" not in arguments:
         why = "Talos logs the metadata of every request to /var/log/audit/kube on the control plane nodes"

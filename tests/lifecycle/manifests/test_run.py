@@ -216,6 +216,14 @@ async def test_rejected_object_is_named_and_blocks_pruning(cluster: Cluster) -> 
     assert config_maps(cluster) == {"old", "own"} and "hunter2" not in str(caught.value)
 
 
+async def test_object_that_kubeadm_created_needs_no_change_of_a_patch(cluster: Cluster) -> None:
+    cluster.store.put(f"{MAPS}/own", "ConfigMap", "kubeadm", data={"a": "theirs"})
+    cluster.store.kept[f"{MAPS}/own"] = {".data.a": "kubeadm"}
+    await cluster.sync()
+    (line,) = (line for line in cluster.messages if "kubeadm" in line)
+    assert "can stay" in line and "patch" not in line
+
+
 async def test_taken_over_object_is_reported_once_and_is_not_drift(cluster: Cluster) -> None:
     cluster.store.put(f"{MAPS}/own", "ConfigMap", "flux", data={"a": "theirs"})
     cluster.store.kept[f"{MAPS}/own"] = {".data.a": "flux"}

@@ -34,7 +34,8 @@ Without --yes, nothing is changed: the command lists the remaining steps in orde
 
 With --yes, the command:
   1. replaces kubeadm's bootstrap token in one `pulumi up`, which starts only if the stack has no other
-     changes. Kubelets restart, and pods keep running. Commit the new secrets.rotations.token.
+     changes. Kubelets restart, and so do the static pods of one control plane node at a time. Other pods
+     keep running. Commit the new secrets.rotations.token.
   2. deletes kubeadm's objects that nothing uses any more. It keeps those that are in use, and those
      that someone may still need for access.
   3. rewrites all Secrets, if encryption at rest has been enabled.

@@ -81,7 +81,10 @@ def check_endpoint_health(cluster: PreflightCluster) -> Iterator[Problem]:
     has_own_holder = has_own_holder or any(instance.api_address for instance in find_kube_vip(cluster))
     if config.endpoint and not _sets_anonymous_auth(cluster) and not has_own_holder:
         message = f"cannot determine how {show(config.endpoint)} checks the health of the API servers"
-        hint = "make sure that it uses a TCP check (Talos rejects anonymous HTTPS checks), then waive this"
+        hint = (
+            "Talos rejects anonymous HTTPS checks, so check /readyz with the identity that --out generates, or else use"
+            " a TCP check, then waive this"
+        )
         yield unknown(config.location("controlPlaneEndpoint"), message, hint)
 
 

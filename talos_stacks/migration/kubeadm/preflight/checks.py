@@ -49,7 +49,7 @@ CHECKS: Mapping[str, Check] = {
         api_server.check_encryption_keys, "Talos supports the provider and key that encrypt Secrets"
     ),
     "bootstrap-token": Check(token.check_tokens, "an unexpired bootstrap token lets kubeadm and Talos nodes join"),
-    "endpoint-health": Check(addons.check_endpoint_health, "load balancers use TCP health checks for the API servers"),
+    "endpoint-health": Check(addons.check_endpoint_health, "load balancers do not check API servers anonymously"),
     "local-api-address": Check(local_api.check_addresses, "no workload reaches the API through a proxy on its node"),
     "local-api-proxy": Check(local_api.check_proxies, "kubelets behind a local proxy keep an API server"),
     "kube-vip": Check(
