@@ -9,6 +9,7 @@ import pytest
 import yaml
 
 from talos_stacks.cli.commands.kubeadm import reading
+from talos_stacks.cli.deployed import backend
 from talos_stacks.clients.kubernetes import Client
 from talos_stacks.migration.kubeadm.encryption_steps import read_entries
 from tests.cli.support import Run
@@ -97,6 +98,15 @@ def test_output_passes_check_once_the_blanks_are_filled_in(texts: Mapping[str, s
     file.write_text(fill_blanks(file.read_text()))
     code, summary, _ = run("check", "--stack", "corp", "--without-secrets")
     assert code == 0 and summary.startswith("corp: no findings")
+
+
+def test_snapshot_key_can_be_created_before_the_blanks_are_filled_in(checkout: Path, run: Run, monkeypatch) -> None:
+    secrets: dict[str, str] = {}
+    monkeypatch.setattr(backend, "secret_config", lambda _: secrets)
+    monkeypatch.setattr(backend, "set_secret", lambda _, key, value: secrets.update({key: value}))
+    transcribe(run, checkout, {"kubeadm.yaml": configuration()}, "--out", ".")
+    code, out, err = run("etcd", "key", "--stack", "corp")
+    assert (code, out[:4], len(secrets)) == (0, "age1", 1), err
 
 
 def test_realistic_cluster_matches_the_golden_files_and_passes_check(checkout: Path, run: Run) -> None:

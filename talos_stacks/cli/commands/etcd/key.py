@@ -8,6 +8,7 @@ from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_sta
 from talos_stacks.cli.output.terminal import print_progress, print_result
 from talos_stacks.lifecycle.snapshots import keys
 from talos_stacks.lifecycle.snapshots.settings import IDENTITY
+from talos_stacks.machinery.values import get
 from talos_stacks.project import is_simulated
 
 _ABOUT = f"""Create the age key that encrypts a stack's snapshots, and print its public half, the recipient. Add that
@@ -38,7 +39,9 @@ def add(parsers: Parsers) -> None:
 def run(options: argparse.Namespace) -> int:
     """Print the recipient of the newest key. Create the key first if there is none, or with --rotate."""
     stack = selected_stack(options)
-    backup = load_topology(stack).backup
+    # A file that still waits for its first recipient, as that of `kubeadm transcribe` does, is not valid yet.
+    needs_topology = options.rotate or get(stack.cluster, "backup", "recipients")
+    backup = load_topology(stack).backup if needs_topology else None
     recipients = list(backup.recipients if backup else ())
     identities_text = backend.secret_config(stack).get(IDENTITY, "")
     if options.rotate or not identities_text:
