@@ -59,7 +59,7 @@ async def check_endpoint(
     needs_proof = is_new and not is_from_talos
     cluster = await _find_cluster(topology, ca, _FIRST_SECONDS if needs_proof else _SECONDS)
     if cluster and not cluster.problem:
-        _check_nodes(topology, cluster)
+        _check_nodes(topology, cluster, deployed)
     elif topology.kubeadm:
         return  # The gates of the migration wait for the cluster.
     elif cluster:
@@ -74,10 +74,12 @@ async def _find_cluster(topology: Topology, ca: KeyPair, within: float) -> "Runn
     return await find_running_cluster(topology, ca, within=within)
 
 
-def _check_nodes(topology: Topology, cluster: "RunningCluster") -> None:
+def _check_nodes(topology: Topology, cluster: "RunningCluster", deployed: DeployedState) -> None:
+    # The kubelets of the stack's own control planes may be down, and this update may be their repair.
+    is_talos_cluster = cluster.has_talos_control_plane or (deployed.is_bootstrapped and bool(deployed.nodes))
     described = topology.kubeadm.nodes if topology.kubeadm else ()
     missing = []
-    for node in cluster.kubeadm_nodes:
+    for node in cluster.kubeadm_nodes(is_talos_cluster=is_talos_cluster):
         candidates = (old for old in described if old.is_controlplane or not node.is_control_plane)
         if not any(node.is_at(str(old.address), old.name) for old in candidates):
             missing.append(node)
@@ -85,7 +87,7 @@ def _check_nodes(topology: Topology, cluster: "RunningCluster") -> None:
         return
     names = join_names([f"{node.name} ({'controlplane' if node.is_control_plane else 'worker'})" for node in missing])
     has_only_workers = not any(node.is_control_plane for node in missing)
-    if has_only_workers and cluster.has_talos_control_plane:
+    if has_only_workers and is_talos_cluster:
         pulumi.log.warn(f"the cluster has nodes without Talos, which this stack does not manage: {names}")
         return
     if topology.kubeadm:

@@ -26,11 +26,10 @@ class RunningCluster:
         """Whether a control plane node runs Talos."""
         return any(node.is_control_plane and node.is_reporting and not node.is_foreign for node in self.listed)
 
-    @property
-    def kubeadm_nodes(self) -> list[nodes.Node]:
-        """The Nodes without Talos, except the stale ones that a restored snapshot leaves in a Talos cluster."""
+    def kubeadm_nodes(self, *, is_talos_cluster: bool) -> list[nodes.Node]:
+        """Return the Nodes without Talos, except the stale ones that a restored snapshot leaves in a Talos cluster."""
         foreign = [node for node in self.listed if node.is_foreign]
-        return [node for node in foreign if node.is_reporting] if self.has_talos_control_plane else foreign
+        return [node for node in foreign if node.is_reporting] if is_talos_cluster else foreign
 
 
 async def find_running_cluster(topology: Topology, ca: KeyPair, *, within: float) -> RunningCluster | None:

@@ -226,6 +226,12 @@ async def test_talos_control_plane_may_have_stale_nodes_and_other_workers(api, c
     assert (await check()).endswith("does not manage: worker-1 (worker)")
 
 
+@pytest.mark.parametrize("own", [[], [node("talos-1", "Unknown")]])
+async def test_stale_nodes_and_other_workers_do_not_block_the_repair_of_the_kubelets(api, check, own):
+    api.nodes = [*own, node("master-1", "Unknown"), node("worker-1")]
+    assert (await check(DeployedState(**RUNNING))).endswith("does not manage: worker-1 (worker)")
+
+
 async def test_section_must_list_every_machine_with_its_role(api, check):
     api.address = "127.9.0.11"
     worker = {"name": "worker-1", "role": "worker", "address": "127.9.0.21"}
