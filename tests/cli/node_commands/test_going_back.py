@@ -5,6 +5,7 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 
 from talos_stacks.cli.commands.status import collect
+from talos_stacks.cli.deployed import backend
 from talos_stacks.lifecycle.node.annotations import CORDON
 from tests.cli.destroy.support import write_stack
 from tests.lifecycle.kubeadm_removal.migration import Migration
@@ -47,7 +48,9 @@ def test_recover_lifts_only_our_cordon(run, migration, memory):
     assert "your load balancer" in out
 
 
-def test_status_names_our_cordon_without_a_talos_control_plane(run, migration, memory, monkeypatch):
+@pytest.mark.parametrize("is_updating", [False, True])
+def test_status_names_our_cordon_without_a_talos_control_plane(run, migration, memory, monkeypatch, is_updating):
+    monkeypatch.setattr(backend, "is_updating", lambda _: is_updating)
     monkeypatch.setattr(collect, "_query_takeovers", AsyncMock(return_value=[]))
     monkeypatch.setattr(collect, "address_map", Mock(url=lambda *_: f"https://{memory['old3'].address}:6443"))
     write_stack(migration.settings())
@@ -57,3 +60,4 @@ def test_status_names_our_cordon_without_a_talos_control_plane(run, migration, m
     memory.kubernetes.cordon("old2")
     _, out, err = run("status")
     assert "old1: its removal is unfinished, so it is cordoned" in out and "old2: its removal" not in out, err
+    assert ("talos-stacks recover" in out) is not is_updating

@@ -47,7 +47,7 @@ class Status:
         observed: ClusterObservation,
         is_updating: Callable[[], bool] = lambda: False,
     ) -> "Status":
-        """Evaluate the observed state against the desired state. ``is_updating`` is called only if a config differs."""
+        """Evaluate the observed state against the desired state. ``is_updating`` is called only for a finding."""
         topology = desired.topology
         nodes = tuple(_node_row(node, observed, desired) for node in topology.nodes)
         expiries = desired.certificate_expiries()
@@ -72,7 +72,7 @@ class Status:
             *gateway.findings(stack, topology, observed.open_ports, observed.machines),
             *observed.stale_vms.findings,
             *_row_findings(nodes, is_updating),
-            *_removal_findings(observed),
+            *_removal_findings(observed, lambda: desired.state is not None and is_updating()),
             *_cluster_findings(topology, observed),
             *_expiry_findings(expiries),
         )
@@ -171,13 +171,13 @@ def _pending_migrations(topology: Topology, observed: ClusterObservation) -> Ite
             yield f"{old.name}: still runs kubeadm; {plan}"
 
 
-def _removal_findings(observed: ClusterObservation) -> Iterator[str]:
+def _removal_findings(observed: ClusterObservation, is_updating: Callable[[], bool]) -> Iterator[str]:
     for node in observed.unfinished_removals:
         cordon = "it is cordoned, and " if node.unschedulable else ""
-        yield (
-            f"{node.name}: its removal is unfinished, so {cordon}it may be off or out of the load balancer; to return"
-            " it to service, run `talos-stacks recover`"
-        )
+        advice = "to finish it, run `talos-stacks up`; to return it to service, run `talos-stacks recover`"
+        if is_updating():
+            advice = "an update is running, and may be waiting for you to power it off"
+        yield f"{node.name}: its removal is unfinished, so {cordon}it may be off or out of the load balancer; {advice}"
 
 
 def _node_row(node: Node, observed: ClusterObservation, desired: DesiredState) -> dict[str, Any]:
