@@ -89,6 +89,7 @@ ERRORS: tuple[ChangeRule[Finding], ...] = (
 """The changes that the cluster cannot make. The update stops before it changes anything."""
 
 WARNINGS: tuple[ChangeRule[Finding], ...] = (
+    ChangeRule(migration.check_unmanaged_endpoint, before_bootstrap=True),
     ChangeRule(cluster_settings.check_name),
     ChangeRule(address_changes.check_untried_moves),
     ChangeRule(node_changes.check_renamed_workers),

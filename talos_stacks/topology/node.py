@@ -148,6 +148,8 @@ class Platform(Model):
     """The system disk, unless a node selects one."""
     has_security_groups: ClassVar[bool] = False
     """Whether the platform blocks all inbound traffic that the stack's security groups do not allow."""
+    has_existing_pool: ClassVar[bool] = False
+    """Whether the stack adds its control plane nodes to the pool of a load balancer that it did not create."""
     route_hint: ClassVar[str] = "set up a route or VPN to the nodes' network, or run talos-stacks inside that network"
     """What to do if this computer cannot reach the nodes."""
 

@@ -165,6 +165,11 @@ class OpenStackSettings(Platform):
         """Whether the ports get security groups, which need port security."""
         return self.network is None or self.network.port_security
 
+    @property
+    def has_existing_pool(self) -> bool:  # type: ignore[override]  # a constant on the other platforms
+        """Whether ``loadBalancerPool`` names a pool for the control plane nodes."""
+        return bool(self.load_balancer_pool)
+
     def zone_of(self, node: Node) -> str | None:
         """Return a server's availability zone."""
         return (node.availability_zone if isinstance(node, OpenStackNode) else None) or self.availability_zone
