@@ -44,6 +44,9 @@ _OTHER_PLACE = "the data does not move, so the volume may be an empty one after 
 _LAYOUT = "Talos reads it only at creation, so the layout stays as it is; create another volume and copy the data"
 _SMALLER = "Talos never shrinks a logical volume; restore the size, or create another volume and copy the data"
 _OTHER_GROUP = "Talos creates an empty volume in the new group, and the data stays in the old one"
+_MEMBERS = (
+    "Talos adds the disks that match now, but a disk that no longer matches stays in use; do not detach or reuse it"
+)
 _REGISTERED = "a node registers only once, so its taints do not change; set them through the Kubernetes API"
 _WORKER_TAINTS = (
     "a worker may not change its own taints, and Talos updates none of its labels and annotations until they match;"
@@ -95,6 +98,8 @@ _READ_AT_CREATION: dict[str, dict[tuple[str, ...], tuple[object, str]]] = {
     "RAIDArrayConfig": {("level",): ("raid1", _LAYOUT), ("metadata",): ("1.0", _LAYOUT)},
 }
 """Each key's default, and the consequence of a change. Source: Talos v1.14.0-rc.1, controllers/block and storage."""
+MEMBER_SELECTOR = ("provisioning", "volumeSelector", "match")
+"""Selects the disks of a volume group or a RAID array. A change adds disks at once, and removes none."""
 _DIRECTORIES = ("ETCD", "CRI", "KUBELET", "LOG")
 """The system volumes that are directories, unless they have any ``provisioning``."""
 _LUKS_FORMAT = {"cipher": "aes-xts-plain64", "keySize": None, "blockSize": None}
@@ -224,6 +229,8 @@ def _layout_changes(title: str, before: Any, after: Any) -> Iterator[tuple[Path,
     for path, (default, consequence) in _READ_AT_CREATION.get(kind, {}).items():
         if str(get(before, *path) or default) != str(get(after, *path) or default):
             yield path, consequence
+    if not _member_alternatives(before) <= _member_alternatives(after):
+        yield MEMBER_SELECTOR, _MEMBERS
     old, new = get(before, "provisioning"), get(after, "provisioning")
     if kind == _LOGICAL and _is_smaller(str(get(new, "maxSize")), str(get(old, "maxSize"))):
         yield ("provisioning", "maxSize"), _SMALLER
@@ -232,6 +239,11 @@ def _layout_changes(title: str, before: Any, after: Any) -> Iterator[tuple[Path,
     elif kind in _VOLUMES and _fixed_settings(old) != _fixed_settings(new) and not _follows_its_disk(old, new):
         # Each boot finds a whole disk by its selector, and a partition by its label.
         yield ("provisioning",), _OTHER_PLACE if get(after, "volumeType") == "disk" else _VOLUME
+
+
+def _member_alternatives(document: Any) -> set[str]:
+    """Without the node's disks, only a selector that keeps all its alternatives is known to drop none."""
+    return {term.strip() for term in str(get(document, *MEMBER_SELECTOR)).split("||")}
 
 
 def _is_smaller(size: str, other: str) -> bool:

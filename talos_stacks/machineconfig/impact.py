@@ -9,10 +9,16 @@ from talos_stacks.findings import Path
 from talos_stacks.machineconfig.contracts.meaning import format_of, in_same_format
 from talos_stacks.machineconfig.diff import Change, compare
 from talos_stacks.machineconfig.disk_settings import is_selector_repair
-from talos_stacks.machineconfig.immutable_fields import ENCRYPTION_KEYS, has_volume, immutable_changes, parse_pair
+from talos_stacks.machineconfig.immutable_fields import (
+    ENCRYPTION_KEYS,
+    MEMBER_SELECTOR,
+    has_volume,
+    immutable_changes,
+    parse_pair,
+)
 from talos_stacks.machineconfig.impact_table import Impact as Impact
 from talos_stacks.machineconfig.impact_table import impact_of, impact_on_existing_volume, is_accepted_live
-from talos_stacks.machineconfig.kept_link_values import kept_link_values
+from talos_stacks.machineconfig.kept_link_values import kept_link_values, unfollowed_mtus
 from talos_stacks.machineconfig.paths import MAIN, ConfigPath, Documents, as_v1alpha1, is_within, kind_of
 from talos_stacks.machinery.go_formats import parse_byte_size
 from talos_stacks.machinery.values import get
@@ -110,7 +116,7 @@ class _Comparison:
                 continue  # the document's settings decide
             setting = self._setting_of(change)
             yield self._effect(change, self._impact_of(change, setting), setting)
-        for kept in kept_link_values(self._old, self._new):
+        for kept in (*kept_link_values(self._old, self._new), *unfollowed_mtus(self._old, self._new)):
             yield self._effect(Change(kept.title, kept.keys), Impact.REBOOT, kept.setting)
 
     def _effect(self, change: Change, impact: Impact, setting: Path) -> Effect:
@@ -134,7 +140,7 @@ class _Comparison:
 
     def _impact_of(self, change: Change, setting: Path) -> Impact:
         fixed = next((field for field in self._immutable if field.location.contains(change.location)), None)
-        if fixed and fixed.is_of_volume:
+        if fixed and fixed.is_of_volume and fixed.setting[1:] != MEMBER_SELECTOR:
             return Impact.REBOOT if fixed.setting[-1] == "keys" else Impact.REINSTALL
         if setting[:-1] == ("cluster",) and setting[-1] in ENCRYPTION_KEYS and not fixed:
             return Impact.SERVICE  # the key is new, or has moved to a document

@@ -6,14 +6,14 @@ Sources: Talos v1.14.0-rc.1, controllers/network/link_spec.go and ethernet_spec.
 
 import json
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any
 
 from talos_stacks.findings import Path
 from talos_stacks.machineconfig.link_settings import INTERFACES, KIND_BY_INTERFACE_KEY
 from talos_stacks.machineconfig.paths import MAIN, ConfigPath, Documents, all_at
 from talos_stacks.machinery.values import get
-from talos_stacks.topology.link import vlan_name
+from talos_stacks.topology.link import DEFAULT_MTU, vlan_name
 
 _PORT_KINDS = ("LinkConfig", "EthernetConfig")
 _CREATED_KINDS = (*KIND_BY_INTERFACE_KEY.values(), "VLANConfig", "VRFConfig", "VethConfig")
@@ -49,6 +49,10 @@ class _Entry:
     values: Mapping[Path, ConfigPath]
     """The keys that a link keeps, with their locations."""
     is_bond_member: bool = False
+    is_ethernet: bool = False
+    mtu: int = 0
+    parent: str = ""
+    """The name of the link that a VLAN is on."""
 
     def sets(self, key: Path) -> bool:
         """Return whether the entry decides a value. A bond sets the MTU of its members."""
@@ -69,8 +73,32 @@ def kept_link_values(old: Documents, new: Documents) -> tuple[ConfigPath, ...]:
     )
 
 
+def unfollowed_mtus(old: Documents, new: Documents) -> tuple[ConfigPath, ...]:
+    """Return the locations in ``new`` of the raised MTUs that a VLAN without its own gets only at the next boot.
+
+    A VLAN starts with the MTU of its parent, and the kernel then only lowers it (Linux, net/8021q/vlan.c).
+    """
+    before = [*_entries(old)]
+    after = [*_entries(new)]
+    old_mtus = {entry.link.name: entry.mtu for entry in before if entry.mtu}
+    setting = {entry.link.name: entry for entry in after if entry.mtu}
+    old_parents = {entry.link: entry.parent for entry in before if entry.parent}
+    raised = []
+    for vlan in after:
+        parent = setting.get(vlan.parent)
+        is_following = vlan.link in old_parents and vlan.link.name not in setting
+        if parent and is_following and parent.mtu > old_mtus.get(old_parents[vlan.link], DEFAULT_MTU):
+            raised.append(parent.values[_MTU])
+    return tuple(dict.fromkeys(raised))
+
+
 def _created(entries: Sequence[_Entry]) -> set[_Link]:
     return {entry.link for entry in entries if entry.link.kind}
+
+
+def _configured(entries: Sequence[_Entry]) -> set[_Link]:
+    """An EthernetConfig does not count, because it can keep a port's name while the link gets a selector."""
+    return {entry.link for entry in entries if not entry.is_ethernet}
 
 
 def _is_still_set(link: _Link, key: Path, before: Sequence[_Entry], after: Sequence[_Entry]) -> bool:
@@ -78,9 +106,9 @@ def _is_still_set(link: _Link, key: Path, before: Sequence[_Entry], after: Seque
     setting = {entry.link for entry in after if entry.sets(key)}
     if any(other.name == link.name for other in setting):
         return True
-    if any(entry.link == link for entry in after):
+    if link in _configured(after):
         return False
-    added = setting - {entry.link for entry in before}
+    added = setting - _configured(before) - {entry.link for entry in before if entry.sets(key)}
     return any(link.is_selected or other.is_selected for other in added if not other.kind)
 
 
@@ -100,7 +128,8 @@ def _interface_entries(config: Documents, path: Path, device: Any) -> Iterator[_
     yield _entry(link, ConfigPath(MAIN, path), device)
     for below, vlan in all_at(device, "vlans", "*"):
         number = get(vlan, "vlanId")
-        yield _entry(_vlan(vlan_name(link.name, number), number), ConfigPath(MAIN, (*path, *below)), vlan)
+        entry = _entry(_vlan(vlan_name(link.name, number), number), ConfigPath(MAIN, (*path, *below)), vlan)
+        yield replace(entry, parent=link.name)
     for member in get(device, "bond", "deviceSelectors") or get(device, "bond", "interfaces") or ():
         yield _Entry(_port(config, member), {}, is_bond_member=True)
 
@@ -109,10 +138,10 @@ def _document_entries(config: Documents, title: str) -> Iterator[_Entry]:
     kind, _, name = title.partition("/")
     values = config[title]
     if kind in _PORT_KINDS:
-        yield _entry(_port(config, name), ConfigPath(title), values)
+        yield replace(_entry(_port(config, name), ConfigPath(title), values), is_ethernet=kind == "EthernetConfig")
     elif kind in _CREATED_KINDS:
         link = _vlan(name, get(values, "vlanID")) if kind == "VLANConfig" else _Link(name, kind)
-        yield _entry(link, ConfigPath(title), values)
+        yield replace(_entry(link, ConfigPath(title), values), parent=get(values, "parent") or "")
     if kind == "BondConfig":
         yield from (_Entry(_port(config, member), {}, is_bond_member=True) for member in get(values, "links") or ())
     elif kind == "VethConfig":
@@ -125,7 +154,9 @@ def _document_entries(config: Documents, title: str) -> Iterator[_Entry]:
 
 def _entry(link: _Link, location: ConfigPath, values: Any, *, kept: Sequence[tuple[str, ...]] = _KEPT) -> _Entry:
     keys = [key for pattern in kept for key, value in all_at(values, *pattern) if (key, value) != (_MTU, 0)]
-    return _Entry(link, {key: ConfigPath(location.title, (*location.keys, *key)) for key in keys})
+    locations = {key: ConfigPath(location.title, (*location.keys, *key)) for key in keys}
+    mtu = get(values, *_MTU)
+    return _Entry(link, locations, mtu=mtu if isinstance(mtu, int) else 0)
 
 
 def _vlan(name: str, number: object) -> _Link:

@@ -7,7 +7,7 @@ from talos_stacks.machineconfig.contracts.meaning import in_same_format
 from talos_stacks.machineconfig.diff import Change, compare
 from talos_stacks.machineconfig.immutable_fields import parse_pair
 from talos_stacks.machineconfig.impact import Effect, Impact, effects_of_texts
-from talos_stacks.machineconfig.kept_link_values import kept_link_values
+from talos_stacks.machineconfig.kept_link_values import kept_link_values, unfollowed_mtus
 from talos_stacks.machineconfig.link_settings import INTERFACES
 from talos_stacks.machineconfig.paths import MAIN, ConfigPath, Documents, is_within
 from talos_stacks.machinery.values import get
@@ -55,7 +55,8 @@ def reason_not_to_try(rollout: Rollout, effects: Iterable[Effect]) -> str:
     paths = join_names([effect.subject for effect in rebooting], limit=3)
     if all(map(_is_of_link, rebooting)):
         return (
-            f"a link keeps its old value until a reboot ({paths}); to try a default, set it instead of removing the key"
+            f"a link keeps its old value until a reboot ({paths}); to try a default, set it instead of removing the"
+            " key, and to try a larger MTU, also set it on the link's VLANs"
         )
     return f"the same config needs a reboot ({paths}); make that change in a separate update"
 
@@ -66,6 +67,11 @@ def reason_not_reverted(old: Documents, new: Documents) -> str:
         return (
             f"only a reboot undoes the first value of {join_names(paths, limit=3)}; unless the link has that value"
             " already, set its present value in a separate update first"
+        )
+    if paths := _lowered_parent_mtus(old, new):
+        return (
+            f"a VLAN without its own `mtu` keeps the smaller {join_names(paths, limit=3)} until a reboot; set the"
+            " VLAN's present MTU in a separate update first"
         )
     return ""
 
@@ -83,11 +89,16 @@ def left_after_revert(old_text: str, new_text: str, minor: int) -> list[str]:
         for effect in effects_of_texts(new_text, old_text, minor)
         if effect.impact is Impact.REBOOT and effect.location in applied and not _is_of_link(effect)
     ]
-    return [*_first_link_values(*sides), *others]
+    vlans = [f"the effect of {path} on VLANs" for path in _lowered_parent_mtus(*sides)]
+    return [*_first_link_values(*sides), *vlans, *others]
 
 
 def _first_link_values(old: Documents, new: Documents) -> list[str]:
     return [str(location) for location in kept_link_values(*in_same_format(new, old))]
+
+
+def _lowered_parent_mtus(old: Documents, new: Documents) -> list[str]:
+    return [str(location) for location in unfollowed_mtus(*in_same_format(new, old))]
 
 
 def _is_of_link(effect: Effect) -> bool:

@@ -58,6 +58,7 @@ def test_link_value_is_undone_neither_by_its_removal_nor_by_a_revert(template, f
 JUMBO = interface("interface: eth0, mtu: 9000")
 ALIAS = doc("LinkAliasConfig", "selector: {match: 'true'}")
 VLAN = doc("VLANConfig", "parent: eth0, vlanID: 7, mtu: 1400")
+RINGS = doc("EthernetConfig", "rings: {rx: 4096}", "eth0")
 FILE = doc("EtcFileConfig", "mode: 420, contents: x")
 HUGE_PAGES = machine("sysfs: {kernel.mm.transparent_hugepage.enabled: never}")
 
@@ -89,6 +90,11 @@ def test_edit_that_leaves_the_old_value_needs_a_reboot(old, new):
     [
         (JUMBO, doc("LinkConfig", "mtu: 9000", "eth0")),
         (JUMBO, ALIAS + doc("LinkConfig", "mtu: 9000")),
+        (JUMBO + RINGS, ALIAS + doc("LinkConfig", "mtu: 9000") + RINGS),
+        (
+            interface("interface: eth0, mtu: 9000, vlans: [{vlanId: 7}]"),
+            ALIAS + doc("LinkConfig", "mtu: 9000") + doc("VLANConfig", "parent: a, vlanID: 7", "eth0.7"),
+        ),
         (JUMBO, interface("deviceSelector: {driver: igb}, mtu: 9000")),
         (JUMBO, interface("interface: bond0, mtu: 9000, bond: {deviceSelectors: [{driver: igb}]}")),
         (JUMBO, doc("BondConfig", "links: [eth0]")),
@@ -105,6 +111,24 @@ def test_edit_that_leaves_the_old_value_needs_a_reboot(old, new):
 )
 def test_edit_that_replaces_the_value_or_the_link_is_live_both_ways(old, new):
     assert impact(old, new) is impact(new, old) is Impact.LIVE
+
+
+@pytest.mark.parametrize(
+    "template",
+    [
+        interface("interface: eth0, mtu: %d, vlans: [{vlanId: %s}]"),
+        interface("deviceSelector: {driver: igb}, mtu: %d, vlans: [{vlanId: %s}]"),
+        machine("network: {interfaces: [{interface: eth0, mtu: %d}, {interface: eth0, vlans: [{vlanId: %s}]}]}"),
+        machine("type: worker") + doc("BondConfig", "mtu: %d", "b") + doc("VLANConfig", "parent: b, vlanID: %s"),
+    ],
+)
+def test_vlan_without_an_mtu_follows_its_parent_only_downward(template):
+    unset, small, large = (template % (mtu, 7) for mtu in (0, 1500, 9000))
+    assert impact(unset, large) is impact(small, large) is Impact.REBOOT
+    assert impact(unset, small) is impact(large, small) is Impact.LIVE
+    assert impact(small, template % (9000, "7, mtu: 9000")) is impact(small, template % (9000, 8)) is Impact.LIVE
+    assert "VLAN's present MTU" in reason_not_reverted(*pair(large, small))
+    assert left_after_revert(text(large), text(small), 14)[0].endswith("mtu on VLANs")
 
 
 def test_revert_leaves_only_what_took_effect_and_is_never_undone():
@@ -167,6 +191,15 @@ def test_change_of_an_existing_volume_advises_a_wipe_only_if_it_needs_one(templa
     assert impact(old, new) is impact(new, old) is expected
     warnings = [field.locks_out for field in immutable_changes(*pair(old, new))]
     assert warnings == ([False] if expected is Impact.REINSTALL else [])
+
+
+@pytest.mark.parametrize("kind", ["LVMVolumeGroupConfig", "RAIDArrayConfig"])
+@pytest.mark.parametrize(("selector", "warnings"), [("a", 1), ("a || c", 1), ("(a || b) && c", 1), ("c || a || b", 0)])
+def test_selector_that_may_drop_a_disk_is_live_with_a_warning(kind, selector, warnings):
+    template = doc(kind, "provisioning: {volumeSelector: {match: '%s'}}")
+    old, new = template % "a || b", template % selector
+    assert impact(old, new) is Impact.LIVE
+    assert ["stays in use" in str(field) for field in immutable_changes(*pair(old, new))] == [True] * warnings
 
 
 def test_new_volume_takes_every_setting_at_once():
