@@ -31,7 +31,7 @@ def recorded_members(node: Node) -> list[PoolMember]:
     """Return the pool members that the machine had. The list is empty if the annotation is missing or invalid."""
     try:
         return [_settings(member) for member in json.loads(node.annotations[REMOVAL])["members"]]
-    except (LookupError, ValueError, TypeError):
+    except (LookupError, ValueError, TypeError, OverflowError, RecursionError):
         return []
 
 

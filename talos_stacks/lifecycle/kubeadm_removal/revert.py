@@ -87,9 +87,10 @@ class RemovalRevert:
             self.report(progress.notice(old.name, message))
         if has_left_etcd:
             raise OperationError(f"{old.name} has left etcd, so keep it out of the load balancer; {_REJOIN}")
-        if members := recorded_members(node):
+        members = recorded_members(node)
+        if members and old.is_controlplane:  # A worker can edit its Node, and must not enter the API's pool that way.
             await self._rejoin_pool(old, members)
-        elif old.is_controlplane:
+        elif members or old.is_controlplane:
             warn(self.report, f"{old.name}: if it was taken out of your load balancer, put {old.address} back")
         start = f"run `openstack server start {old.server}`" if old.server else "power it on"
         if not is_running:
@@ -106,8 +107,9 @@ class RemovalRevert:
                 f"{old.name} stays out of service, because no control plane returned the etcd member list; see"
                 f" `talos-stacks etcd status`, {_RETRY}"
             )
-        # With only a talosconfig, kubeadm's members cannot be queried, and have no view.
-        return any(old.name == (member.view.name if member.view else member.info.hostname) for member in members)
+        # With only a talosconfig, kubeadm's members cannot be queried, so their views lack the machines' names.
+        addresses = {member.view.address for member in members if member.view}
+        return str(old.address) in addresses or any(member.info.hostname == old.name for member in members)
 
     async def _rejoin_pool(self, old: KubeadmNode, members: Sequence[PoolMember]) -> None:
         problem = f"{old.name} is still out of the load balancer's pool"

@@ -9,6 +9,7 @@ from unittest.mock import patch
 
 import httpx
 
+from talos_stacks.pulumi_state import tokens
 from talos_stacks.simulator.cloud.openstack.api import Api, build_services
 from talos_stacks.simulator.cloud.openstack.compute import ServerMachine
 from talos_stacks.simulator.fake_providers.cloud import Inventory
@@ -17,14 +18,29 @@ from talos_stacks.simulator.machine.http import Request, Response
 CREDENTIAL = {"id": "0d5c1f6be2a44d7c8f0f3c9a7b6e5d41", "secret": "hunter2"}
 AUTH = {"identity": {"methods": ["application_credential"], "application_credential": CREDENTIAL}}
 SUBNET, POOL = (f"6c0c0f0a-53a2-4b0e-9d0e-0d6f5f0b7c1{end}" for end in (2, 6))
-_URL = "https://openstack.invalid"
+URL = "https://openstack.invalid"
 Stop = Callable[[str], Awaitable[object]]
+
+
+def provider_entry(url: str) -> dict[str, Any]:
+    """Return the state entry of an OpenStack provider that was deployed with this server."""
+    kind = f"{tokens.PROVIDER_PREFIX}openstack"
+    inputs = {"authUrl": f"{url}/v3", "insecure": True}
+    return {"urn": f"urn:pulumi:lab::talos-stacks::{kind}::openstack", "type": kind, "inputs": inputs}
+
+
+def empty_pool() -> Inventory:
+    return {POOL: {"kind": "pool", "name": "pool", "uses": []}}
+
+
+def pool_addresses(things: Inventory) -> list[str]:
+    return [thing["member"][1] for thing in things.values() if thing["kind"] == "member"]
 
 
 def server_resources(server: str, port: str, address: str, *, made_with: str = "") -> Inventory:
     """Return a server with its port and its load balancer pool member."""
     return {
-        POOL: {"kind": "pool", "name": "pool", "uses": []},
+        **empty_pool(),
         server: {"kind": "server", "name": "old", "uses": [port]},
         port: {"kind": "port", "name": "old", "address": address, "uses": [SUBNET], "made_with": made_with},
         f"{server}-member": {"kind": "member", "name": "old", "uses": [POOL], "member": [POOL, address, 6443]},
@@ -64,7 +80,7 @@ async def cloud(
     def client(**_: object) -> httpx.AsyncClient:
         return httpx.AsyncClient(transport=httpx.MockTransport(answer))
 
-    api = Api(_URL, "RegionOne", build_services(servers, stop, change))
-    config = {"auth_url": f"{_URL}/v3", "region": "RegionOne", "insecure": True, "auth": AUTH}
+    api = Api(URL, "RegionOne", build_services(servers, stop, change))
+    config = {"auth_url": f"{URL}/v3", "region": "RegionOne", "insecure": True, "auth": AUTH}
     with patch("talos_stacks.clients.openstack.async_client", client):
         yield json.dumps({**config, **changes}), requests

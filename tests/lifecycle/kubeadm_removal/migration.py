@@ -6,10 +6,12 @@ import re
 import pytest
 
 from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.lifecycle.kubeadm_removal.marker import REMOVAL
 from talos_stacks.lifecycle.kubeadm_removal.spec import KubeadmRemoval
 from talos_stacks.lifecycle.provider.resources.base import Call
 from talos_stacks.lifecycle.provider.resources.departure import DepartureResource
 from talos_stacks.progress import EventKind, ProgressEvent
+from tests.lifecycle.kubeadm_removal.fake_openstack import CREDENTIAL, POOL, SUBNET, URL
 from tests.topology.stacks import valid
 
 
@@ -62,6 +64,22 @@ class Migration:
         cluster["network"] |= {"nodes": "192.0.2.0/24", "gateway": "192.0.2.254"}
         del cluster["backup"]
         return cluster
+
+    def openstack_settings(self):
+        """The same cluster on the fake OpenStack, with an existing load balancer pool."""
+        cluster = self.settings()
+        login = {"authUrl": f"{URL}/v3", "applicationCredential": CREDENTIAL["id"], "insecure": True}
+        cluster["platform"] = valid("openstack")["platform"] | login | {"loadBalancerPool": POOL}
+        cluster["platform"]["network"] = {"id": cluster["platform"].pop("externalNetwork"), "subnet": SUBNET}
+        del cluster["network"]["interface"]
+        for node in cluster["nodes"]:
+            del node["installDisk"]
+            node["flavor"] = "m1.large"
+        return cluster
+
+    def mark(self, name):
+        """Leave the marker of a removal that has deleted the machine's pool member."""
+        self.memory.kubernetes.annotations(name)[REMOVAL] = json.dumps({"members": [{"protocol_port": 6443}]})
 
     async def abandon(self, name, cloud="", **inputs):
         """Let a removal time out at the power-off prompt."""

@@ -1,16 +1,20 @@
 """A kubeadm machine returns to service after a removal that did not finish."""
 
 import asyncio
+from dataclasses import replace
 from unittest.mock import AsyncMock
 
 import pytest
 
+from talos_stacks.clients.kubernetes import Node
 from talos_stacks.clients.openstack import Cloud
 from talos_stacks.clients.talos import https
-from talos_stacks.lifecycle.kubeadm_removal.marker import REMOVAL
+from talos_stacks.lifecycle.kubeadm_removal.marker import REMOVAL, has_unfinished_removal
 from talos_stacks.lifecycle.kubeadm_removal.revert import RemovalRevert
+from talos_stacks.lifecycle.node.annotations import CORDON
+from talos_stacks.progress import EventKind
 from talos_stacks.topology import load
-from tests.lifecycle.kubeadm_removal.fake_openstack import POOL, cloud, server_resources
+from tests.lifecycle.kubeadm_removal.fake_openstack import POOL, cloud, empty_pool, pool_addresses, server_resources
 from tests.lifecycle.kubeadm_removal.migration import Migration
 
 SETTINGS = {"name": "old", "weight": 0, "backup": True, "monitor_port": 8080}
@@ -137,7 +141,17 @@ async def test_unknown_membership_is_not_taken_for_a_removal(migration, monkeypa
     assert "the etcd member list" in await revert(migration, "old1")
 
 
-@pytest.mark.parametrize("marker", ["", "[]", '{"members": [1]}', '{"members": [{}]}'])
+@pytest.mark.parametrize(
+    "marker",
+    [
+        "",
+        "[]",
+        '{"members": [1]}',
+        '{"members": [{}]}',
+        '{"members": [{"protocol_port": 1e999}]}',
+        pytest.param("[" * 200_000, id="nested"),
+    ],
+)
 async def test_invalid_marker_is_removed(migration, memory, marker):
     memory.kubernetes.annotations("old1")[REMOVAL] = marker
     assert await revert(migration, "old1") == "" and not memory.kubernetes.annotations("old1")
@@ -157,3 +171,74 @@ async def test_stopped_keepalived_is_named(migration, monkeypatch, name, certifi
     settings = migration.settings()
     settings["network"]["vip"] = "192.0.2.250"
     assert ("start keepalived" in await revert(migration, name, settings=settings)) == is_named
+
+
+@pytest.mark.parametrize("is_ours", [True, False])
+async def test_only_a_cordon_that_was_lifted_is_announced(migration, memory, is_ours):
+    memory.kubernetes.cordon("old-worker", *[CORDON] * is_ours)
+    memory.kubernetes.annotations("old-worker")[CORDON] = "true"
+    await revert(migration, "old-worker")
+    assert bool(memory.reported(EventKind.NOTICE)) == is_ours
+
+
+async def test_ready_worker_with_filtered_ports_is_running(migration, memory):
+    memory.kubernetes.cordon("old-worker", CORDON)
+    memory["old-worker"].is_reachable = False
+    assert await revert(migration, "old-worker") == ""
+    assert memory.changes == ["uncordon old-worker"]
+
+
+async def test_talos_node_at_the_same_address_is_not_taken_for_the_machine(migration, memory):
+    memory["old-worker"].has_talos = True
+    memory.kubernetes.register(memory["old-worker"])
+    memory.kubernetes.cordon("old-worker", CORDON)
+    assert "old-worker" in await revert(migration, "old-worker")
+    assert memory.changes == []
+    assert not has_unfinished_removal(Node.of(memory.kubernetes.nodes["old-worker"]))
+
+
+@pytest.mark.parametrize(("field", "value"), [("name", "etcd1"), ("address", "198.51.100.1")])
+async def test_member_is_found_by_address_or_name_with_only_a_talosconfig(migration, memory, field, value):
+    memory.credentials = replace(memory.credentials, kubeadm=None)
+    setattr(memory["old1"].member, field, value)
+    memory.kubernetes.cordon("old1", CORDON)
+    assert await revert(migration, "old1") == ""
+    assert memory.changes == ["uncordon old1"]
+
+
+async def test_marker_does_not_put_a_worker_into_the_pool(migration, memory):
+    migration.mark("old-worker")
+    async with cloud({}, None, empty_pool(), pool=POOL) as (config, requests):
+        await revert(migration, "old-worker", config)
+    assert requests == []
+    assert memory["old-worker"].address in "".join(memory.warnings)
+
+
+async def test_pool_is_not_queried_if_the_stack_has_none(migration, memory):
+    migration.mark("old1")
+    async with cloud({}, None, empty_pool()) as (config, requests):
+        await migration.abandon("old1", config, successor="cp1")
+        assert "old1" in await revert(migration, "old1", config)
+    assert requests == [] and REMOVAL in memory.kubernetes.annotations("old1")
+
+
+async def test_pool_member_that_is_still_being_deleted_is_added_afterward(migration, memory, things):
+    migration.mark("old1")
+    things["server-member"]["pending_lists"] = 1
+    async with cloud({}, None, things, pool=POOL) as (config, requests):
+        assert await revert(migration, "old1", config) == ""
+    assert [sent.method for sent in requests[1:]] == ["GET", "GET", "POST", "GET"]
+    assert pool_addresses(things) == [memory["old1"].address]
+
+
+async def test_vip_on_a_talos_node_is_a_problem(migration, monkeypatch):
+    monkeypatch.setattr(https, "certificate", AsyncMock(side_effect=lambda address, _: address.encode()))
+    settings = migration.settings()
+    settings["network"]["vip"] = "192.0.2.250"
+    assert "192.0.2.250" in await revert(migration, "old1", settings=settings)
+
+
+async def test_stale_member_of_another_machine_is_ignored(migration, memory):
+    memory.etcd.add("stale", memory["cp1"].address)
+    memory.kubernetes.cordon("old1", CORDON)
+    assert await revert(migration, "old1") == ""
