@@ -91,6 +91,7 @@ GUARDS = {
     "resuming": (
         "components/nodes/replacements.py",
         "components/relay/bootstrap.py",
+        "components/rollout/effect_gate.py",
         "components/state/failed_updates.py",
         "components/update/unfinished_update.py",
         "talos_stacks/lifecycle/node/leftover_cordons.py",
@@ -100,7 +101,10 @@ GUARDS = {
     ),
     "kubeadm": (
         "components/rollout/migration_gates.py",
+        "components/rollout/migration_preflight.py",
         "components/inputs/imported_pki.py",
+        "components/update/kubeadm_machines.py",
+        "talos_stacks/cli/deployed/kubeadm_machines.py",
         "talos_stacks/migration/running_cluster.py",
         "talos_stacks/cli/commands/kubeadm/finish.py",
         "talos_stacks/lifecycle/kubeadm_removal/*.py",

@@ -19,8 +19,13 @@ def secrets():
     return bundle, client_certificate(bundle.os)
 
 
+@pytest.fixture
+def pulumi_cli(tmp_path, monkeypatch):
+    return memory_pulumi(tmp_path, monkeypatch)
+
+
 @pytest.fixture(autouse=True)
-def settings(memory, tmp_path, monkeypatch):
+def settings(memory, pulumi_cli, tmp_path, monkeypatch):
     """The cluster in the stack file. The project also has the file `talosconfig`."""
     bundle, client = secrets()
     state = [
@@ -38,7 +43,7 @@ def settings(memory, tmp_path, monkeypatch):
         nodes.append(
             {"name": name, "role": machine.role, "address": machine.address, "installDisk": {"serial": "SYSTEM"}}
         )
-    memory_pulumi(tmp_path, monkeypatch).resources = state
+    pulumi_cli.resources = state
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("PULUMI_STACK", "lab")
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))

@@ -1,13 +1,26 @@
 """The commands after an update has drained kubeadm machines, and has not removed them."""
 
+import json
+from pathlib import Path
 from unittest.mock import AsyncMock, Mock
 
 import pytest
 
 from talos_stacks.cli.commands.status import collect
-from talos_stacks.cli.deployed import backend
+from talos_stacks.cli.deployed import backend, state
+from talos_stacks.cli.deployed.kubeadm_machines import revert_removals
+from talos_stacks.lifecycle.kubeadm_removal.marker import REMOVAL
 from talos_stacks.lifecycle.node.annotations import CORDON
+from talos_stacks.topology import load
 from tests.cli.destroy.support import write_stack
+from tests.lifecycle.kubeadm_removal.fake_openstack import (
+    CREDENTIAL,
+    URL,
+    cloud,
+    empty_pool,
+    pool_addresses,
+    provider_entry,
+)
 from tests.lifecycle.kubeadm_removal.migration import Migration
 
 
@@ -19,6 +32,21 @@ def migration(empty_memory):
 @pytest.fixture
 def memory(migration):
     return migration.memory
+
+
+@pytest.fixture
+async def openstack():
+    """The resources of a fake OpenStack, and the requests to it."""
+    things = empty_pool()
+    async with cloud({}, None, things) as (_, requests):
+        yield things, requests
+
+
+def write_stack_with_secret(cluster, pulumi_cli):
+    key = "talos-stacks:openstackSecret"
+    pulumi_cli.config[key] = {"value": CREDENTIAL["secret"], "secret": True}
+    config = {"talos-stacks:cluster": cluster, key: {"secure": "encrypted"}}
+    Path("Pulumi.lab.yaml").write_text(json.dumps({"config": config}))
 
 
 @pytest.mark.parametrize(
@@ -61,3 +89,41 @@ def test_status_names_our_cordon_without_a_talos_control_plane(run, migration, m
     _, out, err = run("status")
     assert "old1: its removal is unfinished, so it is cordoned" in out and "old2: its removal" not in out, err
     assert ("talos-stacks recover" in out) is not is_updating
+
+
+@pytest.mark.parametrize("command", ["recover", "reset cp1 --yes"])
+def test_pool_member_returns_with_the_stacks_login(run, migration, memory, pulumi_cli, openstack, command):
+    things, requests = openstack
+    write_stack_with_secret(migration.openstack_settings(), pulumi_cli)
+    pulumi_cli.resources.append(provider_entry(URL))
+    migration.mark("old1")
+    code, out, err = run(*command.split())
+    assert (code, pool_addresses(things)) == (0, [memory["old1"].address]), out + err
+    assert CREDENTIAL["secret"].encode() in requests[0].body and CREDENTIAL["secret"] not in out + err
+
+
+@pytest.mark.parametrize("obstacle", ["another server", "no secret", "another platform"])
+def test_marker_stays_without_a_trusted_login(run, migration, memory, pulumi_cli, openstack, obstacle):
+    _, requests = openstack
+    cluster = migration.settings() if obstacle == "another platform" else migration.openstack_settings()
+    write_stack_with_secret(cluster, pulumi_cli)
+    pulumi_cli.resources.append(provider_entry("https://other.invalid" if obstacle == "another server" else URL))
+    if obstacle == "no secret":
+        pulumi_cli.config.clear()
+    migration.mark("old1")
+    _, out, err = run("recover")
+    assert "old1" in out, err
+    assert requests == [] and REMOVAL in memory.kubernetes.annotations("old1")
+
+
+def test_reset_without_a_state_returns_the_machine_to_service(run, migration, memory, monkeypatch):
+    monkeypatch.setattr(state, "read_if_available", lambda _: None)
+    write_stack(migration.settings())
+    memory.kubernetes.cordon("old1", CORDON)
+    code, _, err = run("reset", "w1", "--yes", "--talosconfig", "talosconfig")
+    assert (code, memory.changes[:1]) == (0, ["uncordon old1"]), err
+
+
+def test_stack_without_a_migration_has_nothing_to_undo(settings, memory):
+    revert_removals(Mock(topology=load(settings)), memory.report)
+    assert memory.calls == []

@@ -130,3 +130,16 @@ async def test_running_control_plane_loses_its_member_early_only_as_a_learner(me
     memory[MEMBER].member.is_learner = is_learner
     assert not await remove(memory, MEMBER)
     assert memory.changes == [REMOVAL] * is_learner
+
+
+async def test_running_worker_takes_no_learner_with_it(memory):
+    memory.etcd.add(WORKER, memory[WORKER].address, is_learner=True)
+    assert not await remove(memory, WORKER)
+    assert memory.changes == []
+
+
+async def test_running_control_plane_without_a_member_is_left_alone(memory):
+    memory.etcd.remove(memory[MEMBER].member.id)
+    memory[MEMBER].stop_etcd()
+    assert not await remove(memory, MEMBER)
+    assert memory.changes == []

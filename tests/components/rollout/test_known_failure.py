@@ -7,6 +7,7 @@ import pytest
 from talos_stacks.components.rollout.context import RolloutContext
 from talos_stacks.components.rollout.effect_gate import EffectGate
 
+from talos_stacks.clients.talos import NotReady
 from talos_stacks.deployed.state import AppliedConfig, DeployedState
 from talos_stacks.lifecycle.inspection.effects import Inspection
 from talos_stacks.lifecycle.inspection.fault import Fault
@@ -15,6 +16,14 @@ from tests.components.rollout.support import WORKERS, lab_topology
 FINE = Inspection({"volumes": []}, {})
 FAULTY = Inspection({"volumes": [Fault("volume u-data", "has failed", "")]}, {})
 UNKNOWN = Inspection({}, {"volumes": "timed out"})
+WARNING = Inspection({"volumes": [Fault("volume u-data", "is small", "", blocks=False)]}, {})
+
+
+def gate_of(memory, topology, state):
+    credentials = AsyncMock(return_value=memory.credentials)
+    gate = EffectGate(RolloutContext(topology, topology.controlplanes, credentials, memory.wait_options(), state))
+    gate._desired_config = AsyncMock(return_value="new")
+    return gate
 
 
 async def pass_gate(memory, before, desired, other):
@@ -22,8 +31,7 @@ async def pass_gate(memory, before, desired, other):
     topology = lab_topology()
     changed, node = map(topology.node, WORKERS[:2])
     state = DeployedState({changed.name: AppliedConfig(changed.name, str(changed.address), "new")})
-    credentials = AsyncMock(return_value=memory.credentials)
-    gate = EffectGate(RolloutContext(topology, topology.controlplanes, credentials, memory.wait_options(), state))
+    gate = gate_of(memory, topology, state)
     results = {(node.name, ""): [*before], (node.name, "new"): [*desired], (changed.name, ""): [*other]}
 
     async def inspect(_, inspected, config):
@@ -31,7 +39,6 @@ async def pass_gate(memory, before, desired, other):
         return left.pop(0) if len(left) > 1 else left[0]
 
     gate._inspect = inspect
-    gate._desired_config = AsyncMock(return_value="new")
     await gate.record(node)
     await gate.reject_known_failure(node, "new")
 
@@ -57,9 +64,33 @@ async def test_timeout_does_not_let_a_known_failure_spread(memory, before, desir
         (FAULTY, FAULTY, FAULTY, False),
         (FINE, Inspection({}, {"labels": "timed out"}), FAULTY, False),
         (FINE, FAULTY, UNKNOWN, True),
+        (FINE, FAULTY, WARNING, False),
+        (UNKNOWN, FAULTY, UNKNOWN, False),
+        (FAULTY, Inspection(FAULTY.faults, {"labels": "timed out"}), FAULTY, False),
     ],
 )
 async def test_timeout_blocks_no_unrelated_change(memory, monkeypatch, before, desired, other, warns):
     monkeypatch.setattr("pulumi.log.warn", warn := Mock())
     await pass_gate(memory, [before], [desired], [other])
     assert warn.called == warns
+
+
+async def test_change_that_requests_nothing_new_inspects_no_other_node(memory):
+    assert await pass_gate(memory, [FINE], [FINE], other=[]) is None
+
+
+async def test_nodes_own_fault_does_not_block_its_repair(memory):
+    topology = lab_topology()
+    node = topology.node(WORKERS[0])
+    gate = gate_of(memory, topology, DeployedState({node.name: AppliedConfig(node.name, str(node.address), "new")}))
+    gate._inspect = AsyncMock(return_value=FAULTY)
+    await gate.record(node, is_new=True)
+    assert await gate.reject_known_failure(node, "new") is None
+
+
+@pytest.mark.parametrize("earlier", [{"has_imported_secrets": True}, {"kubeconfig": ("urn", "url")}])
+async def test_fault_of_an_unchanged_node_stops_only_a_new_cluster(memory, monkeypatch, earlier):
+    monkeypatch.setattr(EffectGate, "_inspect", AsyncMock(return_value=FAULTY))
+    await gate_of(memory, lab_topology(), DeployedState(**earlier)).wait_for_new_cluster()
+    with pytest.raises(NotReady, match="u-data"):
+        await gate_of(memory, lab_topology(), DeployedState()).wait_for_new_cluster()

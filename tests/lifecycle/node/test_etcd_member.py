@@ -111,3 +111,35 @@ async def test_obsolete_alarm_is_cleared_through_a_healthy_talos_member(empty_me
     memory.etcd.alarms.append((0xDEAD, "CORRUPT"))
     await call(EtcdMembership.clear_obsolete_alarms, memory)
     assert memory.changes == ["EtcdAlarmDisarm cp2"]
+
+
+async def test_only_a_learner_may_leave_while_another_control_plane_has_no_member(empty_memory):
+    memory = empty_memory.populate(4, 0)
+    assert await call(EtcdMembership.wait_until_safe_to_leave, memory) is None
+    memory.etcd.remove(memory["cp4"].member.id)
+    memory["cp4"].stop_etcd()
+    with pytest.raises(NotReady, match="cp4"):
+        await call(EtcdMembership.wait_until_safe_to_leave, memory)
+    memory["cp1"].member.is_learner = True
+    assert await call(EtcdMembership.wait_until_safe_to_leave, memory) is None
+
+
+async def test_learner_may_not_leave_while_quorum_is_unknown(memory):
+    memory["cp1"].member.is_learner = True
+    memory["cp3"].is_reachable = False
+    with pytest.raises(NotReady):
+        await call(EtcdMembership.wait_until_safe_to_leave, memory)
+
+
+@pytest.mark.parametrize("has_talos", [True, False])
+async def test_member_that_the_stack_lacks_is_accepted_only_as_a_running_talos_node(memory, has_talos):
+    known = memory.control_planes
+    other = memory.add("other", "controlplane", has_talos=has_talos)
+    if has_talos:
+        assert await call(EtcdMembership.wait_until_safe_to_leave, memory, control_planes=known) is None
+        other.power_off()
+    views = await call(EtcdMembership._views, memory, control_planes=known)
+    assert [view.address for view in views if not view.in_file] == [other.address]
+    with pytest.raises(NotReady, match="other"):
+        await call(EtcdMembership.force_remove, memory, control_planes=known)
+    assert memory.changes == []
