@@ -176,6 +176,8 @@ class StackFile:
         """The addresses of the load balancer in front of the Kubernetes API."""
         configured = mapping(self.cluster.get("apiServer")).get("loadBalancers")
         parsed = [parse_address(str(address)) for address in configured] if isinstance(configured, list) else []
+        if self.kubeadm and not parsed and not self.vips and self.endpoint_host not in self.control_planes:
+            parsed = [parse_address(self.endpoint_host)]  # The kubeadm cluster already has an endpoint that works.
         return [str(address) for address in parsed if address]
 
     @property

@@ -9,7 +9,8 @@ import yaml
 
 from talos_stacks.simulator.errors import LabError
 from talos_stacks.simulator.kubeadm.description import ClusterSpec, NodeSpec
-from talos_stacks.simulator.stackfile import StackFile
+from talos_stacks.simulator.stackfile import StackFile, strings_in
+from talos_stacks.topology.node_ranges import mapping
 
 KUBEADM_VARIABLE = "LAB_KUBEADM"
 """The environment variable that names a file with the kubeadm cluster's ClusterConfiguration."""
@@ -46,6 +47,13 @@ def runs_older_etcd(configuration: Mapping[str, Any]) -> bool:
     """Return whether a ClusterConfiguration names an etcd 3.5 image. Otherwise the lab's default etcd runs."""
     local = (configuration.get("etcd") or {}).get("local") or {}
     return str(local.get("imageTag", "")).removeprefix("v").startswith("3.5.")
+
+
+def lacks_encryption_keys(stack: StackFile, configuration: Mapping[str, Any]) -> bool:
+    """Return whether the real cluster encrypts data at rest, which needs a waiver, while the lab's does not."""
+    waivers = mapping(stack.cluster.get("kubeadm")).get("waivers")
+    flags = mapping(configuration.get("apiServer")).get("extraArgs")
+    return "encryption-keys" in strings_in(waivers) and "encryption-provider-config" not in str(flags)
 
 
 def read_cluster_spec(stack: StackFile, kubernetes: str, configuration: Mapping[str, Any]) -> ClusterSpec:

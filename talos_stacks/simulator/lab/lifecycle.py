@@ -20,7 +20,12 @@ from talos_stacks.pulumi_cli.tools import PULUMI, ensure_tool
 from talos_stacks.releases.versions import read_version
 from talos_stacks.simulator import control
 from talos_stacks.simulator.errors import LabError
-from talos_stacks.simulator.kubeadm.reading import KUBEADM_VARIABLE, read_cluster_configuration, runs_older_etcd
+from talos_stacks.simulator.kubeadm.reading import (
+    KUBEADM_VARIABLE,
+    lacks_encryption_keys,
+    read_cluster_configuration,
+    runs_older_etcd,
+)
 from talos_stacks.simulator.lab import plugins, project
 from talos_stacks.simulator.lab.bmcs import check_bmcs
 from talos_stacks.simulator.lab.guests import check_guests, guests_of, hosted_stacks
@@ -142,6 +147,8 @@ def _create(run: Run, stack: StackFile, log: Log, snapshot: str, upcoming: Stack
     _write_environment(run, stack, pulumi)
     if stack.kubeadm:
         log(f"==> starting a kubeadm cluster with {plural(len(stack.kubeadm), 'machine')}")
+        if lacks_encryption_keys(stack, kubeadm_config):
+            log("==> encryption at rest is not rehearsed, because this cluster does not have your keys")
     _launch_simulator(run, _KUBEADM_START_TIMEOUT if stack.kubeadm else _START_TIMEOUT)
     if stack.kubeadm:
         _prepare_migration(run, stack, log)

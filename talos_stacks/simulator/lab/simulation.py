@@ -83,11 +83,12 @@ def _start_factories(
 async def _start_kubeadm_cluster(simulator: "Simulator", stack: StackFile, settings: dict[str, Any]) -> None:
     """Start the kubeadm cluster that the stack migrates from. It must exist before the Talos machines."""
     from talos_stacks.simulator.kubeadm.cluster import KubeadmCluster
-    from talos_stacks.simulator.kubeadm.reading import read_cluster_spec
+    from talos_stacks.simulator.kubeadm.reading import lacks_encryption_keys, read_cluster_spec
     from talos_stacks.simulator.kubeadm.site import KubeadmEnvironment
     from talos_stacks.simulator.tools.kubernetes import version_in
 
     spec = read_cluster_spec(stack, version_in(Path(settings["kubernetes"])), settings["kubeadm"])
+    simulator.simulation.encrypts_at_rest = not lacks_encryption_keys(stack, settings["kubeadm"])
     vip = "" if stack.load_balancers else next(iter(stack.vips), "")
     names = [str(entry["name"]) for entry in stack.nodes]
     site = KubeadmEnvironment(spec, simulator.simulation, Path(settings["kubernetes"]), Path(settings["kubeadm_etcd"]))

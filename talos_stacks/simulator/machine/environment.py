@@ -52,6 +52,8 @@ class Simulation:
     """Return whether a cluster with ``cni: none`` has got its CNI. The mini API server has no pods that could tell."""
     has_cni_daemon_set: bool = False
     """Whether the cluster comes from kubeadm, so that a node's pod network depends on a pod of its CNI plugin."""
+    encrypts_at_rest: bool = True
+    """False if the kubeadm API servers lack the keys that the real ones have, and so could not read Talos's Secrets."""
     has_fixed_wiring: bool = True
     """Whether a machine is lost if it changes its VLAN or gateway, or stops admitting its operator."""
     leases: dict[str, dict[str, float]] = field(default_factory=lambda: defaultdict(dict))

@@ -9,7 +9,7 @@ import pytest
 
 from talos_stacks.simulator.errors import LabError
 from talos_stacks.simulator.kubeadm.description import ClusterSpec
-from talos_stacks.simulator.kubeadm.reading import read_cluster_configuration, read_cluster_spec
+from talos_stacks.simulator.kubeadm.reading import lacks_encryption_keys, read_cluster_configuration, read_cluster_spec
 from talos_stacks.simulator.stackfile import StackFile
 from talos_stacks.simulator.tools import ETCD
 
@@ -89,3 +89,32 @@ def test_invalid_cluster_configuration_file_is_rejected(
     monkeypatch.setenv("LAB_KUBEADM", str(tmp_path / "kubeadm.yaml"))
     with pytest.raises(LabError, match=message):
         read_cluster_configuration()
+
+
+@pytest.mark.parametrize(
+    ("host", "changes", "served"),
+    [
+        ("10.5.0.1", {}, ["10.5.0.1"]),
+        ("10.5.0.1", {"apiServer": {"loadBalancers": ["10.5.0.2"]}}, ["10.5.0.2"]),
+        ("10.5.0.1", {"network": {"vip": "10.5.0.1"}}, []),
+        ("10.5.0.11", {}, []),
+        ("k8s.example.net", {}, []),
+    ],
+)
+def test_lab_serves_an_endpoint_address_that_nothing_else_holds(host, changes, served):
+    cluster = CLUSTER | {"network": {}, "endpoint": f"https://{host}:6443"} | changes
+    assert StackFile("mine", Path("Pulumi.mine.yaml"), cluster).load_balancers == served
+
+
+@pytest.mark.parametrize(
+    ("check", "flags", "lacks_keys"),
+    [
+        ("encryption-keys", None, True),
+        ("encryption-keys", [{"name": "encryption-provider-config", "value": "/keys.yaml"}], False),
+        ("encryption-keys", {"encryption-provider-config": "/keys.yaml"}, False),
+        ("clock", None, False),
+    ],
+)
+def test_encryption_is_left_out_only_if_the_real_cluster_alone_has_keys(check, flags, lacks_keys):
+    stack = StackFile("mine", Path("Pulumi.mine.yaml"), {"kubeadm": {"waivers": [{"check": check, "reason": "known"}]}})
+    assert lacks_encryption_keys(stack, {"apiServer": {"extraArgs": flags}}) is lacks_keys

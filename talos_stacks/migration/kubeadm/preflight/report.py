@@ -86,7 +86,7 @@ def apply_waivers(
         hint = f"remove it{'' if is_known else did_you_mean(name, checks)}"
         message = f"{show(name)} matches no finding"
         remaining.append(
-            warning(waivers_location, message, hint)
+            warning(waivers_location, message, f"{hint}, unless this is a rehearsal on another cluster")
             if waivers_location
             else blocker(Location(file="--waive"), message, hint)
         )

@@ -136,7 +136,7 @@ class ControlPlane(ControlPlaneProcesses):
         session, settings = self._session, self._session.settings
         hosts = (session.hostname, session.address, settings.endpoint[0], *settings.api_sans, *settings.vips)
         self._files.write(session, [host for host in dict.fromkeys(hosts) if host])
-        if settings.encryption:
+        if settings.encryption and session.simulation.encrypts_at_rest:
             head = {"apiVersion": "apiserver.config.k8s.io/v1", "kind": "EncryptionConfiguration"}
             self._files.encrypt(json.dumps({**head, **settings.encryption}))
 
