@@ -2,6 +2,7 @@
 
 import ipaddress
 from collections.abc import Mapping
+from pathlib import PurePosixPath
 
 from talos_stacks.ports import KUBERNETES_API_PORT
 from talos_stacks.simulator.machine.context import BootContext
@@ -117,8 +118,14 @@ def _pod_families(session: BootContext) -> set[str]:
 
 
 def _with_extra_args(defaults: Mapping[str, str | tuple[str, ...]], session: BootContext, component: str) -> Arguments:
-    configured = extra_flags(session.settings.component(component))
-    extra = [(flag, value) for flag, value in configured if flag not in (*_FILE_ARGUMENTS, "bind-address")]
+    configured = session.settings.component(component)
+    # The lab has no volumes. A flag that names a file outside them stays, and fails as it would on Talos.
+    mounts = [str(volume.get("mountPath")) for volume in configured.get("extraVolumes") or ()]
+    extra = [
+        (flag, value)
+        for flag, value in extra_flags(configured)
+        if flag not in (*_FILE_ARGUMENTS, "bind-address") and not any(map(PurePosixPath(value).is_relative_to, mounts))
+    ]
     overridden = {flag for flag, _ in extra}
     arguments: Arguments = []
     for flag, values in defaults.items():
