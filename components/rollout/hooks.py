@@ -151,7 +151,12 @@ class Rollout:
 
     def kubeadm_removal_gate(self) -> pulumi.ResourceHookBinding:
         """Return the gate before a kubeadm node is removed, which is the first step if its address is reused."""
-        hook = pulumi.ResourceHook("health gate before kubeadm node removal", lambda _: self._gates.migration.start())
+
+        async def check(args: pulumi.ResourceHookArgs) -> None:
+            await self._gates.migration.start()
+            await self._gates.migration.warn_if_endpoint_is_lost(args.name)
+
+        hook = pulumi.ResourceHook("health gate before kubeadm node removal", check)
         return pulumi.ResourceHookBinding(before_create=[hook])
 
     def bootstrap_gate(self) -> pulumi.ResourceHookBinding:

@@ -1,14 +1,18 @@
 """The checks of a kubeadm migration: before a node joins, leaves or takes over the VIP."""
 
+import asyncio
+
 from talos_stacks import progress
+from talos_stacks.clients.talos import https
 from talos_stacks.clients.talos.pool import has_talos
 from talos_stacks.health import etcd
 from talos_stacks.health.cluster import wait_to_join
 from talos_stacks.health.conditions import Unmet
-from talos_stacks.health.polling import poll_until
+from talos_stacks.health.polling import poll_until, warn
 from talos_stacks.lifecycle.kubeadm_removal.vip_holder import find_vip_holder
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.once import Once
+from talos_stacks.ports import KUBERNETES_API_PORT
 from talos_stacks.topology import Node
 
 from .context import RolloutContext, RolloutPart
@@ -18,6 +22,7 @@ _RELEASE_HINT = (
     "run `sudo systemctl stop keepalived` on that node, or move kube-vip's manifest out of /etc/kubernetes/manifests;"
     " the Talos nodes then take over the VIP at once"
 )
+_ENDPOINT_SAMPLES = 10
 _READY_FOR_TRAFFIC = "its API server is ready; if you removed this address from a load balancer, add it again"
 
 
@@ -64,6 +69,25 @@ class MigrationGates(RolloutPart):
             return Unmet(f"{holder} holds {vip}", _RELEASE_HINT, f"keepalived to release {vip} (or kube-vip)")
 
         await poll_until(node, find_holder, self._wait_options)
+
+    async def warn_if_endpoint_is_lost(self, name: str) -> None:
+        """Warn before the last kubeadm control plane leaves, unless the endpoint is seen to lead elsewhere too.
+
+        This is no error, because a load balancer may send all connections of one client to the same server.
+        """
+        migration, endpoint = self._topology.migration, self._topology.endpoint
+        last = migration.replaced_by(migration.order[-1]) if migration else None
+        if last is None or last.name != name or not last.is_controlplane or self._topology.network.vip:
+            return
+        own = await https.certificate(str(last.address), KUBERNETES_API_PORT)
+        samples = (https.certificate(endpoint.host, endpoint.port) for _ in range(_ENDPOINT_SAMPLES))
+        if set(await asyncio.gather(*samples)) <= {own, None}:
+            warn(
+                self._wait_options.report,
+                f"{name}: no other API server answered at {endpoint.url}; before this machine is powered off, add the"
+                " Talos nodes to your load balancer, or interrupt this run and add `network.vip` if keepalived holds"
+                " the address",
+            )
 
     async def wait_until_serving(self, node: Node) -> None:
         """Wait until a control plane that reused a kubeadm node's address serves like the others. Raises NotReady.

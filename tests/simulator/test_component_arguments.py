@@ -6,7 +6,7 @@ from talos_stacks.simulator.machine.kubernetes.arguments import scheduler
 
 
 def test_only_flags_that_name_a_mounted_file_are_left_out():
-    session = Mock()
+    session = Mock(address="192.0.2.1")
     session.settings.component.return_value = {
         "extraArgs": {"client-ca-file": "/var/oidc/ca.crt", "tls-cert-file": "/var/oidc-2/tls.crt", "v": "4"},
         "extraVolumes": [{"hostPath": "/var/files", "mountPath": "/var/oidc"}],

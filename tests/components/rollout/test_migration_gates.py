@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import itertools
 from types import SimpleNamespace
 from unittest.mock import AsyncMock, Mock
 
@@ -218,3 +219,28 @@ async def test_check_for_reverted_nodes_says_so_if_it_cannot_run(memory, topolog
         machine.is_reachable = False
     await gates_of(memory, topology, ["master-2"]).check_no_node_reverted()
     assert "cannot check" in capfd.readouterr().err
+
+
+@pytest.mark.parametrize(
+    ("name", "answers", "has_vip", "warns"),
+    [
+        ("master-3", ["old"], False, True),
+        ("master-3", [None], False, True),
+        ("master-3", ["old", "old", "talos"], False, False),
+        ("master-3", ["old"], True, False),
+        ("master-1", ["old"], False, False),
+    ],
+)
+async def test_last_control_plane_leaves_with_a_warning_if_only_it_serves_the_endpoint(
+    memory, probe, monkeypatch, capfd, name, answers, has_vip, warns
+):
+    topology, at_endpoint = load(valid("kubeadm", use_vip) if has_vip else valid("kubeadm")), itertools.cycle(answers)
+
+    async def certificate(host, _):
+        return next(at_endpoint) if host == topology.endpoint.host else "old"
+
+    monkeypatch.setattr(https, "certificate", certificate)
+    monkeypatch.setattr(MigrationGates, "start", AsyncMock())
+    (before_removal,) = rollout_of(memory, topology, probe=probe).kubeadm_removal_gate().before_create
+    await before_removal(SimpleNamespace(name=name))
+    assert ("network.vip" in capfd.readouterr().err) is warns
