@@ -2,14 +2,14 @@
 
 import os
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any, overload
 
 from talos_stacks.clients import openstack, proxmox, scaleway
 from talos_stacks.clients.scaleway.client import TIMEOUT
 from talos_stacks.findings import Finding
 from talos_stacks.pulumi_state import StateIndex
-from talos_stacks.topology import OpenStackSettings, ProxmoxSettings
+from talos_stacks.topology import OpenStackSettings, ProxmoxSettings, Topology
 from talos_stacks.topology.platform_trust import PlatformApi, check_api_trust
 
 CHECKED_BY_PROGRAM = StateIndex()
@@ -80,6 +80,14 @@ def openstack_login(settings: OpenStackSettings, secret: str) -> openstack.Cloud
     if user := settings.user:
         auth = openstack.password_auth(user.name, user.project, user.domain, secret)
     return openstack.Cloud(settings.auth_url, settings.region, settings.insecure, auth)
+
+
+def pool_login(topology: Topology, secret: str | None) -> openstack.Cloud | None:
+    """Return the OpenStack login with the stack's load balancer pool; None without a secret or on another platform."""
+    settings = topology.platform
+    if not isinstance(settings, OpenStackSettings) or not secret:
+        return None
+    return replace(openstack_login(settings, secret), pool=settings.load_balancer_pool or "")
 
 
 def deployed_openstack_login(provider: Mapping[str, Any], secret: str) -> openstack.Cloud | None:

@@ -5,8 +5,8 @@ from dataclasses import replace
 from talos_stacks.cli.deployed.cluster_context import ClusterContext, run_async
 from talos_stacks.health.polling import Report
 from talos_stacks.lifecycle.kubeadm_removal.revert import RemovalRevert
-from talos_stacks.platform_clients import openstack_login
-from talos_stacks.topology import Node, OpenStackSettings
+from talos_stacks.platform_clients import pool_login
+from talos_stacks.topology import Node
 
 
 def revert_removals(context: ClusterContext, report: Report, resetting: Node | None = None) -> None:
@@ -15,13 +15,12 @@ def revert_removals(context: ClusterContext, report: Report, resetting: Node | N
     if migration is None:
         return
     revert = RemovalRevert(context.topology, context.credentials, report)
-    settings, state = context.topology.platform, context.state
-    secret = state.config.get("openstackSecret") if state else None
-    if isinstance(settings, OpenStackSettings) and secret and state and state.resources is not None:
-        cloud = replace(openstack_login(settings, secret), pool=settings.load_balancer_pool or "")
+    state = context.state
+    if state and state.resources is not None:
+        cloud = pool_login(context.topology, state.config.get("openstackSecret"))
         revert = replace(revert, cloud=cloud, state=state.resources)
     staying = list(migration.left)
-    if resetting and (replaced := migration.replaced_by(resetting)):
+    if resetting and (replaced := migration.replaced_by(resetting)) and replaced not in staying:
         staying.append(replaced)
     resumable = [old for old in migration.kubeadm.nodes if old not in staying]
     run_async(lambda: revert.run(staying, resumable))

@@ -105,6 +105,8 @@ def lab(cluster, monkeypatch):
     monkeypatch.setattr(Client, "install", AsyncMock(return_value=Mock(exit_code=0)))
     monkeypatch.setattr(Power, "power_off", AsyncMock(side_effect=WentDownError))
     monkeypatch.setattr("talos_stacks.lifecycle.kubeadm_removal.run.wait_until_interoperable", AsyncMock())
+    # A shared Talos node stands in for the kubeadm machine, and would keep the marker for later tests.
+    monkeypatch.setattr("talos_stacks.lifecycle.kubeadm_removal.run.removal_annotation", lambda *_: {})
     monkeypatch.delenv(SKIP, raising=False)
     return cluster
 

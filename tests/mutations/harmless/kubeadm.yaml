@@ -4,7 +4,6 @@ equivalent:
   components/update/kubeadm_machines.py:
     'revert_removals always credentials is not None': The assertion only narrows a type, because an update knows its secrets.
   talos_stacks/cli/deployed/kubeadm_machines.py:
-    'revert_removals always state (2)': The secret comes from the state. The operand narrows the type.
     'revert_removals always state.resources is not None': A command's context reads the state with its resources. The operand narrows the type.
   talos_stacks/lifecycle/kubeadm_removal/kube_vip.py:
     'poll never not holders': Without holders the loop is empty and the result is None too. The shortcut saves one list of the Nodes.
