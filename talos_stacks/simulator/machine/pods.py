@@ -19,8 +19,15 @@ class Pod:
 
     @property
     def manifest(self) -> dict[str, Any]:
-        """The Pod object."""
-        labels = {"k8s-app": self.name, "tier": "control-plane"}
+        """The Pod object, with the fixed labels of k8stemplates/apiserver.go in Talos v1.14.0-rc.1."""
+        labels = {
+            "tier": "control-plane",
+            "k8s-app": self.name,
+            "component": self.name,
+            "app.kubernetes.io/name": self.name,
+            "app.kubernetes.io/component": "control-plane",
+            "app.kubernetes.io/managed-by": "Talos",
+        }
         command = [f"/usr/local/bin/{self.name}", *(f"--{name}={value}" for name, value in self.flags)]
         return {
             "metadata": {"name": self.name, "labels": labels, "annotations": dict(self.versions)},

@@ -24,6 +24,7 @@ from talos_stacks.migration.kubeadm.preflight import (
 )
 from talos_stacks.releases.compatibility import ETCD, MIGRATION_TALOS
 from talos_stacks.releases.versions import Version, read_version
+from talos_stacks.simulator.machine.pods import Pod
 from talos_stacks.topology import load as load_topology
 from tests.migration.kubeadm.clusters import arguments, configuration, converted
 from tests.migration.kubeadm.encrypted import encryption_file, parse_entries
@@ -479,3 +480,9 @@ def test_transcribed_stack_waives_what_the_conversion_has_settled():
     report = run_preflight(waive=waived, apiServer__extraArgs=flags)
     assert len(waivers) == 2 and [item.finding.check for item in report.waived] == ["settings", "encryption-keys"]
     assert report.waived[0].reason == "a patch: 80-oidc"
+
+
+def test_mirror_pod_of_a_reset_talos_node_is_not_compared_with_kubeadm() -> None:
+    kubeadm = api_server("--audit-log-maxage=7")
+    talos = {"kind": "Pod", **Pod("kube-apiserver", "a:v1.33.5", (), {}).manifest}
+    assert findings_of(run_preflight(kubeadm, talos), "settings") == findings_of(run_preflight(kubeadm), "settings")
