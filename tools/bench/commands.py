@@ -1,10 +1,7 @@
 """Measure the fixed CPU time of everyday commands, in this checkout and in an earlier revision."""
 
-import json
 import statistics
 import sys
-import tempfile
-import tomllib
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
@@ -13,7 +10,8 @@ from talos_stacks.cli.project.revisions import tree
 from tools import ROOT
 from tools.bench import cpu_time, topologies
 from tools.bench.day_two_results import CommandsResult
-from tools.bench.stage import BenchLab
+from tools.bench.sections import version_of
+from tools.bench.stage import BenchLab, lab_of
 from tools.bench.topologies import STACK
 
 _NODES = 5
@@ -31,7 +29,7 @@ def measure_commands(rounds: int, revision: str | None = None) -> CommandsResult
         checkouts, version = [ROOT], ""
         if revision:
             checkouts.append(cleanup.enter_context(tree(ROOT, revision)))
-            version = tomllib.loads((checkouts[1] / "pyproject.toml").read_text())["project"]["version"]
+            version = version_of(checkouts[1])
         labs = [cleanup.enter_context(_running_cluster(checkout, number)) for number, checkout in enumerate(checkouts)]
         seconds = {}
         for title, arguments in _COMMANDS.items():
@@ -43,17 +41,10 @@ def measure_commands(rounds: int, revision: str | None = None) -> CommandsResult
 @contextmanager
 def _running_cluster(checkout: Path, number: int) -> Iterator[BenchLab]:
     """Start a checkout's own lab, and let its own program create the cluster. That also caches its bytecode."""
-    # Where network namespaces are not allowed, two labs can run at once only with different addresses.
-    topology = json.loads(json.dumps(topologies.cluster(_NODES)).replace("127.20.", f"127.{20 + number}."))
-    with tempfile.TemporaryDirectory(prefix="talos-stacks-bench-") as folder:
-        lab = BenchLab(Path(folder), topology, checkout=checkout)
-        lab.start()
-        try:
-            _cpu_seconds(lab, *_UP)
-            _cpu_seconds(lab, "--help")
-            yield lab
-        finally:
-            lab.down()
+    with lab_of(topologies.cluster(_NODES, number), checkout=checkout) as lab:
+        _cpu_seconds(lab, *_UP)
+        _cpu_seconds(lab, "--help")
+        yield lab
 
 
 def _cpu_seconds(lab: BenchLab, *arguments: str) -> float:

@@ -6,10 +6,12 @@ import sys
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
+from talos_stacks.releases.compatibility import DEFAULT_KUBERNETES, DEFAULT_TALOS
 from talos_stacks.simulator.journal import Entry, JournalEvent, read
 from tools.bench import peer
 from tools.bench.chain import cordoned_seconds, kubelet_seconds, upgrade_path_seconds
 from tools.bench.commands import measure_commands
+from tools.bench.contracts import measure_contracts
 from tools.bench.day_two_report import write
 from tools.bench.day_two_results import KubernetesResult, KubernetesTimes, Result, UpgradeResult
 from tools.bench.outages import measure_outages
@@ -18,9 +20,9 @@ from tools.bench.stage import BenchLab, bench_lab
 from tools.bench.state_writes import measure_state
 from tools.bench.status import measure_status
 
-PARTS = ("commands", "state", "kubernetes", "talos", "talos-slow", "outages", "status")
-NEXT_TALOS, PEER_TALOS = "v1.13.10", "v1.13.11"
-NEXT_KUBERNETES = ("v1.36.3", "v1.36.4")
+PARTS = ("commands", "state", "kubernetes", "talos", "talos-slow", "outages", "status", "contracts")
+NEXT_TALOS, PEER_TALOS = (f"{DEFAULT_TALOS.contract}.{DEFAULT_TALOS.patch + step}" for step in (1, 2))
+NEXT_KUBERNETES = [f"{DEFAULT_KUBERNETES.contract}.{DEFAULT_KUBERNETES.patch + step}" for step in (1, 2)]
 """The patch releases after the ones that a generated cluster starts with."""
 WORKERS_AT_ONCE, KUBELETS_AT_ONCE = 5, 10
 """The number of workers that upgrade Talos, and Kubernetes, in parallel."""
@@ -48,6 +50,8 @@ def measure(parts: Sequence[str], options: argparse.Namespace) -> Iterator[tuple
         yield "outages", measure_outages(NEXT_TALOS, PEER_TALOS)
     if "status" in parts:
         yield "status", measure_status(options.status, options.rounds, options.against)
+    if "contracts" in parts:
+        yield "contracts", measure_contracts(options.status, options.rounds)
 
 
 def measure_upgrade(stage: BenchLab) -> UpgradeResult:
@@ -86,7 +90,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     parser.add_argument("--upgrade", type=int, default=50, metavar="NODES")
     parser.add_argument("--slow-upgrade", type=int, default=13, metavar="NODES", help="the size for talos-slow")
     parser.add_argument("--slow-speed", type=float, default=2.0, metavar="SPEED", help="LAB_SPEED for talos-slow")
-    parser.add_argument("--status", type=int, default=200, metavar="NODES")
+    parser.add_argument("--status", type=int, default=200, metavar="NODES", help="the size for status and contracts")
     parser.add_argument("--rounds", type=int, default=5, help="runs of a command per median (default: 5)")
     parser.add_argument(
         "--against", metavar="REVISION", help="also measure the commands and `status` of this Git revision"

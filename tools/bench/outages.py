@@ -5,12 +5,13 @@ from typing import Any
 
 import yaml
 
+from talos_stacks.releases.compatibility import DEFAULT_VERSIONS
 from talos_stacks.simulator.journal import read
 from talos_stacks.simulator.rehearsal.replay import History
 from tools import ROOT
 from tools.bench.day_two_results import Rows
 from tools.bench.stage import BenchLab, lab_of
-from tools.bench.topologies import STACK, VERSIONS
+from tools.bench.topologies import STACK
 
 _ROLES = ("controlplane", "controlplane", "controlplane", "worker")
 
@@ -52,7 +53,13 @@ def _cluster() -> dict[str, Any]:
         {"name": f"bench-{number}", "role": role, "address": f"192.168.1.{number}", "cores": 4, "memory": 8192}
         for number, role in enumerate(_ROLES, 121)
     ]
-    return {**example, "versions": dict(VERSIONS), "name": STACK, "nodes": nodes, "rollout": {"applyMode": "reboot"}}
+    return {
+        **example,
+        "versions": dict(DEFAULT_VERSIONS),
+        "name": STACK,
+        "nodes": nodes,
+        "rollout": {"applyMode": "reboot"},
+    }
 
 
 def _update(stage: BenchLab, talos: str) -> History:

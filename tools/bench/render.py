@@ -16,12 +16,14 @@ import time
 from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
+from typing import Any
 
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.revisions import tree
+from talos_stacks.releases.compatibility import DEFAULT_VERSIONS
 from tools import ROOT
 from tools.bench import render_report
-from tools.bench.render_projects import write_project, write_talhelper_project
+from tools.bench.render_projects import TALHELPER_VERSIONS, cluster, write_project, write_talhelper_project
 from tools.bench.render_report import CHECK_NODES, RENDER_NODES, Comparison, Usage
 from tools.bench.sections import DOCUMENT
 from tools.bench.topologies import STACK
@@ -62,11 +64,11 @@ class _Command:
         return Usage(time.perf_counter() - start, cpu, usage.ru_maxrss / _KILOBYTES_PER_MEGABYTE)
 
 
-def _talos_stacks(checkout: Path, project: Path, command: str, nodes: int) -> _Command:
+def _talos_stacks(checkout: Path, project: Path, command: str, topology: dict[str, Any]) -> _Command:
     """Write a project, and return a command for it that runs the code of a checkout."""
     if not (checkout / "talos_stacks/cli").is_dir():
         raise CommandError("the revision has no talos_stacks/cli; choose a later one")
-    write_project(project, checkout, nodes)
+    write_project(project, checkout, topology)
     program = (sys.executable, "-m", "talos_stacks.cli")
     _Command((*program, "check", "--list"), checkout).run()  # compiles the modules
     return _Command((*program, command, "--project", project, "--stack", STACK), checkout, project / "out")
@@ -80,9 +82,10 @@ def _medians(commands: Sequence[_Command], rounds: int) -> list[Usage]:
 def measure_render(folder: Path, nodes: int, talhelper: str, rounds: int) -> Comparison:
     """Measure `render` and `talhelper genconfig` on the same patches."""
     project = folder / f"talhelper-{nodes}"
-    write_talhelper_project(project, nodes)
+    topology = cluster(nodes, TALHELPER_VERSIONS)
+    write_talhelper_project(project, topology)
     theirs = _Command((talhelper, "genconfig", "--offline-mode", "--no-gitignore"), project, project / "clusterconfig")
-    ours = _talos_stacks(ROOT, folder / f"render-{nodes}", "render", nodes)
+    ours = _talos_stacks(ROOT, folder / f"render-{nodes}", "render", topology)
     return Comparison(nodes, *_medians((ours, theirs), rounds))
 
 
@@ -91,7 +94,7 @@ def measure_check(folder: Path, nodes: int, revision: str | None, rounds: int) -
     with contextlib.ExitStack() as stack:
         checkouts = [ROOT, *([stack.enter_context(tree(ROOT, revision))] if revision else [])]
         commands = [
-            _talos_stacks(checkout, folder / f"check-{nodes}-{number}", "check", nodes)
+            _talos_stacks(checkout, folder / f"check-{nodes}-{number}", "check", cluster(nodes, DEFAULT_VERSIONS))
             for number, checkout in enumerate(checkouts)
         ]
         return Comparison(nodes, *_medians(commands, rounds))

@@ -11,15 +11,17 @@ from talos_stacks.machineconfig import make_plan
 from talos_stacks.machinery import generate_secrets
 from talos_stacks.machinery.secrets import write_secrets_yaml
 from tools import ROOT
-from tools.bench.topologies import PODS, VERSIONS, write_stack
+from tools.bench.topologies import PODS, write_stack
 
+TALHELPER_VERSIONS = {"talos": "v1.13.9", "kubernetes": "v1.36.2", "contract": "v1.13"}
+"""The pinned talhelper has the library of Talos 1.13, so both sides of that comparison use these versions."""
 _ZONES = {"dc1": "10.10.64.0/18", "dc2": "10.10.128.0/18", "dc3": "10.10.192.0/18"}
 
 
-def cluster(nodes: int) -> dict[str, Any]:
+def cluster(nodes: int, versions: dict[str, str]) -> dict[str, Any]:
     """Return the prod stack's topology, with its workers repeated to reach ``nodes`` nodes."""
     raw: dict[str, Any] = yaml.safe_load((ROOT / "Pulumi.prod.yaml").read_text())["config"]["talos-stacks:cluster"]
-    raw["versions"] = dict(VERSIONS)
+    raw["versions"] = dict(versions)
     raw["network"]["nodes"], raw["network"]["podSubnets"] = "10.10.0.0/16", [PODS]
     for zone, network in _ZONES.items():
         raw["zones"][zone] |= {"network": network, "gateway": _address(network, 0)}
@@ -41,16 +43,16 @@ def _address(network: str, number: int) -> str:
     return f"{first}.{second}.{int(third) + number // 250}.{number % 250 + 1}"
 
 
-def write_project(folder: Path, checkout: Path, nodes: int) -> None:
+def write_project(folder: Path, checkout: Path, topology: dict[str, Any]) -> None:
     """Write a project with the patches of a checkout."""
     shutil.copytree(checkout / "patches", folder / "patches")
     shutil.copy(checkout / "Pulumi.yaml", folder)
-    write_stack(folder, cluster(nodes))
+    write_stack(folder, topology)
 
 
-def write_talhelper_project(folder: Path, nodes: int) -> None:
+def write_talhelper_project(folder: Path, raw: dict[str, Any]) -> None:
     """Write a talhelper project in which each node has the stack's patches, already rendered."""
-    plan = make_plan(cluster(nodes), patches=ROOT / "patches")
+    plan = make_plan(raw, patches=ROOT / "patches")
     topology = plan.topology
     texts = dict.fromkeys(patch.text for patches in plan.patches.values() for patch in patches)
     names = {text: f"patch-{number}.yaml" for number, text in enumerate(texts)}

@@ -1,5 +1,6 @@
 """Update the generated sections of docs/reference/performance.md."""
 
+import tomllib
 from pathlib import Path
 
 from tools import ROOT
@@ -13,3 +14,8 @@ def replace_section(document: Path, begin: str, end: str, content: str) -> None:
     before, marker, rest = text.partition(begin)
     head, tail = (before, rest.partition(end)[2]) if marker else (f"{before.rstrip()}\n\n", "\n")
     document.write_text(f"{head}{begin}\n{content}\n{end}{tail}", encoding="utf-8")
+
+
+def version_of(checkout: Path) -> str:
+    """Return the version by which a table names an earlier revision."""
+    return str(tomllib.loads((checkout / "pyproject.toml").read_text())["project"]["version"])

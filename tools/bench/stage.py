@@ -121,10 +121,10 @@ def bench_lab(nodes: int, speed: float | None = None) -> AbstractContextManager[
 
 
 @contextmanager
-def lab_of(topology: dict[str, Any], speed: float | None = None) -> Iterator[BenchLab]:
+def lab_of(topology: dict[str, Any], speed: float | None = None, checkout: Path = ROOT) -> Iterator[BenchLab]:
     """Start a lab for a cluster, and stop it on exit."""
     with tempfile.TemporaryDirectory(prefix="talos-stacks-bench-") as folder:
-        stage = BenchLab(Path(folder), topology, speed)
+        stage = BenchLab(Path(folder), topology, speed, checkout)
         stage.start()
         try:
             yield stage

@@ -6,11 +6,10 @@ from typing import Any
 
 import yaml
 
+from talos_stacks.releases.compatibility import DEFAULT_VERSIONS
 from tools import ROOT
 
 STACK = "bench"
-VERSIONS = {"talos": "v1.13.9", "kubernetes": "v1.36.2", "contract": "v1.13"}
-"""The versions of every benchmark, which keep its results comparable."""
 LARGE = 50
 """The number of nodes from which a cluster has five control plane nodes."""
 LARGEST = 750
@@ -21,21 +20,25 @@ _WORKERS_PER_SUBNET = 250
 _DISK = {"busPath": "/pci0000:00/0000:00:05.0/virtio2"}
 
 
-def cluster(nodes: int) -> dict[str, Any]:
-    """Return a topology with three or five control plane nodes. The other nodes are workers."""
+def cluster(nodes: int, lab: int = 0) -> dict[str, Any]:
+    """Return a topology with the versions that `new` writes, three or five control plane nodes, and workers.
+
+    Labs that run at once need different numbers, which give them different addresses.
+    """
     if nodes <= 3:
         raise ValueError(f"{nodes} nodes are too few: a benchmark needs three control plane nodes and a worker")
     control_planes = 5 if nodes >= LARGE else 3
+    prefix = f"127.{20 + lab}"
     return {
         "name": STACK,
-        "versions": dict(VERSIONS),
+        "versions": dict(DEFAULT_VERSIONS),
         "secrets": {"generate": True},
-        "network": {"nodes": "127.20.0.0/16", "podSubnets": [PODS], "vip": "127.20.0.5", "interface": "eth0"},
-        "imageFactory": "https://127.20.0.2:8443",
+        "network": {"nodes": f"{prefix}.0.0/16", "podSubnets": [PODS], "vip": f"{prefix}.0.5", "interface": "eth0"},
+        "imageFactory": f"https://{prefix}.0.2:8443",
         "images": {"default": {"extensions": ["siderolabs/iscsi-tools", "siderolabs/util-linux-tools"]}},
         "platform": {"kind": "bare-metal"},
-        "nodes": [_node("controlplane", number) for number in range(1, control_planes + 1)]
-        + [_node("worker", number) for number in range(1, nodes - control_planes + 1)],
+        "nodes": [_node("controlplane", number, prefix) for number in range(1, control_planes + 1)]
+        + [_node("worker", number, prefix) for number in range(1, nodes - control_planes + 1)],
     }
 
 
@@ -46,9 +49,9 @@ def single_node_cluster(number: int) -> dict[str, Any]:
     return topology | {"allowSchedulingOnControlPlanes": True, "nodes": [_node("controlplane", number)]}
 
 
-def _node(role: str, number: int) -> dict[str, Any]:
+def _node(role: str, number: int, prefix: str = "127.20") -> dict[str, Any]:
     subnet, host = divmod(number - 1, _WORKERS_PER_SUBNET)
-    address = f"127.20.1.{number}" if role == "controlplane" else f"127.20.{2 + subnet}.{host + 1}"
+    address = f"{prefix}.1.{number}" if role == "controlplane" else f"{prefix}.{2 + subnet}.{host + 1}"
     return {"name": f"bench-{role}-{number:03}", "role": role, "address": address, "installDisk": _DISK}
 
 
