@@ -5,9 +5,10 @@ use_directory_urls: false # so that links also work without a web server
 exclude_docs: |
   /examples/
   /talos-stacks.1
-not_in_nav: | # docs/maintainers/index.md lists these pages
+not_in_nav: | # docs/maintainers/index.md lists these pages, and the upgrade notes link to the archive
   /explanation/decisions/
   /maintainers/
+  /reference/archive.md
 validation:
   omitted_files: warn
   absolute_links: warn

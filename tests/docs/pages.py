@@ -15,6 +15,7 @@ _FENCE = re.compile(r"^( *)```(\w*)\n(.*?)^\1```$", re.MULTILINE | re.DOTALL)
 _TESTED_WITH = re.compile(r"<!-- tested with stack ([\w-]+) -->\n\n\Z")
 _OUTPUT = re.compile(r"<!-- output: ([\w-]+) -->\n\n?\Z")
 _CODE_SPAN = re.compile(r"`([^`]+)`")
+_EXPLICIT_ANCHOR = re.compile(r'<a id="([\w-]+)"></a>')
 _LINK = re.compile(r"\]\(([^)\s]+)\)|^\[[^]]+\]: (\S+)", re.MULTILINE)
 
 
@@ -75,5 +76,7 @@ def links(path: Path) -> list[str]:
 
 @cache
 def anchors(path: Path) -> Counter[str]:
-    """Count the headings of a page by their anchors."""
-    return Counter(map(anchor, re.findall(r"^#+ (.*)", _without_blocks(path), re.MULTILINE)))
+    """Count the anchors of a page: those of its headings, and the explicit ones that keep an old link working."""
+    text = _without_blocks(path)
+    headings = re.findall(r"^#+ (.*)", text, re.MULTILINE)
+    return Counter([*map(anchor, headings), *_EXPLICIT_ANCHOR.findall(_CODE_SPAN.sub("", text))])

@@ -1,4 +1,4 @@
-"""The changelog as a page of the manual, so that the site, the wheel and projects have it."""
+"""The current release's changelog as a page of the manual."""
 
 from collections.abc import Iterator
 
@@ -6,6 +6,8 @@ from tools import ROOT
 
 
 def blocks() -> Iterator[str]:
-    """Yield the text of CHANGELOG.md, with links that are relative to the page."""
-    text = (ROOT / "CHANGELOG.md").read_text(encoding="utf-8")
-    yield text.rstrip().replace("](docs/reference/", "](").replace("](docs/", "](../")
+    """Yield the first section of CHANGELOG.md, with links that are relative to the page."""
+    title, current, *_ = (ROOT / "CHANGELOG.md").read_text(encoding="utf-8").split("\n\n## ")
+    yield title
+    yield "Earlier releases are in `CHANGELOG.md`, whose path `talos-stacks update` prints."
+    yield f"## {current}".replace("](docs/reference/", "](").replace("](docs/", "](../")
