@@ -184,7 +184,7 @@ talhelper: setup
 bench: setup tools ## benchmark everyday commands, creation, upgrade and status with up to 500 nodes; takes 35 minutes
 	@$(BIN)/python -m tools.bench.day_two $(if $(AGAINST),--against "$(AGAINST)")
 	@$(BIN)/python -m tools.bench.many_clusters
-	@$(BIN)/python -m tools.bench.snapshot --output docs/reference/performance.md
+	@$(BIN)/python -m tools.bench.snapshot --output tools/bench/README.md
 	@$(BIN)/python -m tools.bench.render --write $(if $(AGAINST),--against "$(AGAINST)") \
 		--talhelper "$$($(BIN)/python -m tests.migration.talos.programs | tail -n 1)"
 	@$(BIN)/python -m tools.bench # last, because its load would count against the next benchmark

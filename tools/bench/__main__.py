@@ -1,4 +1,4 @@
-"""Benchmark cluster creation and previews, and write the tables to docs/reference/performance.md."""
+"""Benchmark cluster creation and previews, and write the tables to tools/bench/README.md."""
 
 import argparse
 import signal

@@ -142,7 +142,7 @@ def _parser() -> argparse.ArgumentParser:
     parser.add_argument("--talhelper", default="talhelper", metavar="FILE", help="the program (default: on PATH)")
     parser.add_argument("--against", metavar="REVISION", help="also measure `check` of this Git revision")
     parser.add_argument("--rounds", type=int, help="runs of each program (default: 5 for render, 1 for check)")
-    parser.add_argument("--write", action="store_true", help="write the tables to docs/reference/performance.md")
+    parser.add_argument("--write", action="store_true", help="write the tables to tools/bench/README.md")
     return parser
 
 

@@ -1,11 +1,11 @@
-"""Update the generated sections of docs/reference/performance.md."""
+"""Update the generated sections of tools/bench/README.md."""
 
 import tomllib
 from pathlib import Path
 
 from tools import ROOT
 
-DOCUMENT = ROOT / "docs" / "reference" / "performance.md"
+DOCUMENT = ROOT / "tools" / "bench" / "README.md"
 
 
 def replace_section(document: Path, begin: str, end: str, content: str) -> None:
