@@ -103,12 +103,10 @@ nav:
           - reference/cli-project.md
           - reference/cli-pipeline.md
           - reference/up.md
-          - reference/plain-pulumi.md
       - Platforms:
           - reference/bare-metal.md
           - reference/redfish.md
           - reference/proxmox.md
-          - reference/proxmox-checks.md
           - reference/openstack.md
           - reference/gateway-ports.md
           - reference/scaleway.md
@@ -119,7 +117,6 @@ nav:
       - Details by topic:
           - reference/installation.md
           - reference/nodes.md
-          - reference/moves.md
           - reference/upgrades.md
           - reference/talos-changes.md
           - reference/contracts.md
@@ -133,7 +130,6 @@ nav:
           - reference/lab.md
           - reference/import.md
           - reference/kubeadm-migration.md
-          - reference/recipes.md
           - reference/manifests.md
           - reference/networking.md
           - reference/secrets.md

@@ -7,8 +7,8 @@ import yaml
 
 from tests.docs.pages import blocks
 
-RECIPES = ("docs/how-to/patch-recipes.md", "docs/reference/recipes.md")
-"""The pages that tests/machineconfig/test_recipes.py checks."""
+RECIPES = "docs/how-to/patch-recipes.md"
+"""The page that tests/machineconfig/test_recipes.py checks."""
 STACK_FILE = re.compile(r"# Pulumi\.(?P<stack>[\w-]+)\.yaml\n")
 EXCERPT = re.compile(r"# in (?P<key>talos-stacks:(?:cluster|foundation))\n")
 PATCH = re.compile(r"# (?P<path>patches/\S+)\n")

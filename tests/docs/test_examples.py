@@ -13,7 +13,7 @@ from tests.docs.examples import EXCERPT, OTHER_FILE, PATCH, RECIPES, STACK_FILE,
 from tests.docs.pages import PAGES, Block, blocks
 from tests.projects import write_files
 
-EXAMPLES = [block for page in PAGES if page not in RECIPES for block in blocks(page, "yaml")]
+EXAMPLES = [block for page in PAGES if page != RECIPES for block in blocks(page, "yaml")]
 
 
 def examples(header):

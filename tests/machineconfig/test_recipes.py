@@ -46,7 +46,7 @@ class Recipe:
 
 
 def recipes() -> Iterator[Recipe]:
-    for text in (block.text for page in RECIPES for block in blocks(page, "yaml")):
+    for text in (block.text for block in blocks(RECIPES, "yaml")):
         header = _HEADER.match(text)
         assert header, f"a recipe must start with a comment naming its file and contract: {text[:80]}"
         yield from (Recipe(header[1], text, contract) for contract in _CONTRACTS[header[2]])

@@ -31,7 +31,7 @@ from talos_stacks.releases.versions import release_of
 _MAX_CONCURRENT = 50
 _BEHIND_GATEWAY = (
     "was not refreshed, because it does not answer through the gateway; plain Pulumi opens no port for a refresh, but"
-    " the talos-stacks command does (docs/reference/plain-pulumi.md)"
+    " the talos-stacks command does (docs/reference/up.md#plain-pulumi)"
 )
 
 
