@@ -17,7 +17,7 @@ from .deployed import Deployed
 from .instances import query
 from .provider import instance_of, settings_of
 
-_MANUAL = "docs/how-to/scaleway.md#move-a-node-to-another-zone"
+_MANUAL = "docs/reference/scaleway.md#move-a-node-to-another-zone"
 
 
 async def locate_adopted(topology: Topology, deployed: Deployed, key: pulumi.Output[str]) -> dict[str, str]:

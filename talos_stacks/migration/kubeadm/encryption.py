@@ -25,7 +25,7 @@ from talos_stacks.releases.compatibility import DEFAULT_TALOS
 from talos_stacks.releases.talos_features import encrypts_in_steps
 from talos_stacks.releases.versions import Version
 
-_MANUAL = "docs/how-to/migrate-from-kubeadm.md#encrypted-clusters"
+_MANUAL = "docs/reference/kubeadm-migration.md#encrypted-clusters"
 _KUBESPRAY_FILE = "/secrets_encryption.yaml"
 _SECRETBOX_PATH = ("cluster", "secretboxEncryptionSecret")
 _REASON = "the kubeadm API servers can decrypt Secrets only with their own keys"
