@@ -11,16 +11,19 @@ from typing import Any
 
 import pytest
 
+from talos_stacks.machineconfig import make_plan
 from talos_stacks.machineconfig.generation import generate_args
 from talos_stacks.machineconfig.placeholder import placeholder_bundle, resolve_patch_secrets
 from talos_stacks.machinery import generate_configuration
+from talos_stacks.restricted_secrets import restricted_uses
 from tests.docs.examples import RECIPES
 from tests.docs.pages import blocks
-from tests.machineconfig.stacks import BARE_METAL, OLD, PATCHES, errors_and_warnings, rendered, stack, write
+from tests.machineconfig.stacks import BARE_METAL, OLD, PATCHES, errors_and_warnings, raw, rendered, stack, write
 from tests.oracle.library import query_library
 from tests.versions import CONTRACT_1_13, DEFAULT
 
 _HEADER = re.compile(r"# patches/(\S+?)(, up to contract v1\.13|, from contract v1\.14 on|)\n")
+_INCLUDE = re.compile(r'include\("(.+?)"\)')
 _VERSIONS = {"v1.11": OLD, "v1.13": CONTRACT_1_13, "v1.14": DEFAULT}
 _CONTRACTS = {
     ", up to contract v1.13": ("v1.11", "v1.13"),
@@ -39,10 +42,21 @@ class Recipe:
     contract: str
 
     @property
+    def files(self) -> dict[str, str]:
+        """The patch, and the certificates that it includes."""
+        pem = placeholder_bundle().os.crt
+        included = {name: to_base64(pem) if name.endswith(".base64") else pem for name in _INCLUDE.findall(self.text)}
+        return {self.file: self.text, **included}
+
+    @property
     def changes(self) -> dict[str, Any]:
         """The changes to the test stack that the recipe needs."""
         extensions = [f"siderolabs/{name}" for name in ("drbd", "tailscale") if name in self.text]
         return {**BARE_METAL, "images": {"default": {"extensions": extensions}}, "versions": _VERSIONS[self.contract]}
+
+
+def to_base64(text: str) -> str:
+    return base64.b64encode(text.encode()).decode()
 
 
 def recipes() -> Iterator[Recipe]:
@@ -54,7 +68,17 @@ def recipes() -> Iterator[Recipe]:
 
 @pytest.mark.parametrize("recipe", [*recipes()], ids=lambda recipe: f"{recipe.file}-{recipe.contract}")
 def test_recipe_has_no_errors_or_warnings(recipe: Recipe, tmp_path: Path) -> None:
-    assert errors_and_warnings(tmp_path, {recipe.file: recipe.text}, **recipe.changes) == ((), ())
+    assert errors_and_warnings(tmp_path, recipe.files, **recipe.changes) == ((), ())
+
+
+def test_only_recipes_with_a_secret_in_a_file_need_a_review(tmp_path: Path) -> None:
+    restricted = set()
+    for number, recipe in enumerate(recipes()):
+        if "secret(" in recipe.text:
+            root = shutil.copytree(PATCHES, tmp_path / str(number) / "patches")
+            plan = make_plan(raw(**recipe.changes), patches=write(root, recipe.files))
+            restricted.update(use.secret for use in restricted_uses(plan, credentials=()))
+    assert restricted == {"authorizationToken", "auditToken"}
 
 
 @pytest.mark.parametrize("contract", _LIBRARIES)
@@ -83,7 +107,7 @@ def configurations(recipe: Recipe, root: Path) -> Iterator[str]:
     """Yield the final configs of the stack's two nodes, with all secrets substituted."""
     shutil.copytree(PATCHES, root)
     topology = stack(**recipe.changes)
-    write(root, {recipe.file: recipe.text})
+    write(root, recipe.files)
     for node in topology.nodes:
         patches = [
             resolve_patch_secrets(patch, secrets(recipe.contract)) for patch in rendered(topology, node.name, root)
@@ -94,11 +118,10 @@ def configurations(recipe: Recipe, root: Path) -> Iterator[str]:
 @lru_cache
 def secrets(contract: str) -> dict[str, str]:
     """Return secret values in the formats that the recipes need. In v1alpha1 fields, a PEM is base64-encoded."""
-    pair = placeholder_bundle().os
-    pems = {"registryCa": pair.crt, "registryCertificate": pair.crt, "registryKey": pair.key}
+    pem = placeholder_bundle().os.key
     if contract < "v1.14":
-        pems = {name: base64.b64encode(pem.encode()).decode() for name, pem in pems.items()}
+        pem = to_base64(pem)
     key = base64.b64encode(bytes(range(32))).decode()
     keys = ("wireguardKey", "configMapsKey", "olderEncryptionKey")
     words = ("registryPassword", "authorizationToken", "auditToken", "tailscaleKey")
-    return {**pems, "companyCa": pair.crt, **dict.fromkeys(keys, key), **dict.fromkeys(words, "word")}
+    return {"registryKey": pem, **dict.fromkeys(keys, key), **dict.fromkeys(words, "word")}
