@@ -1099,7 +1099,7 @@ class ScalewayNodeArgs(_NodeArgs):
     """A separate volume for /var, which holds images, logs, emptyDir volumes and etcd data. By default, /var is on
     the root volume."""
     volumes: Mapping[str, FilesystemVolumeArgs] | None = None
-    """A worker's data volumes by name. They are kept when the Instance is replaced, and deleted with their entry."""
+    """A worker's data volumes by name. They are kept when the Instance is replaced, and deleted with their node."""
     adopt: InstanceArgs | None = None
     """An existing Instance to import into the stack unchanged. Remove this key after the import."""
 
