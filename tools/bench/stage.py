@@ -98,7 +98,9 @@ class BenchLab:
 
     def environment(self) -> dict[str, str]:
         """Return the lab's environment with bytecode caching enabled, as it is for users."""
-        return {name: value for name, value in self.run.environment().items() if name != "PYTHONDONTWRITEBYTECODE"}
+        environment = {**self.run.environment(), **self._variables}
+        environment.pop("PYTHONDONTWRITEBYTECODE", None)
+        return environment
 
     def simulator_pids(self) -> tuple[int, ...]:
         """Return the simulator's PID, or an empty tuple if it is not running."""

@@ -33,5 +33,4 @@ def _median_seconds(checkout: Path, nodes: int, rounds: int) -> float:
         stage.set_up()
         program = [sys.executable, "-P", "-m", "talos_stacks.cli"]
         command = wrap_command(stage.run, [*program, "status", "--project", str(stage.project), "--stack", STACK])
-        environment = stage.environment() | {"PYTHONPATH": str(checkout)}
-        return wall([processes.run(command, environment, interval=_SAMPLE_INTERVAL) for _ in range(rounds)])
+        return wall([processes.run(command, stage.environment(), interval=_SAMPLE_INTERVAL) for _ in range(rounds)])
