@@ -12,6 +12,7 @@ from tests.docs.pages import anchors
 from tools.docs.cli import PROJECT_MAKEFILES, make_targets
 from tools.docs.formatting import prose, table
 from tools.docs.pages import FOLDER, PAGES, page_text
+from tools.docs.python_api import PACKAGES, exports
 
 
 def pages_text(prefix: str) -> str:
@@ -44,6 +45,19 @@ def test_command_page_has_every_command_and_option():
     for usage in commands():
         command, _, option = usage.partition(" --")
         assert all(word in sections[command] for word in option.split()), usage
+
+
+def test_option_and_exit_code_of_several_subcommands_are_described_once():
+    imports = page_text("cli-migrate.md").partition("\n## talos-stacks import\n")[2].partition("\n## ")[0]
+    parent, _, subcommands = imports.partition("\n### ")
+    for row in ("| `--force` |", "| `--worker NAME=ADDRESS` |", "| 2 |"):
+        assert row in parent and row not in subcommands
+
+
+@pytest.mark.parametrize("package", PACKAGES)
+def test_python_page_has_every_public_name(package: str):
+    section = (FOLDER / "python-api.md").read_text().partition(f"\n## {package}\n")[2].partition("\n## ")[0]
+    assert exports(package).keys() - re.findall(r"`(\w+)[`(]", section) <= {"annotations"}
 
 
 def test_command_overview_has_every_project_target():

@@ -57,13 +57,15 @@ def group_blocks(group: str) -> Iterator[str]:
                 yield from _command_blocks(pulumi_parsers()[added], level=3)
 
 
-def _command_blocks(parser: argparse.ArgumentParser, level: int) -> Iterator[str]:
+def _command_blocks(
+    parser: argparse.ArgumentParser, level: int, parent: argparse.ArgumentParser | None = None
+) -> Iterator[str]:
     yield f"{'#' * level} {parser.prog}"
-    yield from help_blocks(parser)
+    yield from help_blocks(parser, parent)
     if commands := subcommands(parser).values():
         yield table(("Command", "Description"), _summary_rows(commands))
         for _, command in commands:
-            yield from _command_blocks(command, level + 1)
+            yield from _command_blocks(command, level + 1, parser)
 
 
 def _summary_rows(commands: Iterable[tuple[str, argparse.ArgumentParser]], page: str = "") -> Iterator[tuple[str, str]]:

@@ -4,6 +4,7 @@ import argparse
 import itertools
 import re
 import textwrap
+from collections import Counter
 from collections.abc import Iterator
 from functools import cache
 
@@ -25,23 +26,45 @@ def subcommands(parser: argparse.ArgumentParser) -> dict[str, tuple[str, argpars
     }
 
 
-def help_blocks(parser: argparse.ArgumentParser) -> Iterator[str]:
-    """Yield a command's synopsis, description, arguments, examples and exit codes, except for the common ones."""
+def help_blocks(parser: argparse.ArgumentParser, parent: argparse.ArgumentParser | None = None) -> Iterator[str]:
+    """Yield a command's synopsis, description, arguments, examples and exit codes.
+
+    Leave out what the overview or the section of the parent command describes.
+    """
     yield code_block("text", _synopsis(parser))
     yield from _text_blocks(parser.description or "")
-    arguments = [action for action in parser._actions if action.help and not _is_common(action)]
-    if arguments:
-        yield table(("Argument", "Description"), ((f"`{_usage(item)}`", _describe(item)) for item in arguments))
-    for section in filter(None, (parser.epilog or "").split("\n\n")):
+    inherited = _shared_options(parent) if parent else []
+    if arguments := [row for row in _argument_rows(parser) if row not in inherited]:
+        yield table(("Argument", "Description"), arguments)
+    if shared := _shared_options(parser):
+        yield "Several subcommands have these options, as their synopses show:"
+        yield table(("Option", "Description"), shared)
+    for section in _epilog_sections(parser):
         title, _, body = section.partition("\n")
         if title == "examples:":
             yield code_block("console", textwrap.dedent(body))
         elif title == "exit codes:":
             codes = [code for code in _exit_codes(body) if code not in _exit_codes(options.EXIT_CODES)]
-            if codes:
+            is_inherited = parent is not None and section in _epilog_sections(parent)
+            if codes and not is_inherited:
                 yield table(("Exit code", "Meaning"), ((code, sentence(meaning)) for code, meaning in codes))
         else:
             yield from _text_blocks(section)
+
+
+def _epilog_sections(parser: argparse.ArgumentParser) -> list[str]:
+    return [section for section in (parser.epilog or "").split("\n\n") if section]
+
+
+def _argument_rows(parser: argparse.ArgumentParser) -> list[tuple[str, str]]:
+    actions = (action for action in parser._actions if action.help and not _is_common(action))
+    return [(f"`{_usage(action)}`", _describe(action)) for action in actions]
+
+
+def _shared_options(parser: argparse.ArgumentParser) -> list[tuple[str, str]]:
+    """Return the rows of the options that three or more subcommands describe in the same words."""
+    counts = Counter(row for _, command in subcommands(parser).values() for row in _argument_rows(command))
+    return [(usage, text) for (usage, text), count in counts.items() if count >= 3 and usage.startswith("`-")]
 
 
 def _exit_codes(text: str) -> list[tuple[str, str]]:

@@ -7,6 +7,7 @@ from importlib import import_module
 from types import ModuleType
 from typing import Any, cast
 
+from talos_stacks.topology import inputs
 from tools.docs.formatting import prose, table
 
 PACKAGES = {
@@ -45,6 +46,9 @@ PYTHONWARNINGS=error::DeprecationWarning pulumi preview
 
 An old top-level name, such as `topology`, needs `import talos_stacks` first. A module of your own with that name takes
 precedence. An old module forwards to its successor, so its internal names can still change."""
+_TOPOLOGY_ARGUMENTS = """`TopologyArgs` describes a cluster in Python. Each mapping of the [stack file](stack-file.md)
+has a class whose name ends in `Args`, and whose arguments are the mapping's keys in snake_case. An argument's type
+annotation names the class that it takes:"""
 
 
 def exports(package: str) -> dict[str, object]:
@@ -81,10 +85,17 @@ def blocks() -> Iterator[str]:
         yield _summary(import_module(package))
         values = {name: inspect.unwrap(cast(Any, value)) for name, value in exports(package).items()}
         values.pop("annotations", None)  # from __future__
+        arguments = {name for name in values if getattr(values[name], "__module__", "") == inputs.__name__}
         described = {name for name, value in values.items() if inspect.isfunction(value) or inspect.isclass(value)}
-        yield table(["Name", "Description"], (_row(name, values[name]) for name in sorted(described)))
-        if others := sorted(values.keys() - described):
-            yield f"Constants and type aliases: {', '.join(f'`{name}`' for name in others)}."
+        yield table(["Name", "Description"], (_row(name, values[name]) for name in sorted(described - arguments)))
+        if others := values.keys() - described:
+            yield f"Constants and type aliases: {_name_list(others)}."
+        if arguments:
+            yield f"{_TOPOLOGY_ARGUMENTS} {_name_list(arguments)}."
+
+
+def _name_list(names: set[str]) -> str:
+    return ", ".join(f"`{name}`" for name in sorted(names))
 
 
 def _row(name: str, value: object) -> tuple[str, str]:

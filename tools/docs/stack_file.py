@@ -31,6 +31,8 @@ line of the file."""
 _PLATFORM_INTRODUCTION = "These keys add to those of [every stack file](stack-file.md)."
 _MAPPING = "mapping"
 _MAX_VALUES = 8
+_MAX_REPEATED_WORDS = 10
+"""A description of up to this length is easier to read again than to look up."""
 SCOPE_PAGES = {"": "stack-file.md", **{scope: f"stack-file-{scope}.md" for scope in (*PLATFORMS, "foundation")}}
 """The page of each scope: the keys of all clusters, those of a platform, and those of a foundation."""
 
@@ -89,6 +91,7 @@ class _Sections:
     def __init__(self, definitions: Mapping[str, Schema]) -> None:
         self._definitions = definitions
         self._links: dict[str, str] = {}
+        self._first_paths: dict[tuple[str, str, str], str] = {}
 
     def section(self, schema: Schema, path: str, scope: str) -> Iterator[str]:
         """Yield the heading and the blocks for a path. ``scope`` is a platform, ``foundation`` or empty."""
@@ -106,12 +109,27 @@ class _Sections:
         yield from map(prose, filter(None, schema.get("description", "").split("\n\n")))
         required = (*schema.get("required", ()), *schema.get("oneOf", [{}])[0].get("required", ()))
         rows = (
-            (f"`{key}`", self._type(value), "required" if key in required else _default(value), _describe(value))
+            (
+                f"`{key}`",
+                self._type(value),
+                "required" if key in required else _default(value),
+                self._describe_once(key, value, path=path, scope=scope),
+            )
             for key, value in schema["properties"].items()
         )
         yield table(("Key", "Type", "Default", "Description"), rows)
         for name, nested_path in nested.items():
             yield from self.section(self._definitions[name], nested_path, scope)
+
+    def _describe_once(self, key: str, schema: Schema, *, path: str, scope: str) -> str:
+        """Return a key's description, or a link to the section of the same page that already has it."""
+        text = _describe(schema)
+        if not path or len(text.split()) <= _MAX_REPEATED_WORDS:
+            return text
+        first = self._first_paths.setdefault((scope, key, text), path)
+        if first == path:
+            return text
+        return f"As in {link_to(first, f'`{first}`')}."
 
     def _type(self, schema: Schema) -> str:
         if "$ref" in schema:
