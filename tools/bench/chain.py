@@ -48,16 +48,31 @@ def upgrade_path_seconds(entries: Sequence[Entry], speed: float) -> float:
     A machine counts from the start of its installer until it has rejoined. All machines first pull the image at once.
     """
     chains: list[tuple[float, float]] = []  # end time and length
-    for machine, installed in sorted(_first_times(entries, JournalEvent.INSTALLED).items(), key=lambda item: item[1]):
-        up = [
-            entry["at"]
-            for entry in entries
-            if entry["machine"] == machine and entry["event"] in (JournalEvent.RUNNING, *_UP)
-        ]
-        begin, end = installed - UPGRADE, max(up)
+    for begin, end in _upgrade_spans(entries):
         before = max((length for previous_end, length in chains if previous_end <= begin), default=PULL)
         chains.append((end, before + end - begin))
     return max(length for _, length in chains) / speed
+
+
+def upgrade_overhead(entries: Sequence[Entry], speed: float, wall: float) -> dict[str, float]:
+    """Divide an upgrade's time beyond its critical path into parts, in real seconds."""
+    spans = _upgrade_spans(entries)
+    calls = [entry["at"] for entry in entries if entry["event"] == JournalEvent.CALL]
+    path_start = spans[0][0] - PULL
+    path_end = max(end for _, end in spans)
+    return {
+        "Pulumi's start and exit": wall - (calls[-1] - calls[0]) / speed,
+        "checks before the first node": (path_start - calls[0]) / speed,
+        "gates and drains between nodes": (path_end - path_start) / speed - upgrade_path_seconds(entries, speed),
+        "checks after the last node": (calls[-1] - path_end) / speed,
+    }
+
+
+def _upgrade_spans(entries: Sequence[Entry]) -> list[tuple[float, float]]:
+    """Return when each machine started its installer and when it had rejoined, earliest first."""
+    rejoined = {entry["machine"]: entry["at"] for entry in entries if entry["event"] in (JournalEvent.RUNNING, *_UP)}
+    installed = _first_times(entries, JournalEvent.INSTALLED)
+    return sorted((at - UPGRADE, rejoined[machine]) for machine, at in installed.items())
 
 
 def cordoned_seconds(entries: Sequence[Entry], speed: float) -> float:

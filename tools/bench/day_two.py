@@ -9,7 +9,7 @@ from pathlib import Path
 from talos_stacks.releases.compatibility import DEFAULT_KUBERNETES, DEFAULT_TALOS
 from talos_stacks.simulator.journal import Entry, JournalEvent, read
 from tools.bench import peer
-from tools.bench.chain import cordoned_seconds, kubelet_seconds, upgrade_path_seconds
+from tools.bench.chain import cordoned_seconds, kubelet_seconds, upgrade_overhead, upgrade_path_seconds
 from tools.bench.commands import measure_commands
 from tools.bench.contracts import measure_contracts
 from tools.bench.day_two_report import write
@@ -60,7 +60,8 @@ def measure_upgrade(stage: BenchLab) -> UpgradeResult:
     image = next(entry["image"] for entry in entries if entry["event"] == JournalEvent.INSTALLED)
     by_peer = peer.upgrade(stage, image.replace(NEXT_TALOS, PEER_TALOS), WORKERS_AT_ONCE)
     path, cordoned = upgrade_path_seconds(entries, stage.speed), cordoned_seconds(entries, stage.speed)
-    return UpgradeResult(len(stage.topology["nodes"]), seconds, path, stage.speed, cordoned, by_peer)
+    overhead = upgrade_overhead(entries, stage.speed, seconds)
+    return UpgradeResult(len(stage.topology["nodes"]), seconds, path, stage.speed, cordoned, by_peer, overhead)
 
 
 def measure_kubernetes(stage: BenchLab) -> KubernetesResult:

@@ -1,7 +1,7 @@
 """The results of the day-2 benchmark. Times are in real seconds, and sizes in bytes."""
 
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Protocol
 
 from talos_stacks.simulator.machine.durations import UPGRADE
@@ -35,6 +35,8 @@ class UpgradeResult:
     """Simulated seconds per real second."""
     cordoned: float
     peer: PeerResult | None
+    overhead: Mapping[str, float] = field(default_factory=dict)
+    """The parts of the time beyond the critical path."""
 
     def rows(self) -> Rows:
         """Yield the name and the value of each figure."""
@@ -43,6 +45,8 @@ class UpgradeResult:
             f"Talos upgrade of {self.nodes} nodes, simulated at {self.speed:g} times real speed",
             f"{self.wall:.1f} s, **{ratio:.2f}** times the critical path of {self.critical_path:.1f} s",
         )
+        for part, seconds in self.overhead.items():
+            yield f"beyond that path: {part}", f"{seconds:.1f} s"
         yield (
             "median time that a node is cordoned",
             f"**{self.cordoned:.1f} s**, of which {installing:.1f} s installing",

@@ -14,7 +14,7 @@ from tools import ROOT
 from tools.bench.topologies import PODS, write_stack
 
 TALHELPER_VERSIONS = {"talos": "v1.13.9", "kubernetes": "v1.36.2", "contract": "v1.13"}
-"""The pinned talhelper has the library of Talos 1.13, so both sides of that comparison use these versions."""
+"""The pinned talhelper predates Talos 1.14, so both sides of that comparison use these versions."""
 _ZONES = {"dc1": "10.10.64.0/18", "dc2": "10.10.128.0/18", "dc3": "10.10.192.0/18"}
 
 

@@ -11,7 +11,14 @@ from talos_stacks.pulumi_cli import language_host
 from talos_stacks.topology import load
 from tests.e2e.support.rehearsal import CHECKOUT
 from tools.bench import cpu_time, report, topologies
-from tools.bench.chain import CriticalPath, cordoned_seconds, creation_path, kubelet_seconds, upgrade_path_seconds
+from tools.bench.chain import (
+    CriticalPath,
+    cordoned_seconds,
+    creation_path,
+    kubelet_seconds,
+    upgrade_overhead,
+    upgrade_path_seconds,
+)
 from tools.bench.day_two import PARTS
 from tools.bench.day_two_report import section, write
 from tools.bench.day_two_results import CommandsResult, PeerResult, StatusResult, UpgradeResult
@@ -95,6 +102,7 @@ def test_measuring_one_part_keeps_the_other_table(tmp_path: Path) -> None:
 
 def test_upgrade_critical_path_is_longest_sequence_of_machines() -> None:
     events = [
+        ("a", "call", 1.0),
         ("a", "installed", 40.0),  # after 30 s of installing
         ("a", "reboot", 41.0),
         ("a", "running", 80.0),
@@ -103,9 +111,11 @@ def test_upgrade_critical_path_is_longest_sequence_of_machines() -> None:
         ("c", "installed", 135.0),
         ("b", "kubelet-joined", 150.0),
         ("c", "kubelet-joined", 160.0),
+        ("c", "call", 171.0),
     ]
     entries = [{"machine": machine, "event": event, "at": at} for machine, event, at in events]
     assert upgrade_path_seconds(entries, speed=10.0) == pytest.approx(0.6 + 8.0 + 5.5), "the image pull, then a, then c"
+    assert list(upgrade_overhead(entries, speed=10.0, wall=20.0).values()) == pytest.approx([3.0, 0.3, 1.5, 1.1])
 
 
 def test_cordon_and_kubelet_times_come_from_the_journal() -> None:
