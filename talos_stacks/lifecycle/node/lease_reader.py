@@ -20,7 +20,7 @@ from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.once import Once
 
 CLIENT_ERRORS = (NotReady, KubernetesError, TalosError)
-_BACKOFF = Backoff(first=0.05, longest=1.0)
+_BACKOFF = Backoff(first=0.05, longest=0.25)
 _CONCURRENCY = 20
 _WAITING_FOR = "its kubelet to renew its Lease"
 _ALARM_INTERVAL = 3.0  # seconds

@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import time
 from collections.abc import Awaitable, Callable, Collection, Iterable, Sequence
 from dataclasses import replace
 from functools import partial
@@ -66,13 +67,14 @@ class HealthProbe:
         self._wait_options = wait_options
         self._shared_pool: contextlib.AbstractAsyncContextManager[ClientPool] | None = None
         self._leases: LeaseGate | None = None
+        self._started = time.monotonic()
 
     async def leases(self) -> "LeaseGate":
         """Return the Lease gate of this rollout."""
         from talos_stacks.lifecycle.node.lease_gate import LeaseGate  # not needed in a preview
 
         credentials = await self._credentials()
-        self._leases = self._leases or LeaseGate(self._members, credentials, self._wait_options)
+        self._leases = self._leases or LeaseGate(self._members, credentials, self._wait_options, started=self._started)
         return self._leases
 
     async def follow(self, moved: Node) -> None:

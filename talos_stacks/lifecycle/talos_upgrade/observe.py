@@ -18,7 +18,7 @@ from talos_stacks.lifecycle.talos_upgrade.steps import UpgradeObservation, is_re
 from talos_stacks.releases.talos_features import has_lifecycle_service
 from talos_stacks.releases.versions import parse_tag
 
-_READY_BACKOFF = replace(FAST_BACKOFF, longest=0.25)
+_READY_BACKOFF = replace(FAST_BACKOFF, longest=0.1)
 """The next node waits for this one, and a poll only reads one small resource."""
 
 
