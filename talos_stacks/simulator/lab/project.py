@@ -19,7 +19,6 @@ from typing import Any
 
 from talos_stacks.machineconfig.sources import Sources
 from talos_stacks.machinery.errors import ConfigError
-from talos_stacks.machinery.values import get
 from talos_stacks.machinery.yaml.emit import dump
 from talos_stacks.machinery.yaml.load import load
 from talos_stacks.project import DATA, PROJECT
@@ -46,8 +45,10 @@ _SECRET_FORMATS = {
     "proxmoxApiToken": "lab@pve!talos={uuid}",
     "scalewayClusterAccessKey": "SCW{key}",
     "scalewayClusterSecretKey": "{uuid}",
+    "gitopsKey": "{value}",
+    "argocdRedis": "{value}",
 }
-"""Templates for the secrets whose values have a required format."""
+"""Templates for the secrets of the platforms and the built-in patches."""
 _SECRET_CALL = re.compile(r"""\bsecret\(\s*(?:name\s*=\s*)?["']([A-Za-z][A-Za-z0-9_-]*)["']\s*\)""")
 _NOT_GENERATED = tuple(
     f"{PROJECT}:{name}" for name in ("snapshotIdentity", "machineSecrets", "recoveredSecrets", "bootstrapToken")
@@ -77,7 +78,7 @@ def _copy(stack: StackFile, run: Run, root: Path) -> None:
     passphrase = Passphrase(run.passphrase.read_text(), previous.get("encryptionsalt"))
     required = required_secrets(stack, root) | (scaleway_keys(run) if stack.object_storage else {})
     copy = _load(stack.path)
-    _forget_changed_secrets(previous.get("config") or {}, copy, target.with_suffix(".secrets.json"))
+    _forget_changed_secrets(previous.get("config") or {}, copy, required, target.with_suffix(".secrets.json"))
     lab = LabSecrets(passphrase, previous.get("config") or {}, required)
     for key in ENCRYPTION_KEYS:
         copy.pop(key, None)
@@ -102,19 +103,27 @@ def _copy(stack: StackFile, run: Run, root: Path) -> None:
     _dump(copy, target)
 
 
-def _forget_changed_secrets(generated: dict[str, Any], source: Mapping[str, Any], record: Path) -> None:
+def _forget_changed_secrets(
+    generated: dict[str, Any], source: Mapping[str, Any], patterns: Mapping[str, str], record: Path
+) -> None:
     """Remove the generated values of the secrets that changed in the stack file, so that they change in the lab too.
 
     ``record`` keeps the digests of the encrypted values. Those of another key or passphrase cannot be compared.
+    Random text is also removed once ``patterns`` has a format for it, because a patch now uses it in such a field.
     """
     encryption = _digest([source.get(key) for key in ENCRYPTION_KEYS])
     current = {key: _digest(value) for key, value in (source.get("config") or {}).items() if is_encrypted(value)}
-    before = json.loads(record.read_text()).get(encryption, {}) if record.exists() else {}
+    recorded = json.loads(record.read_text()) if record.exists() else {}
+    before = recorded.get(encryption, {})
+    formatted = {f"{PROJECT}:{name}" for name, pattern in patterns.items() if pattern != "{value}"}
+    formatted_before = set(recorded.get("formatted", formatted))
+    for key in formatted - formatted_before:
+        generated.pop(key, None)
     for key, value in current.items():
         if before.get(key, value) != value and key not in _NOT_GENERATED:
             generated.pop(key, None)
     temporary = record.with_suffix(".new")
-    temporary.write_text(json.dumps({encryption: current}))
+    temporary.write_text(json.dumps({encryption: current, "formatted": sorted(formatted | formatted_before)}))
     temporary.replace(record)
 
 
@@ -261,10 +270,11 @@ def required_secrets(stack: StackFile, root: Path) -> dict[str, str]:
     for text in (*templates, *strings_in(stack.cluster)):  # chart values use secret() too
         for name in _SECRET_CALL.findall(text):
             names.setdefault(name, _SECRET_FORMATS.get(name, "{value}"))
-    if stack.cluster.get("imported") or get(stack.cluster, "secrets", "importFrom"):
+    if names.keys() - {*platform_secrets, *stack.passphrases, *_SECRET_FORMATS}:
         from talos_stacks.simulator.lab.secret_formats import formatted_secrets  # renders the patches, which is slow
 
-        names |= formatted_secrets(stack.cluster, root / "patches")
+        for name, value in formatted_secrets(stack.cluster, root / "patches").items():
+            names[name] = _SECRET_FORMATS.get(name) or value.replace("{", "{{").replace("}", "}}")
     return names
 
 

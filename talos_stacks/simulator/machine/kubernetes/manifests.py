@@ -72,7 +72,7 @@ def _dns(session: BootContext) -> Iterator[Object]:
 
 
 def _dns_service(session: BootContext) -> Object:
-    address = str(ipaddress.ip_network(session.settings.service_subnets[0])[10])
+    address = str(ipaddress.ip_network(session.settings.service_subnets[0], strict=False)[10])
     ports = [{"name": name, "port": 53, "protocol": kind} for name, kind in (("dns", "UDP"), ("dns-tcp", "TCP"))]
     return _object("v1", "Service", "kube-dns", spec={"clusterIP": address, "selector": _DNS, "ports": ports})
 

@@ -147,7 +147,7 @@ def node_ips(session: BootContext) -> list[str]:
     for subnet in valid_subnets or [
         "::/0" if ":" in cidr else "0.0.0.0/0" for cidr in session.settings.service_subnets
     ]:
-        network = ipaddress.ip_network(subnet.removeprefix("!"))
+        network = ipaddress.ip_network(subnet.removeprefix("!"), strict=False)
         if subnet.startswith("!"):
             candidates = [ip for ip in candidates if ip not in network]
         else:
