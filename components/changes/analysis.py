@@ -81,6 +81,7 @@ ERRORS: tuple[ChangeRule[Finding], ...] = (
     ChangeRule(kubernetes_upgrade.check_removed_arguments),
     ChangeRule(talos_upgrade.check_upgrade_path),
     ChangeRule(talos_upgrade.check_kubernetes_support),
+    ChangeRule(talos_upgrade.check_two_control_planes),
     ChangeRule(untested_versions.check_backup),
     ChangeRule(pinned_images.check_secure_boot_kept),
     ChangeRule(etcd_upgrade.check_version_steps),

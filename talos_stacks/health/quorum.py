@@ -14,6 +14,7 @@ from talos_stacks.health.members import EtcdCluster, MemberState, NodeView, Reas
 
 ACCEPT = "rollout.acceptQuorumLoss"
 """The stack file key that lets one of two control planes go down."""
+ACCEPT_HINT = f"if two are intended, set {ACCEPT}: true; etcd then stops while one of them is down"
 
 
 class MemberOperation(Enum):
@@ -195,7 +196,7 @@ def _too_few_voters(etcd: EtcdCluster, accept_loss: bool) -> Reason:
         return Reason("the node is the last voter and has the only copy of the data", "add a control plane first")
     hint = "add a third control plane first"
     if not accept_loss:
-        hint += f"; if two are intended, set {ACCEPT}: true; etcd then stops while one of them is down"
+        hint += f"; {ACCEPT_HINT}"
     return Reason("quorum would be lost", hint)
 
 

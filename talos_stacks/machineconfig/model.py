@@ -1,9 +1,11 @@
 """The rendered patch."""
 
+import os
 from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
 
 from talos_stacks.findings import Finding
+from talos_stacks.internal_variables import LAB_COPIES_VARIABLE
 
 
 @dataclass(frozen=True)
@@ -50,4 +52,9 @@ def redact_finding(finding: Finding, message: str, patches: Iterable[Patch]) -> 
     """Replace the text of a finding that may contain a secret's real value. Its location is kept."""
     names = {name for patch in patches if patch.file == finding.location.file for name in patch.secrets}
     secret = " or ".join(sorted(names)) or "the secret"
-    return replace(finding, message=message, hint=f"set {secret} to a value in the format the patch expects", value="")
+    hint = f"set {secret} to a value in the format the patch expects"
+    if os.environ.get(LAB_COPIES_VARIABLE):
+        message = f"fails with the lab's own value for {secret}, which says nothing about the real one"
+        name = secret if len(names) == 1 else "NAME"
+        hint = f"give the lab an example value with `talos-stacks pulumi config set --secret {name}`"
+    return replace(finding, message=message, hint=hint, value="")

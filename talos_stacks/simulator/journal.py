@@ -152,6 +152,7 @@ class Details(TypedDict, total=False):
     version: str
     via: str
     volume: str
+    voting: list[str]
     what: str
     why: str
     writes: bool

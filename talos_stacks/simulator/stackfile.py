@@ -73,6 +73,12 @@ class StackFile:
         return str(self.location.get("kind", ""))
 
     @property
+    def is_imported(self) -> bool:
+        """Whether the stack describes a Talos cluster that another tool has created."""
+        has_import = self.cluster.get("imported") or mapping(self.cluster.get("secrets")).get("importFrom")
+        return bool(has_import) and not self.kubeadm
+
+    @property
     def uses_port_forwards(self) -> bool:
         """Whether clients outside the private network reach the nodes through gateway port forwards."""
         return bool(mapping(mapping(self.cluster.get("platform")).get("talosApi")).get("open"))

@@ -162,9 +162,9 @@ def test_secret_of_the_wrong_type_is_reported_by_name(watched: WatchedStack) -> 
     watched.rehearsal.patch("all/61-faulty.yaml.j2", patch)
     output = watched.pulumi(*UP, "--diff", *VERBOSE, fails=True)
     (watched.rehearsal.project / "patches/all/61-faulty.yaml.j2").unlink()
-    message = r"patches/all/61-faulty.yaml.j2:3 \(lab-.*-0\d\): fails with the real value of one of its secrets"
+    message = r"patches/all/61-faulty.yaml.j2:3 \(lab-.*-0\d\): fails with the lab's own value for registryPassword"
     assert re.search(message, output)
-    assert "set registryPassword to a value in the format" in output and "Traceback" not in output
+    assert "config set --secret registryPassword" in output and "Traceback" not in output
 
 
 def test_templates_that_inspect_or_misquote_a_secret_are_rejected(watched: WatchedStack) -> None:

@@ -1,5 +1,7 @@
 """Error handling for gRPC calls from Pulumi."""
 
+import asyncio
+import contextlib
 import traceback
 from typing import Any, NoReturn
 
@@ -7,6 +9,7 @@ import grpc
 from google.protobuf.struct_pb2 import Struct
 from pulumi.runtime.proto import provider_pb2, status_pb2
 
+from talos_stacks.simulator import control
 from talos_stacks.simulator.fake_providers.resource import ProviderError
 
 Context = grpc.aio.ServicerContext[Any, Any]
@@ -43,9 +46,10 @@ class Call:
         if isinstance(error, Exception) and not isinstance(error, grpc.aio.AbortError):
             frame = traceback.extract_tb(error.__traceback__)[-1]
             location = f"{frame.filename.rsplit('/', 1)[-1]}:{frame.lineno}"
-            await self._abort(
-                grpc.StatusCode.INTERNAL, f"the fake provider failed: {type(error).__name__} at {location}"
-            )
+            message = f"the fake provider failed: {type(error).__name__} at {location}"
+            with contextlib.suppress(control.ControlError):
+                await asyncio.to_thread(control.call, "defect", what=message)
+            await self._abort(grpc.StatusCode.INTERNAL, message)
 
     async def _abort(self, code: grpc.StatusCode, message: str) -> NoReturn:
         await self._context.abort(code, message)

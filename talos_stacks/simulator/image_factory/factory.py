@@ -4,7 +4,9 @@ It serves images only for schematics that were uploaded since it started, or tha
 """
 
 import json
+import logging
 import ssl
+import sys
 import threading
 from collections.abc import Callable
 from functools import partial
@@ -142,6 +144,8 @@ class Server(ThreadingHTTPServer):
 
     def handle_error(self, request: Any, client_address: Any) -> None:
         """Ignore clients that disconnect or reject the certificate. They report the error themselves."""
+        if not isinstance(error := sys.exception(), OSError):
+            logging.getLogger(__name__).error("a request to the Image Factory failed", exc_info=error)
 
 
 def serve(factory: Factory, host: str, port: int, certificate: Path | None) -> Server:

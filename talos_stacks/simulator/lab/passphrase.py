@@ -33,3 +33,8 @@ class Passphrase:
         """Return the ciphertext for a ``secure`` key in a stack file."""
         nonce = os.urandom(12)
         return f"v1:{b64encode(nonce).decode()}:{b64encode(self._cipher.encrypt(nonce, value.encode(), None)).decode()}"
+
+    def decrypt(self, ciphertext: str) -> str:
+        """Return the value of a ``secure`` key that has this passphrase and salt."""
+        _, nonce, encrypted = ciphertext.split(":")
+        return self._cipher.decrypt(b64decode(nonce), b64decode(encrypted), None).decode(errors="replace")

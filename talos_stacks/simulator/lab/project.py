@@ -78,7 +78,7 @@ def _copy(stack: StackFile, run: Run, root: Path) -> None:
     passphrase = Passphrase(run.passphrase.read_text(), previous.get("encryptionsalt"))
     required = required_secrets(stack, root) | (scaleway_keys(run) if stack.object_storage else {})
     copy = _load(stack.path)
-    _forget_changed_secrets(previous.get("config") or {}, copy, required, target.with_suffix(".secrets.json"))
+    _forget_changed_secrets(previous.get("config") or {}, copy, target.with_suffix(".secrets.json"))
     lab = LabSecrets(passphrase, previous.get("config") or {}, required)
     for key in ENCRYPTION_KEYS:
         copy.pop(key, None)
@@ -103,27 +103,19 @@ def _copy(stack: StackFile, run: Run, root: Path) -> None:
     _dump(copy, target)
 
 
-def _forget_changed_secrets(
-    generated: dict[str, Any], source: Mapping[str, Any], patterns: Mapping[str, str], record: Path
-) -> None:
+def _forget_changed_secrets(generated: dict[str, Any], source: Mapping[str, Any], record: Path) -> None:
     """Remove the generated values of the secrets that changed in the stack file, so that they change in the lab too.
 
     ``record`` keeps the digests of the encrypted values. Those of another key or passphrase cannot be compared.
-    Random text is also removed once ``patterns`` has a format for it, because a patch now uses it in such a field.
     """
     encryption = _digest([source.get(key) for key in ENCRYPTION_KEYS])
     current = {key: _digest(value) for key, value in (source.get("config") or {}).items() if is_encrypted(value)}
-    recorded = json.loads(record.read_text()) if record.exists() else {}
-    before = recorded.get(encryption, {})
-    formatted = {f"{PROJECT}:{name}" for name, pattern in patterns.items() if pattern != "{value}"}
-    formatted_before = set(recorded.get("formatted", formatted))
-    for key in formatted - formatted_before:
-        generated.pop(key, None)
+    before = json.loads(record.read_text()).get(encryption, {}) if record.exists() else {}
     for key, value in current.items():
         if before.get(key, value) != value and key not in _NOT_GENERATED:
             generated.pop(key, None)
     temporary = record.with_suffix(".new")
-    temporary.write_text(json.dumps({encryption: current, "formatted": sorted(formatted | formatted_before)}))
+    temporary.write_text(json.dumps({encryption: current}))
     temporary.replace(record)
 
 
@@ -249,7 +241,7 @@ class LabSecrets:
             except (KeyError, IndexError, TypeError):
                 value = None
                 break
-        if isinstance(value, dict) and isinstance(value.get("secure"), str):
+        if isinstance(value, dict) and isinstance(value.get("secure"), str) and self._fits(value["secure"], pattern):
             return {"secure": value["secure"]}
         fields = {
             "value": f"lab-{secrets.token_hex(16)}",
@@ -257,6 +249,12 @@ class LabSecrets:
             "key": secrets.token_hex(9)[1:].upper(),
         }
         return {"secure": self.passphrase.encrypt(pattern.format(**fields))}
+
+    def _fits(self, encrypted: str, pattern: str) -> bool:
+        """Random text no longer fits once a patch needs a format. A value that was set inside the lab always stays."""
+        if pattern in ("{value}", *_SECRET_FORMATS.values()):  # decrypting takes half a second
+            return True
+        return not re.fullmatch("lab-[0-9a-f]{32}", self.passphrase.decrypt(encrypted))
 
 
 def required_secrets(stack: StackFile, root: Path) -> dict[str, str]:

@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import json
+import logging
 import os
 from collections.abc import Awaitable, Callable
 from functools import partial
@@ -10,9 +11,10 @@ from pathlib import Path
 from typing import Any
 
 from talos_stacks.simulator.clock import Clock
+from talos_stacks.simulator.errors import LabError
 from talos_stacks.simulator.faults import Faults, unsupported_reason
 from talos_stacks.simulator.image_factory.registry import Registry
-from talos_stacks.simulator.journal import Journal
+from talos_stacks.simulator.journal import Journal, JournalEvent
 from talos_stacks.simulator.kubeadm.cluster import KubeadmCluster
 from talos_stacks.simulator.kubeadm.machine import KubeadmMachine
 from talos_stacks.simulator.lab.hardware import read_hardware
@@ -26,7 +28,7 @@ from talos_stacks.simulator.machine.machine import Machine
 from talos_stacks.simulator.machine.views import MachineView
 from talos_stacks.simulator.run import Run
 from talos_stacks.simulator.settings import is_enabled
-from talos_stacks.simulator.stackfile import read
+from talos_stacks.simulator.stackfile import StackError, read
 
 _MAX_REQUEST_SIZE = 1 << 20
 """The size limit of a request, in bytes."""
@@ -196,6 +198,10 @@ class Simulator:
             "events": len(self.journal.entries),
         }
 
+    async def record_defect(self, what: str) -> None:
+        """Record an exception in another process of the lab, such as a fake provider."""
+        self.journal.record(JournalEvent.DEFECT, what=what)
+
     async def shutdown(self) -> None:
         """Request the shutdown."""
         self.shutdown_requested.set()
@@ -248,6 +254,7 @@ async def listen(simulator: Simulator, path: Path) -> asyncio.Server:
         "fault": simulator.fault,
         "clear": simulator.clear,
         "status": simulator.status,
+        "defect": simulator.record_defect,
         "shutdown": simulator.shutdown,
     }
 
@@ -271,8 +278,13 @@ async def respond(handlers: dict[str, Callable[..., Awaitable[Any]]], line: byte
         name = arguments.pop("request", None)
         if name not in handlers:
             return {"error": f"unknown request {name!r}; valid requests: {', '.join(handlers)}"}
-        return {"result": await handlers[name](**arguments)}
+        result = handlers[name](**arguments)
     except (ValueError, TypeError, AttributeError) as error:
         return {"error": str(error)}
+    try:
+        return {"result": await result}
+    except (ValueError, LabError, StackError) as error:
+        return {"error": str(error)}
     except Exception as error:
+        logging.getLogger(__name__).exception("the request %s failed", name)
         return {"error": f"{type(error).__name__}: {error}"}

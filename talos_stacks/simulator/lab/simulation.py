@@ -104,6 +104,8 @@ async def _run_simulator(run: Run, stack: StackFile, upcoming: StackFile, settin
     """
     from talos_stacks.simulator.cloud.objectstorage import serve
     from talos_stacks.simulator.cloud.scaleway import api as scaleway
+    from talos_stacks.simulator.lab.defects import recording_defects
+    from talos_stacks.simulator.lab.external_endpoint import ExternalEndpoints
     from talos_stacks.simulator.lab.server import Simulator, listen
     from talos_stacks.simulator.networking.loadbalancer import start_load_balancer
 
@@ -116,7 +118,9 @@ async def _run_simulator(run: Run, stack: StackFile, upcoming: StackFile, settin
 
     for number in (signal.SIGINT, signal.SIGTERM):
         loop.add_signal_handler(number, simulator.shutdown_requested.set)
+    watchers = contextlib.ExitStack()
     try:
+        watchers.enter_context(recording_defects(simulator.journal))
         certificate = _issue_certificate(run, stack, upcoming)
         simulator.factory = _start_factories(
             (stack, upcoming), record, simulator.registry, certificate, bool(settings["sealed"])
@@ -142,11 +146,14 @@ async def _run_simulator(run: Run, stack: StackFile, upcoming: StackFile, settin
             await proxmox.serve(run, certificate, stack, upcoming)
         for hardware in stack.hardware(upcoming):
             await simulator.add_bare_metal(hardware)
+        endpoints = ExternalEndpoints(simulator.simulation, simulator.is_ready, (stack, upcoming))
+        watchers.callback(asyncio.create_task(endpoints.run()).cancel)
         run.save(ready=True)
         await simulator.shutdown_requested.wait()
         server.close()
         balancer.close()
     finally:
+        watchers.close()
         if storage and storage.returncode is None:
             storage.terminate()
         await simulator.close()

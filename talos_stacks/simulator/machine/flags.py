@@ -13,7 +13,7 @@ _VALUES = {
     "bool": (r"1|t|T|TRUE|true|True|0|f|F|FALSE|false|False", 'strconv.ParseBool: parsing "{}": invalid syntax'),
     "int": (r"[-+]?(0[xX][0-9a-fA-F_]+|0[bBoO][0-7_]+|[0-9_]+)", 'strconv.ParseInt: parsing "{}": invalid syntax'),
     "float": (r"[-+]?(\d+\.?\d*|\.\d+)([eE][-+]?\d+)?", 'strconv.ParseFloat: parsing "{}": invalid syntax'),
-    "duration": (r"[-+]?(0|((\d+\.?\d*|\.\d+)(ns|us|µs|ms|s|m|h))+)", 'time: invalid duration "{}"'),
+    "duration": (r"[-+]?(0|((\d+\.?\d*|\.\d+)(ns|us|µs|μs|ms|s|m|h))+)", 'time: invalid duration "{}"'),
 }
 
 

@@ -8,6 +8,7 @@ import json
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
+from talos_stacks.machinery.checks.problems import is_address, is_prefix
 from talos_stacks.simulator.machine.documents import Document, bare_address, section
 
 _LOOPBACK = "lo"
@@ -125,8 +126,9 @@ def _legacy_links(interface: Document) -> Iterator[Link]:
     yield _legacy_link(interface, name, next(kinds, ""))
     if master := section(interface.get("bridgePort")).get("master"):
         yield Link(master, members=[name])
-    for vlan in interface.get("vlans") or ():
-        yield _legacy_link(vlan, vlan_name(name, vlan["vlanId"]) if isinstance(name, str) else "", "vlan", name)
+    for vlan in filter(None, interface.get("vlans") or ()):
+        own_name = vlan_name(name, vlan.get("vlanId", 0)) if isinstance(name, str) else ""
+        yield _legacy_link(vlan, own_name, "vlan", name)
 
 
 def _legacy_link(entry: Document, name: Reference, kind: str, parent: Reference = "") -> Link:
@@ -146,7 +148,9 @@ def _legacy_link(entry: Document, name: Reference, kind: str, parent: Reference 
 
 
 def _routes(entry: Document, destination: str) -> list[tuple[str, str]]:
-    return [(route.get(destination, ""), route.get("gateway", "")) for route in entry.get("routes") or ()]
+    """Talos does not validate the routes of a VLAN, and skips those that it cannot parse (route_config.go)."""
+    routes = ((route.get(destination, ""), route.get("gateway", "")) for route in entry.get("routes") or () if route)
+    return [(to, hop) for to, hop in routes if (not to or is_prefix(to)) and (not hop or is_address(hop, zone=True))]
 
 
 def _selector(selector: Document) -> Selector:

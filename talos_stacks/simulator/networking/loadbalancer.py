@@ -94,6 +94,10 @@ async def start_load_balancer(
     balancer = LoadBalancer(list(control_planes), ready=ready)
     managed = {address for version in versions for address in version.managed_load_balancers}
     listeners = {(address, version.endpoint_port) for version in versions for address in version.load_balancers}
+    for version in versions:
+        if version.endpoint_port != KUBERNETES_API_PORT and not version.vips:  # no node answers at that port
+            addresses = version.host_addresses().get(version.endpoint_host, ())
+            listeners |= {(address, version.endpoint_port) for address in addresses}
     for address, port in listeners:
         if address not in managed and loopback.can_listen(address):  # the host may lack IPv6
             await balancer.listen(address, port)

@@ -11,6 +11,7 @@ from talos_stacks import terminal_clock
 from talos_stacks.cli.deployed.update import PULUMI_WRAPPER, UpdateResult
 from talos_stacks.findings import join_names
 from talos_stacks.internal_variables import LAB_PREFIX
+from talos_stacks.machinery.values import get
 from talos_stacks.pulumi_cli.entrypoint import INTERRUPTED
 from talos_stacks.pulumi_cli.erasure_text import Descriptions
 from talos_stacks.pulumi_cli.lock_holders import holders_in_files
@@ -26,8 +27,10 @@ from talos_stacks.simulator.lab.exec import execute
 from talos_stacks.simulator.lab.health_checks import describe_unsimulated
 from talos_stacks.simulator.lab.history import Deployment, has_changes, is_deployed
 from talos_stacks.simulator.lab.lifecycle import Log
+from talos_stacks.simulator.machine.invariants import QUORUM
 from talos_stacks.simulator.rehearsal import html_summary, report
 from talos_stacks.simulator.rehearsal.base import NO_TARGET, Base, NoBase, check_out, digest_working_tree
+from talos_stacks.simulator.rehearsal.crash import first_defect, simulator_failure
 from talos_stacks.simulator.rehearsal.outcome import Failure, Kind, Outcome, Stage
 from talos_stacks.simulator.rehearsal.starting_point import RunningLab, StartingPoint, choose
 from talos_stacks.simulator.rehearsal.update import deploy
@@ -36,6 +39,11 @@ from talos_stacks.simulator.stackfile import StackError, StackFile, read
 
 _SETTLE_TIMEOUT = 30.0  # seconds
 _EDITED = "The stack's files were edited during the rehearsal, so the update may have used either version."
+_OLD_FAULTS = (
+    "If a config does not fit a node or does not take effect, the real node probably\n"
+    "has the same fault. An update tolerates the faults that a running node already\n"
+    "has, but the lab's nodes are new."
+)
 
 
 def up(run: Run, stack: StackFile, log: Log, snapshot: str = "", *, target: str = "", verbose: bool = False) -> int:
@@ -78,28 +86,36 @@ class _Rehearsal:
         point = choose(self.stack.name, self.files, base, self._running_lab(), is_explicit=bool(self.target))
         committed = self._read(point.base) if point.base else None
         inputs = html_summary.RehearsalInputs.of(self.stack, point.outcome.revision)
+        code, outcome = 0, point.outcome
         self._start_lab(point, committed)
         try:
-            code, outcome = 0, self._with_unsimulated_checks(point.outcome)
+            outcome = self._with_unsimulated_checks(outcome)
             if point.base and committed:
                 code, outcome = self._deploy_base(point.base, committed, outcome)
                 outcome = replace(outcome, base_seconds=time.monotonic() - started)
             if not code:
                 code, outcome = self._deploy_working_tree(outcome)
             outcome = replace(outcome, seconds=time.monotonic() - started)
-            if lifecycle.is_running(self.run):
+            if self._is_lab_intact():
                 if not code:
                     report.write_credentials(self.run)
                 self.log(report.summary(self.run, outcome, html_summary.write(self.run, self.stack, inputs, outcome)))
                 return code
         except (control.ControlError, OSError):
-            if lifecycle.is_running(self.run):
+            if self._is_lab_intact():
                 raise
+        if failure := simulator_failure(self.run):
+            outcome = replace(outcome, failure=failure, erasures=(), seconds=time.monotonic() - started)
+            self.log(report.summary(self.run, outcome, html_summary.write(self.run, self.stack, inputs, outcome)))
+            return 1
         self.log(f"\n{failure_hint(self.run)}")
         return code or 1
 
+    def _is_lab_intact(self) -> bool:
+        return lifecycle.is_running(self.run) and not first_defect(journal.read(self.run.journal))
+
     def _running_lab(self) -> RunningLab | None:
-        if not lifecycle.is_running(self.run):
+        if not self._is_lab_intact():
             return None
         last = Deployment.read(self.run)
         origin = last.begin(self.files, journal.read(self.run.journal)).files
@@ -121,10 +137,11 @@ class _Rehearsal:
             self.log(f"==> {warning}")
         if point.replaces_lab:
             self.log(f"==> replacing {run}, because this rehearsal starts from other files")
+        if defect := first_defect(journal.read(run.journal)):
+            self.log(f"==> replacing {run}, because its simulator failed: {defect}")
+        replaces_lab = point.replaces_lab or bool(defect)
         upcoming = self.stack if committed else None
-        lifecycle.start(
-            run, committed or self.stack, self.log, self.snapshot, upcoming=upcoming, replace=point.replaces_lab
-        )
+        lifecycle.start(run, committed or self.stack, self.log, self.snapshot, upcoming=upcoming, replace=replaces_lab)
         lifecycle.choose_health_checks(run, committed or self.stack)
         run.engine_log.unlink(missing_ok=True)
         for name in (layer.name for layer in (committed or self.stack).deploy_order):
@@ -146,13 +163,15 @@ class _Rehearsal:
             result = deploy(self.run, committed, f"deploying {base.name}", is_base=True, verbose=self.verbose)
             if not result.code:
                 self._record_success(base.files)
-                wait_until(lambda: _has_settled(self.run, committed), within=_SETTLE_TIMEOUT)
+                wait_until(
+                    lambda: not self._is_lab_intact() or _has_settled(self.run, committed), within=_SETTLE_TIMEOUT
+                )
                 return 0, outcome
         finally:
             lifecycle.switch(self.run, self.stack, self.log)
         next_step = failure_hint(self.run, self.target)
         if result.code != INTERRUPTED:
-            next_step += f"\n{self._other_base_hint()}"
+            next_step = self._with_old_faults(f"{next_step}\n{self._other_base_hint()}")
         return result.code, replace(outcome, failure=Failure(Stage.BASE, result.cause, next_step))
 
     def _deploy_working_tree(self, outcome: Outcome) -> tuple[int, Outcome]:
@@ -173,7 +192,7 @@ class _Rehearsal:
             result = replace(result, warnings=(_EDITED, *result.warnings))
         if not result.code:
             self._record_success("" if is_edited else self.files)
-            result = _check_invariants(result, entries[deployment.start :])
+            result = _check_invariants(result, entries[deployment.start :], self.stack)
         start = deployment.start if is_change else 0
         outcome = replace(outcome, change_start=start, warnings=(*outcome.warnings, *result.warnings))
         if not result.code:
@@ -181,7 +200,14 @@ class _Rehearsal:
         next_step = failure_hint(run, self.target, self.snapshot)
         if is_change and result.code != INTERRUPTED and not has_changes(entries[start:]):
             next_step = f"If the real cluster does not exist yet, create a new one: {self._without_base()}\n{next_step}"
+        if not is_change and result.code != INTERRUPTED and self.stack.is_imported:
+            next_step = self._with_old_faults(next_step)
         return result.code, replace(outcome, failure=Failure(Stage.UPDATE, result.cause, next_step))
+
+    def _with_old_faults(self, next_step: str) -> str:
+        """Explain why the lab may fail to create a cluster that runs for real, if the update has reached a machine."""
+        was_reached = any(entry["event"] == JournalEvent.CALL for entry in journal.read(self.run.journal))
+        return f"{_OLD_FAULTS}\n{next_step}" if was_reached else next_step
 
     def _record_success(self, files: str) -> None:
         Deployment(files, start=len(journal.read(self.run.journal))).save(self.run)
@@ -204,10 +230,17 @@ def _has_settled(run: Run, stack: StackFile) -> bool:
     return has_vip and all(node["stage"] == "running" and node["joined"] for node in nodes)
 
 
-def _check_invariants(result: UpdateResult, entries: list[journal.Entry]) -> UpdateResult:
+def _check_invariants(result: UpdateResult, entries: list[journal.Entry], stack: StackFile) -> UpdateResult:
     """Turn a successful update into a failure if it violated an invariant."""
-    violated = dict.fromkeys(entry["invariant"] for entry in entries if entry["event"] == JournalEvent.VIOLATION)
+    violations = (entry for entry in entries if entry["event"] == JournalEvent.VIOLATION)
+    violated = dict.fromkeys(entry["invariant"] for entry in violations if not _is_accepted(entry, stack))
     return replace(result, code=1, cause=f"the update caused {join_names(list(violated))}") if violated else result
+
+
+def _is_accepted(violation: journal.Entry, stack: StackFile) -> bool:
+    """Return whether etcd lost its quorum with two members, and the stack accepts that."""
+    accepts_loss = bool(get(stack.cluster, "rollout", "acceptQuorumLoss"))
+    return accepts_loss and violation["invariant"] == QUORUM and len(violation["voting"]) == 2
 
 
 def _command(run: Run, target: str) -> str:

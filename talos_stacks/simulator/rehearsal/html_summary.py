@@ -110,6 +110,8 @@ def _creation(run: Run, seconds: float, *, failed: bool) -> Outcome:
 
 
 def _verdict(outcome: Outcome) -> str:
+    if outcome.failure and outcome.failure.stage is Stage.SIMULATOR:
+        return "simulator failed"
     if outcome.failure:
         return "interrupted" if outcome.failure.cause == narrative.INTERRUPTED else "failed"
     return "change rehearsed" if outcome.kind is Kind.CHANGE else "no change rehearsed"

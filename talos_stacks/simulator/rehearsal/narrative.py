@@ -66,6 +66,8 @@ def format_gap(gap: Gap) -> str:
 
 def describe_failure(outcome: Outcome, failure: Failure) -> str:
     """Return a clause that says what has failed, without the cause."""
+    if failure.stage is Stage.SIMULATOR:
+        return "This rehearsal says nothing about your stack, because the simulator failed"
     if failure.stage is Stage.BASE:
         subject = f"The change was not tried, because the deployment of {outcome.base}"
     elif outcome.kind is Kind.CHANGE:

@@ -22,6 +22,8 @@ class Stage(StrEnum):
     """The base revision did not come up, so the change was not tried."""
     UPDATE = "update"
     """The deployment of the working tree."""
+    SIMULATOR = "simulator"
+    """The simulator itself, at any time."""
 
 
 @dataclass(frozen=True)

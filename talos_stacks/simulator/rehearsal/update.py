@@ -14,6 +14,7 @@ from talos_stacks.pulumi_cli.launcher import Launch
 from talos_stacks.simulator import journal
 from talos_stacks.simulator.journal import JournalEvent
 from talos_stacks.simulator.lab.exec import wrap_command
+from talos_stacks.simulator.rehearsal.crash import killing_on_failure
 from talos_stacks.simulator.rehearsal.promise import Promise, broken_promises
 from talos_stacks.simulator.run import Run
 from talos_stacks.simulator.stackfile import StackFile
@@ -39,9 +40,10 @@ def deploy(
     for layer in stack.deploy_order:
         launch = Launch(wrap_command(run, ("pulumi", "up", "--stack", layer.name)), run.environment())
         title = f"==> updating {layer.name}: {subject}"
-        plan = _preview_plan(run, stack, on_erasures) if layer is stack and not is_base else None
-        start = len(journal.read(run.journal))
-        result = run_update(launch, title, run.engine_log, verbose=verbose, brief=is_base)
+        with killing_on_failure(run):
+            plan = _preview_plan(run, stack, on_erasures) if layer is stack and not is_base else None
+            start = len(journal.read(run.journal))
+            result = run_update(launch, title, run.engine_log, verbose=verbose, brief=is_base)
         if plan is not None:
             result = _check_plan(run, plan, start, result, resumes=resumes)
         warnings += tuple(map(address_hints, result.warnings))

@@ -119,3 +119,23 @@ def test_changed_extensions_count_as_an_upgrade():
 def test_downgrade_from_a_prerelease_gets_the_checks_of_its_release():
     prerelease, release = (errors_for(unchanged, start=CONTRACT_1_13, talos=it) for it in ("v1.14.0-rc.1", "v1.14.0"))
     assert prerelease == release != []
+
+
+def test_two_control_planes_are_upgraded_only_if_quorum_loss_is_accepted():
+    def two(cluster):
+        del cluster["nodes"][2]
+
+    def accept(cluster):
+        cluster.setdefault("rollout", {})["acceptQuorumLoss"] = True
+
+    def errors_after(*edits):
+        return errors(change_of(combined(*edits), deployed=deployed))
+
+    deployed = lab_plan(two)
+    upgrade = versions(talos=NEXT_TALOS_PATCH)
+    (error,) = errors_after(two, upgrade)
+    assert error.startswith(f"versions.talos: {NEXT_TALOS_PATCH} cannot be installed on lab-controlplane-01 and ")
+    assert "set rollout.acceptQuorumLoss: true" in error
+    assert errors_after(two, upgrade, accept) == []
+    assert errors_after(two, canary(NEXT_TALOS_PATCH)) == []
+    assert errors_after(upgrade) == []

@@ -100,3 +100,9 @@ def via(gateway, destination="10.0.0.0/29", key="destination"):
 )
 def test_routes_to_a_neighbor(after, arrives):
     assert wiring(after).can_send_to("10.0.0.5", wiring([field()])) == arrives
+
+
+@pytest.mark.parametrize("route", [{"network": "default", "gateway": "10.0.0.1"}, {"gateway": "10.0.0.1/24"}, None])
+def test_invalid_route_of_a_vlan_is_skipped(route):
+    changed = wiring([field(20, routes=[route, {"gateway": "10.0.0.1"}])])
+    assert changed.outage(wiring([field(20)])) == ""

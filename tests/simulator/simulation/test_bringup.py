@@ -1,6 +1,8 @@
 """A rehearsal's result stays correct if files change, invariants break or the lab is stopped while it runs."""
 
 import json
+import signal
+import sys
 from collections.abc import Callable
 from pathlib import Path
 
@@ -9,9 +11,10 @@ import pytest
 from talos_stacks.cli.deployed.update import UpdateResult
 from talos_stacks.simulator import control
 from talos_stacks.simulator.errors import LabError
+from talos_stacks.simulator.journal import Journal, JournalEvent
 from talos_stacks.simulator.lab import lifecycle
-from talos_stacks.simulator.machine.invariants import TWO_DOWN
-from talos_stacks.simulator.rehearsal import bringup, html_summary, report
+from talos_stacks.simulator.machine.invariants import QUORUM, TWO_DOWN
+from talos_stacks.simulator.rehearsal import bringup, html_summary, report, update
 from talos_stacks.simulator.run import Run
 from talos_stacks.simulator.stackfile import read
 from tests.pipelines.gitlab import commit, git
@@ -87,3 +90,66 @@ def test_unreadable_base_is_rejected_with_the_next_step(
     stack_file.write_text(STACK)
     with pytest.raises(LabError, match=r"(?s)^HEAD \(\w+\) cannot be deployed: .*not valid YAML.*--from-rev none$"):
         rehearse(run, monkeypatch, lambda: pytest.fail("nothing may be deployed"))
+
+
+def record(run, event, **fields):
+    with Journal(run.journal) as journal:
+        journal.record(event, "cp-1", **fields)
+
+
+def record_defect(run):
+    record(run, JournalEvent.DEFECT, what="KeyError: 'vlanId'")
+
+
+def lose_process(run, monkeypatch):
+    run.save(ready=True, pid=2**22 + 1)  # more than any PID
+    monkeypatch.setattr(lifecycle, "is_running", lambda _: False)
+
+
+@pytest.mark.parametrize("code", [0, 255])
+@pytest.mark.parametrize("cause", ["KeyError: 'vlanId' (while simulating cp-1)", "has exited"])
+def test_failure_of_the_simulator_is_not_blamed_on_the_stack(run, tmp_path, monkeypatch, capsys, code, cause):
+    def fail():
+        return lose_process(run, monkeypatch) if cause == "has exited" else record_defect(run)
+
+    assert rehearse(run, monkeypatch, fail, code) == 1
+    output = capsys.readouterr().out
+    assert cause in output and str(run.log) in output
+    for text in (output, (tmp_path / "out/rehearsal-trial.html").read_text()):
+        assert "because the simulator failed" in text and "it failed" not in text
+
+
+@pytest.mark.parametrize("has_exited", [False, True])
+def test_failure_of_the_simulator_kills_the_update(run, tmp_path, monkeypatch, has_exited):
+    waiting = [sys.executable, "-c", "import signal; signal.alarm(30); signal.pause()"]
+    monkeypatch.setattr(update, "wrap_command", lambda *_: waiting)
+    if has_exited:
+        lose_process(run, monkeypatch)
+    else:
+        record_defect(run)
+    result = update.deploy(run, read("trial", tmp_path), "creating", is_base=False, verbose=False)
+    assert result.code == 128 + signal.SIGKILL
+
+
+def test_lab_with_a_defect_is_replaced(run, monkeypatch):
+    record_defect(run)
+    monkeypatch.setattr(lifecycle, "start", lambda *_, replace, **__: replace and run.journal.write_text(""))
+    assert rehearse(run, monkeypatch, lambda: None, 255) == 255
+
+
+@pytest.mark.parametrize(
+    ("accepts", "invariant", "voting", "code"),
+    [(True, QUORUM, "ab", 0), (False, QUORUM, "ab", 1), (True, QUORUM, "abc", 1), (True, TWO_DOWN, "ab", 1)],
+)
+def test_only_an_accepted_loss_of_quorum_passes(run, tmp_path, monkeypatch, accepts, invariant, voting, code):
+    (tmp_path / "Pulumi.trial.yaml").write_text(f"{STACK}    rollout: {{acceptQuorumLoss: {accepts}}}\n")
+    monkeypatch.setattr(control, "list_machines", lambda **_: [])
+    fields = {"invariant": invariant, "voting": list(voting)}
+    assert rehearse(run, monkeypatch, lambda: record(run, JournalEvent.VIOLATION, **fields)) == code
+
+
+@pytest.mark.parametrize("is_imported", [True, False])
+def test_failed_creation_of_an_imported_stack_explains_old_faults(run, tmp_path, monkeypatch, capsys, is_imported):
+    (tmp_path / "Pulumi.trial.yaml").write_text(f"{STACK}    imported: {is_imported}\n")
+    rehearse(run, monkeypatch, lambda: record(run, JournalEvent.CALL, method="Version", code="OK"), 255)
+    assert ("An update tolerates the faults" in capsys.readouterr().out) is is_imported

@@ -5,11 +5,15 @@ import contextlib
 import os
 from collections.abc import AsyncIterator
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 import pytest_asyncio
 
-from talos_stacks.simulator.networking.loadbalancer import LoadBalancer
+from talos_stacks.simulator.lab.external_endpoint import ExternalEndpoints
+from talos_stacks.simulator.machine.settings import Settings
+from talos_stacks.simulator.networking.loadbalancer import LoadBalancer, start_load_balancer
+from talos_stacks.simulator.networking.loopback import can_listen
 from talos_stacks.simulator.stackfile import StackFile
 
 NETWORK = f"127.90.{os.getpid() % 250}"
@@ -131,3 +135,29 @@ def test_endpoint_hostname_includes_kubeadm_control_planes() -> None:
     stack_file = stack(endpoint="https://k8s.example.net:6443", kubeadm=old, nodes=nodes)
     assert stack_file.host_addresses()["k8s.example.net"] == ["10.1.0.11", "10.1.0.12"]
     assert stack_file.endpoint_host == "k8s.example.net"
+
+
+@pytest.mark.asyncio
+async def test_free_endpoint_address_is_served_until_a_config_makes_it_a_vip():
+    address = f"{NETWORK}.7"
+    config = {
+        "machine": {"type": "controlplane"},
+        "cluster": {"controlPlane": {"endpoint": f"https://{address}:{PORT}"}},
+    }
+    node = SimpleNamespace(address=f"{NETWORK}.11")
+    simulation = SimpleNamespace(machines={"cp": SimpleNamespace(session=node)})
+    served = []
+    with contextlib.closing(ExternalEndpoints(simulation, lambda _: True, [stack()])) as endpoints:
+        for documents in ([], [{"kind": "Layer2VIPConfig", "name": address}], []):
+            node.settings = Settings((config, *documents))
+            await endpoints.update()
+            served.append(not can_listen(address, PORT))
+    assert served == [True, False, False]
+
+
+@pytest.mark.asyncio
+async def test_endpoint_hostname_is_served_at_another_port():
+    node = {"name": "cp", "role": "controlplane", "address": f"{NETWORK}.17"}
+    stack_file = stack(endpoint=f"https://k8s.example.net:{PORT}", nodes=[node])
+    with contextlib.closing(await start_load_balancer(stack_file, lambda _: True)):
+        assert not can_listen(node["address"], PORT)

@@ -4,10 +4,12 @@ import re
 
 import pytest
 
+from talos_stacks.internal_variables import LAB_COPIES_VARIABLE
 from talos_stacks.machineconfig.checks.secret_values import check_secret_values
 from talos_stacks.machineconfig.placeholder import resolve_patch_secrets
 from talos_stacks.machineconfig.plan import make_plan
-from talos_stacks.simulator.lab.project import required_secrets
+from talos_stacks.simulator.lab.passphrase import Passphrase
+from talos_stacks.simulator.lab.project import LabSecrets, required_secrets
 from talos_stacks.simulator.stackfile import read
 from tests.simulator.simulation.support import STACK
 from tests.versions import CONTRACT
@@ -62,3 +64,20 @@ def test_generated_secrets_fit_their_fields(tmp_path, patch):
 def test_secret_without_a_format_stays_random_text(tmp_path):
     stack = write_stack(tmp_path, "machine: {env: {TOKEN: $a}}")
     assert required_secrets(stack, tmp_path)["a"] == "{value}"
+
+
+def test_only_random_text_is_replaced_once_a_secret_needs_a_format():
+    passphrase = Passphrase("test")
+    previous = {"random": LabSecrets(passphrase, {}, {}).secret(("random",), "{value}")}
+    previous["chosen"] = {"secure": passphrase.encrypt("7s")}
+    lab = LabSecrets(passphrase, previous, {})
+    assert [passphrase.decrypt(lab.secret((name,), "5m")["secure"]) for name in previous] == ["5m", "7s"]
+
+
+def test_lab_does_not_advise_changing_the_real_secret(tmp_path, monkeypatch):
+    stack = write_stack(tmp_path, DOCUMENT % "EventSinkConfig, endpoint: $a")
+    (real,) = errors_with(stack, {"a": "text"})
+    assert real.hint.startswith("set a to a value")
+    monkeypatch.setenv(LAB_COPIES_VARIABLE, str(tmp_path))
+    (in_lab,) = errors_with(stack, {"a": "text"})
+    assert "the lab's own value for a" in in_lab.message and in_lab.hint.startswith("give the lab an example")

@@ -108,7 +108,7 @@ class Etcd:
             await self.process.start(self._session.hostname, self._address, initial | quota)
             self.state, self.message = "Running", _STARTED
             stall = self.process.stall(lambda: self._machine.fault_value("etcd-slow", "stalls"))
-            watch = asyncio.gather(self._watch_health(), self._promote(), stall)
+            watch = asyncio.gather(*map(self._session.spawn, (self._watch_health(), self._promote(), stall)))
             try:
                 code = await self.process.wait()
                 # A removed member exits, possibly before `leave` has its response. It is no lost voter by then.
