@@ -126,7 +126,7 @@ def _legacy_links(interface: Document) -> Iterator[Link]:
     yield _legacy_link(interface, name, next(kinds, ""))
     if master := section(interface.get("bridgePort")).get("master"):
         yield Link(master, members=[name])
-    for vlan in filter(None, interface.get("vlans") or ()):
+    for vlan in interface.get("vlans") or ():
         own_name = vlan_name(name, vlan.get("vlanId", 0)) if isinstance(name, str) else ""
         yield _legacy_link(vlan, own_name, "vlan", name)
 

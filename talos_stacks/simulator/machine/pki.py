@@ -19,6 +19,7 @@ from talos_stacks.machinery.pki import issue_certificate, subject_name
 CURVE = "prime256v1"
 """The curve for TLS handshakes in the lab. Some systems prefer P-384, which takes fifteen times as long."""
 _VALIDITY = timedelta(hours=24)  # the same as Talos's short-lived certificates
+_MAX_NAME = 64  # cryptography rejects a longer common name, which Go accepts
 _SLACK = timedelta(minutes=5)
 
 
@@ -59,9 +60,8 @@ class CertificateAuthority:
             raise ValueError("this certificate authority has no key")
         not_before = datetime.now(UTC) + timedelta(seconds=skew) - _SLACK
         ca, key = KeyPair(self.crt.decode(), self.key.decode()), ec.generate_private_key(ec.SECP256R1())
-        issued = issue_certificate(
-            ca, key, subject_name(organization, name), usages, now=not_before, lifetime=_SLACK + _VALIDITY, hosts=hosts
-        )
+        subject = subject_name(organization, name[:_MAX_NAME])
+        issued = issue_certificate(ca, key, subject, usages, now=not_before, lifetime=_SLACK + _VALIDITY, hosts=hosts)
         return CertKeyPair(issued.crt.encode(), issued.key.encode())
 
 

@@ -5,7 +5,9 @@ from typing import Any
 
 import pytest
 
+from talos_stacks.machinery.pki import CLIENT_AUTH
 from talos_stacks.simulator.machine.controllers.node_apply import node_patch
+from talos_stacks.simulator.machine.pki import issued_by, new_ca
 from talos_stacks.simulator.machine.services.kubelet import node, node_ips
 from talos_stacks.simulator.machine.settings import Settings
 
@@ -71,3 +73,8 @@ def test_forbidden_change_blocks_all_labels_of_a_worker(role: str, change: dict[
 def test_kubelet_version_is_the_tag_of_its_image(repository: str, digest: str) -> None:
     settings = Settings(({"machine": {"kubelet": {"image": f"{repository}:v1.35.4{digest}"}}},))
     assert settings.kubernetes_version == "v1.35.4"
+
+
+def test_kubelet_with_the_longest_name_gets_a_certificate():
+    ca = new_ca("kubernetes")
+    assert issued_by(ca.issue(f"system:node:{'n' * 63}", [CLIENT_AUTH]).crt, ca.crt)

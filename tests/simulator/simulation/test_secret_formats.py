@@ -46,6 +46,7 @@ def errors_with(stack, values):
         LINK % "addresses: [10.7.0.5/24], routes: [{network: 10.8.0.0/24, gateway: $a}]",
         LINK % "addresses: [$a], routes: [{network: 10.8.0.0/24, gateway: 10.7.0.1}]",
         LINK % "wireguard: {privateKey: $a, peers: [{publicKey: $b, endpoint: $c, allowedIPs: [$d]}]}",
+        DOCUMENT % "UserVolumeConfig, name: $a, provisioning: {diskSelector: {match: $b}, maxSize: $c}",
         DOCUMENT % "EventSinkConfig, endpoint: $a",
         DOCUMENT % 'KmsgLogConfig, name: log, url: "tcp://$a:$b"',
         DOCUMENT % "SideroLinkConfig, apiUrl: $a",

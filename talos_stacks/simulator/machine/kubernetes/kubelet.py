@@ -308,7 +308,7 @@ def _running_status(pod: dict[str, Any], address: str) -> dict[str, Any]:
 def _signing_request(name: str, key: ec.EllipticCurvePrivateKey) -> bytes:
     subject = [
         x509.NameAttribute(NameOID.ORGANIZATION_NAME, "system:nodes"),
-        x509.NameAttribute(NameOID.COMMON_NAME, f"system:node:{name}"),
+        x509.NameAttribute(NameOID.COMMON_NAME, f"system:node:{name}", _validate=False),  # Go allows any length
     ]
     request = x509.CertificateSigningRequestBuilder().subject_name(x509.Name(subject)).sign(key, hashes.SHA256())
     return request.public_bytes(serialization.Encoding.PEM)
