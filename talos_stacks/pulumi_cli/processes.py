@@ -79,6 +79,18 @@ def owner_and_start_time(pid: int) -> tuple[str, float] | None:
         return None
 
 
+def descendants_with(variable: str, value: str) -> list[int]:
+    """Return the descendants of this process that were started with an environment variable, parents first."""
+    import psutil  # slow to import
+
+    pids = []
+    for process in psutil.Process().children(recursive=True):
+        with contextlib.suppress(psutil.Error):
+            if process.environ().get(variable) == value:
+                pids.append(process.pid)
+    return pids
+
+
 def terminate(processes: Iterable[int]) -> None:
     """Send SIGTERM to processes, and SIGKILL to those that still run after three seconds."""
     pids = list(processes)

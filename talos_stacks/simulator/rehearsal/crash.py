@@ -5,7 +5,7 @@ import signal
 import threading
 from collections.abc import Iterable, Iterator
 
-from talos_stacks.pulumi_cli.processes import send_signal
+from talos_stacks.pulumi_cli.processes import descendants_with, send_signal
 from talos_stacks.simulator import control, journal
 from talos_stacks.simulator.journal import JournalEvent
 from talos_stacks.simulator.lab import lifecycle
@@ -49,7 +49,7 @@ def killing_on_failure(run: Run) -> Iterator[None]:
         while not finished.wait(_POLL):
             has_failed = has_failed or bool(first_defect(reader.read())) or _has_exited(run)
             if has_failed:
-                send_signal(list(_own_commands(run)), signal.SIGKILL)
+                send_signal(descendants_with(control.SOCKET_VARIABLE, str(run.socket)), signal.SIGKILL)
 
     watcher = threading.Thread(target=watch, daemon=True)
     watcher.start()
@@ -63,13 +63,3 @@ def killing_on_failure(run: Run) -> Iterator[None]:
 def _has_exited(run: Run) -> bool:
     pid = run.settings().get("pid")
     return bool(pid and not lifecycle.is_simulator(pid) and lifecycle.crash_reason(run))
-
-
-def _own_commands(run: Run) -> Iterator[int]:
-    """Yield the descendants of this process that have the lab's environment, parents first."""
-    import psutil  # slow to import
-
-    for process in psutil.Process().children(recursive=True):
-        with contextlib.suppress(psutil.Error):
-            if process.environ().get(control.SOCKET_VARIABLE) == str(run.socket):
-                yield process.pid
