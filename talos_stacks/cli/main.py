@@ -158,11 +158,11 @@ def _select_stack(options: argparse.Namespace, selection: ExitStack) -> None:
     """Check the project, and select the organization and the stack of the options until ``selection`` closes."""
     # These modules take longer to import than all that the list of commands or a usage error needs.
     from talos_stacks.cli.options import selected_organization, stack_for_hints
-    from talos_stacks.cli.project_release import check_project_release
+    from talos_stacks.cli.project_release import prepare_project
 
     selection.enter_context(use_organization(selected_organization(options)))
     selection.enter_context(hints_for(stack_for_hints(options)))
-    check_project_release(options)
+    prepare_project(options)
 
 
 def import_commands(arguments: Sequence[str]) -> Sequence[str]:

@@ -1,10 +1,11 @@
-"""Decide which commands run in a project that a newer release has written."""
+"""Give a project its manual, and decide which commands run in one that a newer release has written."""
 
 import argparse
 
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import project_folder
 from talos_stacks.cli.output.terminal import warn
+from talos_stacks.project.manual import restore_manual
 from talos_stacks.project.release import describe_newer_project
 
 _ALLOWED = frozenset(
@@ -16,8 +17,8 @@ _ALLOWED = frozenset(
 """The commands that change no state, no real node and no file of the project, and that an emergency may need."""
 
 
-def check_project_release(options: argparse.Namespace) -> None:
-    """Raise CliError if a newer release has written the project. A command in ``_ALLOWED`` only warns."""
+def prepare_project(options: argparse.Namespace) -> None:
+    """Restore the manual. Raises CliError if a newer release has written the project, except for ``_ALLOWED``."""
     if "project" not in options:
         return
     try:
@@ -25,6 +26,8 @@ def check_project_release(options: argparse.Namespace) -> None:
     except CliError:  # The command reports that, if it needs a project.
         return
     problem = describe_newer_project(folder)
+    if problem or options.command != "update":  # An update renews the manual itself, after its question.
+        restore_manual(folder)
     if not problem:
         return
     subcommand = vars(options).get(options.command)

@@ -20,13 +20,18 @@ def keep_out_of_git(path: Path, *, always: bool = False) -> None:
     if not always and not any(map(os.path.lexists, markers)):
         return
     folder.mkdir(parents=True, exist_ok=True)
-    if _succeeds(folder, "--literal-pathspecs", "ls-files", "--error-unmatch", "--", path.name):
+    if is_tracked(folder, path.name):
         problem = (
             "Git tracks it and would commit the credentials; choose another path, or run `git rm -r --cached` on it"
         )
         raise OSError(errno.EEXIST, problem, str(path))
     if not _succeeds(folder, "check-ignore", "--quiet", "--", f"./{path.name}"):
         _append_rule(folder / ".gitignore", path.name)
+
+
+def is_tracked(folder: Path, name: str) -> bool:
+    """Return whether Git tracks a path below a folder."""
+    return _succeeds(folder, "--literal-pathspecs", "ls-files", "--error-unmatch", "--", name)
 
 
 def ignore_folder(folder: Path) -> None:

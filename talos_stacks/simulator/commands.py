@@ -14,6 +14,7 @@ from talos_stacks.cli.output.wrapping import wrap
 from talos_stacks.cli.project.environment import restore_environment
 from talos_stacks.findings import join_names
 from talos_stacks.project import stack_names
+from talos_stacks.project.manual import restore_manual
 from talos_stacks.pulumi_cli.tools import ToolError
 from talos_stacks.simulator import control, settings
 from talos_stacks.simulator.errors import LabError
@@ -69,6 +70,7 @@ def _lab_and_stack(options: argparse.Namespace) -> tuple[Run, StackFile]:
     """Validate the LAB_* variables, and return the named lab with its stack file."""
     settings.check()
     restore_environment(options.project)
+    restore_manual(options.project)
     return _compatible_lab(options), read(options.stack, options.project.resolve())
 
 

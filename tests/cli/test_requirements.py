@@ -2,11 +2,14 @@
 
 import hashlib
 import importlib.metadata
+import importlib.util
 import json
 import re
+import shutil
 import subprocess
 import sys
 import venv
+from pathlib import Path
 from types import SimpleNamespace
 from zipfile import ZipFile
 
@@ -14,10 +17,10 @@ import pytest
 
 from talos_stacks.cli.commands.new import requirements
 from talos_stacks.cli.commands.new.files import project_files, write_project
-from talos_stacks.cli.commands.new.requirements import entries_in, pins_in, release_pins
+from talos_stacks.cli.commands.new.requirements import pins_in, release_pins
 from talos_stacks.cli.commands.update import missing_fixes
 from talos_stacks.cli.commands.update.requirements import merge_requirements
-from talos_stacks.project.install_packages import HASHES, REQUIREMENTS, install
+from talos_stacks.project.install_packages import HASHES, REQUIREMENTS, entries_in, install
 from talos_stacks.project.lock import ProjectLock
 from tests.checkout import ROOT
 from tests.compatibility.releases import FORMAT_6, unpack
@@ -89,8 +92,59 @@ def test_own_requirements_keep_their_hashes_or_move_the_others_to_the_second_fil
     assert merge_requirements(files[REQUIREMENTS], None)[0] == files
     files, _ = merge_requirements(files[REQUIREMENTS] + "sushy\n", None)
     assert "--hash" not in files[REQUIREMENTS] and "\n--index-url https://example.net/simple\n" in files[HASHES]
-    reported = [finding.location.line for finding in requirements.unverified_entries(files[REQUIREMENTS])]
-    assert [files[REQUIREMENTS].splitlines()[line - 1] for line in reported] == ["mine==1", "sushy"]
+    reported = [
+        finding.location.line for finding in requirements.unverified_entries(files[REQUIREMENTS], files[HASHES])
+    ]
+    assert [files[REQUIREMENTS].splitlines()[line - 1] for line in reported] == ["sushy"]
+
+
+@pytest.mark.parametrize(
+    "own",
+    [
+        "mine==1 --hash=sha256:56ef\n",
+        "Mine[a]==1 ; os_name == 'posix' \\\n    --hash=sha256:56ef \\\n    --hash sha256:78ab\n    # via ours\n",
+        "mine==1 --hash=sha256:56ef  # see https://example.net\n",
+        "mine @ https://example.net/mine-1-py3-none-any.whl --hash=sha256:56ef\n",
+        "jinja2==3.1.99 --hash=sha256:56ef\n",
+    ],
+)
+def test_own_hashes_survive_every_update_and_return_to_a_single_file(own, installed_from):
+    installed_from(GIT)
+    files, _ = merge_requirements(own, None)
+    assert "--hash" not in files[REQUIREMENTS] and "56ef" in files[HASHES]
+    assert merge_requirements(files[REQUIREMENTS], None, files[HASHES])[0] == files
+    assert not list(requirements.unverified_entries(files[REQUIREMENTS], files[HASHES]))
+    for edited in ("", "mine==2\n", own.replace("56ef", "90cd")):
+        assert "sha256:56ef" not in merge_requirements(edited, None, files[HASHES])[0][HASHES].replace("=", " ").split()
+    installed_from(WHEEL)
+    files, _ = merge_requirements(files[REQUIREMENTS], None, files[HASHES])
+    assert [*files] == [REQUIREMENTS] and files[REQUIREMENTS].endswith(own)
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-16", "latin-1"])
+def test_update_keeps_own_lines_in_each_encoding_that_pip_reads(encoding, tmp_path, run):
+    write_project(tmp_path)
+    (tmp_path / REQUIREMENTS).write_text(f"# coding: {encoding}\n./büro\nmine==1 --hash=sha256:56ef\n", encoding)
+    assert SECTION not in run("update", "--project", str(tmp_path), "--yes")[1]
+    assert "is up to date" in run("update", "--project", str(tmp_path))[1]
+    assert (tmp_path / REQUIREMENTS).read_text().endswith("\n./büro\nmine==1\n")
+    assert "\nmine==1 --hash=sha256:56ef\n" in (tmp_path / HASHES).read_text()
+
+
+def test_release_keeps_its_extra_its_hash_and_its_backend_beside_own_packages(installed_from):
+    installed_from(WHEEL)
+    files, _ = merge_requirements("talos-stacks[redfish]==0.7.0\n", None)
+    assert files[REQUIREMENTS].startswith(f"talos-stacks[redfish] @ {URL}#sha256=12ab\n") and HASHES in files
+    installed_from(None)
+    files, _ = merge_requirements(f"talos-stacks @ {URL} --hash=sha256:12ab\npackaging==25.0\n", None)
+    assert files[REQUIREMENTS].startswith(f"talos-stacks @ {URL}#sha256=12ab\n") and "\npackaging==" in files[HASHES]
+
+
+def test_no_hash_is_asked_of_a_line_that_cannot_have_one():
+    git = "ours @ git+https://example.net/ours.git"
+    lines = ["./ours", "libs/ours", "-e ours", "ours @ file:///ours", "-c limits.txt", f"{git}@{'a' * 40}", git]
+    (finding,) = requirements.unverified_entries("\n".join(lines))
+    assert finding.location.line == len(lines) and "git+URL@COMMIT" in finding.hint
 
 
 @pytest.mark.parametrize("origin", [None, {"url": URL, "archive_info": {}}])
@@ -103,12 +157,75 @@ def test_url_and_hash_that_the_user_entered_are_kept(origin, installed_from):
     assert not re.search("talos-stacks==|PyPI", files[REQUIREMENTS])
 
 
-def test_real_pip_rejects_a_wrong_or_missing_hash_and_a_source_archive(tmp_path, monkeypatch, capfd):
-    wheel = tmp_path / "mine-1-py3-none-any.whl"
+BACKEND = """import glob, shutil
+
+def build_wheel(folder, *_, **__):
+    (wheel,) = glob.glob("*.whl")
+    shutil.copy(wheel, folder)
+    return wheel
+
+build_editable = build_wheel
+"""
+
+
+def write_wheel(folder, name):
+    wheel = folder / f"{name}-1-py3-none-any.whl"
+    info = f"{name}-1.dist-info"
     with ZipFile(wheel, "w") as content:
-        content.writestr("mine-1.dist-info/METADATA", "Metadata-Version: 2.1\nName: mine\nVersion: 1\n")
-        content.writestr("mine-1.dist-info/WHEEL", "Wheel-Version: 1.0\nRoot-Is-Purelib: true\n")
-        content.writestr("mine-1.dist-info/RECORD", "")
+        content.writestr(f"{name}.py", BACKEND)
+        content.writestr(f"{info}/METADATA", f"Metadata-Version: 2.1\nName: {name}\nVersion: 1\n")
+        content.writestr(f"{info}/WHEEL", "Wheel-Version: 1.0\nRoot-Is-Purelib: true\n")
+        content.writestr(f"{info}/RECORD", "")
+    return wheel
+
+
+def write_source(folder, name, backend):
+    settings = f'[build-system]\nrequires = ["{backend}"]\nbuild-backend = "{backend}"\n'
+    write_wheel(write_files(folder / name, {"pyproject.toml": settings.encode()}), name)
+
+
+def test_real_pip_builds_own_packages_with_their_backend_and_the_release_with_the_verified_one(tmp_path, monkeypatch):
+    def hashed(name):
+        wheel = write_wheel(tmp_path, name)
+        return f"./{wheel.name} --hash=sha256:{hashlib.sha256(wheel.read_bytes()).hexdigest()}\n"
+
+    (index := tmp_path / "index").mkdir()
+    write_wheel(index, "theirs")
+    write_source(tmp_path, "talos_stacks", backend="verified")  # which the index lacks
+    for name in ("folder", "source"):
+        write_source(tmp_path, name, backend="theirs")
+    shutil.make_archive(index / "source-1", "gztar", tmp_path, "source")
+    (tmp_path / HASHES).write_text(hashed("verified"))
+    (tmp_path / "more.txt").write_text(hashed("included"))
+    own = "--only-binary :all:\n--find-links index\n-r more.txt\n-e ./folder\nsource\n"
+    (tmp_path / REQUIREMENTS).write_text(f"talos-stacks @ {tmp_path.as_uri()}/talos_stacks\n{own}")
+    venv.create(tmp_path / "venv", symlinks=True)
+    (packages,) = tmp_path.glob("venv/lib/*/site-packages")
+    (packages / "pip").symlink_to(importlib.util.find_spec("pip").submodule_search_locations[0])
+    monkeypatch.setenv("PIP_NO_INDEX", "yes")
+    monkeypatch.setenv("PIP_NO_CACHE_DIR", "yes")
+    assert install(tmp_path / "venv/bin/python", tmp_path / REQUIREMENTS, tmp_path / HASHES, tmp_path) == 0
+    assert {path.stem for path in packages.glob("*.py")} == {"verified", "included", "talos_stacks", "folder", "source"}
+    assert not list(tmp_path.glob(".requirements*"))
+
+
+def test_own_package_cannot_replace_the_release_or_a_verified_package(tmp_path, monkeypatch):
+    (tmp_path / "lib/python3/site-packages/talos_stacks-0.9.0.dist-info").mkdir(parents=True)
+    (tmp_path / HASHES).write_text("a==1 --hash=sha256:12\nb @ https://example.net/b.zip --hash=sha256:34\n")
+    (tmp_path / REQUIREMENTS).write_text(f"talos-stacks[redfish] @ {URL}\na==1\nb @ https://example.net/b.zip\n./c\n")
+    files = []
+
+    def run(command, **_):
+        files.append(Path(command[-1]).read_text("utf-8-sig"))
+        return subprocess.CompletedProcess(command, 0)
+
+    monkeypatch.setattr(subprocess, "run", run)
+    install(tmp_path / "bin/python", tmp_path / REQUIREMENTS, tmp_path / HASHES, tmp_path)
+    assert files[-1] == "talos-stacks[redfish]==0.9.0\na==1\n\n./c\n"
+
+
+def test_real_pip_rejects_a_wrong_or_missing_hash_and_a_source_archive(tmp_path, monkeypatch, capfd):
+    wheel = write_wheel(tmp_path, "mine")
     (tmp_path / "source-1.tar.gz").touch()
     venv.create(tmp_path / "venv", symlinks=True)
     for name, value in {"NO_INDEX": "yes", "FIND_LINKS": tmp_path, "PYTHON": tmp_path / "venv"}.items():
@@ -135,6 +252,7 @@ def test_pip_gets_no_secret_variable(tmp_path, monkeypatch):
     for name in secrets | needed:
         monkeypatch.setenv(name, "value")
     (tmp_path / REQUIREMENTS).write_text("--index-url https://me:${INDEX_TOKEN}@example.net\n")
+    (tmp_path / HASHES).touch()
     calls = []
 
     def run(command, env, **_):

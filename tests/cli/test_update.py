@@ -14,6 +14,7 @@ import pytest
 from talos_stacks.cli.commands.new import files as release_files
 from talos_stacks.cli.commands.new.requirements import LOCAL_NOTE, release_lines, release_pins
 from talos_stacks.cli.commands.update.changes import commit, staged
+from talos_stacks.cli.commands.update.managed_files import plan_managed_files
 from talos_stacks.cli.commands.update.plan import plan_update
 from talos_stacks.cli.commands.update.requirements import merge_requirements
 from talos_stacks.machineconfig import make_plan
@@ -74,8 +75,7 @@ def test_unmodified_project_becomes_a_new_one(project: Path, update: Update, run
     updated = read_files(project)
     del updated[GUARD], updated["Pulumi.homelab.yaml"]
     new = read_files(tmp_path / "new")
-    assert updated.items() <= new.items()
-    assert all(name.startswith("docs/") for name in new.keys() - updated.keys()), "the fixture has deleted these"
+    assert updated.items() <= new.items() and new.keys() - updated.keys() <= {"docs/stack.schema.json"}
     assert (project / ".venv").resolve() == Path(sys.prefix).resolve()
     assert update() == (0, f"{project} is up to date with talos-stacks {VERSION}\n", "")
 
@@ -87,7 +87,7 @@ def test_update_from_another_version_names_the_changelog(update: Update, run: Ru
     code, out, _ = update("--yes")
     assert code == 0 and json.loads(lock.read_text())["version"] == VERSION
     changelog = Path(out.partition(f"what changed from 0.0.9 to {VERSION}: ")[2].splitlines()[0])
-    assert changelog.read_text().startswith("# Changelog")
+    assert not changelog.is_absolute() and (tmp_path / "project" / changelog).read_text().startswith("# Changelog")
     assert_documented("project-update", out)
 
 
@@ -197,6 +197,22 @@ def test_lock_file_identifies_the_files_of_another_release(update, run, tmp_path
     assert not (project / "docs/moved").exists() and own_patches(project) == set()
 
 
+@pytest.mark.parametrize(
+    "text",
+    [
+        '{"name": "talos-stacks", "runtime": "python"}\n',
+        "name: talos-stacks\nruntime: python\n...\n",
+        "  name: talos-stacks\n  runtime: python\n",
+        "name: talos-stacks\nruntime: python\n'requiredPulumiVersion': '>=3.0.0'\n",
+    ],
+)
+def test_project_file_that_another_line_would_break_is_left_to_the_user(text, tmp_path):
+    (tmp_path / "Pulumi.yaml").write_text(text)
+    changes = plan_managed_files(tmp_path, {"Pulumi.yaml": b"requiredPulumiVersion: '>=3.1.0'\n"}, None)
+    assert "Pulumi.yaml" not in [change.name for change in changes.files]
+    assert "make sure that it has requiredPulumiVersion: '>=3.1.0'" in changes.notes[0]
+
+
 def test_checkout_is_rejected(project: Path, update: Update) -> None:
     (project / "pyproject.toml").write_text('[project]\nname = "talos-stacks"\n')
     code, _, err = update("--yes")
@@ -268,7 +284,7 @@ def test_own_venv_is_replaced_only_by_a_working_one(
         assert read_files(project) == {**before, ".venvs/.gitignore": b"*\n"}
     else:
         assert code == 0 and (project / ".venvs/previous/pyvenv.cfg").read_bytes() == b"old"
-        assert (project / ".venv/installed").read_bytes() == (project / "requirements.txt").read_bytes()
+        assert {*release_pins()} <= {*(project / ".venv/installed").read_text().splitlines()}
 
 
 def test_diff_hides_credentials(project: Path, update: Update) -> None:
@@ -283,7 +299,7 @@ def test_requirements_merge_keeps_user_lines_and_replaces_pins() -> None:
     files, notes = merge_requirements(old, ProjectLock(pins=["h2==0.1"]))
     text, own = files["requirements.txt"], ["Jinja2==3.1.99", "# ours", "pulumi-kubernetes==4.0.0"]
     pins = [pin for pin in release_pins() if not pin.startswith("jinja2==")]
-    assert text.splitlines() == [*release_lines(), "--only-binary :all:", *pins, *own]
+    assert text.splitlines() == [*release_lines(), *pins, *own]
     assert [note.split()[4:7] for note in notes] == [["pulumi", "is", "replaced,"], ["jinja2", "is", "kept;"]]
     assert merge_requirements(text, ProjectLock())[0] == files
 

@@ -7,6 +7,7 @@ from talos_stacks.cli.commands.recover.cordons import uncordon
 from talos_stacks.cli.options import Parsers, add_command
 from talos_stacks.cli.project.environment import restore_environment
 from talos_stacks.project import find_project
+from talos_stacks.project.manual import restore_manual
 from talos_stacks.pulumi_cli import command
 
 _ABOUT = """Run Pulumi with your own backend and credentials, even if it is not on PATH. Use this for what
@@ -39,6 +40,7 @@ def add(parsers: Parsers) -> None:
 def run(options: argparse.Namespace) -> int:
     """Replace this process with Pulumi, or return an exit code."""
     restore_environment(find_project())
+    restore_manual(find_project())
     return run_pulumi(options.words[1:] if options.words[:1] == ["--"] else options.words)
 
 

@@ -13,6 +13,7 @@ from talos_stacks.migration import yaml_writer
 from talos_stacks.migration.yaml_writer import Commented
 from talos_stacks.project import DATA, LOCK_FILE, PROJECT, install_packages
 from talos_stacks.project.lock import ProjectLock, digest
+from talos_stacks.project.manual import restore_manual, shipped_pages
 
 LAUNCHER = "provider/pulumi-resource-talos-lifecycle"
 INSTALLER = "install_packages.py"
@@ -20,7 +21,6 @@ REQUIREMENTS_FILES = (install_packages.HASHES, requirements.FILE)
 """The files whose content depends on the source of the release and on the user's own requirements."""
 EXECUTABLES = (LAUNCHER, "pipelines/run")
 _TEMPLATES = Path(__file__).parent / "project"
-_DOC_SUFFIXES = (".md", ".png", ".svg", ".jpg", ".jpeg", ".gif", ".webp")
 _VERSION_COMMENTS = {
     "talos": "change this line to upgrade Talos",
     "contract": "the config format; only `talos-stacks raise-contract` changes it",
@@ -30,14 +30,14 @@ _VERSION_COMMENTS = {
 def project_files() -> dict[str, bytes]:
     """Return the content of each file by its path in the project, except for the lock file."""
     templates = sorted(path for path in _TEMPLATES.iterdir() if path.is_file())
-    docs = (name for name in _shipped("docs") if name.endswith(_DOC_SUFFIXES) and not name.startswith("docs/examples/"))
-    copied = ("stacks.mk", "renovate.json", LAUNCHER, "patches/README.md", *_shipped("pipelines"), *docs)
+    copied = ("stacks.mk", "renovate.json", LAUNCHER, "patches/README.md", *_shipped("pipelines"))
     return {
         **{path.name.replace("gitignore", ".gitignore"): path.read_bytes() for path in templates},
         **{name: text.encode() for name, text in requirements.requirement_files(requirements.release_lines()).items()},
         INSTALLER: Path(install_packages.__file__).read_bytes(),
         schema.FILE.as_posix(): schema.schema_text().encode(),
         **{name: (DATA / name).read_bytes() for name in copied},
+        **shipped_pages(),
     }
 
 
@@ -65,6 +65,7 @@ def write_project(folder: Path) -> None:
         path.write_bytes(content)
         if name in EXECUTABLES:
             path.chmod(0o755)
+    restore_manual(folder)
     for layer in ("all", "controlplane", "worker"):  # scripts write their patches there without creating the folder
         (folder / "patches" / layer).mkdir(exist_ok=True)
     for finding in requirements.unverified_entries(files[requirements.FILE].decode()):

@@ -12,7 +12,19 @@ from urllib.parse import unquote, urlsplit
 
 from talos_stacks.findings import Finding, Location
 from talos_stacks.project import DATA, PROJECT
-from talos_stacks.project.install_packages import HASHES, REQUIREMENTS
+from talos_stacks.project.install_packages import (
+    HASH_OPTION,
+    HASHES,
+    INCLUDE_OPTION,
+    INDEX_OPTION,
+    RELEASE,
+    REQUIREMENTS,
+    WHEELS_ONLY,
+    entries_in,
+    requirement_of,
+    without_comment,
+    without_hashes,
+)
 
 FILE = REQUIREMENTS
 LOCAL_NOTE = "# This path exists only on this machine. For other users and CI, use the URL of a release's wheel."
@@ -21,24 +33,14 @@ UNKNOWN_SOURCE = "file:///URL-OF-THE-RELEASE"
 """Makes pip fail. For a name without a URL, pip would ask a public index, where anyone can publish under our name."""
 LATEST_RELEASE = "# Latest release:"
 """Starts the comment that Renovate updates. Changing only the requirement would conflict with the pins below it."""
-WHEELS_ONLY = "--only-binary :all:"
 _BUILD_LOCK = "requirements-build.txt"
 _HASHES_NOTE = f"# `talos-stacks update` writes this file, and `make setup` installs it before {FILE}."
 _GITHUB_RELEASE = re.compile(r"https://github\.com/([^/]+/[^/]+)/releases/download/v")
 _NAME = re.compile(r"([A-Za-z0-9][\w.-]*)\s*(?:[\[=<>~!@;#\\]|--hash|$)")
-_HASH_OPTION = re.compile(r"(?:\s*\\\r?\n)?\s*--hash[= ]\S+")
-_INDEX_OPTION = re.compile(r"\s*(-i|-f|--(extra-)?index-url|--no-index|--find-links|--trusted-host)")
-_WITHOUT_PACKAGES = re.compile(r"\s*(#|$|--(no-binary|only-binary|prefer-binary|pre|require-hashes)\b)")
-
-
-def entries_in(text: str) -> list[str]:
-    """Split a requirements file into lines. A line that is continued with a backslash stays one entry."""
-    return re.findall(r"(?:(?![ \t]*#).*\\\n)*.*\n", "".join(f"{line}\n" for line in text.splitlines()))
-
-
-def without_hashes(entry: str) -> str:
-    """Return an entry without its ``--hash`` options and its final newline."""
-    return _HASH_OPTION.sub("", entry).removesuffix("\n")
+_WITHOUT_PACKAGES = re.compile(r"$|--(only-binary|prefer-binary|pre|require-hashes|use-feature)\b")
+_REPOSITORY = re.compile(r"\bgit\+\w+://")
+_COMMIT = re.compile(r"@[0-9a-f]{40}")
+_LOCAL_PATH = re.compile(r"(?!.*://)(-e|--editable|\.|[^-].*/)|.*\bfile:")
 
 
 def package_of(entry: str) -> str:
@@ -49,11 +51,37 @@ def package_of(entry: str) -> str:
 
 def lacks_hash(entry: str) -> bool:
     """Return whether an entry makes pip install anything but a wheel with a known hash."""
-    if _INDEX_OPTION.match(entry) or _WITHOUT_PACKAGES.match(entry):
+    requirement = requirement_of(entry)
+    if INDEX_OPTION.match(requirement) or _WITHOUT_PACKAGES.match(requirement):
         return False
-    if "://" in entry and ".whl" not in entry:
+    if release_extras(entry) or ("://" in requirement and ".whl" not in requirement):
         return True
-    return not (_HASH_OPTION.search(entry) or "#sha256=" in entry)
+    return not (_has_hash_option(entry) or "#sha256=" in requirement)
+
+
+def release_extras(entry: str) -> str:
+    """Return the extras with which an entry requires talos-stacks, such as ``[redfish]``, or an empty string."""
+    release = RELEASE.match(requirement_of(entry))
+    return release[1] if release and release[1] else ""
+
+
+def _has_hash_option(entry: str) -> bool:
+    return HASH_OPTION.search(without_comment(entry)) is not None
+
+
+def with_moved_hashes(entries: Sequence[str], hashes: str) -> Iterator[str]:
+    """Yield the entries with the hashes that an update has moved to the second file, unless they have others."""
+    moved = _hashed_entries(hashes)
+    for entry in entries:
+        hashed = moved.get(requirement_of(entry))
+        if hashed is None or _has_hash_option(entry):
+            yield entry
+        else:
+            yield without_comment(hashed) + entry.removeprefix(without_comment(entry))
+
+
+def _hashed_entries(text: str) -> dict[str, str]:
+    return {requirement_of(entry): entry for entry in entries_in(text) if _has_hash_option(entry)}
 
 
 def pins_in(locked: str) -> list[str]:
@@ -76,13 +104,24 @@ def requirement_files(release: Sequence[str], own: Sequence[str] = ()) -> dict[s
     locked = [entry for entry in _locked_entries(FILE) if package_of(entry) not in replaced]
     if not any(map(lacks_hash, (*release, *own))):
         return {FILE: _join(*release, WHEELS_ONLY, *locked, *own)}
-    present = replaced | set(map(package_of, locked))
+    hashed = [*locked, *filter(_has_hash_option, own)]
+    present = set(map(package_of, hashed))
     backend = [entry for entry in _locked_entries(_BUILD_LOCK) if package_of(entry) not in present]
-    indexes = [entry for entry in own if _INDEX_OPTION.match(entry)]
+    indexes = [entry for entry in own if INDEX_OPTION.match(entry)]
+    options = [] if any(map(lacks_hash, own)) else [WHEELS_ONLY]  # the user's package may have no wheel
+    entries = (*map(_with_hash_in_url, release), *options, *locked, *own)
     return {
-        FILE: _join(*map(without_hashes, (*release, WHEELS_ONLY, *locked, *own))),
-        HASHES: _join(_HASHES_NOTE, *indexes, *locked, *backend),
+        FILE: _join(*(without_hashes(entry) if _has_hash_option(entry) else entry for entry in entries)),
+        HASHES: _join(_HASHES_NOTE, *indexes, *hashed, *backend),
     }
+
+
+def _with_hash_in_url(entry: str) -> str:
+    """Add an entry's ``--hash`` to its URL, where pip checks it without requiring one for every other line."""
+    option = HASH_OPTION.search(without_comment(entry))
+    if option is None:
+        return entry
+    return re.sub(r"\.whl(?=\s)", f".whl#{option[1].replace(':', '=')}", entry, count=1)
 
 
 def _locked_entries(name: str) -> list[str]:
@@ -93,22 +132,39 @@ def _join(*entries: str) -> str:
     return "".join(entry.removesuffix("\n") + "\n" for entry in entries)
 
 
-def unverified_entries(text: str) -> Iterator[Finding]:
+def unverified_entries(text: str, hashes: str = "") -> Iterator[Finding]:
     """Report the entries without a hash by their line, because a URL may contain a password.
 
-    The release's own pins have their hashes in the second file. A commit or a local path needs none.
+    ``hashes`` is the text of the second file. A commit or a local path needs no hash.
     """
-    pins, line = set(release_pins()), 1
+    verified = {*release_pins(), *_hashed_entries(hashes)}
+    line = 1
     for entry in entries_in(text):
         location = Location(FILE, line)
         line += entry.count("\n")
-        if not lacks_hash(entry) or entry.strip() in pins:
+        requirement = requirement_of(entry)
+        if not lacks_hash(entry) or requirement in verified:
             continue
         if package_of(entry) != PROJECT:
-            yield Finding(location, "has no hash", "add one as in docs/how-to/install.md#add-a-package")
+            if hint := _verification_hint(requirement):
+                yield Finding(location, "has no hash", hint)
+        elif release_extras(entry):
+            hint = "replace it with its packages, as in docs/how-to/install.md#add-a-package"
+            yield Finding(location, "names an extra, which has no hash", hint)
         elif "@ git+" not in entry and ("@ file:" not in entry or UNKNOWN_SOURCE in entry):
             hint = "name the release's wheel as talos-stacks @ URL#sha256=HASH, and run `talos-stacks update`"
             yield Finding(location, "does not name a wheel of talos-stacks with its hash", hint)
+
+
+def _verification_hint(requirement: str) -> str:
+    """Return how the user can pin the content of a requirement, or an empty string if there is nothing to add."""
+    if _REPOSITORY.search(requirement):
+        return "" if _COMMIT.search(requirement) else "name a full commit ID, as in git+URL@COMMIT"
+    if INCLUDE_OPTION.match(requirement):
+        return f"move the lines of that file to {FILE}, with their hashes"
+    if _LOCAL_PATH.match(requirement) or requirement.startswith(("-c", "--constraint")) or "#sha256=" in requirement:
+        return ""
+    return "add one as in docs/how-to/install.md#add-a-package"
 
 
 def release_lines() -> list[str]:

@@ -9,7 +9,7 @@ import re
 from pathlib import Path
 
 from talos_stacks.cli.commands.new import requirements
-from talos_stacks.cli.commands.update.changes import check_unchanged, commit, read_file, staged
+from talos_stacks.cli.commands.update.changes import check_unchanged, commit, staged
 from talos_stacks.cli.commands.update.environment import EnvironmentAction, prepared_environment, switch_environment
 from talos_stacks.cli.commands.update.missing_fixes import find_missing_fixes
 from talos_stacks.cli.commands.update.plan import UpdatePlan, plan_update
@@ -19,6 +19,7 @@ from talos_stacks.cli.options import Parsers, add_command, resolve_project
 from talos_stacks.cli.output.confirm import add_yes_option, confirm
 from talos_stacks.cli.output.terminal import print_progress, print_result, warn
 from talos_stacks.cli.project.workflows import unguarded_workflows
+from talos_stacks.project.files import read_file
 from talos_stacks.project.install_packages import HASHES
 
 _ABOUT = """Update a project's own files to the installed release of talos-stacks. The command shows the diff and

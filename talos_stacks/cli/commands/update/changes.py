@@ -9,6 +9,7 @@ from pathlib import Path
 
 from talos_stacks.cli.commands.new.files import EXECUTABLES
 from talos_stacks.cli.errors import CliError
+from talos_stacks.project.files import read_file
 
 
 @dataclass(frozen=True)
@@ -27,19 +28,6 @@ class Changes:
 
     files: list[FileChange] = field(default_factory=list)
     notes: list[str] = field(default_factory=list)
-
-
-def read_file(project: Path, name: str) -> bytes | None:
-    """Return the content of a file in the project, or None if it does not exist."""
-    try:
-        return (project / name).read_bytes()
-    except FileNotFoundError:
-        return None
-
-
-def is_linked(project: Path, name: str) -> bool:
-    """Return whether a path is a symlink or is below one. Such a file may be shared, so it is never changed."""
-    return any((project / path).is_symlink() for path in (Path(name), *Path(name).parents[:-1]))
 
 
 def check_unchanged(project: Path, changes: Sequence[FileChange]) -> None:

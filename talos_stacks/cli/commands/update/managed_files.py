@@ -6,10 +6,16 @@ from pathlib import Path, PurePosixPath
 
 from talos_stacks.cli.commands.new import requirements
 from talos_stacks.cli.commands.new.files import INSTALLER, LAUNCHER, REQUIREMENTS_FILES
-from talos_stacks.cli.commands.update.changes import Changes, FileChange, is_linked, read_file
+from talos_stacks.cli.commands.update.changes import Changes, FileChange
 from talos_stacks.cli.commands.update.requirements import merge_requirements
 from talos_stacks.cli.commands.update.workflow_copies import merge_workflow
+from talos_stacks.machinery import ConfigError
+from talos_stacks.machinery.yaml.load import load
+from talos_stacks.project.files import is_linked, read_file
+from talos_stacks.project.git_ignore import is_tracked
+from talos_stacks.project.install_packages import HASHES, decode
 from talos_stacks.project.lock import ProjectLock, digest, file_history
+from talos_stacks.project.manual import is_page, plan_manual
 
 MERGE_FOLDER = "out/talos-stacks-update"
 """Where the release's version of a file goes if the user has changed the file."""
@@ -28,9 +34,10 @@ def plan_managed_files(project: Path, release: Mapping[str, bytes], lock: Projec
     planner = _Planner(project, lock)
     planner.update_requirements()
     for name, content in release.items():
-        if name not in REQUIREMENTS_FILES:
+        if name not in REQUIREMENTS_FILES and not is_page(name):
             planner.update(name, content)
     planner.remove_all_but(release)
+    planner.update_manual()
     return planner.changes
 
 
@@ -46,8 +53,9 @@ class _Planner:
         self.changes = Changes()
 
     def update_requirements(self) -> None:
-        old = read_file(self._project, requirements.FILE)
-        texts, notes = merge_requirements((old or b"").decode("utf-8-sig", "surrogateescape"), self._lock)
+        text = decode(read_file(self._project, requirements.FILE) or b"")
+        hashes = decode(read_file(self._project, HASHES) or b"")
+        texts, notes = merge_requirements(text, self._lock, hashes)
         self.changes.notes += notes
         for name in REQUIREMENTS_FILES:
             old = read_file(self._project, name)
@@ -76,9 +84,24 @@ class _Planner:
             if self._written.get(name) != {digest(new)}:
                 self._offer(name, new, "has your changes")
 
+    def update_manual(self) -> None:
+        manual = plan_manual(self._project, self._lock.files if self._lock else {}, is_update=True)
+        for name, new in manual.files.items():
+            self.changes.files.append(FileChange(name, read_file(self._project, name), new))
+        for name, page in manual.kept.items():
+            if self._written.get(name) != {digest(page)}:
+                self._offer(name, page, "has your changes")
+        if manual.files and is_tracked(self._project, "docs/reference/changelog.md"):
+            self.changes.notes.append(
+                "the manual no longer needs to be committed; to keep only your own pages in Git,"
+                " run `git rm -rq --cached docs` and `git add docs` after this update"
+            )
+
     def remove_all_but(self, release: Mapping[str, bytes]) -> None:
-        """Remove the unmodified docs and pipelines that the release no longer has."""
+        """Remove the unmodified files in docs/ and pipelines/ that the release no longer has, except for pages."""
         for name in sorted(self._written.keys() - release.keys()):
+            if is_page(name):
+                continue
             parts = PurePosixPath(name).parts
             if name.startswith(("docs/", "pipelines/")) and ".." not in parts and not is_linked(self._project, name):
                 old = read_file(self._project, name)
@@ -130,9 +153,26 @@ class _Planner:
         if required is None:
             return
         if current is None:
-            self._change("Pulumi.yaml", old, old.rstrip(b"\n") + b"\n" + required[0] + b"\n")
+            edited = old.removesuffix(b"\n") + b"\n" + required[0] + b"\n"
         elif (minimum := _minimum(current[1])) and minimum < _minimum(required[1]):
-            self._change("Pulumi.yaml", old, old[: current.start()] + required[0] + old[current.end() :])
+            edited = old[: current.start()] + required[0] + old[current.end() :]
+        else:
+            return
+        if _changes_only(old, edited, required[0]):
+            self._change("Pulumi.yaml", old, edited)
+        else:
+            self.changes.notes.append(
+                f"Pulumi.yaml cannot be edited safely; make sure that it has {required[0].decode()}"
+            )
+
+
+def _changes_only(old: bytes, edited: bytes, line: bytes) -> bool:
+    """Return whether an edit sets the key in ``line`` and nothing else. A line cannot be added to JSON, for example."""
+    try:
+        before, after, setting = (load(text.decode("utf-8-sig")) for text in (old, edited, line))
+        return after == [{**before[0], **setting[0]}, *before[1:]]
+    except (ConfigError, UnicodeDecodeError, LookupError, TypeError):
+        return False
 
 
 def _minimum(constraint: bytes) -> tuple[int, ...]:

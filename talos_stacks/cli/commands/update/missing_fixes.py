@@ -10,9 +10,11 @@ from pathlib import Path
 
 from talos_stacks.cli.commands.new import requirements
 from talos_stacks.cli.commands.new.files import INSTALLER
-from talos_stacks.cli.commands.update.changes import FileChange, read_file
+from talos_stacks.cli.commands.update.changes import FileChange
 from talos_stacks.findings import Finding, Location
 from talos_stacks.project import DATA
+from talos_stacks.project.files import read_file
+from talos_stacks.project.install_packages import HASHES
 
 _GITLAB, _OPERATOR = "pipelines/gitlab.yml", "pipelines/operator.yaml"
 _RUN = "pipelines/run"
@@ -81,7 +83,7 @@ def find_missing_fixes(project: Path, changes: Sequence[FileChange]) -> Iterator
         content = planned[name] if name in planned else read_file(project, name)
         return (content or b"").decode("utf-8-sig", "replace")
 
-    yield from requirements.unverified_entries(text_of(requirements.FILE))
+    yield from requirements.unverified_entries(text_of(requirements.FILE), text_of(HASHES))
     if _UNCHECKED_PIP.search(text_of("Makefile")):
         hint = f"replace its pip command with `$(BIN)/python -I {INSTALLER}`"
         yield Finding(Location("Makefile"), "runs pip with all variables, and does not require hashes", hint)

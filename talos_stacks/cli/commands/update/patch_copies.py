@@ -12,7 +12,7 @@
 from collections.abc import Iterator
 from pathlib import Path
 
-from talos_stacks.cli.commands.update.changes import Changes, FileChange, is_linked
+from talos_stacks.cli.commands.update.changes import Changes, FileChange
 from talos_stacks.machineconfig.built_in import (
     DISABLED,
     VERSION_GUARD,
@@ -24,6 +24,7 @@ from talos_stacks.machineconfig.built_in import (
     uses_built_in_patches,
 )
 from talos_stacks.machineconfig.model import project_path
+from talos_stacks.project.files import is_linked
 from talos_stacks.project.lock import ProjectLock, digest, file_history
 
 _DISABLED_TEXT = b"This project had deleted or renamed its copy of the built-in patch. Delete this file to use it.\n"

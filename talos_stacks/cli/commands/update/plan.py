@@ -3,9 +3,8 @@
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from talos_stacks.cli.commands.new import requirements
-from talos_stacks.cli.commands.new.files import project_files, release_lock
-from talos_stacks.cli.commands.update.changes import Changes, FileChange, read_file
+from talos_stacks.cli.commands.new.files import REQUIREMENTS_FILES, project_files, release_lock
+from talos_stacks.cli.commands.update.changes import Changes, FileChange
 from talos_stacks.cli.commands.update.environment import EnvironmentAction, plan_environment
 from talos_stacks.cli.commands.update.impact import UpdateImpact, assess
 from talos_stacks.cli.commands.update.managed_files import plan_managed_files
@@ -16,7 +15,8 @@ from talos_stacks.findings import join_names
 from talos_stacks.machineconfig.built_in import DISABLED, changed_since
 from talos_stacks.machineconfig.model import project_path
 from talos_stacks.machineconfig.sources import Sources
-from talos_stacks.project import DATA, LOCK_FILE, stack_names
+from talos_stacks.project import LOCK_FILE, stack_names
+from talos_stacks.project.files import read_file
 from talos_stacks.project.lock import ProjectLock, digest, read_lock
 
 
@@ -57,7 +57,8 @@ def plan_update(project: Path) -> UpdatePlan:
         patches, impact = Changes(), assess(project, before, Sources(root, lock=lock), changed_built_ins)
     notes = [*_version_notes(project, old_lock, lock), *managed.notes, *patches.notes]
     files = _in_safe_order(project, [*managed.files, *patches.files], converting, lock)
-    environment = plan_environment(project, requirements_change=any(file.name == requirements.FILE for file in files))
+    requirements_change = any(file.name in REQUIREMENTS_FILES for file in files)
+    environment = plan_environment(project, requirements_change=requirements_change)
     return UpdatePlan(lock.version, files, environment, notes, impact, conflicts)
 
 
@@ -87,9 +88,9 @@ def _in_safe_order(
 def _version_notes(project: Path, old: ProjectLock | None, new: ProjectLock) -> list[str]:
     if old and old.version == new.version:
         return []
-    notes = [f"follow the upgrade notes up to {new.version}: {DATA / 'docs/reference/upgrade-notes.md'}"]
+    notes = [f"follow the upgrade notes up to {new.version}: docs/reference/upgrade-notes.md"]
     if old:
-        notes.append(f"read what changed from {old.version} to {new.version}: {DATA / 'docs/reference/changelog.md'}")
+        notes.append(f"read what changed from {old.version} to {new.version}: docs/reference/changelog.md")
     labs = [name for name in stack_names(project) if is_lab_running(StackRef(name, project / f"Pulumi.{name}.yaml"))]
     if labs:
         notes.append(

@@ -4,7 +4,6 @@ import difflib
 import re
 from collections.abc import Iterable, Iterator
 
-from talos_stacks.cli.commands.new.requirements import without_hashes
 from talos_stacks.cli.commands.update.changes import FileChange
 from talos_stacks.cli.commands.update.impact import UpdateImpact
 from talos_stacks.cli.commands.update.managed_files import MERGE_FOLDER
@@ -12,7 +11,7 @@ from talos_stacks.cli.commands.update.plan import UpdatePlan
 from talos_stacks.cli.output.terminal import colorize
 from talos_stacks.findings import URL_CREDENTIALS, plural
 from talos_stacks.project import LOCK_FILE
-from talos_stacks.project.install_packages import HASHES, REQUIREMENTS
+from talos_stacks.project.install_packages import HASHES, REQUIREMENTS, decode, without_hashes
 
 _HAVE_USER_LINES = ("requirements.txt", "Pulumi.yaml", ".github/")
 """Files whose diff has no context lines, because the user's lines may contain credentials."""
@@ -45,7 +44,7 @@ def _file_lines(change: FileChange) -> Iterator[str]:
         return
     old, new = change.old, change.new
     if change.name == REQUIREMENTS:  # its hashes would fill hundreds of lines
-        old, new = (without_hashes(content.decode(errors="replace")).encode() for content in (old, new))
+        old, new = (without_hashes(decode(content)).encode(errors="replace") for content in (old, new))
     yield from diff_lines(old, new, context=0 if change.name.startswith(_HAVE_USER_LINES) else 2)
 
 

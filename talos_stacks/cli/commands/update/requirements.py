@@ -8,15 +8,15 @@ from talos_stacks.cli.commands.new.requirements import (
     LATEST_RELEASE,
     LOCAL_NOTE,
     UNKNOWN_NOTE,
-    WHEELS_ONLY,
-    entries_in,
     package_of,
+    release_extras,
     release_lines,
     release_pins,
     requirement_files,
-    without_hashes,
+    with_moved_hashes,
 )
 from talos_stacks.project import PROJECT
+from talos_stacks.project.install_packages import WHEELS_ONLY, entries_in, without_hashes
 from talos_stacks.project.lock import ProjectLock, file_history
 
 _GENERATED_COMMENTS = (LOCAL_NOTE, UNKNOWN_NOTE, LATEST_RELEASE, "# Only this machine has it.")
@@ -24,15 +24,16 @@ _URL = re.compile(r"@ *([^\s#]+)")
 _LOCAL_URL = re.compile(r"@ *(?:git\+)?file:")
 
 
-def merge_requirements(text: str, lock: ProjectLock | None) -> tuple[dict[str, str], list[str]]:
+def merge_requirements(text: str, lock: ProjectLock | None, hashes: str = "") -> tuple[dict[str, str], list[str]]:
     """Return the new text of each requirements file by its name, and notes for the user.
 
     The lines that a release wrote are replaced, and the user's lines follow them. The user's version of a dependency
     wins, unless talos-stacks requires exactly one version of it: pip could then install nothing.
+    ``hashes`` is the text of the second file, if the project has one.
     """
     installed = importlib.metadata.distribution(PROJECT)
     pins = release_pins()
-    generated = {WHEELS_ONLY, *pins, *file_history().pins, *(lock.pins if lock else ())}
+    generated = {WHEELS_ONLY, *pins, *(lock.pins if lock and lock.pins else file_history().pins)}
     exact = {package_of(line) for line in installed.requires or () if "==" in line.partition(";")[0]}
     pinned = set(map(package_of, pins))
     release, own, notes = [], [], []
@@ -52,8 +53,9 @@ def merge_requirements(text: str, lock: ProjectLock | None) -> tuple[dict[str, s
     if _is_better_source(requirement, installed.version, lock):
         release = [entry for entry in release if not entry.startswith((LOCAL_NOTE, UNKNOWN_NOTE))]
     else:
-        release = release_lines()
-    return requirement_files(release, own), notes
+        name = PROJECT + release_extras(requirement)
+        release = [line.replace(f"{PROJECT} @", f"{name} @", 1) for line in release_lines()]
+    return requirement_files(release, list(with_moved_hashes(own, hashes))), notes
 
 
 def _is_better_source(requirement: str, version: str, lock: ProjectLock | None) -> bool:
