@@ -33,6 +33,13 @@ _CREDENTIAL_PATTERNS = (
     re.compile(r"^[a-z0-9]{6}\.([a-z0-9]{16})$"),
 )
 """The credential in a line of YAML, JSON or variables, in a Proxmox VE API token, and in a bootstrap token."""
+_WORD = r"(?:[a-z]{1,14}(?:[A-Z][a-z]{2,13})*|[A-Z]{1,14}|k8s)"
+_KEY_NAME = re.compile(rf"(?<![\w.-])(?:key|topologyKey)[\"']?:[ \t]*[\"']?\.?{_WORD}(?:[./_-]{_WORD})*(?![^\s\"',}}])")
+"""Plain words after ``key:``. In a manifest, they name a label or an entry of a Secret, and are no credential."""
+_IPV4 = re.compile(r"(?:- |\w+: )?(?:\w+://)?\d{1,3}(?:\.\d{1,3}){3}(?:[:/]\d+)?")
+_IPV6 = re.compile(r"(?:- |\w+: )?(?=.*::|(?:\w+:){7})(?:[0-9a-f]{0,4}:){2,7}[0-9a-f]{0,4}(?:/\d+)?", re.IGNORECASE)
+_AFTER_ESCAPE = r"(?<=%\w\w)|(?<=\\x\w\w)|(?<=\\u\w{4})"
+"""The last digit of an escape, such as %20, is not the start of a longer address."""
 _STRUCTURE = re.compile(r"-----|.*:$|(?:- )?(?:apiVersion|kind|name|namespace|type): ")
 """The lines that a secret shares with public files: the frame of PEM, a section of YAML, and a Kubernetes header."""
 _OWN_NAME = "talos-stacks"
@@ -87,13 +94,27 @@ def contains_secret(name: str, secrets: Iterable[str]) -> bool:
     return any(secret == name or (len(secret) >= MIN_LENGTH_IN_NAME and secret in name) for secret in secrets)
 
 
+def address_pattern(value: str) -> str:
+    """Return a pattern that finds an IP address only as a whole, or "" for another value.
+
+    10.0.0.1 is no part of 10.0.0.10. Hiding it there would garble a public address, and so reveal the secret one.
+    """
+    if _IPV4.fullmatch(value):
+        return rf"(?:(?<!\d)|{_AFTER_ESCAPE}){re.escape(value)}(?!\d)"
+    if _IPV6.fullmatch(value):
+        return rf"(?:(?<![0-9a-fA-F])|{_AFTER_ESCAPE}){re.escape(value)}(?![0-9a-fA-F])"
+    return ""
+
+
 def mask(text: str) -> str:
     """Return a text with ``MASK`` in place of each secret. Secrets that overlap become one."""
     spans: list[tuple[int, int]] = []
     for spelling in _registry.spellings():
         start = text.find(spelling)
         while start >= 0:
-            spans.append((start, start + len(spelling)))
+            address = address_pattern(spelling)
+            if not address or re.compile(address).match(text, start):
+                spans.append((start, start + len(spelling)))
             start = text.find(spelling, start + 1)
     pieces, position = [], 0
     for start, end in sorted(spans):
@@ -165,7 +186,8 @@ def _parts(value: str) -> set[str]:
             if not _STRUCTURE.match(line):
                 parts.add(line)
             if not line.startswith("#"):  # an age identity names its public key in a comment
-                parts.update(match[1] for pattern in _CREDENTIAL_PATTERNS for match in pattern.finditer(line))
+                rest = _KEY_NAME.sub("", line)
+                parts.update(match[1] for pattern in _CREDENTIAL_PATTERNS for match in pattern.finditer(rest))
     return {part for part in parts if len(part) >= MIN_LENGTH and part != _OWN_NAME}
 
 

@@ -6,6 +6,7 @@ from itertools import groupby
 
 from talos_stacks.findings import Path
 from talos_stacks.machineconfig.redaction import as_talos_writes
+from talos_stacks.masking import address_pattern
 from talos_stacks.migration.talos.decoding import decodings_of
 
 MIN_EMBEDDED = 3
@@ -13,7 +14,6 @@ MIN_EMBEDDED = 3
 _MIN_INSIDE_WORD = 8
 """A shorter value counts only as a whole word."""
 BOOLEANS = ("true", "false")
-_IPV4 = re.compile(r"\d{1,3}(\.\d{1,3}){3}(/\d+)?")
 _SHORTENED = re.compile(r".{4,64}?(?=\.\.\.)")
 """The text before an ellipsis. Findings and Go's YAML library show only the start of a long value."""
 
@@ -92,6 +92,6 @@ def _pattern(value: str) -> str:
     escaped = r"\s+".join(map(re.escape, re.split(" +", value)))  # YAML may fold a line at a space
     if len(value) < MIN_EMBEDDED:
         return rf"\A{escaped}\Z"
-    if _IPV4.fullmatch(value):  # 10.0.0.1 is no part of 10.0.0.10
-        return rf"(?<!\d){escaped}(?!\d)"
+    if address := address_pattern(value):
+        return address
     return escaped if len(value) >= _MIN_INSIDE_WORD else rf"(?<![A-Za-z0-9]){escaped}(?![A-Za-z0-9])"
