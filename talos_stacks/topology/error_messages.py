@@ -12,6 +12,7 @@ from pydantic import BaseModel
 from pydantic_core import ErrorDetails
 
 from talos_stacks.findings import NOTHING, Finding, Path, join_names, nearest, show
+from talos_stacks.machinery.yaml.lookalikes import separator_hint
 from talos_stacks.topology.hints import current_name, key_hint, missing_key_hint, node_key_for, number_hint, value_hint
 from talos_stacks.topology.introspection import example_of, field_at, keys_at
 from talos_stacks.topology.key_tree import EXTENDS
@@ -54,6 +55,7 @@ def to_finding(error: ErrorDetails, loc: Path, model: type[BaseModel], sibling_k
         value, message, hint = _type_or_range_error(kind, value, context)
         if kind in _INTEGER_ERRORS and isinstance(value, str):
             hint = number_hint(loc[-1], value) or hint
+        hint = separator_hint(error["input"]) or hint
         field = field_at(model, loc)
         if not loc or (field is not None and field.is_required()):
             hint = hint.removesuffix(_OPTIONAL)

@@ -112,6 +112,30 @@ def test_other_file_is_neither_changed_nor_quoted(text, run, config):
     assert (code, config.read_text()) == (1, text) and "is not a kubeconfig" in err and "hunter2" not in err
 
 
+@pytest.mark.parametrize("value", ["yes", "No", "y", "OFF", '"yes"', "007", "1.10", "1e3", "12:30", "2027-01-01"])
+def test_value_whose_type_depends_on_the_reader_keeps_its_spelling(value, run, config):
+    config.write_text(OTHER.replace("{colors: true}", f"{{a: &a {{colors: {value}}}, b: {{<<: *a, {value}: c}}}}"))
+    assert run("kubeconfig")[0] == 0
+    assert config.read_text().count(f" colors: {value}\n") == 2 and f" {value}: c\n" in config.read_text()
+
+
+@pytest.mark.parametrize(
+    ("text", "cause"),
+    [
+        (f"```yaml\n{OTHER}```\n", "config:1: ``` is a Markdown code fence"),
+        ("users:\n\t- name: hunter2\n", "line 2 is indented with a tab"),
+        ("users:\n- name:\u00a0hunter2\n", "config:2: replace the U+00A0, no-break space"),
+        ("users: []\nhunter2: 1\nhunter2: 2\n", "config:3: is not valid YAML"),
+        ("users: []\n---\nusers: []\n", "config:3: starts a second YAML document"),
+        ("users:\n- name: a\n  <<: {name: hunter2}\n", "config:3: << repeats a key"),
+    ],
+)
+def test_rejection_names_the_line(text, cause, run, config):
+    config.write_text(text)
+    code, _, err = run("kubeconfig")
+    assert (code, config.read_text()) == (1, text) and cause in err and "hunter2" not in err
+
+
 def test_file_in_the_project_is_kept_out_of_git(run, checkout, config):
     code, out, _ = run("kubeconfig", "--out", "admin.yaml")
     assert code == 0 and "`kubectl --kubeconfig admin.yaml get nodes`" in out

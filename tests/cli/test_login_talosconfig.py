@@ -53,6 +53,13 @@ def test_file_that_is_no_talosconfig_is_left_alone(tmp_path: Path, text: str) ->
     assert path.read_text() == text and "hunter2" not in str(raised.value)
 
 
+def test_text_that_looks_like_a_number_keeps_its_spelling(tmp_path: Path) -> None:
+    path = tmp_path / "config"
+    path.write_text("contexts:\n  1.10: {auth: {basic: {username: True, password: 007}}}\n")
+    merge_context(path, "sso@lab", VALUES)
+    assert {"1.10:", "True", "007"} <= {*path.read_text().split()}
+
+
 def test_failed_write_leaves_the_old_file_and_no_copy(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     path = tmp_path / "config"
     path.write_text(EXISTING)

@@ -19,19 +19,12 @@ from talos_stacks.machinery.yaml.load import (
     is_null,
     line,
 )
+from talos_stacks.machinery.yaml.lookalikes import find_foreign_text
 
 PATCH = "$patch"
 """The key of a patch directive, as in ``$patch: delete``."""
 _PADDED_NUMBER = re.compile(r"([-+]?)0+([0-9]+)")
 _FILE_MODE = re.compile(r"(mode|permissions?|umask)$", re.IGNORECASE)
-_FOREIGN_TEXT = {
-    r"^```": "``` is a Markdown code fence, which is not part of the YAML; delete its lines",
-    r"^(<{7} |={7}$|>{7} )": "the line is a Git conflict marker; resolve the conflict, and delete its markers",
-    r"^ *[\u00a0\u2000-\u200b\u202f\u3000]": (
-        "the line is indented with no-break or other special spaces, as in text from a web page; use ordinary spaces"
-    ),
-}
-"""Lines that merging or pasting leaves in a file. The parser often fails only further down, and for another reason."""
 
 
 @dataclass(frozen=True)
@@ -146,9 +139,8 @@ def parse_entries(text: str) -> tuple[Entry, ...]:
 def _explain_syntax_error(problem: ConfigProblem, text: str) -> ConfigProblem:
     last = text.rstrip().count("\n") + 1  # for truncated input, the parser reports the line after the last one
     error_line = None if problem.line is None else min(problem.line, last)
-    for pattern, message in _FOREIGN_TEXT.items():
-        if found := re.search(pattern, text, re.MULTILINE):
-            return ConfigProblem(message, line=text.count("\n", 0, found.start()) + 1)
+    if foreign := find_foreign_text(text):
+        return foreign
     return ConfigProblem(indentation_error(text, error_line) or problem.message, line=error_line)
 
 

@@ -7,6 +7,7 @@ from typing import Any, TypeAlias
 from talos_stacks.findings import Finding, Location, Path, show
 from talos_stacks.machinery.yaml.entries import parse_entries
 from talos_stacks.machinery.yaml.limits import MAX_NODES
+from talos_stacks.machinery.yaml.lookalikes import separator_hint
 from talos_stacks.project import PROJECT
 from talos_stacks.project.shared_files import MAX_BYTES, SharedFileError, normalize_name
 from talos_stacks.topology.key_tree import EXTENDS
@@ -113,7 +114,7 @@ def parse_layer(name: str, content: bytes) -> Layer:
     if len(documents) > 1:
         raise StackFileError(name, documents[1].line, "starts a second YAML document", "move it to its own file")
     if not isinstance(values, dict):
-        raise StackFileError(name, documents[0].line, "is not a mapping", _FORM_HINT)
+        raise StackFileError(name, documents[0].line, "is not a mapping", separator_hint(values) or _FORM_HINT)
     return Layer(name, values, reader.lines, tuple(reader.misread), frozenset(reader.blank))
 
 

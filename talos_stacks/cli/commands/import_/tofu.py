@@ -16,6 +16,7 @@ from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import Parsers, add_command
 from talos_stacks.cli.project.texts import read_input
 from talos_stacks.findings import format_path
+from talos_stacks.machinery.yaml.lookalikes import describe_lookalike, find_foreign_text
 from talos_stacks.migration.shapes import Shape, shape_errors
 from talos_stacks.migration.talos import Machine, VirtualMachine, node_name
 from talos_stacks.migration.talos.stack import check_machines
@@ -65,9 +66,19 @@ def run(options: argparse.Namespace) -> int:
 
 
 def read_state(file: str) -> Any:
-    """Return the JSON data in a file or on standard input, or None if it is not JSON."""
+    """Return the JSON data in a file or on standard input, or None if it is not JSON.
+
+    Raises CliError if pasting has damaged the text.
+    """
+    text = read_input(file)
     try:
-        return json.loads(read_input(file))
+        return json.loads(text)
+    except json.JSONDecodeError as error:
+        if foreign := find_foreign_text(text):
+            raise CliError(f"{file}:{foreign.line}: is not valid JSON: {foreign.message}") from None
+        if remark := describe_lookalike(text.replace("\t", " "), error.lineno):  # JSON allows tabs
+            raise CliError(f"{file}: is not valid JSON{remark}") from None
+        return None
     except (ValueError, RecursionError):
         return None
 
