@@ -19,7 +19,7 @@ from talos_stacks.project.lock import digest, file_history, read_lock
 from talos_stacks.project.release import installed_release
 
 _IGNORE_FILE = "docs/.gitignore"
-_RECORD = "docs/.manual.json"
+_RECORD = "docs/.manual-record"
 _SUFFIXES = (".md", ".png", ".svg", ".jpg", ".jpeg", ".gif", ".webp")
 _FIRST_LINE = "# The manual of talos-stacks, which writes these rules. Put yours above them."
 _LAST_LINE = "# End of the manual"

@@ -77,7 +77,7 @@ def test_committed_manual_changes_only_in_an_update_which_says_how_to_untrack_it
 
 def test_changed_page_is_kept_and_can_be_committed(project, install, run):
     changed = {"docs/index.md": b"ours", "docs/how-to/merged.md": b"ours"}
-    os.utime(project / "docs/.manual.json", (0, 0))
+    os.utime(project / "docs/.manual-record", (0, 0))
     manual.restore_manual(write_files(project, changed))
     assert committed_docs(project) == {*OWN, *changed}
     install("2", NEW)

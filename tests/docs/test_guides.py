@@ -25,11 +25,12 @@ ALLOWED = {
         *("pulumi install", "pulumi login", "pulumi stack", "pulumi preview", "pulumi up"),
     },
     "docs/how-to/ci.md": {"make setup"},
+    "docs/how-to/install.md": {"make setup"},
     "docs/how-to/import-talos-cluster.md": {"pulumi destroy", "pulumi stack"},
     "docs/how-to/failed-update.md": {"pulumi cancel"},
     "tools/bench/README.md": {"make bench", "pulumi up"},
 }
-"""The quick start for a checkout, the installation in CI, another Pulumi program, warnings, and the benchmarks."""
+"""The quick start for a checkout, a verified installation, another Pulumi program, warnings, and the benchmarks."""
 MARKER = re.compile(r"\(extends:|tested with stack|<!--")
 COMMENT = re.compile(r"^ *<!--.*-->$", re.MULTILINE)
 

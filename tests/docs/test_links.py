@@ -15,7 +15,12 @@ CITATION = re.compile(r"(?<![\w/])docs/[\w./-]+\.(?:md|json|png)(?:#[\w-]+)?")
 TEMPLATES = "talos_stacks/cli/commands/new/project/"
 """The links in these files are relative to a new project."""
 SHIPPED = ("components/", "patches/", "provider/", "talos_stacks/")
-OTHER_PATHS = ("talos_stacks/project/file_history.json", "tests/cli/test_update.py", "tests/docs/test_links.py")
+OTHER_PATHS = (
+    "talos_stacks/project/file_history.json",
+    "tests/cli/test_update.py",
+    "tests/cli/test_project_manual.py",
+    "tests/docs/test_links.py",
+)
 """Files with paths of earlier releases or made-up paths."""
 NOT_PAGES = {DOCUMENT.as_posix()}
 """`talos-stacks draw --write` creates this file."""

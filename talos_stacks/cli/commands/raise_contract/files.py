@@ -4,8 +4,9 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from talos_stacks.cli.commands.update.changes import FileChange, read_file, staged
+from talos_stacks.cli.commands.update.changes import FileChange, staged
 from talos_stacks.cli.errors import CliError
+from talos_stacks.project.files import read_file
 
 
 @dataclass(frozen=True)

@@ -7,7 +7,6 @@ from pathlib import Path
 
 from talos_stacks.cli.commands.raise_contract.files import Edit, File
 from talos_stacks.cli.commands.raise_contract.other_stacks import OtherStack
-from talos_stacks.cli.commands.update.changes import is_linked
 from talos_stacks.findings import join_names
 from talos_stacks.machineconfig import Plan
 from talos_stacks.machineconfig.contracts.both_forms import (
@@ -27,6 +26,7 @@ from talos_stacks.machineconfig.model import Patch, project_path
 from talos_stacks.machineconfig.sources import Sources
 from talos_stacks.machinery import ConfigError
 from talos_stacks.migration.talos.scopes import is_scope_condition
+from talos_stacks.project.files import is_linked
 from talos_stacks.releases.compatibility import OLDEST_CONTRACT
 from talos_stacks.releases.versions import Contract
 
