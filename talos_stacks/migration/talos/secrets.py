@@ -2,12 +2,19 @@
 
 from typing import Any
 
+from talos_stacks.findings import Finding, Location
 from talos_stacks.machineconfig.redaction import MACHINE_SECRET_PATHS
-from talos_stacks.machinery.importing import ImportedSecrets, import_secrets_yaml
+from talos_stacks.machinery.importing import ImportedSecrets, SecretsImportError, import_secrets_yaml
 from talos_stacks.machinery.pki import generate_secrets
 from talos_stacks.machinery.yaml.emit import dump
 from talos_stacks.migration.talos.machine import Machine
 from talos_stacks.releases.talos_features import FAST_SECRETS_CONTRACT
+
+_SECRETBOX_HINT = (
+    "add one to the running cluster first: generate it with `head -c 32 /dev/urandom | base64`, and apply it as"
+    " cluster.secretboxEncryptionSecret (or in the KubeEtcdEncryptionConfig) to all control plane nodes together."
+    " Keep any older key, such as cluster.aescbcEncryptionSecret, because the existing Secrets need it"
+)
 
 
 def secrets_of(control_plane: Machine, *, uses_own_key: bool = True) -> ImportedSecrets:
@@ -28,4 +35,7 @@ def secrets_of(control_plane: Machine, *, uses_own_key: bool = True) -> Imported
         tree.setdefault("secrets", {}).setdefault("secretboxencryptionsecret", unused)
     if "secretboxencryptionsecret" in tree.get("secrets", {}):  # a bundle has one key, so a patch keeps the older one
         tree["secrets"].pop("aescbcencryptionsecret", None)
+    else:
+        message = "has no secretbox key for Kubernetes Secrets, which a stack needs"
+        raise SecretsImportError([Finding(Location(control_plane.source), message, _SECRETBOX_HINT)])
     return import_secrets_yaml(dump([tree]))

@@ -1,9 +1,11 @@
 """Warn about what an imported stack keeps although a new one would do it better."""
 
 from collections.abc import Collection, Iterable, Iterator, Sequence
+from ipaddress import IPv6Address
 
 from talos_stacks.findings import NOTHING, Finding, Location, join_names
 from talos_stacks.machineconfig import NodeFacts, Plan
+from talos_stacks.machineconfig.checks.machine import KERNEL_ARGUMENTS
 from talos_stacks.migration.talos.machine import Machine
 from talos_stacks.migration.talos.settings import PatchSetting
 from talos_stacks.releases.versions import ImageRef
@@ -17,6 +19,7 @@ def import_warnings(plan: Plan, machines: Sequence[Machine]) -> Iterator[Finding
     topology = plan.topology
     yield from (*topology.warnings, *plan.warned)
     yield from _vm_settings(machines)
+    yield from _omni_dependencies(machines, topology.endpoint.host)
     if doubtful := [machine for machine in machines if machine.has_default_installer]:
         names = join_names([machine.name for machine in doubtful])
         message = f"comes from the default installer in the config of {names}, which may run another version or image"
@@ -43,6 +46,32 @@ def import_warnings(plan: Plan, machines: Sequence[Machine]) -> Iterator[Finding
         message = f"describes what runs on {join_names(nodes)}, which is not the installer in the config"
         hint = "verify secureBoot with `talosctl get securitystate` before you upgrade"
         yield Finding.at(("images", name), NOTHING, message, hint)
+
+
+def _omni_dependencies(machines: Sequence[Machine], endpoint: str) -> Iterator[Finding]:
+    if linked := [machine.name for machine in machines if _has_siderolink(machine)]:
+        message = f"SideroLink connects {join_names(linked)} to a server such as Omni, and the stack keeps that link"
+        hint = "a cluster that Omni manages is not supported, because both would write its machine configs"
+        yield Finding(Location(), message, hint)
+    if _is_siderolink_address(endpoint):
+        message = "is an address in a SideroLink tunnel, so the cluster still depends on Omni"
+        hint = "give the running cluster an endpoint of its own, and import it again"
+        yield Finding.at(("endpoint",), NOTHING, message, hint)
+
+
+def _has_siderolink(machine: Machine) -> bool:
+    arguments = machine.configuration.find(*KERNEL_ARGUMENTS) or ()
+    has_argument = any(argument.startswith("siderolink.api=") for argument in arguments)
+    return has_argument or bool(machine.configuration.of_kind("SideroLinkConfig"))
+
+
+def _is_siderolink_address(host: str) -> bool:
+    """Recognize the address as Talos does, with ``IsULA`` in pkg/machinery/resources/network/ula.go."""
+    try:
+        octets = IPv6Address(host).packed
+    except ValueError:
+        return False
+    return (octets[0], octets[7]) == (0xFD, 0x03)
 
 
 def _vm_settings(machines: Sequence[Machine]) -> Iterator[Finding]:

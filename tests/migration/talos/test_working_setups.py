@@ -310,3 +310,19 @@ def test_deleted_authentication_document_is_reported_at_its_deletion(tmp_path: P
     files = patch_files("controlplane", DOCUMENT % "KubeAuthenticationConfig, $patch: delete")
     (line,) = (line for line in errors_and_warnings(tmp_path, files)[0] if line.endswith("[argument-conflict]"))
     assert line.startswith("patches/controlplane/70-x.yaml:1 ")
+
+
+@pytest.mark.parametrize("older", [[], [f"cluster: {{aescbcEncryptionSecret: {'A' * 43}=}}"]], ids=["none", "aescbc"])
+def test_cluster_without_a_secretbox_key_must_get_one_before_the_import(older, tmp_path):
+    example = OlderCluster(controlplane=["cluster: {secretboxEncryptionSecret: {$patch: delete}}", *older])
+    with pytest.raises(FindingsError, match=r"(?s)cp-1.*add one to the running cluster first.*Keep any older key"):
+        import_example(example, tmp_path)
+
+
+def test_dependency_on_omni_is_reported(tmp_path):
+    link = "{apiVersion: v1alpha1, kind: SideroLinkConfig, apiUrl: 'https://omni.example.net?jointoken=hush'}"
+    endpoint = "cluster: {controlPlane: {endpoint: 'https://[fdae:41e4:649b:9303::1]:10000'}}"
+    result = import_example(OlderCluster(all=[link, endpoint]), tmp_path).result
+    linked, tunnel = (str(warning) for warning in result.warnings if "Omni" in str(warning))
+    assert "worker-1" in linked and "still depends on Omni" in tunnel
+    assert "hush" not in linked + "".join(result.files.values())
