@@ -34,6 +34,7 @@ TESTED_ELSEWHERE = {
     "firewall-node-ports",
     "floating-endpoint",
     "unlike-peers",
+    "removed-by-import",
     *("kubeadm-encryption", "kubeadm-etcd", "kubeadm-snapshot", "message-size", "secret-in-clear", "size"),
     *("delete-misses", "extension-waits", "talos-warns", "talosctl-refuses", "kms-only", "bus-path", "node-fault"),
     *("unknown-argument", "unverified-argument", "etcd-image", "runtime-value", "resource-quantity"),

@@ -46,7 +46,8 @@ NOT_COMPARED = {
     "reads the settings through unknown-argument": "unverified-argument",
     "reads the same settings as kubelet-subnets and etcd-subnets": "floating-endpoint",
     "applies only before Talos 1.14": "worker-taint",
-    "runs in both forms in its own test": "kubeadm-encryption message-size missing-secret unapplied-talos-access",
+    "runs in both forms in its own test": """
+        kubeadm-encryption message-size missing-secret removed-by-import unapplied-talos-access""",
 }
 """The checks that have no mistake here, by reason."""
 

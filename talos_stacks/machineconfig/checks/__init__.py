@@ -66,10 +66,11 @@ from talos_stacks.machineconfig.checks.deduplicate import (
 )
 from talos_stacks.machineconfig.checks.expected_settings import UNAPPLIED_CHECKS
 from talos_stacks.machineconfig.checks.node_patches import NodePatches
-from talos_stacks.machineconfig.checks.unapplied_keys import check_stack_keys
+from talos_stacks.machineconfig.checks.unapplied_keys import check_removed_values, check_stack_keys
 from talos_stacks.machineconfig.checks.waivers import (
     CHANGE_CHECKS,
     NODE_FAULT,
+    REMOVED_BY_IMPORT,
     check_narrow_waivers,
     check_waivers,
     is_waived,
@@ -251,6 +252,7 @@ FINAL_CHECKS: tuple[Check[FinalConfig], ...] = (
     Check("extension-waits", extensions.check_extension_configs, warning=True),
     Check("empty-unsets-nothing", ignored_empty_values.check_empty_values),
     Check("delete-misses", contract_format.check_ineffective_deletes, warning=True),
+    Check(REMOVED_BY_IMPORT, check_removed_values, warning=True),
     Check("list-doubles", lists.check_list_duplicates),
     Check("free-list-doubles", lists.check_free_form_duplicates, fatal=True),
     Check("free-list-repeats", lists.check_ignored_duplicates, warning=True),

@@ -45,15 +45,16 @@ def _is_duplicate_on_node(finding: Finding, other: Finding) -> bool:
         return finding.check == TALOS_REJECTS
     if finding.value and other.value:
         return finding.value == other.value
-    in_a_list = _keys(there.path) != there.path
+    in_a_list = without_indexes(there.path) != there.path
     return not in_a_list and there.file != "" and (here.file, here.line) == (there.file, there.line)
 
 
 def _is_within(location: Location, other: Location) -> bool:
     """Return whether ``location`` is at or below ``other``, ignoring list indexes."""
-    keys = _keys(other.path)
-    return location.path == other.path if not keys else _keys(location.path)[: len(keys)] == keys
+    keys = without_indexes(other.path)
+    return location.path == other.path if not keys else without_indexes(location.path)[: len(keys)] == keys
 
 
-def _keys(path: Path) -> Path:
+def without_indexes(path: Path) -> Path:
+    """Return a path without its list indexes."""
     return tuple(part for part in path if isinstance(part, str))

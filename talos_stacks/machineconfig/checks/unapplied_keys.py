@@ -1,18 +1,21 @@
-"""Reject stack keys that do not reach a node's machine config, and name the patch that is responsible."""
+"""Report stack keys and patch values that do not reach a node's machine config, and name the responsible patch."""
 
 from bisect import bisect_left
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
+from itertools import pairwise, takewhile
 
 from talos_stacks.findings import Finding, Location, Path, join_names
 from talos_stacks.machineconfig.built_in import built_in_patches, patch_id
-from talos_stacks.machineconfig.checks.deduplicate import MANAGED_FIELD
+from talos_stacks.machineconfig.checks.deduplicate import MANAGED_FIELD, without_indexes
 from talos_stacks.machineconfig.checks.expected_settings import SETTINGS, UNAPPLIED_CHECKS, Form, Setting
 from talos_stacks.machineconfig.checks.waivers import is_waived
 from talos_stacks.machineconfig.final_config import FinalConfig, build_shared_config
 from talos_stacks.machineconfig.layers import is_imported_patch
 from talos_stacks.machineconfig.model import project_path
 from talos_stacks.machineconfig.paths import MAIN, format_config_path
+from talos_stacks.machineconfig.placeholder import has_placeholder
+from talos_stacks.machineconfig.provenance.trace import ValueEvent, ValueEvents
 from talos_stacks.machineconfig.sources import Sources
 
 
@@ -51,6 +54,46 @@ def check_stack_keys(
             findings += check.findings()
             replacements |= check.replacements
     return findings, replacements
+
+
+def check_removed_values(final: FinalConfig) -> Iterator[Finding]:
+    """Warn when an imported patch deletes a value of an earlier patch, or replaces the list that has it."""
+    own = [patch.source for patch in final.patches if not patch.is_built_in and patch.source not in built_in_patches()]
+    imported = {source for source in own if is_imported_patch(final.topology, source)}
+    if imported.isdisjoint(own[1:]):
+        return
+    findings: dict[tuple[str, str, Path], Finding] = {}
+    for title, path, setting, removal in _lost_values(final):
+        if setting.origin.file not in own or removal.origin.file not in imported:
+            continue
+        # An import overrides its own values on purpose, and may store one secret under two names.
+        if setting.origin.file in imported and (not removal.deleted or has_placeholder(str(setting.value))):
+            continue
+        field = tuple(takewhile(lambda key: isinstance(key, str), path))
+        file = project_path(setting.origin.file)
+        verb = "deletes" if removal.deleted else "replaces"
+        message = f"this value does not reach {format_config_path(title, field)}: {removal.origin} {verb} it"
+        folder = project_path(removal.origin.file.rpartition("/")[0])
+        hint = f"set it in a patch in {folder}/ with a number from 80, or waive this check"
+        location = Location(file, setting.origin.line, field, title, (final.node.name,))
+        findings.setdefault((file, title, field), Finding(location, message, hint, value=file))
+    yield from findings.values()
+
+
+def _lost_values(final: FinalConfig) -> Iterator[tuple[str, Path, ValueEvent, ValueEvent]]:
+    """Yield each deleted value and each replaced list entry that the config lacks, with the step that removed it."""
+    histories: list[tuple[str, Path, ValueEvents]] = list(final.origins.removed)
+    kept: dict[tuple[str, Path], list[object]] = {}
+    for title, path, _, steps in final.origins.all():
+        kept.setdefault((title, without_indexes(path)), []).append(steps[-1].value)
+        if len(steps) > 1:
+            histories.append((title, path, steps))
+    for title, path, steps in histories:
+        keys = without_indexes(path)
+        for setting, removal in pairwise(steps):
+            is_removed = not setting.deleted and (removal.deleted or keys != path)
+            if is_removed and setting.value not in kept.get((title, keys), ()):
+                yield title, path, setting, removal
 
 
 class _NodeCheck:

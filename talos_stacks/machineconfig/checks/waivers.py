@@ -19,6 +19,8 @@ CHANGE_CHECKS = {
 """The summaries of the change rules that can be waived. They need the state, so only a preview or update runs them."""
 NODE_FAULT = "node-fault"
 """The id of the checks that query a node: whether its config fits its hardware, and whether it took effect."""
+REMOVED_BY_IMPORT = "removed-by-import"
+"""The id of a warning whose ``value`` is the patch file that loses a setting."""
 _NARROWED = {
     "host-name": ("hostname",),
     "machine-certificate": ("machine", "certSANs"),
@@ -119,7 +121,7 @@ def waiver_path(finding: Finding) -> str:
 
 
 def _is_narrow(waiver: Waiver) -> bool:
-    return bool(waiver.path) or waiver.check in (*_NARROWED, *_RELAXED)
+    return bool(waiver.path) or waiver.check in (*_NARROWED, *_RELAXED, REMOVED_BY_IMPORT)
 
 
 def _report_if_unused(index: int, waiver: Waiver, findings: Iterable[Finding]) -> Iterator[Finding]:

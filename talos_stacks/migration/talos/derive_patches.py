@@ -5,6 +5,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from talos_stacks.findings import Path
+from talos_stacks.machineconfig.link_settings import INTERFACES, LINK_KINDS
 from talos_stacks.machineconfig.paths import MAIN, Documents, kind_of
 from talos_stacks.machineconfig.placeholder import child_type_of
 from talos_stacks.machineconfig.provenance.trace import MISSING
@@ -13,7 +14,7 @@ from talos_stacks.machinery import ConfigError, parse_configuration
 from talos_stacks.machinery.fields import FIELD_MAPPINGS
 from talos_stacks.machinery.moved_fields import OPTIONAL_KINDS
 from talos_stacks.machinery.patches import apply_patches, read_patch
-from talos_stacks.machinery.structure import V1ALPHA1, Struct, Type
+from talos_stacks.machinery.structure import DOCUMENTS, V1ALPHA1, Field, ListOf, Struct, Type
 from talos_stacks.machinery.yaml.emit import dump
 
 DELETE = {"$patch": "delete"}
@@ -36,6 +37,8 @@ _MERGED_KINDS = frozenset(
 """The documents that hold values from the stack file or machine secrets. A patch changes them field by field."""
 ORDERED_KINDS = ("KubeAuthorizerConfig", "KubeAdmissionControlConfig")
 """The generated documents whose order matters. They are replaced and shared all together."""
+_REPLACED_KINDS = frozenset((*ORDERED_KINDS, *OPTIONAL_KINDS, *LINK_KINDS, "HostnameConfig"))
+"""The documents that a patch has in full, so that they do not depend on what the stack file generates."""
 APPENDED_LISTS = (
     *(("machine", *path.split(".")) for path in ("files", "pods", "kernel.modules", "kubelet.extraMounts")),
     ("machine", "udev", "rules"),
@@ -55,7 +58,7 @@ class Difference:
 
 def difference(old: Documents, new: Documents, ignored: Collection[Path] = ()) -> Difference:
     """Return the patches that turn ``old`` into ``new``, except for differing machine secrets and ``ignored``."""
-    removed, added = _diff_maps(old.get(MAIN) or {}, new.get(MAIN) or {}, (), ignored)
+    removed, added = _Differ(MAIN, ignored).maps(old.get(MAIN) or {}, new.get(MAIN) or {}, ())
     removals: dict[str, Any] = {MAIN: removed} if removed else {}
     additions: dict[str, Any] = {MAIN: added} if added else {}
     reordered = [kind for kind in ORDERED_KINDS if _of_kind(old, kind) != _of_kind(new, kind)]
@@ -77,10 +80,13 @@ def _diff_document(old: Mapping[str, Any] | None, new: Mapping[str, Any] | None)
     if old is None:
         return None, new
     header = {key: old[key] for key in _IDENTITY_KEYS if key in old}
-    if new is not None and old["kind"] in _MERGED_KINDS:
-        removal, addition = (header | patch if patch else None for patch in _diff_maps(old, new, (), ()))
-        if _results_in(old, [patch for patch in (removal, addition) if patch], new):
-            return removal, addition
+    kind = old["kind"]
+    if new is not None and (kind in _MERGED_KINDS or kind not in _REPLACED_KINDS):
+        removal, changes = (header | patch if patch else None for patch in _Differ(kind).maps(old, new, ()))
+        for addition in (changes, new):  # Talos clears a size or an expression that a patch does not repeat
+            patches = [patch for patch in (removal, addition) if patch]
+            if (kind in _MERGED_KINDS or not removal) and _results_in(old, patches, new):
+                return removal, addition
     return header | DELETE, new
 
 
@@ -95,43 +101,71 @@ def _results_in(old: Mapping[str, Any], patches: Sequence[Mapping[str, Any]], ne
     return [document.encode(after.release) for document in merged] == [after.documents[0].encode(after.release)]
 
 
-def _diff_maps(
-    old: Mapping[str, Any], new: Mapping[str, Any], path: Path, ignored: Collection[Path]
-) -> tuple[dict[str, Any], dict[str, Any]]:
-    removed: dict[str, Any] = {}
-    added: dict[str, Any] = {}
-    for key in dict.fromkeys((*old, *new)):
-        key_path = (*path, key)
-        before, after = old.get(key, MISSING), new.get(key, MISSING)
-        is_other_secret = is_machine_secret(key_path) and MISSING not in (before, after)
-        if before == after or is_other_secret or key_path in ignored:
-            continue
-        removal, addition = _diff_values(before, after, key_path, ignored)
-        removed |= {key: removal} if removal else {}
-        added |= {} if addition is MISSING else {key: addition}
-    return removed, added
+@dataclass(frozen=True)
+class _Differ:
+    """Compares the values of one document. It deletes as little as it can, so that other patches keep their effect."""
+
+    title: str
+    ignored: Collection[Path] = ()
+
+    def maps(self, old: Mapping[str, Any], new: Mapping[str, Any], path: Path) -> tuple[dict[str, Any], dict[str, Any]]:
+        """Return the deletions and the values to set."""
+        removed: dict[str, Any] = {}
+        added: dict[str, Any] = {}
+        for key in dict.fromkeys((*old, *new)):
+            key_path = (*path, key)
+            before, after = old.get(key, MISSING), new.get(key, MISSING)
+            is_other_secret = is_machine_secret(key_path) and MISSING not in (before, after)
+            if before == after or is_other_secret or key_path in self.ignored:
+                continue
+            removal, addition = self._values(before, after, key_path)
+            removed |= {key: removal} if removal else {}
+            added |= {} if addition is MISSING else {key: addition}
+        return removed, added
+
+    def _values(self, before: Any, after: Any, path: Path) -> tuple[Any, Any]:
+        """Return the deletion or None, and the value to set or MISSING."""
+        if before is MISSING:
+            return None, after
+        own = _field_at(self.title, path)
+        if isinstance(before, dict) and after is MISSING and own and not own.optional:
+            after = {}  # Talos omits such a map when its last key is deleted
+        if isinstance(before, dict) and isinstance(after, dict) and path not in REPLACED_MAPS:
+            removed, added = self.maps(before, after, path)
+            return removed, added or MISSING
+        if after is MISSING or after in ("", [], {}, None):  # deleting a field leaves its zero value
+            return DELETE, MISSING
+        if not before or (not isinstance(after, dict | list) and (after or after is False)):
+            return None, after
+        if isinstance(before, list) and is_appendable(self.title, path, after) and after[: len(before)] == before:
+            return None, after[len(before) :]
+        return DELETE, after
 
 
-def _diff_values(before: Any, after: Any, path: Path, ignored: Collection[Path]) -> tuple[Any, Any]:
-    """Return the deletion or None, and the value to set or MISSING."""
-    if before is MISSING:
-        return None, after
-    if isinstance(before, dict) and isinstance(after, dict) and path not in REPLACED_MAPS:
-        removed, added = _diff_maps(before, after, path, ignored)
-        return removed, added or MISSING
-    if after is MISSING or after in ("", [], {}, None):  # deleting a field leaves its zero value
-        return DELETE, MISSING
-    if not before or (not isinstance(after, dict | list) and (after or after is False)):
-        return None, after
-    if isinstance(before, list) and isinstance(after, list) and after[: len(before)] == before:
-        return (None, after[len(before) :]) if is_appendable(path, after) else (DELETE, after)
-    return DELETE, after
+def type_at(title: str, path: Path) -> Type | None:
+    """Return the Talos type at a path of a document, or None if it is unknown."""
+    kind: Type | None = V1ALPHA1 if title == MAIN else DOCUMENTS.get(kind_of(title))
+    for step in path:
+        kind = child_type_of(kind, step)
+    return kind
 
 
-def is_appendable(path: Path, items: Sequence[Any]) -> bool:
-    """Return whether Talos appends a patch's items to a list. It merges named entries, and replaces some lists."""
-    parent: Type | None = V1ALPHA1
-    for key in path[:-1]:
-        parent = child_type_of(parent, key)
-    own = parent.by_name.get(str(path[-1])) if isinstance(parent, Struct) else None
-    return not (own and own.replaces) and (path in APPENDED_LISTS or all(isinstance(item, str) for item in items))
+def _field_at(title: str, path: Path) -> Field | None:
+    parent = type_at(title, path[:-1])
+    return parent.by_name.get(str(path[-1])) if path and isinstance(parent, Struct) else None
+
+
+def is_replaced(title: str, path: Path) -> bool:
+    """Return whether Talos replaces a value, or one that contains it, instead of merging a patch into it."""
+    fields = (_field_at(title, path[: index + 1]) for index in range(len(path)))
+    return any(own and own.replaces for own in fields)
+
+
+def is_appendable(title: str, path: Path, value: Any) -> bool:
+    """Return whether a value is a list that several patches can build. Talos merges entries with the same key."""
+    if not isinstance(value, list) or path == INTERFACES or is_replaced(title, path):
+        return False
+    kind = type_at(title, path)
+    if isinstance(kind, ListOf) and kind.key:
+        return len({str(item.get(kind.key)) for item in value if item}) == len(value)
+    return True

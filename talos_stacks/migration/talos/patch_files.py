@@ -66,8 +66,9 @@ class PatchFiles:
             store_data: Sets the nodes' ``data`` and returns the new stack. Without it, no data is added.
         """
         rendered = list(self.render(topology))
+        remaining = self._needs(rendered, unknown_disks)
         for step in STEPS:
-            needs = self._needs(rendered, unknown_disks, for_all=step is Sharing.for_all)
+            needs = self._needs(rendered, unknown_disks, for_all=True) if step is Sharing.for_all else remaining
             keys = list(dict.fromkeys(key for units in needs.values() for key in units))
             while True:
                 sharing = Sharing(self.machines, topology, needs, self.secrets.known, store_data is not None)
@@ -80,10 +81,12 @@ class PatchFiles:
                 if not files or step is Sharing.for_nodes:
                     break
                 result = list(self.render(stack))
-                undone = _undone(by_scope, needs, self._needs(result, unknown_disks))
+                still_needed = self._needs(result, unknown_disks)
+                undone = _undone(by_scope, needs, still_needed)
                 if not undone:
                     topology = stack
                     rendered = result
+                    remaining = still_needed
                     break
                 keys = [key for key in keys if key not in undone]
                 self._remove(files)
@@ -142,7 +145,7 @@ class PatchFiles:
         for name, settings in sorted(split_by_topic(scope, shares, topology, self.machines).items()):
             stem = f"patches/{scope.folder}/{name}"
             while (file := f"{stem}.yaml.j2") in taken or file in self.texts:
-                stem += f"-{scope.names[0] if scope.names else 'more'}"
+                stem += f"-{scope.names[0] if scope.names else scope.whole_type or 'more'}"
             self.texts[file] = writer.text(settings)
             self._sections[file] = Section(scope, settings)
             (self.project / file).write_text(self.texts[file], encoding="utf-8")
@@ -170,10 +173,11 @@ class PatchFiles:
 
 
 def _undone(by_scope: Mapping[Scope, Sequence[Share]], before: Needs, after: Needs) -> set[Key]:
-    """Return the keys whose new patch has no effect on one of its nodes, because a later patch overrides it."""
-    shares = (share for own in by_scope.values() for share in own)
-    return {
-        share.key
-        for share in shares
-        if any(after[machine.name].get(share.key) == before[machine.name][share.key] for machine in share.holders)
-    }
+    """Return the keys whose new patch a later one overrides on one of its nodes, or would have to delete."""
+    undone = set()
+    for share in (share for own in by_scope.values() for share in own):
+        for machine in share.holders:
+            unit = after[machine.name].get(share.key)
+            if unit and (unit.removed or unit == before[machine.name][share.key]):
+                undone.add(share.key)
+    return undone

@@ -36,7 +36,7 @@ from talos_stacks.migration.talos.bindings import VARIABLES
 from talos_stacks.migration.talos.machine import Machine
 from talos_stacks.migration.talos.node_templates import NODE_VARIABLES
 from talos_stacks.migration.talos.patch_files import PatchFiles
-from talos_stacks.migration.talos.scopes import is_scope_condition
+from talos_stacks.migration.talos.scopes import CLEARED, is_scope_condition
 from talos_stacks.migration.talos.source_patches import SourcePatch
 from talos_stacks.migration.talos.writing import SecretCollector
 from talos_stacks.migration.yaml_writer import SecretReference
@@ -144,7 +144,7 @@ class Rederivation:
                 topic = patch.source.rpartition("/")[2].partition(f"-{self.old.topology.name}-")[2]
                 text = as_plain(rewrite_patch(patch.text, options).template) or ""
                 is_for_group = "node.name in" in self.files[patch.file].partition("\n")[0]
-                if not topic.startswith("without."):
+                if not topic.startswith(("without.", CLEARED)):
                     yield SourcePatch(topic, text, "group" if is_for_group else _LEVELS[patch.source.partition("/")[0]])
 
 

@@ -10,6 +10,7 @@ from typing import Any
 from talos_stacks.findings import Finding, FindingsError, Location
 from talos_stacks.machineconfig import Plan, PlanError, make_plan
 from talos_stacks.machineconfig.checks.peers import UNLIKE_PEERS, lacks_custom_links
+from talos_stacks.machineconfig.checks.waivers import REMOVED_BY_IMPORT
 from talos_stacks.machineconfig.impact import IMAGES
 from talos_stacks.machineconfig.link_settings import INTERFACES, LINK_KINDS
 from talos_stacks.machineconfig.paths import MAIN, Documents, kind_of
@@ -101,8 +102,8 @@ class _Import:
         self._mark_intended_differences()
         files = self._patches.texts
         plan, waived = self._waive_findings(files)
-        if differing := [finding for finding in plan.warned if finding.check == UNLIKE_PEERS]:
-            # The warning is for nodes that are added later. These nodes differ on purpose.
+        if differing := [finding for finding in plan.warned if finding.check in (UNLIKE_PEERS, REMOVED_BY_IMPORT)]:
+            # The warnings are for nodes and patches that are added later. These nodes differ on purpose.
             self._cluster["waivers"] += map(waiver_for_difference, differing)
             plan = make_plan(with_placeholders(self._cluster), patches=self._project / "patches")
         self._cluster["waivers"] = merge_waivers(self._cluster["waivers"], self._machines)

@@ -5,7 +5,11 @@ import re
 from dataclasses import dataclass
 
 ALL = "all"
-_TERM = r"""(?:not )?node\.is_controlplane|node\.custom_links|"\w+" in node\.data|node\.name in \[[\w", -]+\]"""
+CLEARED, NODE_ENTRIES, ROLE_ENTRIES = "cleared", "node", "role"
+"""The stages that precede the shared patches of all/. As parts of file names, they apply alphabetically."""
+_TERM = (
+    r"""(?:not )?node\.is_controlplane|node\.custom_links|"\w+" in node\.data|node\.name (?:not )?in \[[\w", -]+\]"""
+)
 _NODE_TERMS = rf"(?: and (?:{_TERM}|\((?:{_TERM}) or (?:{_TERM})\)))*"
 
 
@@ -20,6 +24,9 @@ class Scope:
     names: tuple[str, ...] = ()
     """The only nodes that get the patch, apart from those of ``whole_type``."""
     whole_type: str = ""
+    excluded: tuple[str, ...] = ()
+    """The nodes that do not get the patch, because they have a value of their own."""
+    stage: str = ""
 
     @property
     def is_whole_folder(self) -> bool:
@@ -39,6 +46,8 @@ class Scope:
             terms.append(f"({of_type} or {named})" if self.names else of_type)
         elif self.names:
             terms.append(named)
+        if self.excluded:
+            terms.append(f"node.name not in {json.dumps(self.excluded)}")
         return f"{{% if {' and '.join(terms)} %}}"
 
 

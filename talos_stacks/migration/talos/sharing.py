@@ -3,13 +3,12 @@
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
-from talos_stacks.machineconfig.paths import MAIN
-from talos_stacks.migration.talos.derive_patches import is_appendable
 from talos_stacks.migration.talos.known_secrets import KnownSecrets
 from talos_stacks.migration.talos.levels import is_for_control_planes, is_for_one_node, is_identity, overrides_install
 from talos_stacks.migration.talos.machine import Machine
 from talos_stacks.migration.talos.node_templates import NodeData, NodeTemplate
-from talos_stacks.migration.talos.scopes import ALL, Scope
+from talos_stacks.migration.talos.scopes import ALL, CLEARED, NODE_ENTRIES, ROLE_ENTRIES, Scope
+from talos_stacks.migration.talos.shared_values import can_override, clears_collection, leading_entries, starts_with
 from talos_stacks.migration.talos.source_patches import source_of
 from talos_stacks.migration.talos.units import Key, Share, Unit
 from talos_stacks.topology import Topology
@@ -36,6 +35,42 @@ class Sharing:
     def __post_init__(self) -> None:
         """Start with the stack file's data."""
         self.data = {node.name: dict(node.data) for node in self.topology.nodes}
+
+    def for_deletions(self, key: Key) -> Placements:
+        """Place the deletion of a list or a section in all/, where it precedes the patches that the user adds."""
+        units = {one.name: self.needs[one.name][key] for one in self._holders(self.machines, key)}
+        left = {name for name, unit in units.items() if clears_collection(unit) and not is_identity(unit)}
+        if not left:
+            return
+        deletion = Unit(removed=units[min(left)].removed)
+        # A node that is added later must get the deletion only if it also gets the value that follows it.
+        for folder, members in {ALL: self.machines, **_by_type(self.machines)}.items():
+            for scope, share in self._trial(folder, members, key):
+                if left.issuperset(_names(share.holders)):
+                    left -= {name for name in _names(members) if name not in scope.excluded}
+                    if folder != ALL:
+                        yield _early(scope, CLEARED), replace(share, unit=deletion)
+        if holders := [machine for machine in self.machines if machine.name in left]:
+            yield Scope(ALL, names=tuple(_names(holders)), stage=CLEARED), Share(key, deletion, holders)
+
+    def for_leading_entries_of_nodes(self, key: Key) -> Placements:
+        """Place the list entries that some nodes have before those of their type, which is talhelper's order."""
+        for name, members in _by_type(self.machines).items():
+            for share in self._leading_entries(name, members, key):
+                yield Scope(ALL, names=tuple(_names(share.holders)), stage=NODE_ENTRIES), share
+
+    def for_leading_entries_of_types(self, key: Key) -> Placements:
+        """Place the list entries that the nodes of a type have before those of all nodes."""
+        shares = list(self._leading_entries(ALL, self.machines, key))
+        types = _by_type(self.machines)
+        if any(_names(share.holders) not in map(_names, types.values()) for share in shares):
+            return  # the entries differ within a type, whose folder gets a template for the whole list
+        for share in shares:
+            (name,) = _by_type(share.holders)
+            if self._is_narrower(name, share.holders, share.unit):
+                yield Scope(ALL, names=tuple(_names(share.holders)), stage=ROLE_ENTRIES), share
+            else:
+                yield _early(Scope(name), ROLE_ENTRIES), share
 
     def for_all(self, key: Key) -> Placements:
         """Place what every node has."""
@@ -69,6 +104,20 @@ class Sharing:
         """Place the rest."""
         for machine in self._holders(self.machines, key):
             yield Scope(f"node/{machine.name}"), Share(key, self.needs[machine.name][key], [machine])
+
+    def _trial(self, folder: str, members: Sequence[Machine], key: Key) -> Placements:
+        """Yield what a later step would place in a folder, without adding data."""
+        return replace(self)._for_folder(folder, members, key)
+
+    def _leading_entries(self, folder: str, members: Sequence[Machine], key: Key) -> Iterator[Share]:
+        """Yield the entries that keep the nodes of a folder from sharing the rest of a list."""
+        if len(self._holders(members, key)) < len(members):
+            return
+        leading = leading_entries(self._units(members, key))
+        if not leading or any(not scope.excluded for scope, _ in self._trial(folder, members, key)):
+            return
+        for unit in _distinct(list(leading.values())):
+            yield Share(key, unit, [members[index] for index, own in leading.items() if own == unit])
 
     def _holders(self, members: Sequence[Machine], key: Key) -> list[Machine]:
         return [machine for machine in members if key in self.needs[machine.name]]
@@ -152,9 +201,13 @@ class Sharing:
             return None
         for unit in sorted(units, key=lambda unit: (-units.count(unit), len(str(unit.added[0].value)))):
             holders = [machine for machine, own in zip(members, units, strict=True) if own == unit]
-            is_start = all(_starts_with(other, unit) for other in units)
-            if is_start or self._is_rule(folder, members, Share(key, unit, holders)):
-                return Scope(folder), Share(key, unit, holders)
+            is_start = all(starts_with(other, unit) for other in units)
+            share = Share(key, unit, holders)
+            if is_start or self._is_rule(folder, members, share):
+                included = [one for one, own in zip(members, units, strict=True) if can_override(share, own, one)]
+                if len(_by_type(included)) == len(_by_type(members)):
+                    excluded = tuple(name for name in _names(members) if name not in _names(included))
+                    return Scope(folder, excluded=excluded), share
         return None
 
     @staticmethod
@@ -179,8 +232,7 @@ class Sharing:
             if template := self._template(holders).of(units):
                 shares = [Share(key, template, holders)]
             else:
-                distinct = [unit for index, unit in enumerate(units) if unit not in units[:index]]
-                shares = [Share(key, unit, self._having(holders, key, unit)) for unit in distinct]
+                shares = [Share(key, unit, self._having(holders, key, unit)) for unit in _distinct(units)]
             yield from (share for share in shares if len(share.holders) > 1)
 
     def _having(self, members: Sequence[Machine], key: Key, unit: Unit) -> list[Machine]:
@@ -188,6 +240,9 @@ class Sharing:
 
 
 STEPS: tuple[Callable[[Sharing, Key], Placements], ...] = (
+    Sharing.for_deletions,
+    Sharing.for_leading_entries_of_nodes,
+    Sharing.for_leading_entries_of_types,
     Sharing.for_all,
     Sharing.for_groups_across_types,
     Sharing.for_types,
@@ -197,12 +252,13 @@ STEPS: tuple[Callable[[Sharing, Key], Placements], ...] = (
 """In the order in which Talos merges their patches."""
 
 
-def _starts_with(unit: Unit, start: Unit) -> bool:
-    """Return whether a later patch can turn one unit's list into that of another by appending to it."""
-    setting = unit.added[0]
-    if setting.title != MAIN or not isinstance(setting.value, list) or not is_appendable(setting.path, setting.value):
-        return False
-    return replace(unit, added=(replace(setting, value=setting.value[: len(start.added[0].value)]),)) == start
+def _early(scope: Scope, stage: str) -> Scope:
+    """Return the scope in all/ that has the same nodes as one in the folder of a type."""
+    return replace(scope, folder=ALL, whole_type=scope.folder, stage=stage)
+
+
+def _distinct(units: Sequence[Unit]) -> list[Unit]:
+    return [unit for index, unit in enumerate(units) if unit not in units[:index]]
 
 
 def _by_type(machines: Sequence[Machine]) -> dict[str, list[Machine]]:

@@ -10,7 +10,7 @@ from talos_stacks.machineconfig.paths import MAIN, kind_of, leaves
 from talos_stacks.machinery.fields import v1alpha1_field_of
 from talos_stacks.migration.talos.derive_patches import APPENDED_LISTS
 from talos_stacks.migration.talos.machine import Machine
-from talos_stacks.migration.talos.scopes import Scope
+from talos_stacks.migration.talos.scopes import CLEARED, Scope
 from talos_stacks.migration.talos.settings import PatchSetting
 from talos_stacks.migration.talos.source_patches import SourceDocument, source_of
 from talos_stacks.migration.talos.units import Share
@@ -68,12 +68,17 @@ def split_by_topic(
     has_patches = any(patch.name for machine in machines for patch in machine.patches)
     topics = _Topics([placed for entries in parts for placed in entries], scope.is_whole_folder, has_patches)
     parts = [[replace(placed, topic=topics.of(placed)) for placed in entries] for entries in parts]
+    files: dict[str, list[Placed]] = {}
+    if scope.stage:
+        for entries in parts:
+            suffix = "" if scope.stage == CLEARED else f"-{entries[0].topic.removeprefix(f'{scope.stage}-')}"
+            files.setdefault(f"{_FIRST - 1}-{topology.name}-{scope.stage}{suffix}", []).extend(entries)
+        return files
     first = _FIRST_FOR_GROUP if scope.names else _FIRST
     numbers = _numbers([(a.topic, b.topic) for entries in parts for a, b in pairwise(entries)], first)
     if numbers is None:
         parts = [[replace(entry, topic=entries[0].topic) for entry in entries] for entries in parts]
         numbers = {}
-    files: dict[str, list[Placed]] = {}
     for placed in (entry for entries in parts for entry in entries):
         topic = WITHOUT if _needs_own_file(placed, topology) else placed.topic
         number = first - 1 if topic == WITHOUT else numbers.get(topic, first)

@@ -4,7 +4,7 @@ from collections.abc import Iterator, Sequence
 from typing import Any
 
 from talos_stacks.findings import Finding
-from talos_stacks.machineconfig.checks.waivers import waiver_path
+from talos_stacks.machineconfig.checks.waivers import REMOVED_BY_IMPORT, waiver_path
 from talos_stacks.migration.talos.known_secrets import KnownSecrets
 from talos_stacks.migration.talos.machine import Machine
 
@@ -43,7 +43,9 @@ def waivers_for(finding: Finding, machines: Sequence[Machine], known: KnownSecre
 
 
 def waiver_for_difference(finding: Finding) -> dict[str, Any]:
-    """Return the waiver for a node that lacks the patches of its peers. With a path, it may become unused."""
+    """Return the waiver for a node that lacks the patches of its peers or of the project. It may become unused."""
+    if finding.check == REMOVED_BY_IMPORT:
+        return {"check": finding.check, "value": finding.value, "reason": _REASON}
     return {"check": finding.check, "node": finding.location.nodes[0], "path": waiver_path(finding), "reason": _REASON}
 
 

@@ -6,14 +6,14 @@ from dataclasses import replace
 from typing import Any
 
 from talos_stacks.findings import Path
-from talos_stacks.machineconfig.paths import MAIN, kind_of
-from talos_stacks.machineconfig.placeholder import child_type_of
+from talos_stacks.machineconfig.paths import MAIN
 from talos_stacks.machineconfig.redaction import is_hidden, manifest_looks_secret
-from talos_stacks.machinery.structure import DOCUMENTS, V1ALPHA1, Scalar, Struct, Type
+from talos_stacks.machinery.structure import Scalar, Struct
 from talos_stacks.machinery.yaml.commented import Annotated, Inline, annotate
 from talos_stacks.machinery.yaml.spans import Comments
 from talos_stacks.migration import yaml_writer
 from talos_stacks.migration.secrets_source import MACHINE_SECRETS_KEY
+from talos_stacks.migration.talos.derive_patches import type_at
 from talos_stacks.migration.talos.known_secrets import KnownSecrets
 from talos_stacks.migration.talos.placed_comments import comments_for
 from talos_stacks.migration.talos.settings import patch_of
@@ -53,7 +53,7 @@ class SecretCollector:
         reference = self._hide(title, path, text)
         if isinstance(value, str):
             return reference
-        is_free_form = not isinstance(_type_at(title, path), Scalar)
+        is_free_form = not isinstance(type_at(title, path), Scalar)
         return replace(reference, is_number=True, tag=f"!!{type(value).__name__}" if is_free_form else "")
 
     def public_comments(self, lines: Iterable[str]) -> list[str]:
@@ -67,7 +67,7 @@ class SecretCollector:
 
     def _key(self, title: str, path: Path, key: str) -> str | SecretReference:
         """Hide a key of a free-form map. A field of Talos's own may equal a secret by chance, but reveals nothing."""
-        is_secret = not isinstance(_type_at(title, path), Struct) and key != "$patch" and self.known.names_in(key)
+        is_secret = not isinstance(type_at(title, path), Struct) and key != "$patch" and self.known.names_in(key)
         return self._hide(title, (*path, "key"), key) if is_secret else key
 
     def _hide(self, title: str, path: Path, value: str) -> SecretReference:
@@ -88,13 +88,6 @@ class SecretCollector:
         free: str = next(candidate for candidate in names if self.values.get(candidate, value) == value)
         self.values[free] = value
         return free
-
-
-def _type_at(title: str, path: Path) -> Type | None:
-    kind: Type | None = V1ALPHA1 if title == MAIN else DOCUMENTS.get(kind_of(title))
-    for step in path:
-        kind = child_type_of(kind, step)
-    return kind
 
 
 class PatchWriter:

@@ -216,7 +216,7 @@ def bundle() -> Bundle:
     return generate_secrets(CONTRACT)
 
 
-def _installation(example: ExampleCluster) -> tuple[str, ...]:
+def installation(example: ExampleCluster) -> tuple[str, ...]:
     if isinstance(example, OlderCluster):
         return f"machine: {{install: {{image: '{example.image}'}}}}", DISK
     selector = {"diskSelector": {"match": 'disk.serial == "S1"'}}
@@ -236,7 +236,7 @@ def configurations(example: ExampleCluster) -> dict[str, str]:
     for name in MACHINES:
         kind = "worker" if "worker" in name else "controlplane"
         of_role = example.worker if kind == "worker" else example.controlplane
-        patches = (*_installation(example), *own_patches(example, name), *example.all, *of_role)
+        patches = (*installation(example), *own_patches(example, name), *example.all, *of_role)
         configs[name] = generate_configuration(
             GenerateArgs(
                 "prod", "https://10.1.0.10:6443", kind, bundle(), example.contract, example.kubernetes, patches

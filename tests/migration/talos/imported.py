@@ -59,6 +59,11 @@ def import_example(
         for name, text in texts.items()
     ]
     result = import_cluster(machines, "prod", folder / "patches", secrets)
+    return write_import(result, texts, folder)
+
+
+def write_import(result: ImportedCluster, texts: Mapping[str, str], folder: Path) -> Imported:
+    """Write the files of an import, and assert that they render the configs in ``texts``."""
     write(folder, {**result.files, "talos-stacks.json": "{}"})
     imported = Imported(result, folder / "patches")
     plan = imported.plan()

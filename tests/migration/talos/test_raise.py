@@ -75,6 +75,14 @@ def test_settings_keep_their_files_levels_and_comments(tmp_path: Path) -> None:
     assert file.read_text().splitlines()[1:-1] == lines
 
 
+def test_list_that_a_role_adds_to_at_its_start_stays_shared(tmp_path: Path) -> None:
+    shared, own = (f"machine: {{files: [{{path: /var/{name}, op: create, content: a}}]}}" for name in ("all", "own"))
+    raised = raise_fully(import_example(replace(CLUSTER, controlplane=(shared,), worker=(own, shared)), tmp_path))
+    assert [file["path"] for file in raised["worker-1"].find("machine", "files")] == ["/var/own", "/var/all"]
+    files = sorted(name for name, text in read_files(tmp_path / "patches").items() if b"/var/" in text)
+    assert files == ["all/70-prod-role-files.yaml.j2", "all/71-prod-files.yaml.j2"]
+
+
 def test_own_ipv6_node_mask_is_kept(tmp_path: Path) -> None:
     subnets = "podSubnets: [10.244.0.0/16, 'fd00:1::/96'], serviceSubnets: [10.96.0.0/12, 'fd00:2::/112']"
     mask = "cluster: {controllerManager: {extraArgs: {node-cidr-mask-size-ipv6: '108'}}}"
