@@ -53,6 +53,10 @@ def write_project(tool: str, project: dict[str, Any], root: Path, monkeypatch: p
     config = "topf.yaml" if tool == "topf" else "talconfig.yaml"
     files[config] = yaml.safe_dump(_without_nulls(cluster), sort_keys=False)
     write(folder, {name: text or write_secrets_yaml(bundle()) for name, text in _without_nulls(files).items()})
+    for name in project.get("executables", ()):
+        (folder / name).chmod(0o755)
+    for name, target in project.get("symlinks", {}).items():
+        (folder / name).symlink_to(folder / target)
     if tool == "topf":
         fake_topf.install(folder, programs)
     else:

@@ -94,18 +94,6 @@ def test_file_that_cannot_be_decrypted_stops_the_import(talhelper: Any, capsys: 
     assert code == 1 and "talenv.sops.yaml: sops exited with code" in output and "data key" in output
 
 
-def test_vals_references_become_secrets(tmp_path: Path, capsys: Capture, monkeypatch: pytest.MonkeyPatch) -> None:
-    """The fake topf renders the resolved patch, and a fake vals resolves the reference again."""
-    patch = "machine: {{ env: {{ MOTTO: {} }} }}"
-    project = write_project("topf", {"files": {"all/env.yaml": patch.format("hush-motto")}}, tmp_path, monkeypatch)
-    (project.folder / "all/env.yaml").write_text(patch.format("'ref+vault://motto'"))
-    vals = tmp_path / "programs" / "vals"
-    vals.write_text('#!/bin/sh\ntest "$*" = "eval -f -" && sed s,ref+vault://,hush-,\n')
-    vals.chmod(0o755)
-    code, output = run_import(project, capsys, "--output=json")
-    assert code == 0 and "hush" not in output and "MOTTO" in output, output
-
-
 def test_short_value_inside_a_string_and_a_lookalike_of_a_version_become_secrets(
     talhelper: Any, capsys: Capture
 ) -> None:

@@ -72,7 +72,7 @@ def test_config_without_an_install_disk_leaves_only_that_key_blank(
 def test_missing_or_failing_tool_is_reported(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    (tmp_path / "secrets.yaml").touch()
+    (tmp_path / "secrets.yaml").write_text("{}")
     (tmp_path / "topf.yaml").write_text("nodes: []\n")
     monkeypatch.setenv("PATH", str(tmp_path))
     assert main(["import", "topf", str(tmp_path), "--name", "imported"]) == 1

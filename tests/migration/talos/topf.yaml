@@ -1,5 +1,6 @@
 # topf projects. Each one extends the first. `cluster` and `nodes` hold keys of topf.yaml, and `files` the other files. Null removes a key
 # or a file, and an empty file gets the machine secrets. `encrypted` has the keys that sops encrypts in a file, `environment` variables, and `options` import flags.
+# `executables` lists files, and `symlinks` has the target of each link.
 # The rest is expected: `has` stack file keys, `addresses` further nodes, `waived` waivers, and `plaintext` text in any file. Secrets contain "hush".
 addresses_by_dhcp:
   cluster: { clusterName: prod, clusterEndpoint: "https://10.1.0.11:6443", talosVersion: 1.13.9, kubernetesVersion: 1.33.1 }
@@ -56,9 +57,38 @@ encrypted_values_everywhere:
   plaintext: ["example.net/rack: r7"]
 secrets_from_a_program_and_a_password_in_the_data:
   cluster: { secretsProvider: ./vault, data: { password: hush-registry } }
+  executables: [vault]
   files:
     secrets.yaml: null
+    .keys/prod: ""
+    vault: "#!/bin/sh\ntest \"$1 $2\" = 'secrets get' && cat .keys/$3"
     all/pull.yaml.tpl: '{ apiVersion: v1alpha1, kind: RegistryAuthConfig, name: ghcr.io, username: us, password: "{{ .Data.password }}" }'
+nodes_from_a_program_and_patches_behind_symlinks:
+  cluster: { nodesProvider: ./inventory, talosVersion: v1.13.9, secureboot: true, schematicId: "@image.yaml.tpl", data: { console: ttyS0 } }
+  nodes: { worker-1: { secureboot: false, talosVersion: v1.13.7 } }
+  executables: [inventory]
+  symlinks: { all/motto.yaml: library/motto.yaml, all/c: library/last.yaml, all/b: library/names }
+  files:
+    inventory: |
+      #!/bin/sh
+      test "$*" = "nodes prod" && echo "[{ host: worker-10, ip: 10.1.0.30, role: worker }]"
+    image.yaml.tpl: 'customization: { extraKernelArgs: ["console={{ .Data.console }}"] }'
+    library/motto.yaml: "machine: { env: { MOTTO: hush-motto } }"
+    library/names/z.yaml: "machine: { certSANs: [third.example.net] }"
+    library/last.yaml: "machine: { certSANs: [fifth.example.net] }"
+    all/a.yaml: |
+      ---
+      ---
+      machine: { certSANs: [first.example.net] }
+      ---
+      machine: { certSANs: [second.example.net] }
+    all/b.yaml.disabled: "machine: { certSANs: [fourth.example.net] }"
+    all/notes.txt: "machine: { certSANs: [never.example.net] }"
+    node/worker-10/swap.yaml: "# It has little memory.\nmachine: { sysctls: { vm.swappiness: '60' } }"
+    node/of-another-cluster/key.yaml: "sops: { mac: 'ENC[AES256_GCM,data:x]' }"
+  encrypted: { library/motto.yaml: . }
+  addresses: { worker-10: 10.1.0.30 }
+  plaintext: ["# It has little memory."]
 an_extension_service_on_a_node_with_its_own_schematic:
   nodes: { worker-1: { schematicId: "@images/vpn.yaml" } }
   files:

@@ -77,6 +77,11 @@ def read_source(path: Path, folder: Path, *, with_vals: bool = False) -> SourceF
     A missing file counts as empty, because the tool decides whether that is an error.
     """
     stored = limits.read_text(path, limits.DATA_BYTES, errors="replace") if path.is_file() else ""
+    return resolve_source(stored, path, folder, with_vals=with_vals)
+
+
+def resolve_source(stored: str, path: Path, folder: Path, *, with_vals: bool) -> SourceFile:
+    """Decrypt a text from ``path``, and resolve its vals references if requested. Raises CliError."""
     text = stored
     try:
         if is_encrypted(stored):
