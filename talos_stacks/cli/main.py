@@ -14,12 +14,12 @@ from typing import Any, NoReturn
 from talos_stacks.cli.command_table import COMMAND_GROUPS, COMMANDS
 from talos_stacks.cli.errors import describe_error
 from talos_stacks.cli.output.terminal import colorize, print_progress, print_result, print_verbatim
-from talos_stacks.cli.output.wrapping import wrap
 from talos_stacks.findings import nearest
 from talos_stacks.masking import masked_streams
 from talos_stacks.pulumi_cli.help_page import HelpParser, format_row, format_text
 from talos_stacks.pulumi_cli.hints import address_command, hints_for
 from talos_stacks.pulumi_cli.organization import use_organization
+from talos_stacks.pulumi_cli.wrapping import wrap
 
 _SYNONYMS = {
     **dict.fromkeys(("apply", "deploy", "upgrade"), "up"),
@@ -226,5 +226,5 @@ def parser(commands: Sequence[str] = COMMANDS) -> argparse.ArgumentParser:
 
 def _report_error(error: Exception) -> int:
     message = "\n  ".join(describe_error(error).splitlines())
-    sys.stderr.write(wrap(f"{colorize('error:', 'red', sys.stderr)} {message}\n", sys.stderr))
+    print_progress(f"{colorize('error:', 'red', sys.stderr)} {message}")
     return 1

@@ -14,12 +14,12 @@ from pathlib import Path
 from talos_stacks.internal_variables import CONFIRMED_ERASURES
 from talos_stacks.pulumi_cli import recover
 from talos_stacks.pulumi_cli.flags import SELECTING_FLAGS, flag_names, flag_values, values_in_variables
-from talos_stacks.pulumi_cli.hints import address_hints
 from talos_stacks.pulumi_cli.lock_holders import require_unlocked
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack, prepare_launch, project_folder
 from talos_stacks.pulumi_cli.stack_errors import explain_other_organization, precheck_error
 from talos_stacks.pulumi_cli.start_guards import is_preview, logflow_error, uses_deployed_providers
 from talos_stacks.pulumi_cli.tools import PULUMI, ToolError, ensure_tool
+from talos_stacks.pulumi_cli.wrapping import write_message
 
 NODE_COMMANDS = ("up", "update", "destroy", "refresh")
 """Pulumi commands that contact the nodes, and so need a gateway's ports to be open."""
@@ -38,12 +38,12 @@ def main(arguments: Sequence[str], recover_nodes: recover.NodeRecovery = lambda 
     if [*arguments] in ([], ["-h"], ["--help"], ["help"]):
         print(_ADDED_COMMANDS, flush=True)  # noqa: T201
     if reason := logflow_error(arguments, os.environ):  # The added commands start Pulumi several times.
-        sys.stderr.write(address_hints(f"{reason}\n"))
+        write_message(reason, sys.stderr)
         return 1
     try:
-        executable = ensure_tool(PULUMI, lambda line: print(line, file=sys.stderr))  # noqa: T201
+        executable = ensure_tool(PULUMI, lambda line: write_message(line, sys.stderr))
     except ToolError as error:
-        sys.stderr.write(f"{error}\n")
+        write_message(str(error), sys.stderr)
         return 1
     if arguments[:1] == ["recover"]:
         return recover.main(executable, arguments[1:], recover_nodes)
@@ -69,11 +69,11 @@ def _run_checked(executable: Path, arguments: Sequence[str]) -> int:
             arguments = _with_current_credentials(stack, arguments)
         launch = prepare_launch(executable, arguments, base=variables)
     except PulumiError as error:
-        sys.stderr.write(address_hints(f"{error}\n"))
+        write_message(str(error), sys.stderr)
         return 1
     if reason := precheck_error(executable, arguments):
         elsewhere = explain_other_organization(PulumiStack.selected_by(executable, arguments))
-        sys.stderr.write(address_hints(f"{elsewhere or reason}\n"))
+        write_message(elsewhere or reason, sys.stderr)
         return 1
     if arguments and _needs_open_ports(arguments):
         from talos_stacks.pulumi_cli import port_access  # imports the topology models, too slow for a preview
@@ -95,7 +95,7 @@ def _with_current_credentials(stack: PulumiStack, arguments: Sequence[str]) -> S
         return [*arguments, RUN_PROGRAM] if RUN_PROGRAM not in flags and find_outdated(stack) else arguments
     if "--preview-only" not in flags:
         for action in store_credentials(stack):
-            sys.stderr.write(f"==> {action}\n")
+            write_message(f"==> {action}", sys.stderr)
     return arguments
 
 

@@ -12,6 +12,7 @@ from talos_stacks.pulumi_cli.shims import find_language_host
 from talos_stacks.pulumi_cli.start_guards import starts_plugins
 from talos_stacks.pulumi_cli.tools import ToolError
 from talos_stacks.pulumi_cli.tools.plugins import PLUGINS, Plugin, install_plugins, pinned_checksums
+from talos_stacks.pulumi_cli.wrapping import write_message
 
 NO_ACQUISITION = "PULUMI_DISABLE_AUTOMATIC_PLUGIN_ACQUISITION"
 
@@ -36,7 +37,7 @@ def prepare_downloads(pulumi: Path, arguments: Sequence[str], project: Path) -> 
 @cache
 def _install_once(pulumi: Path, plugins: tuple[Plugin, ...]) -> None:
     """Do not wait for an unreachable server again each time that a command runs Pulumi."""
-    install_plugins(pulumi, plugins, lambda line: print(line, file=sys.stderr))  # noqa: T201
+    install_plugins(pulumi, plugins, lambda line: write_message(line, sys.stderr))
 
 
 def _require_environment(pulumi: Path, project: Path) -> None:

@@ -18,12 +18,12 @@ from talos_stacks.pulumi_cli.erasure_text import describe_erasures
 from talos_stacks.pulumi_cli.erasures import Erasure, confirmed_keys, descriptions_of, find_erasures
 from talos_stacks.pulumi_cli.file_digests import digest_each_file
 from talos_stacks.pulumi_cli.help_page import HelpParser
-from talos_stacks.pulumi_cli.hints import address_hints
 from talos_stacks.pulumi_cli.plan_origin import SINGLE_USE, PlanOrigin, require_fresh
 from talos_stacks.pulumi_cli.preview import PulumiPreview, run_preview
 from talos_stacks.pulumi_cli.saved_erasures import require_saved, save_erasures
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack
 from talos_stacks.pulumi_cli.update_preview import preview_update
+from talos_stacks.pulumi_cli.wrapping import write_message
 from talos_stacks.pulumi_state import StateIndex
 from talos_stacks.pulumi_state.begun_update import needs_refresh
 from talos_stacks.pulumi_state.leftovers import Leftovers
@@ -179,7 +179,7 @@ def _require_same(stack: PulumiStack, file: Path, planned: Mapping[str, Any], cu
 
 
 def _print_progress(line: str) -> None:
-    sys.stderr.write(address_hints(f"{line}\n"))
+    write_message(line, sys.stderr)
 
 
 def _read_summary(file: Path) -> dict[str, Any] | None:

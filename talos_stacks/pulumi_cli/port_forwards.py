@@ -16,17 +16,16 @@ from ipaddress import IPv4Address
 from typing import Any
 
 from talos_stacks.clients.scaleway.gateway import PortForward
-from talos_stacks.masking import mask
 from talos_stacks.platform_clients import UntrustedError
 from talos_stacks.ports import TALOS_API_PORT
 from talos_stacks.project import PROJECT
 from talos_stacks.pulumi_cli import port_leases
 from talos_stacks.pulumi_cli.gateway import Gateway, PortForwardError, as_forwards, configured_addresses
-from talos_stacks.pulumi_cli.hints import address_hints
 from talos_stacks.pulumi_cli.openstack_gateway import OpenStackGateway
 from talos_stacks.pulumi_cli.port_leases import Lease, LeaseKind, Leases, find_leases
 from talos_stacks.pulumi_cli.scaleway_gateway import ScalewayGateway
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack, project_folder
+from talos_stacks.pulumi_cli.wrapping import write_message
 from talos_stacks.pulumi_state import StateIndex, tokens
 from talos_stacks.topology import Topology, TopologyError, load
 from talos_stacks.topology.node import PortForwardMode
@@ -333,4 +332,4 @@ def _unneeded_addresses(topology: Topology, state: StateIndex, purpose: Purpose)
 def print_notice(line: object) -> None:
     """Print a line about the ports. A terminal that has been closed must not keep them from closing."""
     with contextlib.suppress(OSError):
-        sys.stderr.write(address_hints(mask(f"{line}\n")))
+        write_message(str(line), sys.stderr)

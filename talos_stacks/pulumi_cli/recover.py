@@ -11,12 +11,12 @@ from typing import TYPE_CHECKING, Any
 
 from talos_stacks.findings import join_names
 from talos_stacks.pulumi_cli.help_page import HelpParser
-from talos_stacks.pulumi_cli.hints import address_hints
 from talos_stacks.pulumi_cli.lock_holders import LockHolder, blocking_holders, holders_in_files, require_dead_holders
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack, combined_output, project_name
 from talos_stacks.pulumi_cli.stack_errors import CORRUPT_STATE, LOCKED, NO_STACK, explain_error
 from talos_stacks.pulumi_cli.state_copy import save_copy
 from talos_stacks.pulumi_cli.statefiles import SCHEME, StateFiles
+from talos_stacks.pulumi_cli.wrapping import write_message
 from talos_stacks.pulumi_state import Resource, StateIndex, StateResource, tokens
 from talos_stacks.pulumi_state.leftovers import Leftovers
 
@@ -345,7 +345,7 @@ def run(stack: PulumiStack, force: bool, restore: str, recover_nodes: Callable[[
         has_open_ports = bool(close_leftover_ports(stack))
         actions += recover_nodes()
     except PulumiError as error:
-        sys.stderr.write(address_hints(f"{explain_error(str(error), stack.name) or error}\n"))
+        write_message(explain_error(str(error), stack.name) or str(error), sys.stderr)
         return 1
     has_credentials = True
     try:
@@ -354,8 +354,8 @@ def run(stack: PulumiStack, force: bool, restore: str, recover_nodes: Callable[[
         has_credentials = False
         actions.append(str(error))
     for line in actions or ["nothing to recover"]:
-        sys.stdout.write(address_hints(f"{line}\n"))
+        write_message(line, sys.stdout)
     if has_open_ports or not has_credentials:
         return 1
-    sys.stdout.write(f"{stack.name} is ready for the next run\n")
+    write_message(f"{stack.name} is ready for the next run", sys.stdout)
     return 0

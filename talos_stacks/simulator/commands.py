@@ -10,7 +10,7 @@ from pathlib import Path
 
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import project_folder, selected_stack_ref
-from talos_stacks.cli.output.wrapping import wrap
+from talos_stacks.cli.output.terminal import print_progress, print_result
 from talos_stacks.cli.project.environment import restore_environment
 from talos_stacks.findings import join_names
 from talos_stacks.project import stack_names
@@ -48,14 +48,8 @@ def run_in_project(options: argparse.Namespace) -> int:
 
 
 def _print(line: str) -> None:
-    if line.startswith("==> "):  # The other lines have tables, or commands to paste.
-        line = wrap(line, hanging=4)
-    sys.stdout.write(f"{line}\n")
+    print_result(line, hanging=4 if line.startswith("==> ") else 2)
     sys.stdout.flush()
-
-
-def _print_error(line: str) -> None:
-    sys.stderr.write(f"{line}\n")
 
 
 def _compatible_lab(options: argparse.Namespace) -> Run:
@@ -138,7 +132,7 @@ def _run(options: argparse.Namespace) -> int:
     is_recovery = re.search(r"(talos-stacks|pulumi) recover\b", " ".join(command))
     # A failed `recover` has said itself what to do next.
     if code and not is_recovery and bringup.was_killed(run):
-        _print_error(bringup.recovery_hint(run))
+        print_progress(bringup.recovery_hint(run))
     return code
 
 
@@ -152,7 +146,7 @@ def _shell(options: argparse.Namespace) -> int:
 
 def _apply_variables(run: Run) -> None:
     """Report the variables that a running lab ignores. On request, restore the checks that a rehearsal left out."""
-    lifecycle.report_ignored_variables(run, _print_error)
+    lifecycle.report_ignored_variables(run, print_progress)
     if run.settings().get("fits_checks") and settings.is_enabled("LAB_HEALTH_CHECKS"):
         lifecycle.choose_health_checks(run, read(run.stack, Path(run.settings()["root"])))
 

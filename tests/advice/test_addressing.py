@@ -23,20 +23,15 @@ NOT_ADVICE = {
 }
 """The files that may have a command without backticks, and why."""
 RAW_OUTPUT = {
-    "talos_stacks/cli/commands/access.py": "The role and the expiry of a certificate",
     "talos_stacks/cli/commands/login/kubectl.py": "The output of kubectl",
-    "talos_stacks/cli/commands/up/preparation.py": "A question",
-    "talos_stacks/cli/output/confirm.py": "A question",
     "talos_stacks/cli/output/terminal.py": "Data, which must stay as it is",
     "talos_stacks/clients/talos/proto/__main__.py": "A generator for developers",
     "talos_stacks/deprecated/modules.py": "The new name of a program",
     "talos_stacks/lifecycle/provider/process.py": "The port of the plugin protocol",
     "talos_stacks/project/install_packages.py": "An error of pip",
-    "talos_stacks/pulumi_cli/command.py": "Help, and the download of Pulumi",
-    "talos_stacks/pulumi_cli/downloads.py": "The download of plugins",
+    "talos_stacks/pulumi_cli/command.py": "Help",
     "talos_stacks/pulumi_cli/entrypoint.py": "Errors of the operating system, and internal ones",
     "talos_stacks/pulumi_cli/language_host.py": "The port of the plugin protocol",
-    "talos_stacks/pulumi_cli/recover.py": "The name of the stack",
     "talos_stacks/pulumi_cli/tools/build_progress.py": "The build of a tool",
 }
 """The files that write variable text directly to a stream, and what that is. It never has a command."""

@@ -10,6 +10,7 @@ from talos_stacks.pulumi_state import tokens
 from talos_stacks.pulumi_state.host_outage import HostOutage
 from tests.cli.updates import fake_updates, step
 from tests.reports import fake_report
+from tests.terminal import on_terminal
 
 JOIN = {"op": "create", "urn": f"urn:pulumi:lab::talos-stacks::{tokens.CONFIGURATION_APPLY}::lab-worker-01"}
 FENCE = "sed -i '/^onboot:/d' /etc/pve/nodes/pve2/qemu-server/121.conf"
@@ -81,3 +82,11 @@ def test_plan_does_not_claim_to_wipe_a_vm_that_is_given_up(run, fake_pulumi):
     _, out, _ = run("up")
     assert "data at scsi1: given up with its data (50 GiB); it stays on pve2" in out and "deleted with" not in out
     assert "its disks keep the cluster's secrets" in out and "wipes" not in out
+
+
+def test_command_that_keeps_a_vm_from_starting_can_be_pasted_from_a_terminal(run, fake_pulumi):
+    command = " && ".join([FENCE] * 4)
+    report(fake_pulumi, HostOutage(given_up={"w1": "pve2"}, fences={"121": command}), steps=[JOIN])
+    with on_terminal() as screen:
+        run("up", "--yes")
+    assert screen.text.endswith(f"\n  {command}\n")

@@ -5,7 +5,6 @@ import getpass
 import json
 import os
 import re
-import sys
 from collections.abc import Sequence
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
@@ -23,7 +22,7 @@ from talos_stacks.cli.options import (
     add_stack_option,
     selected_stack,
 )
-from talos_stacks.cli.output.terminal import print_unmasked
+from talos_stacks.cli.output.terminal import print_progress, print_unmasked
 from talos_stacks.machinery import talosconfig
 from talos_stacks.machinery.identity import ROLES, ClientIdentity, issue_identity
 from talos_stacks.project.git_ignore import keep_out_of_git
@@ -113,8 +112,8 @@ def run(options: argparse.Namespace) -> int:
         print_unmasked(json.dumps(result, indent=2, ensure_ascii=False))
     elif options.out == STDOUT:
         print_unmasked(text.removesuffix("\n"))
-    sys.stderr.write(
-        f"{options.role} of {topology.name} until {issued.expires_at:%Y-%m-%d %H:%M} UTC, logged in {audit_log}\n"
+    print_progress(
+        f"{options.role} of {topology.name} until {issued.expires_at:%Y-%m-%d %H:%M} UTC, logged in {audit_log}"
     )
     note_closed_ports(topology)
     return 0

@@ -16,7 +16,6 @@ from talos_stacks.cli.options import (
     selected_stack_names,
 )
 from talos_stacks.cli.output.terminal import colorize, print_json, print_result, warn
-from talos_stacks.cli.output.wrapping import wrap
 from talos_stacks.cli.project.all_stacks import cross_stack_warnings, orphaned_patches, shared_findings
 from talos_stacks.cli.project.config_size import check_config_size
 from talos_stacks.cli.project.foundations import check_cluster_foundation, foundation_findings
@@ -109,7 +108,7 @@ def run(options: argparse.Namespace) -> int:
         if project_findings or project_warnings:
             results.append(_StackResult("project", project_findings, warnings=project_warnings))
         for line in _format_results(results):
-            print_result(wrap(line))
+            print_result(line)
     return _EXIT_FINDINGS if project_findings or any(result.findings for result in results) else 0
 
 
@@ -142,7 +141,7 @@ def _list_checks(options: argparse.Namespace) -> int:
         return 0
     width = max(map(len, CHECKS))
     for check, description in CHECKS.items():
-        print_result(f"{colorize(check.ljust(width), 'bold')}  {description}")
+        print_result(f"{colorize(check.ljust(width), 'bold')}  {description}", hanging=width + 2)
     return 0
 
 

@@ -7,7 +7,7 @@ from pathlib import Path
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import Parsers, add_command, add_stack_option, resolve_project, selected_stacks
 from talos_stacks.cli.output.diagram import Diagram, build_diagram
-from talos_stacks.cli.output.terminal import print_json, print_result
+from talos_stacks.cli.output.terminal import print_json, print_result, print_verbatim
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.topology import TopologyError, load
 
@@ -50,9 +50,10 @@ def run(options: argparse.Namespace) -> int:
     diagrams = [_load_diagram(stack) for stack in selected_stacks(options)]
     if options.output == "json":
         print_json([diagram.to_json() for diagram in diagrams])
+    elif options.output == "text":
+        print_result("\n".join(diagram.text() for diagram in diagrams).removesuffix("\n"))
     else:
-        texts = [diagram.text() if options.output == "text" else diagram.mermaid() for diagram in diagrams]
-        print_result("\n".join(texts).removesuffix("\n"))
+        print_verbatim("\n".join(diagram.mermaid() for diagram in diagrams).removesuffix("\n"))
     return 0
 
 

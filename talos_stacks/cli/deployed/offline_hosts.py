@@ -4,9 +4,9 @@ from collections.abc import Iterator
 
 from talos_stacks.cli.deployed.pulumi import as_cli_error, pulumi_stack
 from talos_stacks.cli.output.terminal import colorize
-from talos_stacks.cli.output.wrapping import wrap
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.pulumi_cli.stack import PulumiError
+from talos_stacks.pulumi_cli.wrapping import keep_whole
 from talos_stacks.pulumi_state import StateIndex
 from talos_stacks.pulumi_state.host_outage import HostOutage, mark, marked_vms, unmark
 
@@ -29,12 +29,12 @@ def fence_lines(stack: StackFile, outage: HostOutage) -> Iterator[str]:
         return
     yield ""
     yield colorize("ACTION REQUIRED: keep the VMs that are given up from starting", "red")
-    yield wrap(
+    yield (
         "When its host returns, such a VM starts with its node's address and credentials, and runs the node's pods a"
         " second time. Proxmox VE's API cannot prevent that. Run this now, as root on a host that is online:"
     )
     for command in commands:
-        yield f"  {command}"
+        yield keep_whole(f"  {command}")
 
 
 def give_up(stack: StackFile, outage: HostOutage) -> None:

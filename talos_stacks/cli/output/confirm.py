@@ -5,7 +5,7 @@ import sys
 
 from talos_stacks import terminal_clock
 from talos_stacks.cli.errors import CliError
-from talos_stacks.cli.output.terminal import print_progress
+from talos_stacks.cli.output.terminal import print_progress, print_question
 
 
 def add_yes_option(parser: argparse.ArgumentParser) -> None:
@@ -20,7 +20,6 @@ def confirm(options: argparse.Namespace, description: str, name: str) -> None:
         return
     if not sys.stdin.isatty():
         raise CliError("nothing was done; confirm it with --yes")
-    sys.stderr.write(f"Type {name} to continue: ")
-    sys.stderr.flush()
+    print_question(f"Type {name} to continue:")
     if terminal_clock.read_answer().strip() != name:
         raise CliError("nothing was done")

@@ -8,9 +8,9 @@ import sys
 from collections.abc import Iterator
 from typing import IO
 
-from talos_stacks.cli.output.wrapping import wrap
 from talos_stacks.masking import mask_json, unmasked
 from talos_stacks.pulumi_cli.hints import address_hints
+from talos_stacks.pulumi_cli.wrapping import wrap, write_message
 
 _COLORS = {"red": 31, "green": 32, "yellow": 33, "dim": 2, "bold": 1}
 _CONTROL_CHARACTERS = re.compile(r"[\x00-\x08\x0b-\x1f\x7f-\x9f]")
@@ -32,8 +32,13 @@ def printable(text: str, stream: IO[str] | None = None) -> str:
     return _CONTROL_CHARACTERS.sub("?", text).encode(encoding, "replace").decode(encoding)
 
 
-def print_result(text: str = "") -> None:
-    """Print a line to stdout."""
+def print_result(text: str = "", *, hanging: int = 2) -> None:
+    """Print a message to stdout. On a terminal it is wrapped, and further lines get ``hanging`` more spaces."""
+    write_message(text, sys.stdout, hanging=hanging)
+
+
+def print_markup(text: str) -> None:
+    """Print Markdown or HTML to stdout. It has hints like a message, but is never wrapped."""
     sys.stdout.write(f"{address_hints(text)}\n")
 
 
@@ -44,12 +49,18 @@ def print_verbatim(text: str) -> None:
 
 def warn(text: str) -> None:
     """Print a warning to stderr."""
-    sys.stderr.write(wrap(f"{colorize('warning:', 'yellow', sys.stderr)} {text}\n", sys.stderr))
+    print_progress(f"{colorize('warning:', 'yellow', sys.stderr)} {text}")
 
 
 def print_progress(text: str) -> None:
     """Print a progress line to stderr."""
-    sys.stderr.write(f"{address_hints(text)}\n")
+    write_message(text, sys.stderr)
+
+
+def print_question(text: str) -> None:
+    """Print a question to stderr, and leave the cursor after it."""
+    sys.stderr.write(f"{wrap(text, sys.stderr)} ")
+    sys.stderr.flush()
 
 
 def print_json(value: object, *, verbatim: bool = False) -> None:

@@ -13,9 +13,9 @@ from typing import Any
 from talos_stacks.cli.output.erasures import format_erasures
 from talos_stacks.cli.output.table import format_table
 from talos_stacks.cli.output.terminal import colorize, printable
-from talos_stacks.cli.output.wrapping import wrap
 from talos_stacks.findings import join_names, plural
 from talos_stacks.pulumi_cli.launcher import Launch
+from talos_stacks.pulumi_cli.wrapping import keep_whole, wrap
 from talos_stacks.simulator import control, journal
 from talos_stacks.simulator.rehearsal import narrative
 from talos_stacks.simulator.rehearsal.outcome import Failure, Kind, Outcome
@@ -61,7 +61,7 @@ def summary(run: Run, outcome: Outcome | float, page: Path | None = None) -> str
             _format_files({name: run.folder / name for name in CREDENTIALS} | files),
             _format_next_steps(run, outcome, has_machines=bool(machines)),
         ]
-    paragraphs.insert(0, [*map(wrap, format_erasures({"": outcome.erasures}))])
+    paragraphs.insert(0, format_erasures({"": outcome.erasures}))
     return "\n" + "\n\n".join("\n".join(lines) for lines in paragraphs if lines)
 
 
@@ -84,7 +84,7 @@ def _format_figures(history: History) -> list[str]:
 
 
 def _format_files(files: Mapping[str, Path | None]) -> list[str]:
-    return [printable(f"{name:13} {path}") for name, path in files.items() if path and path.exists()]
+    return [keep_whole(printable(f"{name:13} {path}")) for name, path in files.items() if path and path.exists()]
 
 
 def _program_off_path() -> Path | None:
@@ -119,7 +119,7 @@ def _format_failure(outcome: Outcome, failure: Failure) -> list[str]:
     cause = (
         [] if failure.cause == narrative.INTERRUPTED else [f"{colorize('error:', 'red')} {printable(failure.cause)}"]
     )
-    return [colorize(wrap(sentence, hanging=0), "bold"), *map(wrap, cause), printable(failure.next_step)]
+    return [colorize(wrap(sentence, hanging=0), "bold"), *cause, printable(failure.next_step)]
 
 
 def _format_next_steps(run: Run, outcome: Outcome, *, has_machines: bool) -> list[str]:

@@ -19,9 +19,9 @@ from talos_stacks.cli.output.progress import View, follow
 from talos_stacks.cli.output.progress.live import LiveDisplay
 from talos_stacks.cli.output.progress.plain import PlainDisplay
 from talos_stacks.cli.output.progress.rows import Progress, Row
-from talos_stacks.cli.output.wrapping import wrap
 from talos_stacks.lifecycle.rollout.steps import RolloutPlan, Step, StepKind
 from talos_stacks.progress import activity, importing, still_waiting
+from talos_stacks.pulumi_cli.wrapping import wrap
 from talos_stacks.pulumi_state import tokens
 
 EVENTS = Path(__file__).with_name("interrupted.jsonl").read_bytes()

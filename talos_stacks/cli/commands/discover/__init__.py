@@ -26,7 +26,7 @@ from talos_stacks.cli.options import (
     selected_stack,
     selected_stack_ref,
 )
-from talos_stacks.cli.output.terminal import print_progress, print_result, warn
+from talos_stacks.cli.output.terminal import print_markup, print_progress, print_result, print_verbatim, warn
 from talos_stacks.cli.project import inventory
 from talos_stacks.cli.project.stackfile import StackFile, read
 from talos_stacks.clients.talos import Credentials
@@ -93,7 +93,7 @@ def run(options: argparse.Namespace) -> int:
         raise CliError("there is nothing to read; name an address or a subnet, such as 192.168.1.0/24")
     found = scan(targets, nodes, partial(_credentials, options, stack)) if stack else scan(targets)
     if options.output == "json":
-        print_result(json.dumps(_report(found, nodes), indent=2))  # in ASCII, so that no text controls a terminal
+        print_verbatim(json.dumps(_report(found, nodes), indent=2))  # in ASCII, so no text controls a terminal
     elif found.machines:
         names = {address: str(node["name"]) for address, node in nodes.items()}
         print_result("\n".join(format_machines(found.machines, names)))

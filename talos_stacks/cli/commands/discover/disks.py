@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 
 from talos_stacks import terminal_clock
 from talos_stacks.cli.commands.discover.machine import NOT_LOCAL, Machine
-from talos_stacks.cli.output.terminal import print_progress
+from talos_stacks.cli.output.terminal import print_progress, print_question
 from talos_stacks.clients.talos.hardware import Disk
 from talos_stacks.lifecycle.inspection.disks import select_disks
 from talos_stacks.machineconfig.templates.context import cel_terms
@@ -60,8 +60,7 @@ def ask_for_disk(question: str, options: Sequence[str]) -> int | None:
     numbers = [str(number) for number in range(1, len(options) + 1)]
     print_progress("\n".join(["", question, *(f"  {number}  {text}" for number, text in enumerate(options, 1))]))
     while True:
-        sys.stderr.write("Its number, or nothing to decide later: ")
-        sys.stderr.flush()
+        print_question("Its number, or nothing to decide later:")
         if not (line := terminal_clock.read_answer()):
             raise KeyboardInterrupt
         if not (answer := line.strip()) or answer in numbers:

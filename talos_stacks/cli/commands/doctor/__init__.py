@@ -107,8 +107,7 @@ def run(options: argparse.Namespace) -> int:
             [with_deprecated_keys(asdict(result), what="name", says="message", cure="hint") for result in results]
         )
     else:
-        for line in _format_results(results):
-            print_result(line)
+        _print_results(results)
     return 2 if any(result.state == "bad" for result in results) else 0
 
 
@@ -119,9 +118,10 @@ def _describe_selection(name: str | None, names: Sequence[str]) -> Diagnosis:
     return Diagnosis("stack file", "notice", "none is selected, so no secret, machine or platform is checked", hint)
 
 
-def _format_results(results: Sequence[Diagnosis]) -> Iterator[str]:
+def _print_results(results: Sequence[Diagnosis]) -> None:
     width = max(len(result.name) for result in results)
     for result in results:
         mark, color = _MARKS[result.state]
-        yield f"{colorize(mark, color)} {result.name.ljust(width)}  {result.message}"
-        yield from (f"  {' ' * width}  {line}" for line in result.hint.splitlines())
+        print_result(f"{colorize(mark, color)} {result.name.ljust(width)}  {result.message}", hanging=width + 4)
+        for line in result.hint.splitlines():
+            print_result(f"  {' ' * width}  {line}", hanging=0)

@@ -1,6 +1,7 @@
 """`talos-stacks etcd key`: create or rotate the age key that encrypts a stack's snapshots."""
 
 import argparse
+import sys
 
 from talos_stacks.cli.deployed import backend
 from talos_stacks.cli.deployed.cluster_context import load_topology
@@ -10,6 +11,7 @@ from talos_stacks.lifecycle.snapshots import keys
 from talos_stacks.lifecycle.snapshots.settings import IDENTITY
 from talos_stacks.machinery.values import get
 from talos_stacks.project import is_simulated
+from talos_stacks.pulumi_cli.wrapping import keep_whole
 
 _ABOUT = f"""Create the age key that encrypts a stack's snapshots, and print its public half, the recipient. Add that
 to `backup.recipients` in the stack file.
@@ -59,5 +61,5 @@ def run(options: argparse.Namespace) -> int:
     print_result(recipient)
     if recipient not in recipients:
         print_progress(f"add this to the cluster in {stack.path.name}; `to` is a directory or s3://bucket/prefix:")
-        print_progress(f"  backup: {{ recipients: [{recipient}], to: backups }}")
+        print_progress(keep_whole(f"  backup: {{ recipients: [{recipient}], to: backups }}", sys.stderr))
     return 0

@@ -176,5 +176,5 @@ def _list_checks(output: str) -> int:
         return 0
     width = max(map(len, CHECKS))
     for name, check in CHECKS.items():
-        print_result(f"{colorize(name.ljust(width), 'bold')}  {check.description}")
+        print_result(f"{colorize(name.ljust(width), 'bold')}  {check.description}", hanging=width + 2)
     return 0

@@ -13,7 +13,7 @@ from talos_stacks.cli.deployed.node_ports import note_closed_ports
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, selected_stack
 from talos_stacks.cli.output.terminal import print_result, print_unmasked
-from talos_stacks.cli.output.wrapping import wrap
+from talos_stacks.pulumi_cli.wrapping import wrap
 
 _STDOUT = "-"
 _ABOUT = """Add the cluster's admin credentials to your kubeconfig, and make their context the current one. Your other
@@ -61,8 +61,8 @@ def run(options: argparse.Namespace) -> int:
     path, *later_paths = [Path(options.out)] if options.out else _default_paths()
     context = merge_kubeconfig(admin, path, later_paths, force=options.force)
     selection = ["--kubeconfig", str(path)] if options.out else []
-    print_result(wrap(f"{context} is now the current context in {path}."))
-    print_result(wrap(f"Try it with `{shlex.join(['kubectl', *selection, 'get', 'nodes'])}`."))
+    print_result(f"{context} is now the current context in {path}.")
+    print_result(f"Try it with `{shlex.join(['kubectl', *selection, 'get', 'nodes'])}`.")
     with suppress(CliError):  # An invalid stack file must not withhold the kubeconfig.
         note_closed_ports(load_topology(stack))
     return 0

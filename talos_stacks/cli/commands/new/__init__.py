@@ -22,7 +22,6 @@ from talos_stacks.cli.commands.new.questions import (
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import Parsers, add_command
 from talos_stacks.cli.output.terminal import print_progress, print_result, warn
-from talos_stacks.cli.output.wrapping import wrap
 from talos_stacks.cli.project.environment import link_environment
 from talos_stacks.cli.project.inventory import write_inventory
 from talos_stacks.cli.project.stack import StackRef
@@ -30,6 +29,7 @@ from talos_stacks.cli.project.write_files import write_stack_files
 from talos_stacks.findings import join_names
 from talos_stacks.machineconfig import Plan, PlanError, make_plan
 from talos_stacks.project import is_project
+from talos_stacks.pulumi_cli.wrapping import wrap
 from talos_stacks.topology import Topology
 from talos_stacks.topology.platforms import PLATFORMS
 
@@ -184,5 +184,5 @@ def _next_steps(folder: Path, name: str, topology: Topology) -> Iterator[str]:
             yield f"  {command}"
     if not topology.platform.port_forward_mode:
         networks = join_names(topology.network.nodes)
-        yield wrap(f"`up` must run on a computer that can reach the nodes in {networks}.")
-        yield wrap(f"If this one cannot: {topology.platform.route_hint}")
+        yield f"`up` must run on a computer that can reach the nodes in {networks}."
+        yield f"If this one cannot: {topology.platform.route_hint}"

@@ -1,6 +1,5 @@
 """The prompts of `talos-stacks new`, and the cluster that the answers describe."""
 
-import sys
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
@@ -9,7 +8,7 @@ from typing import Any, TypeAlias
 
 from talos_stacks import terminal_clock
 from talos_stacks.cli.errors import CliError
-from talos_stacks.cli.output.wrapping import wrap
+from talos_stacks.cli.output.terminal import print_progress, print_question
 from talos_stacks.releases.compatibility import DEFAULT_VERSIONS
 from talos_stacks.topology.platforms import PLATFORMS
 from talos_stacks.topology.port_forwards import SPAN
@@ -300,7 +299,7 @@ def prompt(
         if not (discover and can_discover and FOUND not in result):
             result[question.key] = _read_answer(question, default)
             if error := check(result, question.key):
-                sys.stderr.write(wrap(f"  {error}\n", sys.stderr))
+                print_progress(f"  {error}")
                 done.remove(question.key)
         elif "/" not in (answer := _read_answer(_offer_discovery(question), default)):
             result[question.key] = answer
@@ -309,13 +308,12 @@ def prompt(
             try:
                 result |= discover(answer)
             except CliError as error:
-                sys.stderr.write(wrap(f"  {error}\n", sys.stderr))
+                print_progress(f"  {error}")
     return result
 
 
 def _offer_discovery(question: Question) -> Question:
-    offer = "If the machines have booted Talos, enter their subnet to discover their disks and interfaces.\n"
-    sys.stderr.write(wrap(offer, sys.stderr))
+    print_progress("If the machines have booted Talos, enter their subnet to discover their disks and interfaces.")
     return replace(
         question,
         text=f"{question.text}, or a subnet such as 192.168.1.0/24",
@@ -326,8 +324,7 @@ def _offer_discovery(question: Question) -> Question:
 def _read_answer(question: Question, default: str) -> str:
     text = question.text
     while True:
-        sys.stderr.write(wrap(f"{text[0].upper()}{text[1:]}{f' [{default}]' if default else ''}:", sys.stderr) + " ")
-        sys.stderr.flush()
+        print_question(f"{text[0].upper()}{text[1:]}{f' [{default}]' if default else ''}:")
         line = terminal_clock.read_answer()
         if not line:
             raise KeyboardInterrupt
@@ -335,7 +332,7 @@ def _read_answer(question: Question, default: str) -> str:
         error = question.validate(answer) if answer else "a value is required"
         if not error:
             return answer
-        sys.stderr.write(wrap(f"  {error}\n", sys.stderr))
+        print_progress(f"  {error}")
 
 
 def _default(question: Question, answers: Answers) -> str:

@@ -17,8 +17,8 @@ from talos_stacks.cli.options import (
     add_stack_option,
     selected_stack,
 )
-from talos_stacks.cli.output.terminal import print_json, print_result
-from talos_stacks.cli.output.wrapping import wrap
+from talos_stacks.cli.output.terminal import print_json, print_markup, print_result, print_verbatim
+from talos_stacks.pulumi_cli.wrapping import wrap
 
 _FORMATTERS = {"text": text.lines, "markdown": markdown.lines}
 _ABOUT = """Show what the next `up` will do, in the order of its rollout, without changing a node. This needs the
@@ -70,7 +70,7 @@ def run(options: argparse.Namespace) -> int:
     except CliError as error:
         subject = SUBJECT if options.all else options.stack
         if options.output == "markdown" and subject:  # The comment on an earlier commit must not stay in its place.
-            print_result("\n".join(markdown.lines(Preview(subject.rpartition("/")[2], errors=(str(error),)))))
+            print_markup("\n".join(markdown.lines(Preview(subject.rpartition("/")[2], errors=(str(error),)))))
         raise
 
 
@@ -84,8 +84,9 @@ def _preview(options: argparse.Namespace) -> int:
     if options.output == "json":
         print_json(json_format.to_json(summary))
     else:
+        show = print_result if options.output == "text" else print_markup
         for line in _FORMATTERS[options.output](summary):
-            print_result(wrap(line) if options.output == "text" else line)
+            show(line)
     if summary.errors:
         return 1
     return 2 if summary.has_changes else 0

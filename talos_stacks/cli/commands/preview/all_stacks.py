@@ -15,7 +15,7 @@ from talos_stacks.cli.deployed.each_stack import PREVIEWS_AT_ONCE, Unreadable, r
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import reject_with_all, resolve_project
 from talos_stacks.cli.output.erasures import ErasureLists, leading_erasures
-from talos_stacks.cli.output.terminal import colorize, print_json, print_result, printable
+from talos_stacks.cli.output.terminal import colorize, print_json, print_markup, print_result, printable
 from talos_stacks.cli.project.stack_order import StackOrder
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.findings import plural
@@ -55,7 +55,7 @@ def preview_all(options: argparse.Namespace) -> int:
         print_json({"erasures": listed, "changes": shared, "refused": messages.errors, "stacks": previews})
     elif options.output == "markdown":
         summary = f"changes to {plural(pending, 'stack')}" if pending else "no changes"
-        print_result("\n".join(markdown.comment_lines(messages, summary, erasures, sections)))
+        print_markup("\n".join(markdown.comment_lines(messages, summary, erasures, sections)))
     else:
         print_result("\n".join([*leading_erasures(erasures), *_text_lines(messages, sections)]))
     if messages.errors:

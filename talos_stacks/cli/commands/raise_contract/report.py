@@ -21,6 +21,7 @@ from talos_stacks.machineconfig.provenance.trace import MISSING
 from talos_stacks.machineconfig.redaction import is_hidden, is_machine_secret
 from talos_stacks.machineconfig.secret_detection import find_plaintext_secrets
 from talos_stacks.pulumi_cli.hints import address_command
+from talos_stacks.pulumi_cli.wrapping import keep_whole
 
 _GUIDE = "docs/how-to/raise-contract.md"
 _HIDDEN = "***"
@@ -96,7 +97,7 @@ def _edit_lines(edit: Edit) -> Iterator[str]:
 def _task_lines(tasks: Iterable[Task]) -> Iterator[str]:
     for task in tasks:
         yield f"{task.location}: {task.message}"
-        yield from (f"  {line}" for line in task.replacement.splitlines())
+        yield from (keep_whole(f"  {line}") for line in task.replacement.splitlines())
 
 
 def _name_of(difference: Difference) -> str:

@@ -21,8 +21,13 @@ from talos_stacks.cli.deployed.node_ports import reaching_nodes
 from talos_stacks.cli.deployed.unfinished import with_unfinished_work
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.output.table import format_cell, format_table
-from talos_stacks.cli.output.terminal import colorize, print_json, print_result, supports_color
-from talos_stacks.cli.output.wrapping import wrap
+from talos_stacks.cli.output.terminal import (
+    colorize,
+    print_json,
+    print_markup,
+    print_result,
+    supports_color,
+)
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.deployed.state import DeployedState
@@ -86,7 +91,7 @@ async def _poll_and_print(
         if options.output == "json":
             print_json(asdict(status))
         elif options.output == "html":
-            print_result(render_status_page(status, desired.topology).rstrip())
+            print_markup(render_status_page(status, desired.topology).rstrip())
         else:
             for line in _format_status(status):
                 print_result(line)
@@ -103,7 +108,7 @@ async def _poll_and_print(
 def _format_status(status: Status) -> Iterator[str]:
     yield from format_table([{name: _format_cell(name, row) for name in _COLUMNS} for row in status.nodes])
     yield ""
-    yield from map(wrap, _describe_cluster(status))
+    yield from _describe_cluster(status)
 
 
 def _describe_cluster(status: Status) -> Iterator[str]:

@@ -19,7 +19,6 @@ from talos_stacks.cli.options import reject_with_all, resolve_project
 from talos_stacks.cli.output.erasures import ErasureLists, format_erasures, leading_erasures
 from talos_stacks.cli.output.html_report import format_seconds
 from talos_stacks.cli.output.terminal import colorize, print_result, printable
-from talos_stacks.cli.output.wrapping import wrap
 from talos_stacks.cli.project.environment import restore_environment
 from talos_stacks.cli.project.stack_order import StackOrder
 from talos_stacks.cli.project.stackfile import read
@@ -30,6 +29,7 @@ from talos_stacks.pulumi_cli.hints import address_command, address_hints, hints_
 from talos_stacks.pulumi_cli.plan_origin import SINGLE_USE, require_fresh
 from talos_stacks.pulumi_cli.plans import enforcing_options
 from talos_stacks.pulumi_cli.saved_erasures import plan_file
+from talos_stacks.pulumi_cli.wrapping import wrap
 
 
 def update_all(options: argparse.Namespace) -> int:
@@ -94,7 +94,7 @@ class _ProjectRollout:
             hint = "no stack was changed; to update a single one, run `talos-stacks up --stack NAME`"
             raise CliError("\n".join([*errors, "no stack was changed" if self._options.plans else hint]))
         for line in (*leading_erasures(self._erasure_lists()), *self._postponed):
-            print_result(wrap(line))
+            print_result(line)
         show_plans(self._plans, in_full=self._options.verbose)
 
     def confirm(self) -> None:
@@ -109,7 +109,7 @@ class _ProjectRollout:
             ]
             print_result(f"   {number}. {name}" + (f", after {join_names(earlier)}" if earlier else ""))
         for line in format_erasures(self._erasure_lists()):
-            print_result(wrap(line))
+            print_result(line)
         ask(f"Apply this to {join_names(self._changing)}?", "no stack was changed", yes=self._options.yes)
 
     def apply(self) -> int:
@@ -225,7 +225,7 @@ class _ProjectRollout:
         }
         for title, names in rows.items():
             if names:
-                yield f"  {title:14}{', '.join(names)}"
+                yield wrap(f"  {title:14}{', '.join(names)}", hanging=14)
         yield f"  {'resume with':14}{self._command}"
         if self._options.plans and self._started:
-            yield wrap(SINGLE_USE)
+            yield SINGLE_USE

@@ -12,7 +12,6 @@ from talos_stacks.cli.commands.up.preparation import ask
 from talos_stacks.cli.deployed import backend
 from talos_stacks.cli.output.erasures import format_erasures, leading_erasures
 from talos_stacks.cli.output.terminal import colorize, print_result
-from talos_stacks.cli.output.wrapping import wrap
 from talos_stacks.pulumi_cli.erasures import descriptions_of, find_erasures
 from talos_stacks.pulumi_state import StateIndex
 
@@ -21,7 +20,7 @@ def show_plan(plan: PlannedUpdate) -> None:
     """Print the erasures, the changes, the losses, and the erasures again in case they have scrolled away."""
     erasures = {"": descriptions_of(plan.erasures)}
     for line in (*leading_erasures(erasures), *plan.lines, *format_erasures(erasures)):
-        print_result(wrap(line))
+        print_result(line)
 
 
 def show_plans(plans: Mapping[str, PlannedUpdate], *, in_full: bool) -> None:
@@ -31,13 +30,13 @@ def show_plans(plans: Mapping[str, PlannedUpdate], *, in_full: bool) -> None:
         merged = {}
     if merged:
         for line in merged_lines([*merged.values()]):
-            print_result(wrap(line))
+            print_result(line)
     for name, plan in plans.items():
         lines = plan.cautions if name in merged else plan.lines
         if lines and plan.has_steps:
             print_result(colorize(f"In {name}", "bold"))
         for line in lines:
-            print_result(wrap(line))
+            print_result(line)
 
 
 def _is_routine(changes: Preview) -> bool:

@@ -9,7 +9,7 @@ from talos_stacks.cli.commands.up.existing_cluster import sign_of_existing_clust
 from talos_stacks.cli.deployed import backend, labs
 from talos_stacks.cli.deployed.pulumi import as_cli_error, pulumi_stack
 from talos_stacks.cli.errors import CliError
-from talos_stacks.cli.output.terminal import print_result
+from talos_stacks.cli.output.terminal import print_question, print_result
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.pulumi_cli import recover
 from talos_stacks.pulumi_cli.lock_holders import current_holders, require_dead_holders
@@ -69,8 +69,7 @@ def ask(question: str, refusal: str, *, yes: bool) -> None:
     _require_terminal(refusal, yes=yes)
     if not yes:
         sys.stdout.flush()
-        sys.stderr.write(f"{question} [y/N] ")
-        sys.stderr.flush()
+        print_question(f"{question} [y/N]")
         if terminal_clock.read_answer().strip().lower() not in ("y", "yes"):
             raise CliError(refusal)
 

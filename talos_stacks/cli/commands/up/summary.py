@@ -9,7 +9,6 @@ from talos_stacks.cli.deployed.update import UpdateResult
 from talos_stacks.cli.output.html_report import format_seconds
 from talos_stacks.cli.output.progress.rows import CLUSTER
 from talos_stacks.cli.output.terminal import colorize, printable
-from talos_stacks.cli.output.wrapping import wrap
 from talos_stacks.findings import join_names
 from talos_stacks.progress import ProgressEvent
 from talos_stacks.project import find_project
@@ -17,6 +16,7 @@ from talos_stacks.pulumi_cli.credential_hints import credential_hints
 from talos_stacks.pulumi_cli.entrypoint import INTERRUPTED
 from talos_stacks.pulumi_cli.hints import address_command
 from talos_stacks.pulumi_cli.offline_hosts import next_steps
+from talos_stacks.pulumi_cli.wrapping import keep_whole, wrap
 
 _TITLE_WIDTH = 14
 _OUTCOMES = {0: "succeeded", INTERRUPTED: "was interrupted", TIME_LIMIT_REACHED: "stopped at its time limit"}
@@ -40,23 +40,23 @@ def lines(
     yield from _grouped("held", (("not changed", name) for name in held))
     for index, problem in enumerate(result.report.unverified):
         yield wrap(printable(f"  {'' if index else 'not verified':{_TITLE_WIDTH}}{problem}"), hanging=_TITLE_WIDTH + 2)
-    yield f"  {'log':{_TITLE_WIDTH}}{log}"
+    yield keep_whole(f"  {'log':{_TITLE_WIDTH}}{log}")
     if code == TIME_LIMIT_REACHED:
-        yield _with_command("To continue, run:", command)
+        yield f"To continue, run: {command}"
         if "--replace" in command or "--target-replace" in command:
-            yield wrap("First remove the finished nodes from that command, or it erases them again.")
+            yield "First remove the finished nodes from that command, or it erases them again."
     elif code == INTERRUPTED:
-        yield _with_command("To resume, run:", command)
+        yield f"To resume, run: {command}"
     elif code:
-        yield wrap(f"{colorize('error:', 'red')} {printable(result.cause)}")
-        yield from map(wrap, next_steps(result.cause) or credential_hints(result.cause))
-        yield _with_command("Remove the cause, then resume with:", command)
+        yield f"{colorize('error:', 'red')} {printable(result.cause)}"
+        yield from next_steps(result.cause) or credential_hints(result.cause)
+        yield f"Remove the cause, then resume with: {command}"
 
 
 def without_changes(stack: str, result: UpdateResult) -> str:
     """Return the conclusion of a successful update that had no steps."""
     if problems := result.report.unverified:
-        return wrap(printable(f"{stack} has nothing to apply, but {'; '.join(problems)}."))
+        return printable(f"{stack} has nothing to apply, but {'; '.join(problems)}.")
     return f"{stack} is up to date."
 
 
@@ -64,7 +64,7 @@ def kubeconfig_hint(project: Path) -> str:
     """Return the last line of a cluster's first update."""
     selection = [] if project.resolve() == find_project().resolve() else ["--project", str(project)]
     command = address_command(shlex.join(["talos-stacks", "kubeconfig", *selection]))
-    return _with_command("To use the cluster with kubectl, run:", command)
+    return f"To use the cluster with kubectl, run: {command}"
 
 
 def _left(result: UpdateResult) -> Iterator[str]:
@@ -73,12 +73,6 @@ def _left(result: UpdateResult) -> Iterator[str]:
     yield from _grouped("left", ((step, row.name) for row in nodes for step in row.queued))
     place, _, _hint = ProgressEvent.parse(result.cause.splitlines()[-1]).detail.partition(";")
     yield wrap(printable(f"  {'time limit':{_TITLE_WIDTH}}{place}"), hanging=_TITLE_WIDTH + 2)
-
-
-def _with_command(text: str, command: str) -> str:
-    """Give the command its own line if the terminal is too narrow for both. A wrapped one could not be pasted."""
-    line = f"{text} {command}"
-    return line if wrap(line) == line else f"{text}\n  {command}"
 
 
 def _grouped(title: str, steps: Iterable[tuple[str, str]]) -> Iterator[str]:

@@ -12,6 +12,7 @@ from talos_stacks.cli.output.terminal import colorize
 from talos_stacks.findings import URL_CREDENTIALS, plural
 from talos_stacks.project import LOCK_FILE
 from talos_stacks.project.install_packages import HASHES, REQUIREMENTS, decode, without_hashes
+from talos_stacks.pulumi_cli.wrapping import keep_whole
 
 _HAVE_USER_LINES = ("requirements.txt", "Pulumi.yaml", ".github/")
 """Files whose diff has no context lines, because the user's lines may contain credentials."""
@@ -54,7 +55,7 @@ def diff_lines(before: bytes, after: bytes, *, context: int) -> Iterator[str]:
     diff = difflib.unified_diff(old, new, lineterm="", n=context)
     for line in list(diff)[2:]:
         text = re.sub(URL_CREDENTIALS, lambda login: f"{login[0].partition('://')[0]}://***@", line)
-        yield f"  {colorize(text, _COLORS[line[0]]) if line[0] in _COLORS else text}"
+        yield keep_whole(f"  {colorize(text, _COLORS[line[0]]) if line[0] in _COLORS else text}")
 
 
 def _impact_lines(impact: UpdateImpact) -> Iterator[str]:

@@ -8,10 +8,16 @@ from collections.abc import Iterator
 from typing import IO
 
 from talos_stacks.masking import mask
-from talos_stacks.pulumi_cli.hints import address_hints
+from talos_stacks.pulumi_cli.hints import CLIENTS, address_hints
 
-_WORD = re.compile(r" *(?:`[^`]*`|[^ ])+")
-"""A word with the spaces before it. A command in backticks is one word, so that it can be copied."""
+_OWN_PROGRAM = r"(?:^ *|(?<=:) |  +)(?:(?:\w+=\S* )*(?:\S*/)?talos-stacks [a-z]|export \w+=)"
+_OTHER_PROGRAM = rf"^ +(?:{'|'.join(CLIENTS)}) "
+_ARGUMENTS = r"""(?:'[^']*'|"[^"]*"|(?![:;,] |  )[^`'"])*$"""
+"""The rest of a line, unless it has the punctuation of a sentence, or a further column."""
+_WORD = re.compile(rf"(?:{_OWN_PROGRAM}|{_OTHER_PROGRAM}){_ARGUMENTS}| *(?:`[^`]*`|[^ ])+")
+"""A word with the spaces before it. A command in backticks or at a line's end is one word, so that it can be copied."""
+_KEEP_WHOLE = "\ufdd0"
+"""Marks a line of data. Unicode reserves this code point for a program's internal use."""
 _COLOR = re.compile(r"\x1b\[[0-9;]*m")
 
 
@@ -36,7 +42,20 @@ def wrap(text: str, stream: IO[str] | None = None, *, hanging: int = 2) -> str:
     return "\n".join(part for line in text.split("\n") for part in _wrap_line(line, columns, hanging))
 
 
+def keep_whole(line: str, stream: IO[str] | None = None) -> str:
+    """Mark a line of data within a message, such as one of a diff. The next ``wrap`` only removes the mark."""
+    return f"{_KEEP_WHOLE}{line}" if (stream or sys.stdout).isatty() else line
+
+
+def write_message(text: str, stream: IO[str], *, hanging: int = 2) -> None:
+    """Write a message for a person, and end its line."""
+    stream.write(f"{wrap(text, stream, hanging=hanging)}\n")
+
+
 def _wrap_line(line: str, columns: int, hanging: int) -> Iterator[str]:
+    if _KEEP_WHOLE in line:
+        yield line.replace(_KEEP_WHOLE, "")
+        return
     indent = " " * (len(line) - len(line.lstrip(" ")) + hanging)
     current = ""
     for word in _WORD.findall(line):
