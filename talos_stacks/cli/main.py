@@ -16,6 +16,7 @@ from talos_stacks.cli.errors import describe_error
 from talos_stacks.cli.output.terminal import colorize, print_progress, print_result, print_verbatim
 from talos_stacks.findings import nearest
 from talos_stacks.masking import masked_streams
+from talos_stacks.pulumi_cli.flags import flag_names
 from talos_stacks.pulumi_cli.help_page import HelpParser, format_row, format_text
 from talos_stacks.pulumi_cli.hints import address_command, hints_for
 from talos_stacks.pulumi_cli.organization import use_organization
@@ -38,6 +39,8 @@ _SYNONYMS = {
 """Words that users guess from other tools, and the commands that they mean."""
 _LAB_SYNONYMS = {"up": "talos-stacks rehearse", "restore": "talos-stacks rehearse --snapshot FILE"}
 _OPTION_SYNONYMS = {"-s": "--stack", "-y": "--yes", "-C": "--project", "--json": "--output json"}
+_SIMILAR_PULUMI_OPTIONS = ("--plan",)
+"""The options of `pulumi up` that look like a mistyped one of ours."""
 _HOMONYMS = {
     "update": (
         r"--stack.*|--refresh",
@@ -193,6 +196,7 @@ def _parse_arguments(arguments: Sequence[str]) -> argparse.Namespace:
     pattern, correction = _HOMONYMS.get(options.command, ("", ""))
     if pattern and any(re.fullmatch(pattern, word) for word in unknown):
         root.error(correction)
+    _reject_mistyped_options(_selected_parser(root, options), unknown, passes_on="pulumi_options" in options)
     if "pulumi_options" not in options:
         for word in unknown:
             if (meant := _OPTION_SYNONYMS.get(word)) and meant.split()[0].removeprefix("--") in options:
@@ -200,6 +204,26 @@ def _parse_arguments(arguments: Sequence[str]) -> argparse.Namespace:
         return root.parse_args(arguments) if unknown else options
     options.pulumi_options = unknown
     return options
+
+
+def _selected_parser(parent: argparse.ArgumentParser, options: argparse.Namespace) -> argparse.ArgumentParser:
+    """Return the parser of the command or subcommand that the options are for."""
+    for action in parent._actions:
+        if isinstance(action, argparse._SubParsersAction):
+            return _selected_parser(action.choices[getattr(options, action.dest)], options)
+    return parent
+
+
+def _reject_mistyped_options(command: argparse.ArgumentParser, unknown: Sequence[str], *, passes_on: bool) -> None:
+    """Exit with a suggestion if an unknown option resembles one of the command's own."""
+    known = [name for action in command._actions if action.help != argparse.SUPPRESS for name in action.option_strings]
+    if passes_on:
+        known += _SIMILAR_PULUMI_OPTIONS
+    for name in flag_names(unknown):
+        if name.startswith("--") and name not in known:
+            completed = next((option for option in known if option.startswith(name)), "")
+            if meant := completed or nearest(name, known, cutoff=0.8):
+                command.error(f"unknown option {name} (did you mean `{meant}`?)")
 
 
 def parser(commands: Sequence[str] = COMMANDS) -> argparse.ArgumentParser:

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from talos_stacks.cli.command_table import COMMAND_GROUPS, COMMANDS
-from talos_stacks.cli.main import parser
+from talos_stacks.cli.main import _parse_arguments, parser
 from tests.cli.support import ROOT, Run
 from tests.versions import CONTRACT
 
@@ -185,3 +185,33 @@ def test_stack_option_rejects_repeated_and_empty_values(
 ) -> None:
     code, out, err = run(name, *arguments)
     assert (code, out) == (1, "") and "--stack" in err and err.count("\n") == 1
+
+
+@pytest.mark.parametrize(
+    ("line", "meant"),
+    [
+        ("up --stop-afer 2h", "--stop-after"),
+        ("up --all --stop=2h", "--stop-after"),
+        ("up --diff --stak prod", "--stack"),
+        ("up --yse", "--yes"),
+        ("etcd status --ouput json", "--output"),
+    ],
+)
+def test_mistyped_option_gets_a_suggestion(line, meant, run, checkout, fake_pulumi):
+    code, _, err = run(*line.split())
+    assert code == 1 and f"(did you mean `{meant}`?)" in err and not (fake_pulumi / "arguments").exists()
+
+
+def test_no_option_of_pulumi_is_taken_for_a_mistyped_one(engine, tmp_path):
+    variables = {"PULUMI_HOME": str(tmp_path), "PULUMI_BACKEND_URL": f"file://{tmp_path}"}
+    variables |= {"PULUMI_EXPERIMENTAL": "true", "PULUMI_SKIP_UPDATE_CHECK": "true"}
+    page = subprocess.check_output([engine, "up", "--help"], env=variables, text=True)
+    names = set(re.findall(r"(?m)^ +(?:-\w, )?(--[\w-]+)", page)) - {
+        "--help",
+        "--refresh",
+        "--stack",
+        "--verbose",
+        "--yes",
+    }
+    words = [*(f"{name}=1" for name in sorted(names)), "--message", "--stop-afer"]
+    assert "--plan" in names and _parse_arguments(["up", *words]).pulumi_options == words
