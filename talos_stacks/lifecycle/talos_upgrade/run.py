@@ -24,6 +24,11 @@ from talos_stacks.lifecycle.talos_upgrade.steps import UpgradeObservation, Upgra
 from talos_stacks.releases.compatibility import upgrade_path_error
 
 BeforeReboot = Callable[[NodeReboot, PriorState], Awaitable[None]]
+_BOOT_PARTITION_HINT = (
+    "a node that was installed before Talos 1.11 has only about 1,000 MiB for its boot files, so use fewer extensions,"
+    " or reinstall the node, which erases its local data (docs/how-to/upgrade.md#if-the-installer-has-no-space)"
+)
+"""The size is from ``PartitionSizes`` in Talos's pkg/machinery/imager/quirks/quirks.go."""
 _IMAGE_DELETED = "not found in containerd store"
 """Part of the error of an installation whose image is gone. The installer has not started then."""
 
@@ -150,9 +155,11 @@ class _Upgrade:
             return
         if installed.exit_code != 0:
             await self._node.finish()
+            is_full = any("no space left on device" in line.lower() for line in installed.last_lines)
+            hint = _BOOT_PARTITION_HINT if is_full else "fix the cause and run `up` again"
             raise OperationError(
                 f"{label(self._machine)}: {_describe_failure(installed)}; the node still runs {observed.version};"
-                " fix the cause and run `up` again"
+                f" {hint}"
             )
         await self._mark(Phase.INSTALLED, observed)
 
@@ -258,7 +265,8 @@ class _Upgrade:
             return self._report(f"{problem} in an earlier update")
         raise OperationError(
             f"{problem}; the cause is only on the node's console or in its remote kernel logs, because `talosctl"
-            " dmesg` starts at the current boot; fix it and run `up` again"
+            " dmesg` starts at the current boot; fix it and run `up` again. If the installer had no space left:"
+            f" {_BOOT_PARTITION_HINT}"
         )
 
     def _check_path(self, observed: UpgradeObservation) -> None:

@@ -134,6 +134,12 @@ async def test_node_does_not_reboot_after_its_installer_has_failed(memory, progr
     assert_ends_on(memory, VERSION)
 
 
+@pytest.mark.parametrize(("output", "is_full"), [("write /boot/B: no space left on device", True), ("bad", False)])
+async def test_installer_without_space_names_the_small_boot_partition(memory, output, is_full):
+    memory.handlers["Install"] = lambda *_: [{"progress": {"message": output}}, {"progress": {"exit_code": 1}}]
+    assert ("use fewer extensions" in await refusal(memory, "upgrade", "w1")) is is_full
+
+
 async def test_installer_whose_response_is_lost_is_not_started_again(memory):
     memory.fail("Install", LostConnectionError(), takes_effect=True)
     await run(memory, "upgrade", "w1")
