@@ -141,8 +141,12 @@ def parse_https(raw: object) -> str:
     """
     what, form = "an https:// URL", "use https://host or https://host:port"
     url, value = parse_url(raw, what, form), str(raw)
-    if url.scheme != "https" or not url.hostname or url.query or url.fragment or re.search(r"\s", value):
+    if url.scheme != "https" or not url.hostname or re.search(r"\s", value):
         reject(f"is not {what}", form)
+    if url.query:
+        reject("has a query", "remove the ? and all that follows it")
+    if url.fragment:
+        reject("has a fragment", "remove the # and all that follows it")
     return value
 
 

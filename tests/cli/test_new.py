@@ -15,6 +15,7 @@ from typing import Any
 import pytest
 import yaml
 
+from talos_stacks.cli.commands.new.corrections import value_error
 from talos_stacks.cli.commands.new.files import project_files
 from talos_stacks.cli.commands.new.questions import all_keys, prompt
 from talos_stacks.cli.main import main
@@ -352,6 +353,13 @@ def test_invalid_value_is_asked_again_before_the_next_question(run, monkeypatch)
     monkeypatch.setattr(sys, "stdin", keyboard)
     code, out, err = run("new", "mine", "--platform", "proxmox")
     assert code == 0 and "The stack is invalid" not in err
-    assert err.partition("The Proxmox node")[0].count("is not an https:// URL") == 2
+    assert err.partition("The Proxmox node")[0].count("is not an https:// URL") == 1
+    assert "[pve.example.net:8006]" not in err and "[My Cluster]" not in err
     assert "is not a valid name" in err and "has no prefix length" in err
     assert "can reach the nodes in 10.0.0.0/24.\nIf this one cannot: set up a route or VPN to the nodes' network" in out
+
+
+@pytest.mark.parametrize("rest", ["#v1:0:18", "?console=kvm#v1"])
+def test_url_from_a_browser_is_rejected_with_the_part_to_remove(rest):
+    answers = {"platform.kind": "proxmox", "platform.endpoint": f"https://pve.example.net:8006/{rest}"}
+    assert f"remove the {rest[0]} and all that follows it" in value_error(answers, "platform.endpoint")

@@ -127,4 +127,6 @@ def _failing_line(template: Template, name: str, trace: TracebackType | None) ->
 def _expressions(line: str) -> str:
     """Return the expressions and statements on a line, to show what failed."""
     parts = [part.strip() for part in re.findall(r"\{[{%]-?(.*?)-?[%}]\}", line)]
-    return f"{' and '.join(parts)} " if parts else ""
+    if len(parts) > 1:
+        return f"one of {' and '.join(parts)} "
+    return f"{parts[0]} " if parts else ""

@@ -283,7 +283,7 @@ def prompt(
     discover: Callable[[str], Answers] | None = None,
     check: Callable[[Answers, str], str] = lambda *_: "",
 ) -> dict[str, str]:
-    """Prompt for every key that is not ``skipped``. An empty line keeps the previous answer or the default.
+    """Prompt for every key that is not ``skipped``. An empty line keeps a valid previous answer, or the default.
 
     On bare metal, a subnet in place of the control plane addresses is passed to ``discover``, which gives answers.
     ``check`` gets the answers so far and the key of the latest, and returns its error or "".
@@ -294,13 +294,18 @@ def prompt(
         done.add(question.key)
         if question.key in skipped:
             continue
+        previous = result.get(question.key)
+        if previous and (question.validate(previous) or check(result, question.key)):
+            del result[question.key]
         default = result.get(question.key) or _default(question, result)
         can_discover = question.key == "controlplanes" and result.get("platform.kind") == "bare-metal"
         if not (discover and can_discover and FOUND not in result):
-            result[question.key] = _read_answer(question, default)
-            if error := check(result, question.key):
+            answer = _read_answer(question, default)
+            if error := check({**result, question.key: answer}, question.key):
                 print_progress(f"  {error}")
                 done.remove(question.key)
+            else:
+                result[question.key] = answer
         elif "/" not in (answer := _read_answer(_offer_discovery(question), default)):
             result[question.key] = answer
         else:
