@@ -23,6 +23,8 @@ _PATH = re.compile(r"(?<!\S)(?:/\S+|(?=\S{40})\S*/\S+)")
 """An absolute path, or a long relative one or URL."""
 _COMMAND = re.compile(r"^ *\(?`[^`]*`\S*$|(?:^ *|: |  )(?:\S*/)?talos-stacks (?: ?\S)+$")
 """A command in backticks that fills a line, or one without them that ends a line."""
+_SETTING = re.compile(r" +\w+: \{ .* \}")
+"""A line of YAML to paste into a stack file."""
 
 
 class Screen:
@@ -80,11 +82,11 @@ def final_text(text):
 
 
 def layout_problems(text):
-    """Return the lines that have a broken escape code, or that are too wide apart from a command or a path."""
+    """Return the lines that have a broken escape code, or that are too wide apart from what the user pastes."""
     problems = [f"broken escape code: {line!r}" for line in plain(text).splitlines() if _REMNANT.search(line)]
     if _COLOR.findall(text)[-1:] not in ([], [""], ["0"]):
         problems.append("the last color is never reset")
     for line in plain(_CLIPPED.sub("\n", text)).splitlines():
-        if len(_PATH.sub("", _COMMAND.sub("", line)).rstrip()) > COLUMNS:
+        if len(_PATH.sub("", _COMMAND.sub("", line)).rstrip()) > COLUMNS and not _SETTING.fullmatch(line):
             problems.append(f"{len(line)} columns: {line}")
     return list(dict.fromkeys(problems))

@@ -9,6 +9,7 @@ from unittest.mock import patch
 
 from talos_stacks.internal_variables import INPUTS_REPORT
 from talos_stacks.program_report import ProgramReport, send
+from talos_stacks.pulumi_cli.flags import flag_values
 from talos_stacks.pulumi_cli.launcher import Launch
 
 
@@ -52,7 +53,9 @@ class MemoryPulumi:
                 return json.dumps({"deployment": {"resources": self.resources, "pending_operations": self.pending}})
             case ["stack", "tag", "get", *_] | ["stack", "--show-name", *_]:
                 return ""
-            case ["preview", *_]:
+            case ["preview", *flags]:
+                for file in flag_values(flags, "--save-plan"):
+                    Path(file).write_text('{"resourcePlans": {}}')
                 self.previews += 1
                 return json.dumps(self.preview)
         self._write(launch, stdin)
