@@ -12,6 +12,7 @@ from talos_stacks.machineconfig.samples import placeholder_config
 from talos_stacks.machineconfig.value_changes import (
     ValueChange,
     format_value_change,
+    join_document_changes,
     merge_value_changes,
     node_effects,
     value_changes,
@@ -51,7 +52,7 @@ class ConfigValues:
 
     def log(self) -> None:
         """Log each change. Control characters are replaced, because they could clear the lines above in a terminal."""
-        for change in merge_value_changes(self._changes):
+        for change in join_document_changes(merge_value_changes(self._changes)):
             outage = api_outage_suffix(self._plan.topology, change.machines) if change.impact is Impact.REBOOT else ""
             line = format_value_change(change, outage)
             log_note(PlanNote("".join(character if character.isprintable() else "?" for character in line)))

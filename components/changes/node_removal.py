@@ -8,6 +8,8 @@ from talos_stacks.health.quorum import majority
 from talos_stacks.lifecycle.servers.spec import describe_boot
 from talos_stacks.topology import Topology
 
+_IF_DEAD = "a dead machine is removed through the other nodes, without a drain or a reset"
+
 
 def describe_removal_steps(topology: Topology, *, voters: int | None) -> str:
     """Describe the steps in order. ``voters`` is the number of remaining control planes, or None for a worker."""
@@ -34,7 +36,7 @@ def describe_replacement(topology: Topology, name: str) -> str:
         )
     steps = describe_removal_steps(topology, voters=others if node.is_controlplane else None)
     steps = "; then ".join(filter(None, (steps, describe_boot(node))))
-    return f"{name} ({node.address}) is removed, and rejoins as a new machine: {steps}"
+    return f"{name} ({node.address}) is removed, and rejoins as a new machine: {steps}; {_IF_DEAD}"
 
 
 def replacement_hooks(topology: Topology, existing: Collection[str]) -> pulumi.ResourceHookBinding:

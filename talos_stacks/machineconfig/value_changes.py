@@ -1,16 +1,19 @@
 """List the values that change in the nodes' configs, for `talos-stacks preview` and for `pulumi preview`."""
 
-from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, replace
+import re
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, field, replace
 
 from talos_stacks.findings import join_names
 from talos_stacks.machineconfig.change_text import format_change
 from talos_stacks.machineconfig.comparable import ComparableConfig
 from talos_stacks.machineconfig.impact import Effect, Impact, effects, with_apply_mode
-from talos_stacks.machineconfig.paths import Documents
+from talos_stacks.machineconfig.paths import ConfigPath, Documents
 from talos_stacks.machineconfig.provenance.causes import Cause
 from talos_stacks.machineconfig.renames import compare_for_display, find_renames
 from talos_stacks.topology import Node, Topology
+
+_HEADER_KEYS = ("apiVersion", "kind", "name")
 
 
 @dataclass(frozen=True)
@@ -24,6 +27,8 @@ class ValueChange:
     machines: tuple[str, ...] = ()
     setting: tuple[str | int, ...] = ()
     """The identity of the value under every contract. ``path`` is only for display."""
+    document: str = field(default="", compare=False)
+    """The displayed title of the value's document, if that is added or removed as a whole."""
 
 
 def node_effects(
@@ -52,10 +57,17 @@ def value_changes(
         if change.document in renames:
             matching += [effect for effect in predicted if effect.overlaps(renames[change.document], ())]
         shown.update(matching)
+        is_renamed = change.document in renames or title in renames.values()
+        is_whole = not is_renamed and (title in old.documents) != (title in new.documents)
         for impact in dict.fromkeys(effect.impact for effect in matching):  # none for a value that only moves
             rows.append(
                 ValueChange(
-                    str(change.location), format_change(change), impact, cause(change), setting=change.location.setting
+                    path=str(change.location),
+                    text=format_change(change),
+                    impact=impact,
+                    cause=cause(change),
+                    setting=change.location.setting,
+                    document=str(ConfigPath(change.document)) if is_whole else "",
                 )
             )
     others = (effect for effect in predicted if effect not in shown)
@@ -69,6 +81,28 @@ def merge_value_changes(changes: Mapping[str, Sequence[ValueChange]]) -> tuple[V
         for change in node_changes:
             rows.setdefault(change, []).append(name)
     return tuple(replace(change, machines=tuple(names)) for change, names in rows.items())
+
+
+def join_document_changes(changes: Iterable[ValueChange]) -> list[ValueChange]:
+    """Join the values of a new or removed document into one change, if they have the same effect, nodes and file."""
+    groups: dict[object, list[ValueChange]] = {}
+    for change in changes:
+        key: object = change
+        if change.document and change.path.startswith(f"{change.document}:"):
+            sign = change.text[0]
+            file = re.sub(r":\d+", "", change.cause)
+            key = (sign, change.document, change.impact, change.machines, file)
+        groups.setdefault(key, []).append(change)
+    return [_join_values(group) if len(group) > 1 else group[0] for group in groups.values()]
+
+
+def _join_values(changes: Sequence[ValueChange]) -> ValueChange:
+    """Leave out the keys that the document's title repeats."""
+    first = changes[0]
+    start = f"{first.text[0]} {first.document}"
+    header = [f"{first.document}:{key}" for key in _HEADER_KEYS]
+    values = "; ".join(change.text.removeprefix(f"{start}:") for change in changes if change.path not in header)
+    return replace(first, path=first.document, text=f"{start}:{values}" if values else start)
 
 
 def format_value_change(change: ValueChange, remark: str = "") -> str:

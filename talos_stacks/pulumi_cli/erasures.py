@@ -1,6 +1,6 @@
 """List the data that an update erases. `up`, `preview` and saved plans all get their list here."""
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from talos_stacks.program_report import ProgramReport
@@ -19,6 +19,8 @@ from talos_stacks.pulumi_state.erasures import (
 
 _DELETING_OPS = frozenset({"delete", "replace", "delete-replaced", "create-replacement", "read-replacement"})
 """The last three can be the last step of a replacement, such as with ``--show-replacement-steps``."""
+_RESET = "the machine is reset, which wipes the data on its system disk"
+_RESET_IF_REACHABLE = "the machine is reset only if it still answers; otherwise its disks keep the cluster's secrets"
 
 
 @dataclass(frozen=True, order=True)
@@ -30,6 +32,12 @@ class Erasure:
     description: str
     key: str
     """Identifies it to the program and the provider."""
+
+    def describe(self, unreachable: Collection[str]) -> str:
+        """Return what the user is shown. Plans are compared by ``description``, which ignores who is reachable."""
+        if self.node in unreachable:
+            return self.description.replace(_RESET, _RESET_IF_REACHABLE)
+        return self.description
 
 
 def find_erasures(steps: Sequence[Step], state: StateIndex, report: ProgramReport) -> list[Erasure]:
@@ -57,9 +65,9 @@ def find_erasures(steps: Sequence[Step], state: StateIndex, report: ProgramRepor
     return sorted(erasures)
 
 
-def descriptions_of(erasures: Sequence[Erasure]) -> list[str]:
+def descriptions_of(erasures: Sequence[Erasure], unreachable: Collection[str] = ()) -> list[str]:
     """Return what the user is shown of each erasure."""
-    return [erasure.description for erasure in erasures]
+    return [erasure.describe(unreachable) for erasure in erasures]
 
 
 def confirmed_keys(erasures: Sequence[Erasure]) -> str:
@@ -80,9 +88,9 @@ def _reset_machines(steps: Sequence[Step], state: StateIndex, given_up: Mapping[
         is_renamed = step.op == "delete" and address in joining_addresses
         if step.op not in _DELETING_OPS or is_renamed or step.name in unclaimed:
             continue
-        action = "the machine is reset, which wipes the data on its system disk"
+        action = _RESET
         if step.name in given_up:
-            action = "the machine is reset only if it still answers; otherwise its disks keep the cluster's secrets"
+            action = _RESET_IF_REACHABLE
         elif step.old.get("stage"):
             action = "the machine had no config at the last refresh; if it has one now, it is reset"
         key = erasure_key(tokens.MEMBERSHIP, step.name, address)

@@ -15,6 +15,7 @@ from talos_stacks.cli.commands.preview.changes import Preview, VersionChange, bu
 from talos_stacks.cli.commands.preview.pulumi_preview import PulumiPreview, Step, run_preview
 from talos_stacks.cli.commands.preview.rollout import plan_of
 from talos_stacks.cli.commands.preview.text import lines, sections
+from talos_stacks.cli.deployed.cluster_context import load_topology
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.stackfile import read
 from talos_stacks.deployed.pending import PendingChanges
@@ -26,6 +27,7 @@ from talos_stacks.lifecycle.rollout.steps import RolloutPlan, StepKind
 from talos_stacks.lifecycle.rollout.steps import Step as NodeStep
 from talos_stacks.machineconfig.impact import IMAGES, Impact
 from talos_stacks.machineconfig.paths import MAIN, ConfigPath
+from talos_stacks.machineconfig.schematic import installed_schematic
 from talos_stacks.machineconfig.value_changes import ValueChange
 from talos_stacks.program_report import ProgramReport
 from talos_stacks.program_report.machines import SYSTEM_DISK, Disk, Machine, MachineChange
@@ -501,7 +503,7 @@ def test_kubernetes_upgrade_covers_nodes_that_joined_since_the_last(nodes):
     assert summary.rollout.nodes_with(StepKind.KUBERNETES) == tuple(nodes.texts)
 
 
-def shown_plan(nodes, change, steps):
+def shown_plan(nodes, change, steps, **options):
     """Return the plan of a running cluster after a change of its stack file, for which Pulumi has these steps."""
     file = nodes.checkout / "Pulumi.lab.yaml"
     cluster = yaml.safe_load(file.read_text())["config"]["talos-stacks:cluster"]
@@ -515,7 +517,7 @@ def shown_plan(nodes, change, steps):
     )
     file.write_text(yaml.safe_dump({"config": {"talos-stacks:cluster": merge(cluster, change)}}, sort_keys=False))
     digest = PulumiPreview(tuple(steps), (), ())
-    return "\n".join(lines(build_preview(read("lab", nodes.checkout), digest, state, query_nodes=False)))
+    return "\n".join(lines(build_preview(read("lab", nodes.checkout), digest, state, **options)))
 
 
 def talos_upgrades(names):
@@ -613,14 +615,38 @@ def test_first_proxmox_plan_uses_the_terms_of_the_platform():
     assert "Legacy" not in "".join(merged_lines([summary]))
 
 
-def test_resumed_upgrade_announces_no_upgrade_of_a_node_that_has_it(nodes):
+@pytest.mark.parametrize("cordoned", [[], ["lab-worker-01"]])
+def test_resumed_upgrade_announces_no_upgrade_of_a_node_that_has_it(cordoned, nodes):
     file = nodes.checkout / "Pulumi.lab.yaml"
     file.write_text(file.read_text().replace(TALOS, NEXT_TALOS_PATCH))
     old, new = ({"version": version, "schematic": "a" * 64} for version in (TALOS, NEXT_TALOS_PATCH))
-    digest = PulumiPreview((Step("update", "talos-lifecycle", "Release", "lab-worker-02", (), old, new),), (), ())
     stack = read("lab", nodes.checkout)
+    topology = load_topology(stack)
+    current = new | {"schematic": installed_schematic(topology.image_of(topology.node("lab-worker-01")))}
+    steps = [Step("update", "talos-lifecycle", "Release", name, (), current, current) for name in cordoned]
+    digest = PulumiPreview(
+        (*steps, Step("update", "talos-lifecycle", "Release", "lab-worker-02", (), old, new)), (), ()
+    )
     summary = build_preview(stack, digest, nodes.state(stack))
     text = "\n".join(lines(summary))
     assert text.startswith("Drained and rebooted: lab-worker-02\n") and Impact.UPGRADE.value not in text
     assert f":{TALOS} -> " in text and "(not shown)" not in text
     assert [change.machines for change in summary.changed if change.impact is Impact.UPGRADE] == [("lab-worker-02",)]
+
+
+@pytest.mark.parametrize("op", ["replace", "delete"])
+@pytest.mark.parametrize("dead", ["lab-worker-01", "lab-worker-02"])
+def test_dead_node_that_is_removed_is_neither_drained_nor_in_the_way(op, dead, nodes):
+    del nodes.texts[dead]
+    step = Step(op, "talos-lifecycle", "Membership", "lab-worker-02", (), {}, {})
+    text = shown_plan(nodes, {"nodes": [{"name": step.name, "retire": op == "delete"}]}, [step], query_reapplied=True)
+    is_removed = dead == step.name
+    assert ("Removed without a drain, unless it answers again: lab-worker-02 (it is off)" in text) is is_removed
+    for fact in ("Drained and erased", "Unreachable", "talos-stacks replace"):
+        assert (fact in text) is not is_removed
+
+
+def test_new_document_is_one_line_with_all_its_settings(nodes):
+    text = shown_plan(nodes, {"firewall": {"talosApi": ["127.0.0.0/8"], "kubernetesApi": ["127.0.0.0/8"]}}, [])
+    (line,) = (line for line in text.splitlines() if "+ NetworkRuleConfig/talos-api:" in line)
+    assert "subnet: 127.0.0.0/8" in line and "50000" in line and "apiVersion" not in text

@@ -200,7 +200,7 @@ def test_machine_that_an_import_never_configured_is_not_listed(run: Run, fake_pu
     resources.append(step("same", tokens.SECRETS, "secrets")["oldState"] | {"importID": "secrets.yaml"})
     (fake_pulumi / "preview").write_text(json.dumps({"steps": steps}))
     (fake_pulumi / "stack").write_text(json.dumps({"deployment": {"resources": resources}}))
-    erased = run("up", "--yes")[1].rpartition("This update erases:")[2]
+    erased = run("up", "--yes")[1].partition("This update erases:")[2].partition("\n\n")[0]
     assert "w-1" not in erased and "w-2 (w-2): the machine is reset" in erased
 
 
@@ -406,3 +406,14 @@ def test_wording_of_a_message_changes_no_plan(run, fake_pulumi):
     (fake_pulumi / "preview").write_text(json.dumps({"diagnostics": [note]}))
     code, out, _ = run("up")
     assert code == 0 and "no changes in lab" in out
+
+
+@pytest.mark.parametrize(("options", "times"), [([], 2), (["--yes"], 1)])
+def test_plan_does_not_promise_to_wipe_a_dead_machine(options, times, run, fake_pulumi, monkeypatch):
+    (fake_pulumi / "preview").write_text(json.dumps({"steps": [step("replace", tokens.MEMBERSHIP, "w-1")]}))
+    summary = Preview("lab", unreachable_removals={"w-1": "it is off"})
+    monkeypatch.setattr("talos_stacks.cli.commands.up.planning.summarize", lambda *_, **__: summary)
+    monkeypatch.setattr("sys.stdin", Keyboard("y\n"))
+    code, out, _ = run("up", *options)
+    assert code == 0 and "wipes" not in out
+    assert out.count("w-1: the machine is reset only if it still answers") == times

@@ -108,7 +108,7 @@ def _deleted_disks(period: Period, node: str, vm: Json, named: Collection[tuple[
     if period.plan is None or any(mentions(nodes, node) for nodes in destroyed):
         return
     vm_id = vm["has"]["vmId"]
-    erasures = period.plan.rpartition(" erases:")[2]
+    erasures = period.plan.rpartition(" erases:")[2].partition("\n\n")[0]
     if not (mentions(erasures, node) and mentions(erasures, str(vm_id))):
         yield f"{_label(vm)} was deleted, but the plan did not show that"
     for interface, disk in volumes.attached(vm).items():

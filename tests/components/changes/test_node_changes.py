@@ -95,7 +95,8 @@ def test_replacement_is_described_as_removal_and_rejoin():
     topology = lab_plan().topology
     assert describe_replacement(topology, "lab-controlplane-02") == (
         "lab-controlplane-02 (127.0.10.12) is removed, and rejoins as a new machine: it is drained (up to 300 s), it"
-        " leaves etcd (control planes left in the stack: 2, quorum: 2), the machine is reset, its Node is deleted"
+        " leaves etcd (control planes left in the stack: 2, quorum: 2), the machine is reset, its Node is deleted;"
+        " a dead machine is removed through the other nodes, without a drain or a reset"
     )
     assert "etcd" not in describe_replacement(topology, "lab-worker-01")
     single = load(small_cluster("bare-metal"))

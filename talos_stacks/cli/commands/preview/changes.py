@@ -89,6 +89,8 @@ class Preview:
     report: ProgramReport = field(default_factory=ProgramReport, repr=False)
     erasures: tuple[Erasure, ...] | None = None
     """The result of ``find_erasures``, or None until the steps have been compared with the state."""
+    unreachable_removals: Mapping[str, str] = field(default_factory=dict)
+    """The error of each unreachable node whose machine the update removes. These are not in ``unreachable``."""
 
     @classmethod
     def of(cls, stack: str, digest: PulumiPreview) -> Self:
@@ -152,7 +154,7 @@ class Preview:
     def erasure_descriptions(self) -> list[str] | None:
         """The descriptions of ``listed_erasures``."""
         erasures = self.listed_erasures
-        return None if erasures is None else descriptions_of(erasures)
+        return None if erasures is None else descriptions_of(erasures, self.unreachable_removals)
 
     @property
     def migrations(self) -> dict[str, VmMigration]:
@@ -275,7 +277,7 @@ def _first_preview(stack: StackFile, digest: PulumiPreview) -> Preview:
     except CliError:  # the stack is a foundation, or its program defines the cluster
         return summary
     # If the state was only unreadable, its removals must still be shown.
-    removed = frozenset(step.name for step in digest.steps if StepKind.REMOVAL in step_kinds(step))
+    removed = _removed_nodes(digest)
     return replace(summary, rollout=plan_of(digest, PendingChanges(topology, DeployedState(memberships=removed))))
 
 
@@ -312,7 +314,7 @@ def build_preview(
         if node.name in reapplied or not digest.is_partial
     }
     reapplied.update(name for name, changes in planned.items() if changes)
-    summary = replace(summary, changed=merge_value_changes(planned), reapplied=frozenset(reapplied))
+    summary = replace(summary, reapplied=frozenset(reapplied))
     configs = {node.name: prepared.final(node) for node in topology.nodes if node.name in state.configurations}
     pending = PendingChanges(topology, state, lambda node: configs.get(node.name, ""))
     running = {}
@@ -322,16 +324,37 @@ def build_preview(
     if query_nodes or (query_reapplied and can_query and changes_nodes):
         use_routes(topology)
         running_nodes = [node for node in nodes if node.name not in digest.outage.given_up]
+        removed = _removed_nodes(digest).difference(digest.outage.given_up)
+        retiring = [node for node in topology.retiring if node.name in removed]
         with routes_during_moves(topology, summary.old_addresses):
             credentials = accepted_credentials(running_nodes, state)
-            answers = running_configs.fetch_at_either_address(running_nodes, summary.old_addresses, credentials)
+            answers = running_configs.fetch_at_either_address(
+                [*running_nodes, *retiring], summary.old_addresses, credentials
+            )
+        dead = _unreachable_among(removed, answers)
+        summary = replace(summary, unreachable_removals=dead)
+        answers = [answer for answer in answers if answer.node.name not in dead and answer.node not in retiring]
         compared = [answer for answer in answers if query_nodes or answer.error or answer.node.name in reapplied]
         summary = _with_manual_edits(summary, prepared, state, compared)
         running = {answer.node.name: answer.text for answer in answers if answer.text and answer.node.name in reapplied}
     if query_nodes or (can_query and summary.manifests):
         use_routes(topology)
         summary = replace(summary, notes=(*summary.notes, *_query_takeovers(state, with_built_in=query_nodes)))
-    return replace(summary, rollout=plan_of(digest, pending, running))
+    rollout = plan_of(digest, pending, running)
+    # A resumed update also has a Release step for a node that runs the new version, but is still cordoned.
+    for name in upgraded.intersection(planned).difference(rollout.nodes_with(StepKind.UPGRADE)):
+        planned[name] = _config_changes(prepared, topology.node(name), state.configurations[name])
+    return replace(summary, changed=merge_value_changes(planned), rollout=rollout)
+
+
+def _removed_nodes(digest: PulumiPreview) -> frozenset[str]:
+    """Return the nodes that retire or get a new machine."""
+    return frozenset(step.name for step in digest.steps if StepKind.REMOVAL in step_kinds(step))
+
+
+def _unreachable_among(names: frozenset[str], answers: Iterable[running_configs.RunningConfig]) -> dict[str, str]:
+    failed = (answer for answer in answers if answer.error and not answer.in_maintenance)
+    return {answer.node.name: answer.error for answer in failed if answer.node.name in names}
 
 
 def _query_takeovers(state: DeployedState, *, with_built_in: bool) -> list[str]:

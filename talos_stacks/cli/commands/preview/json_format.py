@@ -22,7 +22,7 @@ def to_json(summary: Preview) -> dict[str, Any]:
     erasures = summary.listed_erasures
     return {
         "stack": summary.stack,
-        "erasures": None if erasures is None else [*map(_erasure_json, erasures)],
+        "erasures": None if erasures is None else [_erasure_json(erasure, summary) for erasure in erasures],
         "refused": list(summary.errors),
         "warnings": list(summary.warnings),
         "notes": list(summary.notes),
@@ -45,7 +45,7 @@ def to_json(summary: Preview) -> dict[str, Any]:
         "again": list(summary.rejoining),
         "configurations": [_config_json(change) for change in summary.changed],
         "edited": [_config_json(change) for change in summary.edited],
-        "silent": list(summary.unreachable),
+        "silent": [*summary.unreachable, *map(": ".join, summary.unreachable_removals.items())],
         "manifests": summary.manifests,
         "talosAccess": list(summary.talos_access),
         "leaving": list(summary.leaving),
@@ -64,8 +64,8 @@ def plan_json(plan: RolloutPlan) -> list[dict[str, Any]]:
     return [{"node": name, "steps": [*map(_step_json, steps)]} for name, steps in plan.steps.items()]
 
 
-def _erasure_json(erasure: Erasure) -> dict[str, str]:
-    return {"node": erasure.node, "description": erasure.description}
+def _erasure_json(erasure: Erasure, summary: Preview) -> dict[str, str]:
+    return {"node": erasure.node, "description": erasure.describe(summary.unreachable_removals)}
 
 
 def _step_json(step: Step) -> dict[str, Any]:

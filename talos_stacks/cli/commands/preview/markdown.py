@@ -78,7 +78,7 @@ def _body(preview: Preview, content: _Sections) -> Iterator[tuple[Sequence[str],
         fence = _fence(error, 3)
         # GitLab looks for quick actions and quotes at the start of a line. The fence's indent is not rendered.
         yield [f" {line}" for line in (fence, *mask(error).splitlines(), fence)], f" {fence}"
-    if outages := [f"- **{title}:** {_code(nodes)}" for title, nodes in headline(preview.rollout)]:
+    if outages := [f"- **{title}:** {_code(nodes)}" for title, nodes in headline(preview)]:
         yield [*outages, ""], ""
     yield _messages("warning", preview.warnings), ""
     for number, (title, rows) in enumerate(content, 1):

@@ -16,7 +16,12 @@ from talos_stacks.lifecycle.rollout.dead_nodes import describe_choices
 from talos_stacks.lifecycle.rollout.order import Batch
 from talos_stacks.lifecycle.rollout.steps import RolloutPlan, StepKind
 from talos_stacks.machineconfig.impact import IMAGES, Impact
-from talos_stacks.machineconfig.value_changes import ValueChange, format_nodes, format_value_change
+from talos_stacks.machineconfig.value_changes import (
+    ValueChange,
+    format_nodes,
+    format_value_change,
+    join_document_changes,
+)
 from talos_stacks.program_report.machine_text import describe_change
 
 DETAIL = "  "
@@ -45,7 +50,7 @@ def change_lines(preview: Preview) -> Iterator[str]:
     """
     for error in preview.errors:
         yield f"{colorize('error:', 'red')} {printable(error)}"
-    for title, nodes in headline(preview.rollout):
+    for title, nodes in headline(preview):
         yield f"{colorize(f'{title}:', 'bold')} {printable(nodes)}"
     for number, (title, rows) in enumerate(sections(preview), 1):
         yield colorize(f"{number}. {title}", "bold")
@@ -62,11 +67,15 @@ def change_lines(preview: Preview) -> Iterator[str]:
         yield f"no changes in {preview.stack}"
 
 
-def headline(plan: RolloutPlan) -> Iterator[tuple[str, str]]:
+def headline(preview: Preview) -> Iterator[tuple[str, str]]:
     """Yield who is erased, rebooted or held, each as a title and its nodes."""
+    plan = preview.rollout
+    unreachable = preview.unreachable_removals
     drained = "Drained" if plan.evicts else "Cordoned"
-    if plan.erased:
-        yield f"{drained} and erased", ", ".join(plan.erased)
+    if erased := [name for name in plan.erased if name not in unreachable]:
+        yield f"{drained} and erased", ", ".join(erased)
+    for name, error in unreachable.items():
+        yield "Removed without a drain, unless it answers again", f"{name} ({error})"
     rebooted: dict[str, list[str]] = {}
     for name in plan.rebooted:
         drains, reboots = sum(step.drains for step in plan.steps[name]), sum(step.reboots for step in plan.steps[name])
@@ -128,7 +137,7 @@ def sections(preview: Preview) -> Iterator[tuple[str, Sequence[str | ValueChange
         ),
         ("Nodes that join", _node_rows(joining)),
         ("Nodes that rejoin after being reset or recreated", _erased_rows(rejoining)),
-        (f"Machine configs: {order}", [*changed, *batches[StepKind.CONFIG]]),
+        (f"Machine configs: {order}", [*join_document_changes(changed), *batches[StepKind.CONFIG]]),
         (
             "Edited on the nodes, and reverted by this update: to keep an edit, add it to a patch",
             preview.edits(overwritten=True),

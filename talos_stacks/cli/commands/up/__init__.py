@@ -46,7 +46,7 @@ If it stops, run it again to resume.
 
 While the update runs, you see each node's step and what it waits for. Pulumi's output goes to a log file.
 
-The plan starts and ends with every machine and disk that the update erases. The update stops if it would
+The plan starts with every machine and disk that the update erases. The update stops if it would
 erase anything else, or if a file has changed since the preview.
 
 The command offers to create a missing stack, and recovers from an update that was killed on this machine. Ctrl-C

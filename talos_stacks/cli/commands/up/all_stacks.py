@@ -24,7 +24,6 @@ from talos_stacks.cli.project.stack_order import StackOrder
 from talos_stacks.cli.project.stackfile import read
 from talos_stacks.findings import join_names
 from talos_stacks.pulumi_cli.entrypoint import INTERRUPTED
-from talos_stacks.pulumi_cli.erasures import descriptions_of
 from talos_stacks.pulumi_cli.hints import address_command, address_hints, hints_for
 from talos_stacks.pulumi_cli.plan_origin import SINGLE_USE, require_fresh
 from talos_stacks.pulumi_cli.plans import enforcing_options
@@ -108,8 +107,9 @@ class _ProjectRollout:
                 for other, soak in self._order.predecessors(name).items()
             ]
             print_result(f"   {number}. {name}" + (f", after {join_names(earlier)}" if earlier else ""))
-        for line in format_erasures(self._erasure_lists()):
-            print_result(line)
+        if not self._options.yes:
+            for line in format_erasures(self._erasure_lists()):
+                print_result(line)
         ask(f"Apply this to {join_names(self._changing)}?", "no stack was changed", yes=self._options.yes)
 
     def apply(self) -> int:
@@ -132,7 +132,7 @@ class _ProjectRollout:
 
     def _erasure_lists(self) -> ErasureLists:
         plans = self._plans
-        return {name: descriptions_of(plans[name].erasures) if name in plans else None for name in self._names}
+        return {name: plans[name].erasure_descriptions if name in plans else None for name in self._names}
 
     def _plan_stack(self, name: str) -> None:
         request = self._request(name)

@@ -17,9 +17,10 @@ from talos_stacks.pulumi_state import StateIndex
 
 
 def show_plan(plan: PlannedUpdate) -> None:
-    """Print the erasures, the changes, the losses, and the erasures again in case they have scrolled away."""
-    erasures = {"": descriptions_of(plan.erasures)}
-    for line in (*leading_erasures(erasures), *plan.lines, *format_erasures(erasures)):
+    """Print the erasures, the changes and the losses. Before a question, repeat the erasures, which scroll away."""
+    erasures = {"": plan.erasure_descriptions}
+    repeated = [] if plan.request.yes else format_erasures(erasures)
+    for line in (*leading_erasures(erasures), *plan.lines, *repeated):
         print_result(line)
 
 

@@ -24,7 +24,7 @@ from talos_stacks.cli.project.all_stacks import conflicts_with_other_stacks
 from talos_stacks.cli.project.stackfile import StackFile, read
 from talos_stacks.internal_variables import CONFIRMED_ERASURES, CONFIRMED_INPUTS, REVERT_EDITS
 from talos_stacks.pulumi_cli.credentials import store_credentials
-from talos_stacks.pulumi_cli.erasures import Erasure, confirmed_keys, find_erasures
+from talos_stacks.pulumi_cli.erasures import Erasure, confirmed_keys, descriptions_of, find_erasures
 from talos_stacks.pulumi_cli.flags import without_flag
 from talos_stacks.pulumi_cli.saved_erasures import require_saved
 from talos_stacks.pulumi_state import StateIndex, tokens
@@ -87,6 +87,11 @@ class PlannedUpdate:
         if self.preview is None or (self.changes and self.changes.is_incomplete):
             return True
         return bool(self.preview.steps or self.erasures or self.preview.outage.stopping)
+
+    @property
+    def erasure_descriptions(self) -> list[str]:
+        """What the user is shown of ``erasures``."""
+        return descriptions_of(self.erasures, self.changes.unreachable_removals if self.changes else ())
 
     @property
     def preview_flags(self) -> list[str]:
