@@ -9,7 +9,6 @@ from unittest.mock import patch
 
 from talos_stacks.internal_variables import INPUTS_REPORT
 from talos_stacks.program_report import ProgramReport, send
-from talos_stacks.pulumi_cli.flags import flag_values
 from talos_stacks.pulumi_cli.launcher import Launch
 
 
@@ -54,8 +53,8 @@ class MemoryPulumi:
             case ["stack", "tag", "get", *_] | ["stack", "--show-name", *_]:
                 return ""
             case ["preview", *flags]:
-                for file in flag_values(flags, "--save-plan"):
-                    Path(file).write_text('{"resourcePlans": {}}')
+                if flags[:1] == ["--save-plan"]:
+                    Path(flags[1]).write_text('{"resourcePlans": {}}')
                 self.previews += 1
                 return json.dumps(self.preview)
         self._write(launch, stdin)
