@@ -135,7 +135,7 @@ def test_small_arithmetic_is_allowed(tmp_path: Path, text: str) -> None:
     ("template", "line", "message"),
     [
         ("a: 1\nb: {{ node.zone }}\n", 2, "node.zone has no value"),
-        ("a: {{ node.name }}-{{ node.zone }}\n", 1, "one of node.name and node.zone has no value"),
+        ("a: {{ node.name }}-{{ node.zone }}\n", 1, "one of `node.name` and `node.zone` has no value"),
         ("a: {{ cluster.network.nodes }}\n", 1, "cluster.network.nodes is a list or a map"),
         ("a: {{ cluster.network }}\n", 1, "cluster.network has no text form"),
         ("a: {{ node.name + 1 }}\n", 1, "node.name + 1 fails (TypeError)"),
@@ -151,7 +151,7 @@ def test_small_arithmetic_is_allowed(tmp_path: Path, text: str) -> None:
         (
             "{% for i in range(9000) %}{% for j in range(9000) %}\n  - {{ j }}\n{% endfor %}{% endfor %}\n",
             1,
-            f"for i in range(9000) and for j in range(9000) {TOO_LONG}",
+            f"one of `for i in range(9000)` and `for j in range(9000)` {TOO_LONG}",
         ),
     ],
 )

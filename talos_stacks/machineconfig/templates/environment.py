@@ -128,5 +128,5 @@ def _expressions(line: str) -> str:
     """Return the expressions and statements on a line, to show what failed."""
     parts = [part.strip() for part in re.findall(r"\{[{%]-?(.*?)-?[%}]\}", line)]
     if len(parts) > 1:
-        return f"one of {' and '.join(parts)} "
+        return f"one of `{'` and `'.join(parts)}` "
     return f"{parts[0]} " if parts else ""
