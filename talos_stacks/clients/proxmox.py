@@ -19,6 +19,8 @@ _MAX_MESSAGE = 400  # characters
 _TASK_LIMIT = 6 * 3600.0  # seconds, enough to copy some TiB
 _POLL_ATTEMPTS = 10
 """How often a task's status is requested in a row without an answer. The task goes on meanwhile."""
+_HA_SECONDS = 120
+"""How long HA may take to act. Its two daemons each run every 10 seconds."""
 _TASK_SUCCESS = re.compile(r"OK|WARNINGS: \d+")
 _TOKEN = re.compile(r"\S+@\S+!\S+=[a-zA-Z0-9-]+")
 """The format that the Proxmox VE provider accepts."""
@@ -126,9 +128,25 @@ class Client(JsonClient):
 
     async def stop_permanently(self, host: str, vm_id: int, poll_interval: float) -> None:
         """Cut a VM's power, and then keep it from starting at boot."""
-        path = f"/nodes/{host}/qemu/{vm_id}"
-        await self.run_task(host, "POST", f"{path}/status/stop", poll_interval)
-        await self._request("PUT", f"{path}/config", params={"onboot": 0})
+        await self.switch_power(host, vm_id, "stop", poll_interval)
+        await self._request("PUT", f"/nodes/{host}/qemu/{vm_id}/config", params={"onboot": 0})
+
+    async def switch_power(self, host: str, vm_id: int, action: str, poll_interval: float, **parameters: str) -> None:
+        """Request a VM's ``start``, ``shutdown`` or ``stop``, and wait until its status shows that.
+
+        With HA, the task only stores the request, and ends before the VM has changed.
+        """
+        path = f"/nodes/{host}/qemu/{vm_id}/status"
+        await self.run_task(host, "POST", f"{path}/{action}", poll_interval, parameters)
+        wanted = "running" if action == "start" else "stopped"
+        seconds = _HA_SECONDS + int(parameters.get("timeout", 0))
+        deadline = time.monotonic() + seconds
+        while (status := await self.get(f"{path}/current"))["status"] != wanted:
+            if (status.get("ha") or {}).get("state") == "error":
+                raise ProxmoxError(HTTPStatus.OK, f"HA has put VM {vm_id} into the state error")
+            if time.monotonic() > deadline:
+                raise ProxmoxError(HTTPStatus.OK, f"VM {vm_id} is still {status['status']} after {seconds} s")
+            await asyncio.sleep(poll_interval)
 
     async def run_task(
         self, host: str, method: str, url_path: str, poll_interval: float, parameters: Mapping[str, str] | None = None

@@ -66,6 +66,16 @@ class VmIdentity:
             return "is not in the stack's pool, and the state has no UUID to compare"
         return ""
 
+    def can_be(self, entry: Mapping[str, Any]) -> bool:
+        """Return whether a guest's entry in the cluster's resources leaves it possible that it is the node's VM.
+
+        Nothing else is known while its host is offline. An entry has no UUID, and may lack the name and the pool.
+        """
+        if entry["type"] != "qemu":
+            return False
+        guest = Guest(entry.get("name") or self.node, entry.get("pool"), self.uuid)
+        return (guest.name, guest.pool) == (self.node, None) or not self.difference(guest)
+
     def problem(self, guest: Guest) -> str:
         """Return the ``difference`` with its fixes, as the rest of a sentence that starts with the node's name."""
         difference = self.difference(guest)

@@ -61,6 +61,7 @@ def reported(stack):
         ({"running": False}, False, False, [], ["is stopped on pve2"]),
         ({"running": True}, True, True, [], ["is on pve2, which is offline"]),
         ({"name": "database", "pool": None}, True, False, [], []),
+        ({"name": "database", "pool": None}, True, True, [], []),
     ],
 )
 def test_stale_vm_is_a_finding_if_it_runs_or_will(deployed, tmp_path, values, on_boot, is_offline, findings, notes):

@@ -16,9 +16,10 @@ from typing import Any
 import pulumi
 
 from talos_stacks.clients.proxmox import NO_ROUTE, Client, ProxmoxError
-from talos_stacks.clients.proxmox_vm import ObservedVm
+from talos_stacks.clients.proxmox_vm import ObservedVm, observe_vm
+from talos_stacks.deployed.vm_identity import Guest, VmIdentity
 
-_POLL_INTERVAL = 1.0  # seconds
+from .observations import POLL_INTERVAL
 
 
 @dataclass
@@ -66,47 +67,45 @@ async def handle_stale_vms(
     stale = StaleVms()
     for vm_id, name in recorded.items():
         guest = guests.get(vm_id)
-        # Another guest may have the ID by now. Proxmox VE can list a guest without its name.
-        if guest is None or guest.get("pool") not in (None, pool) or guest.get("name") not in (None, name):
+        identity = VmIdentity(name, vm_id, uuids.get(str(vm_id), ""), [pool] if pool else [])
+        if guest is None or not identity.can_be(guest):
             continue
         host = guest["node"]
         try:
-            config = None if is_offline(host) else await client.vm_config(host, vm_id)
+            vm = None if is_offline(host) else await observe_vm(client, host, vm_id)
         except ProxmoxError as error:
             if stops_all and error.status != NO_ROUTE:  # Proxmox VE lists a dead host as online for a while.
                 raise
             pulumi.log.warn(f"could not check whether VM {vm_id}, the stale VM of {name}, runs again: {error}")
             stale.remaining[vm_id] = name
             continue
-        if config is None:
+        if vm is None:
             pulumi.log.warn(f"the old VM of {name} was given up on {host}. {describe_fence(host, vm_id)}")
-        elif config.get("name") != name:
-            continue
-        elif uuids.get(str(vm_id)) not in (None, ObservedVm(vm_id, host, config).uuid):
-            pulumi.log.warn(f"VM {vm_id} is named {name}, but lacks the UUID of its stale VM, so it is left alone")
+        elif difference := identity.difference(Guest.of(guest, vm)):
+            pulumi.log.warn(f"VM {vm_id} has the ID of the stale VM of {name}, but {difference}, so it is left alone")
             continue
         else:
-            must_stop = stops_all or bool(config.get("onboot"))
-            await _report(client, name, guest, must_stop=must_stop)
+            must_stop = stops_all or bool(vm.config.get("onboot"))
+            await _report(client, name, vm, must_stop=must_stop)
             if must_stop:
                 stale.stopping[vm_id] = name
         stale.remaining[vm_id] = name
     return stale
 
 
-async def _report(client: Client, name: str, guest: Mapping[str, Any], *, must_stop: bool) -> None:
+async def _report(client: Client, name: str, vm: ObservedVm, *, must_stop: bool) -> None:
     """A VM that runs without ``onboot`` was started on purpose, such as to copy its data, and is left alone."""
-    host, vm_id = guest["node"], guest["vmid"]
+    host, vm_id = vm.host, vm.vm_id
     subject = f"{host} is back with VM {vm_id}, the stale VM of {name} that was given up"
     removal = f"to delete it with its disks, run this on {host}: `{removal_command(vm_id)}`"
     if not must_stop:
-        condition = "It runs" if guest.get("status") == "running" else "Do not start it"
+        condition = "It runs" if vm.is_running else "Do not start it"
         pulumi.log.warn(f"{subject}. {condition}, with the address and the identity of {name}; {removal}")
     elif pulumi.runtime.is_dry_run():
         pulumi.log.warn(f"{subject}. The update stops it first, and keeps it from starting at boot; {removal}")
     else:
         try:
-            await client.stop_permanently(host, vm_id, _POLL_INTERVAL)
+            await client.stop_permanently(host, vm_id, POLL_INTERVAL)
         except ProxmoxError as error:
             raise pulumi.RunError(f"{subject}. It cannot be stopped: {error}; {removal}") from None
         pulumi.log.warn(f"{subject}. It is now stopped, and no longer starts at boot; {removal}")

@@ -169,7 +169,7 @@ def test_stale_vm_is_stopped_once_and_reported_until_it_is_gone(stack: Deploymen
     assert "Do not start it" in run(stack.preview)
     assert not reported().outage.stopping
     with Store(stack.site.path).transaction() as proxmox:
-        proxmox["vms"]["121"]["name"] = "another-guest"
+        proxmox["vms"]["121"] |= {"name": "another-guest", "pool": None}
     assert "qm destroy" not in run(stack.preview)
 
 
@@ -187,7 +187,28 @@ def test_guest_with_the_id_and_the_name_of_a_stale_vm_is_not_stopped(stack: Depl
     log.clear()
     stack.up(cluster(**REBUILT))
     assert vms(stack)["121"]["running"]
-    assert "lacks the UUID of its stale VM" in str(log) and "qm destroy" not in str(log)
+    assert "so it is left alone" in str(log) and "qm destroy" not in str(log)
+
+
+@pytest.mark.parametrize("change", [{"name": "renamed"}, {"pool": "attic"}, {"ha": True}])
+def test_stale_vm_is_stopped_after_an_administrator_has_changed_it(stack: Deployment, log, monkeypatch, change) -> None:
+    monkeypatch.setattr("talos_stacks.components.nodes.proxmox.stale.POLL_INTERVAL", 0)
+    rebuild(stack, log)
+    bring_back(stack)
+    with Store(stack.site.path).transaction() as proxmox:
+        proxmox["vms"]["121"] |= change
+    stack.up(cluster(**REBUILT))
+    assert not vms(stack)["121"]["running"] and "It is now stopped" in str(log)
+
+
+def test_stale_vm_that_keeps_running_fails_every_update(stack: Deployment, log: list[str]) -> None:
+    rebuild(stack, log)
+    bring_back(stack)
+    with Store(stack.site.path).transaction() as proxmox:
+        proxmox["vms"]["121"]["ha"] = "error"
+    for _ in range(2):
+        with pytest.raises(pulumi.RunError, match=r"cannot be stopped: .* state error"):
+            stack.up(cluster(**REBUILT))
 
 
 def running(stack: Deployment) -> dict[str, bool]:

@@ -14,6 +14,7 @@ from talos_stacks.components.nodes.proxmox.obstacles import unusable_observation
 
 from talos_stacks.clients.proxmox_vm import ObservedVm
 from talos_stacks.deployed.state import DeployedState
+from talos_stacks.deployed.vm_identity import VmIdentity
 from talos_stacks.pulumi_state import tokens
 from talos_stacks.pulumi_state.vm_uuids import VM_IDENTITY, identity_output
 from talos_stacks.topology import load
@@ -206,3 +207,19 @@ async def test_resumed_import_is_recorded_only_once_the_vm_has_its_name(update, 
 async def test_successor_of_a_partly_imported_vm_does_not_inherit_its_uuid(update):
     result = await update(stored(protect=True), guest("talos-2", None), MachineReport(OWN), replaced=[WORKER])
     assert result.recorded is None
+
+
+@pytest.mark.parametrize(
+    ("uuid", "entry", "is_possible"),
+    [
+        ("", {}, True),
+        ("", {"pool": POOL}, True),
+        ("", {"name": WORKER, "pool": "theirs"}, False),
+        ("", {"name": "renamed", "pool": POOL}, False),
+        (OWN, {"name": "renamed", "pool": POOL}, True),
+        (OWN, {"name": "database"}, False),
+        (OWN, {"name": WORKER, "pool": POOL, "type": "lxc"}, False),
+    ],
+)
+def test_list_of_guests_rules_a_vm_out_only_by_what_it_shows(uuid, entry, is_possible):
+    assert VmIdentity(WORKER, 121, uuid, [POOL]).can_be({"type": "qemu", **entry}) is is_possible

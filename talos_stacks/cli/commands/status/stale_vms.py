@@ -42,7 +42,7 @@ async def query_stale_vms(state: StateIndex) -> StaleVmReport:
 
 async def _check(client: Client, identity: VmIdentity, subject: str, report: StaleVmReport) -> None:
     entry = await client.find_guest(identity.vm_id)
-    if entry is None or entry["type"] != "qemu":
+    if entry is None or not identity.can_be(entry):
         return
     host = entry["node"]
     if not (await client.hosts()).get(host):  # The entry's status is that of the moment before the host failed.
