@@ -43,7 +43,8 @@ class Identities:
         self._vms, self._observations = vms, observations
         self._state = StateIndex(args.state)
         failed = {name for name, machine in self._state.machines.items() if machine.creation_error}
-        self._replaced = {*args.replaced, *failed}
+        self.replaced = {*args.replaced, *failed}
+        """The nodes whose VMs this update replaces."""
         self._unrecorded = {name for name, vm in vms.items() if not vm.uuid}
         self._awaiting_import: dict[str, str] = {}
         """The UUID of each VM that gets its name and its pool only in this update."""
@@ -69,7 +70,7 @@ class Identities:
     def outputs(self, name: str, vm_id: pulumi.Output[int], pool: str) -> dict[str, Any]:
         """Return the output of a node's component if its record changes. Each registration writes the whole state."""
         vm = self._vms.get(name)
-        is_new = vm is None or name in self._replaced
+        is_new = vm is None or name in self.replaced
         if not is_new and name not in self._unrecorded:
             return {}
         if pulumi.runtime.is_dry_run():  # a saved plan must allow any value
@@ -139,7 +140,7 @@ class Identities:
             return
         if reported == guest.uuid:
             self._vms[name] = replace(vm, uuid=guest.uuid, is_confirmed=True)
-            if not has_name_and_pool and name not in self._replaced and self._state.machines[name].is_protected:
+            if not has_name_and_pool and name not in self.replaced and self._state.machines[name].is_protected:
                 self._awaiting_import[name] = guest.uuid
         elif evidence := _contradicting_evidence(name, guest, answers):
             contradiction = (

@@ -1,5 +1,7 @@
 """One Proxmox VE virtual machine."""
 
+from collections.abc import Sequence
+
 import pulumi
 import pulumi_proxmoxve as proxmoxve
 
@@ -74,6 +76,9 @@ class Node(NodeComponent):
             ignored = ["disks", *(path for path in ignored if not path.startswith("disks["))]
             tags.update(shared.tags)
         cloud_init = None if settings.dhcp else devices.cloud_init(args.topology, node, settings, moves=moves_drives)
+        dependencies: pulumi.Input[Sequence[pulumi.Resource]] = args.providers
+        if name in platform.identities.replaced and not pulumi.runtime.is_dry_run():
+            dependencies = pulumi.Output.from_input(self._check_old_vm(name, args))
         vm = proxmoxve.VmLegacy(
             name,
             name=name,
@@ -120,7 +125,7 @@ class Node(NodeComponent):
                 hooks=gates,
                 protect=args.protected or None,  # None inherits the option
                 delete_before_replace=True,
-                depends_on=args.providers,
+                depends_on=dependencies,
             ),
         )
         outputs = platform.identities.outputs(name, vm.vm_id, settings.pool_of(args.topology.name))
@@ -129,3 +134,15 @@ class Node(NodeComponent):
         if outputs:
             self.register_outputs({**platform.identities.stored_outputs(name), **outputs})
         self.provisioned = ProvisionedNode(name, str(node.address), resources=(vm,), component=self)
+
+    async def _check_old_vm(self, name: str, args: NodeArgs) -> Sequence[pulumi.Resource]:
+        """Return the new VM's dependencies once the old VM has passed its last check. Raises ``pulumi.RunError``.
+
+        Pulumi removes the node and deletes the old VM as soon as the new one is registered, and runs no hook before
+        that. The registration waits for the earlier nodes and for the boot image, which can take hours.
+        """
+        platform: Platform = args.platform
+        await pulumi.Output.all(self.urn, platform.pool.urn, platform.image_id(args.node)).future()
+        if obstacles := await platform.obstacles(name, None):
+            raise pulumi.RunError("\n".join(f"{name} was not replaced, because it {line}" for line in obstacles))
+        return list(args.providers)
