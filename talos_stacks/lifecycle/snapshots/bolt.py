@@ -63,6 +63,22 @@ def update_bucket(read_at: ReadAt, name: bytes, values: Mapping[bytes, bytes]) -
         return _Database(read_at).update(name, values)
 
 
+def has_damaged_meta_page(read_at: ReadAt) -> bool:
+    """Return whether a meta page fails its checksum. bbolt then uses the other one, which this module does not."""
+    try:
+        meta, checksum = _read_meta(read_at, 0)
+        if checksum == _checksum(meta):
+            meta, checksum = _read_meta(read_at, meta.page_size)
+    except struct.error:  # The file ends before that page.
+        return False
+    return checksum != _checksum(meta)
+
+
+def _read_meta(read_at: ReadAt, offset: int) -> tuple[_Meta, int]:
+    data = read_at(offset + _PAGE.size, _META.size + _CHECKSUM.size)
+    return _Meta(*_META.unpack_from(data)), _CHECKSUM.unpack_from(data, _META.size)[0]
+
+
 @contextlib.contextmanager
 def _reading(name: bytes) -> Iterator[None]:
     try:
@@ -76,8 +92,8 @@ class _Database:
 
     def __init__(self, read_at: ReadAt) -> None:
         self._read_at = read_at
-        first, first_checksum = self._read_meta(0)
-        second, second_checksum = self._read_meta(first.page_size)
+        first, first_checksum = _read_meta(read_at, 0)
+        second, second_checksum = _read_meta(read_at, first.page_size)
         self._page_size = first.page_size
         self._meta = first
         self._checksum = first_checksum
@@ -109,10 +125,6 @@ class _Database:
             end=root * self._page_size,
             tail=tail.ljust((1 + overflow) * self._page_size, b"\0"),
         )
-
-    def _read_meta(self, offset: int) -> tuple[_Meta, int]:
-        data = self._read_at(offset + _PAGE.size, _META.size + _CHECKSUM.size)
-        return _Meta(*_META.unpack_from(data)), _CHECKSUM.unpack_from(data, _META.size)[0]
 
     def _meta_page(self, number: int, meta: _Meta) -> bytes:
         page = _PAGE.pack(number, _META_PAGE, 0, 0) + _META.pack(*meta) + _CHECKSUM.pack(_checksum(meta))

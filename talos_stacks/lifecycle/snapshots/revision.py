@@ -26,7 +26,7 @@ _SMALLEST_INCREASE = 10**9
 
 
 def with_new_revision(snapshot: SnapshotFile, report: Report) -> SnapshotSource:
-    """Return the stream to upload. If the database cannot be changed, warn and return it as it is.
+    """Return the stream to upload. If a damaged meta page prevents the change, warn and return the original.
 
     Raises SnapshotError if the database lacks pages, which no hash shows for a copied file.
     """
@@ -36,6 +36,8 @@ def with_new_revision(snapshot: SnapshotFile, report: Report) -> SnapshotSource:
         compacted = _REVISION.pack(_choose_revision(snapshot), b"_", 0)
         update = bolt.update_bucket(snapshot.read_at, _BUCKET, dict.fromkeys(_COMPACTION_KEYS, compacted))
     except (ValueError, struct.error) as error:
+        if not bolt.has_damaged_meta_page(snapshot.read_at):
+            raise SnapshotError(f"the database is truncated or damaged: {error}; use another snapshot") from None
         warn(
             report,
             f"cannot raise the snapshot's revision: {error}; pods that keep running can miss changes, so reboot the"

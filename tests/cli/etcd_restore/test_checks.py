@@ -63,6 +63,12 @@ def test_truncated_copy_of_a_database_erases_nothing(project):
     assert "truncated" in project.rejection(*FORCED, "--skip-hash-check")
 
 
+@pytest.mark.parametrize(("kept", "zeros"), [(40, 0), (4096, 0), (2 * 4096, 0), (2 * 4096, 16 * 4096)])
+def test_copy_without_its_root_page_erases_nothing(project, kept, zeros):
+    SNAPSHOT.write_bytes(SNAPSHOT.read_bytes()[:kept] + bytes(zeros))
+    assert "truncated or damaged" in project.rejection(*FORCED, "--skip-hash-check", "--from-other-cluster")
+
+
 def test_snapshot_for_another_key_needs_its_identity(project):
     identity = keys.new_identity()
     project.encrypt_snapshot(identity)
