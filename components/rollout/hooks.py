@@ -212,9 +212,9 @@ class Rollout:
         interrupted = await self._preparation.interrupted()
         return await self._gates.scheduler.goes_first(node, interrupted) or not await self.probe.is_configured(node)
 
-    async def remove_leftover_cordons(self, *, is_early: bool = False) -> None:
+    async def remove_leftover_cordons(self, *, is_early: bool = False) -> bool:
         """Uncordon the nodes that an earlier run left drained. Call this early, and once every node has finished."""
-        await self._preparation.remove_leftover_cordons(is_early=is_early)
+        return await self._preparation.remove_leftover_cordons(is_early=is_early)
 
     async def check_no_node_reverted(self) -> None:
         """Raise ``pulumi.RunError`` if a migrated node went back to kubeadm, even if the update changed no node."""

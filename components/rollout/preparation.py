@@ -72,14 +72,14 @@ class Preparation(RolloutPart):
             self._gates.survey.refresh("worker")  # Workers may have been queued since long before the preflight ended.
         return interrupted
 
-    async def remove_leftover_cordons(self, *, is_early: bool) -> None:
-        """Uncordon the nodes that an earlier run left drained."""
+    async def remove_leftover_cordons(self, *, is_early: bool) -> bool:
+        """Uncordon the nodes that an earlier run left drained. Return False if an attempt did not reach Kubernetes."""
         from talos_stacks.lifecycle.node.leftover_cordons import Occasion, remove_leftover_cordons
 
         async with self._uncordoning:
             if is_early and not await self.interrupted():  # which also remembers who goes first
-                return
-            await remove_leftover_cordons(
+                return True
+            return await remove_leftover_cordons(
                 {str(node.address) for node in self._topology.nodes},
                 [NodeRef.of(node) for node in self._control_planes],
                 await self._credentials(),

@@ -76,13 +76,13 @@ async def catch_up(
             expected = [name for name in names if search.is_expected_back(name, kubernetes_nodes)]
             await search.wait(expected, report)
             obstacles |= search.describe_lost(expected)
-            if kubernetes_nodes is None and _with_upgrade_target(state, names):
+            if kubernetes_nodes is None and _find_upgrading(state, names):
                 wait_options = WaitOptions(timeout=min(topology.rollout.timeout, _KUBERNETES_WAIT), report=report)
                 kubernetes_nodes = await nodes_by_address(search.control_planes(), credentials, wait_options)
     obstacles |= search.describe_moved(retiring)
     unchecked = names - search.found.keys()
     if kubernetes_nodes is None:
-        unchecked |= _with_upgrade_target(state, names)
+        unchecked |= _find_upgrading(state, names)
     caught_up = replace(state, ahead=Ahead(unchecked=frozenset(unchecked), obstacles=obstacles))
     for name in names:
         if observed := search.found.get(name):
@@ -197,7 +197,7 @@ class _Search:
         return decode.machine_identity(active) in map(decode.machine_identity, configs)
 
 
-def _with_upgrade_target(state: DeployedState, names: Sequence[str]) -> set[str]:
+def _find_upgrading(state: DeployedState, names: Sequence[str]) -> set[str]:
     """Return those of the nodes that an update meant to give another installer image than the state has."""
     return {
         name

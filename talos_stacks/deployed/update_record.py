@@ -8,12 +8,18 @@ from talos_stacks.deployed.catch_up import catch_up
 from talos_stacks.deployed.pending import PendingChanges
 from talos_stacks.deployed.state import Ahead, DeployedState
 from talos_stacks.findings import join_names
-from talos_stacks.health.polling import WaitOptions, warn
+from talos_stacks.health.polling import Report, WaitOptions, warn
 from talos_stacks.lifecycle.errors import OperationError
-from talos_stacks.lifecycle.rollout.outcome import OutcomeCheck
+from talos_stacks.lifecycle.rollout.outcome import OutcomeCheck, describe_skipped_cordon_check
 from talos_stacks.program_report import ProgramReport, send
 from talos_stacks.pulumi_state.begun_update import BegunUpdate, Targets
 from talos_stacks.topology import Topology
+
+
+def _report_unverified(report: Report, problem: str) -> None:
+    """Warn about what the end of an update could not check, and pass it on to the command's summary."""
+    warn(report, f"not verified: {problem}")
+    send(ProgramReport(unverified=[problem]))
 
 
 class UpdateRecord:
@@ -48,7 +54,7 @@ class UpdateRecord:
         return BegunUpdate(targets, is_unfinished=True)
 
     async def finish(
-        self, credentials: Credentials, wait_options: WaitOptions, uncordon: Callable[[], Awaitable[None]]
+        self, credentials: Credentials, wait_options: WaitOptions, uncordon: Callable[[], Awaitable[object]]
     ) -> Set[str]:
         """Check the nodes once all have taken their steps, and warn about those that are not verified.
 
@@ -57,8 +63,7 @@ class UpdateRecord:
         check = OutcomeCheck(self._topology, credentials, wait_options)
         await check.wait_for_members(self._no_longer_leaving - self._held)
         for problem in await check.run(self._state.ahead.unchecked, uncordon):
-            warn(wait_options.report, f"not verified: {problem}")
-            send(ProgramReport(unverified=[problem]))
+            _report_unverified(wait_options.report, problem)
         late = (await catch_up(self._expected_of_unchecked_nodes(), self._topology, credentials)).ahead
         if late.nodes:
             raise OperationError(
@@ -66,6 +71,12 @@ class UpdateRecord:
                 " changes of the update that did not finish; run `up` again"
             )
         return late.unchecked | self._held
+
+    @staticmethod
+    async def finish_partial(report: Report, uncordon: Callable[[], Awaitable[bool]]) -> None:
+        """End an update with ``--target`` or ``--exclude``, which checks the nodes only for cordons."""
+        if not await uncordon():
+            _report_unverified(report, describe_skipped_cordon_check())
 
     @property
     def _no_longer_leaving(self) -> Set[str]:

@@ -130,6 +130,15 @@ async def test_partial_update_does_not_finish_the_work_of_an_earlier_one(program
     program.uncordon.assert_awaited_once()
 
 
+@pytest.mark.parametrize("is_reachable", [True, False])
+async def test_partial_update_reports_that_it_could_not_look_for_cordons(program, is_reachable, monkeypatch):
+    monkeypatch.setenv("PULUMI_OPTION_TARGET", "**dns")
+    program.uncordon.return_value = is_reachable
+    await finish(program, await begin(program))
+    assert ("not verified: no node was checked for a cordon" in str(program.warnings)) is not is_reachable
+    assert is_reachable or reported().unverified
+
+
 async def test_new_cluster_has_no_work_to_find(program):
     state = DeployedState.of(StateIndex())
     assert await with_unfinished_work(state, TOPOLOGY) is state

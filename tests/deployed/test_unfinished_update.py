@@ -215,13 +215,16 @@ def test_update_fails_if_its_last_check_finds_the_installation(catch_up, monkeyp
     assert record.begin().targets == {WORKER: NEW_TALOS}
 
 
-@pytest.mark.parametrize(("kubernetes", "unverified"), [(None, [WORKER]), ({}, [])], ids=["down", "up"])
-def test_unchecked_node_is_not_verified_without_kubernetes(kubernetes, unverified, monkeypatch):
+@pytest.mark.parametrize(
+    ("kubernetes", "unchecked", "names_worker"), [(None, [WORKER], [True]), (None, [], [False]), ({}, [WORKER], [])]
+)
+def test_cordon_check_that_could_not_run_is_reported(kubernetes, unchecked, names_worker, monkeypatch):
     monkeypatch.setattr(outcome, "nodes_by_address", AsyncMock(return_value=kubernetes))
     monkeypatch.setattr(Client, "machine_configurations", AsyncMock(return_value={"v1alpha1": APPLIED}))
     check = OutcomeCheck(PLAN.topology, CREDENTIALS, WaitOptions())
-    problems = asyncio.run(check.run({WORKER}, AsyncMock()))
-    assert [problem.split()[0] for problem in problems] == unverified
+    problems = asyncio.run(check.run(unchecked, AsyncMock()))
+    assert [WORKER in problem for problem in problems] == names_worker
+    assert all("no node was checked for a cordon" in problem for problem in problems)
 
 
 def test_list_of_nodes_is_requested_again_after_a_transient_error(monkeypatch):

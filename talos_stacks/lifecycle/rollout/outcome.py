@@ -22,6 +22,14 @@ from talos_stacks.topology import Node, Topology
 _CONCURRENCY = 50
 
 
+def describe_skipped_cordon_check(unchecked: Collection[str] = ()) -> str:
+    """Return what stays unknown without Kubernetes. An unfinished update meant to change the nodes in ``unchecked``."""
+    problem = "no node was checked for a cordon, because Kubernetes is unreachable"
+    if unchecked:
+        problem += f", and {join_names(sorted(unchecked))} may still have changes of the update that did not finish"
+    return f"{problem}; run `up` again when Kubernetes is reachable"
+
+
 class OutcomeCheck:
     """Runs once every node has taken its steps. The caller must hold the stack's lock."""
 
@@ -45,7 +53,7 @@ class OutcomeCheck:
                 " lets a node that has left join again, and `retire: true` finishes the removal"
             ) from None
 
-    async def run(self, unchecked: Collection[str], uncordon: Callable[[], Awaitable[None]]) -> list[str]:
+    async def run(self, unchecked: Collection[str], uncordon: Callable[[], Awaitable[object]]) -> list[str]:
         """Return why nodes are not verified. Raises OperationError if our own unfinished work is the cause.
 
         ``unchecked`` names the nodes that an unfinished update meant to change, and that could not be checked since.
@@ -63,11 +71,8 @@ class OutcomeCheck:
         for node in self._nodes:
             if problem := self._describe(node, answers[node.name]):
                 problems.append(problem)
-            elif kubernetes_nodes is None and node.name in unchecked:
-                problems.append(
-                    f"{node.name} may still have a cordon or a Talos installation from the update that did not"
-                    " finish; run `up` again when Kubernetes is reachable"
-                )
+        if kubernetes_nodes is None:
+            problems.append(describe_skipped_cordon_check(unchecked))
         return problems
 
     async def _query(self, nodes: Sequence[Node]) -> dict[str, Mapping[str, str] | TalosError]:

@@ -164,7 +164,7 @@ async def test_stopped_control_planes_are_started_without_quorum(cluster):
 async def test_update_ends_by_removing_only_our_stale_cordons(cluster, annotations, left):
     nodes = (await api(cluster)).nodes
     await nodes.patch("w1", {**CORDONED, "metadata": {"annotations": annotations}})
-    await new_rollout(cluster).remove_leftover_cordons()
+    assert await new_rollout(cluster).remove_leftover_cordons()
     leftovers = await TalosUpgrade(cluster, "w1").leftovers()
     await nodes.patch("w1", {"metadata": {"annotations": {ANNOTATION: None}}})
     assert sorted(leftovers) == left
