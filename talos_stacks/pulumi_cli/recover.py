@@ -105,9 +105,9 @@ def recover(stack: PulumiStack, force: bool, restore: str = "") -> list[str]:
 
 def _require_access_to_orphans(stack: PulumiStack, deployment: dict[str, Any]) -> None:
     """Raise PulumiError for a rejected credential. Once an operation is cleared, no later run can find its orphan."""
-    from talos_stacks.pulumi_cli.credentials import require_accepted_credential  # slow to import
-
     if any(map(_can_leave_orphan, deployment.get("pending_operations") or ())):
+        from talos_stacks.pulumi_cli.credentials import require_accepted_credential  # slow to import
+
         require_accepted_credential(stack, f"what the last update of {stack.name} was creating cannot be cleaned up")
 
 

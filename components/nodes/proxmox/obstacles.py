@@ -15,6 +15,7 @@ from .observations import Observation
 from .vm_change import VmChange
 
 _HA_TRANSITIONS = frozenset({"fence", "freeze", "migrate", "recovery", "relocate"})
+"""Among ``$valid_service_states`` in PVE/HA/Manager.pm."""
 
 
 def unusable_observation(name: str, deployed: DeployedVm, observation: Observation) -> str:

@@ -7,11 +7,10 @@ from typing import Any
 import pulumi
 
 from talos_stacks.clients.proxmox_vm import ObservedVm
-from talos_stacks.pulumi_state.inputs import reboot_causes
 from talos_stacks.pulumi_state.vm_migrations import VmMigration
 from talos_stacks.topology.platforms.proxmox import PLATFORM
 
-from ..inputs import changed_inputs
+from ..inputs import changed_inputs, rebooting_keys
 from .deployed import DeployedVm
 from .disk_tags import has_disk_tags, owned_disks
 from .shared_vms import SharedVm
@@ -63,7 +62,7 @@ class VmChange:
         migration = VmMigration.of(vm.outputs, inputs)
         return cls(
             migration.target if migration else vm.host,
-            powers_off=bool(reboot_causes(update.old_inputs, inputs, PLATFORM.reboots, update.old_outputs)),
+            powers_off=bool(rebooting_keys(update, PLATFORM.reboots)),
             cores=changed.get(("cpu", "cores")),
             memory=changed.get(("memory", "dedicated")),
             tags=inputs.get("tags") if any(path[0] == "tags" for path in changed) else None,

@@ -6,6 +6,7 @@ import pulumi
 import pytest
 from talos_stacks.components.nodes.proxmox import observations
 from talos_stacks.components.nodes.proxmox.preflight import Preflight, QueryError
+from talos_stacks.components.nodes.proxmox.updates import VmUpdates
 from talos_stacks.components.nodes.proxmox.vm_change import VmChange
 
 from talos_stacks.clients.proxmox import ProxmoxError
@@ -295,3 +296,14 @@ def test_last_check_names_each_part_that_the_vm_does_not_show():
         "has no disk scsi0 of 64 GiB",
         "still has the disk scsi1",
     ]
+
+
+def test_node_changes_its_address_only_while_ha_ignores_its_vm(stack, monkeypatch):
+    def with_moving_worker(vms, queries, shared_vms, _):  # A real move needs a running cluster.
+        return VmUpdates(vms, queries, shared_vms, [support.WORKER])
+
+    monkeypatch.setattr("talos_stacks.components.nodes.proxmox.platform.VmUpdates", with_moving_worker)
+    set_up(stack, has_csi_disk=False, ha=True)
+    assert_rejected(stack, cluster(cores=4), "cannot change its address .* `ha-manager set vm:121 --state ignored`")
+    set_up(stack, has_csi_disk=False, ha="ignored")
+    assert stack.up(cluster(cores=4)) == [UPDATE]
