@@ -20,6 +20,10 @@ from .imports import ResourceImporter
 from .machine_reports import MachineReports
 
 
+class ReplacementRejected(pulumi.RunError):
+    """A machine was not registered, so that it stays. No step has failed, so Pulumi would still start other steps."""
+
+
 @dataclass(frozen=True)
 class PlatformMessages:
     """The platform-specific parts of the messages about a change. No rule depends on their text."""

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 
 import pulumi
 
-from ..nodes.base import ProvisionedNode
+from ..nodes.base import ProvisionedNode, ReplacementRejected
 
 
 @dataclass
@@ -31,5 +31,11 @@ class NodeRegistry:
 
 
 async def wait_for_steps(resources: Iterable[pulumi.Resource]) -> None:
-    """Wait until Pulumi has finished the step of each resource, even with an error. Canceling this affects no step."""
-    await asyncio.shield(asyncio.gather(*(resource.urn.future() for resource in resources), return_exceptions=True))
+    """Wait until Pulumi has finished the step of each resource, even with an error. Canceling this affects no step.
+
+    Raises ReplacementRejected, because only the program can then keep the next node from beginning.
+    """
+    steps = asyncio.gather(*(resource.urn.future() for resource in resources), return_exceptions=True)
+    for result in await asyncio.shield(steps):
+        if isinstance(result, ReplacementRejected):
+            raise result

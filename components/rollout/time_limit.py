@@ -7,7 +7,7 @@ only then fails its step. Its provider has not been called by then, so the state
 import asyncio
 import contextlib
 from collections import defaultdict
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 
 import pulumi
 
@@ -18,6 +18,7 @@ from talos_stacks.lifecycle.rollout.steps import StepKind
 from talos_stacks.pulumi_cli.invocation import is_partial_update
 from talos_stacks.topology import Node
 
+from ..nodes.base import ReplacementRejected
 from ..runtime.sdk_patches import at_end_of_run
 from .context import RolloutContext, RolloutPart
 from .planner import Planner
@@ -184,10 +185,11 @@ class TimeLimit(RolloutPart):
 
     async def _wait_for_last_step(self, name: str) -> None:
         is_staying = name in self._state.nodes and (name, StepKind.REMOVAL) not in self._taken
+        steps: Mapping[str, pulumi.Resource] = self._registry.applies
         if is_staying and not self._has_passed_kubernetes and await self._planner.changes_kubernetes():
-            await wait_for_steps(filter(None, [self._registry.releases.get(name)]))
-        else:
-            await wait_for_steps(filter(None, [self._registry.applies.get(name)]))
+            steps = self._registry.releases
+        with contextlib.suppress(ReplacementRejected):
+            await wait_for_steps(filter(None, [steps.get(name)]))
         self._rejoining.discard(name)
         self._changed.set()
 

@@ -8,7 +8,7 @@ import pulumi_proxmoxve as proxmoxve
 from talos_stacks.pulumi_state import tokens
 from talos_stacks.topology.platforms.proxmox.node import vm_tags
 
-from ..base import NodeArgs, NodeComponent, ProvisionedNode
+from ..base import NodeArgs, NodeComponent, ProvisionedNode, ReplacementRejected
 from . import devices
 from .ignored import TIMEOUT_INPUTS as TIMEOUT_INPUTS  # a released name
 from .ignored import UNMANAGED_INPUTS as UNMANAGED_INPUTS  # a released name
@@ -136,7 +136,7 @@ class Node(NodeComponent):
         self.provisioned = ProvisionedNode(name, str(node.address), resources=(vm,), component=self)
 
     async def _check_old_vm(self, name: str, args: NodeArgs) -> Sequence[pulumi.Resource]:
-        """Return the new VM's dependencies once the old VM has passed its last check. Raises ``pulumi.RunError``.
+        """Return the new VM's dependencies once the old VM has passed its last check. Raises ReplacementRejected.
 
         Pulumi removes the node and deletes the old VM as soon as the new one is registered, and runs no hook before
         that. The registration waits for the earlier nodes and for the boot image, which can take hours.
@@ -144,5 +144,5 @@ class Node(NodeComponent):
         platform: Platform = args.platform
         await pulumi.Output.all(self.urn, platform.pool.urn, platform.image_id(args.node)).future()
         if obstacles := await platform.obstacles(name, None):
-            raise pulumi.RunError("\n".join(f"{name} was not replaced, because it {line}" for line in obstacles))
+            raise ReplacementRejected("\n".join(f"{name} was not replaced, because it {line}" for line in obstacles))
         return list(args.providers)

@@ -8,6 +8,7 @@ from unittest.mock import AsyncMock
 import pulumi
 import pytest
 from pulumi.runtime import rpc
+from talos_stacks.components.nodes.base import ReplacementRejected
 from talos_stacks.components.rollout import dependencies
 from talos_stacks.components.rollout.dependencies import MachineOrder, NodeOrder
 from talos_stacks.components.rollout.planner import Planner
@@ -239,3 +240,12 @@ async def test_healthy_control_plane_is_replaced_after_the_others_are_resized(pr
     for name in others:
         changed[name].set()
     await asyncio.wait_for(registered, 60)
+
+
+async def test_rejected_replacement_keeps_the_next_node_from_being_erased(probe):
+    topology, (_, second) = with_workers("first", "second")
+    plan, _ = unchecked_plan(topology, CHECKOUT / "patches")
+    rejected = SimpleNamespace(urn=SimpleNamespace(future=AsyncMock(side_effect=ReplacementRejected("another UUID"))))
+    order = node_order(plan, fake_rollout(probe, applies={"first": rejected}), DeployedState(), {"first", "second"})
+    with pytest.raises(ReplacementRejected):
+        await order.wait_for_turn(second)
