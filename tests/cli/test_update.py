@@ -88,6 +88,9 @@ def test_update_from_another_version_names_the_changelog(update: Update, run: Ru
     assert code == 0 and json.loads(lock.read_text())["version"] == VERSION
     changelog = Path(out.partition(f"what changed from 0.0.9 to {VERSION}: ")[2].splitlines()[0])
     assert not changelog.is_absolute() and (tmp_path / "project" / changelog).read_text().startswith("# Changelog")
+    notes = tmp_path / "project" / out.partition(f"upgrade notes up to {VERSION}: ")[2].splitlines()[0]
+    assert "](archive.md)" in notes.read_text()
+    assert "\n## From 0.1.0 to 0.2.0\n" in notes.with_name("archive.md").read_text()
     assert_documented("project-update", out)
 
 
