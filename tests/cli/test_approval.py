@@ -3,8 +3,6 @@
 import hashlib
 import json
 import re
-import subprocess
-from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
@@ -13,43 +11,18 @@ import pytest
 import yaml
 
 from tests.checkout import ROOT
-from tests.cli.actions import APPLYING, PLANNING, Actions, serve
-from tests.cli.hosts import Api
+from tests.cli.actions import PLANNING, Actions
 from tests.cli.many_stacks.support import write_stacks
+from tests.cli.planned_run import STATE, merge, planned_run
 from tests.cli.support import Run
 from tests.network import mock_http
-from tests.serving import serve_in_thread
 
 WORKFLOW = ROOT / "pipelines/github/apply.yml"
-STATE = {"deployment": {"resources": [{"urn": "a", "outputs": {"version": 1}}]}}
-
-
-def git(*arguments: str) -> str:
-    identity = ["-c", "user.name=Kim", "-c", "user.email=kim@example.net"]
-    return subprocess.check_output(["git", *identity, *arguments], text=True).strip()
-
-
-def merge(file: str) -> None:
-    Path(file).write_text("# changed\n")
-    git("add", file)
-    git("commit", "--quiet", "--message", file)
 
 
 @pytest.fixture
-def actions(run: Run, checkout: Path, fake_pulumi: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Actions]:
-    """A run that has saved plans for the latest commit of main. The current run was started to apply them."""
-    git("init", "--quiet", "--initial-branch=main")
-    merge("Pulumi.prod.yaml")
-    (fake_pulumi / "stack").write_text(json.dumps(STATE))
-    (fake_pulumi / "event").write_text("{}")
-    origin = {"workflow_id": 1, "event": "push", "head_branch": "main", "head_sha": git("rev-parse", "HEAD")}
-    actions = Actions(origin=origin | {"head_repository": {"full_name": "we/clusters"}})
-    with serve_in_thread(serve(actions)) as url:
-        job = {"GITHUB_REF": "refs/heads/main", "GITHUB_RUN_ID": PLANNING, "GITHUB_RUN_ATTEMPT": "1"}
-        for name, value in (Api(url).github(str(fake_pulumi / "event")) | job).items():
-            monkeypatch.setenv(name, value)
-        actions.plan = run("approval", "--stack", "prod")[1].strip()
-        monkeypatch.setenv("GITHUB_RUN_ID", APPLYING)
+def actions(run, checkout, fake_pulumi, monkeypatch):
+    with planned_run(run, fake_pulumi, monkeypatch) as actions:
         yield actions
 
 

@@ -9,16 +9,10 @@ import pytest
 from talos_stacks.cli import main
 from talos_stacks.simulator import cli as lab
 from tests.checkout import ROOT
+from tests.cli.parsers import walk
 from tests.docs.command_lines import commands, script_errors
 from tests.terminal import COLUMNS, layout_problems, on_terminal, plain
 from tools.docs.cli import pulumi_parsers
-from tools.docs.help_text import subcommands
-
-
-def walk(parser):
-    for _, child in subcommands(parser).values():
-        yield child
-        yield from walk(child)
 
 
 def show(action):

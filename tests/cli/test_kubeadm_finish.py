@@ -4,7 +4,7 @@ import argparse
 import json
 import sys
 from contextlib import redirect_stdout
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any
@@ -15,77 +15,23 @@ import pytest
 from talos_stacks.cli.commands.kubeadm import finish
 from talos_stacks.cli.commands.preview.pulumi_preview import PulumiPreview, Step
 from talos_stacks.cli.main import main
-from talos_stacks.clients.kubernetes import Client
-from talos_stacks.clients.talos.models import EtcdMember
-from talos_stacks.deployed.state import DeployedState
-from talos_stacks.health.members import NodeView
 from talos_stacks.machinery import Bundle, client_certificate, generate_secrets
 from talos_stacks.machinery.clients import kubeconfig_of
 from talos_stacks.migration.kubeadm.leftovers import NODES, TOKENS
 from tests.advice.following import commands_in
-from tests.cli.fake_nodes import FakeNodes
-from tests.cli.states import deployed_state, with_configs
+from tests.cli.migrated_cluster import CONTROL_PLANES, ENCRYPTED, NAMESPACE, UNENCRYPTED, Cluster, migrated_cluster
+from tests.cli.states import with_configs
 from tests.cli.support import Run
-from tests.clients.kubernetes.store import Store
 from tests.compatibility.pins import assert_pinned_keys
 from tests.docs.outputs import assert_documented
 from tests.examples import lab_cluster
 from tests.migration.kubeadm import leftovers
 from tests.topology.stacks import CLUSTER_KEY, valid
 
-CONTROL_PLANES = ("lab-controlplane-01", "lab-controlplane-02", "lab-controlplane-03")
-NAMESPACE = "/api/v1/namespaces/kube-system"
-UNENCRYPTED = "cluster:\n  clusterName: lab\n"
-ENCRYPTED = f"{UNENCRYPTED}  secretboxEncryptionSecret: aaaa\n"
-
-
-@dataclass
-class Cluster:
-    """A fake cluster: its Kubernetes objects, Pulumi state and etcd members."""
-
-    store: Store
-    state: DeployedState
-    members: list[str]
-    fake_nodes: FakeNodes
-
-    def update_state(self, **changes: Any) -> None:
-        """Change fields of the Pulumi state."""
-        self.state = replace(self.state, **changes)
-
 
 @pytest.fixture
-def cluster(fake_nodes: FakeNodes, empty_memory, monkeypatch: pytest.MonkeyPatch) -> Cluster:
-    """The lab stack as a migrated cluster that has all of kubeadm's leftovers."""
-    store = Store()
-    store.put(NAMESPACE, "Namespace")
-    for path, objects in leftovers.lists(bindings=[leftovers.RENEWAL]).items():
-        for item in objects:
-            metadata = {**item["metadata"], "namespace": "kube-system"}
-            store.put(f"{path}/{metadata['name']}", "", **{**item, "metadata": metadata})
-    bundle = replace(fake_nodes.bundle, bootstrap_token="ownown.0123456789abcdef")
-    configurations = dict.fromkeys(CONTROL_PLANES, UNENCRYPTED)
-    fake = Cluster(
-        store,
-        with_configs(deployed_state(bundle, fake_nodes.credentials), configurations),
-        [*CONTROL_PLANES],
-        fake_nodes,
-    )
-
-    async def api(*_: object) -> Client:
-        return store.client()
-
-    async def views(*_: object) -> list[NodeView]:
-        members = tuple(EtcdMember(n, name, (), (), False) for n, name in enumerate(fake.members, 1))
-        return [
-            NodeView(name, "", True, members, n, in_file=name in CONTROL_PLANES)
-            for n, name in enumerate(fake.members, 1)
-        ]
-
-    monkeypatch.setattr("talos_stacks.cli.commands.kubeadm.cleanup.ready_api", api)
-    monkeypatch.setattr("talos_stacks.cli.commands.kubeadm.cleanup.etcd.views", views)
-    monkeypatch.setattr("talos_stacks.cli.deployed.state.read", lambda _: fake.state)
-    monkeypatch.setattr(finish, "run_preview", Mock(side_effect=AssertionError("the token must not be replaced")))
-    return fake
+def cluster(fake_nodes, empty_memory, monkeypatch):
+    return migrated_cluster(fake_nodes, monkeypatch)
 
 
 def write_cluster(cluster: Cluster, stack: Any) -> None:

@@ -24,14 +24,13 @@ from talos_stacks.pulumi_state import tokens
 from tests.checkout import ROOT
 from tests.cli.destroy.support import CLUSTER, write_stack
 from tests.cli.discover.support import NET, machine
-from tests.cli.etcd_restore.conftest import project  # noqa: F401 - a fixture
-from tests.cli.etcd_restore.project import IDENTITY, secrets
+from tests.cli.etcd_restore.project import IDENTITY, enter_project, secrets
 from tests.cli.hosts import serving
 from tests.cli.memory_pulumi import memory_pulumi
+from tests.cli.migrated_cluster import migrated_cluster
+from tests.cli.parsers import walk
+from tests.cli.planned_run import planned_run
 from tests.cli.states import exported
-from tests.cli.test_approval import actions  # noqa: F401 - a fixture
-from tests.cli.test_help import walk
-from tests.cli.test_kubeadm_finish import cluster as migrated  # noqa: F401 - a fixture
 from tests.cli.updates import fake_updates, step
 from tests.deployed.entries import membership, resource
 from tests.e2e.support.small import small_cluster
@@ -149,6 +148,17 @@ def repository(checkout):
 
 
 @pytest.fixture
+def actions(run, checkout, fake_pulumi, monkeypatch):
+    with planned_run(run, fake_pulumi, monkeypatch) as actions:
+        yield actions
+
+
+@pytest.fixture
+def migrated(fake_nodes, empty_memory, monkeypatch):
+    migrated_cluster(fake_nodes, monkeypatch)
+
+
+@pytest.fixture
 def older_stack(checkout):
     cluster = small_cluster("bare-metal") | {"versions": DEFAULT | {"contract": "v1.13"}}
     Path("Pulumi.old.yaml").write_text(yaml.safe_dump({"config": {CLUSTER_KEY: cluster}}))
@@ -195,8 +205,9 @@ def deployed(fake_nodes, empty_memory, bundle, tmp_path, monkeypatch):
 
 
 @pytest.fixture
-def running(project, memory, tmp_path, monkeypatch):  # noqa: F811
+def running(memory, run, tmp_path, monkeypatch):
     """The cluster in memory, and an encrypted snapshot of it."""
+    project = enter_project(memory, run, tmp_path, monkeypatch)
     memory_pulumi(tmp_path, monkeypatch)
     write_stack(project.stack | {"rollout": {"timeout": 60}})
     with_second_disk(memory["w1"])

@@ -2,17 +2,21 @@
 
 import asyncio
 import base64
+import io
 import json
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
-from functools import cache
+from functools import cache, partial
 from pathlib import Path
 from types import SimpleNamespace
 
 from talos_stacks.deployed.state import AppliedConfig
+from talos_stacks.health.etcd import DATA
 from talos_stacks.lifecycle.snapshots import keys
 from talos_stacks.lifecycle.snapshots.encryption import SnapshotFile, encrypt
 from talos_stacks.lifecycle.snapshots.origin import Member
 from talos_stacks.machinery import client_certificate, generate_secrets, talosconfig
+from talos_stacks.pulumi_cli.stack import PulumiStack
 from tests.cli.states import deployed_state
 from tests.lifecycle.snapshots.files import cluster_snapshot
 from tests.memory_cluster.machine import CLUSTER_NAME
@@ -130,3 +134,23 @@ def _applied_config(machine):
         f"cluster:\n    clusterName: {CLUSTER_NAME}\n"
     )
     return AppliedConfig(f"::::::{machine.name}", machine.address, text)
+
+
+def enter_project(memory, run, tmp_path, monkeypatch):
+    """Change to a new project whose commands reach the cluster in memory."""
+    monkeypatch.chdir(tmp_path)
+    project = Project(memory, run)
+    for node in memory.control_planes:
+        memory.after(f"Reset {node.name}", memory[node.name].files.clear)
+        memory[node.name].files[DATA] = project.current_data[:-32]  # A database file has no hash.
+    executor = partial(ThreadPoolExecutor, initializer=memory.clock.include_thread)
+    monkeypatch.setattr("talos_stacks.cli.deployed.cluster_context.ThreadPoolExecutor", executor)
+    monkeypatch.setenv("NO_COLOR", "1")
+    monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
+    monkeypatch.setattr("sys.stdin", io.StringIO())
+    monkeypatch.setattr("talos_stacks.cli.deployed.state.read", lambda _: project.state)
+    monkeypatch.setattr("talos_stacks.cli.deployed.state.read_if_available", lambda _: project.state)
+    monkeypatch.setattr("talos_stacks.cli.deployed.outages.find_tool", lambda _: tmp_path / "pulumi")
+    monkeypatch.setattr(PulumiStack, "backend_url", lambda _: f"file://{tmp_path}")
+    monkeypatch.setattr("talos_stacks.lifecycle.snapshots.restore.LEADERLESS_SECONDS", 0.0)
+    return project
