@@ -27,7 +27,6 @@ from talos_stacks.simulator.lab.exec import execute
 from talos_stacks.simulator.lab.health_checks import describe_unsimulated
 from talos_stacks.simulator.lab.history import Deployment, has_changes, is_deployed
 from talos_stacks.simulator.lab.lifecycle import Log
-from talos_stacks.simulator.machine.invariants import QUORUM
 from talos_stacks.simulator.rehearsal import html_summary, report
 from talos_stacks.simulator.rehearsal.base import NO_TARGET, Base, NoBase, check_out, digest_working_tree
 from talos_stacks.simulator.rehearsal.crash import first_defect, simulator_failure
@@ -239,6 +238,8 @@ def _check_invariants(result: UpdateResult, entries: list[journal.Entry], stack:
 
 def _is_accepted(violation: journal.Entry, stack: StackFile) -> bool:
     """Return whether etcd lost its quorum with two members, and the stack accepts that."""
+    from talos_stacks.simulator.machine.invariants import QUORUM  # slow to import
+
     accepts_loss = bool(get(stack.cluster, "rollout", "acceptQuorumLoss"))
     return accepts_loss and violation["invariant"] == QUORUM and len(violation["voting"]) == 2
 
