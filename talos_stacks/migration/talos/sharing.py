@@ -46,6 +46,8 @@ class Sharing:
         # A node that is added later must get the deletion only if it also gets the value that follows it.
         for folder, members in {ALL: self.machines, **_by_type(self.machines)}.items():
             for scope, share in self._trial(folder, members, key):
+                if folder != ALL and scope.data_keys:  # the nodes get that data only in a later step
+                    continue
                 if left.issuperset(_names(share.holders)):
                     left -= {name for name in _names(members) if name not in scope.excluded}
                     if folder != ALL:

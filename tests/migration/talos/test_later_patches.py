@@ -13,6 +13,7 @@ from tests.migration.talos.clusters import ExampleCluster, OlderCluster, bundle,
 from tests.migration.talos.imported import import_example, write_import
 
 CHECK = "removed-by-import"
+CI_SEEDS = (0, 1, 3, 14)
 NODES = ("cp-1", "cp-2", "w-1", "w-2", "w-3")
 DELETE = {"$patch": "delete"}
 
@@ -101,7 +102,9 @@ def add_worker(cluster):
     cluster["nodes"].append(cluster["nodes"][2] | {"name": "new", "address": "10.1.0.30"})
 
 
-@pytest.mark.parametrize("seed", [*range(4), *(pytest.param(n, marks=pytest.mark.exhaustive) for n in range(4, 24))])
+@pytest.mark.parametrize(
+    "seed", [pytest.param(n, marks=[] if n in CI_SEEDS else pytest.mark.exhaustive) for n in range(24)]
+)
 def test_new_entry_or_key_reaches_every_node(seed, tmp_path):
     chance = random.Random(seed)
     form = (OlderCluster, ExampleCluster)[seed % 2]
