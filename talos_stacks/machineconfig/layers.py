@@ -23,7 +23,7 @@ ANY_ROLE_FOLDERS = ("all", "zone", "platform")
 _LAYERS = "all/, controlplane/, worker/, role/<role>/, zone/<zone>/, platform/<kind>/ or node/<name>/"
 _PATCH_NAME = re.compile(r"[0-9]{2}-[a-z0-9]+(?:-[a-z0-9]+)*\.yaml(?:\.j2)?")
 _PATCH_NAME_HINT = (
-    "name it NN-name.yaml or NN-name.yaml.j2, such as 70-sysctls.yaml; built-in patches have numbers below 70"
+    "name it NN-name.yaml or NN-name.yaml.j2, such as 80-sysctls.yaml; built-in patches have numbers below 70"
 )
 _IGNORED = re.compile(r"\..*|__pycache__.*|.*~|#.*#|(?i:Thumbs\.db|desktop\.ini|.*:Zone\.Identifier)", re.DOTALL)
 """Hidden files, the backups and autosave files of editors, and the files that Windows and WSL leave in folders."""

@@ -8,6 +8,7 @@ from talos_stacks.findings import Finding, format_path
 from talos_stacks.machineconfig.checks.moved_fields import CONFLICTING, REPLACED
 from talos_stacks.machineconfig.checks.node_patches import NodePatches, PatchPart
 from talos_stacks.machineconfig.deletes import only_deletes
+from talos_stacks.machineconfig.layers import is_imported_patch
 from talos_stacks.releases.talos_features import uses_documents
 
 # Kinds in one group cannot share a name (ConflictsWithKinds in Talos's machinery; volumes mount at /var/mnt/NAME).
@@ -40,15 +41,17 @@ def check_duplicate_documents(node_patches: NodePatches) -> Iterator[Finding]:
     """Reject a document that appears twice in one file, or a named document that appears twice in one patch layer.
 
     Documents in different layers are merged. A document that only deletes may precede one that sets the values.
+    The imported patches count as a layer of their own, because such a file may apply to only some of the nodes.
     """
     files: dict[tuple[str, str, str], PatchPart] = {}
-    levels: dict[tuple[str, str, str], PatchPart] = {}
+    levels: dict[tuple[str, bool, str, str], PatchPart] = {}
     for part in node_patches.parts:
         document = part.document
         if not document.is_mapping or only_deletes(document):
             continue
         file_key = (part.patch.source, document.kind, document.name)
-        level_key = (part.layer, document.kind, document.name)
+        is_imported = is_imported_patch(node_patches.topology, part.patch.source)
+        level_key = (part.layer, is_imported, document.kind, document.name)
         other = files.get(file_key) or (levels.get(level_key) if document.name else None)
         # One chart file is split into several patches.
         if other is not None and (other.patch is part.patch or other.patch.source != part.patch.source):

@@ -4,8 +4,10 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
 from talos_stacks.findings import NOTHING, Finding, join_names
+from talos_stacks.machineconfig.checks.node_patches import NodePatches
 from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.layers import is_imported_patch
+from talos_stacks.machineconfig.link_settings import LINK_KINDS
 from talos_stacks.machineconfig.model import Patch
 from talos_stacks.topology import Node, Topology
 
@@ -26,9 +28,9 @@ def check_setup_of_peers(finals: Sequence[FinalConfig]) -> Iterator[Finding]:
         if not topology.is_taken_over or not peers:
             continue
         if lacks_custom_links(topology, node):
-            yield _about_links(final, peers[0], _topics(topology, patches[peers[0].name]))
+            yield _about_links(final, peers[0], patches[peers[0].name])
         elif len(peers) >= _MIN_PEERS and node.machine_type == peers[0].machine_type:
-            yield from _about_patches(final, peers, [_topics(topology, patches[peer.name]) for peer in peers])
+            yield from _about_patches(final, peers, [patches[peer.name] for peer in peers])
 
 
 def lacks_custom_links(topology: Topology, node: Node) -> bool:
@@ -49,23 +51,29 @@ def _topics(topology: Topology, patches: Sequence[Patch]) -> dict[str, str]:
     return {file.rpartition("/")[2].partition("-")[2]: file for file in files}
 
 
-def _about_links(final: FinalConfig, peer: Node, files: dict[str, str]) -> Finding:
+def _link_files(topology: Topology, node: Node, patches: Sequence[Patch]) -> set[str]:
+    """Return the files that configure a node's network links."""
+    own = NodePatches(topology, node, patches)
+    parts = [*own.of_kind(*LINK_KINDS), *(part for part, _ in own.v1alpha1_fields("machine", "network", "interfaces"))]
+    return {part.patch.file for part in parts}
+
+
+def _about_links(final: FinalConfig, peer: Node, patches: Sequence[Patch]) -> Finding:
     node = final.node
     keys = ["customLinks: true"]
     if peer.interface and not node.interface:
         keys.append(f"interface: {peer.interface}")
     keys += [f"its own data.{key}" for key in peer.data if key not in node.data]
     hint = f"give it {join_names(keys)}, like {peer.name}"
-    if any(file.startswith("patches/node/") for file in files.values()):
+    if any(file.startswith("patches/node/") for file in _link_files(final.topology, peer, patches)):
         hint += f", and copy the links in patches/node/{peer.name}/"
     message = f"{node.name} does not get the network links that its peers have from patches"
     return _finding(final, message, f"{hint}; if it differs on purpose, set customLinks: false")
 
 
-def _about_patches(final: FinalConfig, peers: Sequence[Node], topics: Sequence[dict[str, str]]) -> Iterator[Finding]:
+def _about_patches(final: FinalConfig, peers: Sequence[Node], patches: Sequence[Sequence[Patch]]) -> Iterator[Finding]:
     node = final.node
-    if node.custom_links != peers[0].custom_links:  # on purpose, and then its patches differ too
-        return
+    topics = [_topics(final.topology, own) for own in patches]
     own = _topics(final.topology, final.patches)
     shared = {patch.file for patch in final.patches}
     missing = []
@@ -73,10 +81,15 @@ def _about_patches(final: FinalConfig, peers: Sequence[Node], topics: Sequence[d
         is_same_file = all(other.get(topic) == file for other in topics)
         if all(topic in other for other in topics) and (topic not in own or (is_same_file and file not in shared)):
             missing.append(file)
+    if missing and node.custom_links != peers[0].custom_links:  # Its links differ on purpose.
+        links = _link_files(final.topology, peers[0], patches[0])
+        missing = [file for file in missing if file not in links]
     if not missing:
         return
     keys = [f"data.{key}" for key in peers[0].data if key not in node.data]
-    fix = f"give it its own {join_names(keys)}" if keys else "add it to the first line of a shared patch, or copy one"
+    fix = "add it to the first line of a shared patch, or copy one"
+    if keys:
+        fix = f"give it its own {join_names(keys)}; if a patch selects nodes by name, add it to that patch's first line"
     message = f"{node.name} lacks imported patches that all its peers have, such as {join_names(missing)}"
     yield _finding(final, message, f"{fix}; if it differs on purpose, waive this check for it")
 

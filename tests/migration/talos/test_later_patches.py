@@ -5,6 +5,7 @@ import random
 
 import pytest
 
+from talos_stacks.findings import FindingsError
 from talos_stacks.machinery import GenerateArgs, generate_configuration, parse_configuration
 from talos_stacks.migration.talos import Machine, SourcePatch, import_cluster
 from tests.documents import document
@@ -191,3 +192,29 @@ def test_patch_that_the_project_had_before_the_import_causes_no_warning(tmp_path
     assert {warning.location.file for warning in warnings(imported.plan())} == {"patches/all/81-new.yaml"}
     (tmp_path / "patches/all/80-other.yaml").unlink()
     assert any("matches no finding" in str(finding) for finding in imported.plan().warned)
+
+
+def test_own_patch_adds_to_an_imported_document_without_a_waiver(tmp_path):
+    imported = import_layers(ExampleCluster(), [(mirror("near"), "w-2"), (mirror("far"), "")], tmp_path)
+    write(tmp_path, {"patches/all/80-mirror.yaml": mirror("new")})
+    plan = imported.plan()
+    assert all("new.example.net" in imported.config(plan, name).text for name in NODES)
+    write(tmp_path, {"patches/all/81-mirror.yaml": mirror("twice")})
+    with pytest.raises(FindingsError, match="already defined in this layer, at patches/all/80-mirror"):
+        imported.plan()
+
+
+def test_new_node_with_other_links_is_warned_about_the_other_patches_of_its_peers(tmp_path):
+    imported = import_layers(ExampleCluster(), [], tmp_path)
+    for name in NODES[2:]:
+        link = document("DummyLinkConfig", name="dummy0")
+        folder = f"patches/node/{name}"
+        write(tmp_path, {f"{folder}/71-prod-mirror.yaml.j2": mirror(name), f"{folder}/71-prod-dummy.yaml.j2": link})
+
+    def add_other_worker(cluster):
+        add_worker(cluster)
+        cluster["nodes"][-1]["customLinks"] = True
+        cluster.setdefault("waivers", []).append({"check": "custom-links", "reason": "its links do not matter here"})
+
+    (warning,) = (str(finding) for finding in imported.plan(add_other_worker).warned if finding.check == "unlike-peers")
+    assert "71-prod-mirror" in warning and "dummy" not in warning
