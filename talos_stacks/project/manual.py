@@ -6,6 +6,7 @@ Each clone has its own copy, which can be older than the project's lock file. So
 import json
 import os
 import re
+import sys
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
@@ -95,6 +96,7 @@ def restore_manual(project: Path) -> None:
             return
         changes = plan_manual(project, lock.files, is_update=False).files
         if _IGNORE_FILE in changes and _own_rules(project):
+            sys.stderr.write(f"warning: {_IGNORE_FILE} lacks the manual; run `talos-stacks update`\n")
             return
         for name, content in changes.items():
             _write(project, name, content)

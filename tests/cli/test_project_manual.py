@@ -85,11 +85,12 @@ def test_changed_page_is_kept_and_can_be_committed(project, install, run):
     assert pages_in(project) == NEW | OWN | changed
 
 
-def test_own_ignore_rules_are_extended_only_by_an_update(project, run):
+def test_own_ignore_rules_are_extended_only_by_an_update(project, run, capsys):
     write_files(project, {"docs/.gitignore": b"/site", "docs/site/index.html": b""})
     (project / CHANGELOG).unlink()
     manual.restore_manual(project)
     assert (project / "docs/.gitignore").read_bytes() == b"/site"
+    assert "`talos-stacks update`" in capsys.readouterr().err
     run("update", "--yes", "--project", str(project))
     assert committed_docs(project) == OWN.keys() and "/.gitignore" not in (project / "docs/.gitignore").read_text()
 

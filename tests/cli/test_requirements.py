@@ -298,3 +298,10 @@ def test_edited_and_copied_files_are_reported_until_they_have_the_fixes(released
     write_files(released, {name: merged[name] + b"# ours\n" for name in edited})
     write_files(released, {copy: merged["pipelines/github/preview.yml"]})
     assert "is up to date" in run("update", "--project", str(released))[1]
+
+
+def test_reformatted_requirement_keeps_its_moved_hash(installed_from):
+    installed_from(GIT)
+    files, _ = merge_requirements("mine==1 ; os_name=='posix' --hash=sha256:56ef\n", None)
+    files, _ = merge_requirements('Mine == 1; os_name == "posix"\n', None, files[HASHES])
+    assert "mine==1 ; os_name=='posix' --hash=sha256:56ef\n" in files[HASHES]

@@ -71,13 +71,19 @@ def _has_hash_option(entry: str) -> bool:
 
 def with_moved_hashes(entries: Sequence[str], hashes: str) -> Iterator[str]:
     """Yield the entries with the hashes that an update has moved to the second file, unless they have others."""
-    moved = _hashed_entries(hashes)
+    moved = {_normalized(requirement): entry for requirement, entry in _hashed_entries(hashes).items()}
     for entry in entries:
-        hashed = moved.get(requirement_of(entry))
+        hashed = moved.get(_normalized(requirement_of(entry)))
         if hashed is None or _has_hash_option(entry):
             yield entry
         else:
             yield without_comment(hashed) + entry.removeprefix(without_comment(entry))
+
+
+def _normalized(requirement: str) -> str:
+    """Return a requirement without the differences that reformatting makes."""
+    rest = re.sub(r"^[\w.-]+", "", requirement)
+    return package_of(requirement) + rest.replace(" ", "").replace('"', "'") if package_of(requirement) else requirement
 
 
 def _hashed_entries(text: str) -> dict[str, str]:
