@@ -25,7 +25,7 @@ from tools import ROOT
 from tools.bench import render_report
 from tools.bench.render_projects import TALHELPER_VERSIONS, cluster, write_project, write_talhelper_project
 from tools.bench.render_report import CHECK_NODES, RENDER_NODES, Comparison, Usage
-from tools.bench.sections import DOCUMENT
+from tools.bench.sections import DOCUMENT, version_of
 from tools.bench.topologies import STACK
 
 _PARTS = ("render", "check")
@@ -104,7 +104,11 @@ def _measure(part: str, options: argparse.Namespace, folder: Path) -> str:
     if part == "check":
         rounds = options.rounds or 1
         results = [measure_check(folder, nodes, options.against, rounds) for nodes in options.nodes or [CHECK_NODES]]
-        return render_report.check_table(results, options.against, rounds)
+        version = None
+        if options.against:
+            with tree(ROOT, options.against) as checkout:
+                version = version_of(checkout)
+        return render_report.check_table(results, version, rounds)
     talhelper = shutil.which(options.talhelper)
     if talhelper is None:
         raise CommandError(f"cannot find {options.talhelper}; run `make bench`, which builds it, or use --talhelper")

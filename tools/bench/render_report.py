@@ -41,9 +41,9 @@ def render_table(results: Sequence[Comparison], talhelper_version: str, rounds: 
     return _table(head, (_row(result, "wall") for result in results), rounds)
 
 
-def check_table(results: Sequence[Comparison], revision: str | None, rounds: int) -> str:
-    """Return the results of `check` as Markdown, compared with a revision if there is one."""
-    head = ("`talos-stacks check`", *((f"revision {revision}", "ratio of CPU time") if revision else ()))
+def check_table(results: Sequence[Comparison], version: str | None, rounds: int) -> str:
+    """Return the results of `check` as Markdown, compared with an earlier version if there is one."""
+    head = ("`talos-stacks check`", *((f"version {version}", "ratio of CPU time") if version else ()))
     return _table(head, (_row(result, "cpu") for result in results), rounds)
 
 
