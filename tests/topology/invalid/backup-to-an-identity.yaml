@@ -1,4 +1,4 @@
-# imageFactory: a string that contains a secret is not an https:// URL; use https://host or https://host:port
+# imageFactory: a string that contains a secret has a query; remove the ? and all that follows it
 # backup.recipients[0]: a string that contains a secret is not an age recipient; use a public key that starts with age1, as `talos-stacks etcd key` prints it
 config:
   talos-stacks:cluster:
