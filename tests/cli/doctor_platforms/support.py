@@ -1,13 +1,15 @@
 """Run the platform checks against an API in memory."""
 
 from collections.abc import Callable, Sequence
+from contextlib import redirect_stdout
+from io import StringIO
 from pathlib import Path
 from typing import Any
 
 import httpx
 import pytest
 
-from talos_stacks.cli.commands.doctor import _format_results
+from talos_stacks.cli.commands.doctor import _print_results
 from talos_stacks.cli.commands.doctor.platforms import check_platform
 from talos_stacks.cli.commands.doctor.results import CheckTarget, Diagnosis
 from talos_stacks.cli.project.stackfile import StackFile
@@ -46,7 +48,9 @@ def problems(results: Sequence[Diagnosis], state: str = "bad") -> list[str]:
 
 def printed(results: Sequence[Diagnosis]) -> str:
     """Return the lines that `doctor` prints for these results."""
-    return "\n".join(_format_results(results))
+    with redirect_stdout(StringIO()) as output:
+        _print_results(results)
+    return output.getvalue()
 
 
 def deployed_state(cluster: Any, folder: Path) -> list[Any]:
