@@ -95,6 +95,7 @@ async def test_bad_flag_fails_the_gate_until_reverted(node, component, patch, er
 
 async def test_gate_leaves_out_a_disabled_component(node):
     await node.apply(document("KubeSchedulerConfig", enabled=False))
+    await until(lambda: "kube-scheduler" not in node.containers(), "the scheduler to stop")
     await node.passes_gate()
     assert node.containers().keys() == {"kube-apiserver", "kube-controller-manager"}
     await revert(node)
