@@ -96,7 +96,7 @@ def restore_manual(project: Path) -> None:
             return
         changes = plan_manual(project, lock.files, is_update=False).files
         if _IGNORE_FILE in changes and _own_rules(project):
-            sys.stderr.write(f"warning: {_IGNORE_FILE} lacks the manual; run `talos-stacks update`\n")
+            sys.stderr.write("warning: docs/.gitignore lacks the manual; run `talos-stacks update`\n")
             return
         for name, content in changes.items():
             _write(project, name, content)
