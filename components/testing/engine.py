@@ -54,11 +54,10 @@ def run_in_monitor(
         pulumi.runtime.set_mocks(monitor.mocks, project, stack, preview, monitor=monitor, organization="organization")
         settings.ROOT.set(None)
         pulumi.runtime.set_all_config({**config, **secrets}, list(secrets))
-        try:
-            await run_in_stack(program)
-        finally:
-            settings.SETTINGS.outputs.clear()  # a failed program leaves outputs and calls that would fail the next one
-            settings.SETTINGS.rpc_manager.clear()
+        # `set_mocks` shares this set between runs, and the tasks of a failed program add to it until its loop closes.
+        # The assignment applies only to this run's context.
+        settings.SETTINGS.outputs = set()
+        await run_in_stack(program)
 
     # With a loop factory, the caller keeps its own event loop.
     with _without_clouds(), asyncio.Runner(loop_factory=asyncio.new_event_loop) as runner:

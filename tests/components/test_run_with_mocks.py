@@ -1,5 +1,6 @@
 """The public helper for a user's unit tests."""
 
+import asyncio
 import shutil
 import socket
 import subprocess
@@ -12,6 +13,7 @@ from talos_stacks import Cluster, ClusterArgs, run_with_mocks
 from talos_stacks.project import stack_names
 from tests.checkout import ROOT
 from tests.components.library_guide import snippet, write_program
+from tests.components.mocked import run_program
 from tests.e2e.support.small import small_cluster
 from tests.topology.samples import staging
 from tests.topology.stacks import cluster as read_cluster
@@ -118,3 +120,19 @@ def test_each_run_has_its_own_config_and_modules_even_after_a_failure(project):
     changed = run_with_mocks(stack="lab", folder=project, config={"size": 2}, secrets={"token": "mine"})
     assert changed.outputs == {"read": [2, "mine"]}
     assert run_with_mocks(stack="lab", folder=project).outputs == {"read": [1, "mocked-secret"]}
+
+
+def test_output_that_outlives_a_run_does_not_reach_the_next_run():
+    tasks = []
+
+    async def create_output_at_shutdown():
+        never = asyncio.get_running_loop().create_future()
+        try:
+            await never
+        finally:
+            pulumi.Output.from_input(never)
+
+    run_program(lambda: tasks.append(asyncio.create_task(create_output_at_shutdown())))
+    results = []
+    run_program(lambda: pulumi.Output.from_input("done").apply(results.append))
+    assert results == ["done"]
