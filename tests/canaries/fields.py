@@ -19,7 +19,7 @@ _TYPED = {
 }
 """Two valid values of different length and shape for each Talos type that has a format."""
 _TEXTS = ("canary{0}x{1}", "zzcanary{0}x{1}")
-_INVALID = ('!canary{0}x{1}\n"<|>\\', "{{canary{0}x{1}:\n\t- ä' canary: [")
+_INVALID = ('!canary{0}x{1}\n"ö<|>\\', "{{canary{0}x{1}:\n\t- ä' canary: [")
 _STRING_TYPES = {"string", "arg", "base64", *_TYPED}
 _MANIFEST = (
     "apiVersion: v1\nkind: {kind}\nmetadata:\n  name: {name}\n  namespace: {namespace}\n{data}:\n  {key}: {value}\n"

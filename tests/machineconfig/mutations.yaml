@@ -1109,6 +1109,13 @@
         keys:
           - slot: 0
             tpm: {}
+- rule: certificate-encoding
+  line: >-
+    patches/all/70-x.yaml:1 (cp1, w1): büro.example.net in machine.certSANs is not ASCII, so Talos cannot issue the
+    certificate; write the name in Punycode, with the prefix xn--, or remove it [certificate-encoding]
+  files:
+    all/70-x.yaml: |
+      machine: {certSANs: [büro.example.net, xn--bro-hoa.example.net]}
 - rule: certificate-name
   warns: true
   line: >-

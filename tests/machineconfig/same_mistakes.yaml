@@ -163,6 +163,8 @@ api-certificate:
 api-port:
   - moves: api-server-documents
     fields: "cluster: {controlPlane: {localAPIServerPort: 443}}"
+certificate-encoding:
+  - fields: "cluster: {apiServer: {certSANs: [büro.example.net]}}"
 certificate-name:
   - fields: "cluster: {apiServer: {certSANs: ['https://a']}}"
 kubelet-subnets:

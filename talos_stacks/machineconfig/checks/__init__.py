@@ -179,6 +179,7 @@ FINAL_CHECKS: tuple[Check[FinalConfig], ...] = (
     Check("api-certificate", final.check_api_server_sans),
     Check("api-port", final.check_api_server_port),
     Check("machine-certificate", final.check_machine_sans),
+    Check("certificate-encoding", final.check_san_encoding, ignores_placeholders=True),
     Check("certificate-name", final.check_san_format, warning=True, ignores_placeholders=True),
     Check("kubelet-subnets", final.check_kubelet_subnets),
     Check("etcd-subnets", final.check_etcd_subnets),

@@ -76,11 +76,25 @@ def check_machine_sans(final: FinalConfig) -> Iterator[Finding]:
             yield final.finding(message, f"add {address}, {_KEEP_BUILT_IN}", path=_MACHINE_SANS)
 
 
+def check_san_encoding(final: FinalConfig) -> Iterator[Finding]:
+    """Reject a certSANs entry that is not ASCII, because Talos cannot issue a certificate with it.
+
+    Talos's validation accepts the entry, and ``marshalSANs`` in Go's crypto/x509 fails on it.
+    """
+    for path in (_SANS, _MACHINE_SANS) if final.node.is_controlplane else (_MACHINE_SANS,):
+        for title, san_path, name in final.all_at(*path, "*"):
+            if not str(name).isascii():
+                field = format_config_path(title, san_path[:-1])
+                message = f"{name} in {field} is not ASCII, so Talos cannot issue the certificate"
+                hint = "write the name in Punycode, with the prefix xn--, or remove it"
+                yield final.finding(message, hint, title=title, path=san_path, value=str(name))
+
+
 def check_san_format(final: FinalConfig) -> Iterator[Finding]:
     """Warn when a certSANs entry is neither a DNS name (wildcards are allowed) nor a host address."""
     for path in (_SANS, _MACHINE_SANS):
         for title, san_path, name in final.all_at(*path, "*"):
-            if not _is_valid_san(str(name)):
+            if str(name).isascii() and not _is_valid_san(str(name)):
                 entry = str(name) if str(name).strip() else "an empty entry"
                 field = format_config_path(title, san_path[:-1])
                 message = f"{entry} in {field} is neither a DNS name nor a host address"
