@@ -186,10 +186,7 @@ def _parse_arguments(arguments: Sequence[str]) -> argparse.Namespace:
     if not arguments or arguments[0] == "help":
         arguments = [*arguments[1:], "--help"]
     root = parser(import_commands(arguments))
-    position = next((index for index, word in enumerate(arguments) if word in COMMANDS), 0)
-    if position and arguments[0].startswith("--") and arguments[0] not in ("--help", "--help-all", "--version"):
-        corrected = shlex.join([root.prog, arguments[position], *arguments[:position], *arguments[position + 1 :]])
-        root.error(f"options must follow the command: `{corrected}`")
+    _reject_leading_options(root, arguments)
     options, unknown = root.parse_known_args(arguments)
     if getattr(options, "stack", "") is None and unknown and (named := _POSITIONAL_STACK.fullmatch(unknown[0])):
         root.error(f"unexpected argument {unknown[0]!r}; to name a stack, use --stack {named[1]}")
@@ -204,6 +201,23 @@ def _parse_arguments(arguments: Sequence[str]) -> argparse.Namespace:
         return root.parse_args(arguments) if unknown else options
     options.pulumi_options = unknown
     return options
+
+
+def _reject_leading_options(parent: argparse.ArgumentParser, arguments: Sequence[str]) -> None:
+    """Exit with the corrected command line if an option precedes a command or a subcommand."""
+    actions = (action for action in parent._actions if isinstance(action, argparse._SubParsersAction))
+    commands = next((action.choices for action in actions), {})
+    if not commands or not arguments:
+        return
+    first = arguments[0]
+    if first in commands:
+        _reject_leading_options(commands[first], arguments[1:])
+    elif first.startswith("--") and first.partition("=")[0] not in parent._option_string_actions:
+        command = next((word for word in arguments if word in commands), "COMMAND")
+        others = list(arguments)
+        if command in others:
+            others.remove(command)
+        parent.error(f"options must follow the command: `{parent.prog} {command} {shlex.join(others)}`")
 
 
 def _selected_parser(parent: argparse.ArgumentParser, options: argparse.Namespace) -> argparse.ArgumentParser:

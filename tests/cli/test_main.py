@@ -127,6 +127,12 @@ def test_invalid_arguments_exit_with_1_and_point_to_help(arguments: tuple[str, .
     assert err.count("\n") == 1 and "--help" in err
 
 
+@pytest.mark.parametrize(("rest", "command"), [(["snapshot"], "snapshot"), ([], "COMMAND")])
+def test_options_before_a_subcommand_show_the_corrected_line(rest: list[str], command: str, run: Run) -> None:
+    code, _, err = run("etcd", "--stack", "mine", *rest)
+    assert code == 1 and f"options must follow the command: `talos-stacks etcd {command} --stack mine`" in err
+
+
 def test_options_before_the_command_show_the_corrected_line(run: Run) -> None:
     expected = (
         "talos-stacks: options must follow the command: `talos-stacks check --stack mine`; see `talos-stacks --help`"
