@@ -1,5 +1,6 @@
 """Cancel each command that changes a cluster, and follow its hint from a fresh clone, as the next CI job would."""
 
+import json
 import os
 import re
 import shlex
@@ -69,9 +70,9 @@ def cancel_and_resume(lab, cancel, command, point):
 
 
 def assert_healthy(lab, *, has_lost_quorum=False):
-    lab.cli("status")
-    cordons = {entry["machine"]: entry["event"] for entry in lab.journal() if entry["event"].endswith("cordoned")}
-    assert "node-cordoned" not in cordons.values()
+    status = lab.cli_result("status", "--output", "json")
+    assert status.returncode == 0, status.stdout + status.stderr
+    assert {node["cordoned"] for node in json.loads(status.stdout)["nodes"]} == {False}
     assert has_lost_quorum or lab.journal("violation") == []
 
 

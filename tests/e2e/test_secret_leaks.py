@@ -33,6 +33,7 @@ machine:
   env:
     CHANGE: "{change}"
 """
+KEY_FILES = ("ca.key", "etcd/ca.key", "front-proxy-ca.key", "sa.key")
 VERBOSE = ("--logtostderr", "-v=9", *(() if uses_real_plugins() else ("--logflow",)))
 """The most verbose logging of Pulumi and this project's plugins. The real Talos plugin would log its inputs."""
 
@@ -109,7 +110,7 @@ def test_successful_updates_expose_no_secret(watched: WatchedStack) -> None:
 
 
 def test_nodes_have_imported_secrets_and_workers_no_ca_key(watched: WatchedStack) -> None:
-    keys = [watched.pki[name] for name in ("ca.key", "etcd/ca.key", "front-proxy-ca.key", "sa.key")]
+    keys = [watched.pki[name] for name in KEY_FILES]
     for node, text in watched.rehearsal.configurations().items():
         config = parse_configuration(text)
         assert config.find("cluster", "ca", "crt") == encode_pem(watched.pki["ca.crt"])
@@ -130,7 +131,8 @@ def test_leak_search_finds_secrets_in_show_secrets_output(watched: WatchedStack)
     }
     names = set(secrets.values()) - {UNKNOWN_KEY, "the passphrase of the state"} - unused
     assert {leak.removesuffix(" in here") for leak in leaks(secrets, [("here", exported)])} >= names
-    assert {name.rpartition(": ")[2] for name in names} >= {"key", "privateKey", "secret", "token"}
+    assert {name.rpartition(": ")[2] for name in names} >= {"key", "secret", "token"}
+    assert [name for name in KEY_FILES if not fragments(watched.pki[name]) <= secrets.keys()] == []
     config = parse_configuration(watched.rehearsal.configurations()["lab-controlplane-01"])
     for field in ("secret", "secretboxEncryptionSecret"):
         is_searched = config.find("cluster", field).encode() in secrets

@@ -66,12 +66,14 @@ class StackedEtcd:
             await asyncio.sleep(_POLL)
         while True:
             await self._child.start(arguments.items())
-            watch = asyncio.gather(self._watch(), self._child.stall(stalls))
+            # Nothing awaits these tasks while etcd runs, so that the lab reports their exceptions as defects.
+            tasks = [asyncio.create_task(self._watch()), asyncio.create_task(self._child.stall(stalls))]
             try:
                 await self._child.wait()
             finally:
-                watch.cancel()
-                await asyncio.gather(watch, return_exceptions=True)
+                for task in tasks:
+                    task.cancel()
+                await asyncio.gather(*tasks, return_exceptions=True)
             await self._detect_removed_members(EtcdClient([*self._member_hosts.values()], self._http))
             self._mark_down("stopped")
             await clock.sleep(durations.RETRY, at_least=1.0)
