@@ -11,7 +11,7 @@ from talos_stacks.clients.talos.errors import ignore_lost_connection, redact
 from talos_stacks.clients.talos.pool import Addressable, ClientPool
 from talos_stacks.health import etcd, quorum_loss
 from talos_stacks.health.cluster import wait_for_healthy_cluster
-from talos_stacks.health.conditions import API_RESPONDS, ETCD, INSTALLED, Condition, Unmet, etcd_voter
+from talos_stacks.health.conditions import API_RESPONDS, ETCD, INSTALLED, Condition, Unmet, etcd_voter, rebooted
 from talos_stacks.health.etcd import failed_before_start, retrying_failed_joins
 from talos_stacks.health.etcd_alarms import CORRUPT, active_alarms, alarms_in
 from talos_stacks.health.members import UNREACHABLE, UNREACHABLE_HINT
@@ -26,6 +26,7 @@ LEADERLESS_SECONDS = 20.0
 """Seconds without any leader after which quorum counts as lost. An election takes up to two."""
 _ELECTION_SECONDS = 2.0
 _PAUSE = 1.0
+_ERASE_ROUNDS = 3
 _RETRYABLE = frozenset({Code.FAILED_PRECONDITION, Code.UNAVAILABLE, Code.UNAUTHENTICATED, Code.DEADLINE_EXCEEDED})
 
 
@@ -148,10 +149,11 @@ async def wipe_etcd(
     """Wipe the etcd data from every node that has any, and wait until all are waiting to be bootstrapped."""
     observations = list(observations)
     async with wait_options.client_pool(credentials) as client_pool:
+        await _erase_members(
+            client_pool, [node.machine for node in observations if node.has_data], credentials, wait_options
+        )
         for node in observations:
-            if node.has_data:
-                await erase_etcd_data(client_pool, node.machine, wait_options.report)
-            elif node.state is EtcdDataState.FAILED:  # a failed service does not join by itself
+            if node.state is EtcdDataState.FAILED:  # a failed service does not join by itself
                 wait_options.report(progress.activity(node.machine, "rebooting to restart its failed etcd service"))
                 with ignore_lost_connection():
                     await (await client_pool.client(node.machine)).reboot()
@@ -159,6 +161,28 @@ async def wipe_etcd(
     async with retrying_failed_joins(joining, credentials, wait_options=wait_options):
         checks = [(node.machine, [AWAITS_BOOTSTRAP]) for node in observations]
         await wait(checks, credentials, wait_options=wait_options)
+
+
+async def _erase_members(
+    client_pool: ClientPool, members: Sequence[Addressable], credentials: Credentials, wait_options: WaitOptions
+) -> None:
+    """Erase the members until none has data, or for ``_ERASE_ROUNDS`` rounds.
+
+    A node that boots while the others are still shutting down rejoins their cluster, and gets the old data back. So a
+    node counts as empty only after all have rebooted.
+    """
+    with_data = members
+    for _ in range(_ERASE_ROUNDS):
+        boot_ids = {machine.name: await (await client_pool.client(machine)).boot_id() for machine in with_data}
+        for machine in with_data:
+            await erase_etcd_data(client_pool, machine, wait_options.report)
+        checks = [(machine, [rebooted(boot_ids[machine.name]), _DATA_STATE_KNOWN]) for machine in with_data]
+        await wait(checks, credentials, wait_options=wait_options)
+        with_data = [machine for machine in members if (await quorum_loss.observe_node(client_pool, machine)).has_data]
+        if not with_data:
+            return
+        for machine in with_data:
+            warn(wait_options.report, f"{label(machine)} has the old etcd data after its reboot")
 
 
 async def configure(machine: Addressable, config: str, credentials: Credentials, *, wait_options: WaitOptions) -> None:
@@ -182,10 +206,22 @@ async def _awaits_bootstrap(client_pool: ClientPool, machine: Addressable) -> Un
     if service and service.state == "Preparing":
         return None
     state = f"etcd is {service.state}: {service.message}" if service else "the node has no etcd service yet"
-    return Unmet(state, f"see `talosctl -n {machine.address} service etcd` and the node's console")
+    return Unmet(state, _service_hint(machine))
 
 
 AWAITS_BOOTSTRAP = Condition("etcd to be ready for bootstrap", _awaits_bootstrap)
+
+
+async def _data_state_known(client_pool: ClientPool, machine: Addressable) -> Unmet | None:
+    node = await quorum_loss.observe_node(client_pool, machine)
+    return Unmet(node.detail, _service_hint(machine)) if node.state is EtcdDataState.UNKNOWN else None
+
+
+_DATA_STATE_KNOWN = Condition("its etcd service to start", _data_state_known)
+
+
+def _service_hint(machine: Addressable) -> str:
+    return f"see `talosctl -n {machine.address} service etcd` and the node's console"
 
 
 async def _restored(client_pool: ClientPool, machine: Addressable) -> None:

@@ -56,9 +56,33 @@ async def test_only_the_volumes_with_etcd_data_are_erased(memory, document, labe
 
 
 async def test_reset_that_erases_nothing_fails_the_wipe(memory):
-    memory["cp1"].aborted_resets = 1
+    memory["cp1"].aborted_resets = 10
     with pytest.raises(NotReady, match="Running"):
         await wipe(memory)
+    assert memory.changes == ["Reset cp1"] * 3
+
+
+@pytest.mark.parametrize("joins_after", [5, 25], ids=["at once", "after it was seen empty"])
+async def test_node_that_rejoins_the_old_cluster_is_wiped_again(empty_memory, joins_after):
+    memory = empty_memory.populate(workers=0)
+    memory["cp1"].stop_seconds = memory["cp1"].boot_seconds = 2.45
+    memory["cp2"].stop_seconds = memory["cp3"].stop_seconds = 30
+
+    def rejoin():
+        memory.etcd.remove(memory.etcd.members[0].id)
+        memory.etcd.join_waiting_machines()
+
+    memory.clock.later(joins_after, rejoin)
+    observations = [EtcdDataObservation(node, EtcdDataState.HAS_LEADER) for node in memory.control_planes]
+    await restore.wipe_etcd(observations, memory.credentials, wait_options=memory.wait_options(timeout=60))
+    assert [machine.name for machine in memory.machines.values() if machine.member] == []
+    assert memory.changes == ["Reset cp1", "Reset cp2", "Reset cp3", "Reset cp1"]
+
+
+async def test_node_whose_erasure_was_not_confirmed_is_never_wiped(memory):
+    with pytest.raises(NotReady, match="Running"):
+        await wipe(memory, EtcdDataState.EMPTY)
+    assert memory.changes == []
 
 
 async def test_wipe_outlasts_a_lost_response_and_a_late_etcd_service(memory):
