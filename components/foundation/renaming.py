@@ -5,6 +5,7 @@ import pulumi
 from talos_stacks.pulumi_state import tokens
 from talos_stacks.pulumi_state.resource_outputs import decode_resources, has_stack_outputs
 
+from ..runtime.own_stack import read_resource_outputs, read_stack_outputs
 from ..state.saved_plan import is_allowed_by_plan
 
 
@@ -12,11 +13,9 @@ async def find_aliases(name: str, parent: pulumi.Resource | None) -> list[str]:
     """Return the URN of the foundation in the state, if it has another name there."""
     if not is_allowed_by_plan(f"{tokens.PROVIDER_PREFIX}pulumi::default"):  # Pulumi adds it for its own functions.
         return []
-    stack = f"{pulumi.get_organization()}/{pulumi.get_project()}/{pulumi.get_stack()}"
-    exported = await pulumi.runtime.invoke_async("pulumi:pulumi:readStackOutputs", {"name": stack})
-    if not has_stack_outputs(exported):
+    if not has_stack_outputs(await read_stack_outputs()):
         return []  # The next function would crash Pulumi in a stack without a snapshot (pkg/backend/backend.go).
-    result = await pulumi.runtime.invoke_async("pulumi:pulumi:readStackResourceOutputs", {"stackName": stack})
+    result = await read_resource_outputs()
     urn = str(await pulumi.create_urn(name, tokens.FOUNDATION, parent).future())
     deployed = [item.urn for item in decode_resources(result) if item.urn.startswith(urn.removesuffix(name))]
     return [] if urn in deployed else deployed[:1]

@@ -10,6 +10,7 @@ from talos_stacks.clients.talos.kubernetes import server_and_ca
 from talos_stacks.pulumi_state import StateIndex, tokens, urn_name
 from talos_stacks.pulumi_state.resource_outputs import decode_resources
 
+from ..runtime.own_stack import read_resource_outputs
 from .unknown import NewCredentials
 
 _PROVIDER = "pulumi:providers:kubernetes"
@@ -53,10 +54,9 @@ async def _warn(change: str, ca: str, server: str = "") -> None:
 
 async def _unidentified_providers(ca: str, server: str = "") -> list[str]:
     """Name the stack's providers that have no identifier, and use this CA and, if one is given, this server."""
-    stack = f"{pulumi.get_organization()}/{pulumi.get_project()}/{pulumi.get_stack()}"
     try:
         # A state migration sees only the cluster's own resources. This function of Pulumi's returns the whole stack.
-        result = await pulumi.runtime.invoke_async("pulumi:pulumi:readStackResourceOutputs", {"stackName": stack})
+        result = await read_resource_outputs()
     except Exception as error:  # the SDK raises a plain Exception
         pulumi.log.warn(f"could not check whether each Kubernetes provider has a `cluster_identifier`: {error}")
         return []

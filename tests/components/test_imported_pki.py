@@ -2,6 +2,7 @@
 
 import json
 import ssl
+from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from functools import cache
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
@@ -151,8 +152,9 @@ def test_ca_in_the_state_overrides_the_source():
     outputs = {"machineSecrets": to_properties(secrets())}
     state = StateIndex([{"urn": f"urn:pulumi:a::b::{tokens.SECRETS}::c", "type": tokens.SECRETS, "outputs": outputs}])
     assert kubernetes_ca(Mock(), NEW, state) == secrets().k8s
-    applied = {"worker": Mock(is_controlplane=False), "cp": Mock(**{"configuration.key_pair.return_value": "rotated"})}
-    assert kubernetes_ca(Mock(), DeployedState(nodes=applied), state) == "rotated"
+    rotated = secrets("talos").k8s
+    applied = {"worker": Mock(is_controlplane=False), "cp": Mock(**{"configuration.key_pair.return_value": rotated})}
+    assert kubernetes_ca(Mock(), DeployedState(nodes=applied), state) == rotated
 
 
 @pytest.mark.parametrize("state", [DeployedState(), GROWING, DeployedState(**RUNNING)])
@@ -240,3 +242,11 @@ async def test_section_must_list_every_machine_with_its_role(api, check):
     api.nodes.append(node("master-2"))
     with pytest.raises(pulumi.RunError, match=r"kubeadm.nodes: lacks .*: worker-1 .*master-2 \(controlplane\);"):
         await check(**migration(worker | {"name": "master-2"}))
+
+
+@pytest.mark.parametrize("part", ["crt", "key"])
+def test_ca_that_a_patch_has_broken_gives_way_to_that_of_the_secrets(part):
+    control_plane = Mock()
+    control_plane.configuration.key_pair.return_value = replace(secrets().k8s, **{part: "not PEM"})
+    source, deployed = Mock(kubernetes_ca=secrets().k8s), DeployedState(nodes={"cp-1": control_plane})
+    assert kubernetes_ca(source, deployed, StateIndex([])) == secrets().k8s
