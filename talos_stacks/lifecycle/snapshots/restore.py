@@ -166,10 +166,10 @@ async def wipe_etcd(
 async def _erase_members(
     client_pool: ClientPool, members: Sequence[Addressable], credentials: Credentials, wait_options: WaitOptions
 ) -> None:
-    """Erase the members until none has data, or for ``_ERASE_ROUNDS`` rounds.
+    """Erase the members until none has data. Raises SnapshotError if one still has after ``_ERASE_ROUNDS`` rounds.
 
-    A node that boots while the others are still shutting down rejoins their cluster, and gets the old data back. So a
-    node counts as empty only after all have rebooted.
+    A node that boots while the others are still shutting down rejoins their cluster, and gets the old data back:
+    ``addMember`` in Talos replaces a member with the same name. So a node counts as empty only after all have rebooted.
     """
     with_data = members
     for _ in range(_ERASE_ROUNDS):
@@ -183,6 +183,10 @@ async def _erase_members(
             return
         for machine in with_data:
             warn(wait_options.report, f"{label(machine)} has the old etcd data after its reboot")
+    lines = [f"the snapshot was not restored: these nodes have the old etcd data after {_ERASE_ROUNDS} attempts"]
+    lines += [f"{label(machine)}: {_service_hint(machine)}" for machine in with_data]
+    lines.append("fix the failed reset, or stop the etcd member that they rejoin, and run the same command again")
+    raise SnapshotError("\n".join(lines))
 
 
 async def configure(machine: Addressable, config: str, credentials: Credentials, *, wait_options: WaitOptions) -> None:

@@ -57,7 +57,7 @@ async def test_only_the_volumes_with_etcd_data_are_erased(memory, document, labe
 
 async def test_reset_that_erases_nothing_fails_the_wipe(memory):
     memory["cp1"].aborted_resets = 10
-    with pytest.raises(NotReady, match="Running"):
+    with pytest.raises(SnapshotError, match=r"(?s)was not restored.*cp1.*run the same command again"):
         await wipe(memory)
     assert memory.changes == ["Reset cp1"] * 3
 
