@@ -205,15 +205,17 @@ def _parse_arguments(arguments: Sequence[str]) -> argparse.Namespace:
 
 def _reject_leading_options(parent: argparse.ArgumentParser, arguments: Sequence[str]) -> None:
     """Exit with the corrected command line if an option precedes a command or a subcommand."""
-    actions = (action for action in parent._actions if isinstance(action, argparse._SubParsersAction))
-    commands = next((action.choices for action in actions), {})
-    if not commands or not arguments:
+    subparsers = _subparsers(parent)
+    if not subparsers or not arguments:
         return
+    commands = subparsers.choices
     first = arguments[0]
     if first in commands:
         _reject_leading_options(commands[first], arguments[1:])
     elif first.startswith("--") and first.partition("=")[0] not in parent._option_string_actions:
         command = next((word for word in arguments if word in commands), "COMMAND")
+        if command not in commands:
+            _reject_mistyped_options(parent, [first], passes_on=False)
         others = list(arguments)
         if command in others:
             others.remove(command)
@@ -222,10 +224,13 @@ def _reject_leading_options(parent: argparse.ArgumentParser, arguments: Sequence
 
 def _selected_parser(parent: argparse.ArgumentParser, options: argparse.Namespace) -> argparse.ArgumentParser:
     """Return the parser of the command or subcommand that the options are for."""
-    for action in parent._actions:
-        if isinstance(action, argparse._SubParsersAction):
-            return _selected_parser(action.choices[getattr(options, action.dest)], options)
+    if subparsers := _subparsers(parent):
+        return _selected_parser(subparsers.choices[getattr(options, subparsers.dest)], options)
     return parent
+
+
+def _subparsers(parent: argparse.ArgumentParser) -> "argparse._SubParsersAction[argparse.ArgumentParser] | None":
+    return next((action for action in parent._actions if isinstance(action, argparse._SubParsersAction)), None)
 
 
 def _reject_mistyped_options(command: argparse.ArgumentParser, unknown: Sequence[str], *, passes_on: bool) -> None:

@@ -133,6 +133,12 @@ def test_options_before_a_subcommand_show_the_corrected_line(rest: list[str], co
     assert code == 1 and f"options must follow the command: `talos-stacks etcd {command} --stack mine`" in err
 
 
+@pytest.mark.parametrize(("arguments", "meant"), [(["--verison"], "--version"), (["etcd", "--hlep"], "--help")])
+def test_mistyped_option_without_a_command_gets_a_suggestion(arguments: list[str], meant: str, run: Run) -> None:
+    code, _, err = run(*arguments)
+    assert code == 1 and f"did you mean `{meant}`?" in err
+
+
 def test_options_before_the_command_show_the_corrected_line(run: Run) -> None:
     expected = (
         "talos-stacks: options must follow the command: `talos-stacks check --stack mine`; see `talos-stacks --help`"
