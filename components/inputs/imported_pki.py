@@ -13,7 +13,8 @@ import pulumi
 from talos_stacks.deployed.state import DeployedState
 from talos_stacks.findings import NOTHING, Finding, join_names
 from talos_stacks.machinery import KeyPair
-from talos_stacks.machinery.pki import is_readable, is_talos_kubernetes_ca
+from talos_stacks.machinery.pem import certificate_problem, key_problem
+from talos_stacks.machinery.pki import is_talos_kubernetes_ca
 from talos_stacks.machinery.secrets import from_properties
 from talos_stacks.migration.secrets_source import SecretsSource
 from talos_stacks.pulumi_state import StateIndex, tokens
@@ -35,7 +36,8 @@ def kubernetes_ca(source: SecretsSource | None, deployed: DeployedState, state: 
     """Return the CA that the nodes get, unless it has yet to be generated. The state overrides the source."""
     for node in deployed.nodes.values():
         ca = node.configuration.key_pair("cluster", "ca") if node.is_controlplane else None
-        if ca and is_readable(ca):  # A patch may have broken it, and this update may be the repair.
+        # A patch may have broken the CA, and this update may be the repair.
+        if ca and not certificate_problem(ca.crt) and not key_problem(ca.key):
             return ca
     secrets = state.only(tokens.SECRETS)
     if stored := secrets.output("machineSecrets") if secrets else None:

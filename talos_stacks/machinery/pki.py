@@ -56,16 +56,6 @@ def generate_kubernetes_ca(now: datetime) -> KeyPair:
     return create_ca(ec.generate_private_key(ec.SECP256R1()), now, organization="kubernetes")
 
 
-def is_readable(pair: KeyPair) -> bool:
-    """Return whether both the certificate and the key can be parsed."""
-    try:
-        x509.load_pem_x509_certificate(pair.crt.encode())
-        read_key(pair.key)
-    except ValueError:
-        return False
-    return True
-
-
 def is_talos_kubernetes_ca(ca: KeyPair) -> bool:
     """Return whether a Kubernetes CA has the subject that Talos gives it. That of kubeadm is ``CN=kubernetes``."""
     return x509.load_pem_x509_certificate(ca.crt.encode()).subject == subject_name(organization="kubernetes")
