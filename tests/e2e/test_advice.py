@@ -20,12 +20,6 @@ from tests.versions import CONTRACT
 pytestmark = [pytest.mark.stack, pytest.mark.exhaustive]
 
 WORKER = "lab-worker-01"
-WIPE_PATCH = """apiVersion: v1alpha1
-kind: UnattendedInstallConfig
-provisioning:
-  wipe: true
-  diskSelector: { match: {{ facts.install_expression | flow }} }
-"""
 
 
 @pytest.fixture(scope="module")
@@ -63,7 +57,8 @@ def test_replaced_apply_repeats_the_call_and_keeps_the_machine(cluster: Rehearsa
 
 def test_talos_is_installed_again_after_a_retirement_that_wipes_its_disk(cluster: Rehearsal) -> None:
     since = len(cluster.journal())
-    cluster.patch(f"node/{WORKER}/70-wipe.yaml.j2", WIPE_PATCH)
+    cluster.node(WORKER)["installDisk"] = {"ambiguous": True, "match": 'disk.bus_path.endsWith("virtio2")'}
+    cluster.save()
     advice = " ".join(cluster.cli_result("diff").stdout.split())
     labels = named_in(advice, r"retire the node with `rollout.reset.systemLabelsToWipe: (\S+)`, which erases")
     cluster.topology["rollout"] = {"reset": {"systemLabelsToWipe": yaml.safe_load(labels)}}
