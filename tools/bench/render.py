@@ -89,25 +89,21 @@ def measure_render(folder: Path, nodes: int, talhelper: str, rounds: int) -> Com
     return Comparison(nodes, *_medians((ours, theirs), rounds))
 
 
-def measure_check(folder: Path, nodes: int, revision: str | None, rounds: int) -> Comparison:
-    """Measure `check` of this checkout, and of a revision if there is one."""
-    with contextlib.ExitStack() as stack:
-        checkouts = [ROOT, *([stack.enter_context(tree(ROOT, revision))] if revision else [])]
-        commands = [
-            _talos_stacks(checkout, folder / f"check-{nodes}-{number}", "check", cluster(nodes, DEFAULT_VERSIONS))
-            for number, checkout in enumerate(checkouts)
-        ]
-        return Comparison(nodes, *_medians(commands, rounds))
+def measure_check(folder: Path, nodes: int, baseline: Path | None, rounds: int) -> Comparison:
+    """Measure `check` of this checkout, and of the checkout ``baseline`` if there is one."""
+    commands = [
+        _talos_stacks(checkout, folder / f"check-{nodes}-{number}", "check", cluster(nodes, DEFAULT_VERSIONS))
+        for number, checkout in enumerate([ROOT, baseline] if baseline else [ROOT])
+    ]
+    return Comparison(nodes, *_medians(commands, rounds))
 
 
 def _measure(part: str, options: argparse.Namespace, folder: Path) -> str:
     if part == "check":
         rounds = options.rounds or 1
-        results = [measure_check(folder, nodes, options.against, rounds) for nodes in options.nodes or [CHECK_NODES]]
-        version = None
-        if options.against:
-            with tree(ROOT, options.against) as checkout:
-                version = version_of(checkout)
+        with tree(ROOT, options.against) if options.against else contextlib.nullcontext() as baseline:
+            results = [measure_check(folder, nodes, baseline, rounds) for nodes in options.nodes or [CHECK_NODES]]
+            version = version_of(baseline) if baseline else None
         return render_report.check_table(results, version, rounds)
     talhelper = shutil.which(options.talhelper)
     if talhelper is None:
