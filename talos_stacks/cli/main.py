@@ -214,11 +214,11 @@ def _reject_leading_options(parent: argparse.ArgumentParser, arguments: Sequence
         _reject_leading_options(commands[first], arguments[1:])
     elif first.startswith("--") and first.partition("=")[0] not in parent._option_string_actions:
         command = next((word for word in arguments if word in commands), "COMMAND")
-        if command not in commands:
-            _reject_mistyped_options(parent, [first], passes_on=False)
         others = list(arguments)
         if command in others:
             others.remove(command)
+        else:
+            _reject_mistyped_options(parent, [first], passes_on=False)
         parent.error(f"options must follow the command: `{parent.prog} {command} {shlex.join(others)}`")
 
 

@@ -185,7 +185,8 @@ async def _erase_members(
             warn(wait_options.report, f"{label(machine)} has the old etcd data after its reboot")
     lines = [f"the snapshot was not restored: these nodes have the old etcd data after {_ERASE_ROUNDS} attempts"]
     lines += [f"{label(machine)}: {_service_hint(machine)}" for machine in with_data]
-    lines.append("fix the failed reset, or stop the etcd member that they rejoin, and run the same command again")
+    lines.append("if they rejoin an etcd member that is not in the stack, power that machine off")
+    lines.append("when the cause is fixed, run the same command again")
     raise SnapshotError("\n".join(lines))
 
 

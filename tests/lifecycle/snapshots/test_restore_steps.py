@@ -60,6 +60,9 @@ async def test_reset_that_erases_nothing_fails_the_wipe(memory):
     with pytest.raises(SnapshotError, match=r"(?s)was not restored.*cp1.*run the same command again"):
         await wipe(memory)
     assert memory.changes == ["Reset cp1"] * 3
+    memory["cp1"].aborted_resets = 0
+    await wipe(memory)
+    assert memory["cp1"].member is None
 
 
 @pytest.mark.parametrize("joins_after", [5, 25], ids=["at once", "after it was seen empty"])
