@@ -47,3 +47,9 @@ def test_building_every_parser_does_not_import_the_simulator() -> None:
     code = "from talos_stacks.cli.main import parser; parser(); import sys; print(*sys.modules)"
     modules = subprocess.run([sys.executable, "-c", code], cwd=ROOT, capture_output=True, text=True, check=True).stdout
     assert "talos_stacks.cli.commands.rehearse" in modules and "talos_stacks.simulator" not in modules
+
+
+def test_up_does_not_import_the_checks_of_earlier_stacks():
+    code = f"{COMMAND.format('up')}; import sys; print(*sys.modules)"
+    modules = subprocess.run([sys.executable, "-c", code], cwd=ROOT, capture_output=True, text=True, check=True).stdout
+    assert "talos_stacks.cli.commands.up.order_gate" in modules and "talos_stacks.cli.commands.status" not in modules

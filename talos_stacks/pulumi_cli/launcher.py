@@ -11,6 +11,8 @@ from talos_stacks.pulumi_cli.signals import STOP_SIGNALS, forwarding, shell_code
 
 Result = subprocess.CompletedProcess[str]
 NO_UPDATE_CHECK: Mapping[str, str] = {"PULUMI_SKIP_UPDATE_CHECK": "true"}
+FEWER_COLLECTIONS: Mapping[str, str] = {"GOGC": "400"}
+"""Trades memory for time in a Go program. A short Pulumi command would spend a sixth of its time collecting garbage."""
 
 
 @dataclass(frozen=True)

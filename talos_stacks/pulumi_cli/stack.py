@@ -16,7 +16,7 @@ from talos_stacks.project.release import describe_newer_state
 from talos_stacks.pulumi_cli.downloads import prepare_downloads
 from talos_stacks.pulumi_cli.errors import PulumiError as PulumiError
 from talos_stacks.pulumi_cli.flags import STACK_FLAGS, flag_values
-from talos_stacks.pulumi_cli.launcher import NO_UPDATE_CHECK, Launch
+from talos_stacks.pulumi_cli.launcher import FEWER_COLLECTIONS, NO_UPDATE_CHECK, Launch
 from talos_stacks.pulumi_cli.launcher import Result as Result
 from talos_stacks.pulumi_cli.organization import StackName, qualify
 from talos_stacks.pulumi_cli.shims import with_language_host
@@ -59,7 +59,9 @@ def pulumi_environment(
         raise PulumiError(str(error)) from None
     if command == "preview":
         variables.update(WITHOUT_CHECKPOINTS)
-    return variables if command in _WITHOUT_LANGUAGE_HOST else with_language_host(variables, executable)
+    if command in _WITHOUT_LANGUAGE_HOST:
+        return {**FEWER_COLLECTIONS, **variables}
+    return with_language_host(variables, executable)
 
 
 def prepare_launch(

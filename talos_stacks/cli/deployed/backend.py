@@ -201,10 +201,9 @@ def _run_json(executable: Path, stack: StackRef, *arguments: str) -> dict[str, A
 
 
 def _run(executable: Path, stack: StackRef, *arguments: str, stdin: str = "") -> str:
-    environment = {"GOGC": "400", **os.environ}  # these short commands would spend a sixth of their time in Go's GC
     try:
         result = PulumiStack(executable, stack.name, stack.folder).run(
-            *arguments, stdin=stdin, environment=environment, timeout=_TIMEOUT_SECONDS
+            *arguments, stdin=stdin, timeout=_TIMEOUT_SECONDS
         )
     except subprocess.TimeoutExpired as error:
         raise CliError(f"stack {stack.name}: {_describe_timeout(arguments, error)}") from None

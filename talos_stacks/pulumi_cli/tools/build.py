@@ -9,6 +9,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
+from talos_stacks.pulumi_cli.launcher import FEWER_COLLECTIONS
 from talos_stacks.pulumi_cli.locks import hold
 from talos_stacks.pulumi_cli.tools.build_progress import BuildProgress, show_status
 
@@ -16,8 +17,6 @@ GO_VERSION = "1.26.6"
 """The oldest Go that builds every tool, so that users install it only once."""
 _COMPILER_FLAGS = "-gcflags=all=-dwarf=false"
 """Without debug information, the build is faster. All tools use the same flags, so they share compiled packages."""
-_FEWER_COLLECTIONS = {"GOGC": "400"}
-"""Lets the compiler use more memory and less time. Its output stays the same."""
 _PARALLEL_DOWNLOADS = {"GOMAXPROCS": "16"}
 """By default, Go downloads only one module for each core at a time."""
 _STALE_PACKAGES = "{{if .Stale}}stale\t{{.ImportPath}}\t{{.Dir}}{{range .GoFiles}}\t{{.}}{{end}}{{end}}"
@@ -84,7 +83,7 @@ def _compile(compiler: str, plan: BuildPlan, report: Callable[[str], None]) -> N
         progress.advance(line)
 
     try:
-        if _run_go(command, plan.folder, _FEWER_COLLECTIONS, read):
+        if _run_go(command, plan.folder, FEWER_COLLECTIONS, read):
             raise ToolError("the build failed; the last lines were:\n  " + "\n  ".join(last_lines))
         temporary.replace(plan.program)
     finally:
