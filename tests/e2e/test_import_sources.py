@@ -23,10 +23,11 @@ def prepare_project(
     """Return the arguments that import a project, and its tool's machine configs by address."""
     described = PROJECTS[tool][name]
     project = write_project(tool, described, root, monkeypatch)
-    files, hosts = project.render(), {"cp-1", *described.get("nodes", ())}
+    files = project.render()
+    hosts = {"cp-1", *described.get("nodes", ()), *(Path(file).stem for file in files)}
 
     def config_of(node: str) -> str:
-        """A node that the project does not list shares the config of worker-1."""
+        """A node without a config of its own shares the config of worker-1."""
         return files[min((file for file in files if (node if node in hosts else "worker-1") in file), key=len)]
 
     return project.arguments, {address: config_of(node) for node, address in addresses_in(described).items()}
