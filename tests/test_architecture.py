@@ -125,7 +125,8 @@ def test_one_function_builds_every_platform_client():
     builders = [path for path, names in users.items() if any(map(clients.fullmatch, names))]
     assert builders == [ROOT / "talos_stacks/platform_clients.py"]
     unchecked = [path for path, names in users.items() if "talos_stacks.platform_clients.CHECKED_BY_PROGRAM" in names]
-    assert unchecked == [ROOT / "talos_stacks/lifecycle/kubeadm_removal/run.py"]
+    in_provider = ("deployed/leaving_vms.py", "lifecycle/kubeadm_removal/run.py")
+    assert sorted(unchecked) == [ROOT / "talos_stacks" / path for path in in_provider]
 
 
 def test_nothing_changes_the_import_path():

@@ -310,3 +310,11 @@ class PlatformModule(ABC):
         run has not passed, so a platform that does not answer is a reason too.
         """
         return ()
+
+    @staticmethod
+    async def guard_deletions(platform: Any, names: Collection[str], lifecycle: pulumi.ProviderResource, /) -> None:
+        """Tell the lifecycle provider what to check between the removal of these nodes and their machines' deletion.
+
+        Only a platform that reuses the IDs of deleted machines needs this.
+        """
+        return

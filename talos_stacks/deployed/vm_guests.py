@@ -51,8 +51,14 @@ async def _find(vm: StateResource, state: StateIndex, slots: asyncio.Semaphore) 
     identity, client = VmIdentity.of(vm, state), provider_client(vm, state)
     if client is None:
         return FoundGuest(identity, error=NO_CLIENT)
+    async with slots:
+        return await read_guest(identity, client)
+
+
+async def read_guest(identity: VmIdentity, client: Client) -> FoundGuest:
+    """Return the guest that has a VM's ID now. This closes the client."""
     try:
-        async with slots, client:
+        async with client:
             entry = await client.find_guest(identity.vm_id)
             if entry is None:
                 return FoundGuest(identity)

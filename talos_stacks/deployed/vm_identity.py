@@ -42,6 +42,8 @@ class VmIdentity:
     """Empty until an update has recorded it."""
     pools: Collection[str] = ()
     """The stack's pool. There are two while it is renamed."""
+    is_confirmed: bool = False
+    """Whether the node has reported ``uuid`` in this update, so that the VM's name and pool do not matter."""
 
     @classmethod
     def of(cls, vm: StateResource, state: StateIndex) -> Self:
@@ -53,6 +55,8 @@ class VmIdentity:
     def difference(self, guest: Guest) -> str:
         """Return how a guest differs from the node's VM, or an empty string if it is that VM."""
         has_name, is_in_pool = guest.name == self.node, guest.pool in self.pools
+        if self.is_confirmed and self.uuid in ("", guest.uuid):
+            return ""
         if guest.is_container:
             return "is a container"
         # A copy that is restored from a backup can have the UUID, so the UUID alone does not make a guest the node's.

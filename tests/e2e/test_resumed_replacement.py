@@ -4,13 +4,18 @@ import json
 
 import pytest
 
+from talos_stacks.deployed.leaving_vms import GUARD_VMS
 from talos_stacks.pulumi_state import StateIndex, tokens
-from tests.e2e.support.killing import checkpoint, kill_command_when, state_file
+from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
+from tests.e2e.support.killing import background_up, checkpoint, kill_command_when, state_file, up_log
+from tests.e2e.support.rehearsal import LONGEST_RUN
 from tests.e2e.support.small import small_cluster
+from tests.waiting import eventually
 
 pytestmark = pytest.mark.stack
 
 WORKER = "small-worker"
+OTHER_UUID = "0c1f7a52-6e3b-4d98-a2c4-5b8e9d0f1a23"
 VMS = {"proxmox": "VmLegacy", "openstack": "Instance", "scaleway": "Server"}
 REPLACING_KEYS = {"proxmox": ("vmId", [221, 222, 223])}
 """A key of the node, and a value for each replacement in a test. Other platforms use `talos-stacks replace`."""
@@ -93,8 +98,27 @@ def damage_like_release_0_7(replacement):
     file.write_text(json.dumps(state))
 
 
-def test_new_vm_that_waits_for_its_config_gets_it_in_the_next_update(deploy):
+def stop_at_another_guest(replacement):
+    """Give the VM another UUID while plain Pulumi removes its node."""
+    cluster, store = replacement.rehearsal, Store(replacement.rehearsal.run.folder / "proxmox.json")
+    own_uuid = store.read()["vms"]["121"]["uuid"]
+    with background_up(cluster, "--logtostderr", "-v=11") as update:
+        eventually(lambda: replacement.is_done("event node-cordoned"), within=LONGEST_RUN, what="the drain")
+        with store.transaction() as proxmox:
+            proxmox["vms"]["121"]["uuid"] = OTHER_UUID
+        code = update.wait(LONGEST_RUN)
+    output = up_log(cluster).read_text()
+    assert code and f"{WORKER} has left the cluster, but guest 121 was not deleted" in output, output[-5000:]
+    token = cluster.command("pulumi", "config", "get", "proxmoxApiToken").strip().partition("=")[2]
+    assert (GUARD_VMS in output, token in output) == (True, False)
+    with store.transaction() as proxmox:
+        assert proxmox["vms"]["121"]["uuid"] == OTHER_UUID
+        proxmox["vms"]["121"]["uuid"] = own_uuid  # The lab finds the VM's machine by it.
+
+
+def test_replacement_resumes_after_a_changed_uuid_and_with_an_unconfigured_vm(deploy):
     replacement = Replacement(deploy("proxmox"), 221)
+    stop_at_another_guest(replacement)
     replacement.kill_after("created Release")
     assert not any(entry.get("delete") for entry in checkpoint(replacement.rehearsal)["resources"])
     replacement.finish()

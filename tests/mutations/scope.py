@@ -25,6 +25,7 @@ GUARDS = {
         "components/relay/trust.py",
         "talos_stacks/cli/commands/up/existing_cluster.py",
         "talos_stacks/clients/talos/guard.py",
+        "talos_stacks/deployed/leaving_vms.py",
         "talos_stacks/deployed/roster.py",
         "talos_stacks/deployed/vm_identity.py",
         "talos_stacks/health/identity.py",

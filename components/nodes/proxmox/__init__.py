@@ -40,6 +40,7 @@ class Proxmox(PlatformModule):
     is_kept_running = staticmethod(Platform.is_kept_running)
     unconfirmed_change = staticmethod(Platform.unconfirmed_change)
     obstacles = staticmethod(Platform.obstacles)
+    guard_deletions = staticmethod(Platform.guard_deletions)
 
 
 MODULE = Proxmox()

@@ -58,6 +58,10 @@ class DeployedVm:
             return False
         return any("/" in (get(configs[0], family, "address") or "") for family in ("ipv4", "ipv6"))
 
+    def identity(self, name: str) -> VmIdentity:
+        """Return what a guest must match to be this VM of a node."""
+        return VmIdentity(name, self.vm_id, self.uuid, self.pools, self.is_confirmed)
+
     def keeping_hint(self, name: str) -> str:
         """Return the hint for a stack file that would replace this VM of a node, perhaps by mistake."""
         return f"to keep the VM that {name} has, set `host: {self.host}` and `vmId: {self.vm_id}`"

@@ -30,9 +30,7 @@ def identity_problem(name: str, vm: DeployedVm, observation: Observation) -> str
         return ""
     if vm.contradiction:
         return vm.contradiction
-    if vm.is_confirmed and vm.uuid in ("", guest.uuid):
-        return ""
-    return VmIdentity(name, vm.vm_id, vm.uuid, vm.pools).problem(guest)
+    return vm.identity(name).problem(guest)
 
 
 class Identities:

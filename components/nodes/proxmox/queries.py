@@ -1,12 +1,13 @@
 """Ask Proxmox VE about the stack's VMs. The provider has no function for a VM's lock, protection or disks."""
 
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from functools import partial
 from typing import TypeVar
 
 import pulumi
 
 from talos_stacks.clients.proxmox import Client, ProxmoxError, is_token
+from talos_stacks.deployed.leaving_vms import LeavingVms
 from talos_stacks.platform_clients import platform_client, proxmox_login
 from talos_stacks.pulumi_cli.credential_hints import credential_hints
 from talos_stacks.pulumi_state import Resource, StateIndex
@@ -31,6 +32,7 @@ class Queries:
         state: Sequence[Resource],
     ) -> None:
         self._vms, self._provider = vms, provider
+        self._settings, self._config = settings, config
         self._open_client = partial(open_client, settings, config, state)
         self.observations = Observations(self._open_client)
 
@@ -58,6 +60,13 @@ class Queries:
         """Return whether the VM with a node's ID has a TPM, or None if that is unknown."""
         vm = (await self.observations.first(node.vm_id)).vm
         return "tpmstate0" in vm.config if vm else None
+
+    async def leaving_vms(self, names: Collection[str]) -> LeavingVms | None:
+        """Return what another process needs to check these nodes' VMs, or None without a VM or an API token."""
+        identities = [vm.identity(name) for name, vm in self._vms.items() if name in names]
+        if identities and (token := await _read_token(self._config)):
+            return LeavingVms(proxmox_login(self._settings, token), identities)
+        return None
 
     async def ask(self, subject: str, query: Callable[[Client], Awaitable[T]]) -> T | None:
         """Run a query. If that is not possible, warn that ``subject`` was not checked, and return None."""

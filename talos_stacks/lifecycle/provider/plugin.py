@@ -3,7 +3,7 @@
 import asyncio
 import json
 import os
-from collections.abc import Callable, Coroutine, Mapping
+from collections.abc import Awaitable, Callable, Coroutine, Mapping
 from contextlib import AbstractAsyncContextManager, nullcontext, suppress
 from datetime import UTC, datetime
 from functools import partial
@@ -20,6 +20,8 @@ from pulumi.provider.experimental.provider import (
     DeleteRequest,
     DiffRequest,
     DiffResponse,
+    InvokeRequest,
+    InvokeResponse,
     Provider,
     ReadRequest,
     ReadResponse,
@@ -72,6 +74,7 @@ class Plugin(Provider):
         self._roster = Roster.parse(os.environ.get(DEPLOYED_ROSTER, ""))
         self._running: set[asyncio.Task[Any]] = set()
         self._open_ports: Callable[[], AbstractAsyncContextManager[None]] = nullcontext
+        self._require_own_vm: Callable[[str], Awaitable[None]] | None = None
 
     async def check_config(self, request: CheckRequest) -> CheckResponse:
         """Accept the configuration unchanged."""
@@ -108,6 +111,17 @@ class Plugin(Provider):
         os.environ[DESTROY] = stack_of(urn)
         self._roster = checked.roster
         self._open_ports = checked.ports.opened
+
+    async def invoke(self, request: InvokeRequest) -> InvokeResponse:
+        """Remember the VMs that this update will delete, to check each after its node's removal."""
+        from talos_stacks.deployed.leaving_vms import GUARD_VMS, LeavingVms  # slow to import
+
+        if request.tok != GUARD_VMS:
+            raise OperationError(f"the talos-lifecycle provider has no function {request.tok}")
+        vms = LeavingVms.parse(plain(request.args)["vms"])
+        add_secrets([vms.login.token])
+        self._require_own_vm = vms.require_own_vm
+        return InvokeResponse()
 
     async def check(self, request: CheckRequest) -> CheckResponse:
         """Validate the inputs. ``Servicer`` adds them to the response."""
@@ -175,8 +189,11 @@ class Plugin(Provider):
         await self._interruptible(self._delete(request.urn, state))
 
     async def _delete(self, urn: str, state: Mapping[str, Any]) -> None:
-        async with self._open_ports() if urn_type(urn) == tokens.MEMBERSHIP else nullcontext():
+        is_membership = urn_type(urn) == tokens.MEMBERSHIP
+        async with self._open_ports() if is_membership else nullcontext():
             await resource_of(urn).delete(state, self._call(urn))
+        if is_membership and self._require_own_vm:
+            await self._require_own_vm(urn_name(urn))
 
     async def cancel(self) -> None:
         """Cancel the running operations after an interrupt. The next update resumes them."""
