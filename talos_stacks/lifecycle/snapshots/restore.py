@@ -7,7 +7,7 @@ import yaml
 
 from talos_stacks import progress
 from talos_stacks.clients.talos import Code, Credentials, TalosError
-from talos_stacks.clients.talos.errors import ignore_lost_connection, redact
+from talos_stacks.clients.talos.errors import INTERRUPTED, ignore_lost_connection, redact
 from talos_stacks.clients.talos.pool import Addressable, ClientPool
 from talos_stacks.health import etcd, quorum_loss
 from talos_stacks.health.cluster import wait_for_healthy_cluster
@@ -18,7 +18,7 @@ from talos_stacks.health.members import UNREACHABLE, UNREACHABLE_HINT
 from talos_stacks.health.polling import Report, WaitOptions, label, poll_until, report_heartbeats, wait, warn
 from talos_stacks.health.quorum import majority
 from talos_stacks.health.quorum_loss import EtcdDataObservation, EtcdDataState
-from talos_stacks.lifecycle.snapshots.errors import SnapshotError, UnreachableError
+from talos_stacks.lifecycle.snapshots.errors import OtherEtcdError, SnapshotError, UnreachableError
 
 SnapshotSource = Callable[[], AsyncIterator[bytes]]
 """Returns a new stream of the plaintext snapshot."""
@@ -36,25 +36,40 @@ async def bootstrap_from_snapshot(
     credentials: Credentials,
     *,
     skip_hash: bool = False,
+    may_have_started: bool = True,
     wait_options: WaitOptions,
 ) -> None:
     """Bootstrap etcd from a snapshot on a control plane that is waiting for it, and wait until the member votes.
 
-    It is safe to call again after an interruption: an existing etcd counts as success. Raises NotReady, TalosError and
+    An existing etcd counts as success if an interrupted run ``may_have_started`` it from this snapshot, or if the
+    answer to this run's own call was lost. Otherwise it raises OtherEtcdError. Also raises NotReady, TalosError and
     SnapshotError.
     """
     async with wait_options.client_pool(credentials) as client_pool:
         client = await client_pool.client(machine)
 
+        async def start() -> None:
+            nonlocal may_have_started
+            try:
+                await client.bootstrap(recover=True, skip_hash_check=skip_hash)
+            except TalosError as error:
+                may_have_started = may_have_started or error.code in INTERRUPTED
+                raise
+
         async def attempt() -> Unmet | None:
             try:
                 await client.etcd_recover(snapshot(), timeout=wait_options.timeout)
-                await client.bootstrap(recover=True, skip_hash_check=skip_hash)
+                await start()
             except TalosError as error:
                 if error.code in _RETRYABLE:
                     return Unmet(error.message, error.hint, "the node to accept the snapshot")
                 if error.code is not Code.ALREADY_EXISTS:
                     raise
+                if not may_have_started:
+                    raise OtherEtcdError(
+                        f"the snapshot was not restored: {label(machine)} has etcd data again; stop the etcd member"
+                        " that it has joined, or whatever has bootstrapped it, and run the same command again"
+                    ) from None
             return None
 
         await poll_until(machine, attempt, wait_options)

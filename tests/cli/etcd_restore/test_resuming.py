@@ -50,6 +50,25 @@ def test_old_etcd_that_survives_a_failed_reset_does_not_count_as_restored(projec
     assert "--discard-current" in project.rejection("--yes")
 
 
+def test_etcd_that_starts_without_the_snapshot_does_not_count_as_restored(project, memory):
+    def start_other_etcd():
+        memory.etcd.members = []
+        memory["cp1"].join_etcd()
+        memory.etcd.join_waiting_machines()
+
+    memory.before("Bootstrap", start_other_etcd)
+    code, out, err = project.run("--discard-current", "--yes")
+    assert code == 1 and "the snapshot was not restored" in err and "is restored" not in out
+    assert "--discard-current" in project.rejection("--yes")
+    project.restore("--discard-current")
+
+
+def test_lost_answer_to_the_bootstrap_does_not_fail_the_restore(project, memory):
+    memory.fail("Bootstrap", RpcError(Code.UNAVAILABLE), times=1, takes_effect=True)
+    project.restore("--discard-current")
+    assert memory.changes == [*RESTORED, "EtcdRecover cp1"]
+
+
 def test_checkpoint_expires_after_a_day(project, memory, checkpoint):
     set_age(checkpoint, DAY + 1, memory.clock)
     assert "--discard-current" in project.rejection("--yes")

@@ -28,6 +28,7 @@ from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.snapshots import restore
 from talos_stacks.lifecycle.snapshots.database import SnapshotVerifier
 from talos_stacks.lifecycle.snapshots.encryption import SnapshotFile
+from talos_stacks.lifecycle.snapshots.errors import OtherEtcdError
 from talos_stacks.lifecycle.snapshots.restored_nodes import reconcile_nodes
 from talos_stacks.lifecycle.snapshots.revision import with_new_revision
 from talos_stacks.lifecycle.snapshots.settings import IDENTITY, storage_for
@@ -116,15 +117,7 @@ async def _restore(
             source = with_new_revision(snapshot, wait_options.report)
             cleanup.enter_context(checkpoint.reserved())
             await _clear_control_planes(options, context, observations, database, notes, cleanup)
-            checkpoint.write()
-            print_progress(f"{label(checkpoint.node)}: starting etcd from the snapshot")
-            await restore.bootstrap_from_snapshot(
-                checkpoint.node,
-                source,
-                credentials,
-                skip_hash=options.skip_hash_check,
-                wait_options=wait_options,
-            )
+            await _start_etcd(options, context, checkpoint, source)
     print_progress(
         f"{label(checkpoint.node)}: etcd is running from the snapshot; waiting for the other members to join"
     )
@@ -133,6 +126,25 @@ async def _restore(
     checkpoint.remove()
     _print_next_steps(context, options.lost)
     return 0
+
+
+async def _start_etcd(
+    options: argparse.Namespace, context: ClusterContext, checkpoint: "_Checkpoint", source: restore.SnapshotSource
+) -> None:
+    checkpoint.write()
+    print_progress(f"{label(checkpoint.node)}: starting etcd from the snapshot")
+    try:
+        await restore.bootstrap_from_snapshot(
+            checkpoint.node,
+            source,
+            context.credentials,
+            skip_hash=options.skip_hash_check,
+            may_have_started=False,
+            wait_options=context.wait_options,
+        )
+    except OtherEtcdError:
+        checkpoint.remove()  # or the next run would take that etcd for the restored one
+        raise
 
 
 async def _prove(
