@@ -240,6 +240,8 @@ def _reject_mistyped_options(command: argparse.ArgumentParser, unknown: Sequence
         known += _SIMILAR_PULUMI_OPTIONS
     for name in flag_names(unknown):
         if name.startswith("--") and name not in known:
+            if (negated := name.replace("--no-", "--", 1)) in known:
+                command.error(f"unknown option {name}; `{negated}` has no opposite, so omit the option")
             completed = next((option for option in known if option.startswith(name)), "")
             if meant := completed or nearest(name, known, cutoff=0.8):
                 command.error(f"unknown option {name} (did you mean `{meant}`?)")

@@ -21,6 +21,7 @@ from talos_stacks.machinery import client_certificate, kubeconfig
 from talos_stacks.migration.talos.files import machines_in
 from talos_stacks.program_report import ProgramReport
 from talos_stacks.pulumi_state import tokens
+from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
 from tests.checkout import ROOT
 from tests.cli.destroy.support import CLUSTER, write_stack
 from tests.cli.discover.support import NET, machine
@@ -32,6 +33,8 @@ from tests.cli.parsers import walk
 from tests.cli.planned_run import planned_run
 from tests.cli.states import exported
 from tests.cli.updates import fake_updates, step
+from tests.components.platforms.deployment import Deployment
+from tests.components.platforms.sites import Site
 from tests.deployed.entries import membership, resource
 from tests.e2e.support.small import small_cluster
 from tests.lifecycle.node.data_disks import with_second_disk
@@ -48,6 +51,7 @@ from tests.topology.stacks import CLUSTER_KEY
 from tests.versions import DEFAULT
 from tools.docs.cli import pulumi_parsers
 
+LONG_NAME = "worker-with-a-name-that-is-too-long-to-leave-room-for-the-rest"
 SCENARIOS = {
     "checkout": [
         "check",
@@ -125,6 +129,7 @@ SCENARIOS = {
         "lab join lab-worker-01  # fails",
         "lab down",
     ],
+    "proxmox_lab": ["lab host pve down", "lab host pve up", f"lab migrate {LONG_NAME} pve2"],
 }
 """The commands to run with each fixture. Those that print data must print it as they do into a pipe."""
 IMPORTS = {"talosctl": (), "tofu": (), "pulumi": (), "topf": (), "talhelper": pytest.mark.needs("talhelper")}
@@ -258,6 +263,20 @@ def simulator(checkout, tmp_path, monkeypatch):
     Path("Pulumi.other.yaml").write_text(other.replace("127.0.11.2:", "127.0.10.2:"))  # the same Image Factory
     yield
     main.main(["lab", "down"])
+
+
+@pytest.fixture
+def proxmox_lab(simulator, tmp_path):
+    """A lab whose Proxmox VE has VMs. They have no simulated machines, which only a whole stack would create."""
+    cluster = small_cluster("proxmox")
+    cluster["nodes"][1]["name"] = LONG_NAME
+    Path("Pulumi.lab.yaml").write_text(yaml.safe_dump({"config": {CLUSTER_KEY: cluster}}))
+    assert main.main(["lab", "start"]) == 0
+    site = Site("proxmox", tmp_path / "labs/lab")
+    Deployment(site).up(cluster)
+    with Store(site.path).transaction() as proxmox:
+        for vm in proxmox["vms"].values():
+            vm["machine"] = False
 
 
 def problems_of(line, run):

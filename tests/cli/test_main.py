@@ -214,6 +214,12 @@ def test_mistyped_option_gets_a_suggestion(line, meant, run, checkout, fake_pulu
     assert code == 1 and f"(did you mean `{meant}`?)" in err and not (fake_pulumi / "arguments").exists()
 
 
+@pytest.mark.parametrize("line", ["up --no-refresh", "preview --no-refresh", "etcd restore f --no-discard-current"])
+def test_negated_option_is_not_corrected_to_its_opposite(line, run, checkout, fake_pulumi):
+    code, _, err = run(*line.split())
+    assert code == 1 and "has no opposite" in err and not (fake_pulumi / "arguments").exists()
+
+
 def test_no_option_of_pulumi_is_taken_for_a_mistyped_one(engine, tmp_path):
     variables = {"PULUMI_HOME": str(tmp_path), "PULUMI_BACKEND_URL": f"file://{tmp_path}"}
     variables |= {"PULUMI_EXPERIMENTAL": "true", "PULUMI_SKIP_UPDATE_CHECK": "true"}

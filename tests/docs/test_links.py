@@ -14,7 +14,7 @@ from tests.docs.pages import PAGES, anchors, links, repository_files
 CITATION = re.compile(r"(?<![\w/])docs/[\w./-]+\.(?:md|json|png)(?:#[\w-]+)?")
 TEMPLATES = "talos_stacks/cli/commands/new/project/"
 """The links in these files are relative to a new project."""
-SHIPPED = ("components/", "patches/", "provider/", "talos_stacks/")
+SHIPPED = ("components/", "patches/", "pipelines/", "provider/", "talos_stacks/")
 OTHER_PATHS = (
     "talos_stacks/project/file_history.json",
     "tests/cli/test_update.py",
@@ -70,6 +70,11 @@ def test_links_in_a_new_project_resolve(project: Path):
     pages = [project / "README.md", *project.glob("p*/README.md"), *project.glob("docs/**/*.md")]
     assert project / "docs/tutorial/first-cluster.md" in pages
     assert broken_links(project, pages) == []
+
+
+def test_committed_pages_of_a_project_do_not_link_to_the_manual_that_git_ignores(project: Path):
+    pages = [project / "README.md", *project.glob("p*/README.md")]
+    assert len(pages) == 3 and [target for page in pages for target in links(page) if "docs/" in target] == []
 
 
 def test_citations_in_the_repository_resolve():
