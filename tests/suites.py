@@ -53,8 +53,10 @@ REAL_KUBERNETES = (
     "tests/lifecycle/rollout/test_usable_cluster.py",
 )
 """The files that start real API servers on Talos."""
+BUILDS_KUBERNETES = "tests/simulator/simulation/test_kubeadm.py"
+"""The only file whose control plane Go must build. All others use the releases that .ci/install provides."""
 KUBEADM = (
-    "tests/simulator/simulation/test_kubeadm.py",
+    BUILDS_KUBERNETES,
     "tests/e2e/test_kubeadm_migration.py",
     "tests/e2e/test_kubeadm_migration_faults.py",
     "tests/e2e/test_kubespray_migration.py",

@@ -50,6 +50,7 @@ def start(cluster: Rehearsal, *names: str) -> None:
     cluster.start()
 
 
+@pytest.mark.timeout(2400)
 def test_upgrade_is_finished_after_a_failure_an_interruption_and_a_kill(
     cluster: Rehearsal, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from pytest import ExitCode
 
 from tests.shards.cutting import Shard, cut, expected_seconds
-from tests.suites import parts_in_shards, starts_kubernetes
+from tests.suites import BUILDS_KUBERNETES, parts_in_shards
 
 
 def parser(count: int) -> argparse.ArgumentParser:
@@ -54,8 +54,8 @@ def run_shard(shard: Shard, pytest: Sequence[str]) -> bool:
     options += [f"--slice={piece.part.file}:{piece.number}:{piece.count}" for piece in shard]
     if shard[0].part.is_exhaustive:
         options += ["-m", "exhaustive"]
-        # These tests use every minor version. A build inside a test would count against that test's timeouts.
-        if any(map(starts_kubernetes, files)):
+        # A build inside the test would count against its timeouts.
+        if BUILDS_KUBERNETES in files:
             subprocess.run([sys.executable, "-m", "talos_stacks.simulator.tools.kubernetes"], check=True)
     # A slice is empty if its file's tests stay together in another one.
     return subprocess.run([*pytest, *options, *files]).returncode in (ExitCode.OK, ExitCode.NO_TESTS_COLLECTED)
