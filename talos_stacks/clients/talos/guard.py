@@ -21,6 +21,11 @@ class Guard:
     key: Hashable
     lost_calls: dict[Hashable, float]
 
+    @property
+    def has_lost_call(self) -> bool:
+        """Whether the last call passed the check and was then interrupted, so that it may have taken effect."""
+        return self.key in self.lost_calls
+
     async def run(self, call: Callable[[], Awaitable[T]]) -> T:
         """Check the machine, and make the call.
 
@@ -34,7 +39,7 @@ class Guard:
         try:
             return await call()
         except TalosError as error:
-            if error.code in INTERRUPTED:
+            if error.code in INTERRUPTED and not error.refused:
                 self.lost_calls[self.key] = time.monotonic()
             raise
 

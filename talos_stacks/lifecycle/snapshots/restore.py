@@ -7,7 +7,7 @@ import yaml
 
 from talos_stacks import progress
 from talos_stacks.clients.talos import Code, Credentials, TalosError
-from talos_stacks.clients.talos.errors import INTERRUPTED, ignore_lost_connection, redact
+from talos_stacks.clients.talos.errors import ignore_lost_connection, redact
 from talos_stacks.clients.talos.pool import Addressable, ClientPool
 from talos_stacks.health import etcd, quorum_loss
 from talos_stacks.health.cluster import wait_for_healthy_cluster
@@ -52,8 +52,8 @@ async def bootstrap_from_snapshot(
             nonlocal may_have_started
             try:
                 await client.bootstrap(recover=True, skip_hash_check=skip_hash)
-            except TalosError as error:
-                may_have_started = may_have_started or error.code in INTERRUPTED
+            except TalosError:
+                may_have_started = may_have_started or client.guard.has_lost_call
                 raise
 
         async def attempt() -> Unmet | None:

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from talos_stacks.clients.talos import Code
+from talos_stacks.clients.talos import Code, TalosError
 from tests.cli.etcd_restore.project import RESTORED, checkpoints
 from tests.memory_cluster.errors import RpcError
 
@@ -50,12 +50,24 @@ def test_old_etcd_that_survives_a_failed_reset_does_not_count_as_restored(projec
     assert "--discard-current" in project.rejection("--yes")
 
 
-def test_etcd_that_starts_without_the_snapshot_does_not_count_as_restored(project, memory):
+def refuse_bootstrap(memory):
+    memory.fail("Bootstrap", TalosError("cp1", Code.UNAVAILABLE, "no connection", refused=True), times=1)
+
+
+def interrupt_identity_check(memory):
+    """Make the first attempt fail between the upload and the bootstrap call."""
+    memory.after("EtcdRecover", lambda: memory.fail("MachineConfigs", RpcError(Code.UNAVAILABLE), times=3))
+
+
+@pytest.mark.parametrize("mishap", [None, refuse_bootstrap, interrupt_identity_check])
+def test_etcd_that_starts_without_the_snapshot_does_not_count_as_restored(project, memory, mishap):
     def start_other_etcd():
         memory.etcd.members = []
         memory["cp1"].join_etcd()
         memory.etcd.join_waiting_machines()
 
+    if mishap:
+        mishap(memory)
     memory.before("Bootstrap", start_other_etcd)
     code, out, err = project.run("--discard-current", "--yes")
     assert code == 1 and "the snapshot was not restored" in err and "is restored" not in out
