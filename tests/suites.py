@@ -53,15 +53,15 @@ REAL_KUBERNETES = (
     "tests/lifecycle/rollout/test_usable_cluster.py",
 )
 """The files that start real API servers on Talos."""
-BUILDS_KUBERNETES = "tests/simulator/simulation/test_kubeadm.py"
-"""The only file whose control plane Go must build. All others use the releases that .ci/install provides."""
 KUBEADM = (
-    BUILDS_KUBERNETES,
+    "tests/simulator/simulation/test_kubeadm.py",
     "tests/e2e/test_kubeadm_migration.py",
     "tests/e2e/test_kubeadm_migration_faults.py",
     "tests/e2e/test_kubespray_migration.py",
 )
 """The files that start a kubeadm cluster."""
+BUILDS_KUBERNETES = (*KUBEADM, "tests/e2e/test_rehearse_change.py")
+"""The files whose exhaustive tests may need a Kubernetes release that Go must build, as the stack `takeover` does."""
 _ALL_EXHAUSTIVE = re.compile(r"^pytestmark = (\[[^\]]*)?pytest\.mark\.exhaustive", re.MULTILINE)
 
 

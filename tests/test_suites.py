@@ -21,7 +21,13 @@ QUICK = "tests/test_sharing.py"
 
 
 def test_every_entry_names_a_file():
-    entries = (*suites.CHECKS, suites.WHOLE_STACK, *suites.IN_EVERY_CI_RUN, *suites.REAL_KUBERNETES, *suites.KUBEADM)
+    entries = (
+        *suites.CHECKS,
+        suites.WHOLE_STACK,
+        *suites.IN_EVERY_CI_RUN,
+        *suites.REAL_KUBERNETES,
+        *suites.BUILDS_KUBERNETES,
+    )
     entries += suites.WITHOUT_GUARDS
     assert [entry for entry in entries if not (ROOT / entry).exists()] == []
 

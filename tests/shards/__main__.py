@@ -55,7 +55,7 @@ def run_shard(shard: Shard, pytest: Sequence[str]) -> bool:
     if shard[0].part.is_exhaustive:
         options += ["-m", "exhaustive"]
         # A build inside the test would count against its timeouts.
-        if BUILDS_KUBERNETES in files:
+        if any(file in BUILDS_KUBERNETES for file in files):
             subprocess.run([sys.executable, "-m", "talos_stacks.simulator.tools.kubernetes"], check=True)
     # A slice is empty if its file's tests stay together in another one.
     return subprocess.run([*pytest, *options, *files]).returncode in (ExitCode.OK, ExitCode.NO_TESTS_COLLECTED)

@@ -14,7 +14,7 @@ from tests.junit import read_cases
 from tests.shards import __main__ as command
 from tests.shards import cutting
 from tests.shards.cutting import SECONDS, Slice, cut, expected_seconds
-from tests.suites import BUILDS_KUBERNETES, KUBEADM, REAL_KUBERNETES, parts_in_shards
+from tests.suites import KUBEADM, parts_in_shards
 
 A, B, C, D = (Part(f"tests/test_{name}.py") for name in "abcd")
 LONG_FILE = """
@@ -79,12 +79,14 @@ def test_all_shards_run_each_test_once_and_keep_those_of_one_cluster_together(tm
     assert "SHARD=2" in capsys.readouterr().out
 
 
-@pytest.mark.parametrize("file", [*REAL_KUBERNETES[:1], *KUBEADM[:2]])
-def test_kubernetes_is_built_only_for_the_file_that_needs_it(file, monkeypatch):
+@pytest.mark.parametrize(
+    ("name", "is_built"), [("rehearse_change", True), ("kubeadm_migration", True), ("real_kubernetes", False)]
+)
+def test_kubernetes_is_built_first_for_the_files_that_rehearse_the_migration_example(name, is_built, monkeypatch):
     run = Mock(return_value=Mock(returncode=0))
     monkeypatch.setattr(subprocess, "run", run)
-    assert command.run_shard([Slice(Part(file, is_exhaustive=True))], ["pytest"])
-    assert ("talos_stacks.simulator.tools.kubernetes" in str(run.call_args_list)) == (file == BUILDS_KUBERNETES)
+    assert command.run_shard([Slice(Part(f"tests/e2e/test_{name}.py", is_exhaustive=True))], ["pytest"])
+    assert ("talos_stacks.simulator.tools.kubernetes" in str(run.call_args_list)) == is_built
 
 
 def test_each_commit_takes_the_next_shard_and_amending_it_escapes_no_failure(tmp_path, monkeypatch):
