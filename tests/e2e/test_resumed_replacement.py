@@ -10,12 +10,13 @@ from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
 from tests.e2e.support.killing import background_up, checkpoint, kill_command_when, state_file, up_log
 from tests.e2e.support.rehearsal import LONGEST_RUN
 from tests.e2e.support.small import small_cluster
+from tests.simulator.proxmox_api import OTHER_UUID
 from tests.waiting import eventually
 
 pytestmark = pytest.mark.stack
 
 WORKER = "small-worker"
-OTHER_UUID = "0c1f7a52-6e3b-4d98-a2c4-5b8e9d0f1a23"
+RESETTING = 7
 VMS = {"proxmox": "VmLegacy", "openstack": "Instance", "scaleway": "Server"}
 REPLACING_KEYS = {"proxmox": ("vmId", [221, 222, 223])}
 """A key of the node, and a value for each replacement in a test. Other platforms use `talos-stacks replace`."""
@@ -99,13 +100,15 @@ def damage_like_release_0_7(replacement):
 
 
 def stop_at_another_guest(replacement):
-    """Give the VM another UUID while plain Pulumi removes its node."""
+    """Give the VM another UUID while plain Pulumi waits for its node's reset."""
     cluster, store = replacement.rehearsal, Store(replacement.rehearsal.run.folder / "proxmox.json")
     own_uuid = store.read()["vms"]["121"]["uuid"]
+    cluster.fault(WORKER, "hangs", stage=RESETTING)
     with background_up(cluster, "--logtostderr", "-v=11") as update:
-        eventually(lambda: replacement.is_done("event node-cordoned"), within=LONGEST_RUN, what="the drain")
+        eventually(lambda: cluster.machines()[WORKER]["stage"] == "resetting", within=LONGEST_RUN, what="the reset")
         with store.transaction() as proxmox:
             proxmox["vms"]["121"]["uuid"] = OTHER_UUID
+        cluster.clear(WORKER, "hangs")
         code = update.wait(LONGEST_RUN)
     output = up_log(cluster).read_text()
     assert code and f"{WORKER} has left the cluster, but guest 121 was not deleted" in output, output[-5000:]

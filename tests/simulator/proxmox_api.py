@@ -9,6 +9,9 @@ from talos_stacks.simulator.cloud.proxmox import Api
 from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
 from talos_stacks.simulator.machine.http import Request
 
+OTHER_UUID = "0c1f7a52-6e3b-4d98-a2c4-5b8e9d0f1a23"
+"""The SMBIOS UUID of a guest that is not the stack's."""
+
 
 def proxmox_api(state_file, cluster, machines=None):
     """Return a context manager that sends the requests of every Proxmox VE client to the simulator's API."""
