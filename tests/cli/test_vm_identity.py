@@ -15,11 +15,9 @@ from talos_stacks.pulumi_state import StateIndex, tokens
 from talos_stacks.pulumi_state.host_outage import HostOutage
 from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
 from tests.components.platforms.proxmox import CSI_DISK, WORKER, cluster, deployed, stack, worker_vm
-from tests.simulator.proxmox_api import proxmox_api
+from tests.simulator.proxmox_api import OTHER_UUID, proxmox_api
 
 __all__ = ["deployed", "stack"]
-
-OTHER = "0c1f7a52-6e3b-4d98-a2c4-5b8e9d0f1a23"
 
 
 class Commands:
@@ -59,7 +57,7 @@ def commands(run, checkout, stack, monkeypatch):
 
 def test_guest_that_has_got_the_id_survives_destroy(commands, stack):
     with worker_vm(stack) as vm:
-        vm.update(name="database", pool=None, uuid=OTHER)
+        vm.update(name="database", pool=None, uuid=OTHER_UUID)
     code, message = commands("destroy", "--yes", "--delete-unchecked-vms")
     assert code == 1 and f"{WORKER} has the VM ID 121, but that guest is named database" in message
     assert not commands.pulumi.called
@@ -72,9 +70,9 @@ def test_guest_that_has_got_the_id_survives_destroy(commands, stack):
 
 def test_new_uuid_of_the_own_vm_can_be_accepted(commands, stack):
     with worker_vm(stack) as vm:
-        vm["uuid"] = OTHER
+        vm["uuid"] = OTHER_UUID
     code, message = commands("destroy", "--yes")
-    assert code == 1 and f"has the UUID {OTHER} instead of" in message
+    assert code == 1 and f"has the UUID {OTHER_UUID} instead of" in message
     assert commands.paste(message, "--accept-vm")[0] == 0
     assert commands("destroy", "--yes")[0] == 0
 

@@ -18,11 +18,9 @@ from talos_stacks.pulumi_state import tokens
 from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
 from tests.components.mocked import Mocks
 from tests.components.platforms.proxmox import WORKER, cluster, deployed, stack, worker_vm
-from tests.simulator.proxmox_api import proxmox_api
+from tests.simulator.proxmox_api import OTHER_UUID, proxmox_api
 
 __all__ = ["deployed", "stack"]
-
-OTHER = "0c1f7a52-6e3b-4d98-a2c4-5b8e9d0f1a23"
 
 
 def guarded_by(run, topology):
@@ -89,10 +87,10 @@ def test_token_is_passed_on_only_for_a_deletion(stack):
 def test_guest_that_gets_the_id_during_the_drain_stops_the_deletion(stack, remove):
     def reuse_id():
         with worker_vm(stack) as vm:
-            vm["uuid"] = OTHER
+            vm["uuid"] = OTHER_UUID
 
     remove(lambda: None)
-    with pytest.raises(OperationError, match=f"guest 121 was not deleted: .* has the UUID {OTHER} .*--forget-vm"):
+    with pytest.raises(OperationError, match=f"guest 121 was not deleted: .* has the UUID {OTHER_UUID} .*--forget-vm"):
         remove(reuse_id)
     remove(reuse_id, "small-controlplane")  # Its VM stays.
 

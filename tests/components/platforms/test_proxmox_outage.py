@@ -25,6 +25,7 @@ from tests.components.platforms.proxmox_shell import follow
 from tests.components.platforms.sites import Site
 from tests.e2e.support.small import small_cluster
 from tests.reports import reported, request_report
+from tests.simulator.proxmox_api import OTHER_UUID
 from tests.versions import NEXT_TALOS_PATCH, TALOS
 
 WORKER = "small-worker"
@@ -183,7 +184,7 @@ def test_guest_with_the_id_and_the_name_of_a_stale_vm_is_not_stopped(stack: Depl
     rebuild(stack, log)
     bring_back(stack)
     with Store(stack.site.path).transaction() as proxmox:
-        proxmox["vms"]["121"]["uuid"] = "0c1f7a52-6e3b-4d98-a2c4-5b8e9d0f1a23"
+        proxmox["vms"]["121"]["uuid"] = OTHER_UUID
     log.clear()
     stack.up(cluster(**REBUILT))
     assert vms(stack)["121"]["running"]
