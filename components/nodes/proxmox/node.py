@@ -136,7 +136,7 @@ class Node(NodeComponent):
         self.provisioned = ProvisionedNode(name, str(node.address), resources=(vm,), component=self)
 
     async def _check_old_vm(self, name: str, args: NodeArgs) -> Sequence[pulumi.Resource]:
-        """Return the new VM's dependencies once the old VM has passed its last check. Raises ReplacementRejected.
+        """Return the new VM's dependencies once the old VM has been checked again. Raises ReplacementRejected.
 
         Pulumi removes the node and deletes the old VM as soon as the new one is registered, and runs no hook before
         that. The registration waits for the earlier nodes and for the boot image, which can take hours.
