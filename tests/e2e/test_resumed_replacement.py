@@ -4,6 +4,7 @@ import json
 
 import pytest
 
+from talos_stacks.clients.talos.models import Stage
 from talos_stacks.deployed.leaving_vms import GUARD_VMS
 from talos_stacks.pulumi_state import StateIndex, tokens
 from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
@@ -16,7 +17,6 @@ from tests.waiting import eventually
 pytestmark = pytest.mark.stack
 
 WORKER = "small-worker"
-RESETTING = 7
 VMS = {"proxmox": "VmLegacy", "openstack": "Instance", "scaleway": "Server"}
 REPLACING_KEYS = {"proxmox": ("vmId", [221, 222, 223])}
 """A key of the node, and a value for each replacement in a test. Other platforms use `talos-stacks replace`."""
@@ -103,7 +103,7 @@ def stop_at_another_guest(replacement):
     """Give the VM another UUID while plain Pulumi waits for its node's reset."""
     cluster, store = replacement.rehearsal, Store(replacement.rehearsal.run.folder / "proxmox.json")
     own_uuid = store.read()["vms"]["121"]["uuid"]
-    cluster.fault(WORKER, "hangs", stage=RESETTING)
+    cluster.fault(WORKER, "hangs", stage=Stage.RESETTING.value)
     with background_up(cluster, "--logtostderr", "-v=11") as update:
         eventually(lambda: cluster.machines()[WORKER]["stage"] == "resetting", within=LONGEST_RUN, what="the reset")
         with store.transaction() as proxmox:

@@ -10,7 +10,7 @@ from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
 from talos_stacks.simulator.machine.http import Request
 
 OTHER_UUID = "0c1f7a52-6e3b-4d98-a2c4-5b8e9d0f1a23"
-"""The SMBIOS UUID of a guest that is not the stack's."""
+"""A UUID that no guest or other resource of the stack has."""
 
 
 def proxmox_api(state_file, cluster, machines=None):
