@@ -52,6 +52,7 @@ class MemoryConnection(Connection):
             yield fields["bytes"]
 
     async def _exchange(self, method, request, timeout):
+        machine = None
         try:
             async with asyncio.timeout(timeout):
                 machine = await self._connect()
@@ -60,11 +61,13 @@ class MemoryConnection(Connection):
                 call = Call(name, machine.name, server=machine.name, request=request, is_change=is_change)
                 return await self._cluster.serve(call, partial(handler, machine, request))
         except TimeoutError:
-            raise self.error(Code.DEADLINE_EXCEEDED, f"no response within {timeout:g} s") from None
+            failure = self.error(Code.DEADLINE_EXCEEDED, f"no response within {timeout:g} s")
         except LostConnectionError:
-            raise self.error(Code.UNAVAILABLE, f"no connection to {self._address}") from None
+            failure = self.error(Code.UNAVAILABLE, f"no connection to {self._address}")
         except RpcError as error:
-            raise self.error(error.code, str(error)) from None
+            failure = self.error(error.code, str(error))
+        failure.was_sent = machine is not None
+        raise failure
 
     async def _connect(self):
         machine = await self._cluster.connect(self._address, self._port)

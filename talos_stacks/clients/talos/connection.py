@@ -93,34 +93,36 @@ class Connection:
         self, method: ServiceMethod[Request, Response], requests: Sequence[Request], timeout: float
     ) -> Response:
         """Make a call with a single response. Raises TalosError."""
+        stream = method.open(timeout=timeout + _GRACE, metadata=self._metadata)
 
         async def exchange() -> Response | None:
-            async with method.open(timeout=timeout + _GRACE, metadata=self._metadata) as stream:
+            async with stream:
                 await _send(stream, requests)
                 return await stream.recv_message()
 
-        return self._require(await self._guarded(exchange, timeout, method.name))
+        return self._require(await self._start(stream, exchange, timeout, method.name))
 
     async def upload(
         self, method: ServiceMethod[Request, Response], requests: AsyncIterable[Request], timeout: float
     ) -> Response:
         """Make a client-streaming call. The deadline covers the whole call. Raises TalosError."""
+        stream = method.open(timeout=timeout + _GRACE, metadata=self._metadata)
 
         async def exchange() -> Response | None:
-            async with method.open(timeout=timeout + _GRACE, metadata=self._metadata) as stream:
+            async with stream:
                 async for request in requests:
                     await stream.send_message(request)
                 await stream.end()
                 return await stream.recv_message()
 
-        return self._require(await self._guarded(exchange, timeout))
+        return self._require(await self._start(stream, exchange, timeout))
 
     async def stream(
         self, method: ServiceMethod[Request, Response], request: Request, timeout: float
     ) -> AsyncGenerator[Response]:
         """Make a server-streaming call. The deadline applies to each response. Raises TalosError."""
         async with method.open(metadata=self._metadata) as stream:
-            await self._guarded(lambda: _send(stream, [request]), timeout)
+            await self._start(stream, lambda: _send(stream, [request]), timeout)
             while (response := await self._guarded(stream.recv_message, timeout)) is not None:
                 yield response
             await self._guarded(stream.recv_trailing_metadata, timeout)
@@ -135,7 +137,7 @@ class Connection:
                 await _send(stream, [request])
                 await stream.recv_initial_metadata()
 
-            await self._guarded(start, timeout, method.name)
+            await self._start(stream, start, timeout, method.name)
             body, splitter = BodyReader(stream), MessageSplitter()
             try:
                 while batch := await self._guarded(body.read, timeout):
@@ -162,6 +164,16 @@ class Connection:
         if response is None:
             raise self.error(Code.INTERNAL, "the call ended without a response")
         return response
+
+    async def _start(
+        self, stream: Stream[Request, Response], exchange: Callable[[], Awaitable[T]], timeout: float, method: str = ""
+    ) -> T:
+        """Run the first exchange of a call, and record in its error whether the request was sent."""
+        try:
+            return await self._guarded(exchange, timeout, method)
+        except TalosError as error:
+            error.was_sent = stream.peer is not None  # grpclib sets the peer after it has sent the request headers
+            raise
 
     async def _guarded(self, exchange: Callable[[], Awaitable[T]], timeout: float, method: str = "") -> T:
         accepted = self.channel.accepted

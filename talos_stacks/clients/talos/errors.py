@@ -48,6 +48,8 @@ class TalosError(Exception):
     def __init__(self, node: str, code: Code, message: str, *, hint: str | None = None, refused: bool = False) -> None:
         """``hint`` defaults to the usual hint for the code. ``refused`` means that the TCP connection was refused."""
         self.refused = refused
+        self.was_sent = True
+        """False if the call is known to have failed before its request was sent."""
         self.node = node
         self.code = code
         self.message = redact(message)
@@ -58,6 +60,11 @@ class TalosError(Exception):
     def is_node_silent(self) -> bool:
         """Whether the node itself did not respond, as opposed to the endpoints that proxy for it."""
         return self.code in NO_RESPONSE and not isinstance(self, EndpointError)
+
+    @property
+    def may_have_taken_effect(self) -> bool:
+        """Whether the call was sent and then interrupted, so that only its response may have been lost."""
+        return self.was_sent and self.code in INTERRUPTED
 
     def __str__(self) -> str:
         line = f"{self.node}: {self.message} ({self.code.name})"

@@ -6,7 +6,7 @@ from collections.abc import Awaitable, Callable, Coroutine, Hashable
 from dataclasses import dataclass
 from typing import Any, Concatenate, ParamSpec, Protocol, TypeVar
 
-from talos_stacks.clients.talos.errors import INTERRUPTED, TalosError
+from talos_stacks.clients.talos.errors import TalosError
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -21,11 +21,6 @@ class Guard:
     key: Hashable
     lost_calls: dict[Hashable, float]
 
-    @property
-    def has_lost_call(self) -> bool:
-        """Whether the last call passed the check and was then interrupted, so that it may have taken effect."""
-        return self.key in self.lost_calls
-
     async def run(self, call: Callable[[], Awaitable[T]]) -> T:
         """Check the machine, and make the call.
 
@@ -35,11 +30,15 @@ class Guard:
         lost_at = self.lost_calls.pop(self.key, None)
         if lost_at is not None and time.monotonic() - lost_at < _RETRY_SECONDS:
             return await call()
-        await self.check()
+        try:
+            await self.check()
+        except TalosError as error:
+            error.was_sent = False  # the check's query may have been sent, but not the caller's call
+            raise
         try:
             return await call()
         except TalosError as error:
-            if error.code in INTERRUPTED and not error.refused:
+            if error.may_have_taken_effect:
                 self.lost_calls[self.key] = time.monotonic()
             raise
 

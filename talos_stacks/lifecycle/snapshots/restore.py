@@ -52,8 +52,8 @@ async def bootstrap_from_snapshot(
             nonlocal may_have_started
             try:
                 await client.bootstrap(recover=True, skip_hash_check=skip_hash)
-            except TalosError:
-                may_have_started = may_have_started or client.guard.has_lost_call
+            except TalosError as error:
+                may_have_started = may_have_started or error.may_have_taken_effect
                 raise
 
         async def attempt() -> Unmet | None:

@@ -7,9 +7,10 @@ from pathlib import Path
 
 import pytest
 
-from talos_stacks.clients.talos import Code, TalosError
+from talos_stacks.clients.talos import Code
+from talos_stacks.health.polling import WaitOptions
 from tests.cli.etcd_restore.project import RESTORED, checkpoints
-from tests.memory_cluster.errors import RpcError
+from tests.memory_cluster.errors import LostConnectionError, RpcError
 
 DAY = 24 * 3600
 OLD_CHECKPOINT = Path("state/talos-stacks/restore-memory.json")
@@ -50,16 +51,23 @@ def test_old_etcd_that_survives_a_failed_reset_does_not_count_as_restored(projec
     assert "--discard-current" in project.rejection("--yes")
 
 
-def refuse_bootstrap(memory):
-    memory.fail("Bootstrap", TalosError("cp1", Code.UNAVAILABLE, "no connection", refused=True), times=1)
+def fail_to_connect(memory):
+    """Make one connection fail between the identity check and the bootstrap call."""
+
+    async def fail_once(*_):
+        del memory.connect
+        raise LostConnectionError
+
+    memory.after("EtcdRecover", lambda: memory.after("MachineConfigs", lambda: setattr(memory, "connect", fail_once)))
 
 
 def interrupt_identity_check(memory):
     """Make the first attempt fail between the upload and the bootstrap call."""
-    memory.after("EtcdRecover", lambda: memory.fail("MachineConfigs", RpcError(Code.UNAVAILABLE), times=3))
+    error = RpcError(Code.UNAVAILABLE)
+    memory.after("EtcdRecover", lambda: memory.fail("MachineConfigs", error, times=WaitOptions().attempts))
 
 
-@pytest.mark.parametrize("mishap", [None, refuse_bootstrap, interrupt_identity_check])
+@pytest.mark.parametrize("mishap", [None, fail_to_connect, interrupt_identity_check])
 def test_etcd_that_starts_without_the_snapshot_does_not_count_as_restored(project, memory, mishap):
     def start_other_etcd():
         memory.etcd.members = []

@@ -99,7 +99,7 @@ async def test_refused_connection_has_a_hint() -> None:
             TalosError, match=r"no connection to 127\.7\.0\.1:.*check that the machine is powered on"
         ) as caught:
             await machine.version()
-    assert caught.value.refused
+    assert caught.value.refused and not caught.value.may_have_taken_effect
 
 
 async def test_client_reconnects_after_a_call_times_out() -> None:
@@ -109,7 +109,7 @@ async def test_client_reconnects_after_a_call_times_out() -> None:
         cluster.machines[0].before = lambda call: forever.wait()
         with pytest.raises(TalosError, match=r"no response from 127\.7\.0\.1:\d+ within 0.1 s") as caught:
             await machine.version()
-        assert caught.value.code is Code.DEADLINE_EXCEEDED
+        assert caught.value.code is Code.DEADLINE_EXCEEDED and caught.value.may_have_taken_effect
         cluster.machines[0].before = lambda call: None
         machine._timeout = 60.0
         assert (await machine.version()).tag == "v1.13.9"
@@ -129,13 +129,14 @@ async def test_stalled_tls_handshake_times_out() -> None:
                 with pytest.raises(TalosError) as caught:
                     await machine.version()
             done.set()
-    assert caught.value.code is Code.DEADLINE_EXCEEDED
+    assert caught.value.code is Code.DEADLINE_EXCEEDED and not caught.value.may_have_taken_effect
 
 
 async def test_client_stays_usable_after_a_dropped_call() -> None:
     async with machines.cluster(1) as cluster, client(cluster) as machine:
-        with pytest.raises(TalosError, match="closed the connection during the call"):
+        with pytest.raises(TalosError, match="closed the connection during the call") as caught:
             await machine.reboot()
+        assert caught.value.may_have_taken_effect
         assert (await machine.version()).tag == "v1.13.9"
 
 

@@ -1,8 +1,11 @@
 """A client changes no machine that contradicts the roster of its credentials."""
 
+import asyncio
+import errno
 import inspect
 import re
 from dataclasses import replace
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -13,6 +16,7 @@ from talos_stacks.health.conditions import API_RESPONDS, INSTALLED
 from talos_stacks.health.polling import wait
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.machine_identity import MachineIdentity, Roster
+from tests.clients.talos import machines
 from tests.simulator.machine.lab import running
 
 READING = {"Kubeconfig", "EtcdSnapshot", "Read", "List", "Logs", "Get"}
@@ -69,6 +73,24 @@ async def test_only_one_retry_of_a_lost_call_skips_the_check():
         with pytest.raises(TalosError):
             await guard.run(lost)
     assert calls == ["check", "call", "call", "check", "call"]
+
+
+@pytest.mark.parametrize("number", [errno.ECONNREFUSED, errno.EHOSTUNREACH, None], ids=["refused", "no route", "drops"])
+async def test_call_that_gets_no_connection_is_not_lost_and_its_retry_is_checked(monkeypatch, number):
+    async def connect(*_):
+        if number is None:
+            await asyncio.Event().wait()
+        raise OSError(number, "failed")
+
+    check = AsyncMock()
+    monkeypatch.setattr(Client, "require_identity", check)
+    async with machines.cluster(1) as cluster, machines.client(cluster) as client:
+        monkeypatch.setattr(asyncio.get_running_loop(), "sock_connect", connect)
+        for _ in range(2):
+            with pytest.raises(TalosError, match="no connection to") as caught:
+                await client.bootstrap(timeout=0.1)
+            assert not caught.value.may_have_taken_effect
+    assert check.await_count == 2
 
 
 @pytest.mark.parametrize(
