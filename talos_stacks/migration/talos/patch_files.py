@@ -49,6 +49,12 @@ class PatchFiles:
         """What the written files contain."""
         return [placed.setting for section in self._sections.values() for placed in section.settings]
 
+    @property
+    def exclusions(self) -> dict[str, tuple[str, ...]]:
+        """The nodes that have their own version of a shared file's settings, by that file."""
+        scopes = {file: section.scope for file, section in self._sections.items() if file in self.texts}
+        return {file: scope.excluded for file, scope in scopes.items() if scope.excluded and not scope.stage}
+
     def write(
         self,
         topology: Topology,
@@ -77,7 +83,9 @@ class PatchFiles:
                     if not self._redefines(scope, share):
                         by_scope.setdefault(scope, []).append(share)
                 stack = store_data(sharing.data) if store_data else topology
-                files = [file for scope, own in by_scope.items() for file in self._write(scope, own, stack, taken)]
+                # If a source file is split, the part that excludes no node keeps its name.
+                scopes = sorted(by_scope, key=lambda scope: bool(scope.excluded))
+                files = [file for scope in scopes for file in self._write(scope, by_scope[scope], stack, taken)]
                 if not files or step is Sharing.for_nodes:
                     break
                 result = list(self.render(stack))
@@ -145,7 +153,7 @@ class PatchFiles:
         for name, settings in sorted(split_by_topic(scope, shares, topology, self.machines).items()):
             stem = f"patches/{scope.folder}/{name}"
             while (file := f"{stem}.yaml.j2") in taken or file in self.texts:
-                stem += f"-{scope.names[0] if scope.names else scope.whole_type or 'more'}"
+                stem += f"-{scope.label}"
             self.texts[file] = writer.text(settings)
             self._sections[file] = Section(scope, settings)
             (self.project / file).write_text(self.texts[file], encoding="utf-8")

@@ -31,7 +31,7 @@ from talos_stacks.migration.talos.secrets import secrets_of
 from talos_stacks.migration.talos.stack import check_machines, stack_of
 from talos_stacks.migration.talos.validation import exposed_secrets, settle
 from talos_stacks.migration.talos.waivers import can_waive, merge_waivers, waiver_for_difference, waivers_for
-from talos_stacks.migration.talos.warnings import copied_files, import_warnings
+from talos_stacks.migration.talos.warnings import copied_files, excluded_nodes, import_warnings
 from talos_stacks.migration.talos.writing import SecretCollector, stack_file
 from talos_stacks.migration.yaml_writer import Blank
 from talos_stacks.ports import KUBERNETES_API_PORT
@@ -109,6 +109,7 @@ class _Import:
         self._cluster["waivers"] = merge_waivers(self._cluster["waivers"], self._machines)
         warnings += import_warnings(plan, self._machines)
         warnings += copied_files(self._patches.settings, self._secrets.values.values())
+        warnings += excluded_nodes(self._patches.exclusions)
         sources = [patch for machine in self._machines for patch in machine.patches]
         return ImportedCluster(
             {f"Pulumi.{stack}.yaml": stack_file(cluster, list(dict.fromkeys(sources)), self._secrets), **files},

@@ -33,6 +33,13 @@ class Scope:
         """Whether every node of the folder gets the patch."""
         return self == Scope(self.folder)
 
+    @property
+    def label(self) -> str:
+        """What distinguishes a file's name from that of another scope with the same topic."""
+        if self.names:
+            return self.names[0]
+        return f"except-{self.excluded[0]}" if self.excluded else self.whole_type or "more"
+
     def condition(self, cluster: str) -> str:
         """Return the first line of a patch, which also keeps other stacks from using it."""
         terms = [f'cluster.name == "{cluster}"']

@@ -49,9 +49,11 @@ class Sharing:
                 if folder != ALL and scope.data_keys:  # the nodes get that data only in a later step
                     continue
                 if left.issuperset(_names(share.holders)):
-                    left -= {name for name in _names(members) if name not in scope.excluded}
-                    if folder != ALL:
-                        yield _early(scope, CLEARED), replace(share, unit=deletion)
+                    excluded = tuple(name for name in scope.excluded if name not in left)
+                    left -= {name for name in _names(members) if name not in excluded}
+                    # A separate deletion lets an excluded node put its own entries before the shared ones.
+                    if folder != ALL or excluded != scope.excluded:
+                        yield _early(replace(scope, excluded=excluded), CLEARED), replace(share, unit=deletion)
         if holders := [machine for machine in self.machines if machine.name in left]:
             yield Scope(ALL, names=tuple(_names(holders)), stage=CLEARED), Share(key, deletion, holders)
 
@@ -255,8 +257,8 @@ STEPS: tuple[Callable[[Sharing, Key], Placements], ...] = (
 
 
 def _early(scope: Scope, stage: str) -> Scope:
-    """Return the scope in all/ that has the same nodes as one in the folder of a type."""
-    return replace(scope, folder=ALL, whole_type=scope.folder, stage=stage)
+    """Return the scope in all/ that has the same nodes as one in all/ or in the folder of a type."""
+    return replace(scope, folder=ALL, whole_type="" if scope.folder == ALL else scope.folder, stage=stage)
 
 
 def _distinct(units: Sequence[Unit]) -> list[Unit]:

@@ -1,6 +1,6 @@
 """Warn about what an imported stack keeps although a new one would do it better."""
 
-from collections.abc import Collection, Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from ipaddress import IPv6Address
 
 from talos_stacks.findings import NOTHING, Finding, Location, join_names
@@ -98,3 +98,10 @@ def copied_files(settings: Iterable[PatchSetting], secrets: Collection[str]) -> 
     if paths:
         message = f"the patches have the contents of {', '.join(paths)} in plaintext"
         yield Finding(Location(), message, 'read them before you commit, and move any password to {{ secret("NAME") }}')
+
+
+def excluded_nodes(exclusions: Mapping[str, Sequence[str]]) -> Iterator[Finding]:
+    """Name the nodes that an edit of a shared patch will not reach, because they could not share its settings."""
+    for file, names in exclusions.items():
+        message = f"does not apply to {join_names(names)}, where another patch has a different version of its settings"
+        yield Finding(Location(file), message, "make each later change in that patch too")

@@ -143,6 +143,26 @@ def test_list_stays_shared_if_a_node_and_a_role_add_to_its_start(tmp_path):
         assert [entry["name"] for entry in imported.config(plan, name).find("machine", "kernel", "modules")] == names
 
 
+@pytest.mark.parametrize(("form", "node"), [(OlderCluster, "cp-1"), (ExampleCluster, "w-2")])
+def test_list_that_replaces_a_generated_one_stays_shared_if_a_node_adds_to_its_start(form, node, tmp_path):
+    imported = import_layers(form(), [(san("own"), node), (san("old"), "")], tmp_path)
+    (file,) = (file for file, text in imported.result.files.items() if "old.example.net" in text)
+    write(tmp_path, {file: imported.result.files[file].replace("old.", "new.")})
+    plan = imported.plan(add_worker)
+    for name in (*NODES, "new"):
+        own = ["own.example.net"] if name == node else []
+        assert imported.config(plan, name).find("machine", "certSANs") == [*own, "new.example.net"]
+
+
+def test_file_that_excludes_a_node_says_so_in_its_name_and_in_the_report(tmp_path):
+    common = "\n---\n".join([mirror("far"), module("nbd")])
+    imported = import_layers(OlderCluster(), [(mirror("near"), "w-2"), (common, "")], tmp_path)
+    files, partial = imported.result.files, "patches/all/71-prod-p1-except-w-2.yaml.j2"
+    assert "nbd" in files["patches/all/71-prod-p1.yaml.j2"] and "far.example.net" in files[partial]
+    (warning,) = (warning for warning in imported.result.warnings if warning.location.file == partial)
+    assert "does not apply to w-2" in warning.message
+
+
 def test_entry_that_follows_a_built_in_one_of_control_planes_needs_no_deletion(tmp_path):
     names = [field("cluster.apiServer.certSANs", [name]) for name in ("10.1.0.10", "api.example.net")]
     example = OlderCluster(controlplane=names, worker=names[1:])
