@@ -282,6 +282,21 @@ def test_only_the_wrong_answer_is_asked_again(run: Run, monkeypatch: pytest.Monk
     assert err.count("The memory per VM") == 2 and err.count("The number of cores") == 1
 
 
+@pytest.mark.parametrize(("name", "times"), [("prod", 0), ("My Cluster", 1)])
+def test_name_from_the_command_line_is_asked_for_only_if_invalid(name, times, run, monkeypatch, tmp_path):
+    asked = []
+
+    def answer(question, default):
+        asked.append(question.key)
+        return "prod" if question.key == "name" else default
+
+    monkeypatch.setattr(sys.stdin, "isatty", lambda: True)
+    monkeypatch.setattr(sys.modules[prompt.__module__], "_read_answer", answer)
+    code, _, err = run("new", "mine", *arguments("bare-metal", name=name))
+    assert (code, asked.count("name")) == (0, times), err
+    assert (tmp_path / "mine" / "Pulumi.prod.yaml").exists()
+
+
 def test_prompt_explains_why_it_repeats(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
     monkeypatch.setattr(sys, "stdin", io.StringIO("\n10.20.0.11\n"))
     skipped = {"platform.kind", "name", "workers", "network.nodes"}

@@ -118,7 +118,7 @@ def _collect_answers(
             raise CliError(f"--discover reads {by_hand[0]} from the machines; remove --set {by_hand[0]}")
         answers |= discovery.read(options.discover)
     is_interactive = sys.stdin.isatty()
-    skipped = frozenset(answers) - {"name"}
+    skipped = frozenset(key for key in answers if key != "name" or key in given)  # the folder only suggests a name
     previous_lines: list[str] = []
     while True:
         if is_interactive:
