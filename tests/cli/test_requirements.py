@@ -121,6 +121,29 @@ def test_own_hashes_survive_every_update_and_return_to_a_single_file(own, instal
     assert [*files] == [REQUIREMENTS] and files[REQUIREMENTS].endswith(own)
 
 
+@pytest.mark.parametrize("origin", [WHEEL, GIT])
+def test_hash_that_the_user_adds_to_a_pin_of_the_release_stays(origin, installed_from):
+    installed_from(origin)
+    original, _ = merge_requirements("", None)
+    pin = next(pin for pin in release_pins() if pin.startswith("jinja2=="))
+    edited = original[REQUIREMENTS].replace(pin, f"{pin} --hash=sha256:56ef")
+    files, notes = merge_requirements(edited, None, original.get(HASHES, ""))
+    assert merge_requirements(files[REQUIREMENTS], None, files.get(HASHES, ""))[0] == files
+    assert not notes and "".join(files.values()).count("sha256:56ef") == 1
+    assert {name: text.replace(" --hash=sha256:56ef", "") for name, text in files.items()} == original
+
+
+@pytest.mark.parametrize("origin", [WHEEL, GIT])
+@pytest.mark.parametrize("source", ["./ours", "ours @ file:///ours", "ours @ git+https://example.net/ours.git@v1"])
+def test_hash_that_pip_rejects_stays_where_the_user_can_remove_it(source, origin, installed_from):
+    installed_from(origin)
+    line = f"{source} --hash=sha256:56ef"
+    files, _ = merge_requirements(line, None)
+    (finding,) = requirements.unverified_entries(files[REQUIREMENTS], files[HASHES])
+    assert files[REQUIREMENTS].splitlines()[finding.location.line - 1] == line and finding.hint == "remove --hash"
+    assert source not in files[HASHES]
+
+
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-16", "latin-1"])
 def test_update_keeps_own_lines_in_each_encoding_that_pip_reads(encoding, tmp_path, run):
     write_project(tmp_path)
@@ -300,8 +323,9 @@ def test_edited_and_copied_files_are_reported_until_they_have_the_fixes(released
     assert "is up to date" in run("update", "--project", str(released))[1]
 
 
-def test_reformatted_requirement_keeps_its_moved_hash(installed_from):
+@pytest.mark.parametrize("edited", ['Mine == 1; os_name == "posix"', "mine==1;python_version>'3'", "mine[more]==1"])
+def test_requirement_keeps_its_moved_hash_with_another_format_marker_or_extra(edited, installed_from):
     installed_from(GIT)
     files, _ = merge_requirements("mine==1 ; os_name=='posix' --hash=sha256:56ef\n", None)
-    files, _ = merge_requirements('Mine == 1; os_name == "posix"\n', None, files[HASHES])
-    assert "mine==1 ; os_name=='posix' --hash=sha256:56ef\n" in files[HASHES]
+    files, _ = merge_requirements(f"{edited}\n", None, files[HASHES])
+    assert files[REQUIREMENTS].endswith(f"\n{edited}\n") and f"\n{edited} --hash=sha256:56ef\n" in files[HASHES]

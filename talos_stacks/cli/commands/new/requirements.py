@@ -41,6 +41,9 @@ _WITHOUT_PACKAGES = re.compile(r"$|--(only-binary|prefer-binary|pre|require-hash
 _REPOSITORY = re.compile(r"\bgit\+\w+://")
 _COMMIT = re.compile(r"@[0-9a-f]{40}")
 _LOCAL_PATH = re.compile(r"(?!.*://)(-e|--editable|\.|[^-].*/)|.*\bfile:")
+_ARCHIVE = re.compile(r"\.(whl|zip|tgz|tar\.\w+)\b")
+_Hashes = dict[str, dict[str, str]]
+"""For each normalized requirement, the text of its ``--hash`` options by their digest."""
 
 
 def package_of(entry: str) -> str:
@@ -56,7 +59,7 @@ def lacks_hash(entry: str) -> bool:
         return False
     if release_extras(entry) or ("://" in requirement and ".whl" not in requirement):
         return True
-    return not (_has_hash_option(entry) or "#sha256=" in requirement)
+    return not (_has_usable_hash(entry) or "#sha256=" in requirement)
 
 
 def release_extras(entry: str) -> str:
@@ -69,25 +72,43 @@ def _has_hash_option(entry: str) -> bool:
     return HASH_OPTION.search(without_comment(entry)) is not None
 
 
+def _has_usable_hash(entry: str) -> bool:
+    """Return whether an entry has a ``--hash`` that pip accepts. It rejects one for a folder or a repository."""
+    requirement = requirement_of(entry)
+    is_folder = _LOCAL_PATH.match(requirement) and not _ARCHIVE.search(requirement)
+    return _has_hash_option(entry) and not is_folder and not _REPOSITORY.search(requirement)
+
+
+def _hashes_by_requirement(text: str) -> _Hashes:
+    hashes: _Hashes = {}
+    for entry in filter(_has_usable_hash, entries_in(text)):
+        options = {match[1]: match[0] for match in HASH_OPTION.finditer(without_comment(entry))}
+        hashes.setdefault(_normalized(requirement_of(entry)), {}).update(options)
+    return hashes
+
+
+def _with_hashes(entry: str, hashes: _Hashes) -> str:
+    """Return an entry with the hashes of its requirement that it lacks."""
+    code = without_comment(entry)
+    own = HASH_OPTION.findall(code)
+    options = hashes.get(_normalized(requirement_of(entry)), {})
+    added = "".join(option for digest, option in options.items() if digest not in own)
+    return code + added + entry.removeprefix(code)
+
+
 def with_moved_hashes(entries: Sequence[str], hashes: str) -> Iterator[str]:
     """Yield the entries with the hashes that an update has moved to the second file, unless they have others."""
-    moved = {_normalized(requirement): entry for requirement, entry in _hashed_entries(hashes).items()}
+    moved = _hashes_by_requirement(hashes)
     for entry in entries:
-        hashed = moved.get(_normalized(requirement_of(entry)))
-        if hashed is None or _has_hash_option(entry):
-            yield entry
-        else:
-            yield without_comment(hashed) + entry.removeprefix(without_comment(entry))
+        yield entry if _has_hash_option(entry) else _with_hashes(entry, moved)
 
 
 def _normalized(requirement: str) -> str:
-    """Return a requirement without the differences that reformatting makes."""
-    rest = re.sub(r"^[\w.-]+", "", requirement)
-    return package_of(requirement) + rest.replace(" ", "").replace('"', "'") if package_of(requirement) else requirement
-
-
-def _hashed_entries(text: str) -> dict[str, str]:
-    return {requirement_of(entry): entry for entry in entries_in(text) if _has_hash_option(entry)}
+    """Return the part of a requirement that selects its files: without formatting, extras and environment marker."""
+    if not package_of(requirement):
+        return requirement
+    marker = r"\s;.*" if "://" in requirement else r";.*"  # a URL may contain a semicolon
+    return package_of(requirement) + re.sub(rf"^[\w.-]+ ?(\[.*?\])?|{marker}| ", "", requirement)
 
 
 def pins_in(locked: str) -> list[str]:
@@ -100,24 +121,27 @@ def release_pins() -> list[str]:
     return pins_in((DATA / FILE).read_text(encoding="utf-8"))
 
 
-def requirement_files(release: Sequence[str], own: Sequence[str] = ()) -> dict[str, str]:
+def requirement_files(release: Sequence[str], own: Sequence[str] = (), previous: str = "") -> dict[str, str]:
     """Return the text of each file by its name. The user's ``own`` entries replace the pins of the same packages.
 
     pip accepts hashes in a file only if every requirement has one, which a Git URL or a folder cannot. In that case,
     the hashes go into a second file, together with those of the backend that builds talos-stacks.
+
+    A pin keeps the hashes that it has in the ``previous`` files, where the user may have added one for a wheel.
     """
     replaced = set(map(package_of, own))
-    locked = [entry for entry in _locked_entries(FILE) if package_of(entry) not in replaced]
+    earlier = _hashes_by_requirement(previous)
+    locked = [_with_hashes(entry, earlier) for entry in _locked_entries(FILE) if package_of(entry) not in replaced]
     if not any(map(lacks_hash, (*release, *own))):
         return {FILE: _join(*release, WHEELS_ONLY, *locked, *own)}
-    hashed = [*locked, *filter(_has_hash_option, own)]
+    hashed = [*locked, *filter(_has_usable_hash, own)]
     present = set(map(package_of, hashed))
     backend = [entry for entry in _locked_entries(_BUILD_LOCK) if package_of(entry) not in present]
     indexes = [entry for entry in own if INDEX_OPTION.match(entry)]
     options = [] if any(map(lacks_hash, own)) else [WHEELS_ONLY]  # the user's package may have no wheel
     entries = (*map(_with_hash_in_url, release), *options, *locked, *own)
     return {
-        FILE: _join(*(without_hashes(entry) if _has_hash_option(entry) else entry for entry in entries)),
+        FILE: _join(*(without_hashes(entry) if _has_usable_hash(entry) else entry for entry in entries)),
         HASHES: _join(_HASHES_NOTE, *indexes, *hashed, *backend),
     }
 
@@ -143,12 +167,15 @@ def unverified_entries(text: str, hashes: str = "") -> Iterator[Finding]:
 
     ``hashes`` is the text of the second file. A commit or a local path needs no hash.
     """
-    verified = {*release_pins(), *_hashed_entries(hashes)}
+    verified = {*release_pins(), *map(requirement_of, filter(_has_usable_hash, entries_in(hashes)))}
     line = 1
     for entry in entries_in(text):
         location = Location(FILE, line)
         line += entry.count("\n")
         requirement = requirement_of(entry)
+        if _has_hash_option(entry) and not _has_usable_hash(entry):
+            yield Finding(location, "has a hash, which pip rejects for a folder or a repository", "remove --hash")
+            continue
         if not lacks_hash(entry) or requirement in verified:
             continue
         if package_of(entry) != PROJECT:

@@ -55,7 +55,7 @@ def merge_requirements(text: str, lock: ProjectLock | None, hashes: str = "") ->
     else:
         name = PROJECT + release_extras(requirement)
         release = [line.replace(f"{PROJECT} @", f"{name} @", 1) for line in release_lines()]
-    return requirement_files(release, list(with_moved_hashes(own, hashes))), notes
+    return requirement_files(release, list(with_moved_hashes(own, hashes)), f"{text}\n{hashes}"), notes
 
 
 def _is_better_source(requirement: str, version: str, lock: ProjectLock | None) -> bool:
