@@ -21,11 +21,6 @@ def revoke(lab, token_id):
         file.write(f"{token_id}\n")
 
 
-def wrapped(lab, *arguments):
-    """Run `talos-stacks pulumi` in the project, and return all of its output."""
-    return lab.command("sh", "-c", 'cd "$0" && talos-stacks pulumi "$@" 2>&1', str(lab.project), *arguments)
-
-
 def set_token(lab, token_id):
     token = f"{token_id}={uuid.uuid4()}"
     assert lab.execute("pulumi", "config", "set", "--secret", "proxmoxApiToken", stdin=token).returncode == 0
@@ -45,9 +40,9 @@ def test_replaced_token_serves_the_drift_job_a_saved_plan_and_a_destroy(tmp_path
         token, before, plan = set_token(lab, "lab@pve!second"), lab.state(), str(tmp_path / "plan.json")
         drift = lab.cli_result("preview", "--refresh")
         assert drift.returncode == 2 and "current credential" in drift.stdout, drift
-        assert "outdated credential" in wrapped(lab, "plan", "--stack", "mine", plan)
+        assert "outdated credential" in lab.wrapped_pulumi("plan", "--stack", "mine", plan)
         assert lab.state() == before
-        assert_documented("credential-stored", wrapped(lab, "apply", "--stack", "mine", plan))
+        assert_documented("credential-stored", lab.wrapped_pulumi("apply", "--stack", "mine", plan))
         assert token not in json.dumps(lab.state())
 
         revoke(lab, "lab@pve!second")
@@ -72,7 +67,7 @@ def test_foundation_survives_a_new_key_and_a_new_backend(tmp_path):
         outdate_scaleway_key(lab)
         assert "denied authentication" in lab.pulumi("refresh", "--yes", "--skip-preview", fails=True)
         assert "current credential" in lab.cli("preview", "--refresh")
-        assert "stored" in wrapped(lab, "refresh", "--yes", "--skip-preview")
+        assert "stored" in lab.wrapped_pulumi("refresh", "--yes", "--skip-preview")
 
         export, backend = str(tmp_path / "state.json"), tmp_path / "new-backend"
         backend.mkdir()

@@ -43,7 +43,7 @@ def test_upgrade_takes_three_windows(rehearsal: Rehearsal) -> None:
     lab.patch("all/70-test.yaml", node_label("window", "sunday"))
     start = set_talos_version(lab, NEXT_TALOS_PATCH)
     plan = str(lab.project.parent / "plan.json")
-    lab.command("talos-stacks", "pulumi", "plan", "--stack", "lab", plan)
+    lab.wrapped_pulumi("plan", "--stack", "lab", plan)
 
     with day_passes_at(lab, "reboot"):
         output = stopped_command(lab, "--plan", plan)
