@@ -1,7 +1,7 @@
 """Assign each test to one suite, by its path, its markers and its file's row in tests/durations.txt.
 
 ``check``, ``fast`` and ``integration`` run in every CI run, as ``make check``, ``make test`` and
-``make test-integration``. Everything else is in ``shards``, of which each CI run takes one.
+``make test-integration``. Everything else is in ``shards``, which run at night.
 """
 
 import re

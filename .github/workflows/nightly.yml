@@ -1,4 +1,4 @@
-# Runs every shard of the slow tests, each in its own job. A run of the test workflow takes only one of them.
+# Runs every shard of the slow tests, each in its own job. The test workflow runs none of them.
 name: nightly
 on:
   schedule:

@@ -1,4 +1,4 @@
-# Runs the checks, the tests of every CI run and one shard of the others. Runs on main fill the cache that pull requests start from.
+# Runs the checks and the tests of every commit. Runs on main fill the cache that pull requests start from.
 name: test
 on:
   pull_request:
