@@ -17,7 +17,7 @@ import runpy
 from importlib import import_module
 from typing import TYPE_CHECKING
 
-from talos_stacks import deprecated
+from talos_stacks import deprecated, process
 from talos_stacks.lazy import lazy_exports
 
 if TYPE_CHECKING:
@@ -26,6 +26,7 @@ else:
     __getattr__ = lazy_exports(__name__, f"{__name__}.components.exports")
 
 deprecated.install()
+process.complete_pulumi_sdk()  # here, because a program can fail before it uses a component
 
 
 def program() -> None:

@@ -2,6 +2,7 @@
 
 import atexit
 import gc
+import sys
 
 DEBUG_VARIABLE = "TALOS_STACKS_DEBUG"
 """Any non-empty value shows the frames of an internal error, and keeps the Pulumi SDK's stack traces and debug logs."""
@@ -16,3 +17,15 @@ def tune_garbage_collector(threshold: int = 1_000_000) -> None:
     gc.freeze()
     gc.set_threshold(threshold)
     atexit.register(gc.freeze)
+
+
+def complete_pulumi_sdk() -> None:
+    """Define a name that the language host expects in the SDK, if this process is a Pulumi program.
+
+    From Pulumi 3.279, the script that starts a program compares every exception with ``_ErrorAlreadyReported``. The
+    pinned SDK lacks that class, so an AttributeError would replace the program's error. The script has imported the
+    SDK before the program starts, and other processes must not pay for that import.
+    """
+    settings = sys.modules.get("pulumi.runtime.settings")
+    if settings and not hasattr(settings, "_ErrorAlreadyReported"):
+        vars(settings)["_ErrorAlreadyReported"] = type("_ErrorAlreadyReported", (settings.RunError,), {})
