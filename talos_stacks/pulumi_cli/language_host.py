@@ -37,7 +37,7 @@ from pulumi.runtime.proto import language_pb2, language_pb2_grpc, plugin_pb2
 MESSAGE_BYTES = 400 * 1024 * 1024  # the SDK's own limit
 EXECUTOR = Path(__file__).with_name("pulumi-language-python-exec.py")
 ALREADY_REPORTED = 32
-"""The executor's exit code after it has logged a traceback."""
+"""The executor's exit code after it has logged an error."""
 CONFIG_TOO_LARGE = (
     "Pulumi passes the stack's configuration in one variable, which Linux limits to 128 KiB;"
     " move large values into patches/"
