@@ -8,14 +8,24 @@ import pytest
 import yaml
 
 from talos_stacks.cli.main import main
-from tests.compatibility.releases import FORMAT_1, FORMAT_2, FORMAT_3, FORMAT_4, FORMAT_5, FORMAT_6, FORMAT_7, unpack
+from tests.compatibility.releases import (
+    FORMAT_1,
+    FORMAT_2,
+    FORMAT_3,
+    FORMAT_4,
+    FORMAT_5,
+    FORMAT_6,
+    FORMAT_7,
+    FORMAT_8,
+    unpack,
+)
 
 EXAMPLES = ("homelab", "lab", "openstack", "prod", "staging", "takeover")
 STACKS = [
     *((FORMAT_1, stack) for stack in ("homelab", "lab", "prod")),
-    *product((FORMAT_2, FORMAT_3, FORMAT_4, FORMAT_5, FORMAT_6, FORMAT_7), EXAMPLES),
-    *product((FORMAT_4, FORMAT_5, FORMAT_6, FORMAT_7), ("racks",)),
-    *product((FORMAT_6, FORMAT_7), ("hosts",)),
+    *product((FORMAT_2, FORMAT_3, FORMAT_4, FORMAT_5, FORMAT_6, FORMAT_7, FORMAT_8), EXAMPLES),
+    *product((FORMAT_4, FORMAT_5, FORMAT_6, FORMAT_7, FORMAT_8), ("racks",)),
+    *product((FORMAT_6, FORMAT_7, FORMAT_8), ("hosts",)),
 ]
 
 
@@ -44,7 +54,7 @@ def test_machine_configs_are_unchanged(release, stack, tmp_path):
     assert_renders_released_configs(unpack(release, tmp_path) / "project", stack)
 
 
-@pytest.mark.parametrize("release", [FORMAT_6, FORMAT_7])
+@pytest.mark.parametrize("release", [FORMAT_6, FORMAT_7, FORMAT_8])
 def test_project_that_new_wrote_keeps_its_machine_configs_before_and_after_an_update(release, tmp_path):
     project = unpack(release, tmp_path) / "new"
     assert_renders_released_configs(project, "mine")

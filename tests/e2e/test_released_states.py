@@ -18,6 +18,7 @@ from tests.compatibility.releases import (
     FORMAT_5,
     FORMAT_6,
     FORMAT_7,
+    FORMAT_8,
     RELEASES,
     unpack,
 )
@@ -135,9 +136,10 @@ def test_format_3_previews_without_changes(stack, open_stack):
         exhaustive(FORMAT_5, "homelab"),
         (FORMAT_6, "hosts"),
         (FORMAT_7, "hosts"),
-        (FORMAT_7, "staging"),
-        exhaustive(FORMAT_7, "openstack"),
-        *(exhaustive(*case) for case in product((FORMAT_4, FORMAT_5, FORMAT_6), ("openstack", "staging"))),
+        (FORMAT_8, "hosts"),
+        (FORMAT_8, "staging"),
+        exhaustive(FORMAT_8, "openstack"),
+        *(exhaustive(*case) for case in product((FORMAT_4, FORMAT_5, FORMAT_6, FORMAT_7), ("openstack", "staging"))),
     ],
 )
 def test_later_formats_preview_without_changes(release, stack, open_stack):
@@ -145,7 +147,7 @@ def test_later_formats_preview_without_changes(release, stack, open_stack):
     assert changed_resources(lab) == []
 
 
-@pytest.mark.parametrize("release", [exhaustive(FORMAT_4), FORMAT_5, FORMAT_6, exhaustive(FORMAT_7)])
+@pytest.mark.parametrize("release", [FORMAT_5, FORMAT_6, *map(exhaustive, (FORMAT_4, FORMAT_7, FORMAT_8))])
 def test_health_checks_bmcs_and_a_raised_contract_preview_without_changes(release, open_stack):
     lab, _ = open_stack(release, "racks")
     assert preview(lab) == []
