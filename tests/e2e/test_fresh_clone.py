@@ -78,8 +78,8 @@ def test_small_stack_is_created_changed_and_destroyed(clone, tmp_path):
         patch.parent.mkdir(exist_ok=True)
         patch.write_text(SYSCTL)
         try:
-            assert "262177" in clone.pulumi("preview")
-            clone.pulumi(*UP)
+            assert "262177" in clone.pulumi("preview", "--save-plan", "plan.json")
+            clone.pulumi(*UP, "--plan", "plan.json")
             assert lab.machines_with("configuration", since) == ["small-worker"]
             clone.pulumi("preview", "--expect-no-changes")
         finally:
