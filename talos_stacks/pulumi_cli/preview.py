@@ -19,8 +19,8 @@ from talos_stacks.pulumi_state import StateResource, tokens, urn_name, urn_type
 from talos_stacks.pulumi_state.host_outage import HostOutage
 
 _NO_CHANGE_OPS = frozenset({"same", "read", "refresh"})
-_EXIT_CODE_ERROR = re.compile(r"program exited with non-zero exit code: 1$", re.I)
-"""The error that the language host adds after the program has reported its own."""
+_EXIT_CODE_ERROR = re.compile(r"program exited with non-zero exit code: -?\d+$", re.I)
+"""The language host's error for a program that has crashed. Older hosts also add it to the program's own error."""
 _COLOR_CODE = re.compile(r"<\{%[^%]*%\}>|\x1b\[[0-9;]*m")
 _CLI_DIAGNOSTIC = re.compile(r"^(warning|error): .*?(?=^(?:warning|error): |\Z)", re.M | re.S)
 _STACK_TYPE = tokens.STACK
@@ -110,6 +110,10 @@ def run_preview(stack: PulumiStack, options: Sequence[str], environment: Mapping
     steps = {step["urn"]: step for step in preview.get("steps") or ()}.values()
     diagnostics = [*(preview.get("diagnostics") or ()), *_cli_diagnostics(result.stderr)]
     errors = _messages(diagnostics, "error")
+    notes = _messages(diagnostics, "info", "info#err")
+    if errors and all(map(_EXIT_CODE_ERROR.search, errors)):  # Only the program's standard error has the reason.
+        errors = _messages(diagnostics, "info#err") or errors
+        notes = _messages(diagnostics, "info")
     if result.returncode and not errors:
         errors = (f"`pulumi preview` exited with code {result.returncode}",)
     # The platform's provider reports this during a refresh, before the program starts. Its error has only text.
@@ -119,7 +123,7 @@ def run_preview(stack: PulumiStack, options: Sequence[str], environment: Mapping
         tuple(_parse_step(step) for step in steps if step["op"] not in _NO_CHANGE_OPS),
         (*_messages(diagnostics, "warning"), *report.outage.cautions),
         tuple(message for message in errors if not _EXIT_CODE_ERROR.search(message)) or errors,
-        _messages(diagnostics, "info", "info#err"),
+        notes,
         is_partial=selects_resources(options, {**os.environ, **environment}),
         report=report,
         unreachable=tuple({entry["urn"] for entry in failed if urn_type(entry.get("urn") or "::") in tokens.MACHINES}),

@@ -126,6 +126,20 @@ def test_exit_code_error_is_shown_only_without_other_errors(reasons, checkout, t
     assert list(run_preview(read("lab", checkout)).errors) == (reasons or [exited])
 
 
+def test_standard_error_of_a_program_that_reported_nothing_is_the_error(checkout, tmp_path, monkeypatch):
+    diagnostics = [
+        {"severity": "info#err", "message": "ModuleNotFoundError: No module named 'talos_stacks'\n"},
+        {
+            "severity": "error",
+            "message": "error: an unhandled error occurred: program exited with non-zero exit code: 1\n",
+        },
+    ]
+    (tmp_path / "preview.json").write_text(json.dumps({"diagnostics": diagnostics}))
+    use_fake_pulumi(tmp_path / "preview.json", tmp_path, monkeypatch)
+    preview = run_preview(read("lab", checkout))
+    assert (preview.errors, preview.notes) == (("ModuleNotFoundError: No module named 'talos_stacks'",), ())
+
+
 def test_severity_prefix_is_printed_once(checkout, tmp_path, monkeypatch):
     diagnostics = [
         {"severity": severity, "message": f"<{{%fg 3%}}>{severity}: <{{%reset%}}>a message\n"}
