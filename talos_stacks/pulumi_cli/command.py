@@ -47,7 +47,15 @@ def main(arguments: Sequence[str], recover_nodes: recover.NodeRecovery = lambda 
         return 1
     if arguments[:1] == ["recover"]:
         return recover.main(executable, arguments[1:], recover_nodes)
-    return _run_checked(executable, arguments)
+    return _run_checked(executable, _without_linked_environment(arguments))
+
+
+def _without_linked_environment(arguments: Sequence[str]) -> Sequence[str]:
+    """Keep ``install`` away from a .venv that is a link. It has all packages, and Pulumi would fail to create it."""
+    if [*arguments[:1]] != ["install"] or not (project_folder(None) / ".venv").is_symlink():
+        return arguments
+    write_message("==> .venv is a link to an environment that has its packages; installing only plugins", sys.stderr)
+    return [*arguments, "--no-dependencies"]
 
 
 def _run_checked(executable: Path, arguments: Sequence[str]) -> int:

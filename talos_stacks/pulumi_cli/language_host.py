@@ -2,8 +2,9 @@
 
 Pulumi starts it with its own address as the last argument and reads a port from its first line of output. It is as
 strict as the real host (sdk/python/cmd/pulumi-language-python/main.go and sdk/python/toolchain/pip.go): the program
-runs in a process of its own, with the interpreter of the project's virtual environment, which must have pip. It does
-not create that environment, list provider plugins, generate code or run plugins.
+runs in a process of its own, with the interpreter of the project's virtual environment, which must have pip.
+Only ``pulumi install`` creates that environment and lists the provider plugins, where the real host does so for a
+preview too. It generates no code and runs no plugins.
 
 This file imports nothing from the project, because Pulumi may start it in any directory and with any PATH.
 """
@@ -17,13 +18,14 @@ import socket
 import subprocess
 import sys
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from importlib import metadata, util
 from pathlib import Path
 from typing import Any
 
 import grpc
+import psutil
 from google.protobuf import empty_pb2
 
 if __name__ == "__main__":
@@ -54,14 +56,19 @@ class LanguageHost(language_pb2_grpc.LanguageRuntimeServicer):
         self._programs: list[subprocess.Popen[bytes]] = []
 
     def GetRequiredPackages(self, request: Any, context: Any) -> Any:  # noqa: N802
-        """Fail if ``pip list`` fails. That takes half a second, so it runs only if pip is not in its usual place."""
+        """Return the plugins for ``pulumi install``, and fail if ``pip list`` fails.
+
+        That command takes half a second, so it runs only if pip is not in its usual place.
+        """
         venv = virtualenv(request.info, context)
         if venv and not any(venv.glob("lib/python*/site-packages/pip/__main__.py")):
             command = [str(venv / "bin/python"), "-m", "pip", "list", "--format", "json"]
             if code := subprocess.run(command, capture_output=True, check=False).returncode:
                 problem = f"calling `{' '.join(command)}`: exit status {code}"
                 context.abort(grpc.StatusCode.UNKNOWN, f"{problem}; install pip: `{command[0]} -m ensurepip`")
-        return language_pb2.GetRequiredPackagesResponse()
+        is_installing = "install" in psutil.Process(os.getppid()).cmdline()
+        plugins = required_plugins(venv or Path(sys.prefix)) if is_installing else []
+        return language_pb2.GetRequiredPackagesResponse(packages=plugins)
 
     def Run(self, request: Any, context: Any) -> Any:  # noqa: N802
         """Run the program once and report its exit status."""
@@ -120,12 +127,48 @@ class LanguageHost(language_pb2_grpc.LanguageRuntimeServicer):
         return language_pb2.GenerateProgramResponse(source={"__main__.py": b"# declare what was imported by hand\n"})
 
     def InstallDependencies(self, request: Any, context: Any) -> Any:  # noqa: N802
-        """Install nothing, because the project's Makefile installs the dependencies."""
-        yield language_pb2.InstallDependenciesResponse(stdout=b"`talos-stacks update` installs the program\n")
+        """Run the steps of ``pulumi install`` with their output, and stop at the first one that fails."""
+        for step, command in installation_steps(request.info):
+            yield language_pb2.InstallDependenciesResponse(stdout=f"{step.capitalize()}...\n".encode())
+            try:
+                result = subprocess.run(command, cwd=request.info.program_directory, capture_output=True, check=False)
+            except OSError as error:
+                context.abort(grpc.StatusCode.UNKNOWN, f"{step}: {error}")
+            yield language_pb2.InstallDependenciesResponse(stdout=result.stdout, stderr=result.stderr)
+            if result.returncode:
+                problem = f"`{' '.join(command)}` has exit status {result.returncode}"
+                context.abort(grpc.StatusCode.UNKNOWN, f"{step}: {problem}")
 
     def RuntimeOptionsPrompts(self, request: Any, context: Any) -> Any:  # noqa: N802
         """Return no prompts."""
         return language_pb2.RuntimeOptionsResponse()
+
+
+def installation_steps(info: Any) -> Iterator[tuple[str, list[str]]]:
+    """Yield the description and the command of each step of ``pulumi install``.
+
+    The first step also runs if the environment exists, and Python rejects one that is a link.
+    """
+    python = os.environ.get("PULUMI_PYTHON_CMD") or "python3"
+    if "virtualenv" in info.options:
+        venv = Path(info.root_directory, info.options["virtualenv"])
+        yield "creating the virtual environment", [python, "-m", "venv", str(venv)]
+        python = str(venv / "bin/python")
+    install = [python, "-m", "pip", "install"]
+    yield "updating the packaging tools", [*install, "--upgrade", "pip", "setuptools", "wheel"]
+    if Path(info.program_directory, "requirements.txt").exists():
+        yield "installing the requirements", [*install, "-r", "requirements.txt"]
+
+
+def required_plugins(venv: Path) -> list[Any]:
+    """Return the provider plugins that the packages of a virtual environment declare."""
+    plugins = []
+    for file in sorted(venv.glob("lib/python*/site-packages/*/pulumi-plugin.json")):
+        declared = json.loads(file.read_bytes())
+        if declared.get("resource") and declared.get("name"):
+            fields = {key: declared.get(key) for key in ("name", "version", "server")}
+            plugins.append(plugin_pb2.PackageDependency(kind="resource", **fields))
+    return plugins
 
 
 def program_file(request: Any) -> Path:

@@ -61,7 +61,7 @@ def printing(text):
     return f"#!/bin/sh\necho {text}\n".encode()
 
 
-def archive(name, files, links=()):
+def archive(name, files, links=(), mode=0o6777):
     """Return a .zip or .tar.gz with regular files and, in a .tar.gz, symbolic links."""
     result = io.BytesIO()
     if name.endswith(".zip"):
@@ -76,6 +76,6 @@ def archive(name, files, links=()):
             tar.addfile(link)
         for path, content in files.items():
             member = tarfile.TarInfo(path)
-            member.size, member.mode = len(content), 0o6777
+            member.size, member.mode = len(content), mode
             tar.addfile(member, io.BytesIO(content))
     return result.getvalue()

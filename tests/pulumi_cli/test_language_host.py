@@ -1,5 +1,6 @@
 """The fallback language host, run by the real Pulumi CLI."""
 
+import json
 import os
 import shlex
 import signal
@@ -14,6 +15,7 @@ import pytest
 
 from tests.checkout import ROOT
 from tests.pulumi_cli.environments import without_the_checkout
+from tests.pulumi_cli.scripts import script
 from tests.waiting import eventually
 
 Pulumi = Callable[..., "subprocess.CompletedProcess[str]"]
@@ -64,17 +66,26 @@ def test_preview_up_refresh_and_destroy_work(program: Program, tmp_path: Path) -
     assert "3 deleted" in ok(pulumi("destroy", "--yes"))
 
 
+def test_error_is_lost_as_with_pulumis_host_unless_the_program_completes_the_sdk(program):
+    """When this fails, the pinned SDK has the name. Then delete this test and ``complete_pulumi_sdk``."""
+    result = program("import pulumi\nraise pulumi.RunError('already taken')\n")("preview")
+    assert "has no attribute '_ErrorAlreadyReported'" in result.stdout
+    assert "program exited with non-zero exit code: 1" in result.stdout
+
+
 def test_run_error_is_reported_without_traceback(program: Program) -> None:
-    result = program("import pulumi\nraise pulumi.RunError('nodes[2].address: already taken')\n")("preview")
+    result = program("import pulumi, talos_stacks\nraise pulumi.RunError('nodes[2].address: already taken')\n")(
+        "preview"
+    )
     assert result.returncode != 0
     assert "error: nodes[2].address: already taken" in result.stdout
-    assert "program exited with non-zero exit code: 1" in result.stdout
+    assert "exit code" not in result.stdout
     assert "Traceback" not in result.stdout + result.stderr
     assert result.stdout.count("already taken") <= 2, "once in the progress, once in the diagnostics"
 
 
 def test_other_exceptions_show_only_the_programs_frames(program: Program) -> None:
-    result = program("def broken():\n    return 1 / 0\nbroken()\n")("preview")
+    result = program("import talos_stacks\ndef broken():\n    return 1 / 0\nbroken()\n")("preview")
     assert result.returncode != 0
     assert "Program failed with an unhandled exception" in result.stdout
     assert "in broken" in result.stdout
@@ -82,14 +93,15 @@ def test_other_exceptions_show_only_the_programs_frames(program: Program) -> Non
 
 
 def test_an_error_inside_an_output_fails_the_run(program: Program) -> None:
-    text = "import pulumi\ndef f(_): raise pulumi.RunError('too late')\npulumi.Output.from_input(1).apply(f)\n"
+    text = "import pulumi, talos_stacks\ndef f(_): raise pulumi.RunError('too late')\n"
+    text += "pulumi.Output.from_input(1).apply(f)\n"
     result = program(text)("preview")
     assert result.returncode != 0
     assert "error: too late" in result.stdout
 
 
 def test_sys_exit_in_program_fails_instead_of_hanging(program: Program) -> None:
-    result = program("import sys\nsys.exit(3)\n")("preview")
+    result = program("import sys, talos_stacks\nsys.exit(3)\n")("preview")
     assert result.returncode != 0
     assert "program exited with non-zero exit code: 3" in result.stdout
 
@@ -122,6 +134,53 @@ def test_virtualenv_without_pip_or_python_is_rejected(program, tmp_path):
     (environment / "bin/python").unlink()
     result = pulumi("preview")
     assert result.returncode != 0 and "is not a virtual environment" in result.stdout + result.stderr
+
+
+def use_recording_python(tmp_path, monkeypatch):
+    """Give `pulumi install` a Python that creates real environments, and a pip that only records its calls."""
+    log = tmp_path / "pip.log"
+    (tmp_path / "modules").mkdir()
+    (tmp_path / "modules/pip.py").write_text(f"import sys\nprint(*sys.argv[1:], file=open({str(log)!r}, 'a'))\n")
+    python = script(tmp_path / "python", f'exec {sys.executable} "$@" --without-pip')
+    monkeypatch.setenv("PULUMI_PYTHON_CMD", str(python))
+    monkeypatch.setenv("PYTHONPATH", str(tmp_path / "modules"))
+    return log
+
+
+def test_install_creates_the_virtualenv_and_installs_the_requirements(program, tmp_path, monkeypatch):
+    log = use_recording_python(tmp_path, monkeypatch)
+    pulumi = program("")
+    environment = use_virtualenv(tmp_path)
+    (tmp_path / "program/requirements.txt").touch()
+    ok(pulumi("install", "--no-plugins"))
+    assert (environment / "pyvenv.cfg").exists()
+    assert log.read_text().splitlines() == ["install --upgrade pip setuptools wheel", "install -r requirements.txt"]
+
+
+def test_install_fails_if_the_virtualenv_is_a_link(program, tmp_path, monkeypatch):
+    log = use_recording_python(tmp_path, monkeypatch)
+    pulumi = program("")
+    venv.create(tmp_path / "elsewhere", symlinks=True)
+    use_virtualenv(tmp_path).symlink_to(tmp_path / "elsewhere")
+    result = pulumi("install", "--no-plugins")
+    assert result.returncode != 0 and "Unable to create directory" in result.stderr
+    assert not log.exists()
+
+
+def test_install_asks_for_the_plugins_of_the_packages(program, tmp_path):
+    pulumi = program("")
+    (packages,) = without_the_checkout(use_virtualenv(tmp_path)).glob("lib/python*/site-packages")
+    for file in packages.glob("*/pulumi-plugin.json"):
+        file.parent.unlink()
+    with socket.socket() as closed:
+        closed.bind(("127.0.0.1", 0))
+        server = f"http://127.0.0.1:{closed.getsockname()[1]}"
+        (packages / "pulumi_mine").mkdir()
+        declared = {"resource": True, "name": "mine", "version": "1.2.3", "server": server}
+        (packages / "pulumi_mine/pulumi-plugin.json").write_text(json.dumps(declared))
+        ok(pulumi("preview"))
+        result = pulumi("install", "--no-dependencies")
+    assert result.returncode != 0 and f"{server}/pulumi-resource-mine-v1.2.3-" in result.stderr
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="the limit is Linux's")

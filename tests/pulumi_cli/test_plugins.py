@@ -46,7 +46,7 @@ def mirror(tmp_path, monkeypatch):
         monkeypatch.setenv("TALOS_STACKS_DOWNLOADS", mirror.url)
         for plugin in PLUGINS:
             for name in plugin.archives().values():
-                content = archive(name, {f"pulumi-resource-{plugin.name}": printing("released")})
+                content = archive(name, {f"pulumi-resource-{plugin.name}": printing("released")}, mode=0o755)
                 mirror.files[plugin.url("", name)] = content
                 with (tmp_path / "SHA256SUMS").open("a") as pins:
                     pins.write(f"{hashlib.sha256(content).hexdigest()}  {name}\n")
@@ -167,3 +167,17 @@ def test_real_language_host_never_gets_to_create_the_projects_environment(fake, 
     assert run_pulumi(fake, "stack", "ls", folder=project).returncode == 0
     (project / ".venv").symlink_to(sys.prefix)
     assert run_pulumi(fake, "preview", folder=project).returncode == 0
+
+
+@pytest.mark.parametrize(("is_link", "expected"), [(True, "install --no-dependencies"), (False, "install")])
+def test_install_leaves_a_linked_environment_alone(is_link, expected, tmp_path, monkeypatch):
+    monkeypatch.setenv("TALOS_STACKS_DOWNLOADS", "off")
+    pulumi = tmp_path / "bin/pulumi"
+    write_script(pulumi, ["true"], before='echo "$@" >"$0.log"')
+    write_project(project := tmp_path / "project")
+    if is_link:
+        (project / ".venv").symlink_to(sys.prefix)
+    monkeypatch.chdir(project)
+    monkeypatch.setattr(command, "ensure_tool", lambda *_: pulumi)
+    assert command.main(["install"]) == 0
+    assert pulumi.with_suffix(".log").read_text() == f"{expected}\n"

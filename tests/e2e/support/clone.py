@@ -1,7 +1,7 @@
 """A fresh clone, and a user who has nothing but Pulumi. Only the machines and the providers' plugins are simulated.
 
-With REAL_INSTALL=yes, `pulumi install` creates the environment. That needs Pulumi's own language host and a package
-index. Otherwise, the environment has links to the same packages.
+With REAL_INSTALL=yes, `pulumi install` creates the environment. That needs a package index. Otherwise, the
+environment has links to the same packages.
 """
 
 import os
@@ -9,7 +9,7 @@ import subprocess
 import sys
 from contextlib import contextmanager
 
-from talos_stacks.pulumi_cli.shims import find_language_host, write_language_host, write_script
+from talos_stacks.pulumi_cli.shims import write_language_host, write_script
 from talos_stacks.pulumi_cli.tools.plugins import PLUGINS
 from talos_stacks.simulator import control
 from talos_stacks.simulator.lab.exec import wrap_command
@@ -46,8 +46,8 @@ class Clone:
         if os.environ.get("REAL_INSTALL") != "yes":
             without_the_checkout(self.folder / ".venv")
             return
-        assert find_language_host(engine), "REAL_INSTALL=yes needs Pulumi's own language host"
         environment = os.environ | {name: value for name, value in self._environment.items() if "PULUMI" in name}
+        environment["PATH"] = os.pathsep.join([str(self._home / "bin"), *os.get_exec_path()])
         subprocess.run([engine, "install", "--no-plugins"], cwd=self.folder, env=environment, check=True)
 
     @contextmanager
