@@ -82,6 +82,11 @@ test-shard: setup $(TEST_TOOLS) ## run the shard of slow tests whose turn it is,
 test-exhaustive: setup $(if $(TESTS),tools talhelper wheels,$(TEST_TOOLS)) kubernetes ## run all shards, or some tests with the marker `exhaustive`: make test-exhaustive TESTS=tests/chaos REPORT=chaos
 	@$(if $(TESTS),$(PYTEST) $(JUNIT) -m exhaustive $(TESTS),$(RUN_SHARDS) --all)
 
+PULUMI_TESTS := $(addprefix tests/e2e/test_,$(addsuffix .py,fresh_clone plans saved_plans released_states rotate_ca cancellation))
+.PHONY: test-pulumi
+test-pulumi: setup tools ## run the tests that depend most on Pulumi's release, with the pulumi on PATH
+	@$(PYTEST) $(JUNIT) -m "exhaustive or not exhaustive" $(PULUMI_TESTS)
+
 .PHONY: shards
 shards: setup ## list the shards, or the files of one: make shards [SHARD=3]
 	@$(BIN)/python -m tests.shards list $(if $(SHARD),--shard $(SHARD))

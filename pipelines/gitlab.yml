@@ -17,6 +17,7 @@ variables:
   variables:
     GIT_DEPTH: 0
     TALOS_STACKS_GO_FALLBACK: "off" # run the official Pulumi and etcd
+    TALOS_STACKS_PINNED_PULUMI: "on" # whatever the image has
 
 # Jobs that run a merge request's code. They get no secrets, and stop on a runner that also deploys.
 .open:

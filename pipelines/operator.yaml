@@ -31,7 +31,7 @@ spec:
   workspaceTemplate:
     spec:
       # The operator runs the pod as user 1000, for which only the nonroot image has an account and a home.
-      image: &image pulumi/pulumi:3.274.1-nonroot
+      image: &image pulumi/pulumi:3.281.0-nonroot
       podTemplate:
         spec:
           # This container runs after the operator has fetched the project, and gets none of the variables above.

@@ -33,6 +33,8 @@ jobs:
   official-pulumi:
     runs-on: ubuntu-24.04
     timeout-minutes: 45
+    env:
+      TALOS_STACKS_PINNED_PULUMI: "on" # the runner has another release
     permissions:
       contents: read
     steps:
@@ -49,7 +51,7 @@ jobs:
       - name: Run pulumi install, preview, up and destroy in a fresh clone
         run: .venv/bin/python -m pytest tests/e2e/test_fresh_clone.py
         env:
-          REAL_INSTALL: "yes" # fails with the fallback language host
+          REAL_INSTALL: "yes"
 
   macos:
     runs-on: macos-15

@@ -57,6 +57,7 @@ jobs:
         env:
           STACK: ${{ matrix.stack }}
           TALOS_STACKS_GO_FALLBACK: "off" # run the official Pulumi and etcd
+          TALOS_STACKS_PINNED_PULUMI: "on" # whatever the runner has
           TALOS_STACKS_TRUST_PLATFORM: ${{ vars.TALOS_STACKS_TRUST_PLATFORM }}
           TARGET: origin/${{ github.base_ref }}
       - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0

@@ -18,11 +18,13 @@ from talos_stacks.cli.commands.doctor.proxy import check_proxy
 from talos_stacks.cli.commands.doctor.results import CheckTarget
 from talos_stacks.cli.deployed import plugins as provider_plugins
 from talos_stacks.pulumi_cli.shims import write_script
+from talos_stacks.pulumi_cli.tools import PULUMI
 from talos_stacks.topology import load
 from tests.cli.support import Run
 from tests.compatibility.pins import assert_pinned_keys
 from tests.e2e.support.small import small_cluster
 from tests.network import mock_http
+from tests.pulumi_cli.scripts import script
 
 
 @pytest.fixture(autouse=True)
@@ -136,6 +138,15 @@ def test_virtualenv_without_pip_is_reported(tmp_path):
     venv.create(tmp_path / ".venv", symlinks=True)
     pip, _ = check_virtualenv(CheckTarget(tmp_path, None, None))
     assert (pip.name, pip.state) == ("pip", "bad") and "-m ensurepip" in pip.hint
+
+
+@pytest.mark.parametrize(("version", "state"), [("3.274.1", "good"), (PULUMI.version, "good"), ("3.1000.0", "notice")])
+def test_pulumi_that_is_newer_than_any_tested_one_is_reported(version, state, tmp_path, monkeypatch):
+    script(tmp_path / "pulumi", f"echo v{version}")
+    monkeypatch.setenv("PATH", str(tmp_path))
+    (result,) = check_pulumi(CheckTarget(tmp_path, None, None))
+    assert result.state == state and f"pulumi {version}" in result.message
+    assert (f"is newer than {PULUMI.version}" in result.message) is (state == "notice")
 
 
 def test_pulumi_on_path_without_state_migrations_is_reported(tmp_path, monkeypatch):

@@ -1,6 +1,8 @@
 """Lint the pipelines, and check that secrets stay away from untrusted code."""
 
 import json
+import os
+import shutil
 import subprocess
 import sys
 from pathlib import Path
@@ -12,6 +14,7 @@ from talos_stacks.pulumi_cli.tools import ensure_tool
 from tests.checkout import ROOT
 from tests.pipelines import ACTIONLINT
 from tests.pipelines.jobs import GITLAB_JOBS
+from tests.pulumi_cli.scripts import script
 
 WORKFLOWS = sorted([*(ROOT / "pipelines/github").glob("*.yml"), *(ROOT / ".github/workflows").glob("*.yml")])
 
@@ -113,17 +116,21 @@ def test_operator_installs_in_a_container_without_secrets_and_nothing_in_the_oth
     }
 
 
-def test_no_pipeline_compiles_pulumi() -> None:
-    """GitHub's runners have Go even without a step that installs it."""
-    assert "\nexport TALOS_STACKS_GO_FALLBACK=off" in (ROOT / "pipelines/run").read_text()
-    assert {job["variables"]["TALOS_STACKS_GO_FALLBACK"] for job in GITLAB_JOBS.values()} == {"off"}
+@pytest.mark.parametrize(("name", "value"), [("TALOS_STACKS_GO_FALLBACK", "off"), ("TALOS_STACKS_PINNED_PULUMI", "on")])
+def test_every_pipeline_runs_the_official_release_of_the_pinned_pulumi(name, value, tmp_path):
+    """GitHub's runners have Go and a Pulumi even without a step that installs them."""
+    shutil.copytree(ROOT / "pipelines", tmp_path / "pipelines")
+    script(tmp_path / ".venv/bin/talos-stacks", f'echo "${name}"')
+    printed = subprocess.check_output([tmp_path / "pipelines/run", "take"], env={"PATH": os.defpath}, text=True)
+    assert printed == f"{value}\n"
+    assert {job["variables"][name] for job in GITLAB_JOBS.values()} == {value}
     workflows = [yaml.safe_load(path.read_text()) for path in (ROOT / "pipelines/github").glob("*.yml")]
     for step in (step for workflow in workflows for job in workflow["jobs"].values() for step in job["steps"]):
         assert "setup-go" not in step.get("uses", "")
         if "run" in step and not step["run"].removeprefix("exec ").startswith(
             ("pipelines/run ", "sudo sysctl ", "echo ", "make setup")
         ):
-            assert step["env"]["TALOS_STACKS_GO_FALLBACK"] == "off"
+            assert step["env"][name] == value
 
 
 def test_gitlab_exposes_only_paths_without_variables() -> None:

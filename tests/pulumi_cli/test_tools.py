@@ -5,10 +5,11 @@ import re
 from pathlib import Path
 
 import pytest
+import yaml
 
 from talos_stacks.project import DATA, PACKAGE
 from talos_stacks.pulumi_cli import tools
-from talos_stacks.pulumi_cli.tools import PULUMI, Tool, ToolError, ensure_tool
+from talos_stacks.pulumi_cli.tools import PULUMI, Tool, ToolError, ensure_tool, format_version
 from talos_stacks.pulumi_cli.tools.build import GO_VERSION
 from talos_stacks.simulator.tools import ETCD, OLDER_ETCD, TOOLS
 from tests.pulumi_cli.scripts import FAKE_GO, script
@@ -51,6 +52,35 @@ def test_incompatible_version_on_path_is_reported_and_skipped(home: Path, printe
     assert reported == [f"==> {other} {reason}; using pulumi {PULUMI.version} instead"]
 
 
+@pytest.mark.parametrize("other", ["3.274.1", "3.999.0"])
+def test_pinned_pulumi_is_preferred_to_one_on_path_or_in_the_cache(other, home, monkeypatch):
+    on_path = script(home / "bin/pulumi", f"echo v{other}")
+    releases = home / "cache/talos-stacks/tools/released"
+    script(releases / f"pulumi-{other}/bin/pulumi", f"echo v{other}")
+    pinned = script(releases / f"pulumi-{PULUMI.version}/bin/pulumi", f"echo v{PULUMI.version}")
+    monkeypatch.setenv("TALOS_STACKS_PINNED_PULUMI", "on")
+    assert ensure_tool(PULUMI, lambda _: None) == tools.find_tool(PULUMI) == pinned
+    pinned.unlink()
+    with pytest.raises(ToolError, match=f"{PULUMI.version} is required unless TALOS_STACKS_PINNED_PULUMI is off"):
+        ensure_tool(PULUMI, lambda _: None)
+    monkeypatch.setenv("TALOS_STACKS_PINNED_PULUMI", "off")
+    assert ensure_tool(PULUMI) == on_path
+
+
+@pytest.mark.parametrize(("version", "is_lab"), [(PULUMI.version, False), ("3.999.0", True)])
+def test_pin_keeps_the_same_release_on_path_and_the_pulumi_of_a_lab(version, is_lab, home, monkeypatch):
+    on_path = script(home / "bin/pulumi", f"echo v{version}")
+    monkeypatch.setenv("TALOS_STACKS_PINNED_PULUMI", "on")
+    monkeypatch.setenv("LAB_STACK", "lab" if is_lab else "")
+    assert ensure_tool(PULUMI) == on_path
+
+
+def test_weekly_workflow_tries_both_ends_of_the_supported_range():
+    workflow = yaml.safe_load((DATA / ".github/workflows/pulumi.yml").read_text())
+    assert workflow["jobs"]["release"]["strategy"]["matrix"]["tag"] == [f"v{format_version(PULUMI.oldest)}", "newest"]
+    assert f"talos-stacks pins {PULUMI.version}," in (DATA / "docs/reference/versions.md").read_text()
+
+
 def test_old_pulumi_without_go_is_reported_with_a_fix(home: Path) -> None:
     other = script(home / "bin" / "pulumi", "echo v3.100.0")
     with pytest.raises(ToolError) as caught:
@@ -58,7 +88,7 @@ def test_old_pulumi_without_go_is_reported_with_a_fix(home: Path) -> None:
     assert str(caught.value) == (
         f"{other} is pulumi 3.100.0, but 3.274.1 or a newer 3.x release is required, its download is not possible"
         " (TALOS_STACKS_DOWNLOADS is off), and Go is not available to build pulumi; install Go (1.26.6 or newer,"
-        " https://go.dev/dl), or a supported pulumi from https://github.com/pulumi/pulumi/releases/tag/v3.274.1"
+        f" https://go.dev/dl), or a supported pulumi from https://github.com/pulumi/pulumi/releases/tag/v{PULUMI.version}"
     )
 
 

@@ -1,6 +1,6 @@
 # talos-stacks with Pulumi and its plugins, for CI: docker build -f tools/release/Dockerfile -t talos-stacks .
 # Mount a project at /project. `pulumi` and `talos-stacks` run there as an unprivileged user.
-FROM pulumi/pulumi-python-3.13:3.274.1
+FROM pulumi/pulumi-python-3.13:3.281.0
 
 # Bind-mount the checkout. Copying it would leave its secrets.yaml and keys in an image layer.
 RUN --mount=type=bind,target=/source,rw \

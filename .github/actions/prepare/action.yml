@@ -20,6 +20,12 @@ runs:
       run: |
         "$CONDA/bin/conda" create --quiet --yes --prefix "$RUNNER_TEMP/micromamba" --override-channels --channel conda-forge micromamba=2.9.0
         sudo ln -s "$RUNNER_TEMP/micromamba/bin/micromamba" /usr/local/bin/micromamba
+    - name: Remove the runner's Pulumi, so that the tests use the pinned release
+      shell: bash
+      run: |
+        for program in $(type -ap pulumi pulumi-language-python); do
+          sudo rm --force "$program"
+        done
     - name: Allow the lab's network namespaces without root
       shell: bash
       run: sudo sysctl --write kernel.apparmor_restrict_unprivileged_userns=0

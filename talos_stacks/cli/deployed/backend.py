@@ -21,6 +21,7 @@ from talos_stacks.pulumi_cli import stack_errors
 from talos_stacks.pulumi_cli.organization import qualify
 from talos_stacks.pulumi_cli.stack import PulumiStack, Result, parse_json, run_pulumi
 from talos_stacks.pulumi_cli.tools import PULUMI, ToolError, ensure_tool, find_tool
+from talos_stacks.pulumi_cli.tools.settings import requires_pinned_pulumi
 from talos_stacks.pulumi_state import Resource
 
 Resources = Sequence[Resource]
@@ -183,7 +184,8 @@ def _resources_in(export: dict[str, Any]) -> Resources:
 
 def _run_decrypting(stack: StackRef, *arguments: str) -> dict[str, Any]:
     """Try the Pulumi on PATH, and spend time on its version check only if it fails. All versions decrypt alike."""
-    unchecked = Path(shutil.which(PULUMI.name) or pulumi_executable()).resolve()
+    on_path = None if requires_pinned_pulumi() else shutil.which(PULUMI.name)
+    unchecked = Path(on_path or pulumi_executable()).resolve()
     try:
         return _run_json(unchecked, stack, *arguments)
     except CliError:

@@ -3,6 +3,7 @@
 import os
 import re
 
+from talos_stacks.project import is_simulated
 from talos_stacks.pulumi_cli.tools.build import ToolError
 from talos_stacks.pulumi_cli.tools.release import GITHUB
 
@@ -10,6 +11,8 @@ DOWNLOADS_VARIABLE = "TALOS_STACKS_DOWNLOADS"
 """``off``, or the URL of a mirror that takes the place of https://github.com."""
 FALLBACK_VARIABLE = "TALOS_STACKS_GO_FALLBACK"
 """``off`` makes a failed download an error instead of the start of a Go build. The pipelines set it."""
+PIN_VARIABLE = "TALOS_STACKS_PINNED_PULUMI"
+"""``on`` accepts no other Pulumi than the pinned release, whatever is on PATH. The pipelines set it."""
 _MIRROR = re.compile(
     r"https?://([^/?#\s]*@)?([a-z0-9_-]+(\.[a-z0-9_-]+)*\.?|\[[0-9a-f:.]+\])(:\d{1,5})?(/[^?#@\s]*)?", re.I
 )
@@ -35,3 +38,8 @@ def is_fallback_allowed() -> bool:
     if value.lower() not in ("", "on", "off"):
         raise ToolError(f'{FALLBACK_VARIABLE}: "{value}" is neither on nor off; correct or unset it')
     return value.lower() != "off"
+
+
+def requires_pinned_pulumi() -> bool:
+    """Return whether only the pinned Pulumi may run. A lab has chosen its Pulumi at its start, and needs that one."""
+    return os.environ.get(PIN_VARIABLE, "").strip().lower() not in ("", "off") and not is_simulated()

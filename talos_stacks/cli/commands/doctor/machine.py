@@ -12,7 +12,7 @@ from talos_stacks.cli.deployed.plugins import find, package_version
 from talos_stacks.project.release import installed_release
 from talos_stacks.pulumi_cli.shims import find_language_host
 from talos_stacks.pulumi_cli.tools import PULUMI, ToolError, find_tool, format_version, version_of, version_problem
-from talos_stacks.pulumi_cli.tools.settings import DOWNLOADS_VARIABLE, download_host, is_fallback_allowed
+from talos_stacks.pulumi_cli.tools.settings import DOWNLOADS_VARIABLE, PIN_VARIABLE, download_host, is_fallback_allowed
 from talos_stacks.topology.platforms import PROVIDERS
 
 
@@ -22,14 +22,22 @@ def check_pulumi(_: CheckTarget) -> Iterator[Diagnosis]:
     if path := shutil.which(PULUMI.name):
         problem = version_problem(PULUMI, Path(path))
     if executable:
-        numbers = version_of(PULUMI, executable)
-        yield Diagnosis("engine", "good", f"pulumi {format_version(numbers or ())}, {executable}")
+        yield _diagnose_pulumi(executable)
         if path and problem:
             yield Diagnosis(
                 "pulumi on PATH", "notice", problem, "update it, or use `talos-stacks up` instead of plain `pulumi up`"
             )
     else:
         yield _diagnose_missing_pulumi(problem)
+
+
+def _diagnose_pulumi(executable: Path) -> Diagnosis:
+    numbers = version_of(PULUMI, executable) or ()
+    found = f"pulumi {format_version(numbers)}, {executable}"
+    if numbers <= tuple(map(int, PULUMI.version.split("."))):
+        return Diagnosis("engine", "good", found)
+    message = f"{found}, is newer than {PULUMI.version}, the newest that this talos-stacks was tested with"
+    return Diagnosis("engine", "notice", message, f"to use {PULUMI.version} instead, set {PIN_VARIABLE}=on")
 
 
 def _diagnose_missing_pulumi(problem: str) -> Diagnosis:
