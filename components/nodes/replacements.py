@@ -100,6 +100,30 @@ def requested_replacements(state: Sequence[Resource], replaced_by_stack_file: Co
     return requested
 
 
+def check_membership_links(state: StateIndex, requested: Collection[str], gone: Collection[str]) -> Iterator[str]:
+    """Yield an error for each machine that Pulumi would delete before its node has left the cluster.
+
+    Pulumi deletes a Membership first only if its ``replaceWith`` in the state names the machine. A transform removed
+    that option in earlier releases, and any update stores it again. The machines that are ``gone`` need no drain.
+    """
+    targets, memberships = replace_targets(), state.existing(tokens.MEMBERSHIP)
+    for name, machine in state.machines.items():
+        if name not in memberships or name in gone or machine.urn in memberships[name].replace_with:
+            continue
+        # Without the option, `talos-stacks replace` names the Membership, and a NIC does not count as the machine.
+        parts = [memberships[name], *(item for item in state if item.exists and item.is_part_of_node(name))]
+        if name not in requested and not any(is_replacement_requested(item, targets) for item in parts):
+            continue
+        untaint = [f"`talos-stacks pulumi state untaint {shlex.quote(item.urn)}`" for item in parts if item.is_tainted]
+        # `talos-stacks up` starts no update that has no steps.
+        commands = join_names([*untaint, "`talos-stacks pulumi up`"])
+        yield (
+            f"{name}: cannot be replaced yet, because its Membership in the state does not name its VM in replaceWith,"
+            f" so the node would not be drained; first run {commands} without this replacement, which repairs the"
+            " state, and then replace the node"
+        )
+
+
 def _machine_urns(index: StateIndex, machine: StateResource) -> list[str]:
     membership = index.recorded(tokens.MEMBERSHIP).get(machine.name)
     return [machine.urn, *(membership.replace_with if membership and membership.exists else ())]

@@ -29,6 +29,10 @@ class ProgramRegistry:
     """The project's folder, once it is known."""
     origins: "ValueOrigins | None" = None
     """The file and line of each setting, if the cluster has shared settings."""
+    transforms: dict[str, dict[object, None]] = field(default_factory=dict)
+    """The transforms that Pulumi has called for each type of component, in their order."""
+    option_violations: dict[tuple[str, str, tuple[tuple[str, str], ...]], set[str]] = field(default_factory=dict)
+    """The names of the resources whose guards a transform would switch off, by type, transform and changes."""
     instructions: Instructions = field(default_factory=Instructions.from_environment)
 
 

@@ -57,6 +57,8 @@ class StateResource:
     is_imported: bool = False
     """Whether the program imported it."""
     deleted_with: str = ""
+    ignored_inputs: tuple[str, ...] = ()
+    """The paths in its option ``ignore_changes``."""
 
     @classmethod
     def of(cls, entry: Resource) -> "StateResource":
@@ -84,6 +86,7 @@ class StateResource:
             created=entry.get("created") or "",
             is_imported=bool(entry.get("importID")),
             deleted_with=entry.get("deletedWith") or "",
+            ignored_inputs=tuple(ignored),
         )
 
     @property

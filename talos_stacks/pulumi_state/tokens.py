@@ -7,6 +7,7 @@ NODE_PACKAGES = frozenset({"pulumi", "talos", "talos-lifecycle", "talos-stacks"}
 """The packages whose resources are reported by their effect on nodes, rather than as platform resources."""
 
 # Components
+COMPONENT_PACKAGE = "talos-stacks"
 BARE_METAL_NODE = "talos-stacks:bare-metal:Node"
 BARE_METAL_PLATFORM = "talos-stacks:bare-metal:Platform"
 BOOT_IMAGES = "talos-stacks:index:BootImages"

@@ -26,6 +26,7 @@ from talos_stacks.machineconfig import orphaned_patches
 from talos_stacks.machineconfig.orphaned_patches import load_topologies
 from talos_stacks.topology import Topology
 from tests.checkout import ROOT
+from tests.components.transforms.engine import Transforms
 from tests.topology.samples import FOUNDATION_OUTPUTS
 
 KUBECONFIG = """apiVersion: v1
@@ -183,9 +184,18 @@ class Mocks(ClusterMocks):
 
 
 class RecordingMonitor(Monitor):
-    """Records the registration requests, because Pulumi's mocks drop the resource options."""
+    """Records the registration requests, because Pulumi's mocks drop the resource options. It also runs transforms."""
+
+    def __init__(self, recorded: Mocks) -> None:
+        super().__init__(recorded)
+        self._transforms = Transforms()
+
+    def RegisterStackTransform(self, request: Any) -> Any:  # noqa: N802 - the gRPC method name
+        self._transforms.of_stack.append(request)
+        return super().RegisterStackTransform(request)  # type: ignore[no-untyped-call]
 
     def RegisterResource(self, request: Request) -> Any:  # noqa: N802 - the gRPC method name
+        self._transforms.apply(request, self.make_urn(request.parent, request.type, request.name))
         monitor = cast(Mocks, self.mocks)
         monitor.requests[request.type.rpartition(":")[2], request.name] = request
         return super().RegisterResource(request)  # type: ignore[no-untyped-call]

@@ -51,6 +51,8 @@ GUARDS = {
     ),
     "drains": (
         "components/rollout/machine_change.py",
+        "components/transforms/guard.py",
+        "components/transforms/options.py",
         "components/rollout/shared_drain.py",
         "talos_stacks/clients/kubernetes/drain.py",
         "talos_stacks/lifecycle/node/kubernetes_node.py",

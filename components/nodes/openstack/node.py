@@ -144,7 +144,7 @@ class Node(NodeComponent):
         if not self._node.adopt:
             return hooks
         location = self._args.topology.place_of(self._node)
-        return self._args.importer.hooks(self._name, location, _SERVER_KEYS, {"name"}, hooks)
+        return self._args.importer.hooks(self._name, location, _SERVER_KEYS, {"metadata", "name", "tags"}, hooks)
 
     def _is_growing(self, key: str) -> bool:
         size = self._platform.deployed.value("Volume", f"{self._name}-{key}", "outputs", "size")

@@ -18,7 +18,7 @@ from .migrations import DEFAULT_MIGRATION_SECONDS, MIGRATION_INPUTS
 from .platform import Platform
 from .provider import settings_of, vm_of
 
-_HARMLESS_INPUTS = frozenset({"name", "onBoot", "poolId", "smbios.uuid", "stopOnDestroy", "tags"})
+_HARMLESS_INPUTS = frozenset({"description", "name", "onBoot", "poolId", "smbios.uuid", "stopOnDestroy", "tags"})
 """Inputs that can change without affecting the running VM."""
 
 

@@ -164,7 +164,7 @@ class Node(NodeComponent):
         if settings.adopt and is_original:
             import_id = self._locality.zoned(settings.adopt)
             location = (*self._args.topology.place_of(self._node), *key_path)
-            gates = self._args.importer.hooks(name, location, _VOLUME_KEYS, {"name"})
+            gates = self._args.importer.hooks(name, location, _VOLUME_KEYS, {"name", "tags"})
         return block.Volume(
             resource_name,
             name=name,

@@ -35,6 +35,7 @@ class Deployment:
         self.site, self.name = site, name
         self.state: dict[str, Resource] = {}
         self.secrets = dict(SECRETS)
+        self.program = standard_program
         self.plugin = LocalPlugin(site.provider())
         self.reports: dict[str, MachineReport] = {}
         """What nodes report instead of the machine that they should run on, by name."""
@@ -99,7 +100,7 @@ class Deployment:
             patch.object(_CallbackServicer, "register_error_hook", lambda _, hook: engine.add_hook(hook)),
         ):
             run_program(
-                standard_program,
+                self.program,
                 config={"talos-stacks:cluster": cluster},
                 secrets={f"talos-stacks:{key}": value for key, value in self.secrets.items()},
                 stack=self.name,
