@@ -6,11 +6,13 @@ from collections.abc import Callable, Sequence
 import pulumi
 from pulumi.runtime import mocks, settings
 from pulumi.runtime.proto.resource_pb2 import RESOURCE_MONITOR_FEATURE_STATE_MIGRATIONS
+from pulumi.runtime.proto.resource_pb2_grpc import ResourceMonitorStub
 
 from talos_stacks.program_report import ProgramReport, send
-from talos_stacks.pulumi_cli.invocation import invocations
+from talos_stacks.pulumi_cli.invocation import UNKNOWN_COMMAND, invocations
 from talos_stacks.pulumi_state import Resource, StateIndex, tokens, urn_name
 
+from ..runtime.sdk_patches import is_inline_program
 from .release import is_newer_state
 
 MACHINE_SECRETS = tokens.SECRETS
@@ -46,9 +48,14 @@ class PreviousState(StateReader):
     """The state of a component that has further migrations, such as ``Cluster``."""
 
     def __init__(self) -> None:
-        """Raise ``pulumi.RunError`` if Pulumi will run no migration, so that everything would seem to be new."""
+        """Raise ``pulumi.RunError`` if Pulumi's command is unknown, or is one that will run no migration."""
         super().__init__()
-        for command in invocations(pulumi.get_stack()):
+        commands = invocations(pulumi.get_stack())
+        if is_inline_program():  # A Pulumi that has started its caller works on another stack.
+            commands = [command for command in commands if command.client]
+        if not commands and isinstance(settings.get_monitor(), ResourceMonitorStub):
+            raise pulumi.RunError(UNKNOWN_COMMAND)
+        for command in commands:
             if command.operation in ("refresh", "destroy"):
                 raise pulumi.RunError(
                     f"nothing was changed: `pulumi {command.operation} --run-program` does not show the state to the"

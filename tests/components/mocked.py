@@ -115,7 +115,7 @@ def run_program(
         patch.object(machine_reports, "query_machine", AsyncMock(side_effect=lambda node, *_, **__: talos(node))),
         patch.object(HealthProbe, "leases", AsyncMock()),
         # No Pulumi command runs, and the program would search all processes of the host for one a dozen times.
-        patch.multiple(psutil.Process, children=lambda _: [], parents=lambda _: []),
+        patch.multiple(psutil.Process, children=lambda _, recursive: [], parents=lambda _: []),
         patch.object(orphaned_patches, "load_topologies", _load_examples_once),
         nullcontext() if has_endpoint else patch.object(imported_pki, "_find_cluster", AsyncMock(return_value=None)),
         _without_debug_data(),

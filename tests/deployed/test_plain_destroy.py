@@ -252,3 +252,11 @@ async def test_provider_skips_drains_only_in_a_destroy_that_has_passed(monkeypat
     await Servicer([], "", Plugin(Mock()), "").Configure(request, context)
     assert (DESTROY in os.environ) is is_whole
     assert context.abort.called is bool(error)
+
+
+async def test_provider_stops_if_it_cannot_tell_whether_pulumi_destroys(monkeypatch):
+    monkeypatch.setattr(os, "environ", {})
+    monkeypatch.setattr(invocation, "_invocations_of", lambda _: [])
+    request, context = ConfigureRequest(urn=PROVIDER["urn"], args={"ca": "certificate"}), AsyncMock()
+    await Servicer([], "", Plugin(Mock()), "").Configure(request, context)
+    assert invocation.UNKNOWN_COMMAND in context.abort.call_args.args[1]

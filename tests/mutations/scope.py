@@ -47,6 +47,7 @@ GUARDS = {
         "talos_stacks/health/workload/last_replicas.py",
         "talos_stacks/lifecycle/node/wipe*.py",
         "talos_stacks/pulumi_cli/*erasures.py",
+        "talos_stacks/pulumi_cli/invocation.py",
         "talos_stacks/pulumi_state/erasures.py",
     ),
     "drains": (

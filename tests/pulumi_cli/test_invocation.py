@@ -64,6 +64,15 @@ def test_inline_program_ignores_the_commands_of_other_stacks(tmp_path):
         assert invocations("lab") == []
 
 
+def test_inline_program_reads_the_flags_that_a_wrapper_adds(tmp_path):
+    wrapper = tmp_path / "pulumi"
+    wrapper.write_text("""sh -c 'echo; read line' "$@" --target urn; true""")
+    command = ["sh", wrapper, "up", "--client=x", "--stack", "prod"]
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as run:
+        run.stdout.readline()
+        assert [list(found.values("--target")) for found in invocations("prod")] == [["urn"]]
+
+
 def test_variable_makes_an_update_partial(monkeypatch):
     monkeypatch.setenv("PULUMI_OPTION_EXCLUDE", "urn")
     assert is_partial_update("lab")

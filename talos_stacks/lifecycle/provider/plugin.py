@@ -40,7 +40,7 @@ from talos_stacks.lifecycle.provider.resources.base import Call, difference
 from talos_stacks.lifecycle.provider.values import plain, with_changes
 from talos_stacks.machine_identity import Roster
 from talos_stacks.masking import add_credentials, add_secrets
-from talos_stacks.pulumi_cli.invocation import invocations
+from talos_stacks.pulumi_cli.invocation import UNKNOWN_COMMAND, invocations
 from talos_stacks.pulumi_state import tokens, urn_name, urn_type
 
 T = TypeVar("T")
@@ -101,7 +101,10 @@ class Plugin(Provider):
         """Check a plain `pulumi destroy`, if this provider has the cluster's nodes. Raises OperationError."""
         if "ca" not in self._credentials or DESTROY in os.environ:
             return
-        if not any(command.operation == "destroy" for command in invocations()):
+        commands = invocations()
+        if not commands:
+            raise OperationError(UNKNOWN_COMMAND)
+        if not any(command.operation == "destroy" for command in commands):
             return
         from talos_stacks.deployed.plain_destroy import check_destroy  # slow to import
 
