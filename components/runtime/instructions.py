@@ -10,6 +10,7 @@ from talos_stacks.internal_variables import (
     DEADLINE,
     MANAGED_PORT_FORWARDS,
     ONLY_STATE,
+    RELAYS_MESSAGES,
     UNREACHABLE_VMS,
 )
 
@@ -24,6 +25,7 @@ class Instructions:
     confirmed_inputs: tuple[str, ...]
     unreachable_vms: frozenset[str]
     deadline: str = ""
+    relays_messages: bool = False
 
     @classmethod
     def from_environment(cls) -> Self:
@@ -35,4 +37,5 @@ class Instructions:
             confirmed_inputs=tuple(os.environ.get(CONFIRMED_INPUTS, "").splitlines()),
             unreachable_vms=frozenset(os.environ.get(UNREACHABLE_VMS, "").split()),
             deadline=os.environ.get(DEADLINE, ""),
+            relays_messages=bool(os.environ.get(RELAYS_MESSAGES)),
         )

@@ -79,7 +79,7 @@ def test_ctrl_c_leaves_other_nodes_unchanged_and_next_update_resumes(cluster: Re
             cluster.clear(name, "never-back")
         assert up.wait(LONGEST_RUN) != 0
     output = up_log(cluster).read_text()
-    assert "Traceback" not in output, output
+    assert "Traceback" not in output and "the update was interrupted" in output, output
     assert len({entry["machine"] for entry in cluster.journal("configuration")[before:]}) == 1
     eventually(lambda: not orphaned_processes(cluster), what="the exit of the update's processes")
     assert not read_progress(cluster).pending
