@@ -8,6 +8,7 @@ Only the prefix or the keyword gives the kind. Nothing depends on the wording of
 activity. Operations pass the result of one of the functions below to their ``Report``.
 """
 
+import os
 import re
 from collections.abc import Callable
 from dataclasses import dataclass, replace
@@ -15,6 +16,7 @@ from enum import Enum
 from typing import Protocol, Self, TypeAlias
 
 from talos_stacks.findings import WARNING_PREFIX
+from talos_stacks.internal_variables import KEEPS_PROGRESS, RELAYS_MESSAGES
 
 
 class EventKind(Enum):
@@ -153,6 +155,17 @@ def route(line: str, *, info: Callable[[str], None], warn: Callable[[str], None]
         warn(text)
     else:
         info(text)
+
+
+def is_ephemeral(line: str) -> bool:
+    """Return whether Pulumi should show a line only while the update runs, and omit it from its diagnostics.
+
+    That applies to steps, waits and heartbeats. An activity stays, because it can be a decision or a result. The log
+    of a command's update keeps everything.
+    """
+    if os.environ.get(RELAYS_MESSAGES) or os.environ.get(KEEPS_PROGRESS):
+        return False
+    return ProgressEvent.parse(line).kind in _KEYWORDS
 
 
 def _line(kind: EventKind, node: Subject, detail: str, seen: str = "", seconds: int | None = None) -> str:

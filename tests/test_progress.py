@@ -5,6 +5,7 @@ from types import SimpleNamespace
 import pytest
 
 from talos_stacks import progress
+from talos_stacks.internal_variables import KEEPS_PROGRESS, RELAYS_MESSAGES
 from talos_stacks.progress import EventKind, ProgressEvent
 
 NODES = [("w1", ""), ("w-1.example.net", "10.0.0.1"), ("w1", "fd00::1"), ("note", "10.0.0.1")]
@@ -35,6 +36,15 @@ def test_wait_and_its_heartbeat_are_readable_and_describe_one_activity() -> None
         "w1 (10.0.0.1): still waiting for etcd after 30 s; last seen: down",
     ]
     assert {ProgressEvent.parse(line).description for line in lines} == {"waiting for etcd"}
+
+
+@pytest.mark.parametrize("kind", EventKind)
+@pytest.mark.parametrize("variable", [KEEPS_PROGRESS, RELAYS_MESSAGES])
+def test_only_steps_and_waits_are_ephemeral_and_none_in_a_commands_log(kind, variable, monkeypatch) -> None:
+    line = ProgressEvent(kind, "etcd", "w1", "10.0.0.1").format()
+    assert progress.is_ephemeral(line) is (kind in (EventKind.STEP, EventKind.WAIT, EventKind.HEARTBEAT))
+    monkeypatch.setenv(variable, "yes")
+    assert not progress.is_ephemeral(line)
 
 
 def test_warning_is_routed_without_its_prefix() -> None:

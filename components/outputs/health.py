@@ -7,6 +7,8 @@ from talos_stacks.health.conditions import WORKER, control_plane_checks
 from talos_stacks.health.polling import WaitOptions, wait
 from talos_stacks.topology import Topology
 
+from ..runtime.progress_log import log_info
+
 
 def when_healthy(
     kubeconfig: pulumi.Output[str], topology: Topology, credentials: pulumi.Output[Credentials]
@@ -37,5 +39,5 @@ def when_healthy(
 async def _wait_for_nodes(topology: Topology, credentials: Credentials) -> None:
     """Ignore etcd members outside the topology: Pulumi removes a retiring node only after the program has ended."""
     conditions = control_plane_checks(topology.controlplanes)
-    wait_options = WaitOptions(timeout=topology.rollout.timeout, report=pulumi.log.info)
+    wait_options = WaitOptions(timeout=topology.rollout.timeout, report=log_info)
     await wait([*conditions, *((node, WORKER) for node in topology.workers)], credentials, wait_options=wait_options)

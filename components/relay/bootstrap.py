@@ -13,6 +13,7 @@ from talos_stacks.health.conditions import Unmet
 from talos_stacks.health.polling import WaitOptions, combine_errors, poll_until
 from talos_stacks.topology import Topology
 
+from ..runtime.progress_log import log_info
 from .recovery import Recovery
 
 _RETRYABLE_CODES = frozenset({Code.FAILED_PRECONDITION, Code.UNAVAILABLE, Code.UNAUTHENTICATED, Code.DEADLINE_EXCEEDED})
@@ -23,7 +24,7 @@ async def bootstrap_once(topology: Topology, credentials: Credentials, recovery:
 
     Raises NotReady if the etcd state of a control plane is unknown, because a second bootstrap could split the cluster.
     """
-    node, wait_options = topology.bootstrap, WaitOptions(timeout=topology.rollout.timeout, report=pulumi.log.info)
+    node, wait_options = topology.bootstrap, WaitOptions(timeout=topology.rollout.timeout, report=log_info)
     existence = await etcd.existence(topology.controlplanes, credentials, wait_options=wait_options)
     if existence.where:
         detail = f"etcd already exists on {existence.where.name}; recording the bootstrap without repeating it"

@@ -11,12 +11,12 @@ import time
 from collections.abc import Awaitable, Callable
 from typing import TypeVar
 
-import pulumi
-
 from talos_stacks.clients.talos import Code, TalosError
 from talos_stacks.health.conditions import Unmet
 from talos_stacks.health.polling import Backoff, WaitOptions, poll_until
 from talos_stacks.topology import Node
+
+from ..runtime.progress_log import log_info
 
 T = TypeVar("T")
 
@@ -85,4 +85,4 @@ async def retry(node: Node, attempt: Callable[[], Awaitable[T]], waiting_for: st
                 raise
             return Unmet(error.message, error.hint or "check the node's console", waiting_for)
 
-    return await poll_until(node, probe, WaitOptions(seconds, backoff=Backoff(first=0.5), report=pulumi.log.info))
+    return await poll_until(node, probe, WaitOptions(seconds, backoff=Backoff(first=0.5), report=log_info))

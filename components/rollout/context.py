@@ -12,12 +12,13 @@ from talos_stacks.lifecycle.rollout.health import GetCredentials
 from talos_stacks.machineconfig.provenance.lookup import SourceLookup
 from talos_stacks.topology import KubeadmNode, Node, Topology
 
+from ..runtime.progress_log import log_info
 from .registry import NodeRegistry
 
 
 def log_progress(line: str) -> None:
     """Send an operation's progress line to Pulumi, as a warning if it has that prefix."""
-    progress.route(line, info=pulumi.log.info, warn=pulumi.log.warn)
+    progress.route(line, info=log_info, warn=pulumi.log.warn)
 
 
 @dataclass(frozen=True, repr=False)

@@ -17,6 +17,8 @@ from talos_stacks.lifecycle.node.spec import Task
 from talos_stacks.lifecycle.node.task_inputs import task_fields
 from talos_stacks.topology import Node, Topology
 
+from ..runtime.progress_log import log_info
+
 if TYPE_CHECKING:
     from talos_stacks.lifecycle.node.etcd_member import EtcdMembership
     from talos_stacks.lifecycle.node.kubernetes_node import MachineNode
@@ -36,7 +38,7 @@ async def remove_dead_member(topology: Topology, node: Node, credentials: Creden
     silence = dead_after(topology.rollout.timeout)
     if node.is_controlplane:
         silence = max(silence, renewal_timeout(""))  # long enough to see a kubelet with default settings renew
-    wait_options = WaitOptions(timeout=silence, report=pulumi.log.info)
+    wait_options = WaitOptions(timeout=silence, report=log_info)
     async with wait_options.client_pool(credentials) as client_pool:
         machine_node = MachineNode(task, client_pool, wait_options)
         member = EtcdMembership(task, client_pool, wait_options)

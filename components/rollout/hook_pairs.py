@@ -16,6 +16,7 @@ from talos_stacks.lifecycle.rollout.scheduler import NodeChange
 from talos_stacks.lifecycle.rollout.steps import Step, StepKind
 from talos_stacks.topology import Node
 
+from ..runtime.progress_log import log_info
 from .context import RolloutContext, RolloutPart
 from .gates import Gates
 from .planner import Planner
@@ -130,7 +131,7 @@ def start_heartbeat(operation: NodeOperation) -> None:
     """Log periodically while the provider changes the node, because the provider logs nothing."""
 
     async def log_until_canceled() -> None:
-        async with report_heartbeats(pulumi.log.info, partial(progress.still_waiting, operation.node, "the provider")):
+        async with report_heartbeats(log_info, partial(progress.still_waiting, operation.node, "the provider")):
             await asyncio.Event().wait()
 
     operation.provider_step.callback(asyncio.create_task(log_until_canceled()).cancel)

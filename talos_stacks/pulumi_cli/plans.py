@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Any
 
 from talos_stacks.findings import join_names
-from talos_stacks.internal_variables import CONFIRMED_ERASURES
+from talos_stacks.internal_variables import CONFIRMED_ERASURES, KEEPS_PROGRESS
 from talos_stacks.project import find_project
 from talos_stacks.pulumi_cli.erasure_text import describe_erasures
 from talos_stacks.pulumi_cli.erasures import Erasure, confirmed_keys, descriptions_of, find_erasures
@@ -141,8 +141,8 @@ def _apply(stack: PulumiStack, state: StateIndex, file: Path, flags: Sequence[st
     erasures = _erasures_of(preview, state)
     require_saved(file, erasures)
     _print_progress(SINGLE_USE)  # Pulumi's own output follows, and may suggest running the command again
-    confirmed = {CONFIRMED_ERASURES: confirmed_keys(erasures)}
-    return PulumiCommand(["up", "--yes", "--skip-preview", *options], {**preview.environment, **confirmed})
+    instructions = {CONFIRMED_ERASURES: confirmed_keys(erasures), KEEPS_PROGRESS: "yes"}
+    return PulumiCommand(["up", "--yes", "--skip-preview", *options], {**preview.environment, **instructions})
 
 
 def _erasures_of(preview: PulumiPreview, state: StateIndex) -> list[Erasure]:

@@ -12,6 +12,7 @@ from unittest.mock import patch
 
 import pytest
 
+from talos_stacks import progress
 from talos_stacks.cli.deployed.update import run_update
 from talos_stacks.cli.output.progress import View
 from talos_stacks.machinery.secrets import encode_pem
@@ -30,11 +31,13 @@ class Pulumi:
         self.log = folder / "update.log"
         self.stdin = io.StringIO()
         self.events = None
+        self.environment = {}
 
     def update(self, stdout=(), stderr=(), code=0, signals=0, **options):
         @contextmanager
         def started(launch, *, is_piped, on_signal):
             assert is_piped
+            self.environment = launch.environment
             self.events = Path(launch.command[launch.command.index("--event-log") + 1])
             yield SimpleNamespace(stdin=self.stdin, stdout=stdout, stderr=stderr, returncode=code)
             for count in range(1, signals + 1):
@@ -70,6 +73,12 @@ def test_log_is_private_and_keeps_earlier_updates(pulumi):
     assert pulumi.log.read_bytes() == b"title\nfirst\ntitle\nsecond\n"
     assert pulumi.log.stat().st_mode & 0o777 == 0o600
     assert list(pulumi.log.parent.iterdir()) == [pulumi.log]
+
+
+def test_log_keeps_the_progress_in_its_diagnostics(pulumi):
+    pulumi.update()
+    with patch.dict("os.environ", pulumi.environment):
+        assert not progress.is_ephemeral(progress.step("w1", "uncordon"))
 
 
 def test_event_file_is_private_and_is_deleted_once_pulumi_has_written_to_it(pulumi):

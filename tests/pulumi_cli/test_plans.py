@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from talos_stacks.internal_variables import CONFIRMED_ERASURES, UNREACHABLE_VMS
+from talos_stacks.internal_variables import CONFIRMED_ERASURES, KEEPS_PROGRESS, UNREACHABLE_VMS
 from talos_stacks.pulumi_cli.migrations import migrate
 from talos_stacks.pulumi_cli.plans import pulumi_command
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack
@@ -71,7 +71,7 @@ def test_plan_and_apply_refresh_around_a_dead_host_and_only_apply_writes(pulumi,
     update = pulumi_command(pulumi, APPLY)
     assert (update.arguments, update.environment) == (
         ["up", "--yes", "--skip-preview", *COMMON],
-        {UNREACHABLE_VMS: "w1", CONFIRMED_ERASURES: ""},
+        {UNREACHABLE_VMS: "w1", CONFIRMED_ERASURES: "", KEEPS_PROGRESS: "yes"},
     )
     assert f"refresh --yes --skip-preview --exclude {VM} " in (tmp_path / "arguments").read_text()
 

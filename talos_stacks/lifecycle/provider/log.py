@@ -8,6 +8,7 @@ from pulumi.runtime.proto import engine_pb2, engine_pb2_grpc
 
 from talos_stacks.findings import WARNING_PREFIX
 from talos_stacks.masking import mask
+from talos_stacks.progress import is_ephemeral
 from talos_stacks.pulumi_cli.plain_hints import address_plain_hints
 
 
@@ -32,7 +33,9 @@ class EngineLog:
     def info(self, urn: str, message: str) -> None:
         """Send a progress message in the background, as a warning if it has that prefix."""
         severity = engine_pb2.WARNING if message.startswith(WARNING_PREFIX) else engine_pb2.INFO
-        request = engine_pb2.LogRequest(severity=severity, message=message.removeprefix(WARNING_PREFIX), urn=urn)
+        request = engine_pb2.LogRequest(
+            severity=severity, message=message.removeprefix(WARNING_PREFIX), urn=urn, ephemeral=is_ephemeral(message)
+        )
         task = asyncio.ensure_future(self._send(request))
         self._pending.add(task)
         task.add_done_callback(self._pending.discard)

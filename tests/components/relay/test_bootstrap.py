@@ -17,7 +17,7 @@ FIRST, _, LAST = (node.name for node in TOPOLOGY.controlplanes)
 
 @pytest.fixture
 def new_cluster(empty_memory, monkeypatch):
-    monkeypatch.setattr("pulumi.log.info", empty_memory.report)
+    monkeypatch.setattr("pulumi.log.info", lambda line, **_: empty_memory.report(line))
     for node in TOPOLOGY.controlplanes:
         empty_memory.add(node.name, "controlplane", node.address).member = None
     empty_memory.etcd.members.clear()

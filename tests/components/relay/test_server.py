@@ -100,7 +100,7 @@ async def test_rejection_does_not_quote_the_config(lab, relay):
 def waiting(monkeypatch):
     """An event that is set when the relay reports a failed attempt."""
     event = asyncio.Event()
-    monkeypatch.setattr(pulumi.log, "info", lambda _: event.set())
+    monkeypatch.setattr(pulumi.log, "info", lambda *_, **__: event.set())
     return event
 
 

@@ -33,5 +33,5 @@ async def stack(empty_memory, hooks_without_engine, monkeypatch, tmp_path):
     request_report(tmp_path, monkeypatch)
     stack = MemoryStack(empty_memory)
     for level, messages in stack.log.items():
-        monkeypatch.setattr(pulumi.log, level, messages.append)
+        monkeypatch.setattr(pulumi.log, level, lambda line, to=messages, **_: to.append(line))
     return stack

@@ -30,7 +30,7 @@ def memory(empty_memory):
 @pytest.fixture(autouse=True)
 def warnings(monkeypatch):
     lines = []
-    monkeypatch.setattr("pulumi.log.info", lambda _: None)
+    monkeypatch.setattr("pulumi.log.info", lambda *_, **__: None)
     monkeypatch.setattr("pulumi.log.warn", lines.append)
     return lines
 

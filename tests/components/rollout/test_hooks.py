@@ -201,7 +201,7 @@ async def test_failed_quorum_check_stops_the_rollout(probe):
 async def test_heartbeat_is_logged_while_the_provider_works(probe, monkeypatch):
     lines: asyncio.Queue[str] = asyncio.Queue()
     monkeypatch.setattr(polling, "HEARTBEAT_INTERVAL", 0.01)
-    monkeypatch.setattr(pulumi.log, "info", lines.put_nowait)
+    monkeypatch.setattr(pulumi.log, "info", lambda line, **_: lines.put_nowait(line))
     probe.recovered.set()
     (change,) = machine_changes(probe, WORKER2)
     await change.start()

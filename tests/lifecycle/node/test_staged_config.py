@@ -152,7 +152,7 @@ async def test_next_update_waits_for_pending_reboot_and_uncordons(
     cluster: Lab, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     upgrade, messages = TalosUpgrade(cluster, "w1"), list[str]()
-    monkeypatch.setattr(pulumi.log, "info", messages.append)
+    monkeypatch.setattr(pulumi.log, "info", lambda line, **_: messages.append(line))
     text = changed(upgrade, "four")
     task = asyncio.create_task(
         stage_and_reboot(upgrade.release, text, upgrade.lab.credentials(), upgrade.messages.append)
