@@ -79,6 +79,7 @@ class PortForwards:
         self._addresses = sorted(addresses, key=lambda address: address not in deployed)
         self._leases = Leases(self.gateway, self._addresses)
         self._last_message = ""
+        self._has_warned_of_lease = False
 
     async def open(self) -> bool:
         """Open the ports, or close them again if that fails. Return False if they are open, but not ours to close."""
@@ -92,6 +93,7 @@ class PortForwards:
             with self.gateway.translate_errors():
                 await self._leases.wait_for_closing()
                 await self._open_missing()
+                await self._warn_without_lease()
                 if self._purpose is Purpose.COMMAND:
                     await self._wait_until_usable()
         except BaseException as error:
@@ -109,6 +111,7 @@ class PortForwards:
                     with self.gateway.translate_errors():
                         await self._hold(self._lease_kind)
                         await self._open_missing()
+                        await self._warn_without_lease()
                 except PortForwardError as error:
                     self._print_if_new(str(error))
                 await asyncio.wait([end], timeout=port_leases.POLL_SECONDS)
@@ -142,6 +145,21 @@ class PortForwards:
     async def _hold(self, kind: LeaseKind) -> None:
         if self._mode:
             await self._leases.hold(kind)
+
+    async def _warn_without_lease(self) -> None:
+        """Warn once if the gateway accepts the forwards to the nodes, but no lease."""
+        if not self._mode or self._leases.is_held or self._has_warned_of_lease:
+            return
+        if self._needed.isdisjoint(await self.gateway.forwards()):  # The gateway or the nodes do not exist yet.
+            return
+        await self._hold(self._lease_kind)  # They may have been created since the last attempt.
+        if not self._leases.is_held:
+            self._has_warned_of_lease = True
+            print_notice(
+                f"warning: the gateway of {self._stack.name} has accepted no lease, so another command or update may"
+                " close the ports that this one uses; run one at a time, and check the gateway's port forwards"
+                " (docs/reference/gateway-ports.md#commands-that-run-at-the-same-time)"
+            )
 
     async def _are_open_without_lease(self) -> bool:
         """Detect the ports of an older release's update, and those of an ``open: true`` that this checkout lacks."""

@@ -14,7 +14,6 @@ import time
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from enum import IntEnum
-from itertools import cycle, islice
 from typing import Self
 
 from talos_stacks.clients.scaleway.gateway import PortForward
@@ -22,8 +21,14 @@ from talos_stacks.pulumi_cli.gateway import Gateway
 
 POLL_SECONDS = 3.0
 """How often a holder restores a missing lease or port."""
-_PUBLIC_PORTS = range(62000, 65000)
-"""A clock face, which advances by one port with each tick."""
+_PUBLIC_PORTS = range(37000, 40000)
+"""A clock face, which advances by one port with each tick.
+
+It lies above the node ports of Kubernetes, and below the stack's own forwards. Scaleway may reserve the ports from
+60000, which it does not accept for a gateway's SSH bastion.
+"""
+_FORMER_PUBLIC_PORTS = range(62000, 65000)
+"""The clock face of releases up to 0.9, whose commands may still run or may have left a lease."""
 _TICK_SECONDS = 10
 _RENEWAL_TICKS = 12
 _LIFETIME_TICKS = 60
@@ -57,7 +62,7 @@ class Lease:
     @classmethod
     def parse(cls, forward: PortForward) -> Self | None:
         """Return the lease that a forward stands for, if any."""
-        if forward.public not in _PUBLIC_PORTS:
+        if forward.public not in _PUBLIC_PORTS and forward.public not in _FORMER_PUBLIC_PORTS:
             return None
         leases = (cls(kind, forward.address, forward.public) for kind in LeaseKind)
         return next((lease for lease in leases if lease.forward == forward), None)
@@ -70,8 +75,9 @@ class Lease:
     @property
     def age(self) -> int:
         """The ticks since it was taken. This is negative if its holder's clock is ahead."""
-        half = len(_PUBLIC_PORTS) // 2
-        return (_current_port() - self.public + half) % len(_PUBLIC_PORTS) - half
+        ports = _PUBLIC_PORTS if self.public in _PUBLIC_PORTS else _FORMER_PUBLIC_PORTS
+        half = len(ports) // 2
+        return (_current_port(ports) - self.public + half) % len(ports) - half
 
     @property
     def is_valid(self) -> bool:
@@ -90,15 +96,23 @@ class Leases:
         self.seen: set[LeaseKind] = set()
         """The kinds of the valid leases that other processes have held so far."""
 
+    @property
+    def is_held(self) -> bool:
+        """Whether this process had a valid lease after its last ``hold``."""
+        return any(lease.is_valid for lease in self._own)
+
     async def hold(self, kind: LeaseKind) -> None:
         """Take or renew a lease, in place of any earlier one. This does nothing until the gateway and a node exist."""
-        for address in islice(cycle(self._addresses), _ATTEMPTS):
+        for attempt in range(_ATTEMPTS):
             forwards = await self._gateway.forwards()
             self.others_among(forwards)
             self._own = {lease for lease in self._own if lease.forward in forwards}
             if any(lease.kind is kind and -_LIFETIME_TICKS < lease.age < _RENEWAL_TICKS for lease in self._own):
                 return
-            lease = _find_unused(kind, address, forwards)
+            # A node that has a forward certainly exists. An update creates the new nodes in any order.
+            targets = {forward.address for forward in forwards}
+            addresses = [address for address in self._addresses if address in targets] or self._addresses
+            lease = _find_unused(kind, addresses[attempt % len(addresses)], forwards)
             if lease and await self._gateway.add(lease.forward):  # Another process may have been faster.
                 self._own.add(lease)
                 await self.remove(self._own - {lease})
@@ -147,14 +161,14 @@ def find_leases(forwards: Collection[PortForward], addresses: Collection[str]) -
     return [lease for lease in map(Lease.parse, forwards) if lease and lease.address in addresses]
 
 
-def _current_port(ticks_ahead: int = 0) -> int:
-    return _PUBLIC_PORTS[(int(time.time() // _TICK_SECONDS) + ticks_ahead) % len(_PUBLIC_PORTS)]
+def _current_port(ports: range, ticks_ahead: int = 0) -> int:
+    return ports[(int(time.time() // _TICK_SECONDS) + ticks_ahead) % len(ports)]
 
 
 def _find_unused(kind: LeaseKind, address: str, forwards: Collection[PortForward]) -> Lease | None:
     """Return a random lease, so that processes that start together rarely choose the same one."""
     public = {forward.public for forward in forwards}
     private = {forward.private for forward in forwards if forward.address == address}
-    leases = (Lease(kind, address, _current_port(ticks)) for ticks in range(_SLOTS))
+    leases = (Lease(kind, address, _current_port(_PUBLIC_PORTS, ticks)) for ticks in range(_SLOTS))
     unused = [lease for lease in leases if lease.public not in public and lease.forward.private not in private]
     return secrets.choice(unused) if unused else None

@@ -4,6 +4,7 @@ import asyncio
 import os
 import sys
 import time
+from ipaddress import IPv4Address
 from types import SimpleNamespace
 from unittest.mock import AsyncMock
 
@@ -16,9 +17,11 @@ from talos_stacks.pulumi_cli.launcher import Launch
 from talos_stacks.pulumi_cli.port_access import run_with_open_ports
 from talos_stacks.pulumi_cli.port_forwards import Purpose, open_since
 from talos_stacks.pulumi_cli.port_keeper import PortKeeper, PortRequest
+from talos_stacks.pulumi_cli.port_leases import LeaseKind
 from talos_stacks.pulumi_cli.stack import PulumiStack
 from talos_stacks.pulumi_state import StateIndex
 from talos_stacks.topology import load
+from talos_stacks.topology.port_forwards import node_ports
 from tests.pulumi_cli.gateways import ALL_PORTS, CONTROL_PLANE, WORKER, Cloud
 
 USERS = [Purpose.COMMAND, Purpose.UPDATE]
@@ -185,11 +188,12 @@ async def test_command_leaves_the_ports_to_an_update_that_makes_them_permanent(c
 
 
 async def test_destroy_leaves_only_the_forwards_of_other_services(cloud):
-    own = PortForward(62000, WORKER, 8080)
-    assert await cloud.user().gateway.add(own)
+    own = {PortForward(37000, WORKER, 8080), PortForward(62000, WORKER, 8081)}
+    for forward in own:
+        assert await cloud.user().gateway.add(forward)
     await cloud.opened()
     await cloud.user(Purpose.DESTROY).close()
-    assert await cloud.rules() == {own}
+    assert await cloud.rules() == own
 
 
 async def test_command_waits_until_the_gateway_applies_its_forwards(cloud, monkeypatch):
@@ -197,3 +201,56 @@ async def test_command_waits_until_the_gateway_applies_its_forwards(cloud, monke
     monkeypatch.setattr(Gateway, "_is_in_maintenance", probe := AsyncMock(side_effect=[None, None, False, False]))
     await cloud.opened()
     assert probe.await_count == 4
+
+
+@pytest.mark.parametrize("tick", [0, 1500, 2980, 2999])
+async def test_lease_lies_between_the_node_ports_and_the_lowest_forward_of_any_stack(tick, cloud, monkeypatch):
+    monkeypatch.setattr(port_leases, "time", SimpleNamespace(time=lambda: 10 * tick))
+    await cloud.opened()
+    (lease,) = {rule.public for rule in await cloud.rules()} - ALL_PORTS
+    lowest = min(port.public_port for port in node_ports(load(cloud.cluster), [IPv4Address("10.30.0.0")]))
+    assert 32767 < lease < lowest < 60000
+
+
+@pytest.mark.parametrize(("minutes", "is_respected"), [(5, True), (14, False)])
+async def test_lease_of_release_0_9_keeps_the_ports_open_until_it_expires(minutes, is_respected, cloud, monkeypatch):
+    public = 62000 + int(time.time() // 10) % 3000
+    lease = PortForward(public, WORKER, LeaseKind.UPDATE + public % 20)
+    assert await cloud.user().gateway.add(lease)
+    set_clock_ahead(monkeypatch, minutes)
+    await (await cloud.opened()).close()
+    assert {rule.public for rule in await cloud.rules()} == ({*ALL_PORTS, public} if is_respected else set())
+
+
+async def test_gateway_that_rejects_only_leases_causes_one_warning(cloud, capfd):
+    user = cloud.user(Purpose.UPDATE)
+    add = user.gateway.add = AsyncMock(return_value=False)
+    assert await user.open() and await cloud.reachable() == ALL_PORTS
+    attempts = add.await_count
+
+    async def until_two_more_polls():
+        async with asyncio.timeout(60):
+            while add.await_count < 2 * attempts:
+                await cloud.rules()
+
+    await user.keep_open_until(asyncio.create_task(until_two_more_polls()))
+    assert capfd.readouterr().err.count("the gateway of small has accepted no lease") == 1
+    assert await cloud.rules() == set()
+
+
+async def test_first_update_takes_its_lease_without_a_warning_once_any_node_exists(cloud, capfd):
+    template = cloud.cluster["nodes"][-1]
+    cloud.cluster["nodes"][1:1] = [template | {"name": f"new-{n}", "address": f"10.30.0.11{n}"} for n in range(2, 6)]
+    cloud.deployed = []
+    user, existing = cloud.user(Purpose.UPDATE), set()
+    add, open_ports = user.gateway.add, user.gateway.open
+
+    async def add_if_node_exists(forward):
+        return forward.address in existing and await add(forward)
+
+    user.gateway.add = add_if_node_exists
+    user.gateway.open = lambda ports: open_ports([port for port in ports if port.address in existing])
+    assert await user.open() and await cloud.rules() == set()
+    existing.add(WORKER)
+    assert await user.open() and len(await cloud.rules()) == 2
+    assert "lease" not in capfd.readouterr().err
