@@ -1,4 +1,4 @@
-"""A client for the Image Factory, for images that no Pulumi resource describes."""
+"""A client for the Image Factory, for the requests that no Pulumi provider makes."""
 
 from collections.abc import Mapping
 from typing import Any
@@ -7,6 +7,9 @@ import httpx
 
 from talos_stacks.clients.http_clients import async_client, blocking_client
 from talos_stacks.clients.json_api import JsonClient
+
+BUILD_SECONDS = 20 * 60
+"""The longest time for which the Image Factory builds an image (``buildAndCache`` in its internal/asset)."""
 
 
 class FactoryError(Exception):

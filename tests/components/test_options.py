@@ -255,7 +255,8 @@ MACHINE_CHANGE = ("platform preflight", "report machine reboots", "health gate b
         ("Release", "on_error", ["an upgrade failed"]),
         ("VmLegacy", "before_update", [*MACHINE_CHANGE, "prepare a VM for the provider"]),
         ("VmLegacy", "after_update", ["health gate after machine change"]),
-        ("VmLegacy", "on_error", ["start a VM after a failed update", "a machine failed"]),
+        ("VmLegacy", "after_create", ["a VM was created"]),
+        ("VmLegacy", "on_error", ["a VM was not created", "start a VM after a failed update", "a machine failed"]),
         ("Server", "before_update", ["volume removal check", *MACHINE_CHANGE]),
         ("Server", "after_update", ["health gate after machine change"]),
         ("Server", "on_error", ["a machine failed"]),
@@ -276,7 +277,7 @@ def test_health_gate_hooks_surround_each_change(kind: str, moment: str, hooks: l
 def test_no_other_resource_has_hooks(resources: Requests) -> None:
     with_hooks = {kind for (kind, _), request in resources.items() if request.hooks.ByteSize()}
     machine = {"VmLegacy", "Instance", "Server", "Membership", "Release", "ConfigurationApply"}
-    assert with_hooks <= {*machine, "Bootstrap", "Manifests", "ManifestSecrets", "Kubeconfig"}
+    assert with_hooks <= {*machine, "Bootstrap", "File", "Manifests", "ManifestSecrets", "Kubeconfig"}
 
 
 def test_bootstrap_waits_only_for_its_own_node_config(resources: Requests, topology: Topology) -> None:

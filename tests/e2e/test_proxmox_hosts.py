@@ -1,5 +1,6 @@
 """Clusters on Proxmox VE hosts with different datastores and devices."""
 
+import json
 from pathlib import Path
 
 import pytest
@@ -95,3 +96,25 @@ def test_volumes_and_firmware_drift_change_the_vm_in_place(
         urn = next(resource["urn"] for resource in rehearsal.state() if resource["urn"].endswith(f"VmLegacy::{WORKER}"))
         output = rehearsal.pulumi("preview", "--non-interactive", "--replace", urn, fails=True)
         assert f"platform.datastore: local-lvm cannot hold the disks of {WORKER} on pve2" in output
+
+
+def test_first_update_succeeds_with_an_unbuilt_image_and_slow_disks(
+    rehearsal: Rehearsal, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The endpoint forwards the download to pve2, and one VM locks the datastore for longer than another one waits."""
+    (tmp_path / "site.yaml").write_text(yaml.safe_dump({"hosts": ["pve1", "pve2"], "allocationSeconds": 40}))
+    monkeypatch.setenv("LAB_PROXMOX_SITE", str(tmp_path / "site.yaml"))
+    rehearsal.topology = small_cluster("proxmox")
+    rehearsal.topology["platform"]["host"] = "pve2"
+    rehearsal.topology["nodes"].append(rehearsal.node(WORKER) | {"name": "small-other", "address": "10.30.0.122"})
+    rehearsal.save()
+    rehearsal.start()
+    try:
+        rehearsal.up("--parallel", "2")
+        state = json.loads(rehearsal.pulumi("stack", "export"))["deployment"]["resources"]
+        vms = {resource["urn"]: resource for resource in state if resource["type"].endswith(":VmLegacy")}
+        assert len(vms) == 3
+        assert all(vms.keys().isdisjoint(vm["dependencies"]) for vm in vms.values())
+        assert rehearsal.steps() == {} and rehearsal.journal("violation") == []
+    finally:
+        rehearsal.down()

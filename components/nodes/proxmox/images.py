@@ -5,6 +5,7 @@ import hashlib
 import pulumi
 from pulumi_proxmoxve import download
 
+from talos_stacks.clients.image_factory import BUILD_SECONDS, FactoryError, ImageFactory
 from talos_stacks.machineconfig import DiskImage
 from talos_stacks.pulumi_state import StateIndex
 from talos_stacks.topology import Node
@@ -14,7 +15,7 @@ from .provider import settings_of
 from .queries import Queries
 
 _DEFAULT_DOWNLOAD_SECONDS = 600
-"""The provider's default. It includes the time that the Image Factory takes to build the image."""
+"""The provider's default."""
 _IGNORED = ("overwrite", "uploadTimeout")
 """Inputs whose change must not update a file that is already downloaded."""
 
@@ -35,6 +36,8 @@ class Images:
         self._unchanged: dict[str, str | None] = {}
         """The ID of each registered file that this update does not download."""
         self.files: dict[str, download.File] = {}
+        build = pulumi.ResourceHook("build a boot image", self._build)
+        self._hooks = pulumi.ResourceHookBinding(before_create=[build])
         for name, file in StateIndex(args.state).recorded("File").items():
             if file.inputs["nodeName"] in args.outage.offline and file.urn not in args.outage.urns:
                 self._keep(name)
@@ -79,9 +82,29 @@ class Images:
                 # A file with this stack's name is what an interrupted download left.
                 overwrite_unmanaged=file_name != boot.file_name or None,
                 upload_timeout=timeout if timeout > _DEFAULT_DOWNLOAD_SECONDS else None,
-                opts=pulumi.ResourceOptions.merge(self._opts, pulumi.ResourceOptions(ignore_changes=[*_IGNORED])),
+                opts=pulumi.ResourceOptions.merge(
+                    self._opts, pulumi.ResourceOptions(ignore_changes=[*_IGNORED], hooks=self._hooks)
+                ),
             )
         return self.files[name]
+
+    async def _build(self, args: pulumi.ResourceHookArgs) -> None:
+        """Have the Image Factory build an image that Proxmox VE is about to download.
+
+        The provider first has Proxmox VE request the file's size, and the Image Factory answers only after the build.
+        Proxmox VE waits 180 seconds for that, or 30 if the endpoint forwards the call to another host.
+
+        A failure is only a warning, because Proxmox VE may reach an Image Factory that this host does not.
+        """
+        url = (args.new_inputs or {})["url"]
+        try:
+            async with ImageFactory(self._args.topology.image_factory, timeout=BUILD_SECONDS) as factory:
+                await factory.build(url)
+        except FactoryError as error:
+            pulumi.log.warn(
+                f"{args.name}: the Image Factory has not confirmed that this boot image is built ({error}); if its"
+                " download times out, wait a few minutes for the build, and run `talos-stacks up` again"
+            )
 
     async def require_for_successor(self, node: Node, queries: Queries) -> None:
         """Raise ``pulumi.RunError`` if the state has the image of a VM that is replaced, and its datastore does not.

@@ -71,6 +71,7 @@ class Node(NodeComponent):
             ignored += MIGRATION_INPUTS
         args.importer.reject(platform.shared_vms.differences.get(name, ()))
         gates = platform.updates.hooks(name, gates)
+        gates = platform.creation_queue.hooks(gates)
         tags = vm_tags(args.topology.name, node.role)
         if shared := platform.shared_vms.shared.get(name):
             ignored = ["disks", *(path for path in ignored if not path.startswith("disks["))]

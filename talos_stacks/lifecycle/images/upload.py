@@ -11,6 +11,7 @@ from obstore.exceptions import BaseError
 from obstore.store import S3Store
 
 from talos_stacks.clients.http_clients import async_client
+from talos_stacks.clients.image_factory import BUILD_SECONDS
 from talos_stacks.clients.object_store import (
     UPLOAD_CONCURRENCY,
     describe_error,
@@ -26,7 +27,7 @@ from talos_stacks.lifecycle.images.spec import ImageFile
 Report = Callable[[str], None]
 _CHECKSUM = ".sha256"
 """The suffix of the checksum file. It is written last, so its presence proves that the image is complete."""
-_TIMEOUT = httpx.Timeout(30, read=600)
+_TIMEOUT = httpx.Timeout(30, read=BUILD_SECONDS)
 """Seconds. Reads can take long, because the Image Factory builds an image on its first request."""
 
 

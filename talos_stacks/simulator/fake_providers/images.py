@@ -4,12 +4,16 @@ import re
 import ssl
 import urllib.error
 import urllib.request
+from collections.abc import Iterator
+from contextlib import contextmanager
+from http.client import HTTPResponse
 from typing import Any
 from urllib.parse import urlsplit
 
 import yaml
 
 from talos_stacks.simulator.fake_providers.resource import ProviderError, get
+from talos_stacks.simulator.image_factory.factory import BUILD_WAIT_HEADER
 
 _TIMEOUT = 10.0  # seconds
 _MAX_SCHEMATIC_SIZE = 1 << 20  # bytes
@@ -21,21 +25,33 @@ _ARCHIVES = {"gz": b"\x1f\x8b", "zst": b"\x28\xb5\x2f\xfd", "bz2": b"BZh", "lzo"
 _FIRST_BYTES = 40 << 10  # enough for the volume descriptor of an ISO image, 32 KiB in
 
 
-def fetch(url: str, *, verify: bool = True, timeout: float = _TIMEOUT) -> tuple[bytes, int]:
+def fetch(url: str, *, verify: bool = True, timeout: float | None = None) -> tuple[bytes, int]:
     """Return an image's first bytes and its size. Raises ProviderError if the download fails."""
+    request = urllib.request.Request(url, headers={"Range": f"bytes=0-{_FIRST_BYTES - 1}"})  # noqa: S310
+    with _open(request, verify=verify, timeout=timeout) as response:
+        head = response.read(_FIRST_BYTES)
+        total = (response.headers.get("Content-Range") or "").rpartition("/")[2]
+        return head, int(total or response.headers.get("Content-Length") or len(head))
+
+
+def time_head_request(url: str, *, verify: bool, timeout: float) -> float:
+    """Send HEAD, and return the simulated seconds for which it has waited for a build. Raises ProviderError."""
+    with _open(urllib.request.Request(url, method="HEAD"), verify=verify, timeout=timeout) as response:  # noqa: S310
+        return float(response.headers.get(BUILD_WAIT_HEADER, 0))
+
+
+@contextmanager
+def _open(request: urllib.request.Request, *, verify: bool, timeout: float | None) -> Iterator[HTTPResponse]:
     context = None  # urllib then verifies with the system's CAs, which it loads only for HTTPS
     if not verify:
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
         context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
-    request = urllib.request.Request(url, headers={"Range": f"bytes=0-{_FIRST_BYTES - 1}"})  # noqa: S310
     try:
         with urllib.request.urlopen(request, context=context, timeout=timeout) as response:  # noqa: S310
-            head = response.read(_FIRST_BYTES)
-            total = (response.headers.get("Content-Range") or "").rpartition("/")[2]
-            return head, int(total or response.headers.get("Content-Length") or len(head))
+            yield response
     except (urllib.error.URLError, OSError, ValueError) as error:
         reason = getattr(error, "reason", error)
-        raise ProviderError(f"could not download {url}: {reason}") from error
+        raise ProviderError(f"could not download {request.full_url}: {reason}") from error
 
 
 def detect_compression(head: bytes) -> str | None:

@@ -1,6 +1,7 @@
 """A fake Image Factory with the real one's URLs, schematic ids and errors. Its images are only file headers.
 
 It serves images only for schematics that were uploaded since it started, or that its registry assumes to exist.
+The first request for an image, even a HEAD, waits for its build (``handleImage`` in the real one's internal/frontend).
 """
 
 import json
@@ -8,6 +9,7 @@ import logging
 import ssl
 import sys
 import threading
+import time
 from collections.abc import Callable
 from functools import partial
 from http import HTTPStatus
@@ -25,7 +27,12 @@ from talos_stacks.simulator.image_factory.schematic import (
     schematic_id,
 )
 from talos_stacks.simulator.journal import JournalEvent
+from talos_stacks.simulator.settings import speed
 
+BUILD_WAIT_HEADER = "Lab-Build-Wait"
+"""The simulated seconds for which a request has waited for a build. A busy host would distort a client's own clock."""
+_BUILD_SECONDS = 40
+"""Simulated seconds. The real time is not measured, and the real Image Factory allows 20 minutes."""
 _MAX_SCHEMATIC_SIZE = 1 << 20
 """The size limit of a schematic, in bytes."""
 
@@ -38,11 +45,18 @@ Recorder = Callable[..., None]
 class Factory:
     """The Image Factory's request handling, independent of HTTP."""
 
-    def __init__(self, record: Recorder = lambda *_, **__: None, registry: Registry | None = None) -> None:
+    def __init__(
+        self,
+        record: Recorder = lambda *_, **__: None,
+        registry: Registry | None = None,
+        build_seconds: float = _BUILD_SECONDS,
+    ) -> None:
         """``record(event, **fields)`` is called for every schematic and image. ``registry`` has the installers."""
         self._registry = registry or Registry()
         self._schematics = self._registry.schematics
         self._record = record
+        self._build_seconds = build_seconds
+        self._built_at: dict[str, float] = {}
 
     def post(self, path: str, body: bytes) -> Response:
         """Store a schematic and return its id."""
@@ -78,6 +92,14 @@ class Factory:
                 return _text(HTTPStatus.OK, "")
         return _text(HTTPStatus.NOT_FOUND, "404 page not found")
 
+    def wait_for_build(self, path: str) -> float:
+        """Start an image's build unless an earlier request has. Wait for it, and return the simulated seconds."""
+        now = time.monotonic()
+        built_at = self._built_at.setdefault(path, now + self._build_seconds / speed())
+        remaining = max(built_at - now, 0)
+        time.sleep(remaining)
+        return remaining * speed()
+
     def _manifest(self, installer: str) -> Response:
         """Respond as an OCI registry does, depending on whether the installer image exists."""
         if reason := self._registry.pull_error(installer):
@@ -110,11 +132,11 @@ class Handler(BaseHTTPRequestHandler):
 
     def do_GET(self) -> None:
         """Send the headers and the body."""
-        self._send(self.factory.get(urlsplit(self.path).path))
+        self._answer(body=True)
 
     def do_HEAD(self) -> None:
         """Send only the headers."""
-        self._send(self.factory.get(urlsplit(self.path).path), body=False)
+        self._answer(body=False)
 
     def do_POST(self) -> None:
         """Receive a schematic."""
@@ -127,11 +149,19 @@ class Handler(BaseHTTPRequestHandler):
     def log_message(self, format: str, *args: Any) -> None:
         """Suppress the access log, because the journal records the requests."""
 
-    def _send(self, response: Response, body: bool = True) -> None:
+    def _answer(self, *, body: bool) -> None:
+        path = urlsplit(self.path).path
+        response = self.factory.get(path)
+        is_image = response[0] is HTTPStatus.OK and path.startswith("/image/")
+        self._send(response, body, self.factory.wait_for_build(path) if is_image else 0)
+
+    def _send(self, response: Response, body: bool = True, build_wait: float = 0) -> None:
         status, content_type, content = response
         self.send_response(status)
         self.send_header("Content-Type", content_type)
         self.send_header("Content-Length", str(len(content)))
+        if build_wait:
+            self.send_header(BUILD_WAIT_HEADER, f"{build_wait:.0f}")
         self.end_headers()
         if body:
             self.wfile.write(content)

@@ -6,7 +6,7 @@ import shutil
 from collections.abc import Collection
 from pathlib import Path
 from typing import Any
-from unittest.mock import patch
+from unittest.mock import AsyncMock, patch
 
 import pulumi
 from pulumi.runtime._callbacks import _CallbackServicer
@@ -14,6 +14,7 @@ from talos_stacks.components.nodes.machine_reports import MachineReport
 from talos_stacks.components.state.disk_gaps import remove_disk_gaps
 from talos_stacks.components.state.previous import PreviousState
 
+from talos_stacks.clients.image_factory import ImageFactory
 from talos_stacks.pulumi_state import resource_kind, resource_name
 from talos_stacks.simulator.fake_providers.proxmoxve.hosts import is_online
 from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
@@ -39,6 +40,8 @@ class Deployment:
         self.plugin = LocalPlugin(site.provider())
         self.reports: dict[str, MachineReport] = {}
         """What nodes report instead of the machine that they should run on, by name."""
+        self.build_image = AsyncMock()
+        """What the program calls in place of ``ImageFactory.build``."""
 
     def copy(self, folder: Path) -> "Deployment":
         """Return an independent copy of the stack and its site, which is cheaper than another first update."""
@@ -95,6 +98,7 @@ class Deployment:
             patch.dict(os.environ, PULUMI_OPTION_REPLACE=",".join(replace)),
             proxmox_api(self.site.path, cluster, self.site.machines),
             cloud_api(self.site),
+            patch.object(ImageFactory, "build", self.build_image),
             patch.object(PreviousState, "resources", previous),
             patch.object(_CallbackServicer, "register_resource_hook", lambda _, hook: engine.add_hook(hook)),
             patch.object(_CallbackServicer, "register_error_hook", lambda _, hook: engine.add_hook(hook)),

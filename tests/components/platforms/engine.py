@@ -209,7 +209,11 @@ class Engine:
         new["inputs"], new["created"] = self._check(new, new["inputs"]), datetime.now(UTC).isoformat()
         self._run_hooks(request.hooks.before_create, new, None)
         create = proto.CreateRequest(urn=new["urn"], properties=encode(new["inputs"]), preview=self._is_preview)
-        created = self._apply("Create", create, new, old)
+        try:
+            created = self._apply("Create", create, new, old)
+        except StepError as error:
+            self._run_error_hooks(request.hooks.on_error, new, "create", error)
+            raise
         new |= {"id": created.id or UNKNOWN, "outputs": decode(created.properties)}
         self._save(new, old)
         if old:
@@ -226,7 +230,7 @@ class Engine:
         try:
             new["outputs"] = decode(self._apply("Update", update, new | {"inputs": old["inputs"]}, old).properties)
         except StepError as error:
-            self._run_error_hooks(request.hooks.on_error, new, error)
+            self._run_error_hooks(request.hooks.on_error, new, "update", error)
             raise
         self._save(new, old)
         self._run_hooks(request.hooks.after_update, new, old)
@@ -272,9 +276,9 @@ class Engine:
             if not self._is_preview or (hook.opts and hook.opts.on_dry_run):
                 asyncio.run_coroutine_threadsafe(_call_hook(hook, new, old), loop).result()
 
-    def _run_error_hooks(self, names: Any, new: Resource, error: StepError) -> None:
+    def _run_error_hooks(self, names: Any, new: Resource, operation: str, error: StepError) -> None:
         identity = (new["urn"], str(new["id"]), resource_name(new), new["type"])
-        failure = pulumi.ErrorHookArgs(*identity, failed_operation="update", errors=[str(error)])
+        failure = pulumi.ErrorHookArgs(*identity, failed_operation=operation, errors=[str(error)])
         for hook, loop in (self._hooks[name] for name in names if name in self._hooks):
             asyncio.run_coroutine_threadsafe(hook(failure), loop).result()
 

@@ -6,6 +6,7 @@ from typing import Any
 import pytest
 
 from talos_stacks.simulator.fake_providers.proxmoxve import site
+from talos_stacks.simulator.image_factory.factory import Factory, serve
 from tests.simulator.fake_providers.plugin import Plugin
 from tests.simulator.fake_providers.proxmox import FILE, VM, FakeMachines, error_of, image, machine
 
@@ -73,3 +74,23 @@ def test_datastore_is_shared_by_name_or_by_stack_file(
     monkeypatch.setenv("LAB_HOME", str(tmp_path))
     monkeypatch.setenv("LAB_STACK", "mine")
     assert (site.storage_scope("pve", datastore) == site.storage_scope("pve2", datastore)) == shared
+
+
+@pytest.mark.parametrize(
+    ("host", "build_seconds", "error"),
+    [("pve", 170, ""), ("pve", 190, "500 read timeout"), ("pve2", 25, ""), ("pve2", 35, "HTTP 596")],
+)
+async def test_first_download_fails_if_the_image_factory_builds_for_longer_than_proxmox_waits(
+    proxmox: Plugin, host: str, build_seconds: int, error: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    (tmp_path / "site.yaml").write_text("hosts: [pve, pve2]")
+    monkeypatch.setenv(site.DESCRIPTION, str(tmp_path / "site.yaml"))
+    monkeypatch.setenv("LAB_SPEED", "5000")
+    with serve(Factory(build_seconds=build_seconds), "127.0.0.1", 0, None) as server:
+        inputs = image(f"http://127.0.0.1:{server.server_port}", nodeName=host)
+        try:
+            if error:
+                assert error in await error_of(proxmox.create(FILE, inputs))
+            assert (await proxmox.create(FILE, inputs))[0] == "local:import/nocloud-amd64.qcow2"
+        finally:
+            server.shutdown()

@@ -41,7 +41,7 @@ def events() -> list[str]:
 @pytest.fixture
 def client(tmp_path: Path, events: list[str]) -> Iterator[Client]:
     bundle, certificate = issue_server_certificate(tmp_path, "127.0.0.1")
-    server = serve(Factory(lambda event, **_: events.append(event)), "127.0.0.1", 0, certificate)
+    server = serve(Factory(lambda event, **_: events.append(event), build_seconds=0), "127.0.0.1", 0, certificate)
     yield Client(server.server_address[1], bundle)
     server.shutdown()
     server.server_close()

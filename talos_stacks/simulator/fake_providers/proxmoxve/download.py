@@ -18,6 +18,10 @@ from talos_stacks.simulator.fake_providers.values import UNKNOWN, Properties
 _DEFAULTS: Properties = {"overwrite": True, "overwriteUnmanaged": False, "uploadTimeout": 600, "verify": True}
 _EXTENSIONS = {"iso": (".iso", ".img"), "import": (".qcow2", ".raw", ".vmdk", ".ova"), "vztmpl": (".tar.gz", ".tar.xz")}
 _DECOMPRESSED = ("gz", "lzo", "zst", "bz2")
+_METADATA_SECONDS = 180
+"""The default timeout of LWP::UserAgent, with which ``query_url_metadata`` in pve-manager sends HEAD."""
+_FORWARDING_SECONDS = 30
+"""How long ``proxy_request`` in pve-http-server waits for the host to which it has forwarded a call."""
 
 
 class File(Resource):
@@ -53,6 +57,7 @@ class File(Resource):
         """Download and check the first bytes, and add the file to the datastore."""
         self._session.reach(planned["nodeName"])
         site.check_datastore(planned["nodeName"], planned["datastoreId"], planned["contentType"], "the file")
+        await self._query_metadata(planned)
         head, size = await asyncio.to_thread(
             images.fetch, planned["url"], verify=planned["verify"], timeout=planned["uploadTimeout"]
         )
@@ -68,6 +73,20 @@ class File(Resource):
                 )
             state["files"][key] = {**metadata, "size": size, "node": planned["nodeName"]}
         return resource_id, {**planned, "size": size}
+
+    async def _query_metadata(self, planned: Properties) -> None:
+        """Have the host send HEAD, as the provider does before each download. It does not repeat that call."""
+        waited = await asyncio.to_thread(
+            images.time_head_request, planned["url"], verify=planned["verify"], timeout=planned["uploadTimeout"]
+        )
+        is_forwarded = not hosts.has_endpoint(self._session.store.read(), planned["nodeName"])
+        if is_forwarded and waited > _FORWARDING_SECONDS:
+            answer = "HTTP 596 response - Reason: Connection timed out"
+        elif waited > _METADATA_SECONDS:
+            answer = "HTTP 500 response - Reason: invalid server response: '500 read timeout'"
+        else:
+            return
+        raise ProviderError(f"Could not get file metadata, unexpected error: received an {answer}")
 
     async def read(self, resource_id: str, state: Properties) -> Properties | None:
         """Return the state if the file still exists. The provider takes a host that is down for a missing file."""

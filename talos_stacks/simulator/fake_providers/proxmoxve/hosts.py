@@ -43,6 +43,12 @@ def names(state: State, cluster: Mapping[str, Any]) -> list[str]:
     return sorted({*site.hosts(cluster), *state["hosts"], *used})
 
 
+def has_endpoint(state: State, host: str) -> bool:
+    """Return whether the API endpoint is on a host, which is the first online one by name."""
+    others = (other for other in names(state, site.lab_cluster()) if is_online(state, other))
+    return all(host <= other for other in others)
+
+
 async def take_down(store: Store, machines: SimulatorClient, host: str, *, cuts_power: bool = True) -> list[str]:
     """Make a host unreachable, and return the names of the VMs that lose power."""
     with store.transaction() as state:

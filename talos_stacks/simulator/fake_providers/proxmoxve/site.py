@@ -147,6 +147,11 @@ def memory_of(node: str) -> int | None:
     return limit
 
 
+def allocation_seconds() -> float:
+    """Return for how many simulated seconds the disks of a new VM lock each of their datastores."""
+    return float(_read_description().get("allocationSeconds", 1))
+
+
 def containers() -> Mapping[int, str]:
     """Return the host of each container by its ID, which no VM can have."""
     return _read_description().get("containers") or {}
@@ -159,7 +164,7 @@ def datastores_of(node: str) -> Mapping[str, Datastore]:
     """
     _check_host(node, "listing datastores")
     names = _read_description().get("datastores") or sorted(
-        {*_LOCAL_DATASTORES, *_values_of("datastore", _lab_cluster())}
+        {*_LOCAL_DATASTORES, *_values_of("datastore", lab_cluster())}
     )
     stores = {name: find_datastore(name) for name in names}
     return {name: store for name, store in stores.items() if store}
@@ -214,7 +219,7 @@ def _read_description() -> Mapping[str, Any]:
 
 def _declared_shared() -> frozenset[str]:
     """Return the datastores that the lab's stack file declares as shared."""
-    platform = _lab_cluster().get("platform")
+    platform = lab_cluster().get("platform")
     shared = platform.get("sharedDatastores") if isinstance(platform, dict) else None
     return frozenset(map(str, shared)) if isinstance(shared, list) else frozenset()
 
@@ -224,6 +229,6 @@ def _values_of(key: str, value: object) -> Iterator[str]:
     return (item for item in values_under(key, value) if isinstance(item, str))
 
 
-def _lab_cluster() -> Mapping[str, Any]:
+def lab_cluster() -> Mapping[str, Any]:
     """Return the cluster in the lab's stack file, or {} outside a lab."""
     return stack.cluster if (stack := lab_stack()) else {}

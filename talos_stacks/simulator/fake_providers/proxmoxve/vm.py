@@ -26,6 +26,7 @@ from talos_stacks.simulator.fake_providers.proxmoxve.machines import (
     static_address,
 )
 from talos_stacks.simulator.fake_providers.proxmoxve.session import Session
+from talos_stacks.simulator.fake_providers.proxmoxve.storage_locks import StorageLocks
 from talos_stacks.simulator.fake_providers.proxmoxve.vm_update import VmUpdate
 from talos_stacks.simulator.fake_providers.resource import PartialCreateError, ProviderError, Resource, get, warn
 from talos_stacks.simulator.fake_providers.schema import Failure, ResourceSchema
@@ -52,6 +53,7 @@ class Vm(Resource):
         self.schema = schema
         self._session = session
         self._machines = machines
+        self._storage_locks = StorageLocks()
 
     def check(self, name: str, inputs: Properties) -> list[Failure]:
         """Reject what the provider's validators and Proxmox VE reject."""
@@ -82,6 +84,8 @@ class Vm(Resource):
         if self._session.uses_token and "cdrom" in planned and get(planned, "cdrom", "fileId") in (None, "", "cdrom"):
             # ``$check_storage_access`` in qemu-server's API: that is the host's drive, and the guide's role lacks this.
             raise ProviderError("received an HTTP 403 response - Reason: Permission check failed (/, Sys.Console)")
+        for datastore in dict.fromkeys(vm_state.datastores(planned).values()):
+            await self._storage_locks.allocate(planned["nodeName"], datastore)
         with self._session.store.transaction() as state:
             number = vm_state.allocate_vmid(planned, state)
             vm = vm_state.with_computed({**planned, "vmId": number})

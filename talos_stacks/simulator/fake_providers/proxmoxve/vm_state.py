@@ -45,9 +45,15 @@ def check_references(vm: Properties, state: State) -> None:
     pool, node = vm.get("poolId"), vm["nodeName"]
     if pool and pool not in state["pools"]:
         raise ProviderError(f"received an HTTP 500 response - Reason: pool '{pool}' does not exist")
+    for subject, datastore in datastores(vm).items():
+        site.check_disk(node, datastore, subject)
+
+
+def datastores(vm: Properties) -> dict[str, str]:
+    """Return the datastore of each property of a VM that needs a disk."""
     disks = {f"disks[{index}]": disk for index, disk in enumerate(get(vm, "disks", default=[]))}
-    for subject, disk in {**disks, **{name: vm[name] for name in _OTHER_DISKS if vm.get(name)}}.items():
-        site.check_disk(node, disk.get("datastoreId", _DATASTORE), subject)
+    disks |= {name: vm[name] for name in _OTHER_DISKS if vm.get(name)}
+    return {subject: disk.get("datastoreId", _DATASTORE) for subject, disk in disks.items()}
 
 
 def check_bridges(vm: Properties) -> None:

@@ -74,7 +74,7 @@ class ProxmoxSettings(Platform):
         default=(), examples=[["nfs"]]
     )
     """Which of the stack's datastores all hosts share, such as over NFS. An image on a shared datastore is
-    downloaded only once."""
+    downloaded only once, and the VMs with a disk on it are created one at a time."""
     image_format: ImageFormat = "qcow2"
     """The format of the boot images."""
     bridge: Bridge = "vmbr0"
