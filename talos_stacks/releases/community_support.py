@@ -3,7 +3,7 @@
 from datetime import date, timedelta
 from enum import StrEnum
 
-from talos_stacks.releases.compatibility import NEWEST_TALOS, RELEASE_DATES
+from talos_stacks.releases.compatibility import RELEASE_DATES
 from talos_stacks.releases.versions import Contract
 
 RELEASE_INTERVAL = timedelta(days=150)
@@ -20,9 +20,10 @@ class CommunitySupport(StrEnum):
 
 def community_support(talos: Contract, today: date) -> CommunitySupport:
     """Return the state on a day. Minor versions after the newest known one are assumed to follow regularly."""
-    if talos < NEWEST_TALOS:
+    latest = max(RELEASE_DATES)
+    if talos < latest:
         return CommunitySupport.ENDED
-    intervals = talos.minor - NEWEST_TALOS.minor + 1
-    if today > RELEASE_DATES[NEWEST_TALOS] + intervals * RELEASE_INTERVAL:
+    intervals = talos.minor - latest.minor + 1
+    if today > RELEASE_DATES[latest] + intervals * RELEASE_INTERVAL:
         return CommunitySupport.PROBABLY_ENDED
     return CommunitySupport.ACTIVE

@@ -82,14 +82,16 @@ RELEASE_DATES = {
     Contract(1, 12): date(2025, 12, 22),
     Contract(1, 13): date(2026, 4, 27),
     Contract(1, 14): date(2026, 9, 3),
+    # Evidence: the announcement of its system extensions, in github.com/siderolabs/extensions/discussions/1407.
+    Contract(1, 15): date(2026, 12, 23),
 }
-"""The day of the first release of each minor version in ``SUPPORT``."""
+"""The day of the first release of each minor version in ``SUPPORT``, and of the next one if that is released."""
 OLDEST_TALOS, NEWEST_TALOS = min(SUPPORT), max(SUPPORT)
 NEWEST_KUBERNETES = SUPPORT[NEWEST_TALOS].kubernetes_to
 NEXT_TALOS, NEXT_KUBERNETES = _v1(NEWEST_TALOS.minor + 1), _v1(NEWEST_KUBERNETES.minor + 1)
 """The versions that ``versions.allowUntested`` permits."""
-# Source for Talos 1.15: pkg/machinery/compatibility/talos115 on Talos's main branch. Only its pre-releases are
-# confirmed, so it has no record in SUPPORT. Kubernetes v1.38.0 is confirmed by the tag v0.38.0 of k8s.io/kubelet.
+# Source for Talos 1.15: pkg/machinery/compatibility/talos115 on Talos's main branch. It has no record in SUPPORT,
+# because nothing has been compared with its library. Kubernetes v1.38.0 has the tag v0.38.0 in k8s.io/kubelet.
 KUBERNETES_RANGES: dict[Contract, KubernetesRange] = {**SUPPORT, _v1(15): KubernetesRange(_v1(33), _v1(38))}
 """The Kubernetes versions of each supported Talos version, and of the next one."""
 ETCD = {talos: support.etcd for talos, support in SUPPORT.items()}

@@ -1,8 +1,8 @@
 """The official Talos system extensions, each with the Talos 1.x minor version that introduced it.
 
 The Image Factory reports an unknown extension only when the image is downloaded, in the middle of an update. This list
-catches it earlier. It comes from the build lists of siderolabs/extensions, for Talos 1.10 to 1.14. Add new
-extensions here as they are published.
+catches it earlier. It comes from the build lists of siderolabs/extensions, for Talos 1.10 to 1.14, and from its release
+notes, which may not name all extensions of 1.15. Add new extensions here as they are published.
 """
 
 _SINCE = {
@@ -23,7 +23,11 @@ _SINCE = {
         trident-iscsi-tools usb-audio-drivers xe
     """,
     13: "intel-npu joydev px-fuse rockchip-rknn uhid",
-    14: "harbor-credential-provider hyperv-guest-agent kata-containers-snp",
+    14: "cachefilesd harbor-credential-provider hyperv-guest-agent kata-containers-nvidia-gpu-snp kata-containers-snp",
+    15: """
+        erofs nvidia-container-toolkit-new-feature nvidia-fabricmanager-new-feature
+        nvidia-open-gpu-kernel-modules-new-feature
+    """,
 }
 
 EXTENSIONS: dict[str, int] = {f"siderolabs/{name}": minor for minor, names in _SINCE.items() for name in names.split()}

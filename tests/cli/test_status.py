@@ -106,7 +106,7 @@ async def test_healthy_cluster_has_every_column_filled(commands: Commands, monke
         "CONFIGURATION",
     ]
     assert_documented("status-healthy", out)
-    assert f"\nTalos {CONTRACT} is out of community support; upgrade to " in out
+    assert f"\nTalos {CONTRACT} is out of community support" in out
 
 
 async def test_node_with_an_overdue_lease_is_not_ready(commands: Commands, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -4,11 +4,11 @@ from datetime import date, timedelta
 
 from talos_stacks.cli.commands.status.talos_support import TalosSupport
 from talos_stacks.health.node_status import NodeReport
-from talos_stacks.releases.compatibility import DEFAULT_TALOS, RELEASE_DATES
-from tests.versions import TALOS
+from talos_stacks.releases.compatibility import RELEASE_DATES
 
-TODAY = RELEASE_DATES[DEFAULT_TALOS.contract] + timedelta(days=60)
-CURRENT = NodeReport(version=TALOS)
+LATEST = max(RELEASE_DATES)
+TODAY = RELEASE_DATES[LATEST] + timedelta(days=60)
+CURRENT = NodeReport(version=f"{LATEST}.0")
 
 
 def test_current_version_has_no_note() -> None:
@@ -20,6 +20,12 @@ def test_oldest_version_counts_and_its_nodes_are_named() -> None:
     support = TalosSupport.of({"cp1": CURRENT, "w1": NodeReport(version="v1.12.4-board2")}, TODAY)
     assert support.state == "ended"
     assert support.notes[0].startswith("Talos v1.12 (on w1) is out of community support; upgrade to v1.13 ")
+
+
+def test_upgrade_to_an_untested_version_is_not_advised() -> None:
+    support = TalosSupport.of({"cp1": NodeReport(version="v1.14.9")}, TODAY)
+    assert support.state == "ended"
+    assert "runs v1.15 only untested" in support.notes[0] and "upgrade" not in support.notes[0]
 
 
 def test_old_talos_stacks_admits_that_it_cannot_know() -> None:

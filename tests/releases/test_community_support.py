@@ -9,9 +9,11 @@ from talos_stacks.releases.community_support import RELEASE_INTERVAL, community_
 from talos_stacks.releases.compatibility import DEFAULT_TALOS, NEWEST_TALOS, NEXT_TALOS, RELEASE_DATES, SUPPORT
 from talos_stacks.releases.versions import Contract
 
+LATEST = max(RELEASE_DATES)
+
 
 def test_every_supported_version_has_a_date_within_the_interval() -> None:
-    assert RELEASE_DATES.keys() == SUPPORT.keys()
+    assert RELEASE_DATES.keys() - {NEXT_TALOS} == SUPPORT.keys()
     assert all(later - earlier < RELEASE_INTERVAL for earlier, later in pairwise(RELEASE_DATES.values()))
 
 
@@ -23,13 +25,13 @@ def test_new_clusters_get_the_newest_minor_version() -> None:
     ("talos", "days", "expected"),
     [
         (Contract(1, 9), 0, "ended"),
-        (Contract(1, NEWEST_TALOS.minor - 1), 0, "ended"),
-        (NEWEST_TALOS, 150, "active"),
-        (NEWEST_TALOS, 151, "probably-ended"),
-        (NEXT_TALOS, 300, "active"),
-        (NEXT_TALOS, 301, "probably-ended"),
+        (Contract(1, 14), 0, "ended"),
+        (LATEST, 150, "active"),
+        (LATEST, 151, "probably-ended"),
+        (Contract(1, LATEST.minor + 1), 300, "active"),
+        (Contract(1, LATEST.minor + 1), 301, "probably-ended"),
     ],
     ids=str,
 )
 def test_support_ends_with_a_known_or_an_overdue_successor(talos: Contract, days: int, expected: str) -> None:
-    assert community_support(talos, RELEASE_DATES[NEWEST_TALOS] + timedelta(days)) == expected
+    assert community_support(talos, RELEASE_DATES[LATEST] + timedelta(days)) == expected

@@ -13,6 +13,7 @@ _MODULES = {
     "hailo_pci": ("hailort",),
     "nvidia nvidia_drm nvidia_modeset nvidia_uvm": (
         *("nvidia-open-gpu-kernel-modules-lts", "nvidia-open-gpu-kernel-modules-production"),
+        "nvidia-open-gpu-kernel-modules-new-feature",
         *("nonfree-kmod-nvidia-lts", "nonfree-kmod-nvidia-production"),
     ),
     "zfs": ("zfs",),

@@ -44,6 +44,11 @@ def has_default_lockdown(final: FinalConfig) -> bool:
     return final.topology.image_of(final.node).secure_boot and lacks_kernel_argument(final, "lockdown")
 
 
+def has_nonfree_nvidia_lts(final: FinalConfig) -> bool:
+    """Return whether the node's image has the proprietary build of NVIDIA's LTS driver."""
+    return final.topology.image_of(final.node).has("nonfree-kmod-nvidia-lts")
+
+
 def has_nvidia_toolkit(final: FinalConfig) -> bool:
     """Return whether the node's image has NVIDIA's container toolkit."""
     return any("nvidia-container-toolkit" in name for name in final.topology.image_of(final.node).extensions)

@@ -217,7 +217,7 @@ _TALOS_1_14 = (
     ),
 )
 
-# These rows come from before the release, so the list may be incomplete.
+# Talos's own notes for the final release were not available, so the list may be incomplete.
 _TALOS_1_15 = (
     # hack/release.toml and hack/modules-amd64.txt on the main branch of August 2026
     VersionChange(
@@ -235,6 +235,15 @@ _TALOS_1_15 = (
         applies=conditions.has_moved_containerd_section,
         effect="containerd reads its config as version 4, which ignores the sections [metrics] and [grpc]",
         advice="move their keys to the plugin sections that Talos's release notes name, together with the upgrade",
+    ),
+    # The release notes of siderolabs/extensions v1.15.0
+    VersionChange(
+        id="nvidia-open-driver",
+        affects="Nodes with the extension `nonfree-kmod-nvidia-lts`",
+        applies=conditions.has_nonfree_nvidia_lts,
+        effect="the Image Factory installs NVIDIA's open LTS driver in place of the proprietary one, and that driver"
+        " supports no GPU older than Turing",
+        advice="check the node's GPU before the upgrade, and keep a node with an older one on Talos 1.14",
     ),
 )
 

@@ -7,6 +7,7 @@ from datetime import date
 from talos_stacks.findings import join_names
 from talos_stacks.health.node_status import NodeReport
 from talos_stacks.releases.community_support import CommunitySupport, community_support
+from talos_stacks.releases.compatibility import NEWEST_TALOS
 from talos_stacks.releases.versions import Contract, parse_tag
 
 _GUIDE = "docs/reference/versions.md#community-support"
@@ -37,7 +38,12 @@ class TalosSupport:
         if len(nodes) > 1:
             subject += f" (on {join_names(nodes[oldest], limit=3)})"
         following = Contract(oldest.major, oldest.minor + 1)
-        if state is CommunitySupport.ENDED:
+        if state is CommunitySupport.ENDED and following > NEWEST_TALOS:
+            note = (
+                f"{subject} is out of community support, and this version of talos-stacks runs {following} only"
+                f" untested ({_GUIDE})"
+            )
+        elif state is CommunitySupport.ENDED:
             note = f"{subject} is out of community support; upgrade to {following} ({_GUIDE})"
         else:
             note = (
