@@ -1,5 +1,6 @@
 """Compare a node's clock with the local one, to explain invalid certificates and time sync failures."""
 
+import contextlib
 from datetime import UTC, datetime
 
 from cryptography import x509
@@ -7,9 +8,22 @@ from cryptography import x509
 from talos_stacks.clients.talos import https
 from talos_stacks.clients.talos.client import Client
 from talos_stacks.clients.talos.errors import TalosError
+from talos_stacks.clients.talos.models import Service
 from talos_stacks.clients.talos.pool import Addressable, ClientPool
 
-TIME_HINT = "fix the node's time: the hardware clock must be roughly right and the NTP servers (machine.time) reachable"
+TIME_HINT = (
+    "fix the node's time: the hardware clock must be roughly right, and the time servers reachable on UDP port 123;"
+    " from Talos 1.14, the default one also needs NTS on TCP port 4460, so name NTP servers in network.timeServers if"
+    " the network blocks NTS or redirects NTP"
+)
+
+
+async def hint_for_service(client: Client, service: Service | None, otherwise: str) -> str:
+    """Return the fix for a service that has not started. Talos holds etcd back until the clock is synchronized."""
+    with contextlib.suppress(TalosError):
+        if service and service.state == "Waiting" and not await client.time_synchronised():
+            return TIME_HINT
+    return otherwise
 
 
 def describe_times(machine: datetime | None) -> str:

@@ -21,7 +21,7 @@ from talos_stacks.clients.talos.errors import (
 )
 from talos_stacks.clients.talos.models import EtcdMember, EtcdStatus, Service
 from talos_stacks.clients.talos.pool import Addressable, ClientPool, has_talos, is_leaving
-from talos_stacks.health import installation, quorum
+from talos_stacks.health import clocks, installation, quorum
 from talos_stacks.health.conditions import Condition, Unmet, in_maintenance
 from talos_stacks.health.members import EtcdCluster, NodeView
 from talos_stacks.health.polling import WaitOptions, label, poll_until
@@ -99,7 +99,8 @@ async def _detect_etcd(
         if etcd is None and await installation.unattended_installation(client):
             return None
         state = f"etcd is {etcd.state}: {etcd.message}" if etcd else "the node has no etcd service yet"
-        return Unmet(state, f"see `talosctl -n {node.address} service etcd`")
+        hint = await clocks.hint_for_service(client, etcd, f"see `talosctl -n {node.address} service etcd`")
+        return Unmet(state, hint)
 
     condition = Condition("the node to report its etcd state, since a second bootstrap could split the cluster", probe)
     try:
@@ -163,7 +164,7 @@ async def _view(client_pool: ClientPool, machine: Addressable) -> NodeView:
         view = replace(view, is_reached=True)
         if service is None or service.state != "Running":
             problem = f"etcd is {service.state}: {service.message}" if service else "the node has no etcd service"
-            hint = f"see `talosctl -n {machine.address} service etcd`"
+            hint = await clocks.hint_for_service(client, service, f"see `talosctl -n {machine.address} service etcd`")
             return replace(view, up=False, problem=problem, hint=hint)
         status = await running_status(client, service)
         if status is None:

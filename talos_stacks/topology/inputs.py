@@ -239,7 +239,8 @@ class ClusterNetworkArgs:
     nameservers: Sequence[str] | None = None
     """The DNS servers for the nodes. A zone defaults to the value in `network`, and that to Talos's default."""
     time_servers: Sequence[str] | None = field(default=None, metadata={"key": "timeServers"})
-    """The NTP servers for the nodes. A zone defaults to the value in `network`, and that to Talos's default."""
+    """The NTP servers for the nodes. A zone defaults to the value in `network`, and that to Talos's default, which
+    needs NTS on TCP port 4460 from Talos 1.14."""
     proxy: ProxyArgs | None = None
     """The HTTP proxy for the nodes. A zone defaults to the value in `network`."""
     registry_mirrors: Mapping[str, Sequence[str]] | None = field(default=None, metadata={"key": "registryMirrors"})
@@ -939,7 +940,7 @@ class ProxmoxSettingsArgs:
     """The datastore that boot images are downloaded to. It must allow the content type import."""
     shared_datastores: Sequence[str] | None = field(default=None, metadata={"key": "sharedDatastores"})
     """Which of the stack's datastores all hosts share, such as over NFS. An image on a shared datastore is
-    downloaded only once."""
+    downloaded only once, and the VMs with a disk on it are created one at a time."""
     image_format: Literal["qcow2", "raw"] | None = field(default=None, metadata={"key": "imageFormat"})
     """The format of the boot images."""
     bridge: str | None = None
@@ -1437,7 +1438,8 @@ class ZoneArgs:
     nameservers: Sequence[str] | None = None
     """The DNS servers for the nodes. A zone defaults to the value in `network`, and that to Talos's default."""
     time_servers: Sequence[str] | None = field(default=None, metadata={"key": "timeServers"})
-    """The NTP servers for the nodes. A zone defaults to the value in `network`, and that to Talos's default."""
+    """The NTP servers for the nodes. A zone defaults to the value in `network`, and that to Talos's default, which
+    needs NTS on TCP port 4460 from Talos 1.14."""
     proxy: ProxyArgs | None = None
     """The HTTP proxy for the nodes. A zone defaults to the value in `network`."""
     registry_mirrors: Mapping[str, Sequence[str]] | None = field(default=None, metadata={"key": "registryMirrors"})

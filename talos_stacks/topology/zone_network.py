@@ -72,7 +72,8 @@ class Site(Model):
     nameservers: Annotated[tuple[AnyAddress, ...], AfterValidator(distinct)] = ()
     """The DNS servers for the nodes. A zone defaults to the value in `network`, and that to Talos's default."""
     time_servers: Annotated[tuple[Host, ...], AfterValidator(distinct)] = ()
-    """The NTP servers for the nodes. A zone defaults to the value in `network`, and that to Talos's default."""
+    """The NTP servers for the nodes. A zone defaults to the value in `network`, and that to Talos's default, which
+    needs NTS on TCP port 4460 from Talos 1.14."""
     proxy: Proxy | None = None
     """The HTTP proxy for the nodes. A zone defaults to the value in `network`."""
     registry_mirrors: Mirrors = Field(default_factory=dict)

@@ -6,6 +6,7 @@ import sys
 import venv
 from email.utils import formatdate
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import httpx
@@ -13,7 +14,7 @@ import pytest
 
 from talos_stacks.cli.commands.doctor.backend import check_backend
 from talos_stacks.cli.commands.doctor.machine import check_namespaces, check_plugins, check_pulumi, check_virtualenv
-from talos_stacks.cli.commands.doctor.network import check_factory_and_clock
+from talos_stacks.cli.commands.doctor.network import check_factory_and_clock, check_nodes
 from talos_stacks.cli.commands.doctor.proxy import check_proxy
 from talos_stacks.cli.commands.doctor.results import CheckTarget
 from talos_stacks.cli.deployed import plugins as provider_plugins
@@ -175,3 +176,19 @@ def test_proxy_for_pulumi_is_reported(variables, states, tmp_path, monkeypatch):
     assert [
         result.state for result in check_proxy(CheckTarget(tmp_path, None, load(small_cluster("proxmox"))))
     ] == states
+
+
+@pytest.mark.parametrize("system", ["Darwin", "Linux"])
+def test_ca_bundle_gets_a_notice_where_the_providers_ignore_it(checkout, run, system, tmp_path, monkeypatch):
+    monkeypatch.setattr("talos_stacks.cli.macos_hints.platform", SimpleNamespace(system=lambda: system))
+    monkeypatch.setenv("SSL_CERT_FILE", str(tmp_path / "bundle.pem"))
+    (checkout / "Pulumi.other.yaml").touch()
+    hint = diagnose(run).get("CAs", {}).get("hint", "")
+    assert ("keychain" in hint) is (system == "Darwin")
+
+
+def test_unreachable_machines_on_macos_have_the_permission_in_their_hint(tmp_path, monkeypatch):
+    monkeypatch.setattr("platform.system", lambda: "Darwin")
+    monkeypatch.setattr("talos_stacks.cli.commands.doctor.network.is_reachable", lambda _: False)
+    (result,) = check_nodes(CheckTarget(tmp_path, None, load(small_cluster("bare-metal"))))
+    assert result.state == "bad" and "Local Network" in result.hint

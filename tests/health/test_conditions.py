@@ -215,6 +215,7 @@ async def test_unsynchronized_clock_reports_both_times() -> None:
         problem = await unmet(cluster)
     assert problem.waiting_for == "the clock to be synchronized"
     assert re.search(r"node time is 2001-09-09 01:47:40 UTC, local time is 20.* UTC$", problem.seen)
+    assert "network.timeServers" in problem.hint
 
 
 async def test_long_wait_reports_heartbeats(monkeypatch: pytest.MonkeyPatch) -> None:

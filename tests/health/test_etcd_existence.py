@@ -5,7 +5,7 @@ import asyncio
 import pytest
 
 from talos_stacks.clients.talos import Code
-from talos_stacks.clients.talos.gen.resources_pb2 import UnattendedInstallStatusSpec
+from talos_stacks.clients.talos.gen.resources_pb2 import TimeStatusSpec, UnattendedInstallStatusSpec
 from talos_stacks.health import etcd
 from tests.memory_cluster.errors import LostConnectionError, RpcError
 
@@ -76,6 +76,19 @@ async def test_unknown_state_comes_with_the_message_of_the_service(new):
     new["cp2"].services["etcd"] = ("Waiting", False, "Waiting for time sync")
     (error,) = (await call(etcd.existence, new)).unknown
     assert "time sync" in str(error)
+
+
+@pytest.mark.parametrize("is_synchronized", [True, False])
+async def test_etcd_that_waits_for_the_clock_has_the_ports_and_the_key_in_its_hint(new, is_synchronized):
+    new["cp2"].services["etcd"] = ("Waiting", False, 'Waiting for service "cri" to be "up", time sync')
+    new["cp2"].resources["TimeStatuses"] = {"node": TimeStatusSpec(synced=is_synchronized)}
+    (error,) = (await call(etcd.existence, new)).unknown
+    async with new.wait_options().client_pool(new.credentials) as client_pool:
+        (view,) = await etcd.views(client_pool, [new["cp2"].ref])
+    for text in (str(error), view.hint):
+        for fix in ("UDP port 123", "NTS on TCP port 4460", "network.timeServers"):
+            assert (fix in text) is not is_synchronized
+        assert ("service etcd" in text) is is_synchronized
 
 
 async def test_booting_node_is_waited_for(new):

@@ -1,6 +1,9 @@
 """`discover --write` picks the right disk and link, and changes nothing else in the stack file."""
 
+import errno
 import json
+from types import SimpleNamespace
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -288,3 +291,13 @@ def test_advice_recreates_an_invalid_inventory_and_keeps_the_stack_file(run, boo
     code, _, error = run(*own_command(error, "discover"))
     assert code == 0, error
     assert (path.read_text(), inventory.read_text()) == (stack_file, before)
+
+
+@pytest.mark.parametrize(("target", "hints"), [(f"{NET}.5", 2), (f"{NET}.0/29", 1)])
+@pytest.mark.parametrize("system", ["Darwin", "Linux"])
+def test_no_route_on_macos_names_the_local_network_permission(run, target, hints, system, tmp_path, monkeypatch):
+    monkeypatch.setattr("talos_stacks.cli.macos_hints.platform", SimpleNamespace(system=lambda: system))
+    monkeypatch.setattr("asyncio.open_connection", AsyncMock(side_effect=OSError(errno.EHOSTUNREACH, "No route")))
+    write_project(tmp_path, STACK)
+    code, _, err = run("discover", target)
+    assert code == 1 and err.count("Local Network") == (hints if system == "Darwin" else 0)

@@ -16,6 +16,7 @@ from talos_stacks.cli.commands.discover.targets import parse_targets
 from talos_stacks.cli.commands.discover.write import patched_roles, write_cluster
 from talos_stacks.cli.deployed import labs, running_configs, state
 from talos_stacks.cli.errors import CliError
+from talos_stacks.cli.macos_hints import with_local_network_hint
 from talos_stacks.cli.options import (
     SINGLE_STACK,
     Parsers,
@@ -98,7 +99,8 @@ def run(options: argparse.Namespace) -> int:
         names = {address: str(node["name"]) for address, node in nodes.items()}
         print_result("\n".join(format_machines(found.machines, names)))
     if not found.machines:
-        raise CliError("no machine was read; boot the machines from a Talos ISO, and check their addresses")
+        hint = with_local_network_hint("boot the machines from a Talos ISO, and check their addresses")
+        raise CliError(f"no machine was read; {hint}")
     is_complete = _write(stack, found.machines, options.role or "worker") if stack and options.write else True
     return 0 if is_complete and not any(targets[item.address] or item.address in nodes for item in found.unread) else 2
 

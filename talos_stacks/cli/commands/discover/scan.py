@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from talos_stacks.cli.commands.discover.display import plain
 from talos_stacks.cli.commands.discover.machine import Machine
 from talos_stacks.cli.errors import CliError
+from talos_stacks.cli.macos_hints import with_local_network_hint
 from talos_stacks.cli.output.terminal import print_progress, warn
 from talos_stacks.clients.talos import Client, Code, Credentials, CredentialsError, TalosError
 from talos_stacks.clients.talos.hardware import read_addresses, read_hardware, read_routes
@@ -84,6 +85,8 @@ async def _probe(address: str) -> Unread | None:
         if error.errno in (errno.EMFILE, errno.ENFILE):  # that says nothing about the machine
             raise
         hint = "check that the machine has booted Talos and has this address"
+        if error.errno == errno.EHOSTUNREACH:
+            hint = with_local_network_hint(hint)
         return Unread(address, f"accepts no connection on port {TALOS_API_PORT}; {hint}", is_silent=True)
     writer.close()
     return None

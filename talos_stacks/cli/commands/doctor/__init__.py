@@ -19,7 +19,7 @@ from talos_stacks.cli.commands.doctor.machine import (
     check_tools,
     check_virtualenv,
 )
-from talos_stacks.cli.commands.doctor.network import check_factory_and_clock, check_nodes
+from talos_stacks.cli.commands.doctor.network import check_ca_bundle, check_factory_and_clock, check_nodes
 from talos_stacks.cli.commands.doctor.platforms import check_platform
 from talos_stacks.cli.commands.doctor.proxy import check_proxy
 from talos_stacks.cli.commands.doctor.results import CheckTarget, Diagnosis
@@ -46,6 +46,7 @@ _CHECKS = (
     check_namespaces,
     check_backend,
     check_proxy,
+    check_ca_bundle,
     check_factory_and_clock,
     check_nodes,
     check_bmcs,

@@ -8,6 +8,7 @@ from talos_stacks.cli.deployed import running_configs, state
 from talos_stacks.cli.deployed.cluster_context import accepted_credentials
 from talos_stacks.cli.deployed.node_ports import reaching_nodes
 from talos_stacks.cli.errors import CliError
+from talos_stacks.cli.macos_hints import with_local_network_hint
 from talos_stacks.deployed.state import DeployedState
 from talos_stacks.findings import join_names
 from talos_stacks.lifecycle.node.routes import use_routes
@@ -52,5 +53,7 @@ def _probe_nodes(topology: Topology, deployed: DeployedState) -> Iterator[Diagno
     names = join_names([answer.node.name for answer in failed], limit=5)
     message = f"{len(failed)} of {len(nodes)} deployed nodes do not answer: {names}"
     hint = f"{failed[0].node.name}: {failed[0].error}"
+    if len(failed) == len(nodes):
+        hint = with_local_network_hint(hint)
     is_expected = len(failed) < len(nodes) and all(answer.node.hold for answer in failed)
     yield Diagnosis(_NAME, "notice" if is_expected else "bad", message, hint)

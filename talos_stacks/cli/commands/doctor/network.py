@@ -1,5 +1,6 @@
 """Check connectivity to the Image Factory and to bare-metal nodes, and the local clock."""
 
+import os
 import socket
 import time
 from collections.abc import Iterator
@@ -9,6 +10,7 @@ from email.utils import parsedate_to_datetime
 from talos_stacks.cli.commands.doctor.results import CheckTarget, Diagnosis
 from talos_stacks.cli.deployed import running_configs, state
 from talos_stacks.cli.errors import CliError
+from talos_stacks.cli.macos_hints import GUIDE, is_macos, with_local_network_hint
 from talos_stacks.clients.image_factory import FactoryError, read_date
 from talos_stacks.findings import join_names
 from talos_stacks.lifecycle.node.routes import use_routes
@@ -44,6 +46,13 @@ def check_factory_and_clock(subject: CheckTarget) -> Iterator[Diagnosis]:
         yield Diagnosis("clock", "good", "accurate to within a minute")
 
 
+def check_ca_bundle(_: CheckTarget) -> Iterator[Diagnosis]:
+    """Note that the other checks of a Mac trust a bundle which the providers do not read."""
+    if is_macos() and os.environ.get("SSL_CERT_FILE"):
+        message = "not checked: whether the providers trust the CAs in SSL_CERT_FILE, which they ignore on macOS"
+        yield Diagnosis("CAs", "notice", message, f"add each private CA to the keychain too ({GUIDE})")
+
+
 def check_nodes(subject: CheckTarget) -> Iterator[Diagnosis]:
     """Check that bare-metal nodes accept connections on the Talos API port. One with a BMC may be powered off."""
     topology = subject.topology
@@ -56,7 +65,8 @@ def check_nodes(subject: CheckTarget) -> Iterator[Diagnosis]:
     if unreachable := [node.name for node in indirect if node not in proxied]:
         names = join_names(unreachable, limit=5)
         message = f"{len(unreachable)} of {len(nodes)} are unreachable on port {TALOS_API_PORT}: {names}"
-        yield Diagnosis("machines", "bad", message, "boot them from a Talos image, and check the network path to them")
+        hint = with_local_network_hint("boot them from a Talos image, and check the network path to them")
+        yield Diagnosis("machines", "bad", message, hint)
     elif nodes:
         which = "" if len(nodes) == len(topology.nodes) else " without a BMC"
         through = f", {len(proxied)} of them through a Talos endpoint" if proxied else ""

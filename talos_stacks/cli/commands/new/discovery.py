@@ -13,6 +13,7 @@ from talos_stacks.cli.commands.discover.targets import parse_targets
 from talos_stacks.cli.commands.discover.write import patched_roles
 from talos_stacks.cli.commands.new.questions import FOUND, FOUND_GATEWAYS, FOUND_SUBNETS
 from talos_stacks.cli.errors import CliError
+from talos_stacks.cli.macos_hints import with_local_network_hint
 from talos_stacks.cli.output.terminal import print_progress
 from talos_stacks.findings import join_names
 
@@ -29,7 +30,8 @@ class Discovery:
         """Read and show the machines, and return them as answers. Raises CliError if there is none."""
         machines = scan(parse_targets([targets])).machines
         if not machines:
-            raise CliError(f"no machine in {targets} is in maintenance mode; boot the machines from a Talos ISO")
+            hint = with_local_network_hint("boot the machines from a Talos ISO")
+            raise CliError(f"no machine in {targets} is in maintenance mode; {hint}")
         print_progress("\n".join([*format_machines(machines, {}), ""]))
         self.machines = {machine.address: machine for machine in machines}
         return {

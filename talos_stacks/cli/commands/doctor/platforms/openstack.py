@@ -17,6 +17,7 @@ from talos_stacks.cli.commands.doctor.platforms.base import (
 from talos_stacks.cli.commands.doctor.platforms.openstack_project import Project
 from talos_stacks.cli.commands.doctor.platforms.openstack_quota import quota_checks
 from talos_stacks.cli.commands.doctor.results import Diagnosis
+from talos_stacks.cli.macos_hints import with_ca_hint
 from talos_stacks.clients.openstack import CloudError, Session
 from talos_stacks.clients.openstack_forwards import FloatingIp
 from talos_stacks.findings import join_names
@@ -38,7 +39,9 @@ async def check(topology: Topology, access: Access) -> list[Diagnosis]:
     try:
         token = await session.log_in()
     except CloudError as error:
-        hint = "check platform.authUrl, the network path to it, and that the cloud's CA is in the trust store"
+        hint = with_ca_hint(
+            "check platform.authUrl, the network path to it, and that the cloud's CA is in the trust store"
+        )
         if error.is_permanent:
             key = "user" if settings.user else "applicationCredential"
             hint = f"check platform.{key}, or {access.secret_hint(_SECRET)}"

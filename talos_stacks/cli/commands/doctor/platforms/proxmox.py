@@ -17,6 +17,7 @@ from talos_stacks.cli.commands.doctor.platforms.base import (
 )
 from talos_stacks.cli.commands.doctor.platforms.proxmox_privileges import check_bridge_privilege, check_privileges
 from talos_stacks.cli.commands.doctor.results import Diagnosis
+from talos_stacks.cli.macos_hints import with_ca_hint, with_local_network_hint
 from talos_stacks.clients.proxmox import Client, ProxmoxError, is_token
 from talos_stacks.findings import join_names
 from talos_stacks.platform_clients import platform_client, proxmox_login
@@ -80,6 +81,9 @@ def _login_failure(error: ProxmoxError, settings: ProxmoxSettings, access: Acces
         hint = "the certificate is trusted, but is not for this name; use one of its names in platform.endpoint"
     elif "CERTIFICATE_VERIFY_FAILED" in str(error):
         hint = "add the host's /etc/pve/pve-root-ca.pem to the trust store, or set platform.insecure"
+        hint = with_ca_hint(hint)
+    elif error.status is None:
+        hint = with_local_network_hint(hint)
     return cannot_connect("proxmox", f"cannot query {settings.endpoint}: {error}", hint)
 
 

@@ -1,0 +1,24 @@
+"""Add what a Mac needs to the hints for a failed connection. On other systems, each hint stays as it is."""
+
+import platform
+
+GUIDE = "docs/reference/installation.md#macos"
+
+
+def is_macos() -> bool:
+    """Return whether this host is a Mac."""
+    return platform.system() == "Darwin"
+
+
+def with_local_network_hint(hint: str) -> str:
+    """Name the permission without which macOS 15 answers a connection to the local network with "No route to host"."""
+    if not is_macos():
+        return hint
+    return f"{hint}; on macOS, allow your terminal in System Settings > Privacy & Security > Local Network"
+
+
+def with_ca_hint(hint: str) -> str:
+    """Name both places for a private CA. The providers read only the keychain, and Python reads only files."""
+    if not is_macos():
+        return hint
+    return f"{hint}; on macOS, a CA must be both in the keychain and in a bundle that SSL_CERT_FILE names ({GUIDE})"
