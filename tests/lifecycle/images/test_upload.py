@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any
 
+import httpx
 import pytest
 
 from talos_stacks.health import polling
@@ -14,6 +15,7 @@ from talos_stacks.lifecycle.images.spec import ImageFile
 from talos_stacks.lifecycle.images.upload import list_bucket, remove, upload
 from talos_stacks.simulator.image_factory.images import FORMATS, build_image
 from tests.lifecycle.snapshots.files import Bucket, bucket
+from tests.network import mock_http
 from tests.serving import serve_in_thread
 
 KEYS = {"accessKey": "SCWXXXXXXXXXXXXXXXXX@project", "secretKey": "not-to-be-shown"}
@@ -171,3 +173,19 @@ async def test_interrupted_upload_resumes(factory: Server, storage: Bucket) -> N
     storage.interruptions = 8
     await upload(file(factory, storage), KEYS, print)
     assert storage.objects[f"/images/{NAME}"] == IMAGE
+
+
+async def test_first_request_may_take_as_long_as_the_image_factory_builds(monkeypatch: pytest.MonkeyPatch) -> None:
+    timeouts = []
+
+    def respond(request: httpx.Request) -> httpx.Response:
+        timeouts.append(request.extensions["timeout"]["read"])
+        return httpx.Response(404)
+
+    mock_http(monkeypatch, respond)
+    file = ImageFile(
+        url=f"http://127.0.0.1/{NAME}", endpoint="http://127.0.0.1", region="fr-par", bucket="b", key=NAME, largest=1
+    )
+    with pytest.raises(OperationError, match="status 404"):
+        await upload(file, KEYS, print)
+    assert timeouts == [20 * 60]
