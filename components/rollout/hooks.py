@@ -88,7 +88,14 @@ class Rollout:
         blank = blank_machines(changing, state.configured)
         is_half_created = state.memberships and not state.is_bootstrapped
         without_etcd = blank if is_half_created else ()
-        self.probe = probe or HealthProbe(changing, exempt, self._credentials, wait_options, without_etcd=without_etcd)
+        self.probe = probe or HealthProbe(
+            changing,
+            exempt,
+            self._credentials,
+            wait_options,
+            without_etcd=without_etcd,
+            is_new_cluster=not state.is_bootstrapped,
+        )
         self._context = context = RolloutContext(
             changing,
             (*changing.controlplanes, *exempt),

@@ -1,6 +1,5 @@
 """Compare a node's clock with the local one, to explain invalid certificates and time sync failures."""
 
-import contextlib
 from datetime import UTC, datetime
 
 from cryptography import x509
@@ -18,12 +17,12 @@ TIME_HINT = (
 )
 
 
-async def hint_for_service(client: Client, service: Service | None, otherwise: str) -> str:
-    """Return the fix for a service that has not started. Talos holds etcd back until the clock is synchronized."""
-    with contextlib.suppress(TalosError):
-        if service and service.state == "Waiting" and not await client.time_synchronised():
-            return TIME_HINT
-    return otherwise
+async def is_waiting_for_clock(client: Client, etcd: Service | None) -> bool:
+    """Return whether Talos is known to hold the etcd service back, as it does until the clock is synchronized."""
+    try:
+        return etcd is not None and etcd.state == "Waiting" and not await client.time_synchronised()
+    except TalosError:
+        return False
 
 
 def describe_times(machine: datetime | None) -> str:

@@ -56,15 +56,22 @@ async def existence(
     *,
     wait_options: WaitOptions,
     without_etcd: Collection[str] = (),
+    is_new_cluster: bool = False,
 ) -> Existence:
     """Poll until one control plane has etcd, all are known to have none, or the timeout expires.
 
     A node has no etcd if it is in maintenance mode or not installed, or if it has no etcd data and is waiting, or has
     given up waiting, to be bootstrapped or to join. The state of a node that is unreachable, returns an error or is
     booting is unknown, unless ``without_etcd`` names it.
+
+    With ``is_new_cluster``, a node without data whose etcd waits for time sync has none either. That lets an update
+    give it other time servers. It is not enough for a bootstrap, because a dedicated etcd volume may be unmounted.
     """
     async with wait_options.client_pool(credentials) as client_pool:
-        pending = {asyncio.create_task(_detect_etcd(client_pool, node, wait_options)): node for node in control_planes}
+        pending = {
+            asyncio.create_task(_detect_etcd(client_pool, node, wait_options, is_new_cluster=is_new_cluster)): node
+            for node in control_planes
+        }
         try:
             unknown: list[NotReady] = []
             for done in asyncio.as_completed(pending):
@@ -82,7 +89,7 @@ async def existence(
 
 
 async def _detect_etcd(
-    client_pool: ClientPool, node: Addressable, wait_options: WaitOptions
+    client_pool: ClientPool, node: Addressable, wait_options: WaitOptions, *, is_new_cluster: bool
 ) -> Addressable | NotReady | None:
     """Return the node if it has etcd, None if it has none, and the NotReady error if its state is unknown."""
     has_etcd = False
@@ -92,15 +99,18 @@ async def _detect_etcd(
         if await in_maintenance(client_pool, node):
             return None
         client = await client_pool.client(node)
-        etcd = (await client.services()).get("etcd")
+        services = await client.services()
+        etcd = services.get("etcd")
         has_etcd = (etcd is not None and etcd.state == "Running") or await client.has(DATA)
         if has_etcd or (etcd and (etcd.state == "Preparing" or failed_before_start(etcd))):
             return None
         if etcd is None and await installation.unattended_installation(client):
             return None
         state = f"etcd is {etcd.state}: {etcd.message}" if etcd else "the node has no etcd service yet"
-        hint = await clocks.hint_for_service(client, etcd, f"see `talosctl -n {node.address} service etcd`")
-        return Unmet(state, hint)
+        if not await clocks.is_waiting_for_clock(client, etcd):
+            return Unmet(state, f"see `talosctl -n {node.address} service etcd`")
+        has_mounted_var = "cri" in services and services["cri"].up  # Talos starts cri only with /var/lib.
+        return None if is_new_cluster and has_mounted_var else Unmet(state, clocks.TIME_HINT)
 
     condition = Condition("the node to report its etcd state, since a second bootstrap could split the cluster", probe)
     try:
@@ -164,7 +174,9 @@ async def _view(client_pool: ClientPool, machine: Addressable) -> NodeView:
         view = replace(view, is_reached=True)
         if service is None or service.state != "Running":
             problem = f"etcd is {service.state}: {service.message}" if service else "the node has no etcd service"
-            hint = await clocks.hint_for_service(client, service, f"see `talosctl -n {machine.address} service etcd`")
+            hint = f"see `talosctl -n {machine.address} service etcd`"
+            if await clocks.is_waiting_for_clock(client, service):
+                hint = clocks.TIME_HINT
             return replace(view, up=False, problem=problem, hint=hint)
         status = await running_status(client, service)
         if status is None:

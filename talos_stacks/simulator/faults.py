@@ -39,6 +39,7 @@ KINDS: Mapping[str, Mapping[str, Parameter]] = {
     "kexec-hangs": {},  # the machine returns only from a reboot through the firmware
     "full-disk": {},  # writes to the system disk fail
     "clock-skew": {"seconds": SKEW},  # the clock is off and not synchronized
+    "nts-blocked": {},  # the network admits only plain NTP
     "image-missing": {},  # image pulls fail
     "manifest-missing": {},  # manifest URLs return 404
     "registry-unreachable": {},  # no registry responds; Talos retries a pull for 20 minutes

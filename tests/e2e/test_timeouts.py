@@ -47,3 +47,15 @@ def test_blocked_node_times_out_and_is_changed_by_a_later_update(rehearsal: Rehe
     )
     assert re.search(message, output), output
     assert rehearsal.journal("violation") == []
+
+
+def test_first_update_without_nts_names_a_fix_that_works(rehearsal: Rehearsal) -> None:
+    set_timeout(rehearsal, SHORT)
+    rehearsal.start()
+    for node in rehearsal.topology["nodes"]:
+        rehearsal.fault(node["name"], "nts-blocked")
+    assert "name NTP servers in network.timeServers" in rehearsal.up(fails=True)
+    rehearsal.topology["network"]["timeServers"] = ["time.cloudflare.com"]
+    set_timeout(rehearsal, LONG)
+    rehearsal.up()
+    assert rehearsal.steps() == {} and rehearsal.journal("violation") == []

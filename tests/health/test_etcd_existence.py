@@ -91,6 +91,26 @@ async def test_etcd_that_waits_for_the_clock_has_the_ports_and_the_key_in_its_hi
         assert ("service etcd" in text) is is_synchronized
 
 
+@pytest.mark.parametrize(
+    ("is_new_cluster", "is_synchronized", "cri", "has_data", "exists"),
+    [
+        (True, False, "Running", False, False),
+        (False, False, "Running", False, None),
+        (True, True, "Running", False, None),
+        (True, False, "Waiting", False, None),
+        (True, False, "Running", True, True),
+    ],
+)
+async def test_node_that_waits_for_its_clock_has_no_etcd_only_in_a_new_cluster_with_an_empty_var(
+    new, is_new_cluster, is_synchronized, cri, has_data, exists
+):
+    if has_data:
+        new["cp2"].join_etcd()
+    new["cp2"].services |= {"etcd": ("Waiting", False, ""), "cri": (cri, cri == "Running", "")}
+    new["cp2"].resources["TimeStatuses"] = {"node": TimeStatusSpec(synced=is_synchronized)}
+    assert (await call(etcd.existence, new, is_new_cluster=is_new_cluster)).exists is exists
+
+
 async def test_booting_node_is_waited_for(new):
     new["cp2"].services["etcd"] = None
     new.clock.later(1, new["cp2"].services.clear)

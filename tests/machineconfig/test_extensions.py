@@ -19,7 +19,6 @@ def test_every_nvidia_driver_provides_the_modules(extension, tmp_path):
         PATCH,
         versions__talos="v1.15.0",
         versions__allowUntested=True,
-        backups={"url": "s3://backups/lab"},
         images={"default": {"extensions": [extension]}},
     )
     assert errors == ()

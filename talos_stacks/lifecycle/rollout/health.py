@@ -51,15 +51,17 @@ class HealthProbe:
         *,
         without_etcd: Collection[str] = (),
         warn: Report | None = None,
+        is_new_cluster: bool = False,
     ) -> None:
         """``leaving`` are control planes that are still etcd members, but are removed in this update.
 
         ``without_etcd`` names nodes that count as having no etcd if they do not respond. ``warn`` receives the
-        warnings that ``wait_options.report`` would get.
+        warnings that ``wait_options.report`` would get. ``is_new_cluster`` says that the state has no bootstrap.
         """
         if warn:
             wait_options = replace(wait_options, report=partial(progress.route, info=wait_options.report, warn=warn))
         self._without_etcd = without_etcd
+        self._is_new_cluster = is_new_cluster
         self._topology = topology
         self._leaving = leaving
         self._members = (*topology.controlplanes, *leaving)
@@ -87,7 +89,11 @@ class HealthProbe:
         """Return whether any control plane runs etcd, or None if none does and some did not respond."""
         wait_options = WaitOptions(timeout=min(_ETCD_QUERY_TIMEOUT, self._wait_options.timeout))
         existence = await etcd.existence(
-            self._members, await self._credentials(), wait_options=wait_options, without_etcd=self._without_etcd
+            self._members,
+            await self._credentials(),
+            wait_options=wait_options,
+            without_etcd=self._without_etcd,
+            is_new_cluster=self._is_new_cluster,
         )
         return existence.exists
 

@@ -108,12 +108,12 @@ CASES = {
         image(secureBoot=True, extraKernelArgs=["lockdown=confidentiality"]),
     ),
     "ipvs-modules": (patched(document("KubeProxyConfig", mode="ipvs"), CONTROL_PLANE_PATCH, **IPVS), BOTH, Stack(IPVS)),
+    "containerd-config-version": (patched(containerd('[metrics]\naddress = ":11234"')), BOTH, Stack()),
     "nvidia-open-driver": (
         image(extensions=["siderolabs/nonfree-kmod-nvidia-lts"]),
         BOTH,
         image(extensions=["siderolabs/nvidia-open-gpu-kernel-modules-lts"]),
     ),
-    "containerd-config-version": (patched(containerd('[metrics]\naddress = ":11234"')), BOTH, Stack()),
 }
 """For each row: a stack that it affects, the nodes, and a stack that it does not affect or that has chosen."""
 

@@ -10,6 +10,7 @@ from talos_stacks.simulator.journal import JournalEvent
 from talos_stacks.simulator.machine import releases, sequences
 from talos_stacks.simulator.machine.api.dispatch import Call, RpcHandler
 from talos_stacks.simulator.machine.session_ends import POWER_CYCLE, REBOOT, SHUTDOWN
+from talos_stacks.simulator.machine.time_sync import is_synchronized
 
 _PATH = "/machine.MachineService"
 
@@ -28,7 +29,7 @@ async def bootstrap(call: Call) -> machine_pb2.BootstrapResponse:
     if not session.settings.is_control_plane and releases.minor(session.entry.version) < releases.UNIFORM_WORKER_ERRORS:
         raise GRPCError(Status.FAILED_PRECONDITION, "bootstrap can only be performed on a control plane node")
     require_control_plane(call, "bootstrap")
-    if session.fault("clock-skew"):
+    if not is_synchronized(session):
         raise GRPCError(Status.FAILED_PRECONDITION, "time is not in sync yet")
     if session.etcd is None or session.etcd.process.has_data or session.etcd.bootstrapping:
         raise GRPCError(Status.ALREADY_EXISTS, "etcd data directory is not empty")

@@ -23,6 +23,7 @@ from talos_stacks.simulator.machine.resources import wire
 from talos_stacks.simulator.machine.resources.base import Item, ResourceContext, ResourceType
 from talos_stacks.simulator.machine.services.kubelet import registered_taints
 from talos_stacks.simulator.machine.settings import Settings
+from talos_stacks.simulator.machine.time_sync import time_protocol
 
 API_SERVER, SCHEDULER = "kube-apiserver", "kube-scheduler"
 SECTIONS = {API_SERVER: "apiServer", "kube-controller-manager": "controllerManager", SCHEDULER: "scheduler"}
@@ -132,19 +133,8 @@ def _root_secrets(session: ResourceContext) -> Iterator[Item]:
 
 def _issued_secrets(session: ResourceContext) -> Iterator[Item]:
     if _is_control_plane(session):
-        yield Item("k8s-certs", wire.message(_digest(session.static_pods.issued_for, _time_protocol(session))), "{}")
-
-
-def _time_protocol(session: ResourceContext) -> str:
-    """Another protocol resets the time status, which renews the certificates (Talos v1.14.0-rc.1, time/sync.go)."""
-    field = section(session.settings.machine.get("time"))
-    document = session.settings.document("TimeSyncConfig")
-    ntp = section(document.get("ntp"))
-    if field.get("disabled") or document.get("enabled") is False:
-        return ""
-    if field.get("servers") or ntp.get("servers") or document.get("ptp"):
-        return "NTS" if ntp.get("useNTS") else "NTP"
-    return "NTS" if releases.minor(session.entry.version) >= releases.SECURE_TIME else "NTP"
+        # Another protocol resets the time status, which renews the certificates (Talos v1.14.0-rc.1, time/sync.go).
+        yield Item("k8s-certs", wire.message(_digest(session.static_pods.issued_for, time_protocol(session))), "{}")
 
 
 def _kubelet_settings(session: ResourceContext) -> list[object]:

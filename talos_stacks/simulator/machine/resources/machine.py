@@ -14,6 +14,7 @@ from talos_stacks.simulator.machine.resources.network import NETWORK
 from talos_stacks.simulator.machine.resources.services import SERVICES
 from talos_stacks.simulator.machine.resources.system import SYSTEM
 from talos_stacks.simulator.machine.services import status
+from talos_stacks.simulator.machine.time_sync import is_synchronized
 
 _MACHINE_TYPES = {"controlplane": specs.CONTROL_PLANE, "worker": specs.WORKER}
 
@@ -51,7 +52,7 @@ def _machine_status(session: ResourceContext) -> Iterator[Item]:
 
 
 def _time_status(session: ResourceContext) -> Iterator[Item]:
-    synced = not session.fault("clock-skew")
+    synced = is_synchronized(session)
     spec = specs.TimeStatusSpec(synced=synced)
     yield Item("node", spec.SerializeToString(), json.dumps({"synced": synced, "epoch": 0, "syncDisabled": False}))
 

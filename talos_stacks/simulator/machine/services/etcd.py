@@ -18,6 +18,7 @@ from talos_stacks.simulator.machine.services.etcd_addresses import advertised_ad
 from talos_stacks.simulator.machine.services.etcd_join import initial_cluster, join
 from talos_stacks.simulator.machine.services.etcd_membership import MembershipRecorder
 from talos_stacks.simulator.machine.services.etcd_process import EtcdProcess, peer_url
+from talos_stacks.simulator.machine.time_sync import is_synchronized
 
 # Talos's intervals and timeouts, in simulated seconds. The real etcd is polled at most every _POLL real seconds.
 _JOIN_INTERVAL = 3.0
@@ -96,7 +97,7 @@ class Etcd:
 
     async def run(self) -> None:
         """Start the member, and restart it whenever it exits, until canceled."""
-        while self._machine.fault("clock-skew"):
+        while not is_synchronized(self._session):
             self.message = "Waiting for time sync"
             await self._session.clock.sleep(_JOIN_INTERVAL, at_least=_POLL)
         self.state, self.message = "Preparing", "Running pre state"

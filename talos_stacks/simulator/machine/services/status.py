@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 
 from talos_stacks.simulator.machine.services.registry import ServiceContext, services, waiting_extensions
+from talos_stacks.simulator.machine.time_sync import is_synchronized
 
 BOOTING, RUNNING = "booting", "running"
 
@@ -23,7 +24,7 @@ def are_services_up(session: ServiceContext) -> bool:
 
 
 def _unmet(session: ServiceContext) -> Iterator[tuple[str, str]]:
-    if session.fault("clock-skew"):
+    if not is_synchronized(session):
         yield "time", "time is not synced"
     if problems := ", ".join(_service_problems(session)):
         yield "services", problems
