@@ -283,7 +283,7 @@ async def test_stopped_control_plane_skips_quorum_if_outage_is_accepted(
 
 @pytest.mark.parametrize(("is_bootstrapped", "exists"), [(False, False), (True, None)])
 async def test_vm_that_never_booted_does_not_hide_that_etcd_is_absent(probe, monkeypatch, is_bootstrapped, exists):
-    async def no_response(client_pool, node, wait_options):
+    async def no_response(client_pool, node, wait_options, **__):
         return NotReady(polling.label(node), "its etcd state", "no connection", "")
 
     monkeypatch.setattr("talos_stacks.health.etcd._detect_etcd", no_response)
