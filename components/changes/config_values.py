@@ -2,13 +2,11 @@
 
 import pulumi
 
+from talos_stacks.deployed.differences import comparable_configs
 from talos_stacks.machineconfig import Plan
-from talos_stacks.machineconfig.comparable import comparable_pair
 from talos_stacks.machineconfig.impact import Impact
-from talos_stacks.machineconfig.placeholder import machine_secrets
 from talos_stacks.machineconfig.provenance.causes import cause_finder
 from talos_stacks.machineconfig.provenance.lookup import SourceLookup
-from talos_stacks.machineconfig.samples import placeholder_config
 from talos_stacks.machineconfig.value_changes import (
     ValueChange,
     format_value_change,
@@ -18,7 +16,6 @@ from talos_stacks.machineconfig.value_changes import (
     value_changes,
 )
 from talos_stacks.machinery import Bundle
-from talos_stacks.masking import known_secrets
 from talos_stacks.topology import Node
 
 from ..runtime.messages import api_outage_suffix
@@ -39,13 +36,7 @@ class ConfigValues:
         topology = self._plan.topology
         bundle = await self._bundle.future()
         assert bundle is not None  # noqa: S101 - the new config was generated from it
-        old, new = comparable_pair(
-            applied,
-            desired,
-            with_placeholders=placeholder_config(topology, node, self._plan.patches[node.name], bundle),
-            version=str(topology.talos_of(node)),
-            secrets=[*known_secrets(), *(value for value, _ in machine_secrets(bundle))],
-        )
+        old, new = comparable_configs(self._plan, node, bundle, applied=applied, desired=desired)
         predicted = node_effects(topology, node, old.documents, new.documents, upgrades=topology.installs(node))
         cause = cause_finder(lambda: self._causes.table_of(node.name), None)
         self._changes[node.name] = value_changes(old, new, predicted, cause)

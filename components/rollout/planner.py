@@ -7,9 +7,10 @@ from functools import cached_property
 import pulumi
 
 from talos_stacks.deployed.pending import PendingChanges
-from talos_stacks.deployed.planning import UpdateFacts, deployed_node, desired_node, plan_changes
+from talos_stacks.deployed.planning import deployed_node, desired_node, plan_changes
 from talos_stacks.deployed.state import DeployedState
 from talos_stacks.lifecycle.rollout.difference import NodeState
+from talos_stacks.lifecycle.rollout.plan import UpdateFacts
 from talos_stacks.lifecycle.rollout.steps import RolloutPlan, StepKind
 from talos_stacks.machineconfig.manual_edits import is_revert_requested
 from talos_stacks.once import Once

@@ -20,8 +20,8 @@ from talos_stacks.lifecycle.node.early_config import MARK, running_early_config,
 from talos_stacks.lifecycle.node.reboot import NodeReboot
 from talos_stacks.lifecycle.node.spec import Outage, PriorState
 from talos_stacks.lifecycle.node.task_inputs import outage_fields
+from talos_stacks.lifecycle.rollout.compare import early_config
 from talos_stacks.lifecycle.rollout.operation import NodeOperation
-from talos_stacks.lifecycle.rollout.plan import early_config
 from talos_stacks.lifecycle.rollout.steps import StepKind
 from talos_stacks.lifecycle.talos_upgrade.run import upgrade_node
 from talos_stacks.machineconfig.impact import effects_of_texts

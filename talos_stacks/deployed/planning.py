@@ -1,46 +1,31 @@
 """Describe the pending changes to ``plan_rollout``. The program and the preview both get their plan here."""
 
-from collections.abc import Container, Iterable, Mapping, Set
-from dataclasses import dataclass, field, replace
+from collections.abc import Iterable, Set
+from dataclasses import replace
 
 from talos_stacks.deployed.pending import PendingChanges
 from talos_stacks.deployed.state import DeployedState
+from talos_stacks.lifecycle.rollout.compare import compare_cluster
 from talos_stacks.lifecycle.rollout.difference import NodeState
-from talos_stacks.lifecycle.rollout.plan import Desired, plan_rollout
-from talos_stacks.lifecycle.rollout.steps import RolloutPlan, StepKind
+from talos_stacks.lifecycle.rollout.plan import UpdateFacts, plan_rollout
+from talos_stacks.lifecycle.rollout.steps import RolloutPlan
+from talos_stacks.program_report.differences import ClusterDifference
 from talos_stacks.topology import Node
-
-
-@dataclass(frozen=True)
-class UpdateFacts:
-    """What neither the state nor the files say about an update."""
-
-    replaced: Set[str] = frozenset()
-    """The nodes that are removed and join again."""
-    machines: Mapping[str, bool] = field(default_factory=dict)
-    """The nodes whose VMs change, and whether that powers them off."""
-    is_partial: bool = False
-    """Whether the update has ``--target`` or ``--exclude``."""
-    selected: Container[tuple[str, StepKind]] | None = None
-    """The nodes and kinds of steps that Pulumi runs. The program is not told."""
-    running_configs: Mapping[str, str] = field(default_factory=dict, repr=False)
-    """The configs that the nodes were found to run."""
-    growing: Set[str] = frozenset()
-    """The nodes that need a reboot to fill a larger disk."""
 
 
 def plan_changes(pending: PendingChanges, facts: UpdateFacts, *, only: Node | None = None) -> RolloutPlan:
     """Return the plan of an update, or ``only`` that of one node."""
+    return plan_rollout(compare_nodes(pending, facts.replaced, only=only), facts)
+
+
+def compare_nodes(pending: PendingChanges, replaced: Set[str], *, only: Node | None = None) -> ClusterDifference:
+    """Return the changes that all nodes need, or ``only`` one. ``replaced`` names those that leave and join again."""
     topology = pending.topology
     nodes = [only] if only else topology.nodes
-    deployed = _staying_nodes(pending, nodes, facts)
+    deployed = _staying_nodes(pending, nodes)
     if only is None:
-        deployed |= _leaving_nodes(pending, facts)
-    desired = {node.name: desired_node(pending, node) for node in nodes}
-    return plan_rollout(
-        deployed,
-        Desired(desired, topology, facts.replaced, facts.machines, facts.is_partial, facts.selected, facts.growing),
-    )
+        deployed |= _leaving_nodes(pending, replaced)
+    return compare_cluster(deployed, {node.name: desired_node(pending, node) for node in nodes}, topology)
 
 
 def deployed_node(state: DeployedState, name: str) -> NodeState:
@@ -64,7 +49,7 @@ def desired_node(pending: PendingChanges, node: Node) -> NodeState:
     )
 
 
-def _staying_nodes(pending: PendingChanges, nodes: Iterable[Node], facts: UpdateFacts) -> dict[str, NodeState]:
+def _staying_nodes(pending: PendingChanges, nodes: Iterable[Node]) -> dict[str, NodeState]:
     """Return those of the nodes that have a config."""
     moving = {move.node.name for move in pending.moves}
     staying = {}
@@ -74,17 +59,14 @@ def _staying_nodes(pending: PendingChanges, nodes: Iterable[Node], facts: Update
         old = deployed_node(pending.state, node.name)
         if node.name not in moving:
             old = replace(old, address=str(node.address))
-        running = facts.running_configs.get(node.name, old.config)
-        if running != old.config:
-            old = replace(old, edited_config=running)
         staying[node.name] = old
     return staying
 
 
-def _leaving_nodes(pending: PendingChanges, facts: UpdateFacts) -> dict[str, NodeState]:
+def _leaving_nodes(pending: PendingChanges, replaced: Set[str]) -> dict[str, NodeState]:
     """Return the nodes that are removed. Deleting a Membership does that, and a failed update may leave only that."""
     state = pending.state
-    kept = {node.name for node in pending.topology.nodes} - facts.replaced
+    kept = {node.name for node in pending.topology.nodes} - replaced
     leaving = {name: deployed_node(state, name) for name in state.memberships - kept}
     migration = pending.topology.migration
     for node in migration.now if migration else ():

@@ -3,11 +3,12 @@
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
+from talos_stacks.program_report.differences import Differences
 from talos_stacks.program_report.machines import MachineChange
 from talos_stacks.pulumi_state.host_outage import HostOutage
 from talos_stacks.pulumi_state.vm_migrations import VmMigration
 
-VERSION = 2
+VERSION = 3
 """A release that changes any class in the report increments this. A command rejects any other version."""
 
 
@@ -59,6 +60,8 @@ class ProgramReport:
     deletion_obstacles: Sequence[str] | None = None
     """Why the platform would not delete the machines. None unless the program has checked all of them."""
     found: FoundWork = field(default_factory=FoundWork)
+    differences: Differences | None = None
+    """None in an update, in a stack without configured nodes, and if a preview does not know the machine secrets."""
     growing: Sequence[str] = ()
     """The nodes that need a reboot to fill a larger disk."""
     rejoining_first: Sequence[str] = ()

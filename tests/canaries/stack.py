@@ -21,9 +21,9 @@ from talos_stacks.components.state.previous import StateReader
 
 from talos_stacks import masking
 from talos_stacks.cli.commands import diff, preview
-from talos_stacks.cli.commands.preview import changes, pulumi_preview
+from talos_stacks.cli.commands.preview import changes
 from talos_stacks.cli.commands.preview.pulumi_preview import PulumiPreview
-from talos_stacks.cli.deployed import backend, running_configs
+from talos_stacks.cli.deployed import backend, running_configs, stack_state
 from talos_stacks.cli.main import main
 from talos_stacks.cli.output.html_report import Page, html
 from talos_stacks.cli.output.html_report.changes import grouped
@@ -180,7 +180,7 @@ class Stack:
         )
         replacements = (
             (backend, "decrypted_resources", lambda _: resources),
-            (pulumi_preview, "pulumi_executable", lambda: self.folder / "no-pulumi"),
+            (stack_state, "pulumi_executable", lambda: self.folder / "no-pulumi"),
             (PulumiStack, "deployment", lambda _: {"resources": resources}),
             (backend, "secret_config", lambda _: secrets),
             (changes, "preview_update", lambda *_: digest),

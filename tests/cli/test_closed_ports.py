@@ -44,7 +44,6 @@ def cloud(checkout, bundle, tmp_path, monkeypatch):
     )
     state = replace(state, nodes=nodes, memberships=frozenset(nodes), is_bootstrapped=True)
     monkeypatch.setattr("talos_stacks.cli.deployed.state.read", lambda _: state)
-    monkeypatch.setattr("talos_stacks.cli.commands.preview.changes.read_state", lambda _: state)
     monkeypatch.setattr("talos_stacks.cli.deployed.pulumi.pulumi_stack", lambda _: cloud.stack)
     monkeypatch.setattr("talos_stacks.cli.deployed.node_ports.demands_certificate", AsyncMock(return_value=False))
     cloud.at_calls = []

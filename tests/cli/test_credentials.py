@@ -191,7 +191,7 @@ def test_wrapper_stores_the_credential_unless_it_previews(scene, monkeypatch, wo
 @on("proxmox")
 def test_update_without_a_preview_stores_the_credential(scene, checkout, monkeypatch):
     scene.replace()
-    monkeypatch.setattr(planning, "decrypt_for_masking", Mock())
+    monkeypatch.setattr(planning, "StackState", Mock())
     planning.plan_update(
         planning.UpdateRequest(read("lab", checkout), "", refresh=True, skip_preview=True), StateIndex()
     )

@@ -7,7 +7,7 @@ import pytest
 from markdown_it import MarkdownIt
 
 from talos_stacks.cli.commands.preview import all_stacks, markdown, text
-from talos_stacks.cli.commands.preview.changes import Preview
+from talos_stacks.cli.commands.preview.summary import Preview
 from talos_stacks.cli.commands.up import fingerprint
 from talos_stacks.cli.deployed.update import UpdateResult
 from talos_stacks.cli.output.html_report import Page, html

@@ -11,14 +11,16 @@ import yaml
 
 from talos_stacks.cli.commands.preview import changes, json_format, markdown
 from talos_stacks.cli.commands.preview.all_stacks import merged_lines
-from talos_stacks.cli.commands.preview.changes import Preview, VersionChange, build_preview
 from talos_stacks.cli.commands.preview.pulumi_preview import PulumiPreview, Step, run_preview
 from talos_stacks.cli.commands.preview.rollout import plan_of
+from talos_stacks.cli.commands.preview.summary import Preview, VersionChange
 from talos_stacks.cli.commands.preview.text import lines, sections
 from talos_stacks.cli.deployed.cluster_context import load_topology
+from talos_stacks.cli.deployed.stack_state import StackState
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.stackfile import read
 from talos_stacks.deployed.pending import PendingChanges
+from talos_stacks.deployed.planning import compare_nodes
 from talos_stacks.deployed.state import DeployedState, InstalledTalos
 from talos_stacks.lifecycle.manifests.spec import Manifests
 from talos_stacks.lifecycle.node.spec import NodeRef
@@ -31,7 +33,7 @@ from talos_stacks.machineconfig.schematic import installed_schematic
 from talos_stacks.machineconfig.value_changes import ValueChange
 from talos_stacks.program_report import ProgramReport
 from talos_stacks.program_report.machines import SYSTEM_DISK, Disk, Machine, MachineChange
-from talos_stacks.pulumi_state import StateResource
+from talos_stacks.pulumi_state import StateIndex, StateResource, tokens
 from talos_stacks.pulumi_state.host_outage import HostOutage
 from talos_stacks.pulumi_state.vm_migrations import VmMigration
 from talos_stacks.topology.platforms import PLATFORMS
@@ -65,6 +67,16 @@ GROWN_ROWS = [
     "system disk at scsi0: 64 -> 640 GiB on lvm -> ssd",
     "osd at scsi1: detached (500 GiB, lvm:vm-121-disk-1); its data stays as an unused disk",
 ]
+
+
+def build_preview(stack, digest, state, **queries):
+    """Return the summary of a preview whose program has reported no differences, for this decrypted state."""
+    resources = [{"urn": "::::::secrets", "type": tokens.SECRETS, "outputs": {"machineSecrets": {}}}]
+    if state.manifests_resource:
+        resources.append({"urn": "::::::m", "type": tokens.MANIFESTS, "inputs": state.manifests_resource.inputs})
+    with pytest.MonkeyPatch.context() as patches:
+        patches.setattr("talos_stacks.cli.deployed.state.read", lambda _: state)
+        return changes.summarize(stack, digest, state=StackState(stack, StateIndex(resources)), **queries)
 
 
 def summarize(fake_nodes: FakeNodes, *, query_nodes: bool = True) -> Preview:
@@ -379,22 +391,22 @@ def test_memberships_decide_which_nodes_leave_and_are_erased():
     )
     topology, digest = zoned_topology(["a1", "a2", "a3"]), PulumiPreview(steps, (), ())
     addresses = {"half-retired": "", "a1": "", "a2": "", "old-name": str(topology.node("a3").address)}
-    state = DeployedState(memberships=set(addresses), member_addresses=addresses)
-    plan = plan_of(digest, PendingChanges(topology, state))
+    state = DeployedState(memberships=set(addresses), member_addresses=addresses, reset_nodes={"a2"})
+    plan = plan_of(digest, compare_nodes(PendingChanges(topology, state), replaced=state.memberships))
     assert dict(sections(Preview.of("lab", digest)))["Nodes that leave"] == ["half-retired, old-name"]
     assert plan.drained == plan.erased == ("a1", "half-retired")
     assert plan.nodes_with(StepKind.JOIN) == ("a1", "a2", "a3")
 
 
-def test_first_update_of_a_migration_erases_the_kubeadm_nodes_that_it_replaces(checkout, monkeypatch):
+def test_first_update_of_a_migration_erases_the_kubeadm_nodes_that_it_replaces(checkout):
     file = checkout / "Pulumi.lab.yaml"
     file.write_text(yaml.safe_dump({"config": {"talos-stacks:cluster": valid("kubeadm")}}))
-    monkeypatch.setattr(changes, "read_state", Mock(side_effect=CliError("not deployed")))
     steps = (
         Step("create", "talos", "ConfigurationApply", "cp-2", (), {}, {}),
         Step("create", "talos-lifecycle", "Departure", "master-2", (), {}, {}),
     )
-    plan = changes.summarize(read("lab", checkout), PulumiPreview(steps, (), ())).rollout
+    stack = read("lab", checkout)
+    plan = changes.summarize(stack, PulumiPreview(steps, (), ()), state=StackState(stack, StateIndex())).rollout
     assert (plan.nodes_with(StepKind.JOIN), plan.erased) == (("cp-2",), ("master-2",))
 
 
@@ -589,7 +601,9 @@ def test_move_is_one_tried_reboot_and_erases_nothing(nodes: FakeNodes) -> None:
 
 def test_plan_promises_no_drain_if_the_stack_turns_drains_off():
     pending = PendingChanges(zoned_topology(["a1"], drain={"timeout": 0}), with_configs(DeployedState(), {"a1": ""}))
-    summary = Preview("lab", rollout=plan_of(PulumiPreview((upgrade_of("a1"),), (), ()), pending))
+    pending = replace(pending, state=replace(pending.state, releases={"a1": InstalledTalos(NEXT_TALOS_PATCH, "")}))
+    digest = PulumiPreview((upgrade_of("a1"),), (), ())
+    summary = Preview("lab", rollout=plan_of(digest, compare_nodes(pending, replaced=set())))
     assert list(lines(summary))[:2] == ["Cordoned and rebooted: a1", "No drain: rollout.drain.timeout is 0"]
 
 

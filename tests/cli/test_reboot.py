@@ -11,8 +11,8 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from talos_stacks.cli.commands.preview.changes import Preview
 from talos_stacks.cli.commands.preview.pulumi_preview import PulumiPreview, Step
+from talos_stacks.cli.commands.preview.summary import Preview
 from talos_stacks.cli.commands.pulumi import run_pulumi
 from talos_stacks.lifecycle.node import losses
 from talos_stacks.lifecycle.node.annotations import ANNOTATION, CORDON, SOAK, Marker, Phase

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from talos_stacks.cli.commands.preview.changes import Preview
+from talos_stacks.cli.commands.preview.summary import Preview
 from talos_stacks.cli.deployed.pulumi import prepare_update
 from talos_stacks.cli.deployed.update import PULUMI_WRAPPER, UpdateResult
 from talos_stacks.cli.errors import CliError

@@ -6,7 +6,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from talos_stacks.cli.commands.preview.changes import Preview
+from talos_stacks.cli.commands.preview.summary import Preview
 from talos_stacks.cli.commands.up import planning, stack_update
 from talos_stacks.cli.deployed.update import UpdateResult
 from talos_stacks.internal_variables import WITHOUT_ETCD

@@ -5,8 +5,9 @@ from dataclasses import replace
 import pytest
 
 from talos_stacks.deployed.pending import PendingChanges
-from talos_stacks.deployed.planning import UpdateFacts, plan_changes
+from talos_stacks.deployed.planning import plan_changes
 from talos_stacks.deployed.state import InstalledTalos
+from talos_stacks.lifecycle.rollout.plan import UpdateFacts
 from talos_stacks.lifecycle.rollout.steps import StepKind
 from talos_stacks.releases.compatibility import NEXT_TALOS
 from tests.components.changes.support import change_of, edit_node, versions

@@ -155,15 +155,18 @@ class PreparedStack:
 
     def _stack_file_origins(self, node: Node) -> dict[tuple[str | int, ...], Origin]:
         """Return the stack file lines behind the values that Talos generates from the topology."""
-        by_path = {}
-        for path, keys in argument_sources(self.plan.topology, node).items():
-            key = next((key for key in keys if key in self.file.lines), keys[-1])
-            location = self.file.origins.location_of(key)
-            by_path[path] = Origin(location.file, location.line, folder="")
-        return by_path
+        sources = argument_sources(self.plan.topology, node)
+        return {path: stack_file_origin(self.file, keys) for path, keys in sources.items()}
 
     def _arguments(self, node: Node) -> GenerateArgs:
         return generate_args(self.plan.topology, node, with_samples(self.patches(node)), self.bundle)
+
+
+def stack_file_origin(stack: StackFile, keys: Sequence[tuple[str | int, ...]]) -> Origin:
+    """Return the line of the first of these keys that the stack file or one of its shared files has."""
+    key = next((key for key in keys if key in stack.lines), keys[-1])
+    location = stack.origins.location_of(key)
+    return Origin(location.file, location.line, folder="")
 
 
 def prepare(

@@ -7,7 +7,8 @@ import json
 import os
 import shutil
 import subprocess
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
@@ -19,7 +20,7 @@ from talos_stacks.findings import parse_path
 from talos_stacks.project import PROJECT
 from talos_stacks.pulumi_cli import stack_errors
 from talos_stacks.pulumi_cli.organization import qualify
-from talos_stacks.pulumi_cli.stack import PulumiStack, Result, parse_json, run_pulumi
+from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack, Result, parse_json, run_pulumi
 from talos_stacks.pulumi_cli.tools import PULUMI, ToolError, ensure_tool, find_tool
 from talos_stacks.pulumi_cli.tools.settings import requires_pinned_pulumi
 from talos_stacks.pulumi_state import Resource
@@ -49,6 +50,15 @@ _KNOWN_ERRORS = {
 
 class MissingStackError(CliError):
     """The backend has no such stack."""
+
+
+@contextmanager
+def as_cli_error() -> Iterator[None]:
+    """Raise a PulumiError of the block as CliError."""
+    try:
+        yield
+    except PulumiError as error:
+        raise CliError(str(error)) from None
 
 
 def resources(stack: StackRef) -> Resources:

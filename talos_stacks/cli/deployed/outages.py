@@ -6,10 +6,10 @@ from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
-from talos_stacks.cli.deployed import state
 from talos_stacks.cli.deployed.cluster_context import ClusterContext, load_topology, run_async
 from talos_stacks.cli.deployed.node_ports import reaching_nodes
 from talos_stacks.cli.deployed.pulumi import as_cli_error
+from talos_stacks.cli.deployed.stack_state import StackState
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.output.terminal import print_progress, warn
 from talos_stacks.cli.project.stackfile import StackFile
@@ -117,12 +117,17 @@ def warn_about_erased_disks(context: ClusterContext, erased: Collection[str]) ->
 
 
 def stack_loss_lines(
-    stack: StackFile, drained: Collection[str], erased: Collection[str], old_addresses: Mapping[str, str] | None = None
+    stack: StackFile,
+    state: StackState,
+    drained: Collection[str],
+    *,
+    erased: Collection[str],
+    old_addresses: Mapping[str, str],
 ) -> list[str]:
     """Return ``loss_lines`` and the systems that no health check protects. A failure does not stop the command."""
     try:
         topology = load_topology(stack)
-        deployed = state.read(stack)
+        deployed = state.decrypt()
         with reaching_nodes(stack, topology):
             context = ClusterContext.of(stack, topology, deployed)
             lines = loss_lines(context, drained, erased, old_addresses)

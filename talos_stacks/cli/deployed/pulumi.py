@@ -4,6 +4,7 @@ import os
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 
+from talos_stacks.cli.deployed.backend import as_cli_error as as_cli_error
 from talos_stacks.cli.deployed.backend import pulumi_executable
 from talos_stacks.cli.deployed.update import PULUMI_WRAPPER
 from talos_stacks.cli.errors import CliError
@@ -26,15 +27,6 @@ _CONFIG_FLAGS = frozenset({"-c", "--config", "--config-file"})
 def pulumi_stack(stack: StackFile) -> PulumiStack:
     """Return the Pulumi stack of a stack file."""
     return PulumiStack(pulumi_executable(), qualify(stack.name), stack.folder)
-
-
-@contextmanager
-def as_cli_error() -> Iterator[None]:
-    """Raise a PulumiError of the block as CliError."""
-    try:
-        yield
-    except PulumiError as error:
-        raise CliError(str(error)) from None
 
 
 def run(stack: StackFile, *arguments: str, environment: Mapping[str, str] = _NO_VARIABLES) -> None:

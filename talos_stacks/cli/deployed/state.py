@@ -2,7 +2,6 @@
 
 from collections.abc import Mapping
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import suppress
 from dataclasses import replace
 
 from talos_stacks.cli.deployed import backend
@@ -28,12 +27,6 @@ def read(stack: StackFile) -> DeployedState:
     with ThreadPoolExecutor() as executor:  # each Pulumi command is slow, so run both at once
         config = executor.submit(backend.secret_config, stack) if stack.may_have_secrets else None
         return from_resources(stack, backend.decrypted_resources(stack), config.result() if config else {})
-
-
-def decrypt_for_masking(stack: StackFile) -> None:
-    """Decrypt the config and the state, so that their secrets are masked in what Pulumi and its providers print."""
-    with suppress(CliError):  # a new stack has no state, and Pulumi itself reports a wrong passphrase
-        read(stack)
 
 
 def read_imported_secrets(stack: StackFile, topology: Topology) -> DeployedState | None:

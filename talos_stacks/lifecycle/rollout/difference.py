@@ -24,8 +24,6 @@ class NodeState:
     kubernetes: Mapping[str, str] = field(default_factory=dict)
     """The image of each component."""
     config: str = field(default="", repr=False)
-    edited_config: str = field(default="", repr=False)
-    """The config that the node runs instead, if that is known. Reverting it alone shares no drain."""
     has_data: bool = True
     """False for a node that was reset, or whose old machine has already been removed."""
     is_kubeadm: bool = False

@@ -6,21 +6,10 @@ from functools import cached_property
 from typing import TYPE_CHECKING
 
 from talos_stacks.findings import plural
+from talos_stacks.program_report.differences import Group as Group
 
 if TYPE_CHECKING:
     from talos_stacks.topology import Node, Topology  # slow to import, and the provider does not need it
-
-
-@dataclass(frozen=True)
-class Group:
-    """Nodes that may be down together, at most ``limit`` of them. ``roles`` has the role of each node, in order.
-
-    The control planes are one group. So are the workers of a zone, except that a role with its own limit is another.
-    """
-
-    roles: Mapping[str, str]
-    limit: int = 1
-    zone: str = ""
 
 
 @dataclass(frozen=True)

@@ -6,10 +6,13 @@ import pytest
 
 from talos_stacks.clients.talos.hardware import Content, VolumeStatus
 from talos_stacks.lifecycle.inspection.growth import find_room
-from talos_stacks.lifecycle.rollout.plan import Desired, NodeState, plan_rollout
+from talos_stacks.lifecycle.rollout.compare import compare_cluster
+from talos_stacks.lifecycle.rollout.difference import NodeState
+from talos_stacks.lifecycle.rollout.plan import UpdateFacts, plan_rollout
 from talos_stacks.machineconfig.disk_settings import VolumeSettings
 from talos_stacks.pulumi_state import StateIndex, tokens
 from talos_stacks.pulumi_state.begun_update import BEGUN, FINISHED, BegunUpdate, begun_output, finished_output
+from tests.components.rollout.support import lab_topology
 
 GIB = 2**30
 VOLUME = VolumeSettings("EPHEMERAL", True, "system_disk", GIB, 0, True, True, "xfs", ())
@@ -51,8 +54,8 @@ def test_only_a_last_partition_below_its_limit_grows(settings, number, other, gr
 )
 def test_larger_disk_shares_the_reboot_of_another_step(version, facts, outages):
     old = NodeState("10.0.0.1", ("v1.13.9", "id"))
-    desired = Desired({"a": replace(old, talos=(version, "id"))}, growing={"a"}, **facts)
-    steps = plan_rollout({"a": old}, desired).steps.get("a", ())
+    cluster = compare_cluster({"a": old}, {"a": replace(old, talos=(version, "id"))}, lab_topology())
+    steps = plan_rollout(cluster, UpdateFacts(growing={"a"}, **facts)).steps.get("a", ())
     assert (sum(step.drains for step in steps), sum(step.reboots for step in steps)) == outages
 
 

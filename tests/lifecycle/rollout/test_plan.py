@@ -4,7 +4,9 @@ from dataclasses import replace
 
 import pytest
 
-from talos_stacks.lifecycle.rollout.plan import Desired, NodeState, early_config, plan_rollout
+from talos_stacks.lifecycle.rollout.compare import compare_cluster, compare_configs, early_config
+from talos_stacks.lifecycle.rollout.difference import NodeState
+from talos_stacks.lifecycle.rollout.plan import UpdateFacts, plan_rollout
 from talos_stacks.lifecycle.rollout.steps import StepKind
 from talos_stacks.machineconfig.config_images import kubernetes_images
 from talos_stacks.machineconfig.final_config import build_final_config
@@ -54,6 +56,10 @@ def deployed_with(stack_versions):
     return NodeState("127.0.10.11", (stack_versions["talos"], "id"), kubernetes_images(config), config)
 
 
+def plan_for(deployed, desired, topology, **facts):
+    return plan_rollout(compare_cluster(deployed, desired, topology), UpdateFacts(**facts))
+
+
 def describe(steps):
     flags = ("drains", "reboots", "erases", "is_tried")
     return ", ".join(" ".join([step.kind, *(flag for flag in flags if getattr(step, flag))]) for step in steps)
@@ -87,8 +93,8 @@ def test_steps_that_take_a_node_down_share_one_drain(deployed, edits, powers_off
     for edit in edits:
         node = edit(node)
     machines = {} if powers_off is None else {NAME: powers_off}
-    desired = Desired({NAME: node}, lab_topology(rollout={"applyMode": mode}), machines=machines)
-    assert describe(plan_rollout({NAME: deployed}, desired).steps.get(NAME, ())) == steps
+    plan = plan_for({NAME: deployed}, {NAME: node}, lab_topology(rollout={"applyMode": mode}), machines=machines)
+    assert describe(plan.steps.get(NAME, ())) == steps
 
 
 @pytest.mark.parametrize(
@@ -97,7 +103,7 @@ def test_steps_that_take_a_node_down_share_one_drain(deployed, edits, powers_off
 def test_upgrade_from_1_13_boots_the_new_config_early_only_if_the_old_release_can_take_it(edit, config_step):
     deployed = deployed_with(versions.CONTRACT_1_13)
     topology = lab_topology(versions=dict(versions.CONTRACT_1_13))
-    plan = plan_rollout({NAME: deployed}, Desired({NAME: edit(talos("v1.14.2")(deployed))}, topology))
+    plan = plan_for({NAME: deployed}, {NAME: edit(talos("v1.14.2")(deployed))}, topology)
     assert describe(plan.steps[NAME]) == f"upgrade drains reboots, {config_step}"
 
 
@@ -112,7 +118,7 @@ def test_upgrade_from_1_13_boots_the_new_config_early_only_if_the_old_release_ca
 )
 def test_old_image_never_boots_without_what_its_extensions_wait_for(deployed, setting):
     def steps(old, new):
-        return describe(plan_rollout({NAME: old}, Desired({NAME: UPGRADE(REBOOT(new))}, lab_topology())).steps[NAME])
+        return describe(plan_for({NAME: old}, {NAME: UPGRADE(REBOOT(new))}, lab_topology()).steps[NAME])
 
     assert steps(setting(deployed), deployed) == "upgrade drains reboots, config reboots"
     assert steps(setting(deployed), setting(deployed)) == "upgrade drains reboots, config"
@@ -120,8 +126,8 @@ def test_old_image_never_boots_without_what_its_extensions_wait_for(deployed, se
 
 
 def test_partial_update_shares_no_drain(deployed):
-    desired = Desired({NAME: UPGRADE(REBOOT(deployed))}, lab_topology(), machines={NAME: True}, is_partial=True)
-    steps = plan_rollout({NAME: deployed}, desired).steps[NAME]
+    desired = {NAME: UPGRADE(REBOOT(deployed))}
+    steps = plan_for({NAME: deployed}, desired, lab_topology(), machines={NAME: True}, is_partial=True).steps[NAME]
     assert describe(steps) == "machine drains reboots, upgrade drains reboots, config drains reboots"
 
 
@@ -133,7 +139,7 @@ def test_nodes_are_listed_zone_by_zone_and_removals_come_last():
     deployed = {name: NodeState(name) for name in ("a1", "b1", "b2", "old-name", "gone")}
     deployed["b2"] = NodeState("b2", has_data=False)
     nodes = {"a1": NodeState("a1"), "b1": NodeState("b1"), "b2": NodeState("b2"), "a2": NodeState("old-name")}
-    plan = plan_rollout(deployed, Desired(nodes, zoned_topology(("b1", "a1", "b2", "a2")), replaced={"a1"}))
+    plan = plan_for(deployed, nodes, zoned_topology(("b1", "a1", "b2", "a2")), replaced={"a1"})
     assert [(name, describe(steps)) for name, steps in plan.steps.items()] == [
         ("b2", "removal, join"),
         ("a1", "removal drains erases, join"),
@@ -146,11 +152,13 @@ def test_nodes_are_listed_zone_by_zone_and_removals_come_last():
 def test_held_node_takes_no_step_and_lists_what_it_misses(deployed):
     topology = lab_topology()
     topology = topology.model_copy(update={"nodes": (topology.nodes[0].model_copy(update={"hold": True}),)})
-    plan = plan_rollout({NAME: deployed}, Desired({NAME: LIVE(UPGRADE(deployed))}, topology))
+    plan = plan_for({NAME: deployed}, {NAME: LIVE(UPGRADE(deployed))}, topology)
     assert (plan.steps, plan.held) == ({}, {NAME: (StepKind.UPGRADE, StepKind.CONFIG)})
 
 
 def test_reverting_a_manual_edit_has_its_own_drain(deployed):
-    edited = replace(deployed, edited_config=REBOOT(deployed).config)
-    plan = plan_rollout({NAME: edited}, Desired({NAME: UPGRADE(deployed)}, lab_topology()))
+    cluster = compare_cluster({NAME: deployed}, {NAME: UPGRADE(deployed)}, lab_topology())
+    reverting = compare_configs(NAME, REBOOT(deployed), deployed, lab_topology())
+    nodes = {NAME: replace(cluster.nodes[NAME], running_config=reverting)}
+    plan = plan_rollout(replace(cluster, nodes=nodes), UpdateFacts())
     assert describe(plan.steps[NAME]) == "upgrade drains reboots, config drains reboots"

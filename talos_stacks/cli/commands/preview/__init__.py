@@ -5,7 +5,8 @@ from pathlib import Path
 
 from talos_stacks.cli.commands.preview import json_format, markdown, text
 from talos_stacks.cli.commands.preview.all_stacks import SUBJECT, preview_all
-from talos_stacks.cli.commands.preview.changes import Preview, check_saved_plan, preview_stack
+from talos_stacks.cli.commands.preview.changes import check_saved_plan, preview_stack
+from talos_stacks.cli.commands.preview.summary import Preview
 from talos_stacks.cli.deployed import state
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import (

@@ -7,9 +7,10 @@ from functools import partial
 from pathlib import Path
 
 from talos_stacks.cli.commands.preview import markdown
-from talos_stacks.cli.commands.preview.changes import Preview, check_saved_plan, preview_stack
+from talos_stacks.cli.commands.preview.changes import check_saved_plan, preview_stack
 from talos_stacks.cli.commands.preview.json_format import to_json
 from talos_stacks.cli.commands.preview.merged import TITLES, Json, SharedChange, merge_changes, merge_messages
+from talos_stacks.cli.commands.preview.summary import Preview
 from talos_stacks.cli.deployed import backend
 from talos_stacks.cli.deployed.each_stack import PREVIEWS_AT_ONCE, Unreadable, read_each
 from talos_stacks.cli.errors import CliError

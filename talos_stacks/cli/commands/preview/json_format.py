@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from talos_stacks.cli.commands.preview.changes import Preview, VersionChange
+from talos_stacks.cli.commands.preview.summary import Preview, VersionChange
 from talos_stacks.lifecycle.rollout.steps import RolloutPlan, Step, StepKind
 from talos_stacks.machineconfig.value_changes import ValueChange
 from talos_stacks.program_report.machine_text import describe_change

@@ -6,7 +6,7 @@ Text from stack files, patches, nodes and providers appears only as code, so it 
 import re
 from collections.abc import Iterable, Iterator, Sequence
 
-from talos_stacks.cli.commands.preview.changes import Preview
+from talos_stacks.cli.commands.preview.summary import Preview
 from talos_stacks.cli.commands.preview.text import DETAIL, headline, sections
 from talos_stacks.cli.output.erasures import ErasureLists
 from talos_stacks.findings import plural

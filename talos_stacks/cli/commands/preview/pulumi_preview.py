@@ -2,16 +2,13 @@
 
 from collections.abc import Mapping
 
-from talos_stacks.cli.deployed.backend import pulumi_executable
-from talos_stacks.cli.deployed.pulumi import as_cli_error
+from talos_stacks.cli.deployed.backend import as_cli_error, pulumi_executable
 from talos_stacks.cli.output.terminal import print_result
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.pulumi_cli import preview, update_preview
-from talos_stacks.pulumi_cli.erasures import Erasure, find_erasures
 from talos_stacks.pulumi_cli.preview import PulumiPreview as PulumiPreview
 from talos_stacks.pulumi_cli.preview import Step as Step
 from talos_stacks.pulumi_cli.stack import PulumiStack
-from talos_stacks.pulumi_state import StateIndex
 
 
 def run_preview(stack: StackFile, *options: str, environment: Mapping[str, str] | None = None) -> PulumiPreview:
@@ -29,14 +26,6 @@ def preview_update(
         return update_preview.preview_update(
             _target(stack), options, environment or {}, may_write=may_write, announce=announce
         )
-
-
-def erasures_of(stack: StackFile, digest: PulumiPreview, state: StateIndex | None = None) -> list[Erasure]:
-    """Return what the update of a successful preview erases. ``state`` saves its export."""
-    if state is None:
-        with as_cli_error():
-            state = StateIndex.of_deployment(_target(stack).deployment())
-    return find_erasures(digest.steps, state, digest.report)
 
 
 def _target(stack: StackFile) -> PulumiStack:

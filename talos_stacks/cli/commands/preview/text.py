@@ -3,9 +3,9 @@
 import re
 from collections.abc import Iterator, Sequence
 
-from talos_stacks.cli.commands.preview.changes import Preview, VersionChange
 from talos_stacks.cli.commands.preview.merged import APPLIES_MANIFESTS
 from talos_stacks.cli.commands.preview.pulumi_preview import Step
+from talos_stacks.cli.commands.preview.summary import Preview, VersionChange
 from talos_stacks.cli.output.batches import format_batches
 from talos_stacks.cli.output.erasures import leading_erasures
 from talos_stacks.cli.output.resource_kinds import POOL, describe_kind

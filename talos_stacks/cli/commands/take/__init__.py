@@ -3,8 +3,8 @@
 import argparse
 
 from talos_stacks.cli.commands.preview import markdown
-from talos_stacks.cli.commands.preview.changes import Preview
 from talos_stacks.cli.commands.preview.pulumi_preview import PulumiPreview
+from talos_stacks.cli.commands.preview.summary import Preview
 from talos_stacks.cli.commands.take.checkout import written
 from talos_stacks.cli.commands.take.guard import accepted_changes
 from talos_stacks.cli.commands.take.inputs import is_always_taken, request_inputs, tree_inputs

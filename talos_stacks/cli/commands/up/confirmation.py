@@ -4,8 +4,8 @@ import sys
 from collections.abc import Mapping
 
 from talos_stacks.cli.commands.preview.all_stacks import merged_lines
-from talos_stacks.cli.commands.preview.changes import Preview
 from talos_stacks.cli.commands.preview.pulumi_preview import PulumiPreview
+from talos_stacks.cli.commands.preview.summary import Preview
 from talos_stacks.cli.commands.up.fingerprint import Fingerprint, changed_error
 from talos_stacks.cli.commands.up.planning import PlannedUpdate
 from talos_stacks.cli.commands.up.preparation import ask

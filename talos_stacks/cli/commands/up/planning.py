@@ -8,15 +8,16 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from talos_stacks.cli.commands.preview import text
-from talos_stacks.cli.commands.preview.changes import Preview, summarize
+from talos_stacks.cli.commands.preview.changes import summarize
 from talos_stacks.cli.commands.preview.pulumi_preview import PulumiPreview, preview_update, run_preview
+from talos_stacks.cli.commands.preview.summary import Preview
 from talos_stacks.cli.commands.up.fingerprint import Fingerprint, changed_error
 from talos_stacks.cli.commands.up.preparation import open_stack
 from talos_stacks.cli.commands.up.renaming import follow_new_name
 from talos_stacks.cli.deployed import backend
 from talos_stacks.cli.deployed.offline_hosts import revoke_unused_consent
 from talos_stacks.cli.deployed.pulumi import as_cli_error, pulumi_stack, reaching_reset_nodes
-from talos_stacks.cli.deployed.state import decrypt_for_masking
+from talos_stacks.cli.deployed.stack_state import StackState
 from talos_stacks.cli.deployed.unfinished import wait_for_unfinished_nodes
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.output.terminal import colorize, print_result
@@ -149,20 +150,24 @@ def plan_update(request: UpdateRequest, state: StateIndex | None = None) -> Plan
     if follow_new_name(stack, state, preview.report.renamed_to, yes=request.yes):
         return plan_update(request)
     plan, state = _as_previewed(plan, state, preview)
-    changes = _summarize(plan, preview)
+    stored = StackState(stack, state)
+    changes = _summarize(plan, preview, stored)
     if request.refresh and changes.edits(overwritten=False):
         # Only now is it known which nodes need their config again, and the program must check those steps too.
         edited = sorted({name for edit in changes.edited for name in edit.machines})
         plan = replace(plan, environment={**plan.environment, REVERT_EDITS: ",".join(edited)})
         preview = plan.run_preview()
-        changes = _summarize(plan, preview)
-    return _with_preview(plan, state, preview, changes)
+        changes = _summarize(plan, preview, stored)
+    plan = _with_preview(plan, stored, preview, changes)
+    if plan.has_steps:
+        stored.decrypt_if_possible()  # A provider that changes a resource may quote a secret.
+    return plan
 
 
 def _without_preview(plan: PlannedUpdate) -> PlannedUpdate:
     """Do what an update needs from its preview."""
     stack = plan.request.stack
-    decrypt_for_masking(stack)
+    StackState(stack).decrypt_if_possible()  # for masking
     if "--refresh" in plan.flags:
         with as_cli_error():
             for action in store_credentials(pulumi_stack(stack)):
@@ -203,25 +208,26 @@ def _as_previewed(plan: PlannedUpdate, state: StateIndex, preview: PulumiPreview
     return replace(plan, flags=flags, environment=preview.environment, fingerprint=fingerprint), state
 
 
-def _summarize(plan: PlannedUpdate, preview: PulumiPreview) -> Preview:
+def _summarize(plan: PlannedUpdate, preview: PulumiPreview, state: StackState) -> Preview:
     stack = plan.request.stack
     if preview.errors:
-        decrypt_for_masking(stack)
+        state.decrypt_if_possible()  # for masking
         raise CliError("\n".join([*preview.errors, f"nothing was changed in {stack.name}"]))
     with plan.open_ports() if plan.request.refresh else nullcontext():
-        return summarize(stack, preview, query_nodes=plan.request.refresh, query_reapplied=True)
+        return summarize(stack, preview, state=state, query_nodes=plan.request.refresh, query_reapplied=True)
 
 
-def _with_preview(plan: PlannedUpdate, state: StateIndex, preview: PulumiPreview, changes: Preview) -> PlannedUpdate:
+def _with_preview(plan: PlannedUpdate, stored: StackState, preview: PulumiPreview, changes: Preview) -> PlannedUpdate:
     """Add what the user confirms. Raises CliError for a forbidden erasure, or if a file has changed meanwhile."""
-    stack, erasures = plan.request.stack, find_erasures(preview.steps, state, preview.report)
+    stack, state = plan.request.stack, stored.resources()
+    erasures = find_erasures(preview.steps, state, preview.report)
     if erasures and not plan.request.may_erase:
         problem = f"nothing was changed in {stack.name}, because this command erases nothing, but its update would:"
         raise CliError("\n".join([problem, *(erasure.description for erasure in erasures)]))
     if plan.request.saved_plan:
         with as_cli_error():
             require_saved(plan.request.saved_plan, erasures)
-    losses = _describe_losses(stack, changes)
+    losses = _describe_losses(stack, stored, changes)
     if not state.cluster.only(tokens.KUBECONFIG):  # the first update has not finished
         losses += [f"{colorize('warning:', 'yellow')} {warning}" for warning in conflicts_with_other_stacks(stack)]
     fingerprint = plan.fingerprint.after_preview(stack)
@@ -245,9 +251,10 @@ def _describe(preview: PulumiPreview, changes: Preview, erasures: Sequence[Erasu
     return [*lines, *stops]
 
 
-def _describe_losses(stack: StackFile, changes: Preview) -> list[str]:
+def _describe_losses(stack: StackFile, state: StackState, changes: Preview) -> list[str]:
     if not changes.rollout.drained:
         return []
     from talos_stacks.cli.deployed.outages import stack_loss_lines  # slow to import
 
-    return [*stack_loss_lines(stack, changes.rollout.drained, changes.rollout.erased, changes.old_addresses)]
+    plan = changes.rollout
+    return stack_loss_lines(stack, state, plan.drained, erased=plan.erased, old_addresses=changes.old_addresses)

@@ -18,6 +18,7 @@ from talos_stacks.cli.commands.up.preparation import recover_dead_update
 from talos_stacks.cli.commands.up.time_limit import exit_code
 from talos_stacks.cli.deployed.offline_hosts import fence_lines, give_up
 from talos_stacks.cli.deployed.pulumi import as_cli_error, prepare_update, pulumi_stack
+from talos_stacks.cli.deployed.stack_state import StackState
 from talos_stacks.cli.deployed.update import run_update
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.output.terminal import print_result
@@ -77,6 +78,8 @@ def apply_update(plan: PlannedUpdate, on_unverified: Callable[[], object] = lamb
         known_warnings=plan.preview.warnings if plan.preview else (),
         plan=plan.changes.rollout if plan.changes else None,
     )
+    if result.code not in (0, INTERRUPTED) and not plan.has_steps:
+        StackState(stack).decrypt_if_possible()  # The error may quote a secret, which nothing has needed so far.
     if result.code != INTERRUPTED and LOCKED.search(result.cause):
         # Only Pulumi can read this backend's lock, or another update has begun during the preview.
         with as_cli_error():

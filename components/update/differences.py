@@ -1,0 +1,33 @@
+"""Tell the command that runs a preview how the nodes differ, so that it need not decrypt the state or render again."""
+
+from collections.abc import Sequence
+from typing import Any
+
+import pulumi
+
+from talos_stacks.deployed.differences import DesiredConfigs, find_differences
+from talos_stacks.machinery import ConfigError
+from talos_stacks.program_report import ProgramReport, is_report_requested, send
+
+from .checks import CheckedChange
+from .shared import SharedResources, config_of
+
+
+def report_differences(change: CheckedChange, shared: SharedResources) -> None:
+    """Report the differences once the configs are generated. Before a rotation, a preview does not know those."""
+    plan, deployed = change.plan, change.previous.deployed
+    if not (deployed.nodes and pulumi.runtime.is_dry_run() and is_report_requested()):
+        return
+    held = {node.name: config_of(node, plan, shared.secrets) for node in plan.topology.held}
+    configs = {name: config for name, config in (held | dict(shared.configs)).items() if name in deployed.nodes}
+    names = {name for patches in plan.patches.values() for patch in patches for name in patch.secrets}
+    secrets = {name: plan.config.require_secret(name) for name in names}
+
+    def report(values: Sequence[Any]) -> None:
+        try:
+            differences = find_differences(DesiredConfigs(plan, *values), deployed)
+        except ConfigError:  # The command then compares the configs itself, and names the node.
+            return
+        send(ProgramReport(differences=differences))
+
+    pulumi.Output.all(shared.secrets.bundle, secrets, configs).apply(report)

@@ -1,0 +1,222 @@
+"""The changes that an update makes, in the terms of the cluster."""
+
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass, field, replace
+from typing import Self
+
+from talos_stacks.cli.commands.preview.pulumi_preview import PulumiPreview, Step
+from talos_stacks.lifecycle.rollout.steps import RolloutPlan, StepKind
+from talos_stacks.machineconfig.value_changes import ValueChange
+from talos_stacks.program_report import ProgramReport
+from talos_stacks.program_report.machines import MachineChange
+from talos_stacks.pulumi_cli.erasures import Erasure, descriptions_of
+from talos_stacks.pulumi_state import tokens
+from talos_stacks.pulumi_state.vm_migrations import VmMigration
+
+_RELEASE, _KUBERNETES, _APPLY, _MANIFESTS = "Release", "Kubernetes", "ConfigurationApply", "Manifests"
+_SECRETS, _TALOS_ACCESS = "ManifestSecrets", "TalosAccess"
+_MEMBERSHIP, _BOOTSTRAP_MANIFESTS = "Membership", "BootstrapManifests"
+
+
+@dataclass(frozen=True)
+class VersionChange:
+    """A change of the Talos or Kubernetes version."""
+
+    old: str
+    new: str
+    machines: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True)
+class Preview:
+    """The changes that the next ``up`` will make."""
+
+    stack: str
+    errors: tuple[str, ...] = ()
+    warnings: tuple[str, ...] = ()
+    talos: tuple[VersionChange, ...] = ()
+    kubernetes: tuple[VersionChange, ...] = ()
+    joining: tuple[str, ...] = ()
+    rejoining: tuple[str, ...] = ()
+    """Nodes that are recreated or configured again, for example after a reset."""
+    leaving: tuple[str, ...] = ()
+    changed: tuple[ValueChange, ...] = ()
+    edited: tuple[ValueChange, ...] = ()
+    """Manual edits of running machine configs, shown as the change that would revert them."""
+    unreachable: tuple[str, ...] = ()
+    """Nodes that did not return their machine config, each with the reason."""
+    manifests: bool = False
+    """Whether manifests or their Secrets will be applied to the running cluster again."""
+    resources: tuple[Step, ...] = ()
+    rollout: RolloutPlan = field(default_factory=RolloutPlan)
+    notes: tuple[str, ...] = ()
+    talos_access: tuple[str, ...] = ()
+    """The changes that follow from the stack key ``talosAccess``."""
+    changes_own_manifests: bool = False
+    """Whether ``manifests`` has another cause than the new versions, after which they are always synced."""
+    reapplied: frozenset[str] = frozenset()
+    """The existing nodes that get a config, which overwrites their manual edits."""
+    moving: Mapping[str, tuple[str, str]] = field(default_factory=dict)
+    """The old and the new address of each node that moves."""
+    is_incomplete: bool = False
+    """Whether nodes that an unfinished update may have changed could not be queried, so further steps may follow."""
+    report: ProgramReport = field(default_factory=ProgramReport, repr=False)
+    erasures: tuple[Erasure, ...] | None = None
+    """The result of ``find_erasures``, or None until the steps have been compared with the state."""
+    unreachable_removals: Mapping[str, str] = field(default_factory=dict)
+    """The error of each unreachable node whose machine the update removes. These are not in ``unreachable``."""
+
+    @classmethod
+    def of(cls, stack: str, digest: PulumiPreview) -> Self:
+        """Create a preview from Pulumi's steps alone, without machine config changes and the rollout plan."""
+        applies = sorted((step for step in digest.steps if step.kind == _APPLY), key=lambda step: step.name)
+        # A failed removal leaves only the Membership, and a node from an early release has none.
+        leaving = {step.name for step in digest.steps if step.kind in (_APPLY, _MEMBERSHIP) and step.op == "delete"}
+        return cls(
+            stack,
+            digest.errors,
+            digest.warnings,
+            _merge_version_changes(
+                _talos_row(step) for step in digest.steps if step.kind == _RELEASE and step.op == "update"
+            ),
+            _merge_version_changes(
+                row
+                for step in digest.steps
+                if step.kind == _KUBERNETES and step.op == "update"
+                for row in _kubernetes_rows(step)
+            ),
+            tuple(step.name for step in applies if step.op == "create"),
+            tuple(step.name for step in applies if step.op == "replace"),
+            tuple(sorted(leaving)),
+            manifests=any(step.kind in (_MANIFESTS, _SECRETS, _BOOTSTRAP_MANIFESTS) for step in digest.steps),
+            resources=tuple(step for step in digest.steps if step.package not in tokens.NODE_PACKAGES),
+            changes_own_manifests=any(map(_changes_own_manifests, digest.steps)),
+            notes=digest.notes,
+            report=digest.report,
+            talos_access=tuple(
+                row for step in digest.steps if step.kind == _TALOS_ACCESS for row in _access_rows(step)
+            ),
+            moving={
+                step.name: (step.old["address"], step.new["address"])
+                for step in digest.steps
+                if step.kind == _MEMBERSHIP and step.op == "update"
+            },
+        )
+
+    def edits(self, *, overwritten: bool) -> list[ValueChange]:
+        """Return the manual edits that the update overwrites, or those that it leaves alone."""
+        edits = []
+        for edit in self.edited:
+            if names := tuple(name for name in edit.machines if (name in self.reapplied) == overwritten):
+                edits.append(replace(edit, machines=names))
+        return edits
+
+    @property
+    def listed_erasures(self) -> tuple[Erasure, ...] | None:
+        """What every format starts with, or None if the preview has failed.
+
+        Only the state can show that a node leaves with its data, so without ``erasures`` each one counts as erased.
+        """
+        if self.errors:
+            return None
+        if self.erasures is not None:
+            return self.erasures
+        names = sorted({*self.leaving, *self.rollout.erased})
+        return tuple(Erasure(name, f"{name}: the node leaves the cluster with its local data", "") for name in names)
+
+    @property
+    def erasure_descriptions(self) -> list[str] | None:
+        """The descriptions of ``listed_erasures``."""
+        erasures = self.listed_erasures
+        return None if erasures is None else descriptions_of(erasures, self.unreachable_removals)
+
+    @property
+    def migrations(self) -> dict[str, VmMigration]:
+        """The VMs that migrate to another host, in rollout order. Any change that stops a VM makes that offline."""
+        updated = {step.name for step in self.resources if step.is_machine_update}  # A partial update has only some.
+        migrations = {}
+        for name, steps in self.rollout.steps.items():
+            if name in updated and name in self.report.migrations:
+                is_stopped = any(step.kind is StepKind.MACHINE and step.reboots for step in steps)
+                migrations[name] = replace(self.report.migrations[name], is_live=not is_stopped)
+        return migrations
+
+    @property
+    def machines(self) -> dict[str, MachineChange]:
+        """The values of each VM that has a step, or whose volume has one, by node name."""
+        names = (step.node_name for step in self.resources if step.node_name in self.report.machines)
+        given_up = self.report.outage.given_up
+        return {name: replace(self.report.machines[name], is_given_up=name in given_up) for name in names}
+
+    @property
+    def held_machines(self) -> dict[str, MachineChange]:
+        """The changes that the VMs of held nodes miss."""
+        missing = (name for name, kinds in self.rollout.held.items() if StepKind.MACHINE in kinds)
+        return {name: self.report.machines[name] for name in missing}
+
+    @property
+    def old_addresses(self) -> dict[str, str]:
+        """The address that each moving node leaves."""
+        return {name: old for name, (old, _) in self.moving.items()}
+
+    @property
+    def has_changes(self) -> bool:
+        """Whether anything will change, or a node could not be checked."""
+        node_changes = (
+            self.talos,
+            self.kubernetes,
+            self.joining,
+            self.rejoining,
+            self.leaving,
+            self.erasures,
+            self.moving,
+            self.changed,
+            self.edited,
+        )
+        return any(
+            (*node_changes, self.unreachable, self.manifests, self.talos_access, self.resources, self.is_incomplete)
+        )
+
+
+def _changes_own_manifests(step: Step) -> bool:
+    return step.kind in (_SECRETS, _BOOTSTRAP_MANIFESTS) or (
+        step.kind == _MANIFESTS and not {"talos", "settings"}.issuperset(step.diff_reasons)
+    )
+
+
+def _merge_version_changes(changes: Iterable[tuple[str, str, str]]) -> tuple[VersionChange, ...]:
+    """Merge (old, new, node) rows by version change. An empty node name means all nodes."""
+    rows: dict[tuple[str, str], list[str]] = {}
+    for old, new, name in changes:
+        if old != new:
+            rows.setdefault((old, new), []).append(name)
+    return tuple(VersionChange(*versions, tuple(sorted(filter(None, names)))) for versions, names in rows.items())
+
+
+def _talos_row(step: Step) -> tuple[str, str, str]:
+    """Return a Release step's old and new version, each with a short schematic id, and its node."""
+    old, new = (f"{side['version']} ({str(side['schematic'])[:8] or 'no schematic'})" for side in (step.old, step.new))
+    return old, new, step.name
+
+
+def _access_rows(step: Step) -> list[str]:
+    """Describe the roles that groups get and lose, or else what the update is for."""
+    old, new = (
+        {(group, role) for role, groups in (side.get("groups") or {}).items() for group in groups}
+        for side in (step.old, {} if step.op == "delete" else step.new)
+    )
+    return [
+        *(f"{group} gets {role}" for group, role in sorted(new - old)),
+        *(f"{group} loses {role}" for group, role in sorted(old - new)),
+    ] or ["the objects that `talos-stacks login` reads are brought up to date"]
+
+
+def _kubernetes_rows(step: Step) -> Iterator[tuple[str, str, str]]:
+    """Yield the cluster-wide version change if there is one, or else each node's old and new component images."""
+    if step.old["version"] != step.new["version"]:
+        yield step.old["version"], step.new["version"], ""
+        return
+    before = {entry["node"]: entry["images"] for entry in step.old["nodes"]}
+    for entry in (entry for entry in step.new["nodes"] if not entry.get("hold")):
+        for component, image in entry["images"].items():
+            yield before.get(entry["node"], entry["images"])[component], image, entry["node"]

@@ -1,0 +1,123 @@
+"""Find the changes that each node needs, without knowing which of them Pulumi will make. Makes no calls."""
+
+from collections.abc import Mapping, Sequence
+
+from talos_stacks.lifecycle.rollout.difference import NodeState, TalosUpgrade, image_changes
+from talos_stacks.lifecycle.rollout.order import RolloutOrder
+from talos_stacks.machineconfig.config_images import differ_by_images_only, kubernetes_images, with_kubernetes_images
+from talos_stacks.machineconfig.immutable_fields import parse_pair
+from talos_stacks.machineconfig.impact import Effect, Impact, effects, with_apply_mode
+from talos_stacks.machineconfig.network_changes import network_changes, reason_not_to_try
+from talos_stacks.machineconfig.paths import is_within
+from talos_stacks.machinery import ConfigError, Configuration, parse_configuration, validate
+from talos_stacks.program_report.differences import ClusterDifference, ConfigChange, NodeDifference
+from talos_stacks.releases.versions import parse_tag
+from talos_stacks.topology import Topology
+
+_ETCD = ("cluster", "etcd")
+
+
+def compare_cluster(
+    deployed: Mapping[str, NodeState], desired: Mapping[str, NodeState], topology: Topology
+) -> ClusterDifference:
+    """Compare what the nodes have with what they are to have."""
+    order = RolloutOrder.of(topology)
+    names = dict.fromkeys((*order.positions, *sorted(desired), *sorted(deployed)))
+    return ClusterDifference(
+        nodes={name: _compare_node(name, deployed.get(name), desired, topology) for name in names},
+        platform=topology.platform.kind,
+        groups=order.groups,
+        soak=order.soak,
+        held=[node.name for node in topology.held],
+        evicts=bool(topology.rollout.drain.timeout),
+        tries_moves=bool(topology.rollout.try_timeout),
+        is_migration=topology.migration is not None,
+    )
+
+
+def compare_configs(name: str, old: NodeState, new: NodeState, topology: Topology) -> ConfigChange | None:
+    """Return what a node's new config needs. New images are no change, because the upgrades roll them out."""
+    if not (old.config and new.config) or differ_by_images_only(old.config, new.config):
+        return None
+    sides = parse_pair(old.config, with_kubernetes_images(new.config, kubernetes_images(old.config)))
+    if sides is None:
+        return ConfigChange()
+    settings, minor = topology.rollout, topology.talos_of(topology.node(name)).minor
+    changes = effects(*sides, minor)
+    reboots = any(effect.impact is Impact.REBOOT for effect in with_apply_mode(changes, settings.apply_mode, minor))
+    upgrade = TalosUpgrade.between(old.talos, new.talos)
+    return ConfigChange(
+        reboots=reboots,
+        is_tried=bool(network_changes(*sides)) and not reason_not_to_try(settings, changes),
+        may_need_new_kubernetes=_may_need_new_kubernetes(changes),
+        boots_with_upgrade=reboots and upgrade is not None and _can_old_image_boot(upgrade, old, new, changes),
+    )
+
+
+def early_config(old: NodeState, new: NodeState) -> str:
+    """Return the config that a node gets in a shared drain. It leaves the Kubernetes images to their own upgrade."""
+    return with_kubernetes_images(new.config, old.kubernetes or kubernetes_images(old.config))
+
+
+def _compare_node(
+    name: str, old: NodeState | None, desired: Mapping[str, NodeState], topology: Topology
+) -> NodeDifference:
+    new = desired.get(name)
+    if old is None:
+        return NodeDifference(is_desired=new is not None)
+    if new is None or not old.has_data:
+        has_successor = bool(old.address) and any(other.address == old.address for other in desired.values())
+        return NodeDifference(
+            is_deployed=True,
+            is_desired=new is not None,
+            has_data=old.has_data,
+            is_kubeadm=old.is_kubeadm,
+            is_renamed=new is None and has_successor,
+        )
+    config = compare_configs(name, old, new, topology)
+    return NodeDifference(
+        is_deployed=True,
+        is_desired=True,
+        has_data=True,
+        moves=bool(old.address and new.address) and old.address != new.address,
+        upgrades_talos=TalosUpgrade.between(old.talos, new.talos) is not None,
+        upgrades_kubernetes=bool(image_changes(old.kubernetes, new.kubernetes)),
+        config=config,
+        running_config=config,
+    )
+
+
+def _may_need_new_kubernetes(changes: Sequence[Effect]) -> bool:
+    """A new flag or manifest may need the new Kubernetes version."""
+    return any(effect.impact.may_restart or effect.impact is Impact.MANIFESTS for effect in changes)
+
+
+def _can_old_image_boot(upgrade: TalosUpgrade, old: NodeState, new: NodeState, changes: Sequence[Effect]) -> bool:
+    """Return whether the old image can boot the config too, as it does after a rollback or a failed installation.
+
+    Another minor version may bring another etcd, and a config for that one must not reach the old one.
+    """
+    before = parse_tag(upgrade.old.version)
+    after = parse_tag(upgrade.new.version)
+    if before is None or after is None:
+        return False
+    if before.contract != after.contract and any(is_within(effect.setting, _ETCD) for effect in changes):
+        return False
+    try:
+        config = parse_configuration(early_config(old, new), str(before))
+        validate(config, "cloud", at_runtime=True)
+        return _extension_settings(parse_configuration(old.config)) <= _extension_settings(config)
+    except ConfigError:
+        return False
+
+
+def _extension_settings(config: Configuration) -> set[tuple[str, str]]:
+    """Return the service configs and kernel modules that the extensions of an image may wait for.
+
+    An extension service can depend on its config, or on a device that a module creates. Talos finishes booting only
+    once every service has started, and waits 70 minutes for that.
+    """
+    settings = {("service", document.name) for document in config.of_kind("ExtensionServiceConfig")}
+    for module in config.find("machine", "kernel", "modules") or ():
+        settings.add(("module", module["name"]))
+    return settings
