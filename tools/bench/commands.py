@@ -15,27 +15,35 @@ from tools.bench.stage import BenchLab, lab_of
 from tools.bench.topologies import STACK
 
 _NODES = 5
-_UP = ("up", "--yes", "--stack", STACK)
+_OWN = (sys.executable, "-P", "-m", "talos_stacks.cli")
+_UP = (*_OWN, "up", "--yes", "--stack", STACK)
+_HELP = (*_OWN, "--help")
+_PLAIN = f"plain `pulumi preview` of {_NODES} nodes without changes"
+_AGAINST_PLAIN = {
+    "`talos-stacks preview` of the same": (*_OWN, "preview", "--stack", STACK),
+    "`talos-stacks up` of the same": _UP,
+}
 _COMMANDS = {
-    f"`up` of {_NODES} nodes without changes": _UP,
-    "`preview` of the same": ("preview", "--stack", STACK),
-    "`--help`": ("--help",),
+    _PLAIN: ("pulumi", "preview", "--non-interactive", "--stack", STACK),
+    **_AGAINST_PLAIN,
+    "`talos-stacks --help`": _HELP,
 }
 
 
 def measure_commands(rounds: int, revision: str | None = None) -> CommandsResult:
-    """Return the median CPU seconds of each command. The checkouts take turns, so that both meet the same load."""
+    """Return each command's median CPU seconds. Commands and checkouts take turns, so that all meet the same load."""
     with ExitStack() as cleanup:
         checkouts, version = [ROOT], ""
         if revision:
             checkouts.append(cleanup.enter_context(tree(ROOT, revision)))
             version = version_of(checkouts[1])
         labs = [cleanup.enter_context(_running_cluster(checkout, number)) for number, checkout in enumerate(checkouts)]
-        seconds = {}
-        for title, arguments in _COMMANDS.items():
-            turns = [[_cpu_seconds(lab, *arguments) for lab in labs] for _ in range(rounds)]
-            seconds[title] = [statistics.median(times) for times in zip(*turns, strict=True)]
-    return CommandsResult(seconds, version)
+        turns: dict[str, list[list[float]]] = {title: [] for title in _COMMANDS}
+        for _ in range(rounds):
+            for title, command in _COMMANDS.items():
+                turns[title].append([_cpu_seconds(lab, *command) for lab in labs])
+    seconds = {title: [*map(statistics.median, zip(*runs, strict=True))] for title, runs in turns.items()}
+    return CommandsResult(seconds, version, {title: seconds[_PLAIN][0] for title in _AGAINST_PLAIN})
 
 
 @contextmanager
@@ -43,11 +51,10 @@ def _running_cluster(checkout: Path, number: int) -> Iterator[BenchLab]:
     """Start a checkout's own lab, and let its own program create the cluster. That also caches its bytecode."""
     with lab_of(topologies.cluster(_NODES, number), checkout=checkout) as lab:
         _cpu_seconds(lab, *_UP)
-        _cpu_seconds(lab, "--help")
+        _cpu_seconds(lab, *_HELP)
         yield lab
 
 
-def _cpu_seconds(lab: BenchLab, *arguments: str) -> float:
+def _cpu_seconds(lab: BenchLab, *command: str) -> float:
     """Return the CPU time of a command with Pulumi and its plugins, but without the simulator."""
-    command = [sys.executable, "-P", "-m", "talos_stacks.cli", *arguments]
     return float(lab.output_of(sys.executable, "-P", cpu_time.__file__, *command).split()[-1])

@@ -125,11 +125,15 @@ class CommandsResult:
 
     seconds: Mapping[str, Sequence[float]]
     earlier_version: str = ""
+    plain: Mapping[str, float] = field(default_factory=dict)
+    """The time of plain ``pulumi preview``, for each command that is compared with it."""
 
     def rows(self) -> Rows:
         """Yield the name and the value of each figure."""
         for title, (own, *earlier) in self.seconds.items():
             value = f"{own:.2f} s of CPU time"
+            if title in self.plain:
+                value += f", **{own / self.plain[title]:.2f}** times plain `pulumi preview`"
             if earlier:
                 value += f", **{own / earlier[0]:.2f}** times the {earlier[0]:.2f} s of version {self.earlier_version}"
             yield title, value

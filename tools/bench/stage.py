@@ -38,6 +38,8 @@ class BenchLab:
         self.run = Run(topologies.STACK, folder / "runs")
         self._engine = str(ensure_tool(PULUMI, lambda _: None))
         self._variables = {"LAB_HOME": str(self.run.home), "PYTHONPATH": str(checkout)}
+        # An earlier revision would otherwise use the Pulumi that it pins.
+        self._path = os.pathsep.join([str(Path(self._engine).parent), os.environ.get("PATH", os.defpath)])
         if speed:
             self._variables["LAB_SPEED"] = str(speed)
 
@@ -109,7 +111,7 @@ class BenchLab:
 
     def _lab(self, *arguments: str) -> str:
         command = [sys.executable, "-P", "-m", "talos_stacks.simulator", "--project", str(self.project), *arguments]
-        environment = os.environ | self._variables
+        environment = os.environ | self._variables | {"PATH": self._path}
         environment.pop("PYTHONDONTWRITEBYTECODE", None)
         result = subprocess.run(command, cwd=self.project, env=environment, capture_output=True, text=True, check=False)
         if result.returncode:

@@ -155,6 +155,11 @@ def test_commands_are_compared_with_the_earlier_revision() -> None:
     assert value == "2.00 s of CPU time, **0.80** times the 2.50 s of version 0.7.0"
 
 
+def test_commands_are_compared_with_plain_pulumi() -> None:
+    rows = dict(CommandsResult({"plain": [2.0], "`up`": [4.8]}, plain={"`up`": 2.0}).rows())
+    assert rows == {"plain": "2.00 s of CPU time", "`up`": "4.80 s of CPU time, **2.40** times plain `pulumi preview`"}
+
+
 @pytest.mark.skipif(sys.platform != "linux", reason="only Linux lets a process adopt its descendants")
 def test_cpu_time_includes_a_process_that_outlives_the_command() -> None:
     work = "import time\nwhile time.process_time() < 0.2: pass"
