@@ -15,6 +15,7 @@ the function.
 
 import runpy
 from importlib import import_module
+from types import ModuleType
 from typing import TYPE_CHECKING
 
 from talos_stacks import deprecated, process
@@ -31,7 +32,7 @@ process.complete_pulumi_sdk()  # here, because a program can fail before it uses
 
 def program() -> None:
     """Run the standard Pulumi program: deploy what the stack file describes, and export the outputs."""
-    import_module("talos_stacks.components.program").main()
+    _program_module().main()
 
 
 def tune_process() -> None:
@@ -40,7 +41,12 @@ def tune_process() -> None:
     This changes the whole process: the garbage collector runs less often and not at exit, Ctrl-C prints no traceback,
     and the SDK sends no debug logs or stack traces unless ``TALOS_STACKS_DEBUG`` is set.
     """
-    import_module("talos_stacks.components.program").tune_process()
+    _program_module().tune_process()
+
+
+def _program_module() -> ModuleType:
+    import_module("talos_stacks.lazy_dataclasses").defer_dataclass_methods()  # before the components define any
+    return import_module("talos_stacks.components.program")
 
 
 def command() -> None:
