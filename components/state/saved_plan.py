@@ -9,7 +9,6 @@ import pulumi
 
 from talos_stacks.pulumi_cli.errors import PulumiError
 from talos_stacks.pulumi_cli.invocation import invocations, option_values
-from talos_stacks.pulumi_cli.plan_origin import require_unused
 from talos_stacks.pulumi_state import StateIndex, StateResource, tokens, urn_type
 from talos_stacks.pulumi_state.release import WRITTEN_BY
 
@@ -17,6 +16,8 @@ from talos_stacks.pulumi_state.release import WRITTEN_BY
 def reject_used_plan(state: StateIndex) -> None:
     """Raise ``pulumi.RunError`` if the cluster has had an update since the plan of this update was saved."""
     if file := _plan_file():
+        from talos_stacks.pulumi_cli.plan_origin import require_unused  # slow to import
+
         try:
             require_unused(state, file)
         except PulumiError as error:

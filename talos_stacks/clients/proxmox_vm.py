@@ -5,9 +5,10 @@ import base64
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
-from talos_stacks.clients.proxmox import Client
+if TYPE_CHECKING:
+    from talos_stacks.clients.proxmox import Client  # slow to import, and a preview only parses stored values
 
 _INTERFACE = re.compile(r"(ide|sata|scsi|virtio)\d+")
 _UNUSED = re.compile(r"unused\d+")
@@ -168,7 +169,7 @@ class ObservedVm:
         return self.smbios.get("uuid", "").lower()
 
 
-async def observe_vm(client: Client, host: str, vm_id: int) -> ObservedVm:
+async def observe_vm(client: "Client", host: str, vm_id: int) -> ObservedVm:
     """Read a VM on its host. Raises ProxmoxError."""
     path = f"/nodes/{host}/qemu/{vm_id}"
     # The tasks are read first. If one ends meanwhile, the configuration then has its result.

@@ -13,7 +13,7 @@ from pathlib import Path
 
 from talos_stacks.internal_variables import CONFIRMED_ERASURES
 from talos_stacks.pulumi_cli import recover
-from talos_stacks.pulumi_cli.flags import SELECTING_FLAGS, flag_names, flag_values, values_in_variables
+from talos_stacks.pulumi_cli.flags import RUN_PROGRAM, SELECTING_FLAGS, flag_names, flag_values, values_in_variables
 from talos_stacks.pulumi_cli.lock_holders import require_unlocked
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack, prepare_launch, project_folder
 from talos_stacks.pulumi_cli.stack_errors import explain_other_organization, precheck_error
@@ -96,7 +96,7 @@ def _run_checked(executable: Path, arguments: Sequence[str]) -> int:
 
 def _with_current_credentials(stack: PulumiStack, arguments: Sequence[str]) -> Sequence[str]:
     """Make a command that takes its providers from the state use the config's credentials. No preview writes."""
-    from talos_stacks.pulumi_cli.credentials import RUN_PROGRAM, find_outdated, store_credentials  # slow to import
+    from talos_stacks.pulumi_cli.credentials import find_outdated, store_credentials  # slow to import
 
     flags = flag_names(arguments)
     if is_preview(arguments):

@@ -30,11 +30,6 @@ from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack, parse_json, 
 from talos_stacks.pulumi_state import StateIndex
 from talos_stacks.topology import load
 
-RUN_PROGRAM = "--run-program"
-"""Makes a preview refresh with the program's providers, and so needs no write to the state.
-
-The program's checks then see the state before the refresh, so no update may rely on this."""
-
 
 @dataclass(frozen=True)
 class OutdatedCredentials:

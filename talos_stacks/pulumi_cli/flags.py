@@ -7,6 +7,10 @@ STACK_FLAGS = ("--stack", "-s")
 TARGET_FLAGS = ("--target", "-t", "--target-replace")
 EXCLUDE_FLAGS = ("--exclude", "-x")
 SELECTING_FLAGS = (*TARGET_FLAGS, *EXCLUDE_FLAGS)
+RUN_PROGRAM = "--run-program"
+"""Makes a preview refresh with the program's providers, and so needs no write to the state.
+
+The program's checks then see the state before the refresh, so no update may rely on this."""
 _VALUE_FLAGS = frozenset(
     {
         *STACK_FLAGS,

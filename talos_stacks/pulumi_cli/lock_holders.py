@@ -153,7 +153,7 @@ def _parse_time(text: str) -> float | None:
 
 def _read_locks(stack: PulumiStack) -> list[bytes]:
     """Return the lock files, or none if only Pulumi can read them. Pulumi checks the lock in any case."""
-    url, project = stack.backend_url(), project_name(stack.folder)
+    url, project = stack.backend_url_of_environment() or stack.backend_url(), project_name(stack.folder)
     if url.startswith(SCHEME):
         return list(StateFiles(url, stack.short_name, project).locks())
     if can_read_locks(url):

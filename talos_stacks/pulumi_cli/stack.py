@@ -237,7 +237,16 @@ class PulumiStack:
         result = run_pulumi(self.executable, "whoami", "--json", folder=self.folder)
         if result.returncode:
             return ""
-        url = str(parse_json(result.stdout).get("url") or _CLOUD_WITHOUT_URL)
+        return self._absolute(str(parse_json(result.stdout).get("url") or _CLOUD_WITHOUT_URL))
+
+    def backend_url_of_environment(self) -> str:
+        """Return the URL in ``PULUMI_BACKEND_URL``, or "". Unlike ``backend_url``, this starts no Pulumi.
+
+        The variable overrides the project and the login (``GetCurrentCloudURLWithSource`` in pkg/workspace/creds.go).
+        """
+        return self._absolute(os.environ.get("PULUMI_BACKEND_URL", ""))
+
+    def _absolute(self, url: str) -> str:
         return f"{SCHEME}{backend_folder(url, self.folder)}" if url.startswith(SCHEME) else url
 
     def reject_other_organization(self) -> None:

@@ -2,14 +2,18 @@
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
+from typing import TYPE_CHECKING
 
 from talos_stacks.findings import join_names
-from talos_stacks.pulumi_cli.credentials import RUN_PROGRAM, OutdatedCredentials, find_outdated, store_credentials
+from talos_stacks.pulumi_cli.flags import RUN_PROGRAM
 from talos_stacks.pulumi_cli.offline_hosts import exclusion_flags, refresh_without, unreachable_environment
 from talos_stacks.pulumi_cli.preview import PulumiPreview, run_preview
 from talos_stacks.pulumi_cli.stack import PulumiStack
 from talos_stacks.pulumi_cli.stack_errors import DUPLICATE_ENTRY
 from talos_stacks.pulumi_state import StateIndex, urn_name
+
+if TYPE_CHECKING:
+    from talos_stacks.pulumi_cli.credentials import OutdatedCredentials
 
 _REFRESH = "--refresh"
 
@@ -34,6 +38,8 @@ def preview_update(
             return preview
         announce("==> a VM has migrated outside Pulumi, so this update refreshes the state")
         options = [*options, _REFRESH]
+    from talos_stacks.pulumi_cli.credentials import find_outdated, store_credentials  # slow to import
+
     if may_write:
         actions = store_credentials(stack)
         for action in actions:
@@ -47,7 +53,7 @@ def preview_update(
     return _as_if_stored(preview, outdated)
 
 
-def _as_if_stored(preview: PulumiPreview, outdated: OutdatedCredentials) -> PulumiPreview:
+def _as_if_stored(preview: PulumiPreview, outdated: "OutdatedCredentials") -> PulumiPreview:
     """Drop what the update will no longer have to do, because it stores the credentials before it refreshes."""
     steps = []
     for step in preview.steps:

@@ -87,7 +87,7 @@ def test_erasures_are_those_of_the_state_that_the_refresh_has_saved(pulumi, monk
 
     pulumi.state = {"resources": [UNFINISHED]}
     save_plan()
-    monkeypatch.setattr("talos_stacks.pulumi_cli.update_preview.store_credentials", store)
+    monkeypatch.setattr("talos_stacks.pulumi_cli.credentials.store_credentials", store)
     with pytest.raises(PulumiError, match="w-2"):
         prepare("apply")
 

@@ -43,7 +43,7 @@ def measure_commands(rounds: int, revision: str | None = None) -> CommandsResult
             for title, command in _COMMANDS.items():
                 turns[title].append([_cpu_seconds(lab, *command) for lab in labs])
     seconds = {title: [*map(statistics.median, zip(*runs, strict=True))] for title, runs in turns.items()}
-    return CommandsResult(seconds, version, {title: seconds[_PLAIN][0] for title in _AGAINST_PLAIN})
+    return CommandsResult(seconds, version, dict.fromkeys(_AGAINST_PLAIN, seconds[_PLAIN][0]))
 
 
 @contextmanager

@@ -6,6 +6,7 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
+from talos_stacks.cli.configs.stack_origins import stack_file_origin
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.deployed.zones import in_machine_zones
@@ -160,13 +161,6 @@ class PreparedStack:
 
     def _arguments(self, node: Node) -> GenerateArgs:
         return generate_args(self.plan.topology, node, with_samples(self.patches(node)), self.bundle)
-
-
-def stack_file_origin(stack: StackFile, keys: Sequence[tuple[str | int, ...]]) -> Origin:
-    """Return the line of the first of these keys that the stack file or one of its shared files has."""
-    key = next((key for key in keys if key in stack.lines), keys[-1])
-    location = stack.origins.location_of(key)
-    return Origin(location.file, location.line, folder="")
 
 
 def prepare(

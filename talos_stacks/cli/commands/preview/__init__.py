@@ -7,7 +7,6 @@ from talos_stacks.cli.commands.preview import json_format, markdown, text
 from talos_stacks.cli.commands.preview.all_stacks import SUBJECT, preview_all
 from talos_stacks.cli.commands.preview.changes import check_saved_plan, preview_stack
 from talos_stacks.cli.commands.preview.summary import Preview
-from talos_stacks.cli.deployed import state
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import (
     SINGLE_STACK,
@@ -65,7 +64,7 @@ def add(parsers: Parsers) -> None:
 
 
 def run(options: argparse.Namespace) -> int:
-    """Combine Pulumi's preview with the machine configs in the state, and print the result."""
+    """Combine Pulumi's preview with the program's report, and print the result."""
     try:
         return _preview(options)
     except CliError as error:

@@ -9,7 +9,7 @@ from pathlib import Path
 from talos_stacks.cli.commands.preview.pulumi_preview import PulumiPreview, preview_update
 from talos_stacks.cli.commands.preview.rollout import plan_of, step_kinds
 from talos_stacks.cli.commands.preview.summary import Preview
-from talos_stacks.cli.configs.rendered_configs import stack_file_origin
+from talos_stacks.cli.configs.stack_origins import stack_file_origin
 from talos_stacks.cli.deployed.stack_state import StackState
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.stackfile import StackFile
@@ -17,9 +17,8 @@ from talos_stacks.lifecycle.rollout.steps import StepKind
 from talos_stacks.machineconfig.impact import Impact
 from talos_stacks.machineconfig.value_changes import ValueChange, merge_value_changes
 from talos_stacks.program_report.differences import ChangedValue, ConfigChange, Differences
-from talos_stacks.pulumi_cli.credentials import RUN_PROGRAM
 from talos_stacks.pulumi_cli.erasures import find_erasures
-from talos_stacks.pulumi_cli.flags import flag_names
+from talos_stacks.pulumi_cli.flags import RUN_PROGRAM, flag_names
 from talos_stacks.pulumi_cli.saved_erasures import plan_file, read_erasures
 from talos_stacks.pulumi_state import tokens
 from talos_stacks.pulumi_state.begun_update import has_unfinished_update

@@ -10,7 +10,6 @@ from talos_stacks.cli.output.batches import format_batches
 from talos_stacks.cli.output.erasures import leading_erasures
 from talos_stacks.cli.output.resource_kinds import POOL, describe_kind
 from talos_stacks.cli.output.terminal import colorize, printable
-from talos_stacks.clients.talos.errors import NO_ENDPOINT
 from talos_stacks.findings import join_names
 from talos_stacks.lifecycle.rollout.dead_nodes import describe_choices
 from talos_stacks.lifecycle.rollout.order import Batch
@@ -108,7 +107,6 @@ def sections(preview: Preview) -> Iterator[tuple[str, Sequence[str | ValueChange
     batches = {kind: _batch_rows(plan.batches(kind)) for kind in StepKind}
     changed = [change for change in preview.changed if not _repeats_upgrade(change, preview)]
     is_upgrade_only = (preview.talos or preview.kubernetes) and not (changed or preview.changes_own_manifests)
-    choices = [describe_choices("NODE")] if any(NO_ENDPOINT not in row for row in preview.unreachable) else []
     arriving = (*preview.rejoining, *preview.joining)
     first = [name for name in arriving if name in preview.report.rejoining_first]
     before_upgrades = preview.report.joining_before_upgrades if preview.kubernetes else ()
@@ -149,10 +147,19 @@ def sections(preview: Preview) -> Iterator[tuple[str, Sequence[str | ValueChange
         (f"Edited on the nodes, and left alone by `up`: {_DRIFT_HINT}", preview.edits(overwritten=False)),
         (
             "Unreachable: a control plane stops the changes of all other nodes, and a worker those of other workers",
-            [*preview.unreachable, *choices],
+            _unreachable_rows(preview),
         ),
     )
     yield from ((title, rows) for title, rows in candidates if rows)
+
+
+def _unreachable_rows(preview: Preview) -> list[str]:
+    if not preview.unreachable:
+        return []
+    from talos_stacks.clients.talos.errors import NO_ENDPOINT  # slow to import
+
+    has_dead_node = any(NO_ENDPOINT not in row for row in preview.unreachable)
+    return [*preview.unreachable, *([describe_choices("NODE")] if has_dead_node else [])]
 
 
 def _resource_rows(preview: Preview) -> Iterator[str]:
