@@ -16,6 +16,7 @@ ENTRY_POINTS = {
     "talos-stacks --version": (COMMAND.format("--version"), set()),
     "talos-stacks check": (COMMAND.format("check"), RENDERING),
     "talos-stacks render": (COMMAND.format("render"), RENDERING),
+    "talos-stacks preview": (COMMAND.format("preview"), RENDERING),
     "talos-stacks status": (COMMAND.format("status"), set()),
     "talos-stacks-pulumi": ("import talos_stacks.cli.commands.pulumi", set()),
     "talos-stacks-lab": ("import talos_stacks.simulator.cli", {*RENDERING, "grpclib"}),
