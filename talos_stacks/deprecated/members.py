@@ -27,7 +27,7 @@ def renamed(**successors: str) -> Callable[[T], T]:
             return _accept_old_keywords(target, target.__qualname__, successors)
         for old, new in successors.items():
             setattr(target, old, _Alias(f"{target.__name__}.{old}", new))
-        constructor = target.__init__  # type: ignore[misc]
+        constructor = target.__init__
         if inspect.signature(constructor).parameters.keys() & successors.values():
             target.__init__ = _accept_old_keywords(constructor, target.__name__, successors)  # type: ignore[method-assign]
         return target

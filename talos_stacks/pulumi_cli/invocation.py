@@ -16,6 +16,7 @@ from talos_stacks.pulumi_cli.flags import (
     parse_arguments,
     values_in_variables,
 )
+from talos_stacks.pulumi_cli.processes import may_have_children
 
 _OPERATIONS = {
     **dict.fromkeys(("up", "update"), "up"),
@@ -74,7 +75,8 @@ def invocations(stack: str | None = None) -> list[Invocation]:
     process decides nothing, because Pulumi's executable can have any name, and a wrapper can have the name ``pulumi``.
     """
     process = psutil.Process()
-    return _inline_invocations(process, stack) or list(_invocations_of(_engine_above(process)))
+    inline = _inline_invocations(process, stack) if may_have_children() else []
+    return inline or list(_invocations_of(_engine_above(process)))
 
 
 def option_values(*flags: str, stack: str | None = None) -> list[str]:
