@@ -29,7 +29,7 @@ ALLOWED = {
     "docs/how-to/import-talos-cluster.md": {"pulumi destroy", "pulumi stack"},
     "docs/how-to/failed-update.md": {"pulumi cancel"},
     "talos_stacks/cli/commands/new/project/README.md": {"make setup", "pulumi install"},
-    "tools/bench/README.md": {"make bench", "pulumi up"},
+    "tools/bench/README.md": {"make bench", "pulumi preview", "pulumi up"},
 }
 """The quick start for a checkout, a verified installation, another Pulumi program, warnings, and the benchmarks."""
 MARKER = re.compile(r"\(extends:|tested with stack|<!--")
