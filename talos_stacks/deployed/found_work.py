@@ -74,20 +74,26 @@ def _stored_configs(state: DeployedState, name: str) -> dict[str, str]:
 
 def _refer_to(text: str, stored: dict[str, str]) -> FoundConfig:
     images = kubernetes_images(text)
+    sources: dict[str, str] = {}
+    for digest, candidate in stored.items():
+        sources |= {name: digest for name, image in kubernetes_images(candidate).items() if images.get(name) == image}
+    others = {name: image for name, image in images.items() if name not in sources}
     for digest in stored:
         for is_marked in (False, True):
-            config = FoundConfig(digest, images, is_marked)
+            config = FoundConfig(digest, sources, others, is_marked)
             if _text_of(config, stored) == text:
                 return config
     # The node has a target with edits under `machine.install`, which cost no drain and no reboot. The closest stored
     # config has the same effects, and the mark keeps the step that applies it.
     lines = set(text.splitlines())
     closest = min(stored, key=lambda digest: len(lines.symmetric_difference(stored[digest].splitlines())))
-    return FoundConfig(closest, images, is_marked=True)
+    return FoundConfig(closest, sources, others, is_marked=True)
 
 
 def _text_of(config: FoundConfig, stored: dict[str, str]) -> str:
     text = stored[config.digest]
-    if kubernetes_images(text) != config.images:
-        text = with_kubernetes_images(text, config.images)
+    images = {name: kubernetes_images(stored[digest])[name] for name, digest in config.image_sources.items()}
+    images |= config.other_images
+    if kubernetes_images(text) != images:
+        text = with_kubernetes_images(text, images)
     return MARK + text if config.is_marked else text

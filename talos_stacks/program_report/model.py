@@ -26,8 +26,13 @@ class FoundConfig:
 
     digest: str
     """The SHA-256 of the applied config, or of a target of the unfinished update."""
-    images: Mapping[str, str]
-    """The image of each Kubernetes component, which an upgrade changes apart from the rest."""
+    image_sources: Mapping[str, str]
+    """The SHA-256 of the stored config with each Kubernetes component's image, which may contain a secret.
+
+    An upgrade changes the images apart from the rest.
+    """
+    other_images: Mapping[str, str]
+    """The images that no stored config has, by component."""
     is_marked: bool = False
     """Whether the node needs its config again, even if the files ask for the same one."""
 

@@ -162,6 +162,14 @@ def test_command_gets_what_the_program_has_found(catch_up, answers, targets, ver
     assert caught_up.ahead != Ahead() and through_report(caught_up, tmp_path, monkeypatch) == caught_up
 
 
+@pytest.mark.parametrize("base", [APPLIED, TARGET], ids=["only its images", "the whole target"])
+def test_report_has_no_image_of_a_stored_config_because_it_may_be_a_secret(base, tmp_path, monkeypatch):
+    target, running = (text.replace("siderolabs/kubelet", "canary/kubelet") for text in (TARGET, base))
+    state = replace(STATE, begun=BegunUpdate({WORKER: Targets([target])}, is_unfinished=True))
+    assert through_report(with_config(state, WORKER, running), tmp_path, monkeypatch).nodes[WORKER].text == running
+    assert "canary" in running and "canary" not in (tmp_path / "report").read_text()
+
+
 def test_config_that_is_not_stored_is_reported_as_the_closest_target(tmp_path, monkeypatch):
     state = replace(STATE, begun=BegunUpdate({WORKER: CONFIG_ONLY}, is_unfinished=True))
     caught_up = with_config(state, WORKER, with_setting(TARGET, "install: {wipe: true}"))
