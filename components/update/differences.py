@@ -14,7 +14,7 @@ from .shared import SharedResources, config_of
 
 
 def report_differences(change: CheckedChange, shared: SharedResources) -> None:
-    """Report the differences once the configs are generated. Before a rotation, a preview does not know those."""
+    """Report the differences once the configs are generated. A preview with an unknown config reports none."""
     plan, deployed = change.plan, change.previous.deployed
     if not (deployed.nodes and pulumi.runtime.is_dry_run() and is_report_requested()):
         return

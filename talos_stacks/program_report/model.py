@@ -66,7 +66,7 @@ class ProgramReport:
     """Why the platform would not delete the machines. None unless the program has checked all of them."""
     found: FoundWork = field(default_factory=FoundWork)
     differences: Differences | None = None
-    """None in an update, in a stack without configured nodes, and if a preview does not know the machine secrets."""
+    """None in an update, in a stack without configured nodes, and if a preview does not know a config."""
     growing: Sequence[str] = ()
     """The nodes that need a reboot to fill a larger disk."""
     rejoining_first: Sequence[str] = ()

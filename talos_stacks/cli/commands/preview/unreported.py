@@ -1,6 +1,6 @@
 """Find the differences of a preview whose program has reported none, from the stack's files and its state.
 
-The program cannot report them before the machine secrets exist, before a rotation, or without a ``Cluster``.
+The program reports none before a node is configured, while a config is unknown, or without a ``Cluster``.
 """
 
 from dataclasses import replace
