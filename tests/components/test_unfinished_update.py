@@ -89,7 +89,9 @@ async def test_end_of_an_earlier_update_does_not_finish_the_next(program):
 async def test_preview_leaves_the_record_unknown(program):
     program.is_preview = True
     await begin(program)
-    assert program.registered[BEGUN] is program.registered[TARGETS] is pulumi.UNKNOWN
+    targets = program.registered[TARGETS]
+    assert program.registered[BEGUN] is pulumi.UNKNOWN
+    assert await targets.is_secret() and not await targets.is_known()
     assert program.stored == {}
 
 
