@@ -147,10 +147,11 @@ def test_corrupt_secrets_are_reported_but_not_shown(fake_pulumi: Path, checkout:
     assert "hunter2" not in str(caught.value)
 
 
-def test_preview_exports_the_state_of_a_cluster_once(run, fake_pulumi: Path, checkout: Path) -> None:
+def test_preview_without_reported_differences_decrypts_the_state_once(run, fake_pulumi: Path, checkout: Path) -> None:
     bundle = generate_secrets("v1.6")
     (fake_pulumi / "stack").write_text(json.dumps(exported(bundle, client_certificate(bundle.os))))
     (fake_pulumi / "preview").write_text("{}")
     fake_report(fake_pulumi)
     assert run("preview", "--output", "json")[0] in (0, 2)
-    assert (fake_pulumi / "arguments").read_text().count("stack export") == 1
+    exports = [line for line in (fake_pulumi / "arguments").read_text().splitlines() if "stack export" in line]
+    assert ["--show-secrets" in line for line in exports] == [False, True]

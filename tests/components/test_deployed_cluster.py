@@ -4,6 +4,7 @@ import json
 
 import pulumi
 import pytest
+from pulumi.resource import DependencyResource
 from talos_stacks.components.state.previous import StateReader
 
 from talos_stacks import Cluster, ClusterArgs
@@ -34,8 +35,13 @@ def preview(topology, **options):
 def test_deleted_entry_of_a_node_stops_the_program_before_its_resources(topology, state):
     worker = topology["nodes"].pop()
     registered = set()
+
+    def record(args):
+        if type(args.resource) not in (DependencyResource, pulumi.ComponentResource):  # those are the guard's samples
+            registered.add(args.type_)
+
     with pytest.raises(pulumi.RunError, match=f"{worker['name']} .*retire"):
-        preview(topology, transformations=[lambda args: registered.add(args.type_)])
+        preview(topology, transformations=[record])
     assert registered == {tokens.CLUSTER, tokens.BRING_UP}
 
 
