@@ -29,7 +29,7 @@ _PACKAGES = {
 }
 _FIX = (
     "leave these options as they are in `args.opts`, and add others with `ResourceOptions.merge(args.opts, ...)`"
-    " (docs/reference/library.md#guarded-options)"
+    "; keep the tags in `args.props` too (docs/reference/library.md#guarded-options)"
 )
 _SAMPLE_SECONDS = 30
 """How long the samples may take. An asynchronous transform may wait for something that comes after the component."""
@@ -104,8 +104,9 @@ def _run_transformation(transformation: Any, args: pulumi.ResourceTransformation
     return result
 
 
-async def _call_transform(transform: Any, args: pulumi.ResourceTransformArgs) -> Any:
-    declaration, given = Declaration.of(args), copy.copy(args.opts)
+async def _call_transform(transform: Any, args: pulumi.ResourceTransformArgs, *, is_sample: bool = False) -> Any:
+    declaration = Declaration.of(args, is_sample=is_sample)
+    given = copy.copy(args.opts)
     result = transform(args)
     if inspect.isawaitable(result):
         result = await result
@@ -116,8 +117,10 @@ async def _call_transform(transform: Any, args: pulumi.ResourceTransformArgs) ->
     return _accept(transform, args, declaration, result)
 
 
-def _call_transformation(transformation: Any, args: pulumi.ResourceTransformationArgs) -> Any:
-    declaration = Declaration.of(args)
+def _call_transformation(
+    transformation: Any, args: pulumi.ResourceTransformationArgs, *, is_sample: bool = False
+) -> Any:
+    declaration = Declaration.of(args, is_sample=is_sample)
     # The SDK also uses arguments that a transformation has changed in place.
     result = transformation(args) or pulumi.ResourceTransformationResult(args.props, args.opts)
     return _accept(transformation, args, declaration, result)
@@ -125,7 +128,7 @@ def _call_transformation(transformation: Any, args: pulumi.ResourceTransformatio
 
 def _accept(function: Any, args: Args, declaration: Declaration, result: Result) -> Result | None:
     """Return the result to use. If it has violations, record them and return None."""
-    violations = tuple(declaration.violations(result.opts))
+    violations = tuple(declaration.violations(result))
     if not violations:
         declaration.complete(result)
         return result
@@ -139,10 +142,10 @@ async def _try_sample(sample: Sample, transformations: Sequence[Any], transforms
     with without_side_effects():
         for transformation in transformations:
             with suppress(Exception):
-                _call_transformation(transformation, sample.transformation_args())
+                _call_transformation(transformation, sample.transformation_args(), is_sample=True)
         for transform in transforms:
             with suppress(Exception):
-                await _call_transform(transform, sample.transform_args())
+                await _call_transform(transform, sample.transform_args(), is_sample=True)
 
 
 def _stop_after_violation(outcome: str = "") -> None:

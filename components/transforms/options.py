@@ -64,22 +64,27 @@ class Declaration:
     depends_on: Any
     inputs: Collection[str]
     labels: Mapping[str, Any]
+    tags: frozenset[str]
+    """The tags that record who owns the resource and its disks."""
 
     @classmethod
-    def of(cls, args: Args) -> "Declaration":
-        """Copy what the arguments of a transform declare."""
+    def of(cls, args: Args, *, is_sample: bool) -> "Declaration":
+        """Copy what the arguments of a transform declare. A sample's tags include those of earlier transforms."""
         options = {name: _values(args.opts, name) for name in _ALL}
         if isinstance(args, pulumi.ResourceTransformArgs):
             del options["parent"]  # Pulumi does not take it from the result.
         labels = {name: args.props.get(name) for name in LABELS if args.type_ in tokens.MACHINES}
         labels = {name: copy.copy(value) if isinstance(value, list | dict) else value for name, value in labels.items()}
         inputs = set(map(_input_of, args.props))
-        return cls(args.type_, options, args.opts.depends_on, inputs, labels)
+        tags = None if is_sample else _known_tags(args.props)
+        return cls(args.type_, options, args.opts.depends_on, inputs, labels, tags or frozenset())
 
-    def violations(self, opts: pulumi.ResourceOptions) -> Iterator[tuple[str, str]]:
-        """Yield a verb and an option for each guard that a transform's result switches off."""
+    def violations(self, result: Result) -> Iterator[tuple[str, str]]:
+        """Yield a verb and an option or a tag for each guard that a transform's result switches off."""
+        if (tags := _known_tags(result.props)) is not None:
+            yield from (("removes", f"the tag {tag}") for tag in sorted(self.tags - tags))
         for option, before in self.options.items():
-            after = _values(opts, option)
+            after = _values(result.opts, option)
             has_addition = any(self._has_effect(option, item) for item in after if item not in before)
             if option in GUARDED and not self._is_kept(option, before, after):
                 yield ("changes" if after else "removes"), option
@@ -127,6 +132,13 @@ def _values(opts: pulumi.ResourceOptions, option: str) -> list[Any]:
     if option == "replacement_trigger":
         return [copy.copy(value) if isinstance(value, list | dict) else value]
     return list(value) if isinstance(value, Sequence) and not isinstance(value, str) else [value]
+
+
+def _known_tags(props: pulumi.Inputs) -> frozenset[str] | None:
+    """Return a resource's tags, or None unless they are a list of known values."""
+    tags = props.get("tags") or ()
+    is_known = isinstance(tags, list | tuple) and all(isinstance(tag, str) for tag in tags)
+    return frozenset(tags) if is_known else None
 
 
 def _is_pending(dependency: object) -> bool:

@@ -303,6 +303,34 @@ def test_transform_tags_running_vms_once_and_without_a_reboot(deployed, tmp_path
     assert stack.preview(cluster) == []
 
 
+@pytest.mark.parametrize("deployed", ["proxmox", "scaleway"], indirect=True)
+@pytest.mark.parametrize("route", ROUTES)
+def test_transform_that_overwrites_our_tags_changes_no_vm(deployed, tmp_path, route):
+    def overwrite_tags(args):
+        return result(args, {**args.props, "tags": ["billing"]}) if args.type_ in tokens.MACHINES else None
+
+    stack, cluster, _ = copy_with(deployed, tmp_path, overwrite_tags, route)
+    with pytest.raises(Exception, match=r"overwrite_tags removes .*the tag talos"):
+        stack.up(cluster)
+    assert stack.site.path.read_text() == deployed.site.path.read_text()
+
+
+@pytest.mark.parametrize("deployed", ["proxmox"], indirect=True)
+def test_transform_may_replace_a_tag_that_it_has_added(deployed, tmp_path):
+    team = "team-a"
+
+    def set_team(args):
+        if args.type_ not in tokens.MACHINES:
+            return None
+        others = [tag for tag in args.props["tags"] if not tag.startswith("team-")]
+        return result(args, {**args.props, "tags": [*others, team]})
+
+    stack, cluster, _ = copy_with(deployed, tmp_path, set_team)
+    stack.up(cluster)
+    team = "team-b"
+    assert [step.operation for step in stack.up(cluster)] == ["update", "update"]
+
+
 @pytest.mark.parametrize("deployed", ["proxmox"], indirect=True)
 @pytest.mark.parametrize(("ignored", "steps"), [([], 2), (["description"], 0)])
 def test_description_changes_unless_the_transform_ignores_it(deployed, tmp_path, ignored, steps):
