@@ -21,6 +21,8 @@ from talos_stacks.pulumi_state.host_outage import HostOutage
 _NO_CHANGE_OPS = frozenset({"same", "read", "refresh"})
 _EXIT_CODE_ERROR = re.compile(r"program exited with non-zero exit code: -?\d+$", re.I)
 """The language host's error for a program that has crashed. Older hosts also add it to the program's own error."""
+_HOST_FAILURE = re.compile(r"During handling of the above(?:(?!During handling).)*'_ErrorAlreadyReported'", re.S)
+"""What the language host adds to an error that precedes ``complete_pulumi_sdk``, such as a syntax error."""
 _COLOR_CODE = re.compile(r"<\{%[^%]*%\}>|\x1b\[[0-9;]*m")
 _CLI_DIAGNOSTIC = re.compile(r"^(warning|error): .*?(?=^(?:warning|error): |\Z)", re.M | re.S)
 _STACK_TYPE = tokens.STACK
@@ -112,7 +114,7 @@ def run_preview(stack: PulumiStack, options: Sequence[str], environment: Mapping
     errors = _messages(diagnostics, "error")
     notes = _messages(diagnostics, "info", "info#err")
     if errors and all(map(_EXIT_CODE_ERROR.search, errors)):  # Only the program's standard error has the reason.
-        errors = _messages(diagnostics, "info#err") or errors
+        errors = _crash_report(diagnostics) or errors
         notes = _messages(diagnostics, "info")
     if result.returncode and not errors:
         errors = (f"`pulumi preview` exited with code {result.returncode}",)
@@ -167,6 +169,13 @@ def _cli_diagnostics(stderr: str) -> Iterator[Mapping[str, str]]:
     """Yield the warnings and errors that the Pulumi CLI prints itself, which are not part of the JSON."""
     for match in _CLI_DIAGNOSTIC.finditer(_COLOR_CODE.sub("", stderr)):
         yield {"severity": match[1], "message": match[0]}
+
+
+def _crash_report(diagnostics: Iterable[Mapping[str, str]]) -> tuple[str, ...]:
+    """Return the standard error of the program, if any, as one message. Pulumi reports each line by itself."""
+    lines = (entry["message"].rstrip() for entry in diagnostics if entry["severity"] == "info#err")
+    text = _HOST_FAILURE.sub("", _COLOR_CODE.sub("", "\n".join(lines))).strip()
+    return (text,) if text else ()
 
 
 def _messages(diagnostics: Iterable[Mapping[str, str]], *severities: str) -> tuple[str, ...]:

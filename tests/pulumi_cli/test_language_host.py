@@ -13,6 +13,9 @@ from pathlib import Path
 
 import pytest
 
+from talos_stacks.program_report import ProgramReport
+from talos_stacks.pulumi_cli import preview
+from talos_stacks.pulumi_cli.stack import PulumiStack
 from tests.checkout import ROOT
 from tests.pulumi_cli.environments import without_the_checkout
 from tests.pulumi_cli.scripts import script
@@ -71,6 +74,13 @@ def test_error_is_lost_as_with_pulumis_host_unless_the_program_completes_the_sdk
     result = program("import pulumi\nraise pulumi.RunError('already taken')\n")("preview")
     assert "has no attribute '_ErrorAlreadyReported'" in result.stdout
     assert "program exited with non-zero exit code: 1" in result.stdout
+
+
+def test_command_shows_only_the_programs_error_if_that_precedes_our_import(program, engine, tmp_path, monkeypatch):
+    result = program("def (\n")("preview", "--json")
+    monkeypatch.setattr(preview, "run_program", lambda *_: (result, ProgramReport()))
+    (error,) = preview.run_preview(PulumiStack(engine, "trial", tmp_path), [], {}).errors
+    assert error.endswith("    def (\n        ^\nSyntaxError: invalid syntax")
 
 
 def test_run_error_is_reported_without_traceback(program: Program) -> None:

@@ -24,9 +24,8 @@ def check_pulumi(_: CheckTarget) -> Iterator[Diagnosis]:
     if executable:
         yield _diagnose_pulumi(executable)
         if path and problem:
-            yield Diagnosis(
-                "pulumi on PATH", "notice", problem, "update it, or use `talos-stacks up` instead of plain `pulumi up`"
-            )
+            hint = f"install pulumi {PULUMI.version}, or use `talos-stacks up` instead of plain `pulumi up`"
+            yield Diagnosis("pulumi on PATH", "notice", problem, hint)
     else:
         yield _diagnose_missing_pulumi(problem)
 
