@@ -136,7 +136,7 @@ def _values(opts: pulumi.ResourceOptions, option: str) -> list[Any]:
 
 def _known_tags(props: pulumi.Inputs) -> frozenset[str] | None:
     """Return a resource's tags, or None unless they are a list of known values."""
-    tags = props.get("tags") or ()
+    tags: Any = props.get("tags") or ()
     is_known = isinstance(tags, list | tuple) and all(isinstance(tag, str) for tag in tags)
     return frozenset(tags) if is_known else None
 
