@@ -23,13 +23,15 @@ EXEMPT = {
 }
 """The modules that define or install the aliases, and a generator that only developers run."""
 ALLOWED = {
+    "components/runtime/interruption.py": "run `pulumi up` again",
     "talos_stacks/cli/commands/import_/pulumi.py": "`pulumi refresh` and `pulumi up`",
     "talos_stacks/cli/commands/import_/tofu.py": "`pulumi stack export",
     "talos_stacks/cli/commands/new/requirements.py": "make setup",
     "talos_stacks/cli/commands/update/missing_fixes.py": "make setup",
     "talos_stacks/pulumi_cli/downloads.py": "make setup",
+    "talos_stacks/pulumi_cli/invocation.py": "run `pulumi up`",
 }
-"""The commands for another Pulumi program, and the one that installs a project's own talos-stacks."""
+"""The commands for plain Pulumi or another Pulumi program, and the one that installs a project's own talos-stacks."""
 TEMPLATES = ("talos_stacks/**/*.j2", "talos_stacks/cli/commands/new/project/*.md", "patches/**/*.*")
 STACK_FILES = ("Pulumi.*.yaml", "docs/examples/*/Pulumi.*.yaml")
 
@@ -45,6 +47,8 @@ def test_templates_and_stack_files_advise_only_talos_stacks(pattern: str) -> Non
     lines = [line for path in ROOT.glob(pattern) for line in path.read_text(encoding="utf-8").splitlines()]
     if pattern == "Pulumi.*.yaml":  # These belong to a clone, where `pulumi install` does not install our command.
         lines = [line.replace("pulumi config set --secret", "") for line in lines]
+    if pattern.endswith("project/*.md"):  # It takes the place of `pulumi install`.
+        lines = [line.replace("run `make setup` first", "") for line in lines]
     assert lines and list(filter(ADVICE.search, lines)) == []
 
 
