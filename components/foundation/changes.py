@@ -13,8 +13,8 @@ from talos_stacks.pulumi_state.erasures import (
     describe_foundation_data,
     describe_unconfirmed,
     has_storage,
-    is_confirmed,
     is_foundation_data,
+    may_erase,
     storage_key,
 )
 from talos_stacks.topology.platforms.scaleway.foundation import Foundation
@@ -39,7 +39,7 @@ def check_erasures(settings: Foundation, state: StateIndex) -> Iterator[Finding 
         data = describe_foundation_data(resource)
         if cause and is_protected(resource):
             yield cause.finding(f"erase {data}", _describe_unprotecting(resource))
-        elif not is_confirmed(storage_key(resource)):
+        elif not may_erase(storage_key(resource)):
             yield describe_unconfirmed(f"foundation: {data}", "deleted")
         else:
             pulumi.log.warn(f"foundation: this update erases {data}")

@@ -11,7 +11,7 @@ import pulumi
 
 from talos_stacks.pulumi_cli.invocation import is_partial_update, option_values
 from talos_stacks.pulumi_state import Resource, StateIndex, StateResource, tokens, urn_type
-from talos_stacks.pulumi_state.erasures import describe_unconfirmed, has_storage, is_confirmed, storage_key
+from talos_stacks.pulumi_state.erasures import describe_unconfirmed, has_storage, may_erase, storage_key
 
 from .replacements import with_sources
 
@@ -23,7 +23,7 @@ class ErasureGuard:
         self._state = StateIndex(state)
         self._storage = [item for item in self._state if has_storage(item)]
         self._registered: set[tuple[str, str]] = set()
-        unconfirmed = [item for item in self._storage if item.exists and not is_confirmed(storage_key(item))]
+        unconfirmed = [item for item in self._storage if item.exists and not may_erase(storage_key(item))]
         if unconfirmed and option_values("--plan"):  # Pulumi enforces a saved plan, and rejects other resource options
             unconfirmed = []
         self._unconfirmed = {(item.type, item.name): item for item in unconfirmed}
@@ -63,7 +63,7 @@ class ErasureGuard:
                     f"{_describe(item)} is in the state, but no longer in the stack file; restore its entry, or leave"
                     f" it as it is and remove it from the state with `{command} --stack {pulumi.get_stack()}`"
                 )
-            elif not is_confirmed(storage_key(item)):
+            elif not may_erase(storage_key(item)):
                 yield describe_unconfirmed(_describe(item), "deleted")
 
     async def _reject_replacement(self, args: pulumi.ResourceHookArgs) -> None:

@@ -5,7 +5,7 @@ Anyone on the network path can pose as such a machine, so nothing that the machi
 
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.deployed.state import DeployedState
-from talos_stacks.health.reconfigure import is_confirmed
+from talos_stacks.health.reconfigure import may_reconfigure
 from talos_stacks.lifecycle.node.blank_machines import blank_machines
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.topology import Node, Topology
@@ -39,7 +39,7 @@ class NodeTrust:
 
     def is_unconfigured(self, node: Node) -> bool:
         """Return whether the state and the user give no reason to expect a configured machine at the node's address."""
-        if node.name in self.replaced or is_confirmed(node.name):
+        if node.name in self.replaced or may_reconfigure(node.name):
             return True
         # During an import, the state does not know yet which machines run the cluster.
         is_imported = self._is_importing and node.name not in blank_machines(self._topology, ())
@@ -47,7 +47,7 @@ class NodeTrust:
 
     async def allows_unverified(self, node: Node, credentials: Credentials) -> bool | None:
         """Return whether the node may get its config without verification, or None if that is not known yet."""
-        if node.name in self.replaced or is_confirmed(node.name):
+        if node.name in self.replaced or may_reconfigure(node.name):
             return True
         if not self.is_unconfigured(node):
             return False

@@ -7,7 +7,7 @@ import pulumi
 from talos_stacks.clients.talos import address_map
 from talos_stacks.deployed.admin_credentials import admin_candidates
 from talos_stacks.deployed.state import DeployedState
-from talos_stacks.health.reconfigure import is_confirmed
+from talos_stacks.health.reconfigure import may_reconfigure
 from talos_stacks.lifecycle.node.direct_route import describe_missing_route, without_direct_route
 from talos_stacks.lifecycle.node.local_routes import check_route_to_new_machines
 from talos_stacks.topology import Topology
@@ -28,7 +28,7 @@ async def require_direct_routes(topology: Topology, state: DeployedState, rejoin
     if is_first_update:
         address_map.use_route_hint(f"if this computer has no route to the nodes: {topology.platform.route_hint}")
     trust = NodeTrust(topology, state)
-    again = {*rejoining, *trust.replaced, *filter(is_confirmed, state.nodes)}
+    again = {*rejoining, *trust.replaced, *filter(may_reconfigure, state.nodes)}
     new = {node.name for node in topology.nodes if node.name not in state.nodes and trust.is_unconfigured(node)}
     nodes = [node for node in topology.nodes if node.name in again | new and not node.hold]
     if missing := await without_direct_route(nodes, topology, lambda: admin_candidates(state)):

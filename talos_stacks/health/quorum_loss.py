@@ -14,7 +14,7 @@ from talos_stacks.health import etcd
 from talos_stacks.health.conditions import in_maintenance
 from talos_stacks.health.etcd import UnknownMember
 from talos_stacks.health.members import EtcdCluster
-from talos_stacks.health.reconfigure import RECONFIGURE, is_confirmed
+from talos_stacks.health.reconfigure import RECONFIGURE, may_reconfigure
 
 
 class EtcdDataState(Enum):
@@ -94,7 +94,7 @@ async def observe_node(client_pool: ClientPool, machine: Addressable) -> EtcdDat
         return await _query(client_pool, machine)
     except TalosError as error:
         if await in_maintenance(client_pool, machine):
-            if is_confirmed(machine.name):
+            if may_reconfigure(machine.name):
                 return EtcdDataObservation(machine, EtcdDataState.UNCONFIGURED)
             hint = f"if its console shows that too, set {RECONFIGURE}={machine.name} to configure it"
             return EtcdDataObservation(machine, EtcdDataState.UNKNOWN, f"the node is in maintenance mode; {hint}")

@@ -10,7 +10,7 @@ RECONFIGURE = "TALOS_STACKS_RECONFIGURE"
 UNVERIFIED = "claims to be in maintenance mode, but may be an impostor at the address of a configured node"
 
 
-def is_confirmed(name: str) -> bool:
+def may_reconfigure(name: str) -> bool:
     """Return whether the user has confirmed that this node is in maintenance mode."""
     return name in os.environ.get(RECONFIGURE, "").replace(",", " ").split()
 

@@ -47,7 +47,7 @@ def describe_foundation_data(resource: StateResource) -> str:
     return FOUNDATION_DATA[resource.type].format(resource.output("name") or resource.name)
 
 
-def is_confirmed(key: str) -> bool:
+def may_erase(key: str) -> bool:
     """Return whether the running update may erase this. One that has no list, like `pulumi up`, may erase anything."""
     confirmed = os.environ.get(CONFIRMED_ERASURES)
     return confirmed is None or key in confirmed.split()

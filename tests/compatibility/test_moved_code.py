@@ -22,6 +22,14 @@ def test_moved_names_import_under_both_package_names():
         assert getattr(import_module(module), name) is getattr(import_module(f"talos_stacks.{module}"), name)
 
 
+@pytest.mark.parametrize(
+    ("module", "default"),
+    [("health.reconfigure", False), ("clients.talos.reconfigure", False), ("pulumi_state.erasures", True)],
+)
+def test_each_old_confirmation_keeps_its_default(module, default):
+    assert import_module(f"talos_stacks.{module}").is_confirmed("w-1") is default
+
+
 def test_old_arguments_keep_their_meaning():
     from talos_stacks.clients.talos.controllers import failure
 

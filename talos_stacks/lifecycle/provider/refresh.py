@@ -13,7 +13,7 @@ from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.health.conditions import in_maintenance
 from talos_stacks.health.polling import Report, WaitOptions, warn
 from talos_stacks.health.probes import QUICK_PROBE
-from talos_stacks.health.reconfigure import UNVERIFIED, is_confirmed, reconfigure_hint
+from talos_stacks.health.reconfigure import UNVERIFIED, may_reconfigure, reconfigure_hint
 from talos_stacks.lifecycle.kubernetes_upgrade.spec import KubernetesTarget, NodeImages
 from talos_stacks.lifecycle.manifests.apply import Applier, Outcome
 from talos_stacks.lifecycle.manifests.desired import read_desired_manifests, secret_references
@@ -60,7 +60,7 @@ async def membership(
             status = await (await client_pool.client(spec.machine)).machine_status()
         except TalosError:
             if await in_maintenance(client_pool, spec.machine):
-                if is_confirmed(spec.machine.name) or await _was_removed(spec, client_pool, wait_options):
+                if may_reconfigure(spec.machine.name) or await _was_removed(spec, client_pool, wait_options):
                     return {"stage": MAINTENANCE}
                 report(
                     progress.notice(

@@ -9,7 +9,7 @@ from talos_stacks.lifecycle.kubeadm_removal import spec
 from talos_stacks.lifecycle.kubeadm_removal.spec import BACK, KubeadmRemoval
 from talos_stacks.lifecycle.provider.resources.base import Call, Resource, Values, difference
 from talos_stacks.pulumi_state import tokens
-from talos_stacks.pulumi_state.erasures import describe_unconfirmed, erasure_key, is_confirmed
+from talos_stacks.pulumi_state.erasures import describe_unconfirmed, erasure_key, may_erase
 
 
 class DepartureResource(Resource):
@@ -27,7 +27,7 @@ class DepartureResource(Resource):
 
         removal = replace(KubeadmRemoval.of(inputs), health_checks=call.health_checks)
         machine = removal.machine
-        if not is_confirmed(erasure_key(tokens.DEPARTURE, machine.name, machine.address)):
+        if not may_erase(erasure_key(tokens.DEPARTURE, machine.name, machine.address)):
             raise OperationError(describe_unconfirmed(f"{machine.name} ({machine.address})", "removed"))
         await remove_kubeadm_machine(removal, call.credentials, call.report, call.cloud)
         return {}

@@ -15,7 +15,7 @@ from talos_stacks.lifecycle.node_removal.spec import Membership
 from talos_stacks.lifecycle.provider.resources.base import Call, Resource, Values, difference
 from talos_stacks.machine_identity import Roster
 from talos_stacks.pulumi_state import tokens
-from talos_stacks.pulumi_state.erasures import describe_unconfirmed, erasure_key, is_confirmed
+from talos_stacks.pulumi_state.erasures import describe_unconfirmed, erasure_key, may_erase
 
 
 class MembershipResource(Resource):
@@ -75,7 +75,7 @@ class MembershipResource(Resource):
             membership = replace(membership, roster=expected)
         if self._node_at.get(membership.machine.address, name) != name:
             await remove_old_name(membership, call.credentials, call.report)
-        elif not is_confirmed(erasure_key(tokens.MEMBERSHIP, name, membership.machine.address)):
+        elif not may_erase(erasure_key(tokens.MEMBERSHIP, name, membership.machine.address)):
             raise OperationError(describe_unconfirmed(f"{name} ({membership.machine.address})", "reset"))
         elif name in self._retiring:
             async with self._retirements.slot(name, self._retiring, partial(is_up, membership, call.credentials)):
