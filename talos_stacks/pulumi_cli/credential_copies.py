@@ -19,17 +19,8 @@ from talos_stacks.pulumi_state.secrets import conceal
 Inputs = Mapping[str, str | None]
 """New inputs of a provider. None removes one."""
 
-_SECRET_INPUTS = {
-    "accessKey",
-    "apiToken",
-    "applicationCredentialSecret",
-    "cloud",
-    "crt",
-    "key",
-    "password",
-    "secretKey",
-}
 _IDENTITY_INPUTS = ("applicationCredentialId", "userName", "tenantName", "userDomainName", "projectDomainName")
+"""The inputs that say who logs in to OpenStack. They are in the stack file; every other new input is a secret."""
 _LEAST_VALIDITY = timedelta(days=1)
 """A certificate must outlast the command that is about to use it."""
 
@@ -126,7 +117,7 @@ def with_inputs(deployment: Mapping[str, Any], changes: Mapping[str, Inputs]) ->
 
 def _reconfigured(entry: Resource, inputs: Inputs) -> Resource:
     """A provider's outputs repeat its inputs."""
-    added = {name: conceal(value) if name in _SECRET_INPUTS else value for name, value in inputs.items() if value}
+    added = {name: value if name in _IDENTITY_INPUTS else conceal(value) for name, value in inputs.items() if value}
     result = {**entry}
     for side in entry.keys() & {"inputs", "outputs"}:
         result[side] = {name: value for name, value in entry[side].items() if name not in inputs} | added
