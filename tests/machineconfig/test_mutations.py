@@ -85,7 +85,10 @@ def test_extension_without_service_config_warns(tmp_path: Path) -> None:
 
 
 def test_every_check_has_a_mutation_and_a_summary() -> None:
-    assert {mutation["rule"] for mutation in mutations()} | TESTED_ELSEWHERE == set(CHECKS)
+    tested = {mutation["rule"] for mutation in mutations()} | TESTED_ELSEWHERE
+    untested, unknown = sorted(CHECKS.keys() - tested), sorted(tested - CHECKS.keys())
+    assert not untested, f"add an entry for {untested} to tests/machineconfig/mutations.yaml, or to TESTED_ELSEWHERE"
+    assert not unknown, f"{unknown} is no check; remove it from tests/machineconfig/mutations.yaml or TESTED_ELSEWHERE"
     for check, summary in CHECKS.items():
         assert summary.endswith(".") and ". " not in summary, f"{check} needs a one-sentence summary"
 

@@ -127,7 +127,9 @@ def test_mistake_has_the_same_verdict_in_every_form(check, mistake, tmp_path):
 
 def test_every_check_is_compared_or_has_a_reason():
     listed = [check for checks in NOT_COMPARED.values() for check in checks.split()]
-    assert sorted([*MISTAKES, *listed]) == sorted(CHECKS)
+    missing = sorted(CHECKS.keys() - {*MISTAKES, *listed})
+    assert not missing, f"add a mistake for {missing} to tests/machineconfig/same_mistakes.yaml, or to NOT_COMPARED"
+    assert sorted([*MISTAKES, *listed]) == sorted(CHECKS), "remove the entry that is listed twice, or is no check"
 
 
 def test_every_difference_has_a_reason_and_is_still_an_error():
