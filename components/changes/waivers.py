@@ -6,11 +6,12 @@ from talos_stacks.findings import Finding
 from talos_stacks.machineconfig.checks import CHECKS
 from talos_stacks.machineconfig.checks.waivers import CHANGE_CHECKS, check_waivers
 
-from . import etcd_upgrade, token_issuer, version_changes
+from . import cni, etcd_upgrade, token_issuer, version_changes
 from .change import StackChange
 
 _WAIVABLE = (
     token_issuer.check_tokens_stay_valid,
+    cni.check_cni_change,
     etcd_upgrade.check_version_steps,
     etcd_upgrade.check_applied_arguments,
     version_changes.waivable_version_changes,

@@ -1,5 +1,6 @@
 """Read the bootstrap manifests that a machine config declares, and the settings behind Talos's built-in ones."""
 
+import hashlib
 import json
 from collections.abc import Container, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
@@ -53,6 +54,16 @@ def declared(configuration: str) -> Declared:
         settings.append(server)
     manifests = dict(pair for document in documents for pair in _manifests(document))
     return Declared(manifests, json.dumps(settings, sort_keys=True, default=str))
+
+
+def settings_digest(configs: Iterable[str]) -> str:
+    """Return the digest of the settings that Talos builds its own manifests from, in the control planes' configs."""
+    return digest(sorted({declared(config).settings for config in configs}))
+
+
+def digest(texts: Iterable[str]) -> str:
+    """Return what the state has in place of texts that may contain secrets."""
+    return hashlib.sha256("\0".join(texts).encode()).hexdigest()
 
 
 def name_of(manifest: str) -> str:

@@ -11,8 +11,10 @@ from talos_stacks.machinery.fields import v1alpha1_field_of
 from talos_stacks.topology import Topology, Waiver
 
 TOKEN_ISSUER, ETCD_UPGRADE = "token-issuer", "etcd-upgrade"
+CNI_CHANGE = "cni-change"
 CHANGE_CHECKS = {
     TOKEN_ISSUER: "Reject a change that invalidates the service account tokens of running pods.",
+    CNI_CHANGE: "Reject a change of the CNI or of kube-proxy in a running cluster.",
     ETCD_UPGRADE: "Reject a change of the etcd version that a running cluster cannot take.",
     **SUMMARIES,
 }

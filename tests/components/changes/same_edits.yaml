@@ -18,8 +18,9 @@ nameservers: {stack before: {network.nameservers: [10.9.0.2]}, stack: {network.n
 time servers: {stack: {network.timeServers: [time.example.net]}, expect: [SERVICE]}
 proxy: {stack: {network.proxy: {https: "http://proxy.example.net:3128"}}, expect: [REBOOT]}
 registry mirror: {stack: {network.registryMirrors: {ghcr.io: ["https://mirror.example.net"]}}, expect: [LIVE]}
-no CNI: {stack: {network.cni: none}, expect: [MANIFESTS]}
-no kube-proxy: {stack before: {network.cni: none, network.kubeProxy: true}, stack: {network.cni: none, network.kubeProxy: false}, expect: [MANIFESTS]}
+no CNI: {stack: {network.cni: none}, expect: [MANIFESTS], rejected: true}
+Flannel: {stack before: {network.cni: none}, expect: [MANIFESTS], rejected: true}
+no kube-proxy: {stack before: {network.cni: none, network.kubeProxy: true}, stack: {network.cni: none, network.kubeProxy: false}, expect: [MANIFESTS], rejected: true}
 no discovery: {stack: {network.discovery: false}, expect: [LIVE]}
 gateway: {stack: {network.gateway: 10.9.0.254}, expect: [LIVE]}
 VIP: {stack before: {endpoint: "https://api.example.net:6443"}, stack: {endpoint: "https://api.example.net:6443", network.vip: 10.9.0.6}}

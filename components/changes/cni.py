@@ -1,0 +1,169 @@
+"""Rules for a change of the CNI or of kube-proxy.
+
+A pod gets its network once, when it starts, and a deleted kube-proxy leaves its rules in the kernel. No node goes down
+for such a change, so the update itself recreates neither the pods nor the rules.
+"""
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, replace
+
+from talos_stacks.clients.talos.manifests import declared, settings_digest
+from talos_stacks.deployed.state import AppliedConfig
+from talos_stacks.findings import Finding, Location, join_names, merge_by_node
+from talos_stacks.lifecycle.manifests.spec import HELD
+from talos_stacks.machineconfig.checks.waivers import CNI_CHANGE
+from talos_stacks.machineconfig.final_config import FinalConfig
+from talos_stacks.machineconfig.pod_network import FLANNEL, KUBE_PROXY, NetworkPart, network_parts, part_of_objects
+from talos_stacks.releases.talos_features import has_manifest_inventory
+from talos_stacks.releases.versions import parse_tag
+
+from .change import StackChange
+
+_MANUAL = "docs/reference/changes.md#changes-of-the-pod-network"
+_REBOOT = "run `talos-stacks reboot --all`"
+
+
+@dataclass(frozen=True)
+class _Difference:
+    """The CNIs, or the service proxies, that an update removes, installs, and leaves in the cluster."""
+
+    removed: Sequence[str]
+    added: Sequence[str]
+    has_any: bool
+
+    @classmethod
+    def of(cls, old: set[str], new: set[str], untouched: set[str]) -> "_Difference":
+        old, new, untouched = old - {""}, new - {""}, untouched - {""}
+        return cls(sorted(old - new - untouched), sorted(new - old), bool(new or old & untouched))
+
+
+@dataclass(frozen=True)
+class _Switch:
+    """A change of the pod network, as one control plane's config has it."""
+
+    final: FinalConfig
+    cnis: _Difference
+    proxies: _Difference
+    prunes: bool
+
+    @property
+    def removed(self) -> str:
+        return join_names((*self.cnis.removed, *self.proxies.removed))
+
+    @property
+    def action(self) -> str:
+        """What the update does in Kubernetes."""
+        actions = []
+        if self.removed and self.prunes:
+            actions.append(f"deletes {self.removed}")
+        elif self.removed:
+            actions.append(f"abandons {self.removed}, because Talos before 1.13 keeps no inventory to delete from")
+        if added := join_names((*self.cnis.added, *self.proxies.added)):
+            actions.append(f"installs {added}")
+        return ", and ".join(actions)
+
+    @property
+    def consequence(self) -> str:
+        if not self.cnis.has_any and self.cnis.removed:
+            return "the update installs no other CNI, so no new pod starts, and running pods lose their network"
+        if self.cnis.removed or self.cnis.added:
+            return "running pods do not move to another CNI, so they lose their network until they are recreated"
+        if not self.proxies.has_any:
+            return "the update installs no replacement, so Services stop following their pods"
+        return "open connections to Services can break, and the old forwarding rules stay until a node reboots"
+
+    @property
+    def next_steps(self) -> str:
+        """What the user must do after the update."""
+        steps = []
+        if self.removed and not self.prunes:
+            steps.append(f"delete {self.removed} with kubectl")
+        if self.cnis.removed and not self.cnis.has_any:
+            steps.append("install a CNI")
+        elif self.proxies.removed and not self.proxies.has_any:
+            steps.append("make sure that the CNI replaces kube-proxy")
+        return f"{', '.join(steps)}, and {_REBOOT}" if steps else _REBOOT
+
+
+def check_cni_change(change: StackChange) -> Iterator[Finding]:
+    """Reject a change that removes or replaces the CNI or kube-proxy of a running cluster, or adds a second CNI."""
+    return iter(merge_by_node(map(_finding, _switches(change))))
+
+
+def describe_cni_change(change: StackChange) -> Iterator[str]:
+    """Note what must follow a waived change of the pod network."""
+    notes = (f"this update {switch.action}; afterward, {switch.next_steps} ({_MANUAL})" for switch in _switches(change))
+    return iter(dict.fromkeys(notes))
+
+
+def _finding(switch: _Switch) -> Finding:
+    network = switch.final.topology.network
+    message = f"{switch.action}; {switch.consequence}"
+    hint = f"undo the change, or waive it for one update, and afterward {switch.next_steps} ({_MANUAL})"
+    if FLANNEL in (switch.cnis.added if network.cni == "flannel" else switch.cnis.removed):
+        finding = Finding.at(("network", "cni"), network.cni, message, hint)
+    elif KUBE_PROXY in (switch.proxies.added if network.kube_proxy else switch.proxies.removed):
+        finding = Finding.at(("network", "kubeProxy"), network.kube_proxy, message, hint)
+    else:
+        finding = Finding(Location(), f"a change of the charts, manifests or patches {message}", hint)
+    return replace(finding, location=replace(finding.location, nodes=(switch.final.node.name,)), check=CNI_CHANGE)
+
+
+def _switches(change: StackChange) -> Iterator[_Switch]:
+    """Yield the change of each control plane. Until the first update has finished, another CNI may be its repair."""
+    state = change.state
+    if state.kubeconfig is None:
+        return
+    was_held = (state.manifests_resource.output(HELD) if state.manifests_resource else None) or ()
+    for old, node in change.existing_nodes:
+        if not (node.is_controlplane and old.is_controlplane) or node.hold or node.name in was_held:
+            continue
+        final = change.render(node)
+        switch = _compare(change, old, final) if final else None
+        if switch and not _restores_last_sync(change, old, switch.final):
+            yield switch
+
+
+def _compare(change: StackChange, old: AppliedConfig, final: FinalConfig) -> _Switch | None:
+    before, after = network_parts(old.configuration), network_parts(final.configuration)
+    released = change.plan.bootstrap_objects.items()
+    untouched = [part_of_objects(("manifests", "bootstrapOnly"), name, objects) for name, objects in released]
+    untouched += [part for part in before if _may_stay(part, after)]
+    cnis = _Difference.of(*({part.cni for part in parts} for parts in (before, after, untouched)))
+    proxies = _Difference.of(*({part.service_proxy for part in parts} for parts in (before, after, untouched)))
+    # Where the stack had no CNI, a chart either gives the cluster its first one, or takes over the one that runs.
+    adds_cni = FLANNEL in cnis.added or (cnis.added and any(part.cni for part in before))
+    # A migration leaves kubeadm's kube-proxy in place, and its user hands it over to Talos with this key.
+    is_handover = change.state.is_migrated or change.topology.migration is not None
+    adds_proxy = KUBE_PROXY in proxies.added and not is_handover
+    if not (cnis.removed or proxies.removed or adds_cni or adds_proxy):
+        return None
+    release = change.state.releases.get(old.name)
+    versions = (parse_tag(release.version) if release else None, change.topology.talos_of(final.node))
+    return _Switch(final, cnis, proxies, all(has_manifest_inventory(version) for version in versions if version))
+
+
+def _may_stay(part: NetworkPart, after: Sequence[NetworkPart]) -> bool:
+    """Return whether the new config still has a manifest whose content it does not show: a URL, or a secret."""
+    for other in after:
+        is_same = bool(part.manifest) and other.manifest == part.manifest
+        if "://" in part.manifest and (is_same or (other.has_secret and other.path[:-1] == part.path[:-1])):
+            return True
+        if is_same and other.has_secret and not other.cni:
+            return True
+    return False
+
+
+def _restores_last_sync(change: StackChange, old: AppliedConfig, final: FinalConfig) -> bool:
+    """Return whether a node got a change that no sync has brought to Kubernetes, and the files now take it back."""
+    synced = change.state.manifests_resource
+    if synced is None:
+        return False
+
+    def is_synced(text: str) -> bool:
+        has_names = declared(text).manifests.keys() == (synced.output("manifests") or {}).keys()
+        return has_names and settings_digest([text]) == synced.output("settings")
+
+    # The bootstrap token is among the settings, and the new config has only its placeholder.
+    placeholder, token = (str(config.find("cluster", "token")) for config in (final.configuration, old.configuration))
+    return not is_synced(old.text) and is_synced(final.text.replace(placeholder, token))

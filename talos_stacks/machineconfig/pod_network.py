@@ -1,0 +1,137 @@
+"""Recognize what gives pods their network and their Services: the CNI, kube-proxy, and a replacement for kube-proxy.
+
+The results are fixed names and never text from a config, so a message can show them whatever secrets the config has.
+"""
+
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from functools import lru_cache
+from typing import Any
+
+from talos_stacks.findings import Path
+from talos_stacks.machineconfig.placeholder import has_placeholder
+from talos_stacks.machinery import Configuration
+from talos_stacks.machinery.values import get
+
+FLANNEL, KUBE_PROXY = "Talos's Flannel", "kube-proxy"
+CNI_NAME = ("cluster", "network", "cni", "name")
+PROXY_DISABLED = ("cluster", "proxy", "disabled")
+
+_UNKNOWN_CNI = "the CNI of a manifest"
+_CNIS = {
+    "antrea": "Antrea",
+    "calico": "Calico",
+    "canal": "Canal",
+    "cilium": "Cilium",
+    "flannel": "Flannel",
+    "kube-ovn": "Kube-OVN",
+    "kube-router": "kube-router",
+}
+_NAME = re.compile(rf"(?:kube-)?({'|'.join(_CNIS)})(?:-(?:agent|cni|ds|node|etcd|typha|vxlan|v?[0-9.]+))?")
+"""The usual names of a CNI's DaemonSet, release and manifest file."""
+_MAY_MATTER = re.compile(r"DaemonSet|operator\.tigera\.io|kube-proxy-replacement")
+"""Other manifests are not parsed, because a chart can have megabytes of CRDs."""
+_INLINE = ("cluster", "inlineManifests")
+_CNI_URLS = ("cluster", "network", "cni", "urls")
+_OTHER_URLS = ("cluster", "extraManifests")
+
+_Objects = Sequence[Mapping[str, Any]]
+
+
+@dataclass(frozen=True)
+class NetworkPart:
+    """One of Talos's own add-ons, or a manifest, with what it does for the pod network."""
+
+    path: Path
+    """The v1alpha1 field that has it."""
+    manifest: str = ""
+    """The name or the URL of the manifest, which may be a secret."""
+    cni: str = ""
+    service_proxy: str = ""
+    """kube-proxy, or the name of its replacement."""
+    has_secret: bool = False
+    """Whether a placeholder may hide what the manifest installs."""
+
+
+def network_parts(config: Configuration) -> list[NetworkPart]:
+    """Return Talos's Flannel and kube-proxy if a control plane's config has them, and all its manifests."""
+    parts = []
+    if (config.find(*CNI_NAME) or "flannel") == "flannel":
+        parts.append(NetworkPart(CNI_NAME, cni=FLANNEL))
+    if not config.find(*PROXY_DISABLED):
+        parts.append(NetworkPart(PROXY_DISABLED, service_proxy=KUBE_PROXY))
+    for index, item in enumerate(config.find(*_INLINE) or ()):
+        name, text = str(get(item, "name")), str(get(item, "contents") or "")
+        cni, service_proxy = _classify_text(name, text)
+        parts.append(NetworkPart((*_INLINE, index), name, cni, service_proxy, has_placeholder(text)))
+    return [*parts, *_external_parts(config)]
+
+
+def part_of_objects(path: Path, manifest: str, objects: _Objects) -> NetworkPart:
+    """Return what a manifest that is in no machine config does for the pod network."""
+    return NetworkPart(path, manifest, *_classify(manifest, objects))
+
+
+def _external_parts(config: Configuration) -> Iterator[NetworkPart]:
+    """Nothing is downloaded, so only the field and the name of the file can show that a manifest is a CNI."""
+    for field, default in ((_CNI_URLS, _UNKNOWN_CNI), (_OTHER_URLS, "")):
+        for index, url in enumerate(map(str, config.find(*field) or ())):
+            file = url.partition("?")[0].rpartition("/")[2]
+            cni = _known_cni(file.removesuffix(".yaml").removesuffix(".yml")) or default
+            yield NetworkPart((*field, index), url, cni, has_secret=has_placeholder(url))
+
+
+@lru_cache(maxsize=256)
+def _classify_text(manifest: str, text: str) -> tuple[str, str]:
+    if not _MAY_MATTER.search(text):
+        return _known_cni(manifest), ""
+    from talos_stacks.clients.talos.manifests import parse_objects  # imports the slow Talos client
+
+    return _classify(manifest, [item for item in parse_objects(text) or () if isinstance(item, dict)])
+
+
+def _classify(manifest: str, objects: _Objects) -> tuple[str, str]:
+    """Return the CNI and the service proxy that a manifest installs. Each is empty if there is none."""
+    from talos_stacks.health.node_addons import is_calico_installation, is_cni  # slow to import
+
+    cni, service_proxy, is_chained = _known_cni(manifest), "", False
+    for item in objects:
+        if item.get("kind") == "DaemonSet":
+            name, pod = str(get(item, "metadata", "name")), get(item, "spec", "template", "spec")
+            arguments = str([get(container, "args") for container in _containers(pod)])
+            is_chained = is_chained or "--run-router=false" in arguments  # kube-router, only for network policies
+            cni = _known_cni(name) or cni or (_UNKNOWN_CNI if _is_readable(pod) and is_cni(pod) else "")
+            if name == KUBE_PROXY:
+                service_proxy = "the kube-proxy of a manifest"
+            elif "--run-service-proxy=true" in arguments:
+                service_proxy = "kube-router's service proxy"
+        elif item.get("kind") == "ConfigMap":  # Source: cilium-configmap.yaml in Cilium's chart
+            is_chained = is_chained or get(item, "data", "cni-chaining-mode") not in (None, "none", "portmap")
+            if get(item, "data", "kube-proxy-replacement") in ("true", "strict"):
+                service_proxy = "Cilium's kube-proxy replacement"
+        elif is_calico_installation(item):
+            cni = _CNIS["calico"]
+            if get(item, "spec", "calicoNetwork", "linuxDataplane") == "BPF":
+                service_proxy = "Calico's eBPF data plane"
+    return "" if is_chained else cni, service_proxy
+
+
+def _known_cni(name: str) -> str:
+    match = _NAME.fullmatch(name)
+    return _CNIS[match[1]] if match else ""
+
+
+def _containers(pod: Any) -> list[Any]:
+    containers = get(pod, "containers")
+    return containers if isinstance(containers, list) else []
+
+
+def _is_readable(pod: Any) -> bool:
+    """Return whether a pod's images and host paths have their types. No API server has validated the manifest yet."""
+    containers, volumes = _containers(pod), get(pod, "volumes")
+    if not containers or not isinstance(volumes, list):
+        return False
+    host_paths = [get(volume, "hostPath", "path") for volume in volumes if get(volume, "hostPath")]
+    texts = [*host_paths, *(get(container, "image") for container in containers)]
+    return all(isinstance(volume, dict) for volume in volumes) and all(isinstance(text, str) for text in texts)
