@@ -57,43 +57,48 @@ lock: setup ## update the lock files after a change to pyproject.toml
 
 # One more worker than cores, because a whole stack often waits for its machines. More would only compete for CPU.
 WORKERS ?= 3
-PYTEST = $(BIN)/python -m pytest -n $(WORKERS) --no-loadscope-reorder --no-header --progress -o console_output_style=classic
+PYTEST = $(BIN)/python -m pytest -n $(WORKERS) --dist loadgroup --no-loadscope-reorder --no-header --progress -o console_output_style=classic
 # The JUnit report, with all durations and skips, is out/TARGET.xml. Set REPORT to keep the reports of several partial runs.
 JUNIT = --junit-xml out/$(or $(REPORT),$@).xml
-RUN_SHARDS = $(BIN)/python -m tests.shards run --pytest "$(PYTEST)" --report out/$(or $(REPORT),test-shard)
+ALL_BUT_SEARCHES := --tier fast --tier integration --tier exhaustive
 TEST_TOOLS := tools library tested-kubernetes linters talhelper wheels
 
-# tests/suites.py divides the tests. TESTS selects from all suites. A test builds the tools that it needs, except wheels.
+# Markers divide the tests into tiers. TESTS selects by path. A test builds the tools that it needs, except wheels.
 .PHONY: test
-test: setup $(if $(TESTS),wheels) ## run the quick tests and one whole stack, or any others: make test TESTS=tests/e2e
+test: setup $(if $(TESTS),wheels) ## run the quick tests, or any others: make test TESTS=tests/e2e
 	@$(BIN)/python -m talos_stacks.simulator.tools pulumi etcd etcdutl >/dev/null
-	@$(PYTEST) $(JUNIT) $(or $(TESTS),--suite fast)
+	@$(PYTEST) $(JUNIT) $(or $(TESTS),--tier fast)
 	@echo "==> all tests passed; next: make lab"
 
 .PHONY: test-integration
 test-integration: setup protoc $(TEST_TOOLS) ## run the other tests of every CI run: guarantees, rules, released states, Talos's library
-	@$(PYTEST) $(JUNIT) $(or $(TESTS),--suite integration)
+	@$(PYTEST) $(JUNIT) $(or $(TESTS),--tier integration)
+
+SLOW_TOOLS = $(if $(TESTS),tools talhelper wheels,protoc $(TEST_TOOLS)) kubernetes
+.PHONY: test-exhaustive
+test-exhaustive: setup $(SLOW_TOOLS) ## run all tests but the searches, or all tests of a path: make test-exhaustive [TESTS=tests/chaos REPORT=chaos]
+	@$(PYTEST) $(JUNIT) $(ALL_BUT_SEARCHES) $(if $(TESTS),--tier search $(TESTS))
+
+.PHONY: test-search
+test-search: setup $(SLOW_TOOLS) ## run the campaigns and kill sweeps, before a release: make test-search [TESTS=tests/careless]
+	@$(PYTEST) $(JUNIT) --tier search $(TESTS)
 
 .PHONY: test-shard
-test-shard: setup $(TEST_TOOLS) ## run the shard of slow tests whose turn it is, or a given one: make test-shard [SHARD=3]
-	@$(RUN_SHARDS) $(if $(SHARD),--shard $(SHARD))
-
-.PHONY: test-exhaustive
-test-exhaustive: setup $(if $(TESTS),tools talhelper wheels,$(TEST_TOOLS)) kubernetes ## run all shards, or some tests with the marker `exhaustive`: make test-exhaustive TESTS=tests/chaos REPORT=chaos
-	@$(if $(TESTS),$(PYTEST) $(JUNIT) -m exhaustive $(TESTS),$(RUN_SHARDS) --all)
+test-shard: setup protoc $(TEST_TOOLS) kubernetes ## run one fixed group of the files of test-exhaustive, by default the first: make test-shard SHARD=3
+	@$(PYTEST) --junit-xml out/$(or $(REPORT),$@)-$(or $(SHARD),1).xml $(ALL_BUT_SEARCHES) --group $(or $(SHARD),1)
 
 PULUMI_TESTS := $(addprefix tests/e2e/test_,$(addsuffix .py,fresh_clone plans saved_plans released_states rotate_ca cancellation))
 .PHONY: test-pulumi
 test-pulumi: setup tools ## run the tests that depend most on Pulumi's release, with the pulumi on PATH
-	@$(PYTEST) $(JUNIT) -m "exhaustive or not exhaustive" $(PULUMI_TESTS)
+	@$(PYTEST) $(JUNIT) $(ALL_BUT_SEARCHES) $(PULUMI_TESTS)
 
 .PHONY: shards
-shards: setup ## list the shards, or the files of one: make shards [SHARD=3]
-	@$(BIN)/python -m tests.shards list $(if $(SHARD),--shard $(SHARD))
+shards: setup ## list the groups of test-shard, or the files of one: make shards [SHARD=3]
+	@$(BIN)/python -m tests.groups $(if $(SHARD),--group $(SHARD))
 
 .PHONY: durations
-durations: setup ## update tests/durations.txt from the JUnit reports in out/
-	@$(BIN)/python -m tests.durations $(wildcard out/*.xml)
+durations: setup ## print the slowest test files of the JUnit reports in out/
+	@$(BIN)/python -m tests.slowest $(wildcard out/*.xml)
 
 .PHONY: mutations
 mutations: setup $(if $(TESTS),,protoc $(TEST_TOOLS)) ## break the guards, and count what the tests catch: make mutations [MODULE=quorum] [SAMPLE=200 SEED=7] [TESTS=tests/health]
@@ -109,12 +114,11 @@ chaos: setup tools ## apply random changes, faults and kills to a simulated clus
 	@$(BIN)/python -m tests.chaos --steps $(or $(N),100) $(if $(SEED),--seed $(SEED))$(if $(ENGINE), --engine)$(if $(VMS), --vms)$(if $(STORAGE), --storage $(STORAGE))
 
 .PHONY: check
-check: setup ## check formatting, lint, types, import contracts, portability and start-up
+check: setup ## check formatting, lint, types and import contracts
 	$(BIN)/ruff format --check .
 	$(BIN)/ruff check .
 	$(BIN)/mypy .
 	$(BIN)/lint-imports --no-cache --no-logo
-	$(BIN)/python -m pytest -q --suite check --junit-xml out/check.xml
 
 .PHONY: format
 format: setup ## format the code

@@ -1,11 +1,9 @@
-"""Select, order and distribute the tests, and provide the fixtures that several packages share."""
+"""Distribute the tests, and provide the fixtures that several packages share."""
 
 import gc
 import os
 import sys
-from collections import Counter
 from collections.abc import AsyncIterator, Iterator
-from functools import cache
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -17,21 +15,21 @@ from xdist.remote import Producer
 from xdist.scheduler import LoadFileScheduling
 
 from talos_stacks import masking
-from tests.checkout import ROOT
-from tests.durations import Part
 from tests.network import allow_loopback_only
 from tests.refused_modules import REASON
-from tests.suites import files_of, may_have_marker, start_order, starts_kubernetes, suite_of_item
 from tests.without_lab import without_lab
 
 if TYPE_CHECKING:
     from tests.simulator.machine.lab import Lab
 
 pytest_plugins = (
+    "pytester",
+    "tests.groups",
     "tests.guarantee_skips",
     "tests.memory_cluster.fixtures",
     "tests.other_tools",
     "tests.progress_line",
+    "tests.tiers",
     "tests.unretrieved",
 )
 
@@ -53,12 +51,11 @@ class _KubernetesAwareScheduling(LoadFileScheduling):
     """Give each worker whole files, whose tests share a lab, and limit the labs with real API servers.
 
     Starting a real control plane takes seconds of CPU time, and two such labs can starve each other on two cores, so
-    they share one worker.
+    they share one worker. With ``--dist loadgroup``, xdist appends their ``xdist_group`` to their ids.
     """
 
     def _split_scope(self, nodeid: str) -> str:
-        file = super()._split_scope(nodeid)
-        return "kubernetes" if starts_kubernetes(file) else file
+        return "kubernetes" if nodeid.endswith("@kubernetes") else super()._split_scope(nodeid)
 
 
 def pytest_xdist_make_scheduler(config: pytest.Config, log: Producer) -> LoadFileScheduling:
@@ -76,15 +73,12 @@ def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
-    parser.addoption("--suite", choices=("check", "fast", "integration"), help="run a suite of tests/suites.py")
     parser.addoption("--without-lab", action="store_true", help="run only the tests that need no lab, as on macOS")
 
 
 def pytest_configure(config: pytest.Config) -> None:
     allow_loopback_only()
     os.environ["TALOS_STACKS_DOWNLOADS"] = "off"  # for child processes too; tests of downloads name a local server
-    config.addinivalue_line("markers", "exhaustive: runs only in its shard, apart from the file's other tests")
-    config.addinivalue_line("markers", "independent: shares a cluster, but needs none of the earlier tests")
     # Trade memory for time: collect garbage less often, here and in every Go program that a test starts.
     gc.set_threshold(50_000)
     os.environ.setdefault("GOGC", "300")
@@ -93,60 +87,14 @@ def pytest_configure(config: pytest.Config) -> None:
     sys.dont_write_bytecode = False
 
 
-@cache
-def _paths_of(suite: str) -> set[Path]:
-    files = {ROOT / file for file in files_of(suite)}
-    return files | {folder for file in files for folder in file.parents}
-
-
-def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
-    """Do not import the files of other suites, which would cost every worker several seconds."""
-    if config.option.suite and collection_path not in _paths_of(config.option.suite):
-        return True
-    return None
-
-
 def pytest_collection_finish() -> None:
     """Modules and tests live until the end, so the garbage collector can skip them."""
     gc.freeze()
 
 
-@pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    """Select the suite, and start with the slow files."""
-    _require_markers_in_text(items)
-    if not any("::" in argument for argument in config.args):
-        _record_test_counts(items)
-    if config.option.suite:
-        items[:] = [item for item in items if suite_of_item(item) == config.option.suite]
-    if "exhaustive" not in config.option.markexpr:
-        items[:] = [item for item in items if not _part_of(item).is_exhaustive]
     if config.option.without_lab:
         items[:] = without_lab(items)
-    order = cache(start_order)
-    items.sort(key=lambda item: order(_part_of(item)))
-
-
-def _part_of(item: pytest.Item) -> Part:
-    return Part(item.nodeid.partition("::")[0], item.get_closest_marker("exhaustive") is not None)
-
-
-def _require_markers_in_text(items: list[pytest.Item]) -> None:
-    """The suites look for markers in the files' text, so a test with an imported marker would run nowhere."""
-    for marker in ("exhaustive", "needs"):
-        for file in {_part_of(item).file for item in items if item.get_closest_marker(marker)}:
-            if not may_have_marker(file, marker):
-                raise pytest.UsageError(f"{file}: write pytest.mark.{marker} in this file, instead of importing it")
-
-
-def _record_test_counts(items: list[pytest.Item]) -> None:
-    """Let tests/durations.py tell from a JUnit report whether all tests of a file ran."""
-    counts = Counter(map(_part_of, items))
-    for item in items:
-        part = _part_of(item)
-        item.user_properties.append(("tests", counts[part]))
-        if part.is_exhaustive:
-            item.user_properties.append(("exhaustive", True))
 
 
 @pytest.fixture(scope="session")

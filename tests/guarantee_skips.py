@@ -1,6 +1,7 @@
 """A pytest plugin: in CI, a test that proves a guarantee fails instead of skipping, for example for a missing tool."""
 
 import os
+import re
 
 import pytest
 
@@ -10,7 +11,7 @@ from tests.guarantees import EVERY_RUN
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_makereport(item):
     report = yield
-    if report.skipped and os.environ.get("CI") and item.nodeid.partition("[")[0] in EVERY_RUN:
+    if report.skipped and os.environ.get("CI") and re.split(r"[\[@]", item.nodeid)[0] in EVERY_RUN:
         report.outcome = "failed"
         report.longrepr = f"docs/maintainers/guarantees.md cites this test, so CI must not skip it: {report.longrepr}"
     return report

@@ -1,4 +1,4 @@
-"""Read the guarantees and the README's claims, with their tests, from docs/maintainers/guarantees.md."""
+"""Read the guarantees and the README's promises, with their tests, from docs/maintainers/guarantees.md."""
 
 import re
 from dataclasses import dataclass
@@ -16,7 +16,7 @@ class Row:
     section: str
     text: str
     every_run: tuple[str, ...]
-    rotation: tuple[str, ...]
+    later: tuple[str, ...]
 
 
 def read_rows(markdown: str) -> list[Row]:
@@ -30,8 +30,8 @@ def read_rows(markdown: str) -> list[Row]:
         if not line.startswith("|"):
             is_table_body = False
         elif is_table_body:
-            text, every_run, rotation = line.strip().removeprefix("|").removesuffix("|").split("|")
-            rows.append(Row(section, text.strip(), _test_ids(every_run), _test_ids(rotation)))
+            text, every_run, later = line.strip().removeprefix("|").removesuffix("|").split("|")
+            rows.append(Row(section, text.strip(), _test_ids(every_run), _test_ids(later)))
         elif line.startswith("| ---"):
             is_table_body = True
     return rows

@@ -10,7 +10,7 @@ import pytest
 from talos_stacks.pulumi_cli import tools
 from talos_stacks.simulator.tools import ETCD, ETCDUTL, kubernetes
 from tests.oracle import library
-from tests.suites import suite_of_item
+from tests.tiers import tier_of
 
 _ALLOWED = (tools.PULUMI, ETCD, ETCDUTL)
 _USERS_CACHE = tools.cache_folder()
@@ -20,7 +20,7 @@ _running = []
 
 def _reject_in_fast_test(name):
     # The tests of downloads and builds have a cache of their own, and a fake Go.
-    if _running and suite_of_item(_running[0]) == "fast" and tools.cache_folder() == _USERS_CACHE:
+    if _running and tier_of(_running[0]) == "fast" and tools.cache_folder() == _USERS_CACHE:
         pytest.fail(f'`make test` does not build {name}; mark this test with `pytest.mark.needs("{name}")`')
 
 
@@ -43,9 +43,8 @@ def _guard(function, name):
     return guarded
 
 
-def pytest_configure(config):
+def pytest_configure():
     """Replace the functions before collection, because modules import them by name."""
-    config.addinivalue_line("markers", "needs(tool): needs another tool than Pulumi and etcd, so is not in `make test`")
     tools.ensure_tool = _guard_tools(tools.ensure_tool)
     kubernetes.ensure_programs = _guard(kubernetes.ensure_programs, "kubernetes")
     library.skip_reason = _guard(library.skip_reason, "talos-library")

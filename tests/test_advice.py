@@ -8,6 +8,8 @@ from tests.advice.collection import source_strings
 from tests.checkout import ROOT
 from tools.docs.cli import CHECKOUT_MAKEFILE, PROJECT_MAKEFILES, make_targets
 
+pytestmark = pytest.mark.slow
+
 TARGETS = "|".join(make_targets(CHECKOUT_MAKEFILE, *PROJECT_MAKEFILES))
 ADVICE = re.compile(
     rf"(?:^|`|: |-- |  )make (?:{TARGETS})(?![\w-])|(?<!#)talos-stacks-(?:lab|pulumi)\b"

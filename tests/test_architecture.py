@@ -11,6 +11,8 @@ from pathlib import Path
 import grimp
 import pytest
 
+pytestmark = pytest.mark.slow
+
 ROOT = Path(__file__).resolve().parent.parent
 CONFIG = tomllib.loads((ROOT / "importlinter.toml").read_text())["tool"]["importlinter"]
 PACKAGES = CONFIG["root_packages"]

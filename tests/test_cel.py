@@ -8,6 +8,8 @@ import pytest
 from talos_stacks.cel import Expression, ExpressionError
 from talos_stacks.topology import Rollout
 
+pytestmark = pytest.mark.slow
+
 OBJECT = {
     "kind": "Kafka",
     "spec": {"replicas": 3},

@@ -30,6 +30,8 @@ from talos_stacks.pulumi_cli.stack import PulumiStack
 from tests.e2e.support.small import small_cluster
 from tests.migration.talos.clusters import ExampleCluster, configurations
 
+pytestmark = pytest.mark.slow
+
 SHORT = "canary-0f3c9a7b"
 LONG = f"canary`{'0f3c' * 200}`end"
 """Longer than any message may be, and with the backticks at which reports split a message."""

@@ -7,6 +7,8 @@ import pytest
 
 from tests.checkout import ROOT
 
+pytestmark = pytest.mark.slow
+
 LINUX_NAME = re.compile(
     r"memfd_create|pidfd_\w+|prctl|prlimit|sched_[gs]et\w+|epoll|eventfd|pipe2|splice|copy_file_range|fdatasync|waitid"
     r"|posix_f\w+|[gs]etxattr|unshare|setns|cpu_affinity|O_TMPFILE|O_PATH|O_DIRECT|AF_NETLINK|AF_PACKET|SO_PEERCRED"

@@ -8,6 +8,8 @@ import pytest
 
 from tests.checkout import ROOT
 
+pytestmark = pytest.mark.slow
+
 NOISY = """
 import asyncio, threading, warnings
 

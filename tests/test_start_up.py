@@ -7,6 +7,8 @@ import pytest
 
 from tests.checkout import ROOT
 
+pytestmark = pytest.mark.slow
+
 SLOW = {"cryptography", "grpc", "grpclib", "httpx", "jinja2", "obstore", "pulumi", "pydantic", "ruamel", "yaml"}
 SLOW |= {"pulumi_openstack", "pulumi_proxmoxve", "pulumiverse_scaleway", "pulumiverse_talos"}
 RENDERING = {"cryptography", "jinja2", "pydantic", "yaml"}

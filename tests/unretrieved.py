@@ -11,7 +11,7 @@ from collections import deque
 
 import pytest
 
-from tests.suites import suite_of_item
+from tests.tiers import tier_of
 
 _PROPERTY = "unretrieved"
 
@@ -49,7 +49,7 @@ def pytest_runtest_teardown(item):
 
 
 def _report(item, message):
-    if suite_of_item(item) == "fast":
+    if tier_of(item) == "fast":
         warnings.warn(f"in this test or an earlier one: {message}", UnretrievedExceptionWarning, stacklevel=1)
     else:
         item.user_properties.append((_PROPERTY, message))

@@ -1,4 +1,4 @@
-# Runs every shard of the slow tests, each in its own job. The test workflow runs none of them.
+# Runs all tests but the searches, with one job for each group of files.
 name: nightly
 on:
   schedule:
@@ -25,7 +25,7 @@ jobs:
       - run: make shards
       - id: list
         run: |
-          shards=$(.venv/bin/python -m tests.shards numbers)
+          shards=$(.venv/bin/python -m tests.groups --json)
           echo "shards=$shards" >>"$GITHUB_OUTPUT"
 
   shard:

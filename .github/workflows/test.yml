@@ -67,6 +67,6 @@ jobs:
         run: .venv/bin/python -m talos_stacks.simulator.tools pulumi
         env:
           TALOS_STACKS_GO_FALLBACK: "off"
-      - run: .venv/bin/python -m pytest -n 3 --suite fast --without-lab
+      - run: .venv/bin/python -m pytest -n 3 --tier fast --without-lab
         env:
           WITHOUT_SHARED: "yes"

@@ -9,6 +9,8 @@ from talos_stacks.pulumi_cli.hints import STACK_COMMANDS
 from tests.advice.collection import VALUE, Text, strings_in
 from tests.checkout import ROOT
 
+pytestmark = pytest.mark.slow
+
 BARE_COMMAND = re.compile(rf"(?<!-- )talos-stacks (?:{'|'.join(STACK_COMMANDS)}|import cluster|login|pulumi)(?![\w-])")
 """A command that reaches a cluster or its state. After `--`, it follows `lab run` already."""
 NOT_ADVICE = {

@@ -26,6 +26,8 @@ from tests.components.changes.support import (
 )
 from tests.e2e.support.small import small_cluster
 
+pytestmark = pytest.mark.slow
+
 ROTATION = {"generate": True, "rotations": {"talos": 1}}
 
 

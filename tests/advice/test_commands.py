@@ -17,6 +17,8 @@ from talos_stacks.pulumi_cli.organization import use_organization
 from tests.advice.collection import VALUE, Text, guide_steps, messages
 from tools.docs.help_text import subcommands
 
+pytestmark = pytest.mark.slow
+
 PREFIX = "talos-stacks lab run --stack prod --"
 WITHOUT_CLUSTER = re.compile(
     r"talos-stacks (--|COMMAND|VALUE|check|cost|draw|import(?! cluster)|kubeadm (preflight|transcribe)|lab|manifests"

@@ -14,6 +14,8 @@ from tests.machineconfig.stacks import IN_FIELDS, raw, write
 from tests.projects import old_project
 from tests.versions import DEFAULT
 
+pytestmark = pytest.mark.slow
+
 DELETE = {"$patch": "delete"}
 ENCRYPTION = "all/45-encryption.yaml.j2"
 ENCRYPTED = {"nodes": [raw()["nodes"][0] | {"diskEncryption": {"nodeID": True}}]}

@@ -19,7 +19,7 @@ from tests.canaries.stack import NODE, Stack, run
 from tests.leak_search import with_decodings
 from tests.versions import CONTRACT_1_13, DEFAULT
 
-pytestmark = pytest.mark.usefixtures("without_masking")
+pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("without_masking")]
 
 SEED = 1
 BATCH_SIZE = 24

@@ -28,7 +28,7 @@ from tests.leak_search import ANY_PRIVATE_KEY, UNKNOWN_KEY, fragments, leaks
 from tests.projects import write_files
 from tests.topology.samples import staging
 
-pytestmark = pytest.mark.usefixtures("without_masking")
+pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("without_masking")]
 
 WORKER = "small-worker"
 CONFIG = SECRETS | {

@@ -59,7 +59,7 @@ def vm_combinations() -> list[Combination]:
 
 
 def sample() -> list[Combination]:
-    """Return the combinations for CI: a control, two mistakes that once erased the wrong node, and a random few."""
+    """Return the nightly sample: a control, two mistakes that once erased the wrong node, and a random few."""
     fixed = [it for it in all_combinations() if str(it) in _ALWAYS]
     others = [it for it in all_combinations() if str(it) not in _ALWAYS]
     others.sort(key=lambda it: random.Random(f"{_SEED} {it}").random())  # a new combination leaves the order intact

@@ -5,7 +5,7 @@ import pytest
 from tests.careless.matrix import all_combinations, sample
 from tests.careless.site import Site
 
-pytestmark = [pytest.mark.stack, pytest.mark.independent]
+pytestmark = pytest.mark.stack
 
 
 @pytest.fixture(scope="module")
@@ -20,7 +20,7 @@ def test_sample(site, combination):
         pytest.fail(faults, pytrace=False)
 
 
-@pytest.mark.exhaustive
+@pytest.mark.search
 @pytest.mark.parametrize("combination", all_combinations(), ids=str)
 def test_all(site, combination):
     if faults := combination.run(site):

@@ -1,4 +1,4 @@
-"""A sample of chaos for CI, and longer campaigns. `make chaos N=1000` runs more."""
+"""A sample of chaos, and longer campaigns. `make chaos N=1000` runs more."""
 
 import re
 import subprocess
@@ -36,7 +36,7 @@ def test_short_campaign_converges_after_every_round(record_property: RecordPrope
     record_property("steps", run_campaign(SEEDS[0], 10, "--storage", "longhorn"))
 
 
-@pytest.mark.exhaustive
+@pytest.mark.search
 @pytest.mark.timeout(2400)
 @pytest.mark.parametrize("options", [(), ("--old",)], ids=["default", "v1.12"])
 def test_campaign_of_every_seed_converges_after_every_round(
@@ -47,20 +47,20 @@ def test_campaign_of_every_seed_converges_after_every_round(
         record_property("steps", sum(executor.map(lambda seed: run_campaign(seed, 70, *options), SEEDS)))
 
 
-@pytest.mark.exhaustive
+@pytest.mark.search
 @pytest.mark.timeout(2400)
 @pytest.mark.parametrize("storage", STORAGE_SYSTEMS)
 def test_no_volume_loses_its_last_replica(storage: str) -> None:
     assert run_campaign(SEEDS[0], 30, "--storage", storage) > 0
 
 
-@pytest.mark.exhaustive
+@pytest.mark.search
 def test_campaign_with_pulumi_converges_after_every_round(tmp_path: Path, record_property: RecordProperty) -> None:
     with campaign(Cluster(tmp_path), SEEDS[0], print) as chaos:
         record_property("steps", chaos.run(3))
 
 
-@pytest.mark.exhaustive
+@pytest.mark.search
 @pytest.mark.timeout(2400)
 def test_campaign_on_proxmox_leaves_each_vm_on_its_host() -> None:
     assert run_campaign(SEEDS[0], 12, "--vms") > 0

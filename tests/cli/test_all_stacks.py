@@ -8,6 +8,8 @@ import pytest
 
 from tests.cli.support import ROOT, Run
 
+pytestmark = pytest.mark.slow
+
 
 def copy(checkout: Path, name: str, **changes: str) -> None:
     text = (ROOT / f"Pulumi.{name}.yaml").read_text()

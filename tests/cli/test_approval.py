@@ -17,6 +17,8 @@ from tests.cli.planned_run import STATE, merge, planned_run
 from tests.cli.support import Run
 from tests.network import mock_http
 
+pytestmark = pytest.mark.slow
+
 WORKFLOW = ROOT / "pipelines/github/apply.yml"
 
 

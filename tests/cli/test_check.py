@@ -14,6 +14,8 @@ from tests.migration.kubeadm.fake_pki import pki, write
 from tests.topology.stacks import stack_text
 from tests.versions import CONTRACT_1_13, KUBERNETES, TALOS
 
+pytestmark = pytest.mark.slow
+
 LABEL = document("KubeNodeConfig", labels={"node-role.kubernetes.io/gpu": "true"})
 PROBLEM = "a worker may not set the label node-role.kubernetes.io/gpu on itself, so none of its labels would apply"
 HINT = "set it through the Kubernetes API after the node joins, or use another prefix"

@@ -22,6 +22,8 @@ from talos_stacks.topology import load
 from tests.cli.states import deployed_state
 from tests.pulumi_cli.gateways import ALL_PORTS, Cloud
 
+pytestmark = pytest.mark.slow
+
 COMMANDS = ["status --talosconfig talosconfig", "etcd status", "etcd snapshot", "etcd disarm", "diff"]
 
 

@@ -38,6 +38,8 @@ from tests.e2e.support.small import small_cluster
 from tests.network import mock_http
 from tests.simulator.scaleway_api import LabApi
 
+pytestmark = pytest.mark.slow
+
 NAMES = {"openstack": "openstackSecret", "proxmox": "proxmoxApiToken", "scaleway": "scalewaySecretKey"}
 STACK = PulumiStack(Path("pulumi"), "lab")
 

@@ -14,6 +14,8 @@ from tests.cli.states import with_configs
 from tests.cli.support import Run
 from tests.machineconfig.queries import document
 
+pytestmark = pytest.mark.slow
+
 PATCH = "machine:\n  sysctls:\n    vm.max_map_count: '262144'\n"
 SECRET = 'machine:\n  sysctls:\n    vm.own: {{ secret("own") | flow }}\n'
 DELETE = document("ResolverConfig", "hostDNS: {$patch: delete}")

@@ -8,6 +8,8 @@ from tests.cli.fake_nodes import FakeNodes
 from tests.cli.support import Run
 from tests.machineconfig.queries import document
 
+pytestmark = pytest.mark.slow
+
 WORD = "correcthorse"
 FORMS = ("", " ~ 'x'", " | default('y')", " | string")
 """Template expressions that are applied to the secret."""

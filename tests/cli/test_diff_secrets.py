@@ -10,7 +10,7 @@ from tests.cli.fake_nodes import FakeNodes
 from tests.cli.support import Run
 from tests.machineconfig.queries import document
 
-pytestmark = pytest.mark.usefixtures("without_masking")
+pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("without_masking")]
 
 SECRET = "correcthorse"
 QUOTED = 'battery"staple\\x'

@@ -27,6 +27,8 @@ from tests.e2e.support.small import small_cluster
 from tests.network import mock_http
 from tests.pulumi_cli.scripts import script
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture(autouse=True)
 def offline(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

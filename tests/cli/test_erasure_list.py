@@ -24,6 +24,8 @@ from tests.cli.updates import fake_updates, step
 from tests.docs.outputs import assert_documented
 from tests.reports import fake_report
 
+pytestmark = pytest.mark.slow
+
 CHANGES = tuple(ValueChange("", f"+ machine.sysctls.own{number}: 1", Impact.NOTHING, "") for number in range(3000))
 SUPERSEDED = step("delete", tokens.OPENSTACK_SERVER, "w-3", "s3", "w-3")["oldState"] | {"delete": True}
 SUPERSEDED_ROW = "w-3: the VM with the ID s3 is deleted, with its system disk"

@@ -16,7 +16,7 @@ from tests.docs.outputs import assert_documented
 from tests.simulator.machine.lab import Lab, until
 from tests.simulator.machine.support import state as etcd_state
 
-pytestmark = [pytest.mark.asyncio(loop_scope="module")]
+pytestmark = [pytest.mark.slow, pytest.mark.asyncio(loop_scope="module")]
 
 
 @pytest.fixture

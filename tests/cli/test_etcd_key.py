@@ -13,6 +13,8 @@ from talos_stacks.lifecycle.snapshots import keys
 from talos_stacks.lifecycle.snapshots.settings import IDENTITY
 from tests.cli.support import ROOT
 
+pytestmark = pytest.mark.slow
+
 
 def test_rotation_replaces_the_recipient_and_keeps_the_old_identity(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]

@@ -16,7 +16,7 @@ from tests.cli.machines import IDENTITY, Commands, fail, is_healthy, member, rai
 from tests.docs.outputs import assert_documented
 from tests.simulator.machine.lab import until
 
-pytestmark = [pytest.mark.asyncio(loop_scope="module")]
+pytestmark = [pytest.mark.slow, pytest.mark.asyncio(loop_scope="module")]
 CONTROL_PLANES = ("cp1", "cp2", "cp3")
 
 

@@ -19,7 +19,7 @@ from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack
 from tests.cli.machines import IDENTITY, Commands, is_healthy, member
 from tests.simulator.machine.lab import etcd, running, until
 
-pytestmark = [pytest.mark.asyncio(loop_scope="module")]
+pytestmark = [pytest.mark.slow, pytest.mark.asyncio(loop_scope="module")]
 LOST = ("--lost=cp2", "--lost=cp3")
 
 

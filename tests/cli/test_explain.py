@@ -1,10 +1,14 @@
 import json
 from pathlib import Path
 
+import pytest
+
 from tests.cli.support import Run
 from tests.examples import lab_stack_file
 from tests.machineconfig.queries import document
 from tests.versions import CONTRACT, CONTRACT_1_13, KUBERNETES
+
+pytestmark = pytest.mark.slow
 
 KUBEPRISM = "patches/all/31-kubeprism.yaml.j2"
 

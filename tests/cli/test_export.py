@@ -13,6 +13,8 @@ from tests.cli.states import deployed_state
 from tests.docs.outputs import assert_documented
 from tests.projects import files_added_by_git
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture
 def deployed(bundle, checkout, monkeypatch):

@@ -16,6 +16,8 @@ from tests.machineconfig.stacks import write
 from tests.migration.talos.clusters import ExampleCluster, configurations
 from tests.versions import CONTRACT_1_13
 
+pytestmark = pytest.mark.slow
+
 
 def example(guide: str, text: str) -> str:
     """Return the first YAML block of a guide that contains the text."""

@@ -14,7 +14,7 @@ from talos_stacks.machinery import client_certificate, generate_secrets, talosco
 from tests.cli.machines import Commands
 from tests.simulator.machine.lab import until
 
-pytestmark = pytest.mark.asyncio(loop_scope="module")
+pytestmark = [pytest.mark.slow, pytest.mark.asyncio(loop_scope="module")]
 
 CHANGING = (("reset", "cp2"), ("wipe", "cp2", "/dev/sdb"), ("reboot", "cp2"), ("etcd", "rejoin", "cp2"))
 

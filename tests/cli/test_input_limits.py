@@ -16,6 +16,8 @@ from talos_stacks.topology.node_ranges import expand_nodes
 from tests.checkout import ROOT
 from tests.cli.support import Run
 
+pytestmark = pytest.mark.slow
+
 PATCH = "patches/all/70-big.yaml"
 DEEP = "[" * 5000 + "]" * 5000
 CONTAINERD = "/etc/cri/conf.d/20-customization.part"

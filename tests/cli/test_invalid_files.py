@@ -8,6 +8,8 @@ import pytest
 
 from tests.cli.support import Run
 
+pytestmark = pytest.mark.slow
+
 
 def dangling_link(path: Path) -> None:
     path.symlink_to("nowhere")

@@ -28,6 +28,8 @@ from tests.examples import lab_cluster
 from tests.migration.kubeadm import leftovers
 from tests.topology.stacks import CLUSTER_KEY, valid
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture
 def cluster(fake_nodes, empty_memory, monkeypatch):

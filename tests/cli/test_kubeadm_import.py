@@ -13,6 +13,8 @@ from tests.cli.support import Run
 from tests.docs.outputs import assert_documented
 from tests.migration.kubeadm.fake_pki import TOKEN, packed, pki, write
 
+pytestmark = pytest.mark.slow
+
 Secrets = dict[str, str]
 
 

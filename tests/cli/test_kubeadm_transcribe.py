@@ -20,6 +20,8 @@ from tests.migration.kubeadm.clusters import arguments, configuration
 from tests.migration.kubeadm.encrypted import ENCRYPTED_CLUSTER, encryption_file, parse_entries
 from tests.versions import TALOS
 
+pytestmark = pytest.mark.slow
+
 ENCRYPTION = """kind: EncryptionConfiguration
 resources: [{ resources: [secrets], providers: [{ secretbox: { keys: [{ name: key2, secret: c2VjcmV0 }] } }] }]
 """

@@ -51,6 +51,8 @@ from tests.topology.stacks import CLUSTER_KEY
 from tests.versions import DEFAULT
 from tools.docs.cli import pulumi_parsers
 
+pytestmark = pytest.mark.slow
+
 LONG_NAME = "worker-with-a-name-that-is-too-long-to-leave-room-for-the-rest"
 SCENARIOS = {
     "checkout": [

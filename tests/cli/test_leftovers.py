@@ -13,6 +13,8 @@ from talos_stacks.pulumi_state import tokens
 from talos_stacks.pulumi_state.host_outage import HostOutage
 from tests.checkout import ROOT
 
+pytestmark = pytest.mark.slow
+
 DOWN = kubernetes.KubernetesProbeError("no connection")
 DEPLOYED = {"w": "192.0.2.9", "a": "192.0.2.1", "b": "192.0.2.2", "c": "192.0.2.3"}
 SERVICES = [

@@ -27,7 +27,7 @@ from tests.programs import find_program
 from tests.serving import serve_in_thread
 
 KUBECTL = find_program("kubectl")
-pytestmark = pytest.mark.skipif(not KUBECTL, reason="kubectl is not on PATH")
+pytestmark = [pytest.mark.slow, pytest.mark.skipif(not KUBECTL, reason="kubectl is not on PATH")]
 AUTHORITY, TALOS_CA = Authority(), generate_secrets("v1.6").os
 OBJECTS = "/api/v1/namespaces/talos-access"
 GET_SECRETS = {"verbs": ["get"], "apiGroups": [""], "resources": ["secrets"]}

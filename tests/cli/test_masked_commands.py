@@ -11,6 +11,8 @@ from tests.cli.states import secret
 from tests.cli.updates import fake_updates
 from tests.documents import document
 
+pytestmark = pytest.mark.slow
+
 CANARY = "canary-0f3c9a7b"
 SECRET_OBJECT = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "db"}, "stringData": {"dsn": CANARY}}
 MANIFESTS = {

@@ -28,6 +28,8 @@ from tests.pipelines.gitlab import commit, git
 from tests.terminal import layout_problems, on_terminal
 from tests.topology.stacks import CLUSTER_KEY
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture(autouse=True)
 def no_terminal(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:

@@ -11,6 +11,8 @@ from tests.cli.pulumi_cloud import Cloud, serving
 from tests.cli.support import Run
 from tests.cli.updates import Updates, fake_updates
 
+pytestmark = pytest.mark.slow
+
 ACME = "acme/talos-stacks/prod"
 OWN = "kim/talos-stacks/prod"
 

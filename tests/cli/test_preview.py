@@ -48,6 +48,8 @@ from tests.reports import fake_report
 from tests.topology.stacks import valid
 from tests.versions import CONTRACT_1_13, KUBERNETES, NEXT_KUBERNETES_PATCH, NEXT_TALOS_PATCH, TALOS
 
+pytestmark = pytest.mark.slow
+
 RECORDED = Path(__file__).with_name("drift.json")
 """A shortened `pulumi preview --refresh --json` from the lab, after manual changes: lab-worker-02 got another kubelet
 and another Talos version, and lab-worker-01 was reset."""

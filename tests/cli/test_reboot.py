@@ -28,7 +28,7 @@ from tests.docs.outputs import assert_documented
 from tests.lifecycle.kubernetes_upgrade.support import api
 from tests.simulator.machine.lab import Lab, until
 
-pytestmark = [pytest.mark.asyncio(loop_scope="module"), pytest.mark.usefixtures("no_violation")]
+pytestmark = [pytest.mark.slow, pytest.mark.asyncio(loop_scope="module"), pytest.mark.usefixtures("no_violation")]
 
 
 @pytest.fixture

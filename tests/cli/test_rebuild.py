@@ -17,6 +17,8 @@ from tests.cli.updates import fake_updates, step
 from tests.deployed.entries import membership
 from tests.e2e.support.small import small_cluster
 
+pytestmark = pytest.mark.slow
+
 CONTROL_PLANE, WORKER = "small-controlplane", "small-worker"
 
 

@@ -13,6 +13,8 @@ from talos_stacks.machinery.secrets import write_secrets_yaml
 from tests.cli.states import deployed_state
 from tests.cli.support import ROOT, Run
 
+pytestmark = pytest.mark.slow
+
 SECRET = "hunter2-registry"
 PATCH = 'machine:\n  sysctls:\n    vm.own: {{ secret("own") | flow }}\n'
 

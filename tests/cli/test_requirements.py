@@ -26,6 +26,8 @@ from tests.checkout import ROOT
 from tests.compatibility.releases import FORMAT_6, unpack
 from tests.projects import old_project, write_files
 
+pytestmark = pytest.mark.slow
+
 INSTALLED = importlib.metadata.distribution("talos-stacks")
 URL = f"https://git.example.net/talos_stacks-{INSTALLED.version}-py3-none-any.whl"
 WHEEL = {"url": URL, "archive_info": {"hashes": {"sha256": "12ab"}}}

@@ -13,7 +13,7 @@ from tests.cli.machines import Commands, add_data_disk, succeed
 from tests.lifecycle.inspection.support import GIB, config
 from tests.simulator.machine.lab import Lab, until
 
-pytestmark = [pytest.mark.asyncio(loop_scope="module")]
+pytestmark = [pytest.mark.slow, pytest.mark.asyncio(loop_scope="module")]
 
 
 @pytest.fixture

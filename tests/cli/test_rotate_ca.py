@@ -25,6 +25,8 @@ from tests.cli.support import Run
 from tests.cli.updates import Keyboard, Updates, fake_updates
 from tests.docs.outputs import assert_documented
 
+pytestmark = pytest.mark.slow
+
 APPLIED = {"type": "talos:machine/configurationApply:ConfigurationApply", "urn": "a::cp", "inputs": {}}
 
 

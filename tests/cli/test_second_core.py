@@ -8,9 +8,12 @@ import pytest
 
 from tests.checkout import ROOT
 
-pytestmark = pytest.mark.skipif(
-    sys.platform != "linux" or len(os.sched_getaffinity(0)) < 2, reason="needs Linux with two cores"
-)
+pytestmark = [
+    pytest.mark.slow,
+    pytest.mark.skipif(
+        sys.platform != "linux" or len(os.sched_getaffinity(0)) < 2, reason="needs Linux with two cores"
+    ),
+]
 PRELUDE = "import os, signal, threading; from talos_stacks.cli.second_core import computing; parent = os.getpid()\n"
 
 

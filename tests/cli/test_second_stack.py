@@ -12,7 +12,7 @@ from tests.cli.machines import Commands
 from tests.cli.updates import fake_updates
 from tests.simulator.machine.lab import Lab, until
 
-pytestmark = pytest.mark.asyncio
+pytestmark = [pytest.mark.slow, pytest.mark.asyncio]
 
 
 async def test_stack_is_created_only_while_no_machine_is_configured(

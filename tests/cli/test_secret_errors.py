@@ -6,7 +6,7 @@ from talos_stacks.machinery import ConfigError
 from tests.cli.fake_nodes import FakeNodes
 from tests.cli.support import Run
 
-pytestmark = pytest.mark.usefixtures("without_masking")
+pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("without_masking")]
 
 USE_SECRET = '{{ secret("pw") }}'
 

@@ -15,6 +15,8 @@ from tests.pipelines.gitlab import clone
 from tests.projects import share_settings
 from tests.versions import CONTRACT, KUBERNETES, NEXT_KUBERNETES_PATCH, PREVIOUS_CONTRACT, TALOS
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture
 def shared(checkout: Path) -> Path:

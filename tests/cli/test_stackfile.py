@@ -77,7 +77,7 @@ def test_infinity_and_numeric_keys_are_rejected(tmp_path: Path) -> None:
     ]
 
 
-@pytest.mark.stack
+@pytest.mark.slow
 def test_real_pulumi_parses_values_as_the_tables_expect(tmp_path: Path) -> None:
     words = [*AS_WRITTEN, *AS_MEANT, *MISREAD, "2024-01-02"]
     text = "config:\n  talos-stacks:cluster:\n" + "".join(f"    k{at}: {word}\n" for at, word in enumerate(words))

@@ -16,6 +16,8 @@ from tests.cli.many_stacks.support import write_stacks
 from tests.cli.updates import fake_updates, step
 from tests.reports import fake_report
 
+pytestmark = pytest.mark.slow
+
 PLAN = Path("plan-prod.json")
 UP_COMMANDS = [("up", "--all", "--plans", "."), ("up", "--stack", "prod", "--plan", PLAN.name)]
 BEGUN = {"id": "first-update", "leaving": []}

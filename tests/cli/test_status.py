@@ -31,7 +31,7 @@ from tests.simulator.machine.lab import Lab, bring_up, etcd, running, until
 from tests.simulator.machine.support import SYSCTL
 from tests.versions import CONTRACT, KUBERNETES, NEXT_KUBERNETES_PATCH, NEXT_TALOS_PATCH, TALOS
 
-pytestmark = [pytest.mark.asyncio(loop_scope="module")]
+pytestmark = [pytest.mark.slow, pytest.mark.asyncio(loop_scope="module")]
 FINAL = PreparedStack.final
 
 

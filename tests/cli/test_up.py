@@ -30,6 +30,8 @@ from tests.cli.updates import Keyboard, Updates, during_preview, fake_updates, s
 from tests.e2e.support.small import small_cluster
 from tests.reports import fake_report
 
+pytestmark = pytest.mark.slow
+
 JOIN = {"op": "create", "urn": f"urn:pulumi:lab::talos-stacks::{tokens.CONFIGURATION_APPLY}::lab-worker-01"}
 
 

@@ -25,6 +25,8 @@ from tests.cli.support import Run
 from tests.docs.outputs import assert_documented
 from tests.projects import copied_checkout, old_project, read_files, released_files, write_files
 
+pytestmark = pytest.mark.slow
+
 TIME, DISCOVERY = "patches/all/26-time.yaml.j2", "patches/all/35-discovery.yaml.j2"
 GUARD = "patches/requires-newer-talos-stacks.txt"
 VERSION = version("talos-stacks")

@@ -8,6 +8,8 @@ from talos_stacks.cli.commands.new.files import project_files, release_lock
 from talos_stacks.cli.commands.update.managed_files import plan_managed_files
 from talos_stacks.cli.commands.update.missing_fixes import find_missing_fixes
 
+pytestmark = pytest.mark.slow
+
 APPLY = "pipelines/github/apply.yml"
 COPY = ".github/workflows/apply.yml"
 GITLAB = "pipelines/gitlab.yml"

@@ -17,6 +17,8 @@ from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
 from tests.components.platforms.proxmox import CSI_DISK, WORKER, cluster, deployed, stack, worker_vm
 from tests.simulator.proxmox_api import OTHER_UUID, proxmox_api
 
+pytestmark = pytest.mark.slow
+
 __all__ = ["deployed", "stack"]
 
 

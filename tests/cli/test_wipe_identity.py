@@ -18,7 +18,7 @@ from tests.cli.machines import Commands
 from tests.lifecycle.kubernetes_upgrade.support import api
 from tests.simulator.machine.lab import has_booted, until
 
-pytestmark = pytest.mark.asyncio(loop_scope="module")
+pytestmark = [pytest.mark.slow, pytest.mark.asyncio(loop_scope="module")]
 
 
 @pytest.fixture

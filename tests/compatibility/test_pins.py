@@ -8,6 +8,8 @@ from tests.compatibility import template_variables
 from tests.compatibility.pins import pinned
 from tests.compatibility.surface import SURFACES
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.mark.parametrize("kind", SURFACES)
 def test_pinned_names_exist_and_new_ones_are_pinned(kind):

@@ -20,7 +20,7 @@ from tests.compatibility.library_names import documented_names, library_names
 from tests.compatibility.module_pins import RELEASED_COMMIT, released_modules
 from tests.compatibility.pins import pinned
 
-pytestmark = pytest.mark.filterwarnings("ignore:.* is deprecated; use:DeprecationWarning")
+pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore:.* is deprecated; use:DeprecationWarning")]
 
 
 def problem_with(pin):

@@ -20,6 +20,8 @@ from tests.compatibility.releases import (
     unpack,
 )
 
+pytestmark = pytest.mark.slow
+
 EXAMPLES = ("homelab", "lab", "openstack", "prod", "staging", "takeover")
 STACKS = [
     *((FORMAT_1, stack) for stack in ("homelab", "lab", "prod")),

@@ -20,6 +20,8 @@ from tests.examples import lab_stack_file
 from tests.projects import share_settings
 from tests.reports import reported, request_report
 
+pytestmark = pytest.mark.slow
+
 Confirm = Callable[[Callable[[], None]], None]
 LABEL = "apiVersion: v1alpha1\nkind: KubeNodeConfig\nlabels: { %s }"
 

@@ -17,6 +17,8 @@ from tests.documents import document
 from tests.e2e.support.small import small_cluster
 from tests.lifecycle.inspection.support import GIB, config
 
+pytestmark = pytest.mark.slow
+
 SIZES: dict[str, dict[str, Callable[[int], dict[str, Any]]]] = {
     "bare-metal": {},
     "openstack": {"volumes.local.size": lambda size: {"volumes": {"local": {"size": size}}}},

@@ -23,6 +23,8 @@ from tests.components.changes.support import PARENT, ROOT, deployed_resources
 from tests.components.every_key import _CASES_FILE, keys, section, stack
 from tests.components.mocked import requests
 
+pytestmark = pytest.mark.slow
+
 SILENT: Mapping[str, str] = _CASES_FILE["silent"]
 """The keys whose change has no effect and produces no message, each with the reason."""
 Location = tuple[str | int, ...]

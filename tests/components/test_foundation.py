@@ -14,6 +14,8 @@ from tests.components.scaleway import SECRETS, of_kind, outputs
 from tests.topology.samples import ID, staging
 from tests.topology.stacks import ROOT, cluster, valid
 
+pytestmark = pytest.mark.slow
+
 Resources = Mapping[tuple[str, str], Mapping[str, Any]]
 
 

@@ -27,6 +27,8 @@ from tests.components.mocked import run_program
 from tests.migration.kubeadm import fake_pki
 from tests.serving import serve_in_thread
 
+pytestmark = pytest.mark.slow
+
 NODE = {"name": "cp-1", "role": "controlplane", "address": "127.9.0.31", "installDisk": {"serial": "S1"}}
 STACK = {
     "name": "mine",

@@ -17,6 +17,8 @@ from tests.components.mocked import requests, run_program
 from tests.components.options import cluster
 from tests.migration.kubeadm.fake_pki import TOKEN, pki, write
 
+pytestmark = pytest.mark.slow
+
 
 def import_id(source: str, **secrets: str) -> str:
     """Return the import ID of the secrets."""

@@ -16,6 +16,8 @@ from tests.components.mocked import registered, requests
 from tests.topology.stacks import valid
 from tests.versions import TALOS
 
+pytestmark = pytest.mark.slow
+
 SECRETS = {"openstackSecret": "not-to-be-shown"}
 Resources = Mapping[tuple[str, str], Mapping[str, Any]]
 PROVIDER_VARIABLES = [

@@ -16,6 +16,8 @@ from talos_stacks.topology import load
 from tests.components.mocked import KUBECONFIG, Mocks, run_program
 from tests.e2e.support.small import small_cluster
 
+pytestmark = pytest.mark.slow
+
 KUBERNETES_CLIENT = "Y3J0"  # in KUBECONFIG
 MOVED = KUBECONFIG.replace("127.0.10.5", "127.0.10.6")
 OTHER_CA = KUBECONFIG.replace("Y2E=", "Y2I=")

@@ -3,6 +3,7 @@
 from typing import Any
 
 import pulumi
+import pytest
 from google.protobuf.json_format import MessageToDict
 from talos_stacks.components.nodes.base import PlatformArgs
 from talos_stacks.components.nodes.proxmox.platform import describe_migrated_vms
@@ -10,6 +11,8 @@ from talos_stacks.components.nodes.proxmox.platform import describe_migrated_vms
 from talos_stacks.topology import load
 from tests.components.mocked import registered, requests
 from tests.topology.stacks import valid
+
+pytestmark = pytest.mark.slow
 
 SECRETS = {"proxmoxApiToken": "root@pam!talos=4d46348e-69fd-4d16-9dc3-9d67ce5e1f09"}
 

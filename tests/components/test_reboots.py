@@ -17,6 +17,8 @@ from tests.components.imported import SECRETS
 from tests.components.mocked import requests
 from tests.e2e.support.small import small_cluster
 
+pytestmark = pytest.mark.slow
+
 DISK = {"slot": 1, "size": 100}
 
 

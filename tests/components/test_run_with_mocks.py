@@ -18,6 +18,8 @@ from tests.e2e.support.small import small_cluster
 from tests.topology.samples import staging
 from tests.topology.stacks import cluster as read_cluster
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture(autouse=True)
 def no_network(monkeypatch):

@@ -17,6 +17,8 @@ from tests.components.scaleway import SECRETS, Resources, of_kind
 from tests.topology.stacks import valid
 from tests.versions import TALOS
 
+pytestmark = pytest.mark.slow
+
 PROJECT = "2b6f0c1e-94d7-4f0a-8a35-5c1d7e9b2f40"
 IMAGE = f"talos-{TALOS}-37656798-scaleway-amd64.qcow2"
 PROVIDER_VARIABLES = [

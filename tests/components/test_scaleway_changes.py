@@ -23,6 +23,8 @@ from tests.e2e.support.small import small_cluster
 from tests.pulumi_cli.interrupted import InterruptedStack
 from tests.simulator.scaleway_api import LabApi, answer_with
 
+pytestmark = pytest.mark.slow
+
 WORKER, ID = "small-worker", "6f2c1d7e-5b0a-4c3e-9a41-7d8e2f3b4a01"
 VOLUMES = {"data": {"size": 50}, "logs": {"size": 60}}
 

@@ -17,6 +17,8 @@ from tests.components.platforms.sites import Site
 from tests.e2e.support.small import small_cluster
 from tests.versions import TALOS
 
+pytestmark = pytest.mark.slow
+
 CONTROL_PLANE, WORKER = NAMES = ("small-controlplane", "small-worker")
 OFFICE, HOME, PEER, STRANGER, STRANGER_V6 = SOURCES = (
     "198.51.100.7",

@@ -27,6 +27,8 @@ from tests.e2e.support.small import small_cluster
 from tests.simulator.scaleway_api import LabApi, answer_with
 from tests.versions import TALOS
 
+pytestmark = pytest.mark.slow
+
 ZONES = ("fr-par-1", "fr-par-2", "fr-par-3")
 NETWORK = {"privateNetwork": "6f2c1d7e-5b0a-4c3e-9a41-7d8e2f3b4a01", "gateway": {"address": "203.0.113.10"}}
 

@@ -12,6 +12,8 @@ from talos_stacks.topology import load
 from tests.components.mocked import Inputs, Request, plain, registered, requests
 from tests.examples import lab_cluster
 
+pytestmark = pytest.mark.slow
+
 ROTATED, ROTATION = ("RotatedSecrets", "rotated-secrets"), ("Rotation", "rotation")
 
 

@@ -15,6 +15,8 @@ from tests.contract.calls import ANONYMOUS, CALLS, PLANS, Inputs
 from tests.contract.recordings import CLOSED, HANG, METAL_STATES, STATES, UNTRUSTED, VM_STATE, find, load, outcome
 from tests.contract.replay import CONFIGURATION, MANIFEST, content, replaying
 
+pytestmark = pytest.mark.slow
+
 TIMEOUT, HANG_TIMEOUT = 60.0, 0.2  # seconds
 CODES = {HANG: Code.DEADLINE_EXCEEDED, UNTRUSTED: Code.UNAUTHENTICATED, CLOSED: Code.UNAVAILABLE}
 

@@ -22,6 +22,8 @@ from tests.simulator.machine.lab import until
 from tests.simulator.machine.patches import deletion
 from tests.simulator.machine.single_node import started
 
+pytestmark = pytest.mark.slow
+
 MINOR = 14
 CONTRACT = f"v1.{MINOR}"
 RECORDED = json.loads((FOLDER / CONTRACT / "impact/edits.json").read_text())

@@ -2,6 +2,8 @@
 
 import re
 
+import pytest
+
 from talos_stacks.clients.talos.gen.resources_pb2 import VolumeStatusSpec
 from tests.contract.calls import ADMIN, Inputs
 from tests.contract.differences import METAL_DIFFERENCES, SHARED_DIFFERENCES
@@ -21,6 +23,8 @@ from tests.simulator.machine.devices import (
 )
 from tests.simulator.machine.support import labels
 from tests.versions import CONTRACT_1_13
+
+pytestmark = pytest.mark.slow
 
 MAINTENANCE, INSTALLED, INSTALLER_FAILS = METAL_STATES
 REPOSITORY = f"factory.talos.dev/metal-installer/{SCHEMATIC}"

@@ -10,6 +10,8 @@ from tests.contract.recordings import STATES, find
 from tests.contract.walk import Walk
 from tests.simulator.machine.lab import etcd, running
 
+pytestmark = pytest.mark.slow
+
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
 async def simulated(tmp_path_factory):

@@ -19,7 +19,7 @@ from tests.simulator.machine.lab import etcd, running, until
 from tests.simulator.machine.patches import SCHEMATIC, installer
 from tests.versions import NEXT_TALOS_PATCH, TALOS
 
-pytestmark = pytest.mark.asyncio(loop_scope="module")
+pytestmark = [pytest.mark.slow, pytest.mark.asyncio(loop_scope="module")]
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")

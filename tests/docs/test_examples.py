@@ -13,6 +13,8 @@ from tests.docs.examples import EXCERPT, OTHER_FILE, PATCH, RECIPES, STACK_FILE,
 from tests.docs.pages import PAGES, Block, blocks
 from tests.projects import write_files
 
+pytestmark = pytest.mark.slow
+
 EXAMPLES = [block for page in PAGES if page != RECIPES for block in blocks(page, "yaml")]
 
 

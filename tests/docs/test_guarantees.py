@@ -1,4 +1,4 @@
-"""Every guarantee, and every claim of the README, has a test that runs in every CI run."""
+"""Every guarantee, and every promise of the README, has a test whose markers select it for every commit."""
 
 import importlib
 import os
@@ -11,14 +11,12 @@ import pytest
 
 from tests.checkout import ROOT
 from tests.guarantees import EVERY_RUN, ROWS, read_rows
-from tests.suites import files_of, suite_of
+from tests.tiers import EVERY_COMMIT, tier_of_markers
 
-CLAIMS = [row.text for row in ROWS if row.section == "The README's claims"]
-SECTIONS_WITH_CLAIMS = ("A stack file", "Why talos-stacks")
+CLAIMS = [row.text for row in ROWS if row.section == "The README's promises"]
 CONJUNCTIONS = {"and", "or"}
-NOT_RUNNING = {"exhaustive", "skip", "xfail"}
-"""The markers that keep a test out of a CI run, or let it fail. tests/guarantee_skips.py sees other skips."""
-_MENTIONS_MARKER = re.compile(rf"mark\.({'|'.join(NOT_RUNNING)})\b")
+MAY_NOT_PASS = {"skip", "xfail"}
+"""tests/guarantee_skips.py sees the skips that no such marker causes."""
 
 
 @cache
@@ -32,25 +30,23 @@ def is_defined(test):
     return name.startswith("test_") and bool(re.search(rf"^(async )?def {name}\(", source_of(file), re.MULTILINE))
 
 
-def is_marked_out(marks):
-    """Return whether the marks of a module and a test function leave no case of the function that must pass."""
+def runs_for_every_commit(marks):
+    """Return whether the marks of a module and a test function leave a case of the function that CI must pass."""
+    names = {mark.name for mark in marks}
     for mark in marks:
-        if mark.name in NOT_RUNNING:
-            return True
-        if mark.name == "parametrize" and all(is_marked_out(getattr(case, "marks", ())) for case in mark.args[1]):
-            return True
-    return False
+        if mark.name == "parametrize":
+            others = [other for other in marks if other is not mark]
+            return any(runs_for_every_commit([*others, *getattr(case, "marks", ())]) for case in mark.args[1])
+    return tier_of_markers(names) in EVERY_COMMIT and not names & MAY_NOT_PASS
 
 
-def never_runs(test):
+def marks_of(test):
     file, name = test.split("::")
-    if not _MENTIONS_MARKER.search(source_of(file)):  # Importing every cited module would take many seconds.
-        return False
     module = importlib.import_module(file.removesuffix(".py").replace("/", "."))
     of_module = getattr(module, "pytestmark", [])
     if not isinstance(of_module, list):
         of_module = [of_module]
-    return is_marked_out([*of_module, *getattr(getattr(module, name), "pytestmark", [])])
+    return [*of_module, *getattr(getattr(module, name), "pytestmark", [])]
 
 
 def plain_text(markdown):
@@ -61,18 +57,8 @@ def plain_text(markdown):
     return text.replace("**", "")
 
 
-def claiming_text(readme):
-    """Return the first paragraph, except for the line that points to the limits, and the sections with claims."""
-    opening, *sections = readme.split("\n## ")
-    _, first_paragraph, *_ = opening.split("\n\n")
-    parts = [line for line in first_paragraph.splitlines() if "(#limits)" not in line]
-    bodies = dict(section.split("\n", 1) for section in sections)
-    parts += [bodies[title] for title in SECTIONS_WITH_CLAIMS]
-    return plain_text("\n".join(parts))
-
-
 def unquoted_words(readme, claims):
-    text = claiming_text(readme)
+    text = plain_text(readme.partition("\n## Why talos-stacks\n")[2].partition("\n## ")[0])
     for claim in sorted(claims, key=len, reverse=True):
         text = text.replace(claim, " ", 1)
     return [word for word in re.findall(r"\w+", text) if word not in CONJUNCTIONS]
@@ -84,20 +70,16 @@ def test_every_row_cites_a_test_for_every_ci_run():
 
 
 def test_cited_tests_exist():
-    assert [test for row in ROWS for test in (*row.every_run, *row.rotation) if not is_defined(test)] == []
+    assert [test for row in ROWS for test in (*row.every_run, *row.later) if not is_defined(test)] == []
 
 
-def test_no_marker_keeps_a_cited_test_out_of_ci():
-    assert sorted(filter(never_runs, EVERY_RUN)) == []
-
-
-def test_suites_of_every_ci_run_select_the_cited_tests():
-    files = {suite: files_of(suite) for suite in ("check", "fast", "integration")}
-    assert [test for test in EVERY_RUN if test.partition("::")[0] not in files.get(suite_of(test, ()), ())] == []
+def test_markers_select_the_cited_tests_for_every_commit():
+    left_out = [test for test in sorted(EVERY_RUN) if not runs_for_every_commit(marks_of(test))]
+    assert left_out == [], "give a whole stack the marker `smoke`, or cite the test in the last column"
 
 
 def test_no_test_is_cited_in_both_columns():
-    assert [test for row in ROWS for test in row.rotation if test in EVERY_RUN] == []
+    assert [test for row in ROWS for test in row.later if test in EVERY_RUN] == []
 
 
 def test_claims_quote_the_readme():
@@ -109,30 +91,31 @@ def test_every_claim_of_the_readme_has_a_row():
     assert unquoted_words((ROOT / "README.md").read_text(), CLAIMS) == []
 
 
-@pytest.mark.parametrize("before", ["\nIt is one Pulumi", "\n- **Changes can be rehearsed"])
-def test_new_claim_is_detected(before):
-    readme = (ROOT / "README.md").read_text().replace(before, f"\nIt never fails.{before}")
+def test_new_claim_is_detected():
+    promise = "\n- **Changes can be rehearsed"
+    readme = (ROOT / "README.md").read_text().replace(promise, f"\nIt never fails.{promise}")
     assert unquoted_words(readme, CLAIMS) == ["It", "never", "fails"]
 
 
-def test_row_with_only_a_test_in_rotation_has_none_for_every_run():
+def test_row_with_only_a_later_test_has_none_for_every_run():
     (row,) = read_rows("## Data\n\n| Guarantee | A | B |\n| --- | --- | --- |\n| `up` works. | | `a.py::test_b` |\n")
-    assert (row.text, row.every_run, row.rotation) == ("`up` works.", (), ("tests/a.py::test_b",))
+    assert (row.text, row.every_run, row.later) == ("`up` works.", (), ("tests/a.py::test_b",))
 
 
 @pytest.mark.parametrize(
-    ("mark", "is_out"),
+    ("mark", "runs"),
     [
-        (pytest.mark.exhaustive, True),
-        (pytest.mark.skip, True),
-        (pytest.mark.parametrize("value", []), True),
-        (pytest.mark.parametrize("value", [pytest.param(1, marks=pytest.mark.exhaustive)]), True),
-        (pytest.mark.parametrize("value", [pytest.param(1, marks=pytest.mark.exhaustive), 2]), False),
+        (pytest.mark.exhaustive, False),
+        (pytest.mark.skip, False),
+        (pytest.mark.parametrize("value", []), False),
+        (pytest.mark.parametrize("value", [pytest.param(1, marks=pytest.mark.exhaustive)]), False),
+        (pytest.mark.parametrize("value", [pytest.param(1, marks=pytest.mark.exhaustive), 2]), True),
         (pytest.mark.stack, False),
+        (pytest.mark.smoke, True),
     ],
 )
-def test_markers_that_leave_no_case_are_detected(mark, is_out):
-    assert is_marked_out([mark]) is is_out
+def test_markers_that_leave_no_case_are_detected(mark, runs):
+    assert runs_for_every_commit([mark]) is runs
 
 
 def test_cited_test_that_skips_fails_in_ci(tmp_path):

@@ -11,6 +11,8 @@ from talos_stacks.cli.main import main
 from tests.checkout import ROOT
 from tests.docs.pages import PAGES, anchors, links, repository_files
 
+pytestmark = pytest.mark.slow
+
 CITATION = re.compile(r"(?<![\w/])docs/[\w./-]+\.(?:md|json|png)(?:#[\w-]+)?")
 TEMPLATES = "talos_stacks/cli/commands/new/project/"
 """The links in these files are relative to a new project."""

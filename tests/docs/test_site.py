@@ -10,6 +10,8 @@ import pytest
 from tests.checkout import ROOT
 from tests.docs.pages import PAGES, blocks
 
+pytestmark = pytest.mark.slow
+
 MANUAL = {page: page.removeprefix("docs/").removesuffix(".md") + ".html" for page in PAGES if page.startswith("docs/")}
 """The HTML file of each page."""
 

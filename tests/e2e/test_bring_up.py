@@ -8,7 +8,7 @@ import yaml
 
 from tests.e2e.support.rehearsal import Rehearsal, example_topology
 
-pytestmark = pytest.mark.stack
+pytestmark = [pytest.mark.stack, pytest.mark.smoke]
 
 NODES = ["lab-controlplane-01", "lab-controlplane-02", "lab-controlplane-03", "lab-worker-01", "lab-worker-02"]
 WORKER_3 = {"name": "lab-worker-03", "role": "worker", "address": "127.0.10.23"}

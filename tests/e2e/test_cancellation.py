@@ -1,4 +1,8 @@
-"""Cancel each command that changes a cluster, and follow its hint from a fresh clone, as the next CI job would."""
+"""Cancel each command that changes a cluster, and follow its hint from a fresh clone, as the next CI job would.
+
+All commands share one launcher, and tests/pulumi_cli/test_launcher.py sends it every kind of signal. So each command
+gets only one kind here.
+"""
 
 import json
 import os
@@ -13,7 +17,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.cancellations import CANCELLATIONS, ctrl_c, github, github_again, gitlab
+from tests.cancellations import ctrl_c, github, github_again, gitlab
 from tests.cli.new_answers import OUTSIDE
 from tests.e2e.support.killing import checkpoint, locks
 from tests.e2e.support.new_stack import new_stack, open_ports
@@ -21,7 +25,7 @@ from tests.e2e.support.rehearsal import LONGEST_RUN, Rehearsal, next_patch
 from tests.e2e.support.small import small_cluster
 from tests.waiting import eventually
 
-pytestmark = [pytest.mark.stack, pytest.mark.independent]
+pytestmark = pytest.mark.stack
 WORKER = "small-worker"
 HINT = re.compile(r"[Tt]o (?:resume|continue), run:\s+(.+)")
 
@@ -62,7 +66,7 @@ def follow_hint(lab, log, *flags):
     lab.command(*in_new_job(lab, [*words, *flags]))
 
 
-def cancel_and_resume(lab, cancel, command, point):
+def cancel_and_resume(lab, command, point, cancel=github):
     with job_at(lab, command, point, "LAB_SPEED=10") as (process, log):
         cancel(process)
     assert not checkpoint(lab).get("pending_operations"), log.read_text()
@@ -76,16 +80,8 @@ def assert_healthy(lab, *, has_lost_quorum=False):
     assert has_lost_quorum or lab.journal("violation") == []
 
 
-@pytest.fixture(
-    scope="module",
-    params=[pytest.param(way, marks=() if way is github else pytest.mark.exhaustive) for way in CANCELLATIONS],
-)
-def cancel(request):
-    return request.param
-
-
 @pytest.fixture(scope="module")
-def lab(cancel, tmp_path_factory):
+def lab(tmp_path_factory):
     """A cluster whose first update was canceled and resumed."""
     lab = Rehearsal(tmp_path_factory.mktemp("canceled"))
     lab.topology = small_cluster("proxmox")
@@ -96,7 +92,7 @@ def lab(cancel, tmp_path_factory):
     lab.save()
     lab.start()
     try:
-        cancel_and_resume(lab, cancel, "up --yes --skip-preview", "etcd-bootstrap")
+        cancel_and_resume(lab, "up --yes --skip-preview", "etcd-bootstrap")
         lab.topology["backup"] = {"recipients": [lab.cli("etcd", "key").strip()], "to": "backups"}
         lab.save()
         yield lab
@@ -104,11 +100,11 @@ def lab(cancel, tmp_path_factory):
         lab.down()
 
 
-def test_upgrade(lab, cancel):
+def test_upgrade(lab):
     version = lab.topology["versions"]["talos"] = next_patch(lab.topology["versions"]["talos"])
     lab.save()
     since = len(lab.journal())
-    cancel_and_resume(lab, cancel, "up --yes", "reboot")
+    cancel_and_resume(lab, "up --yes", "reboot", ctrl_c)
     boots = [entry["version"] for entry in lab.journal()[since:] if entry["event"] == "boot"]
     assert boots == [version] * 4
     assert_healthy(lab)
@@ -124,30 +120,30 @@ def test_upgrade(lab, cancel):
         ("etcd rejoin cp-3 --yes", "reset"),
     ],
 )
-def test_operation(lab, cancel, command, point):
-    cancel_and_resume(lab, cancel, command, point)
+def test_operation(lab, command, point):
+    cancel_and_resume(lab, command, point)
     assert_healthy(lab)
 
 
 @pytest.mark.parametrize("command", ["rotate-token", "rotate-ca talos"])
-def test_rotation(lab, cancel, command):
-    cancel_and_resume(lab, cancel, f"{command} --yes", "configuration")
+def test_rotation(lab, command):
+    cancel_and_resume(lab, f"{command} --yes", "configuration", gitlab)
     assert_healthy(lab)
 
 
-def test_restore(lab, cancel, tmp_path):
+def test_restore(lab, tmp_path):
     lab.cli("etcd", "snapshot", "--out", f"{tmp_path}/snapshot.db.age")
-    cancel_and_resume(lab, cancel, f"etcd restore {tmp_path}/snapshot.db.age --discard-current --yes", "reset")
+    cancel_and_resume(lab, f"etcd restore {tmp_path}/snapshot.db.age --discard-current --yes", "reset")
     assert_healthy(lab, has_lost_quorum=True)
 
 
-def test_reset(lab, cancel):
-    cancel_and_resume(lab, cancel, f"reset {WORKER} --yes", "reset")
+def test_reset(lab):
+    cancel_and_resume(lab, f"reset {WORKER} --yes", "reset")
     eventually(lambda: lab.machines()[WORKER]["stage"] == "maintenance", what="maintenance mode")
 
 
-def test_destroy(lab, cancel):
-    cancel_and_resume(lab, cancel, "destroy --yes", "deleted")
+def test_destroy(lab):
+    cancel_and_resume(lab, "destroy --yes", "deleted")
     assert lab.state() == [] and lab.machines() == {}
 
 
@@ -155,8 +151,8 @@ def test_destroy(lab, cancel):
     ("platform", "first", "second"),
     [
         ("proxmox", github, github_again),
-        pytest.param("openstack", ctrl_c, ctrl_c, marks=pytest.mark.exhaustive),
-        pytest.param("scaleway", gitlab, gitlab, marks=pytest.mark.exhaustive),
+        ("openstack", ctrl_c, ctrl_c),
+        ("scaleway", gitlab, gitlab),
     ],
 )
 def test_destroy_resumes_after_pulumi_has_abandoned_a_deletion(platform, first, second, tmp_path):

@@ -10,7 +10,7 @@ from tests.e2e.support.patches import inline_manifest
 from tests.e2e.support.rehearsal import Rehearsal
 from tests.versions import INSTALLED_KUBERNETES
 
-pytestmark = [pytest.mark.stack, pytest.mark.exhaustive]
+pytestmark = [pytest.mark.stack, pytest.mark.exhaustive, pytest.mark.xdist_group("kubernetes")]
 
 
 def set_daemon_set(lab: Rehearsal, version: int) -> None:

@@ -12,7 +12,7 @@ from tests.e2e.support.rehearsal import UP, Rehearsal, first_json
 from tests.e2e.support.small import small_cluster
 from tests.waiting import eventually
 
-pytestmark = pytest.mark.stack
+pytestmark = [pytest.mark.stack, pytest.mark.smoke]
 SYSCTL = "apiVersion: v1alpha1\nkind: SysctlConfig\nparams: {vm.max_map_count: '262177'}\n"
 
 

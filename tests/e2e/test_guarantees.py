@@ -19,7 +19,7 @@ from tests.e2e.support.rehearsal import Rehearsal, first_json, next_patch
 from tests.e2e.support.small import small_cluster
 from tests.leak_search import leaks
 
-pytestmark = pytest.mark.stack
+pytestmark = [pytest.mark.stack, pytest.mark.smoke]
 
 CONTROL_PLANE, WORKER = "small-controlplane", "small-worker"
 REGISTRY_PASSWORD = """\

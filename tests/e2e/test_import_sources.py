@@ -1,4 +1,8 @@
-"""Machines run what another tool rendered. After the import, the first update changes none of them."""
+"""Machines run what another tool rendered. After the import, the first update changes none of them.
+
+Each tool has one story here. ``test_projects.py`` and ``test_round_trip.py`` in tests/migration/talos compare the
+configs of all other projects and files, in process.
+"""
 
 from collections.abc import Sequence
 from pathlib import Path
@@ -13,8 +17,6 @@ from tests.migration.talos.projects import PROJECTS, addresses_in, write_project
 pytestmark = pytest.mark.stack
 
 Capture = pytest.CaptureFixture[str]
-UPGRADED = ("talhelper", "encrypted_values_everywhere")
-IN_CI = {("topf", "no_host_names_and_one_host_that_ends_like_another")}
 
 
 def prepare_project(
@@ -42,11 +44,11 @@ def assert_first_update_changes_nothing(
     cluster.assert_first_update_changes_nothing()
 
 
-@pytest.mark.exhaustive
 def test_imported_project_is_unchanged_and_then_upgrades(
     rehearsal: Rehearsal, tmp_path: Path, capsys: Capture, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    assert_first_update_changes_nothing(rehearsal, *prepare_project(*UPGRADED, tmp_path, monkeypatch), capsys)
+    project = prepare_project("talhelper", "encrypted_values_everywhere", tmp_path, monkeypatch)
+    assert_first_update_changes_nothing(rehearsal, *project, capsys)
     schematics = {name: machine["schematic"] for name, machine in rehearsal.machines().items()}
     rehearsal.pulumi("config", "set", "--path", "talos-stacks:cluster.versions.talos", "v1.14.1", *STACK)
     rehearsal.up(*STACK)
@@ -55,27 +57,15 @@ def test_imported_project_is_unchanged_and_then_upgrades(
     }
 
 
-@pytest.mark.parametrize(
-    ("tool", "name"),
-    [
-        pytest.param(tool, name, marks=[] if (tool, name) in IN_CI else [pytest.mark.exhaustive])
-        for tool in PROJECTS
-        for name in PROJECTS[tool]
-        if (tool, name) != UPGRADED
-    ],
-)
 def test_first_update_of_imported_project_changes_nothing(
-    tool: str, name: str, rehearsal: Rehearsal, tmp_path: Path, capsys: Capture, monkeypatch: pytest.MonkeyPatch
+    rehearsal: Rehearsal, tmp_path: Path, capsys: Capture, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    assert_first_update_changes_nothing(rehearsal, *prepare_project(tool, name, tmp_path, monkeypatch), capsys)
+    project = prepare_project("topf", "no_host_names_and_one_host_that_ends_like_another", tmp_path, monkeypatch)
+    assert_first_update_changes_nothing(rehearsal, *project, capsys)
 
 
-@pytest.mark.exhaustive
-@pytest.mark.parametrize("name", EXAMPLES)
-def test_first_update_of_imported_files_changes_nothing(
-    name: str, rehearsal: Rehearsal, tmp_path: Path, capsys: Capture
-) -> None:
-    configs, folder = configurations(EXAMPLES[name]), tmp_path / "configs"
+def test_first_update_of_imported_files_changes_nothing(rehearsal: Rehearsal, tmp_path: Path, capsys: Capture) -> None:
+    configs, folder = configurations(EXAMPLES["volumes_and_a_firewall"]), tmp_path / "configs"
     folder.mkdir()
     for node, text in configs.items():
         (folder / f"{node}.yaml").write_text(text)

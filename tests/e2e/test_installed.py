@@ -14,6 +14,8 @@ from tests.e2e.support.installation import OFFLINE, copy_repository, install, in
 from tests.pipelines.gitlab import commit, git
 from tests.projects import old_project
 
+pytestmark = pytest.mark.stack
+
 DISK = "/dev/disk/by-path/pci-0000:00:17.0-ata-1"
 ANSWERS = {"controlplanes": "10.40.0.111", "workers": "10.40.0.121", "network.vip": "10.40.0.5"}
 SET_OPTIONS = [f"--set={key}={value}" for key, value in {**ANSWERS, "nodes.installDisk": DISK}.items()]

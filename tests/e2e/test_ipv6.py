@@ -11,7 +11,7 @@ from tests.e2e.support.rehearsal import Rehearsal
 from tests.versions import INSTALLED_KUBERNETES, NEXT_TALOS_PATCH
 from tests.waiting import eventually
 
-pytestmark = [pytest.mark.stack, pytest.mark.exhaustive]
+pytestmark = [pytest.mark.stack, pytest.mark.exhaustive, pytest.mark.xdist_group("kubernetes")]
 
 VIP = "fd00:6::5"
 NETWORK: dict[str, Any] = {

@@ -36,7 +36,7 @@ def new_lab(tmp_path: Path) -> Iterator[NewRehearsal]:
         rehearsal.down()
 
 
-@pytest.mark.exhaustive
+@pytest.mark.search
 def test_repeatedly_killed_update_converges_with_one_bootstrap(new_lab: NewRehearsal) -> None:
     """One cluster's update is killed after each step, and during each kind of provider operation.
 
@@ -79,11 +79,11 @@ def test_first_update_killed_at_a_risky_point_converges(
     assert_converged(rehearsal, secrets)
 
 
-@pytest.mark.exhaustive
+@pytest.mark.search
 @pytest.mark.timeout(3600)
 @pytest.mark.parametrize("first", [1, 2, 3, 4])
 def test_first_update_killed_after_any_step_converges(new_lab: NewRehearsal, first: int) -> None:
-    """Each case takes every fourth step, so that it fits into a shard."""
+    """Each case takes every fourth step, so that it ends within its timeout."""
     rehearsal = new_lab()
     rehearsal.up()
     for steps in range(first, len(read_progress(rehearsal).recorded) + 1, 4):

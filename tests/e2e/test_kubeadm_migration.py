@@ -26,7 +26,7 @@ from tests.e2e.support.probing import monitor_readyz
 from tests.e2e.support.rehearsal import Json, Rehearsal, example_topology
 from tests.waiting import eventually
 
-pytestmark = pytest.mark.stack
+pytestmark = [pytest.mark.stack, pytest.mark.xdist_group("kubernetes")]
 
 
 def assert_cleanup_succeeds(rehearsal: Rehearsal) -> None:
@@ -130,7 +130,7 @@ def kill_at_next_step(rehearsal: Rehearsal) -> bool:
     return progress is not None
 
 
-@pytest.mark.exhaustive
+@pytest.mark.search
 @pytest.mark.timeout(3600)
 def test_migration_killed_after_every_step_converges(migration: Rehearsal) -> None:
     before = etcd_inventory(migration, "10.5.0.11")

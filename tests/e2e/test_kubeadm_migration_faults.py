@@ -21,7 +21,7 @@ from tests.e2e.support.probing import monitor_readyz
 from tests.e2e.support.rehearsal import Json, Rehearsal
 from tests.migration.kubeadm.real import OTHERS, certificates
 
-pytestmark = [pytest.mark.stack, pytest.mark.exhaustive]
+pytestmark = [pytest.mark.stack, pytest.mark.exhaustive, pytest.mark.xdist_group("kubernetes")]
 
 
 def without_localhost_sans(migration: Rehearsal, configuration: Json) -> None:

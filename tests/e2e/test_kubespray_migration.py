@@ -18,7 +18,7 @@ from tests.migration.kubeadm.kubespray import cluster_configuration
 from tests.versions import TALOS
 from tests.waiting import eventually
 
-pytestmark = [pytest.mark.stack, pytest.mark.exhaustive]
+pytestmark = [pytest.mark.stack, pytest.mark.exhaustive, pytest.mark.xdist_group("kubernetes")]
 ENDPOINT = "10.5.0.5:6443"
 
 

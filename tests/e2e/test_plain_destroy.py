@@ -25,6 +25,7 @@ def assert_destroys(lab, *command):
     assert len(set(lab.machines_with("reset"))) == 2
 
 
+@pytest.mark.smoke
 def test_destroy_deletes_nothing_or_everything(tmp_path):
     with deployed(tmp_path, "proxmox") as lab:
         urns = [item["urn"] for item in lab.state()]

@@ -19,6 +19,8 @@ from tests.e2e.support.small import small_cluster
 from tests.e2e.support.upgrades import set_talos_version
 from tests.versions import INSTALLED_KUBERNETES, NEXT_TALOS_PATCH
 
+pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("kubernetes")]
+
 CONTROL_PLANE, WORKER = NODES = ("small-controlplane", "small-worker")
 PLATFORM_SETTINGS = {
     ("UnattendedInstallConfig",): "the system disk, and the platform's installer",

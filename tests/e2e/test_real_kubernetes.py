@@ -29,7 +29,7 @@ from tests.e2e.support.upgrades import NODES, add_load_balancer
 from tests.simulator.machine.patches import joined
 from tests.versions import CONTRACT_1_12, INSTALLED_KUBERNETES, OLDER_INSTALLED_KUBERNETES
 
-pytestmark = pytest.mark.stack
+pytestmark = [pytest.mark.stack, pytest.mark.xdist_group("kubernetes")]
 
 UPGRADE_EVENTS = {
     *("installed", "reboot", "boot", "running", "proven", "configuration"),
@@ -309,7 +309,7 @@ def upgrade_with_kills(cluster: Rehearsal) -> int:
         allowed, previous = (allowed + 1 if first == previous else 1), first
 
 
-@pytest.mark.exhaustive
+@pytest.mark.search
 @pytest.mark.timeout(3600)
 def test_upgrades_killed_after_every_step_install_each_node_once(rehearsal: Rehearsal) -> None:
     """Talos goes from 1.12 to 1.13 to 1.14 with its original contract, and then Kubernetes is upgraded."""

@@ -27,7 +27,7 @@ from tests.versions import (
     PREVIOUS_KUBERNETES,
 )
 
-pytestmark = [pytest.mark.stack, pytest.mark.exhaustive]
+pytestmark = [pytest.mark.stack, pytest.mark.search]
 
 
 def machines(folder, kubernetes):

@@ -25,13 +25,13 @@ from tests.compatibility.releases import (
 from tests.e2e.support.rehearsal import Rehearsal, first_json, kind_and_name
 from tests.waiting import eventually
 
-pytestmark = [pytest.mark.stack, pytest.mark.usefixtures("lab_imports")]
+pytestmark = [pytest.mark.stack, pytest.mark.usefixtures("lab_imports"), pytest.mark.smoke]
 
 DISRUPTIONS = {"boot", "etcd-bootstrap", "etcd-down", "etcd-left", "installed", "reboot", "reset", "wiped"}
 
 
 def exhaustive(*values):
-    """Return a case that runs only in the shards."""
+    """Return a case that runs only at night."""
     return pytest.param(*values, marks=pytest.mark.exhaustive)
 
 

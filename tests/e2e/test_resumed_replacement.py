@@ -119,6 +119,7 @@ def stop_at_another_guest(replacement):
         proxmox["vms"]["121"]["uuid"] = own_uuid  # The lab finds the VM's machine by it.
 
 
+@pytest.mark.smoke
 def test_replacement_resumes_after_a_changed_uuid_and_with_an_unconfigured_vm(deploy):
     replacement = Replacement(deploy("proxmox"), 221)
     stop_at_another_guest(replacement)
@@ -127,7 +128,7 @@ def test_replacement_resumes_after_a_changed_uuid_and_with_an_unconfigured_vm(de
     replacement.finish()
 
 
-@pytest.mark.exhaustive
+@pytest.mark.search
 @pytest.mark.parametrize("kind", ["bare-metal", *VMS])
 def test_replacement_resumes_after_each_step_and_after_a_revert(deploy, kind):
     cluster = deploy(kind)

@@ -46,7 +46,7 @@ def secrets_in_state(cluster: Rehearsal) -> tuple[Json, set[tuple[str, ...]]]:
     "kills",
     [
         pytest.param([8], id="once"),
-        pytest.param([1] * 35, id="after-each-step", marks=[pytest.mark.exhaustive, pytest.mark.timeout(3600)]),
+        pytest.param([1] * 35, id="after-each-step", marks=[pytest.mark.search, pytest.mark.timeout(3600)]),
     ],
 )
 def test_killed_rotation_resumes_with_the_same_new_secrets(cluster: Rehearsal, kills: list[int]) -> None:

@@ -8,7 +8,7 @@ from tests.e2e.support.kubeadm import kubeadm_finish
 from tests.e2e.support.rehearsal import Rehearsal
 from tests.versions import INSTALLED_KUBERNETES
 
-pytestmark = [pytest.mark.stack, pytest.mark.exhaustive]
+pytestmark = [pytest.mark.stack, pytest.mark.exhaustive, pytest.mark.xdist_group("kubernetes")]
 
 
 def unencrypted_secrets(rehearsal: Rehearsal) -> list[str]:

@@ -29,6 +29,7 @@ pytestmark = [
     pytest.mark.stack,
     pytest.mark.exhaustive,
     pytest.mark.skipif(not (TALOSCTL and KUBECTL), reason="needs talosctl and kubectl"),
+    pytest.mark.xdist_group("kubernetes"),
 ]
 
 NODE = "lab-controlplane-01"

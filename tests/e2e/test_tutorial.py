@@ -20,7 +20,7 @@ from tests.e2e.support.installation import install_wheel
 from tests.e2e.support.rehearsal import LONGEST_RUN
 from tests.terminal import ENVIRONMENT, Screen, final_text, layout_problems, plain
 
-pytestmark = pytest.mark.stack
+pytestmark = [pytest.mark.stack, pytest.mark.smoke]
 
 PAGE = "docs/tutorial/first-cluster.md"
 CTRL_C = re.compile(r"(?P<command>.*) # press Ctrl-C when it waits for (?P<node>\S+)")

@@ -10,6 +10,8 @@ from tests.fuzz.attempt import LateRejectionError, attempt
 from tests.machineconfig.queries import one_line
 from tests.machineconfig.stacks import PATCHES, raw, write
 
+pytestmark = pytest.mark.slow
+
 SECRET = "machine: {sysctls: {a: {{ secret('pw') | flow }}}}\n"
 
 

@@ -5,6 +5,7 @@ import tempfile
 from pathlib import Path
 from typing import Any
 
+import pytest
 from hypothesis import event, example, given
 from hypothesis import strategies as st
 
@@ -13,6 +14,8 @@ from tests.fuzz.attempt import attempt
 from tests.fuzz.profile import examples
 from tests.machineconfig.stacks import BARE_METAL, OLD, PATCHES, raw, write
 from tests.versions import CONTRACT_1_13
+
+pytestmark = pytest.mark.slow
 
 STACKS: list[dict[str, Any]] = [{}, BARE_METAL, {"versions": CONTRACT_1_13}, {"versions": OLD}]
 

@@ -13,6 +13,8 @@ from talos_stacks.cli.main import main
 from tests.fuzz.profile import examples
 from tests.machineconfig.stacks import PATCHES
 
+pytestmark = pytest.mark.slow
+
 ROOT = PATCHES.parent
 TEXTS = [path.read_text(encoding="utf-8") for path in sorted(ROOT.glob("Pulumi.*.yaml"))]
 COMMANDS = (["check"], ["draw", "--output", "json"], ["explain", "--stack", "x", "n", "machine.install"])

@@ -17,6 +17,8 @@ from tests.clients.talos.machines import FakeCluster
 from tests.clients.talos.pki import Authority
 from tests.clients.talos.polls import ONE_POLL, wait_options
 
+pytestmark = pytest.mark.slow
+
 
 async def wait(cluster: FakeCluster, **options: object) -> None:
     first, *peers = cluster.machines

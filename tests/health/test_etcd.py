@@ -16,6 +16,8 @@ from tests.clients.talos.machines import FakeCluster, FakeMachine
 from tests.clients.talos.pki import Authority
 from tests.clients.talos.polls import ONE_POLL, wait_options
 
+pytestmark = pytest.mark.slow
+
 
 def down(call: str) -> None:
     raise GRPCError(Status.UNAVAILABLE, "node is down")

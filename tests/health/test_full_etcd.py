@@ -19,7 +19,7 @@ from tests.cli.machines import member
 from tests.simulator.machine.etcd_load import MIB, fill_database, quota_patch
 from tests.simulator.machine.lab import Mode, etcd, running, until
 
-pytestmark = [pytest.mark.asyncio(loop_scope="module")]
+pytestmark = [pytest.mark.slow, pytest.mark.asyncio(loop_scope="module")]
 WAIT_OPTIONS = WaitOptions(timeout=30)
 
 

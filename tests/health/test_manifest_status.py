@@ -16,6 +16,8 @@ from talos_stacks.lifecycle.node.spec import NodeRef
 from tests.documents import document
 from tests.simulator.machine.lab import running, until
 
+pytestmark = pytest.mark.slow
+
 WAIT_OPTIONS = WaitOptions(timeout=30)
 URL = "cluster: {extraManifests: ['https://m.example/a.yaml?t=hunter2']}"
 """A manifest that is named by its URL, which only the v1alpha1 field can declare."""

@@ -17,6 +17,8 @@ from talos_stacks.simulator.journal import Journal
 from talos_stacks.simulator.machine.invariants import Invariants
 from tests.fuzz.profile import examples
 
+pytestmark = pytest.mark.slow
+
 
 @dataclass(frozen=True)
 class Node:

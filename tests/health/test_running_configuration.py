@@ -19,7 +19,7 @@ from tests.documents import document
 from tests.simulator.machine.lab import until
 from tests.simulator.machine.support import SYSCTL
 
-pytestmark = [pytest.mark.asyncio(loop_scope="module"), pytest.mark.usefixtures("no_violation")]
+pytestmark = [pytest.mark.slow, pytest.mark.asyncio(loop_scope="module"), pytest.mark.usefixtures("no_violation")]
 API_SERVER_FLAG = document("KubeAPIServerConfig", extraArgs={"event-ttl": "2h"})
 BAD_API_SERVER_FLAG = document("KubeAPIServerConfig", extraArgs={"event-ttl": "2days"})
 

@@ -23,7 +23,7 @@ from tests.lifecycle.talos_upgrade.support import PLANES, TalosUpgrade, configur
 from tests.simulator.machine.lab import Lab, has_booted, until
 from tests.simulator.machine.patches import install_field
 
-pytestmark = [pytest.mark.asyncio(loop_scope="module"), pytest.mark.exhaustive]
+pytestmark = [pytest.mark.asyncio(loop_scope="module"), pytest.mark.search]
 
 SEEDS = (1, 3)
 """Every seed that has ever failed."""

@@ -6,6 +6,8 @@ import pytest
 
 from tests.machineconfig.stacks import TALOS_NETWORK, errors_and_warnings
 
+pytestmark = pytest.mark.slow
+
 V1_35 = {"talos": "v1.13.9", "kubernetes": "v1.35.5", "contract": "v1.13"}
 TALOS_1_14 = {"talos": "v1.14.2", "kubernetes": "v1.37.1", "contract": "v1.13"}
 DOCUMENTS = TALOS_1_14 | {"contract": "v1.14"}

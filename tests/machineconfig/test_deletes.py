@@ -11,6 +11,8 @@ from tests.machineconfig.queries import one_line
 from tests.machineconfig.stacks import IN_FIELDS, OLD, PATCHES, errors_and_warnings, raw
 from tests.versions import CONTRACT
 
+pytestmark = pytest.mark.slow
+
 VOLUME = "apiVersion: v1alpha1\nkind: UserVolumeConfig\nname: a\n$patch: delete\n"
 
 

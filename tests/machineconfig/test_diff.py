@@ -11,6 +11,8 @@ from talos_stacks.machineconfig.paths import leaves
 from talos_stacks.machineconfig.placeholder import machine_secrets, placeholder_bundle, with_all_markers
 from talos_stacks.machineconfig.redaction import looks_secret
 
+pytestmark = pytest.mark.slow
+
 
 def changes(old: Any, new: Any) -> list[tuple[str, str]]:
     return [(change.kind, str(change.location)) for change in compare({"v1alpha1": old}, {"v1alpha1": new})]

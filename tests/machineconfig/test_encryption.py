@@ -11,6 +11,8 @@ from tests.machineconfig.stacks import BARE_METAL, IN_FIELDS, PATCHES, errors_an
 from tests.topology.stacks import valid
 from tests.versions import CONTRACT_1_13, DEFAULT
 
+pytestmark = pytest.mark.slow
+
 KEYS = "provider: luks2, keys: [{slot: 0, nodeID: {}}, {slot: 1, tpm: {%s}}]"
 DOCUMENT = "apiVersion: v1alpha1\nkind: %s\nname: %s\n%sencryption: {" + KEYS + "}\n"
 DISK = "provisioning: {minSize: 1GB, maxSize: 2GB, diskSelector: {match: system_disk}}\n"

@@ -8,6 +8,8 @@ from tests.machineconfig.queries import document, one_line, plan_errors
 from tests.machineconfig.stacks import IN_FIELDS, OLD
 from tests.versions import CONTRACT_1_13
 
+pytestmark = pytest.mark.slow
+
 
 def errors(folder: Path, text: str, file: str = "worker/70-x.yaml", **changes) -> list[str]:
     """Return a patch's errors, without the file name prefix."""

@@ -9,6 +9,8 @@ from talos_stacks.machineconfig.ingress import Ingress
 from talos_stacks.topology import TopologyError, load
 from tests.machineconfig.stacks import DUAL, errors_and_warnings, raw
 
+pytestmark = pytest.mark.slow
+
 ACTION = "apiVersion: v1alpha1\nkind: NetworkDefaultActionConfig\ningress: %s\n"
 RULE = (
     "apiVersion: v1alpha1\nkind: NetworkRuleConfig\nname: %s\nportSelector: {ports: [%s], protocol: %s}\n"

@@ -7,6 +7,8 @@ import pytest
 from tests.machineconfig.queries import one_line
 from tests.machineconfig.stacks import errors_and_warnings
 
+pytestmark = pytest.mark.slow
+
 SECURITY = one_line("KubeAdmissionControlConfig", "name: PodSecurity, configuration: {%s}")
 EXEMPT = SECURITY % "exemptions: {namespaces: [%s]}"
 WHOLE = SECURITY % "kind: PodSecurityConfiguration, exemptions: {namespaces: [kube-system], usernames: []}"

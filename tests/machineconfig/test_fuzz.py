@@ -9,6 +9,8 @@ from hypothesis import strategies as st
 
 from tests.machineconfig.stacks import RenderingError, check_patches, patch_check_lines, rendered, stack, write
 
+pytestmark = pytest.mark.slow
+
 TOPOLOGY = stack()
 PIECES = st.sampled_from(
     [

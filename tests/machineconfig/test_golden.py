@@ -7,6 +7,8 @@ import pytest
 from tests.machineconfig import golden
 from tests.machineconfig.stacks import PATCHES, check_patches, render_cluster
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.mark.parametrize("folder", [golden.FOLDER, golden.FINAL], ids=["patches", "final"])
 def test_every_node_matches_its_golden_file(folder: Path) -> None:

@@ -8,6 +8,8 @@ import pytest
 from tests.machineconfig.queries import document, one_line
 from tests.machineconfig.stacks import IN_FIELDS, errors_and_warnings
 
+pytestmark = pytest.mark.slow
+
 FLANNEL: dict[str, Any] = {"network__cni": "flannel"}
 ACTION = "apiVersion: v1alpha1\nkind: NetworkDefaultActionConfig\ningress: %s\n"
 RULES = (

@@ -21,6 +21,8 @@ from talos_stacks.topology import load
 from tests.machineconfig.queries import one_line
 from tests.machineconfig.stacks import PATCHES, raw, write
 
+pytestmark = pytest.mark.slow
+
 CHART = {"repository": "https://charts.example.net", "version": "1.2.3", "digest": f"sha256:{'0' * 64}"}
 SCALEWAY = {"scaleway": {"region": "fr-par", "zone": "fr-par-1", "project": "one"}, "scalewayNetwork": "two"}
 OBJECT = "apiVersion: v1\nkind: {}\nmetadata: {{name: {}}}\n"

@@ -30,6 +30,8 @@ from tests.machineconfig.stacks import (
 from tests.topology.stacks import clusters
 from tests.versions import CONTRACT, CONTRACT_1_13, DEFAULT, KUBERNETES, TALOS
 
+pytestmark = pytest.mark.slow
+
 TESTED_ELSEWHERE = {
     "firewall-node-ports",
     "floating-endpoint",

@@ -11,6 +11,8 @@ import pytest
 from tests.machineconfig.queries import IN_BOTH_FORMS, document
 from tests.machineconfig.stacks import BONDED, IN_FIELDS, ONE_INTERFACE, errors_and_warnings
 
+pytestmark = pytest.mark.slow
+
 ENTRY = "machine: {network: {interfaces: [{interface: bond0, %s}]}}\n"
 BUILT_IN = "patches/all/20-network.yaml.j2"
 VIP = "apiVersion: v1alpha1\nkind: Layer2VIPConfig\nname: 192.168.1.120\nlink: %s\n"

@@ -22,6 +22,8 @@ from tests.machineconfig.stacks import BARE_METAL, OLD, PATCHES, errors_and_warn
 from tests.oracle.library import query_library
 from tests.versions import CONTRACT_1_13, DEFAULT
 
+pytestmark = pytest.mark.slow
+
 _HEADER = re.compile(r"# patches/(\S+?)(, up to contract v1\.13|, from contract v1\.14 on|)\n")
 _INCLUDE = re.compile(r'include\("(.+?)"\)')
 _VERSIONS = {"v1.11": OLD, "v1.13": CONTRACT_1_13, "v1.14": DEFAULT}

@@ -7,6 +7,8 @@ import pytest
 
 from tests.machineconfig.stacks import IN_FIELDS, errors_and_warnings
 
+pytestmark = pytest.mark.slow
+
 AUTH = "machine: {registries: {config: {%s: {auth: {username: a, password: '{{ secret(\"pw\") }}'}}}}}\n"
 AUTH_DOCUMENT = (
     "apiVersion: v1alpha1\nkind: RegistryAuthConfig\nname: %s\nusername: a\npassword: '{{ secret(\"pw\") }}'\n"

@@ -6,6 +6,8 @@ from tests.machineconfig.queries import one_line
 from tests.machineconfig.stacks import IN_FIELDS, OLD, TALOS_NETWORK, errors_and_warnings
 from tests.versions import DEFAULT
 
+pytestmark = pytest.mark.slow
+
 VOLUME = """apiVersion: v1alpha1
 kind: UserVolumeConfig
 name: data

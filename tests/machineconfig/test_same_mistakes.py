@@ -18,6 +18,8 @@ from talos_stacks.releases.compatibility import DEFAULT_TALOS
 from tests.machineconfig.stacks import IN_FIELDS, VARIANTS, raw, write
 from tests.versions import DEFAULT
 
+pytestmark = pytest.mark.slow
+
 MISTAKES = yaml.safe_load(Path(__file__).with_name("same_mistakes.yaml").read_text())
 
 DIFFERENCES = {

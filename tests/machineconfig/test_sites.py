@@ -16,6 +16,8 @@ from tests.machineconfig.queries import IN_BOTH_FORMS, config_of, values_at
 from tests.machineconfig.stacks import BARE_METAL, PATCHES, raw, stack, write
 from tests.versions import CONTRACT_1_13
 
+pytestmark = pytest.mark.slow
+
 NODES = BARE_METAL["nodes"]
 PORTS = ["0000:18:00.0", "0000:18:00.1"]
 

@@ -19,6 +19,8 @@ from tests.projects import old_project
 from tests.topology.stacks import valid
 from tests.versions import DEFAULT
 
+pytestmark = pytest.mark.slow
+
 FORMATS = pytest.mark.parametrize("versions", [OLD, DEFAULT], ids=["fields", "documents"])
 OWN = "controlplane/72-own.yaml"
 OWN_RULES = [{"level": "None", "verbs": ["get"]}, {"level": "RequestResponse"}]

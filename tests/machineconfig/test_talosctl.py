@@ -13,6 +13,8 @@ from tests.machineconfig.queries import one_line, plan_errors
 from tests.machineconfig.stacks import IN_FIELDS, raw
 from tests.versions import TALOS
 
+pytestmark = pytest.mark.slow
+
 ERROR_OUTPUT = (
     "1 error occurred:\n\t* v1alpha1.Config: 1 error occurred:\n"
     '\t* machine.install.disk: disk "/dev/sda" is not to my liking\n'

@@ -23,6 +23,8 @@ from tests.machineconfig.stacks import DUAL, IN_FIELDS, raw, write
 from tests.projects import old_project
 from tests.versions import CONTRACT, CONTRACT_1_13, DEFAULT
 
+pytestmark = pytest.mark.slow
+
 NOT_IN_MACHINE_CONFIG = (
     *(f"nodes.*.{key}" for key in ("bridge", "datastore", "diskCache", "onBoot", "smbiosSerial", "vlan")),
     # For the platform and its images.

@@ -22,6 +22,8 @@ from tests.machineconfig import golden
 from tests.machineconfig.stacks import BARE_METAL, DUAL, OLD, PATCHES, raw, rendered, stack, write
 from tests.versions import CONTRACT_1_13, DEFAULT
 
+pytestmark = pytest.mark.slow
+
 LABEL = "node.kubernetes.io/exclude-from-external-load-balancers"
 CHANGES: dict[str, dict[str, Any]] = {
     "plain": {},

@@ -14,6 +14,8 @@ from talos_stacks.machinery import ConfigError, generate_configuration, parse_co
 from tests.machineconfig.stacks import rendered, stack
 from tests.versions import CONTRACT_1_13
 
+pytestmark = pytest.mark.slow
+
 TOPOLOGY = stack()
 PATCHES = rendered(TOPOLOGY, "w1")
 # Words that a YAML 1.1 parser reads as base-60 numbers, booleans, octal numbers or dates.

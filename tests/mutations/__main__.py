@@ -18,7 +18,6 @@ from tests.mutations.reach import record_path, save_record
 from tests.mutations.scope import GUARDS, all_modules, modules_of
 from tests.mutations.selection import Selection
 from tests.mutations.trials import Trials
-from tests.suites import files_of
 
 GOAL = 0.95
 SESSION = ROOT / "out/mutations/session.sqlite"
@@ -52,10 +51,10 @@ def _modules(name: str) -> list[str]:
 
 def _test_files(path: str) -> list[str]:
     path = os.path.relpath(path, ROOT)
-    every_run = {*files_of("fast"), *files_of("integration")}
-    files = [file for file in every_run if file.startswith(path) and not file.startswith("tests/e2e/")]
+    every_file = (file.relative_to(ROOT).as_posix() for file in (ROOT / "tests").rglob("test_*.py"))
+    files = [file for file in every_file if file.startswith(path) and not file.startswith("tests/e2e/")]
     if not files:
-        raise argparse.ArgumentTypeError(f'"{path}" is no file or folder with in-process tests of every CI run')
+        raise argparse.ArgumentTypeError(f'"{path}" is no file or folder with in-process tests')
     return files
 
 

@@ -15,7 +15,7 @@ import pytest
 
 from tests.checkout import ROOT
 from tests.mutations.scope import all_modules
-from tests.suites import suite_of_item
+from tests.tiers import EVERY_COMMIT, tier_of
 
 FOLDER = ROOT / "out/mutations/reach"
 
@@ -58,7 +58,7 @@ class _Recorder:
         self._running = None
 
     def pytest_collection_modifyitems(self, items):
-        items[:] = [item for item in items if suite_of_item(item) != "shards" and not item.get_closest_marker("stack")]
+        items[:] = [item for item in items if tier_of(item) in EVERY_COMMIT and not item.get_closest_marker("stack")]
 
     @pytest.hookimpl(wrapper=True)
     def pytest_runtest_protocol(self, item):

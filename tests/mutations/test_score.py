@@ -14,6 +14,8 @@ from tests.mutations.mutants import harmless, mutants_of
 from tests.mutations.operators import OPERATORS
 from tests.mutations.scope import GUARDS, all_modules, modules_of
 
+pytestmark = pytest.mark.slow
+
 MODULE = "talos_stacks/masking.py"
 TESTS = """
 from talos_stacks.masking import add_secrets, masked_line

@@ -14,6 +14,8 @@ from talos_stacks.pulumi_cli.tools import PULUMI
 from tests.checkout import ROOT
 from tests.pipelines.npm import or_skip, renovate_validator
 
+pytestmark = pytest.mark.slow
+
 CONFIG: dict[str, Any] = json.loads((ROOT / "renovate.json").read_text())
 FILES = [
     Path(name) for name in subprocess.run(["git", "ls-files"], cwd=ROOT, capture_output=True, text=True).stdout.split()

@@ -19,7 +19,7 @@ from tests.pipelines.jobs import GITHUB_JOBS, GITLAB, GITLAB_JOBS, last_command
 from tests.serving import serve_in_thread
 from tests.waiting import eventually
 
-pytestmark = pytest.mark.parametrize("service", ["github", "gitlab"])
+pytestmark = [pytest.mark.slow, pytest.mark.parametrize("service", ["github", "gitlab"])]
 
 CONTEXTS = {
     "github": {"GITHUB_ACTIONS": "true", "GITHUB_WORKFLOW_REF": "apply.yml@main", "PLAN": "1", "REQUEST": "1"},

@@ -18,6 +18,8 @@ from tests.pipelines.gitlab import clone, commit, git
 from tests.pipelines.pull_request import changed, propose, take
 from tests.projects import write_files
 
+pytestmark = pytest.mark.slow
+
 FILE = "Pulumi.prod.yaml"
 STACK = b"""\
 config:

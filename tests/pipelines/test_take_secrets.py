@@ -11,6 +11,8 @@ from tests.pipelines.pull_request import changed, propose, take
 from tests.projects import write_files
 from tests.versions import DEFAULT
 
+pytestmark = pytest.mark.slow
+
 FILE, PATCH = "Pulumi.prod.yaml", "patches/all/70-new.yaml.j2"
 NODE = {"name": "cp-1", "role": "controlplane", "address": "192.0.2.11", "installDisk": {"serial": "S1"}}
 WORKER = {**NODE, "name": "w-1", "role": "worker", "address": "192.0.2.12"}

@@ -11,6 +11,8 @@ from tests.checkout import ROOT
 from tests.projects import write_files
 from tools.release.file_history import LAST_COMMIT, history_text
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.mark.parametrize(
     ("files", "expected"),

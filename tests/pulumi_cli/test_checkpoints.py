@@ -9,6 +9,8 @@ import pytest
 from talos_stacks.pulumi_cli.stack import run_pulumi
 from talos_stacks.pulumi_cli.tools import PULUMI
 
+pytestmark = pytest.mark.slow
+
 SCRIPT = f"""#!/bin/sh
 case "$1" in
   version) echo v{PULUMI.version} ;;

@@ -13,6 +13,8 @@ from talos_stacks.process import DEBUG_VARIABLE
 from talos_stacks.pulumi_cli import entrypoint
 from tests.checkout import ROOT
 
+pytestmark = pytest.mark.slow
+
 COMMANDS = {
     "talos-stacks": ["-m", "talos_stacks.cli", "check", "--list"],
     "engine": ["-m", "talos_stacks.pulumi_cli", "recover", "--help"],

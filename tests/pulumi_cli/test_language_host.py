@@ -21,6 +21,8 @@ from tests.pulumi_cli.environments import without_the_checkout
 from tests.pulumi_cli.scripts import script
 from tests.waiting import eventually
 
+pytestmark = pytest.mark.slow
+
 Pulumi = Callable[..., "subprocess.CompletedProcess[str]"]
 Program = Callable[[str], Pulumi]
 

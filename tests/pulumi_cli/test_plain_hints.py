@@ -19,6 +19,8 @@ from talos_stacks.pulumi_cli.stack import run_pulumi
 from talos_stacks.pulumi_state.vm_migrations import MIGRATE
 from tests.checkout import ROOT
 
+pytestmark = pytest.mark.slow
+
 PREFIX = "talos-stacks lab run --stack trial --"
 URN = "urn:pulumi:trial::talos-stacks::talos-lifecycle:index:Release::w1"
 PROGRAM = f"""

@@ -23,6 +23,8 @@ from talos_stacks.pulumi_cli.tools.release import current_platform
 from tests.pulumi_cli.mirror import archive, printing, running_mirror
 from tools.release.checksums import pin_plugins
 
+pytestmark = pytest.mark.slow
+
 TALOS = PLUGINS[0]
 TALOS_PATH = TALOS.url("", TALOS.archives()[current_platform()])
 SHIPPED_PINS = plugins.pinned_checksums()

@@ -24,6 +24,8 @@ from talos_stacks.topology import load
 from talos_stacks.topology.port_forwards import node_ports
 from tests.pulumi_cli.gateways import ALL_PORTS, CONTROL_PLANE, WORKER, Cloud
 
+pytestmark = pytest.mark.slow
+
 USERS = [Purpose.COMMAND, Purpose.UPDATE]
 
 

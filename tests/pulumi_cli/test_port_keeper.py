@@ -7,6 +7,8 @@ import pytest
 from tests.topology.stacks import valid
 from tests.waiting import eventually
 
+pytestmark = pytest.mark.slow
+
 KEEPER = """\
 import os, sys
 from unittest.mock import AsyncMock

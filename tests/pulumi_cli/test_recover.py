@@ -25,6 +25,8 @@ from tests.lifecycle.snapshots.files import bucket
 from tests.pulumi_state.replacement import membership, release
 from tests.serving import serve_in_thread
 
+pytestmark = pytest.mark.slow
+
 ROOT = {"urn": "urn:pulumi:trial::own::pulumi:pulumi:Stack::own-trial", "type": "pulumi:pulumi:Stack", "custom": False}
 STATE = "state/.pulumi/stacks/own/trial.json"
 UNUSED_PID = 2**22 + 1

@@ -3,8 +3,12 @@
 import ast
 import re
 
+import pytest
+
 from talos_stacks.pulumi_state import deprecated
 from tests.checkout import ROOT
+
+pytestmark = pytest.mark.slow
 
 ENTRY_KEYS = {
     *("urn", "inputs", "outputs", "delete", "pendingReplacement", "protect", "taint", "initErrors"),

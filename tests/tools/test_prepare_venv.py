@@ -9,6 +9,8 @@ import pytest
 
 from tests.checkout import ROOT
 
+pytestmark = pytest.mark.slow
+
 PIP = Path(sysconfig.get_path("purelib"), "pip")
 CREATE_VENV = f'"{sys.executable}" "$@" --without-pip'
 PYTHONS = {

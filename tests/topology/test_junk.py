@@ -10,6 +10,8 @@ from talos_stacks.findings import format_path
 from talos_stacks.topology import Topology, TopologyError, load
 from tests.topology.stacks import valid
 
+pytestmark = pytest.mark.slow
+
 SCALARS = (
     st.none()
     | st.booleans()

@@ -13,6 +13,8 @@ from talos_stacks.validation import validate_stack
 from tests.topology.shifts import shifted_keys
 from tests.topology.stacks import HERE, ROOT, stack_files, stack_text
 
+pytestmark = pytest.mark.slow
+
 BASE = stack_text(HERE / "valid" / "bare-metal.yaml")
 FIRST = BASE.count("\n") + 1
 FIREWALL = "firewall: {talosApi: [10.0.0.0/24]}"

@@ -6,6 +6,8 @@ from talos_stacks.topology.node_ranges import RANGE_KEYS, expand_nodes
 from talos_stacks.topology.platforms import PLATFORMS
 from talos_stacks.topology.schema import stack_schema
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.mark.parametrize("key", RANGE_KEYS)
 def test_range_keys_are_accepted_exactly_within_their_limits(key: str) -> None:

@@ -18,6 +18,8 @@ from tests.migration.kubeadm import golden
 from tests.migration.talos.offline_journey import OfflineJourney
 from tests.migration.talos.sources import write_source
 
+pytestmark = pytest.mark.slow
+
 
 def layout(text):
     """Return the lines with their indentation, but without what Pulumi may respell: quotes, spaces and null."""

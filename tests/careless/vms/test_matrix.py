@@ -6,7 +6,7 @@ from tests.careless.matrix import vm_combinations
 from tests.careless.vms.clusters import MEMBERS, PAIR
 from tests.careless.vms.site import VmSite
 
-pytestmark = [pytest.mark.stack, pytest.mark.independent]
+pytestmark = pytest.mark.stack
 
 COMBINATIONS = {str(combination): combination for combination in vm_combinations()}
 
@@ -36,13 +36,13 @@ def test_sample(pair):
     judge(pair, "unchanged+id_reused_before_refresh")
 
 
-@pytest.mark.exhaustive
+@pytest.mark.search
 @pytest.mark.parametrize("name", on(PAIR))
 def test_with_a_worker(pair, name):
     judge(pair, name)
 
 
-@pytest.mark.exhaustive
+@pytest.mark.search
 @pytest.mark.parametrize("name", on(MEMBERS))
 def test_with_etcd_members(members, name):
     judge(members, name)

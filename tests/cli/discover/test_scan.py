@@ -22,6 +22,8 @@ from tests.simulator.machine.devices import configure
 from tests.simulator.machine.lab import until
 from tests.versions import CONTRACT_1_13
 
+pytestmark = pytest.mark.slow
+
 
 async def test_recorded_machine_is_read_written_and_rehearsed(lab, run, tmp_path, monkeypatch):
     lab.use(CONTRACT_1_13)  # the release of the recording

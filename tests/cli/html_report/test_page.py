@@ -29,6 +29,8 @@ from tests.simulator.recorded import (
     report_page,
 )
 
+pytestmark = pytest.mark.slow
+
 PROXY = {
     "path": "machine.env.HTTP_PROXY",
     "kind": "added",

@@ -14,6 +14,8 @@ from tests.cli.many_stacks.support import write_stacks
 from tests.cli.updates import Keyboard, fake_updates
 from tests.docs.outputs import assert_documented
 
+pytestmark = pytest.mark.slow
+
 STEP = {"op": "update", "urn": "urn:pulumi:any::talos-stacks::cloud:index:Network::net", "diffReasons": ["mtu"]}
 NO_PASSPHRASE = "error: passphrase must be set with PULUMI_CONFIG_PASSPHRASE or PULUMI_CONFIG_PASSPHRASE_FILE"
 

@@ -23,6 +23,8 @@ from tests.lifecycle.kubeadm_removal.fake_openstack import (
 )
 from tests.lifecycle.kubeadm_removal.migration import Migration
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture
 def migration(empty_memory):

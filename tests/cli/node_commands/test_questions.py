@@ -5,6 +5,8 @@ import pytest
 from tests.cli.answers import assert_declined
 from tests.cli.updates import Keyboard
 
+pytestmark = pytest.mark.slow
+
 ERASING = [("reset w1", "w1"), ("wipe w1 /dev/sdb", "w1"), ("etcd rejoin cp3", "cp3")]
 
 

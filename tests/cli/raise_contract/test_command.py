@@ -26,6 +26,8 @@ from tests.cli.support import Run
 from tests.docs.outputs import assert_documented
 from tests.projects import read_files
 
+pytestmark = pytest.mark.slow
+
 Raise = Callable[..., tuple[int, str]]
 KUBELET = "machine:\n  kubelet:\n    extraConfig:\n      maxPods: 200 # large nodes\n"
 KUBELET_DOCUMENT = "apiVersion: v1alpha1\nkind: KubeletConfig\nconfig:\n  maxPods: 200 # large nodes\n"

@@ -19,6 +19,8 @@ from talos_stacks.machine_identity import MachineIdentity, Roster
 from tests.clients.talos import machines
 from tests.simulator.machine.lab import running
 
+pytestmark = pytest.mark.slow
+
 READING = {"Kubeconfig", "EtcdSnapshot", "Read", "List", "Logs", "Get"}
 HARMLESS = {"ImagePull", "Pull"}
 ARGUMENTS = {"name": "kubelet", "path": "/dev/sdb", "configuration": "", "image": "", "member": 1, "snapshot": None}

@@ -7,6 +7,8 @@ import pytest
 from talos_stacks.clients.talos.gen import cluster_pb2, cosi_pb2, image_pb2, lifecycle_pb2, machine_pb2, storage_pb2
 from talos_stacks.clients.talos.proto.__main__ import GENERATED, generate
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.mark.needs("grpcio-tools")
 def test_generated_files_are_up_to_date(tmp_path: Path) -> None:

@@ -25,7 +25,7 @@ from tests.lifecycle.node_removal.support import PLANES, Removal
 from tests.lifecycle.talos_upgrade.support import TalosUpgrade
 from tests.simulator.machine.lab import until
 
-pytestmark = [pytest.mark.asyncio(loop_scope="module"), pytest.mark.usefixtures("no_violation")]
+pytestmark = [pytest.mark.slow, pytest.mark.asyncio(loop_scope="module"), pytest.mark.usefixtures("no_violation")]
 _CUT = ContextVar("cut", default=((), False))
 """The addresses that the test cannot reach, and whether packets are dropped. The machines have their own contexts."""
 PATIENT = WaitOptions(timeout=600, call_timeout=60)

@@ -16,7 +16,7 @@ from tests.documents import document
 from tests.simulator.machine.lab import etcd, running
 from tests.simulator.machine.support import SYSCTL
 
-pytestmark = pytest.mark.asyncio(loop_scope="module")
+pytestmark = [pytest.mark.slow, pytest.mark.asyncio(loop_scope="module")]
 
 
 class NodeWithoutVip(Node):

@@ -10,6 +10,8 @@ from tests.migration.talos.clusters import NAME, STATIC, OlderCluster, configura
 from tests.migration.talos.imported import import_example
 from tests.migration.talos.journey import new_worker
 
+pytestmark = pytest.mark.slow
+
 SELECTED = STATIC.replace("interface: eth0", "deviceSelector: {{physical: true}}").replace("{more}", "")
 ON_DHCP = "machine: {{network: {{interfaces: [{{deviceSelector: {{physical: true}}, dhcp: true}}]}}}}"
 

@@ -15,6 +15,8 @@ from tests.components.changes.support import (
 )
 from tests.versions import CONTRACT, PREVIOUS_CONTRACT
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.mark.parametrize(
     ("edit", "message"),

@@ -17,6 +17,8 @@ from talos_stacks.machinery import ConfigError, generate_configuration
 from tests.components.changes.support import lab_plan
 from tests.documents import document
 
+pytestmark = pytest.mark.slow
+
 NODES = ("lab-controlplane-01", "lab-controlplane-02", "lab-worker-01", "lab-worker-02")
 WIPE = """\
 apiVersion: v1alpha1

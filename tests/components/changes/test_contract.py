@@ -8,6 +8,8 @@ from talos_stacks.topology.contract_raise import raise_record
 from tests.components.changes.support import Edit, combined, errors_for, lab_plan, notes_for, versions
 from tests.versions import CONTRACT, PREVIOUS_CONTRACT, PREVIOUS_TALOS
 
+pytestmark = pytest.mark.slow
+
 NEW = DEFAULT_TALOS.minor
 OLD, OLDER = NEW - 1, NEW - 2
 OLDER_CONTRACT = f"v1.{OLDER}"

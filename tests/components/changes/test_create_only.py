@@ -3,6 +3,8 @@
 from dataclasses import replace
 from pathlib import Path
 
+import pytest
+
 from talos_stacks.deployed.state import AppliedConfig
 from talos_stacks.machinery import GenerateArgs, generate_configuration, generate_secrets
 from talos_stacks.machinery.secrets import write_secrets_yaml
@@ -10,6 +12,8 @@ from talos_stacks.migration.secrets_source import SecretsSource, secrets_source
 from tests.components.changes.support import Edit, change_of, lab_plan, notes, warnings, warnings_for
 from tests.migration.kubeadm.fake_pki import TOKEN, pki, write
 from tests.versions import CONTRACT
+
+pytestmark = pytest.mark.slow
 
 
 def import_from(file: str) -> Edit:

@@ -4,6 +4,8 @@ import pytest
 
 from tests.components.changes.support import Edit, combined, errors_for, lab_plan
 
+pytestmark = pytest.mark.slow
+
 KMS, NODE_ID = {"kms": "https://kms.example.net"}, {"nodeID": True}
 
 

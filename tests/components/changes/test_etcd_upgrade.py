@@ -22,6 +22,8 @@ from tests.components.changes.support import (
 )
 from tests.versions import CONTRACT_1_13
 
+pytestmark = pytest.mark.slow
+
 TALOS_1_13, TALOS_1_14 = versions(**CONTRACT_1_13), versions(**CONTRACT_1_13 | {"talos": "v1.14.1"})
 
 

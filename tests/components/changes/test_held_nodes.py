@@ -8,6 +8,8 @@ from talos_stacks.machineconfig import PlanError
 from tests.components.changes.support import change_of, lab_plan, versions
 from tests.versions import KUBERNETES, NEXT_KUBERNETES_PATCH, PREVIOUS_KUBERNETES, kubernetes_release
 
+pytestmark = pytest.mark.slow
+
 CONTROL_PLANE, WORKER = 0, 3
 
 

@@ -14,6 +14,8 @@ from tests.versions import (
     kubernetes_release,
 )
 
+pytestmark = pytest.mark.slow
+
 OLD, OLDER = PREVIOUS_KUBERNETES, kubernetes_release(2, 2)
 GATE = "HonorPVReclaimPolicy=true"
 

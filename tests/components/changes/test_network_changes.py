@@ -17,6 +17,8 @@ from tests.components.changes.support import lab_plan
 from tests.docs.outputs import assert_documented
 from tests.versions import CONTRACT
 
+pytestmark = pytest.mark.slow
+
 NODE = "lab-worker-01"
 BLACKHOLE = "apiVersion: v1alpha1\nkind: BlackholeRouteConfig\nname: 10.9.0.0/16\n"
 

@@ -2,6 +2,7 @@
 
 from pathlib import Path
 
+import pytest
 from talos_stacks.components.changes.pinned_images import effective_installer
 
 from tests.components.changes.support import (
@@ -18,6 +19,8 @@ from tests.components.changes.support import (
 )
 from tests.documents import document
 from tests.versions import NEXT_TALOS_PATCH, PREVIOUS_KUBERNETES, TALOS
+
+pytestmark = pytest.mark.slow
 
 SCHEMATIC = "44" * 32
 INSTALLER = f"factory.talos.dev/installer-secureboot/{SCHEMATIC}:{TALOS}"

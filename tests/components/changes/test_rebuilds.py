@@ -20,6 +20,8 @@ from tests.components.changes.support import (
 )
 from tests.versions import KUBERNETES, NEXT_KUBERNETES_PATCH, NEXT_TALOS_PATCH, PREVIOUS_KUBERNETES
 
+pytestmark = pytest.mark.slow
+
 CONTROL_PLANE, WORKER = "lab-controlplane-03", "lab-worker-02"
 NEW_ADDRESS = "127.0.10.99"
 

@@ -22,6 +22,8 @@ from talos_stacks.topology import load
 from tests import versions
 from tests.components.changes.support import PLATFORM, deployed_resources, read_state
 
+pytestmark = pytest.mark.slow
+
 EDITS = yaml.safe_load(Path(__file__).with_name("same_edits.yaml").read_text())
 KEPT_PARTS = [part.name for part in PARTS]
 FORMS = {

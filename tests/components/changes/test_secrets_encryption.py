@@ -23,6 +23,8 @@ from tests.components.changes.support import (
 )
 from tests.versions import CONTRACT, CONTRACT_1_13, TALOS
 
+pytestmark = pytest.mark.slow
+
 MANUAL = "(docs/how-to/migrate-from-kubeadm.md#enable-encryption-at-rest)"
 OLD, NEW = "v1.13.9", "v1.14.1"
 """Talos before and after it learned to read a list of providers."""

@@ -22,6 +22,8 @@ from tests.components.changes.support import (
 )
 from tests.versions import CONTRACT_1_13, DEFAULT, NEXT_TALOS_PATCH, PREVIOUS_CONTRACT, PREVIOUS_TALOS, TALOS
 
+pytestmark = pytest.mark.slow
+
 ALL_NODES = "lab-controlplane-01, lab-controlplane-02, lab-controlplane-03, lab-worker-01 and lab-worker-02"
 
 

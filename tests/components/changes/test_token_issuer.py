@@ -18,6 +18,8 @@ from tests.docs.outputs import assert_documented
 from tests.documents import document
 from tests.versions import CONTRACT_1_13, DEFAULT
 
+pytestmark = pytest.mark.slow
+
 OLD, NEW = "https://127.0.10.5:6443", "https://tokens.example.net"
 NEW_VIP = network(vip="127.0.10.6")
 

@@ -20,6 +20,8 @@ from tests.docs.outputs import assert_documented
 from tests.documents import document
 from tests.machineconfig.stacks import BARE_METAL, PATCHES, raw, write
 
+pytestmark = pytest.mark.slow
+
 RELEASES = {11: "v1.11.6", 12: "v1.12.4", 13: "v1.13.9", 14: "v1.14.2", 15: "v1.15.0"}
 MINORS = {row.id: talos.minor for talos, rows in VERSION_CHANGES.items() for row in rows}
 ROWS = {row.id: row for rows in VERSION_CHANGES.values() for row in rows}

@@ -11,6 +11,8 @@ from tests.components.platforms.deployment import Deployment
 from tests.components.platforms.sites import KINDS, Site
 from tests.e2e.support.small import small_cluster
 
+pytestmark = pytest.mark.slow
+
 WORKER = "small-worker"
 Volumes = dict[str, tuple[int, int]]
 """The slot and the size of each volume. Only Proxmox VE has slots."""

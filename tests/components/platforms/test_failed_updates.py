@@ -14,6 +14,8 @@ from tests.components.platforms.plugin import StepError
 from tests.components.platforms.sites import KINDS, Site
 from tests.e2e.support.small import small_cluster
 
+pytestmark = pytest.mark.slow
+
 WORKER = "small-worker"
 LARGER = {"openstack": {"flavor": "m1.xlarge"}, "proxmox": {"memory": 8192}, "scaleway": {"type": "PRO2-XS"}}
 

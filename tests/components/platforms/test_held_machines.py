@@ -16,6 +16,8 @@ from tests.e2e.support.small import small_cluster
 from tests.reports import reported, request_report
 from tests.versions import NEXT_TALOS_PATCH
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture
 def hold_worker(tmp_path, monkeypatch):

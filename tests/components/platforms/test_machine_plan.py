@@ -10,6 +10,8 @@ from tests.components.platforms.sites import Site
 from tests.docs.outputs import assert_documented
 from tests.reports import reported, request_report
 
+pytestmark = pytest.mark.slow
+
 deployed = support.deployed
 stack = support.stack
 LOGS = {"logs": VOLUMES["logs"]}

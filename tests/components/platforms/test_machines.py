@@ -20,6 +20,8 @@ from tests.components.platforms.sites import KINDS, SECRETS, Site
 from tests.e2e.support.limits import room_for
 from tests.e2e.support.small import small_cluster
 
+pytestmark = pytest.mark.slow
+
 MACHINE_TYPES = {"openstack": "Instance", "proxmox": "VmLegacy", "scaleway": "Server"}
 
 

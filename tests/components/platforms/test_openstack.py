@@ -28,6 +28,8 @@ from tests.components.platforms.plugin import StepError
 from tests.components.platforms.sites import Site
 from tests.e2e.support.small import small_cluster
 
+pytestmark = pytest.mark.slow
+
 WORKER, DATA = "small-worker", "small-worker-data"
 NETWORK, SUBNET, PORT = (f"6c0c0f0a-53a2-4b0e-9d0e-0d6f5f0b7c1{end}" for end in (1, 2, 4))
 Edit = Callable[[Any], object]

@@ -15,6 +15,8 @@ from tests.components.platforms.sites import Site
 from tests.contract.openstack.recordings import load
 from tests.e2e.support.small import small_cluster
 
+pytestmark = pytest.mark.slow
+
 WORKER = "small-worker"
 REPLACE = Step("replace", "Instance", WORKER)
 

@@ -22,6 +22,8 @@ from tests.components.platforms.sites import SECRETS, Site
 from tests.e2e.support.small import small_cluster
 from tests.reports import reported, request_report
 
+pytestmark = pytest.mark.slow
+
 deployed = support.deployed
 stack = support.stack
 describe_site = support.describe_site

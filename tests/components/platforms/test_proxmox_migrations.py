@@ -19,6 +19,8 @@ from tests.components.platforms.proxmox_shell import follow
 from tests.simulator.fake_providers.proxmox import TOKEN
 from tests.simulator.proxmox_api import proxmox_api
 
+pytestmark = pytest.mark.slow
+
 deployed = support.deployed
 stack = support.stack
 describe_site = support.describe_site

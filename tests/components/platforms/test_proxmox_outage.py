@@ -28,6 +28,8 @@ from tests.reports import reported, request_report
 from tests.simulator.proxmox_api import OTHER_UUID
 from tests.versions import NEXT_TALOS_PATCH, TALOS
 
+pytestmark = pytest.mark.slow
+
 WORKER = "small-worker"
 REBUILT = {"host": "pve", "vmId": 1121}
 describe_site = support.describe_site

@@ -16,6 +16,8 @@ from tests.components.platforms.engine import Step
 from tests.components.platforms.sites import Site
 from tests.e2e.support.small import small_cluster
 
+pytestmark = pytest.mark.slow
+
 UPDATE = Step("update", "VmLegacy", "small-worker")
 PLACED = {
     "datastore": "local-zfs",

@@ -17,6 +17,8 @@ from tests.components.platforms.plugin import StepError
 from tests.components.platforms.proxmox import CSI_DISK, UPDATE, VOLUMES, cluster, worker_vm
 from tests.reports import reported, request_report
 
+pytestmark = pytest.mark.slow
+
 deployed = support.deployed
 stack = support.stack
 describe_site = support.describe_site

@@ -19,6 +19,8 @@ from tests.components.platforms.sites import KINDS, Site
 from tests.e2e.support.small import small_cluster
 from tests.shared import shared
 
+pytestmark = pytest.mark.slow
+
 OTHER = "6f2c1d7e-5b0a-4c3e-9a41-7d8e2f3b4a09"
 WORKER = {
     "openstack": {

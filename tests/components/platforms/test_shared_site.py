@@ -8,6 +8,8 @@ from tests.components.platforms.deployment import Deployment
 from tests.components.platforms.sites import KINDS, Site
 from tests.e2e.support.small import small_cluster
 
+pytestmark = pytest.mark.slow
+
 
 def neighbor(kind: str) -> Any:
     """Return a cluster that differs from the small one only in its names and addresses."""

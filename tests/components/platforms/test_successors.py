@@ -13,6 +13,8 @@ from tests.components.platforms.sites import KINDS, Site
 from tests.e2e.support.small import small_cluster
 from tests.simulator.scaleway_api import LabApi, answer_with
 
+pytestmark = pytest.mark.slow
+
 WORKER = "small-worker"
 MACHINES = {"openstack": "Instance", "proxmox": "VmLegacy", "scaleway": "Server"}
 INITIAL: dict[str, Any] = {"openstack": {"availabilityZone": "az1"}}

@@ -20,6 +20,8 @@ from tests.simulator.machine.lab import until
 from tests.simulator.machine.support import start_machine
 from tests.versions import CONTRACT_1_13
 
+pytestmark = pytest.mark.slow
+
 TALOSCTL = find_program("talosctl")
 
 

@@ -19,6 +19,8 @@ from tests.simulator.machine.etcd_load import keep_writing, outrun_absent_member
 from tests.simulator.machine.lab import Mode, cancel_when, etcd, running, until
 from tests.versions import DEFAULT
 
+pytestmark = pytest.mark.slow
+
 
 class Site:
     """A cluster whose stack file the test edits. Its state stays that of the first deployment."""

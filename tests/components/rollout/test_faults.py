@@ -25,7 +25,7 @@ from tests.simulator.machine.devices import volume, volume_status
 from tests.simulator.machine.lab import cancel_when, etcd, running, until
 from tests.versions import KUBERNETES, NEXT_KUBERNETES_PATCH
 
-pytestmark = pytest.mark.asyncio(loop_scope="module")
+pytestmark = [pytest.mark.slow, pytest.mark.asyncio(loop_scope="module")]
 
 VOLUME, TOO_LARGE = (volume("local", 'disk.serial == "DATA"', size, size) for size in ("1GiB", "100GiB"))
 ERRORS = (NotReady, OperationError, pulumi.RunError)

@@ -17,6 +17,8 @@ from talos_stacks.simulator.machine.settings import Settings
 from tests.components.rollout.support import CONTROL_PLANES, lab_topology
 from tests.simulator.machine.lab import Mode, etcd, running, until
 
+pytestmark = pytest.mark.slow
+
 CP1 = CONTROL_PLANES[0]
 OLD, NEW, OTHER_NEW = "192.0.2.1", "127.0.10.12", "127.0.10.13"
 BLOCK = "{apiVersion: v1alpha1, kind: NetworkDefaultActionConfig, ingress: block}"

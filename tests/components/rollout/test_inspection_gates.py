@@ -23,6 +23,8 @@ from tests.simulator.machine.lab import until
 from tests.simulator.machine.patches import install_on, joined
 from tests.versions import CONTRACT, CONTRACT_1_13, DEFAULT
 
+pytestmark = pytest.mark.slow
+
 OCTETS = {"a": 11, "b": 12, "c": 13}
 HARDWARE = {"disks": [{"serial": "SYS"}, {"name": "/dev/sdb", "serial": "DATA", "size": 4 << 30}], "assumes": ()}
 NO_LABELS = document("KubeNodeConfig", labels={"$patch": "delete"}, taints={"$patch": "delete"})  # no Kubernetes runs

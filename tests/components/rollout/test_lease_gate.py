@@ -33,7 +33,7 @@ from tests.simulator.machine.lab import etcd, running, until
 from tests.simulator.machine.patches import NO_CNI
 from tests.simulator.machine.support import SYSCTL, dead_route
 
-pytestmark = [pytest.mark.asyncio(loop_scope="module")]
+pytestmark = [pytest.mark.slow, pytest.mark.asyncio(loop_scope="module")]
 
 OCTETS = {"cp1": 11, "w1": 21, "w2": 22}
 DISK = "/dev/disk/by-id/one"

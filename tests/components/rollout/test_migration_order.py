@@ -12,6 +12,8 @@ from talos_stacks.pulumi_state import SIGNATURE_KEY, urn_name, urn_type
 from tests.components.mocked import Request, registered, requests
 from tests.topology.stacks import valid
 
+pytestmark = pytest.mark.slow
+
 Requests = dict[tuple[str, str], Request]
 
 

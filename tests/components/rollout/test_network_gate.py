@@ -19,6 +19,8 @@ from tests.simulator.machine.patches import route
 from tests.simulator.machine.support import SYSCTL
 from tests.versions import CONTRACT_1_13, DEFAULT
 
+pytestmark = pytest.mark.slow
+
 NAME = CONTROL_PLANES[0]
 ROUTE = route("10.9.0.0/16")
 VLAN_FIELD = "machine: {network: {interfaces: [{interface: eth0, vlans: [{vlanId: 7, dhcp: true}]}]}}"

@@ -17,6 +17,8 @@ from tests.simulator.machine.patches import SCHEMATIC
 from tests.simulator.machine.support import NEXT, start_machine_with_version
 from tests.versions import NEXT_TALOS_PATCH, TALOS
 
+pytestmark = pytest.mark.slow
+
 
 @pytest_asyncio.fixture
 async def lab(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Lab]:

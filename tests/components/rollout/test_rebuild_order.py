@@ -14,6 +14,8 @@ from tests.components.changes.support import change_of, lab_plan, unchanged, ver
 from tests.components.rollout.support import CONTROL_PLANES, WORKERS, settle
 from tests.versions import NEXT_KUBERNETES_PATCH, NEXT_TALOS_PATCH, PREVIOUS_KUBERNETES
 
+pytestmark = pytest.mark.slow
+
 PATCH_RELEASES = versions(talos=NEXT_TALOS_PATCH, kubernetes=NEXT_KUBERNETES_PATCH)
 KUBERNETES = ("kubernetes", "")
 CONTROL_PLANE, WORKER = CONTROL_PLANES[2], WORKERS[1]

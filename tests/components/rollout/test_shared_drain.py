@@ -22,6 +22,8 @@ from tests.memory_cluster.machine import VERSION
 from tests.memory_cluster.storage import Ceph
 from tests.reports import reported
 
+pytestmark = pytest.mark.slow
+
 POWER_OFF = ["cordon w1", "Shutdown w1", "update w1"]
 CONFIG = ["ApplyConfiguration w1", "Reboot w1"]
 UPGRADE = ["Install w1", "Reboot w1"]

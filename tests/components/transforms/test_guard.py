@@ -25,6 +25,8 @@ from tests.components.transforms.support import (
 )
 from tests.e2e.support.small import small_cluster
 
+pytestmark = pytest.mark.slow
+
 ROUTES = ("stack transform", "stack transformation")
 FIELDS = {
     "additional_secret_outputs": "additionalSecretOutputs",

@@ -22,6 +22,8 @@ from tests.components.transforms.support import (
     result,
 )
 
+pytestmark = pytest.mark.slow
+
 
 def unchanged(args):
     return result(args)

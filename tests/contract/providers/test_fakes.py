@@ -12,7 +12,7 @@ from tests.components.platforms.sites import KINDS, Site
 from tests.contract.providers import recordings
 from tests.contract.providers.replay import Replay, leaves, revealed, short_type, without_indexes
 
-pytestmark = pytest.mark.parametrize("name", KINDS)
+pytestmark = [pytest.mark.slow, pytest.mark.parametrize("name", KINDS)]
 
 
 def platform_of(name):

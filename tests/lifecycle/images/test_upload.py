@@ -18,6 +18,8 @@ from tests.lifecycle.snapshots.files import Bucket, bucket
 from tests.network import mock_http
 from tests.serving import serve_in_thread
 
+pytestmark = pytest.mark.slow
+
 KEYS = {"accessKey": "SCWXXXXXXXXXXXXXXXXX@project", "secretKey": "not-to-be-shown"}
 NAME = "talos.qcow2"
 IMAGE = (build_image("scaleway-amd64.qcow2") or b"") + bytes(12 << 20)  # large enough for a multipart upload

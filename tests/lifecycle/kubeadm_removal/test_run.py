@@ -37,7 +37,7 @@ from tests.lifecycle.kubeadm_removal.support import kube_vip_pod
 from tests.lifecycle.stuck import stuck_on
 from tests.simulator.machine.lab import Lab, until
 
-pytestmark = [pytest.mark.asyncio(loop_scope="module"), pytest.mark.usefixtures("no_violation")]
+pytestmark = [pytest.mark.slow, pytest.mark.asyncio(loop_scope="module"), pytest.mark.usefixtures("no_violation")]
 
 PLANES = ("cp1", "cp2", "cp3")
 

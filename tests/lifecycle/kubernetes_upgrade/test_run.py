@@ -30,7 +30,7 @@ from tests.lifecycle.stuck import stuck_on
 from tests.simulator.machine.lab import Lab, cancel_when, until
 from tests.simulator.machine.support import SYSCTL
 
-pytestmark = [pytest.mark.asyncio(loop_scope="module"), pytest.mark.usefixtures("no_violation")]
+pytestmark = [pytest.mark.slow, pytest.mark.asyncio(loop_scope="module"), pytest.mark.usefixtures("no_violation")]
 
 MINOR = DEFAULT_KUBERNETES.minor
 ORDER = [

@@ -23,6 +23,8 @@ from tests.documents import document
 from tests.simulator.machine.devices import configure, restart, volume_status
 from tests.simulator.machine.lab import running
 
+pytestmark = pytest.mark.slow
+
 PROVISIONING = {"diskSelector": {"match": "disk.serial == 'D'"}, "minSize": "1GiB", "grow": True}
 
 

@@ -19,7 +19,7 @@ from tests.lifecycle.node_removal.support import Removal
 from tests.lifecycle.talos_upgrade.support import TalosUpgrade
 from tests.simulator.machine.lab import Lab, bring_up, etcd, has_booted, running, until
 
-pytestmark = pytest.mark.asyncio(loop_scope="module")
+pytestmark = [pytest.mark.slow, pytest.mark.asyncio(loop_scope="module")]
 ALL = HealthChecks(tuple(map(Check, STORAGE_SYSTEMS)), 60, has_schedulable_control_planes=True)
 FAILING = HealthChecks((Check(api_version="example.net/v1", kind="Missing", expr="true"),), 60)
 

@@ -35,7 +35,7 @@ from tests.lifecycle.talos_upgrade.failures import DRAIN_ERROR
 from tests.lifecycle.talos_upgrade.support import PLANES, TalosUpgrade
 from tests.simulator.machine.lab import cancel_when, has_booted, until
 
-pytestmark = pytest.mark.asyncio(loop_scope="module")
+pytestmark = [pytest.mark.slow, pytest.mark.asyncio(loop_scope="module")]
 
 
 def fields_of(task, base):

@@ -26,7 +26,7 @@ from tests.lifecycle.talos_upgrade.support import PLANES, TalosUpgrade, configur
 from tests.simulator.machine.lab import Lab, has_booted, until
 from tests.simulator.machine.patches import SCHEMATIC
 
-pytestmark = pytest.mark.asyncio(loop_scope="module")
+pytestmark = [pytest.mark.slow, pytest.mark.asyncio(loop_scope="module")]
 
 
 @pytest.fixture(autouse=True)

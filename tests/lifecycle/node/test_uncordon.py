@@ -24,7 +24,7 @@ from tests.lifecycle.talos_upgrade.support import PLANES, TalosUpgrade
 from tests.simulator.machine.lab import Lab, until
 from tests.simulator.machine.patches import SCHEMATIC
 
-pytestmark = pytest.mark.asyncio(loop_scope="module")
+pytestmark = [pytest.mark.slow, pytest.mark.asyncio(loop_scope="module")]
 
 CORDONED = {"metadata": {"annotations": {CORDON: "true"}}, "spec": {"unschedulable": True}}
 UNCORDONED = {"metadata": {"annotations": {CORDON: None}}, "spec": {"unschedulable": None}}

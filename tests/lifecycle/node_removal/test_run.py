@@ -16,7 +16,7 @@ from tests.lifecycle.node_removal.support import Removal
 from tests.lifecycle.stuck import stuck_on
 from tests.simulator.machine.lab import Lab, until
 
-pytestmark = [pytest.mark.asyncio(loop_scope="module"), pytest.mark.usefixtures("no_violation")]
+pytestmark = [pytest.mark.slow, pytest.mark.asyncio(loop_scope="module"), pytest.mark.usefixtures("no_violation")]
 
 
 @pytest.mark.parametrize(("name", "order"), [("w1", ["reset"]), ("cp3", ["reset", "etcd-left"])])

@@ -16,6 +16,8 @@ from tests.simulator.machine.lab import Lab, running, until
 from tests.simulator.machine.patches import install_on
 from tests.versions import TALOS
 
+pytestmark = pytest.mark.slow
+
 PARTITION = "apiVersion: v1alpha1\nkind: VolumeConfig\nname: {}\nprovisioning: {{minSize: 1GB, maxSize: 2GB}}\n"
 
 

@@ -16,6 +16,8 @@ from pulumi.runtime.proto import provider_pb2, provider_pb2_grpc
 from tests.lifecycle.talos_upgrade.samples import inputs
 from tests.waiting import eventually
 
+pytestmark = pytest.mark.slow
+
 ROOT = Path(__file__).parents[3]
 NO_ENGINE = "127.0.0.1:1"
 URN = "urn:pulumi:lab::talos-stacks::talos-lifecycle:index:Release::worker-01"

@@ -20,6 +20,8 @@ from tests.documents import document
 from tests.simulator.machine.lab import etcd, running, until
 from tests.simulator.machine.patches import NO_CNI
 
+pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("kubernetes")]
+
 SCALEWAY = ROOT / "patches/manifests/scaleway"
 CONTROLLER = yaml.safe_load((SCALEWAY / "controller.yaml").read_text())
 CLOUD = "cluster: {externalCloudProvider: {enabled: true}}"

@@ -24,6 +24,8 @@ from talos_stacks.simulator.machine.mini_apiserver.server import KubeApi
 from tests.lifecycle.stuck import stuck_on
 from tests.simulator.machine.lab import Lab, until
 
+pytestmark = pytest.mark.slow
+
 NAMES = ("cp1", "cp2", "cp3", "w1")
 NOW = datetime.now(UTC)
 

@@ -34,6 +34,8 @@ from tests.lifecycle.servers.support import SECRETS, cluster_with
 from tests.serving import serve_in_thread
 from tests.simulator.machine.lab import until
 
+pytestmark = pytest.mark.slow
+
 RUNNING, OFF = "4c4c4544-0042-3510-8052-b4c04f4e3a01", "4c4c4544-0042-3510-8052-b4c04f4e3a02"
 OTHER = "4c4c4544-0042-3510-8052-b4c04f4e3a03"
 

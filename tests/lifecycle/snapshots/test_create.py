@@ -15,6 +15,8 @@ from talos_stacks.lifecycle.snapshots.storage import SnapshotStorage
 from tests.clients.talos.machines import FakeCluster, cluster
 from tests.lifecycle.snapshots.files import snapshot
 
+pytestmark = pytest.mark.slow
+
 IDENTITY = keys.new_identity()
 
 

@@ -14,6 +14,8 @@ from talos_stacks.validation import validate_stack
 from tests.lifecycle.snapshots.files import snapshot
 from tests.topology.stacks import valid
 
+pytestmark = pytest.mark.slow
+
 IDENTITY = keys.new_identity()
 RECIPIENT = keys.recipient_of(IDENTITY)
 SNAPSHOT = snapshot(300)

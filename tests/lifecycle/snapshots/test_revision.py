@@ -15,6 +15,8 @@ from talos_stacks.simulator.machine.services.endpoints import admin_tls
 from tests.cli.machines import member
 from tests.simulator.machine.lab import etcd, running, until
 
+pytestmark = pytest.mark.xdist_group("kubernetes")
+
 MAPS = "/api/v1/namespaces/kube-system/configmaps"
 
 

@@ -9,7 +9,7 @@ from tests.lifecycle.talos_upgrade.failures import assert_succeeds, blocked_drai
 from tests.lifecycle.talos_upgrade.support import TalosUpgrade
 from tests.simulator.machine.lab import Lab, until
 
-pytestmark = pytest.mark.asyncio(loop_scope="module")
+pytestmark = [pytest.mark.slow, pytest.mark.asyncio(loop_scope="module")]
 
 
 async def test_full_disk_fails_the_installer_without_a_reboot(cluster: Lab) -> None:

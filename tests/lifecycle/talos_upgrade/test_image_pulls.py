@@ -18,7 +18,7 @@ from tests.lifecycle.talos_upgrade.pulls import HINT, retry_pulls_silently, with
 from tests.lifecycle.talos_upgrade.support import TalosUpgrade
 from tests.simulator.machine.lab import Lab
 
-pytestmark = [pytest.mark.asyncio(loop_scope="module"), pytest.mark.usefixtures("no_violation")]
+pytestmark = [pytest.mark.slow, pytest.mark.asyncio(loop_scope="module"), pytest.mark.usefixtures("no_violation")]
 
 
 def collect_images(machine: Machine) -> None:

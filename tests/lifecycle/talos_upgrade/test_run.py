@@ -24,7 +24,7 @@ from tests.lifecycle.talos_upgrade.support import TalosUpgrade
 from tests.simulator.machine.lab import Lab, until
 from tests.simulator.machine.patches import SCHEMATIC
 
-pytestmark = [pytest.mark.asyncio(loop_scope="module"), pytest.mark.usefixtures("no_violation")]
+pytestmark = [pytest.mark.slow, pytest.mark.asyncio(loop_scope="module"), pytest.mark.usefixtures("no_violation")]
 
 
 @pytest.mark.parametrize(("name", "mode"), [("w1", "kexec"), ("cp2", "powercycle")])

@@ -11,6 +11,8 @@ from tests.lifecycle.talos_upgrade.support import TalosUpgrade, configure
 from tests.simulator.machine.lab import Lab, etcd, running, until
 from tests.simulator.machine.patches import install_field
 
+pytestmark = pytest.mark.slow
+
 PLANES = {"cp1": 11, "cp2": 12}
 
 

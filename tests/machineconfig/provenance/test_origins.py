@@ -29,6 +29,8 @@ from talos_stacks.machinery.yaml.load import load
 from tests.machineconfig import golden
 from tests.machineconfig.stacks import OLD, PATCHES, render_cluster, rendered, stack, write
 
+pytestmark = pytest.mark.slow
+
 ARGS = GenerateArgs("demo", "https://192.0.2.1:6443", "worker", placeholder_bundle())
 OLD_ARGS = GenerateArgs("demo", "https://192.0.2.1:6443", "controlplane", placeholder_bundle(), "v1.11", "1.33.1")
 

@@ -23,6 +23,8 @@ from tests.machineconfig.stacks import (
     write,
 )
 
+pytestmark = pytest.mark.slow
+
 TIME_LIMIT = 5.0
 """Seconds allowed for a rejection. It takes less than one, but test machines are busy."""
 

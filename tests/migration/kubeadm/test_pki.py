@@ -22,6 +22,8 @@ from tests.machinery.samples import NOW, YEAR
 from tests.migration.kubeadm.fake_pki import TOKEN, pki, public
 from tests.migration.kubeadm.invalid_pki import INVALID_PKI, Files, ca
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture(scope="module")
 def good() -> Files:

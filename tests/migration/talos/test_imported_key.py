@@ -12,6 +12,8 @@ from tests.migration.talos.clusters import ExampleCluster, configurations
 from tests.migration.talos.generated import random_configs
 from tests.migration.talos.imported import import_example
 
+pytestmark = pytest.mark.slow
+
 
 def without_import_from(cluster):
     cluster["secrets"] = {"generate": True}

@@ -15,6 +15,8 @@ from tests.migration.talos.offline_journey import OfflineJourney
 from tests.migration.talos.sources import CERTIFICATE_NAME, SOURCES, write_source
 from tests.projects import read_files
 
+pytestmark = pytest.mark.slow
+
 CI_SEEDS = {"cluster": 5, "talosctl": 9, "talhelper": 0, "topf": 6, "tofu": 24, "pulumi": 25}
 
 

@@ -13,6 +13,8 @@ from tests.machineconfig.stacks import write
 from tests.migration.talos.clusters import ExampleCluster, OlderCluster, bundle, installation
 from tests.migration.talos.imported import import_example, write_import
 
+pytestmark = pytest.mark.slow
+
 CHECK = "removed-by-import"
 CI_SEEDS = (0, 1, 3, 14)
 NODES = ("cp-1", "cp-2", "w-1", "w-2", "w-3")

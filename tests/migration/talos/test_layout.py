@@ -13,6 +13,8 @@ from tests.migration.talos.clusters import LINK, NAME, ExampleCluster, configura
 from tests.migration.talos.imported import Imported, import_example
 from tests.migration.talos.projects import write_project
 
+pytestmark = pytest.mark.slow
+
 TUNING = """\
 # For the {{ database }}.
 machine:

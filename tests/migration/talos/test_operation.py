@@ -32,6 +32,8 @@ from tests.migration.talos.clusters import (
 from tests.migration.talos.imported import import_example
 from tests.versions import KUBERNETES, NEXT_KUBERNETES_PATCH, NEXT_TALOS_PATCH, PREVIOUS_TALOS, TALOS
 
+pytestmark = pytest.mark.slow
+
 UNKNOWN = "44" * 32
 TPM = document("VolumeConfig", name="STATE", encryption={"provider": "luks2", "keys": [{"slot": 0, "tpm": {}}]})
 DOCUMENT = "apiVersion: v1alpha1\nkind: {}\n"

@@ -17,6 +17,8 @@ from tests.compatibility.releases import FORMAT_3, FORMAT_6, unpack
 from tests.migration.talos.clusters import LINK, MACHINES, ExampleCluster, configurations
 from tests.versions import NEXT_TALOS_PATCH
 
+pytestmark = pytest.mark.slow
+
 OLD_VM = "proxmoxve:VM/virtualMachine:VirtualMachine"
 TEXTS = configurations(ExampleCluster())
 

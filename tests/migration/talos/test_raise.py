@@ -23,6 +23,8 @@ from tests.migration.talos.imported import Imported, import_example
 from tests.oracle.library import query_library
 from tests.projects import read_files
 
+pytestmark = pytest.mark.slow
+
 CI_SEEDS = (*range(8), 11, 38)
 DOCUMENTS = Contract(1, 14)
 CLUSTER = OlderCluster(image=f"factory.talos.dev/metal-installer/{PLAIN}:v1.14.1")

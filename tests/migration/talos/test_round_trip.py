@@ -10,6 +10,8 @@ from tests.documents import document
 from tests.migration.talos.clusters import EXAMPLES, MACHINES, ExampleCluster, OlderCluster, configurations
 from tests.migration.talos.projects import encrypt
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.mark.parametrize("name", EXAMPLES)
 def test_imported_stack_reproduces_machine_configs(

@@ -23,6 +23,8 @@ from tests.migration.talos.imported import Imported, import_example
 from tests.migration.talos.projects import PROJECTS, write_project
 from tests.versions import KUBERNETES, NEXT_KUBERNETES_PATCH, TALOS
 
+pytestmark = pytest.mark.slow
+
 SELECTED = STATIC.replace("interface: eth0", "deviceSelector: {{busPath: 'bus-{name}-x'}}")
 NEW = {"name": "new", "role": "worker", "address": "10.1.0.30", "installDisk": {"serial": "S9"}}
 

@@ -12,6 +12,8 @@ from talos_stacks.machinery.values import get
 from tests.migration.talos.clusters import LINK, STATIC, ExampleCluster, OlderCluster, configurations
 from tests.versions import NEXT_TALOS_PATCH, TALOS
 
+pytestmark = pytest.mark.slow
+
 Capture = pytest.CaptureFixture[str]
 SCHEMATIC = "44" * 32
 CONFIG = configurations(ExampleCluster(own=(LINK,)))["cp-1"]

@@ -14,6 +14,8 @@ from tests.compatibility.pins import assert_pinned_keys
 from tests.documents import document
 from tests.migration.talos.clusters import EXAMPLES, MACHINES, NAME, VIP_ON_DHCP, ExampleCluster, configurations
 
+pytestmark = pytest.mark.slow
+
 TEXTS = configurations(EXAMPLES["addresses_and_a_vip"])
 _ID = "6f2c1d7e-5b0a-4c3e-9a41-{}{:011}"
 Resources = dict[str, list[dict[str, Any]]]

@@ -15,6 +15,8 @@ from talos_stacks.machineconfig.placeholder import machine_secrets
 from tests.migration.talos.clusters import bundle
 from tests.migration.talos.projects import PROJECTS, Project, write_project
 
+pytestmark = pytest.mark.slow
+
 Capture = pytest.CaptureFixture[str]
 RECORDED = yaml.safe_load(Path(__file__).with_name("topf_recorded.yaml").read_text())
 LINKED = PROJECTS["topf"]["nodes_from_a_program_and_patches_behind_symlinks"]

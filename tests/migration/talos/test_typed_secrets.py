@@ -15,6 +15,8 @@ from tests.machineconfig.stacks import write
 from tests.migration.talos.clusters import NAME, ExampleCluster, OlderCluster, configurations
 from tests.migration.talos.projects import encrypt, write_project
 
+pytestmark = pytest.mark.slow
+
 Capture = pytest.CaptureFixture[str]
 LINKS = """
 {{apiVersion: v1alpha1, kind: WatchdogTimerConfig, device: /dev/watchdog0, timeout: 47m}}

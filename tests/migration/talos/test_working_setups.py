@@ -14,6 +14,8 @@ from tests.migration.talos.clusters import NAME, STATIC, ExampleCluster, OlderCl
 from tests.migration.talos.imported import import_example
 from tests.versions import CONTRACT_1_13, KUBERNETES, NEXT_KUBERNETES_PATCH
 
+pytestmark = pytest.mark.slow
+
 DOCUMENT = "{apiVersion: v1alpha1, kind: %s}"
 LINKS = "machine: {network: {interfaces: [%s]}}"
 TAINT = "machine: {nodeTaints: {gpu: 'a:NoSchedule'}, kubelet: {%s}}"

@@ -18,6 +18,8 @@ from pulumi.runtime.proto import provider_pb2_grpc
 from talos_stacks.simulator.fake_providers.values import encode
 from tests.waiting import eventually
 
+pytestmark = pytest.mark.slow
+
 
 @contextmanager
 def start_plugin(package: str, engine: str) -> Iterator[tuple["subprocess.Popen[str]", Any]]:

@@ -18,6 +18,8 @@ from talos_stacks.simulator.fake_providers.values import UNKNOWN, decode
 from tests.simulator.fake_providers.machine import Machine, Mode, running
 from tests.simulator.fake_providers.plugin import Plugin, serve
 
+pytestmark = pytest.mark.slow
+
 APPLY, BOOTSTRAP = "talos:machine/configurationApply:ConfigurationApply", "talos:machine/bootstrap:Bootstrap"
 KUBECONFIG = "talos:cluster/kubeconfig:Kubeconfig"
 

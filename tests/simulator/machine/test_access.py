@@ -11,6 +11,8 @@ from talos_stacks.simulator.machine import Machine
 from tests.simulator.machine.lab import Lab
 from tests.simulator.machine.support import start_machine
 
+pytestmark = pytest.mark.slow
+
 
 def client(lab: Lab, machine: Machine, role: str, now: datetime | None = None) -> Client:
     pair = issue_identity(lab.secrets.os, role, timedelta(hours=8), now).pair

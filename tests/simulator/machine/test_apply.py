@@ -19,6 +19,8 @@ from tests.simulator.machine.lab import Lab, Mode, until
 from tests.simulator.machine.support import FILE, SYSCTL, start_machine, start_machine_with_version
 from tests.versions import CONTRACT_1_13, KUBERNETES, NEXT_KUBERNETES_PATCH
 
+pytestmark = pytest.mark.slow
+
 VOLUME = """\
 apiVersion: v1alpha1
 kind: UserVolumeConfig

@@ -13,6 +13,8 @@ from talos_stacks.simulator.machine.apid.roles import can_call
 from tests.simulator.machine.lab import Lab, until
 from tests.simulator.machine.support import start_machine
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.mark.parametrize(
     ("role", "method", "allowed"),

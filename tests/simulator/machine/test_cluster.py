@@ -17,7 +17,7 @@ from talos_stacks.simulator.networking.loadbalancer import LoadBalancer
 from tests.simulator.machine.lab import Lab, until
 from tests.simulator.machine.support import CONTROL_PLANES, healthy_again, kubernetes, members
 
-pytestmark = [pytest.mark.asyncio(loop_scope="module")]
+pytestmark = [pytest.mark.slow, pytest.mark.asyncio(loop_scope="module")]
 
 
 def vip_holder(lab: Lab) -> str:

@@ -17,7 +17,7 @@ from tests.simulator.machine.single_node import KUBELET, started
 from tests.simulator.machine.support import kubernetes
 from tests.versions import CONTRACT_1_13, DEFAULT
 
-pytestmark = pytest.mark.asyncio(loop_scope="module")
+pytestmark = [pytest.mark.slow, pytest.mark.asyncio(loop_scope="module")]
 
 API_SERVER, CONTROLLER_MANAGER, SCHEDULER = PODS = ("kube-apiserver", "kube-controller-manager", "kube-scheduler")
 DELETE = {"$patch": "delete"}

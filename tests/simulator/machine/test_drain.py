@@ -10,7 +10,7 @@ from tests.simulator.machine.patches import installer
 from tests.simulator.machine.support import NEXT
 from tests.versions import NEXT_TALOS_PATCH, TALOS
 
-pytestmark = [pytest.mark.asyncio(loop_scope="module")]
+pytestmark = [pytest.mark.slow, pytest.mark.asyncio(loop_scope="module")]
 
 
 async def unschedulable(cluster: Lab, name: str) -> bool:

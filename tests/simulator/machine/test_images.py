@@ -14,6 +14,8 @@ from tests.simulator.machine.lab import Lab, until
 from tests.simulator.machine.support import NEXT, pull, request_of, start_machine_with_version
 from tests.versions import TALOS
 
+pytestmark = pytest.mark.slow
+
 
 async def test_missing_kubernetes_image_is_not_found(lab: Lab) -> None:
     machine = await start_machine_with_version(lab, TALOS)

@@ -10,6 +10,8 @@ from tests.simulator.machine.patches import install_on
 from tests.simulator.machine.support import labels
 from tests.versions import CONTRACT_1_13
 
+pytestmark = pytest.mark.slow
+
 DISKS = [{"serial": "S1"}, {"name": "/dev/nvme0n1", "serial": "S2", "symlinks": ["/dev/disk/by-id/two"]}]
 
 

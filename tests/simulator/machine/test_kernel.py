@@ -9,6 +9,8 @@ from tests.simulator.machine.lab import Lab, until
 from tests.simulator.machine.support import installed, wait_for_version
 from tests.versions import CONTRACT_1_13
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.mark.parametrize(
     ("uefi", "install", "expected"),

@@ -18,7 +18,7 @@ from tests.simulator.machine.lab import Lab
 
 KUBECTL = find_program("kubectl")
 Kubectl = Callable[..., Awaitable[str]]
-pytestmark = [pytest.mark.asyncio(loop_scope="module")]
+pytestmark = [pytest.mark.slow, pytest.mark.asyncio(loop_scope="module")]
 TABLE = {"Accept": "application/json;as=Table;v=v1;g=meta.k8s.io,application/json"}
 
 

@@ -46,7 +46,12 @@ from tests.simulator.machine.lab import Lab, etcd, running, until
 from tests.simulator.machine.patches import deletion
 from tests.simulator.machine.support import dead_route
 
-pytestmark = [pytest.mark.needs("kubernetes"), pytest.mark.asyncio(loop_scope="module")]
+pytestmark = [
+    pytest.mark.exhaustive,
+    pytest.mark.needs("kubernetes"),
+    pytest.mark.asyncio(loop_scope="module"),
+    pytest.mark.xdist_group("kubernetes"),
+]
 MACHINES = {"cp1": 11, "w1": 21, "w2": 22}
 APPS = "/apis/apps/v1/namespaces/default/deployments"
 PODS = "/api/v1/namespaces/default/pods"

@@ -11,6 +11,8 @@ from talos_stacks.simulator.machine import Hardware, HardwareError
 from tests.simulator.machine.lab import Lab, insecure, until
 from tests.simulator.machine.support import start_machine
 
+pytestmark = pytest.mark.slow
+
 
 def event_names(lab: Lab, machine: str) -> list[str]:
     ignored = ("call", "registered", "etcd-bootstrap")

@@ -8,6 +8,8 @@ from talos_stacks.simulator.machine import Machine
 from tests.compatibility.pins import assert_pinned_keys
 from tests.simulator.machine.lab import Lab, Mode, insecure, until
 
+pytestmark = pytest.mark.slow
+
 UNKNOWN_KEY = "machine:\n  type: controlplane\n  favouriteColour: blue\n"
 
 

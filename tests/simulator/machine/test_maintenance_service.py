@@ -8,6 +8,8 @@ from talos_stacks.health.polling import WaitOptions, wait_for_api
 from talos_stacks.lifecycle.node.spec import NodeRef
 from tests.simulator.machine.lab import Lab, insecure, until
 
+pytestmark = pytest.mark.slow
+
 VERSION = "v1.12.11"
 
 

@@ -7,6 +7,8 @@ from talos_stacks.clients.talos.gen.common_pb2 import Data
 from tests.simulator.machine.lab import Lab, until
 from tests.simulator.machine.support import labels, start_machine, start_machine_with_version
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.mark.parametrize(
     ("version", "names", "error"),

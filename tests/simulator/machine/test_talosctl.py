@@ -17,6 +17,7 @@ from tests.versions import NEXT_TALOS_PATCH, TALOS
 
 TALOSCTL = find_program("talosctl")
 pytestmark = [
+    pytest.mark.exhaustive,
     pytest.mark.asyncio(loop_scope="module"),
     pytest.mark.skipif(not TALOSCTL, reason="talosctl is not on PATH"),
 ]

@@ -21,6 +21,8 @@ from tests.simulator.machine.patches import SCHEMATIC, installer
 from tests.simulator.machine.support import NEXT, installed, pull, request_of, start_machine, wait_for_version
 from tests.versions import CONTRACT_1_13, DEFAULT, NEXT_TALOS_PATCH, TALOS
 
+pytestmark = pytest.mark.slow
+
 
 async def install(lab: Lab, machine: Machine, image: str) -> tuple[int, str]:
     """Pull and install an image. Return the installer's exit code and output."""

@@ -11,6 +11,8 @@ from tests.simulator.machine.lab import until
 from tests.simulator.machine.support import start_machine
 from tests.topology.stacks import valid
 
+pytestmark = pytest.mark.slow
+
 OFFICE, HOME = "198.51.100.7", "198.51.100.9"
 
 

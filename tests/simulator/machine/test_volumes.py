@@ -10,6 +10,8 @@ from tests.documents import document
 from tests.simulator.machine.devices import ENCRYPTION, configure, get, restart, volume, volume_status
 from tests.simulator.machine.lab import Lab, until
 
+pytestmark = pytest.mark.slow
+
 DISKS = [{}, {"name": "/dev/sdb", "serial": "D", "size": 10 * GIB}]
 DATA = "disk.serial == 'D'"
 

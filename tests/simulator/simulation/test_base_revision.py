@@ -13,6 +13,8 @@ from tests.pipelines.gitlab import commit, git
 from tests.simulator.simulation.support import STACK, Lab
 from tests.waiting import eventually
 
+pytestmark = pytest.mark.slow
+
 PROGRAM = """\
 import os, pathlib, time, pulumi
 version = pulumi.Config().require("version")

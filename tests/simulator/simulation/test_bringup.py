@@ -20,6 +20,8 @@ from talos_stacks.simulator.stackfile import read
 from tests.pipelines.gitlab import commit, git
 from tests.simulator.simulation.support import PROJECT, STACK
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture
 def run(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Run:

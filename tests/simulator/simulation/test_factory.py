@@ -14,6 +14,8 @@ from talos_stacks.simulator.image_factory.images import FORMATS
 from talos_stacks.simulator.image_factory.schematic import SchematicError, canonicalize, schematic_id
 from talos_stacks.simulator.lab.certificates import issue_server_certificate
 
+pytestmark = pytest.mark.slow
+
 EMPTY = "376567988ad370138ad8b2698212367b8edcb69b5fd68c80be1f2ec7d603b4ba"
 GUEST_AGENT = "ce4c980550dd2ab1b17bbf2b08801c7eb59418eafe8f279833297925d67c7515"
 WITH_AGENT = "customization: {systemExtensions: {officialExtensions: [siderolabs/qemu-guest-agent]}}"

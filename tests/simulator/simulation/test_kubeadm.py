@@ -12,7 +12,10 @@ from tests.simulator.simulation.support import STACK, Lab
 from tests.versions import CONTRACT, CONTRACT_1_13, TALOS
 from tests.waiting import eventually
 
-pytestmark = pytest.mark.skipif(namespace.unavailable_reason() is not None, reason=f"{namespace.unavailable_reason()}")
+pytestmark = [
+    pytest.mark.skipif(namespace.unavailable_reason() is not None, reason=f"{namespace.unavailable_reason()}"),
+    pytest.mark.xdist_group("kubernetes"),
+]
 CONTROL_PLANES = ["192.168.7.41", "192.168.7.42", "192.168.7.43"]
 KUBEADM_NODES = """\
     kubeadm:

@@ -20,6 +20,8 @@ from tests.checkout import ROOT
 from tests.simulator.simulation.support import STACK, Lab
 from tests.waiting import eventually
 
+pytestmark = pytest.mark.exhaustive
+
 needs_namespaces = pytest.mark.skipif(
     namespace.unavailable_reason() is not None, reason=f"{namespace.unavailable_reason()}"
 )

@@ -12,6 +12,8 @@ import pytest
 from talos_stacks.simulator.networking import namespace
 from tests.checkout import ROOT
 
+pytestmark = pytest.mark.slow
+
 SEALED = """
 import sys
 from pathlib import Path

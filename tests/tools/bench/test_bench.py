@@ -25,10 +25,12 @@ from tools.bench.day_two_results import CommandsResult, PeerResult, StatusResult
 from tools.bench.measurements import Creation, Measurement, Previews, StateSize
 from tools.bench.processes import Cost, Usage, classify
 
+pytestmark = pytest.mark.slow
+
 PROSE = "# Performance\n\nHandwritten text.\n"
 
 
-@pytest.mark.exhaustive
+@pytest.mark.search
 def test_quick_benchmark_writes_tables(tmp_path: Path) -> None:
     output = tmp_path / "performance.md"
     output.write_text(PROSE)
@@ -168,7 +170,7 @@ def test_cpu_time_includes_a_process_that_outlives_the_command() -> None:
     assert result.returncode == 3 and float(result.stdout) >= 0.19
 
 
-@pytest.mark.exhaustive
+@pytest.mark.search
 def test_day_two_benchmark_writes_a_table_for_each_part(tmp_path: Path) -> None:
     output = tmp_path / "performance.md"
     sizes = ["--upgrade", "5", "--slow-upgrade", "4", "--slow-speed", "40", "--status", "4", "--rounds", "1"]

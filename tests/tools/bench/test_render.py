@@ -10,6 +10,8 @@ from tests.migration.talos.programs import talhelper
 from tools.bench import render, render_report
 from tools.bench.render_report import Comparison, Usage
 
+pytestmark = pytest.mark.slow
+
 PROSE = "# Performance\n\nHandwritten text.\n"
 USAGE = r"[0-9.]+ s \([0-9.]+ s CPU, [0-9]+ MB\)"
 

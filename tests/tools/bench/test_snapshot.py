@@ -8,6 +8,8 @@ import pytest
 from tests.programs import find_program
 from tools.bench import snapshot
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.mark.skipif(not find_program("talosctl"), reason="talosctl is not installed")
 def test_benchmark_compares_both_programs(tmp_path, monkeypatch):

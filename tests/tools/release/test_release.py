@@ -22,6 +22,8 @@ from tools.release.bundle import populate
 from tools.release.checksums import required_archives
 from tools.release.images import FILES, pin_images, unpinned_images
 
+pytestmark = pytest.mark.slow
+
 WHEELS = ROOT / "dist/wheels"
 DISK = "/dev/disk/by-path/pci-0000:00:17.0-ata-1"
 ANSWERS = {"controlplanes": "10.41.0.111", "network.vip": "10.41.0.5", "nodes.installDisk": DISK}

@@ -1,1 +1,0 @@
-"""The tests that do not fit into every CI run, cut into shards that take turns."""
