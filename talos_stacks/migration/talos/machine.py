@@ -15,6 +15,7 @@ from talos_stacks.machinery import ConfigError, Configuration
 from talos_stacks.machinery.generate import check_cluster_endpoint
 from talos_stacks.migration.talos.node_address import own_address
 from talos_stacks.migration.talos.source_patches import SourcePatch
+from talos_stacks.migration.yaml_writer import Blank
 from talos_stacks.releases.versions import ImageRef, Version, image_version, parse_tag, release_of
 from talos_stacks.topology.image_source import OFFICIAL_INSTALLER
 
@@ -39,6 +40,10 @@ class VirtualMachine:
     """The VM's settings that the stack replaces with its own."""
     name: str = ""
     """The VM's name on its platform."""
+    subnet: IPv4Network | Blank | None = None
+    """The subnet of the node's address. It is a blank if all VMs must share one subnet, which the state lacks."""
+    gateway: IPv4Address | None = None
+    """The default gateway that a VM in its place would need."""
 
 
 @dataclass(frozen=True)
@@ -95,11 +100,18 @@ class Machine:
         return next((one for one in addresses if isinstance(one, IPv4Interface) and one.ip == self.address), None)
 
     @property
+    def known_subnet(self) -> IPv4Network | None:
+        """The subnet of the node's static address, or else the one that its platform gives it."""
+        if self.static_address:
+            return self.static_address.network
+        return self.virtual.subnet if self.virtual and isinstance(self.virtual.subnet, IPv4Network) else None
+
+    @property
     def network(self) -> IPv4Network | None:
-        """The subnet of the node's static address, or else the narrowest of the kubelet's that has its address."""
+        """The node's known subnet, or else the narrowest of the kubelet's that has its address."""
         containing = (network for network in self.kubelet_networks if self.address and self.address in network)
         narrowest = min(containing, key=lambda network: network.num_addresses, default=None)
-        return self.static_address.network if self.static_address else narrowest
+        return self.known_subnet or narrowest
 
     @property
     def primary_link(self) -> LinkSettings:

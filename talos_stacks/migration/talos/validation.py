@@ -1,13 +1,16 @@
 """Make a derived stack file valid and free of secrets, by leaving what it cannot hold to patches."""
 
 from collections.abc import Iterator, Mapping
+from ipaddress import IPv4Network
 from typing import Any
 
 from talos_stacks.findings import NOTHING, Finding, FindingsError, Location, Path, format_path, join_names
 from talos_stacks.machineconfig.paths import leaves
 from talos_stacks.migration.talos.images import by_schematic_id
+from talos_stacks.migration.talos.install_disk import UNKNOWN_DISK
 from talos_stacks.migration.talos.known_secrets import KnownSecrets
 from talos_stacks.migration.talos.required_values import with_placeholders
+from talos_stacks.migration.yaml_writer import Blank
 from talos_stacks.topology import TopologyError, load
 from talos_stacks.topology.network import DEFAULT_SUBNETS
 
@@ -17,12 +20,14 @@ _OWN_WORDS = ("secrets", "kind", "role", "image", "cni", "contract", "installerN
 """The keys whose values the import chooses, which may equal a secret by chance."""
 _NETWORK_DEFAULTS = {"dnsDomain": "cluster.local", "discovery": True}
 _SCHEMATIC_KEYS = ("extensions", "extraKernelArgs")
+_NODE_KEYS_OF_TALOS = ("name", "role", "address", "image", "customLinks")
+"""The keys that a node has whether or not the stack adopts its VM."""
 
 
 def settle(cluster: dict[str, Any], known: KnownSecrets) -> list[Finding]:
     """Remove defaults, and the optional keys whose values are secret or invalid, with a warning for each of those.
 
-    Raises FindingsError if the cluster is still invalid.
+    A gateway that the platform then lacks becomes a blank. Raises FindingsError if the cluster is still invalid.
     """
     secret_defaults = {key: [own[4]] for key, own in DEFAULT_SUBNETS.items() if known.names_in(own[4])}
     for key, default in (_NETWORK_DEFAULTS | secret_defaults).items():
@@ -35,8 +40,11 @@ def settle(cluster: dict[str, Any], known: KnownSecrets) -> list[Finding]:
             del section[path[-1]]
     while errors := _errors(cluster):
         handled = [warning for error in errors for warning in _remove_cause(cluster, error)]
-        if not handled:
-            raise FindingsError(map(_as_import_error, errors))
+        if not handled and not _add_gateway_blank(cluster, errors):
+            hint = "change the cluster or its configs first"
+            if not _errors(_without_vms(cluster)):
+                hint = f"omit --adopt to manage Talos but not the VMs, or {hint}"
+            raise FindingsError(_as_import_error(error, hint) for error in errors)
         warnings += handled
     return warnings
 
@@ -58,17 +66,38 @@ def _errors(cluster: Mapping[str, Any]) -> tuple[Finding, ...]:
     return ()
 
 
-def _as_import_error(error: Finding) -> Finding:
+def _add_gateway_blank(cluster: dict[str, Any], errors: tuple[Finding, ...]) -> bool:
+    """Add a blank for the gateway if the platform requires one, and return whether it was added."""
+    network = with_placeholders(cluster["network"])
+    if "gateway" in network or all(error.location.path != ("network", "gateway") for error in errors):
+        return False
+    used = {network.get("vip"), *(node["address"] for node in cluster["nodes"])}
+    free = (host for host in map(str, IPv4Network(network["nodes"][0]).hosts()) if host not in used)
+    if placeholder := next(free, None):
+        cluster["network"]["gateway"] = Blank("the default gateway of the nodes' subnet", placeholder)
+    return placeholder is not None
+
+
+def _without_vms(cluster: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the cluster with bare-metal nodes, as an import without --adopt describes it."""
+    nodes = [
+        {key: node[key] for key in _NODE_KEYS_OF_TALOS if key in node} | {"installDisk": UNKNOWN_DISK}
+        for node in cluster["nodes"]
+    ]
+    return {**cluster, "platform": {"kind": "bare-metal"}, "roles": {}, "nodes": nodes}
+
+
+def _as_import_error(error: Finding, hint: str) -> Finding:
     """Reword an error in the stack file, which the user does not have."""
     message = f"a stack cannot describe this cluster, because of its {error.location}: {error.message}"
-    return Finding(Location(), message, f"change the cluster or its configs first: {error.hint}")
+    return Finding(Location(), message, f"{hint}: {error.hint}")
 
 
 def _optional_keys(cluster: Mapping[str, Any]) -> list[tuple[Path, dict[Any, Any]]]:
-    """Return the path and the section of each optional key that is set."""
+    """Return the path and the section of each optional key that has a value."""
     keys: list[tuple[Path, dict[Any, Any]]] = [(("network", key), cluster["network"]) for key in _OPTIONAL_NETWORK_KEYS]
     keys += [(("nodes", index, "interface"), node) for index, node in enumerate(cluster["nodes"])]
-    return [(path, section) for path, section in keys if path[-1] in section]
+    return [(path, section) for path, section in keys if isinstance(section.get(path[-1]), str | list)]
 
 
 def _remove_cause(cluster: dict[str, Any], error: Finding) -> Iterator[Finding]:

@@ -1,7 +1,7 @@
 """Warn about what an imported stack keeps although a new one would do it better."""
 
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
-from ipaddress import IPv6Address
+from ipaddress import IPv4Address, IPv6Address
 
 from talos_stacks.findings import NOTHING, Finding, Location, join_names
 from talos_stacks.machineconfig import NodeFacts, Plan
@@ -19,6 +19,7 @@ def import_warnings(plan: Plan, machines: Sequence[Machine]) -> Iterator[Finding
     topology = plan.topology
     yield from (*topology.warnings, *plan.warned)
     yield from _vm_settings(machines)
+    yield from _other_gateways(machines, topology.network.gateway)
     yield from _omni_dependencies(machines, topology.endpoint.host)
     if doubtful := [machine for machine in machines if machine.has_default_installer]:
         names = join_names([machine.name for machine in doubtful])
@@ -88,6 +89,15 @@ def _vm_settings(machines: Sequence[Machine]) -> Iterator[Finding]:
         for names in dict.fromkeys(map(tuple, owners.values())):
             settings = ", ".join(setting for setting in owners if tuple(owners[setting]) == names)
             yield Finding(Location(), f"VM settings of {join_names(names)} are not carried over: {settings}", hint)
+
+
+def _other_gateways(machines: Sequence[Machine], gateway: IPv4Address | IPv6Address | None) -> Iterator[Finding]:
+    """Name the adopted VMs that have another gateway than the stack file."""
+    names = [one.name for one in machines if one.virtual and one.virtual.gateway not in (None, gateway)]
+    if names:
+        message = f"is not the gateway of {join_names(names)}"
+        hint = "a VM keeps its own, but before you replace it, put its node into a zone with that gateway"
+        yield Finding.at(("network", "gateway"), NOTHING, message, hint)
 
 
 def copied_files(settings: Iterable[PatchSetting], secrets: Collection[str]) -> Iterator[Finding]:

@@ -14,7 +14,7 @@ from tests.advice.reading import named_in
 from tests.cli.states import SIGNATURE, secret
 from tests.compatibility.pins import assert_pinned_keys
 from tests.compatibility.releases import FORMAT_3, FORMAT_6, unpack
-from tests.migration.talos.clusters import LINK, MACHINES, ExampleCluster, configurations
+from tests.migration.talos.clusters import LINK, MACHINES, NAME, ExampleCluster, configurations
 from tests.versions import NEXT_TALOS_PATCH
 
 pytestmark = pytest.mark.slow
@@ -118,6 +118,15 @@ def test_node_without_hostname_keeps_the_name_of_its_vm(run):
     state = export([replaced, resource(OLD_VM, "cp", outputs), *applies(texts)])
     assert list(run(state)["nodes"]) == ["apply-cp-1"]
     assert {name: node["vmId"] for name, node in run(state, "--adopt", code=2)["nodes"].items()} == {"cp-9f3a1c2": 100}
+
+
+def test_recorded_vm_gives_the_network_of_its_cloud_init_drive(run, tmp_path):
+    vm = next(one for one in of_providers(released(FORMAT_3, "home", tmp_path)) if one["type"] == tokens.PROXMOX_VM)
+    drive = {"ipConfigs": [{"ipv4": {"address": "10.1.0.11/22", "gateway": "10.1.3.254"}}]}
+    vm = resource(tokens.PROXMOX_VM, "vm", vm["outputs"] | {"initialization": drive})
+    texts = {"cp-1": configurations(ExampleCluster(own=(NAME,)))["cp-1"]}
+    network = run(export([vm, *applies(texts)]), "--adopt", code=2)["cluster"]["network"]
+    assert (network["nodes"], network["gateway"]) == (["10.1.0.0/22"], "10.1.3.254")
 
 
 def test_downloaded_disk_image_gives_the_version_but_a_stack_output_does_not(run):

@@ -2,6 +2,7 @@
 
 import json
 from collections.abc import Iterable, Mapping
+from ipaddress import IPv4Address, IPv4Interface, IPv4Network
 from typing import Any, NoReturn
 
 from talos_stacks.migration.yaml_writer import Blank
@@ -48,6 +49,28 @@ def instances_of(kind: str, resources: Iterable[Attributes]) -> list[Attributes]
 def first_block(values: Attributes, block: str) -> Attributes:
     """Return the first nested block with a name, or an empty one."""
     return next(iter(values.get(block) or ()), {})
+
+
+def first_ipv4(*texts: object) -> IPv4Address | None:
+    """Return the first IPv4 address in the texts, each of which may be a comma-separated list."""
+    for candidate in ",".join(str(text or "") for text in texts).split(","):
+        try:
+            return IPv4Address(candidate.strip())
+        except ValueError:
+            continue
+    return None
+
+
+def subnet_with(address: IPv4Address | None, texts: Iterable[object]) -> IPv4Network | None:
+    """Return the first subnet that has an address. A text that is not in CIDR notation is skipped."""
+    for text in map(str, texts):
+        try:
+            subnet = IPv4Interface(text).network
+        except ValueError:
+            continue
+        if "/" in text and address and address in subnet:
+            return subnet
+    return None
 
 
 def volumes_blank(ids: Iterable[str]) -> Blank | None:

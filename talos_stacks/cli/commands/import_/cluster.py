@@ -4,7 +4,8 @@ import argparse
 import asyncio
 from ipaddress import IPv4Address
 
-from talos_stacks.cli.commands.import_.common import EXIT_CODES, add_import_options, first_ipv4, import_machines
+from talos_stacks.cli.commands.import_.attributes import first_ipv4
+from talos_stacks.cli.commands.import_.common import EXIT_CODES, add_import_options, import_machines
 from talos_stacks.cli.commands.import_.encrypted import documents_in
 from talos_stacks.cli.deployed import running_configs
 from talos_stacks.cli.deployed.cluster_context import run_async

@@ -105,16 +105,6 @@ def import_machines(
     return _EXIT_FINDINGS if differences or imported.blanks else 0
 
 
-def first_ipv4(*texts: object) -> IPv4Address | None:
-    """Return the first IPv4 address in the texts, each of which may be a comma-separated list."""
-    for candidate in ",".join(str(text or "") for text in texts).split(","):
-        try:
-            return IPv4Address(candidate.strip())
-        except ValueError:
-            continue
-    return None
-
-
 def _parse_node(machine_type: str, text: str) -> NodeSpec:
     name, _, address = text.partition("=")
     try:

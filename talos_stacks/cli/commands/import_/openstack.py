@@ -1,13 +1,14 @@
 """Convert OpenStack servers in an OpenTofu state to stack file settings that adopt them."""
 
 from collections.abc import Sequence
-from ipaddress import IPv4Network
 from typing import Any
 
 from talos_stacks.cli.commands.import_.attributes import (
     Attributes,
     first_block,
+    first_ipv4,
     instances_of,
+    subnet_with,
     volumes_blank,
     without_none,
 )
@@ -26,6 +27,7 @@ _URL = Blank("the URL of the identity service, such as https://cloud.example.net
 _UNKNOWN = "0" * 32
 _CREDENTIAL = Blank("the id of an application credential, or set platform.user instead", _UNKNOWN)
 _NETWORK = Blank("the id of the servers' network, as `openstack network list` shows it", _UNKNOWN)
+_RANGE = Blank("a list with the range of the servers' subnet, as `openstack subnet list` shows it")
 _SIZE = Blank("the size of its boot volume in GiB", 10)
 _SUBNET = Blank("the id of the servers' subnet, as `openstack subnet list` shows it", _UNKNOWN)
 
@@ -44,9 +46,13 @@ def virtual(machine: Machine, resources: Sequence[Attributes]) -> VirtualMachine
     ports = instances_of("openstack_networking_port_v2", resources)
     port = next((item for item in ports if address in (item.get("all_fixed_ips") or ())), {})
     subnet = next((item["subnet_id"] for item in port.get("fixed_ip") or () if item.get("subnet_id")), None)
-    subnets = {item["id"]: item for item in instances_of("openstack_networking_subnet_v2", resources)}
-    network = IPv4Network((address, 24), strict=False)
-    gateway = subnets.get(subnet, {}).get("gateway_ip") or Blank("the gateway of the subnet", str(network[1]))
+    subnets = instances_of("openstack_networking_subnet_v2", resources)
+    if subnet:
+        own = next((item for item in subnets if item["id"] == subnet), {})
+    else:  # Nova created the port, so the state lacks it.
+        attached_to = (item for item in subnets if item.get("network_id") == nic.get("uuid"))
+        own = next((item for item in attached_to if subnet_with(machine.address, [item.get("cidr")])), {})
+        subnet = own.get("id")
     vip_port = next((item for item in ports if machine.vip in (item.get("all_fixed_ips") or ())), {})
     platform = {
         "kind": "openstack",
@@ -57,7 +63,8 @@ def virtual(machine: Machine, resources: Sequence[Attributes]) -> VirtualMachine
         "vipPort": vip_port.get("id"),
     }
     attached = instances_of("openstack_compute_volume_attach_v2", resources)
-    port_blank = Blank(f"the id of its port, as `openstack port list --server {server['id']}` shows it", _UNKNOWN)
+    lookup = f"openstack port list --server {server['id']}"
+    port_blank = Blank(f"the id of its port, as `{lookup}` shows it", server["id"])  # No two servers may share a port.
     node = {
         "flavor": server["flavor_name"],
         "availabilityZone": server.get("availability_zone"),
@@ -69,8 +76,10 @@ def virtual(machine: Machine, resources: Sequence[Attributes]) -> VirtualMachine
     return VirtualMachine(
         without_none(platform),
         without_none(node),
-        without_none({"gateway": gateway, "vip": machine.vip if vip_port else None}),
+        without_none({"vip": machine.vip if vip_port else None}),
         name=str(server["name"]),
+        subnet=subnet_with(machine.address, [own.get("cidr")]) or _RANGE,
+        gateway=first_ipv4(own.get("gateway_ip")),
     )
 
 

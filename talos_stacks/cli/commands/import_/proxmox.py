@@ -4,9 +4,17 @@ import re
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
+from ipaddress import IPv4Address, IPv4Network
 from typing import Any, get_args
 
-from talos_stacks.cli.commands.import_.attributes import Attributes, first_block, instances_of, without_none
+from talos_stacks.cli.commands.import_.attributes import (
+    Attributes,
+    first_block,
+    first_ipv4,
+    instances_of,
+    subnet_with,
+    without_none,
+)
 from talos_stacks.cli.commands.import_.proxmox_disks import disk_keys
 from talos_stacks.cli.commands.import_.proxmox_settings import VmSettings
 from talos_stacks.migration.shapes import Shape
@@ -31,6 +39,9 @@ SHAPES: Shape = {
 _BIOS = "seabios"
 """The default firmware of a VM."""
 _ENDPOINT = Blank("the URL of the API, such as https://pve.example.internal:8006", "https://fill-in:8006")
+_CORES = Blank("the number of the VM's CPU cores", 2)
+_MEMORY = Blank("the VM's memory in MiB", 2048)
+_MAC = "the MAC address of the VM's first network device, as in its DHCP reservation"
 _PLATFORM_DEFAULTS: Mapping[str, Any] = {
     "host": None,
     "datastore": None,
@@ -58,9 +69,9 @@ def virtual(machine: Machine, resources: Sequence[Attributes]) -> VirtualMachine
         "vmId": match["vm_id"],
         "host": match["node_name"],
         "adopt": True,
-        "cores": vm.take("cpu", 0, "cores"),
+        "cores": vm.take("cpu", 0, "cores") or _CORES,
         "cpu": vm.take("cpu", 0, "type"),
-        "memory": vm.take("memory", 0, "dedicated"),
+        "memory": vm.take("memory", 0, "dedicated") or _MEMORY,
         "bios": _BIOS if (vm.take("bios") or _BIOS) == _BIOS else None,
         "tpm": True if match.get("tpm_state") else None,
         "onBoot": vm.take("on_boot") is not False,
@@ -72,14 +83,30 @@ def virtual(machine: Machine, resources: Sequence[Attributes]) -> VirtualMachine
         node["scsiController"] = vm.take("scsi_hardware")
     if first_block(match, "smbios").get("serial") == smbios_serial(machine.name, match["vm_id"]):
         node["smbiosSerial"] = bool(vm.take("smbios", 0, "serial"))
-    platform, name = {"kind": "proxmox", "endpoint": _ENDPOINT}, str(match.get("name", ""))
-    return VirtualMachine(platform, without_none(node), kept=vm.kept(), overwritten=vm.overwritten(), name=name)
+    subnet, gateway = _static_addressing(vm, machine)
+    platform: dict[str, Any] = {"kind": "proxmox", "endpoint": _ENDPOINT}
+    if _uses_dhcp(match, machine):
+        platform["dhcp"] = True
+    return VirtualMachine(
+        platform,
+        without_none(node),
+        kept=vm.kept(),
+        overwritten=vm.overwritten(),
+        name=str(match.get("name", "")),
+        subnet=subnet,
+        gateway=gateway,
+    )
 
 
 def with_common_values(machines: Sequence[Machine]) -> list[Machine]:
     """Move the most common value of each key to `platform`, and an exception that a whole role shares to that role."""
     vms = [machine.virtual for machine in machines if machine.virtual]
     platform, nodes = dict(vms[0].platform), [dict(vm.node) for vm in vms]
+    if all("dhcp" in vm.platform for vm in vms):
+        for index, node in enumerate(nodes):
+            node.setdefault("mac", Blank(_MAC, f"02:00:00:00:{index // 256:02X}:{index % 256:02X}"))
+    else:  # The configs of the other nodes keep DHCP.
+        platform.pop("dhcp", None)
     for key, default in _PLATFORM_DEFAULTS.items():
         values = [node[key] for node in nodes if key in node]
         # A VM without a value keeps one that the stack file cannot express, so it must not inherit any.
@@ -130,6 +157,25 @@ def _network_keys(vm: VmSettings) -> dict[str, Any]:
         return {}
     first, *others = devices
     return {**first, "vlan": first["vlan"] or 0, "networkDevices": [*map(without_none, others)] or None}
+
+
+def _static_addressing(vm: VmSettings, machine: Machine) -> tuple[IPv4Network | None, IPv4Address | None]:
+    """Return the subnet and the gateway of the node's address on the cloud-init drive, or the gateway of its config."""
+    own_gateways = machine.gateways if machine.static_address else []
+    addresses = _cloud_init_addresses(vm.attributes)
+    if str(machine.address) not in addresses:
+        if addresses[:1] == ["dhcp"] and not machine.static_address:
+            vm.take("initialization", 0, "ip_config", 0, "ipv4", 0, "address")
+        return None, first_ipv4(*own_gateways)
+    path = ("initialization", 0, "ip_config", addresses.index(str(machine.address)), "ipv4", 0)
+    subnet = subnet_with(machine.address, [vm.take(*path, "address")])
+    return subnet, first_ipv4(*own_gateways, vm.take(*path, "gateway"))
+
+
+def _uses_dhcp(vm: Attributes, machine: Machine) -> bool:
+    """Return whether nothing else can give a node its address. The state lacks the contents of a network snippet."""
+    has_snippet = first_block(vm, "initialization").get("network_data_file_id")
+    return not (machine.static_address or has_snippet or str(machine.address) in _cloud_init_addresses(vm))
 
 
 def _pci_devices(vm: VmSettings) -> list[dict[str, Any]]:

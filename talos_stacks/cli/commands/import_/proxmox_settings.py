@@ -75,7 +75,7 @@ class VmSettings:
             name = ".".join(step for step in path if isinstance(step, str))
             if path in self._taken or name in _OVERWRITTEN or any(fnmatchcase(name, other) for other in _NOT_SETTINGS):
                 continue
-            if value is None or (value or None) == _OF_NEW_VMS.get(name) or self._is_node_address(name, value):
+            if value is None or (value or None) == _OF_NEW_VMS.get(name):
                 continue
             shown = f" = {str(value).lower()}" if isinstance(value, int | float) else ""
             found.append(format_path(path) + shown)
@@ -86,11 +86,6 @@ class VmSettings:
         return tuple(
             name for name in _OVERWRITTEN if self.attributes.get(name) not in (None, "", [], self._machine.name)
         )
-
-    def _is_node_address(self, name: str, value: object) -> bool:
-        if name == "initialization.ip_config.ipv4.address":
-            return str(value).partition("/")[0] == str(self._machine.address)
-        return name == "initialization.ip_config.ipv4.gateway" and value in self._machine.gateways
 
 
 def _leaves(value: Any, path: Path = ()) -> Iterator[tuple[Path, Any]]:

@@ -22,6 +22,7 @@ TOKENS = {
     scaleway.KIND: tokens.SCALEWAY_SERVER,
     "scaleway_instance_private_nic": "scaleway:instance/privateNic:PrivateNic",
     "scaleway_ipam_ip": "scaleway:ipam/ip:Ip",
+    "scaleway_vpc_private_network": tokens.SCALEWAY_PRIVATE_NETWORK,
     "scaleway_vpc_public_gateway_ip": "scaleway:network/publicGatewayIp:PublicGatewayIp",
 }
 """The current type token of each Terraform resource type that the import reads."""

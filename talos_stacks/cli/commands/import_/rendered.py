@@ -9,7 +9,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any
 
-from talos_stacks.cli.commands.import_.common import first_ipv4
+from talos_stacks.cli.commands.import_.attributes import first_ipv4
 from talos_stacks.cli.commands.import_.encrypted import documents_in, is_encrypted, read_source
 from talos_stacks.cli.commands.import_.programs import Program
 from talos_stacks.cli.commands.import_.source_secrets import Secret, SourceSecrets

@@ -4,8 +4,7 @@ import re
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
-from talos_stacks.cli.commands.import_.attributes import Attributes, address_of, instances_of
-from talos_stacks.cli.commands.import_.common import first_ipv4
+from talos_stacks.cli.commands.import_.attributes import Attributes, address_of, first_ipv4, instances_of
 from talos_stacks.cli.commands.import_.encrypted import documents_in
 from talos_stacks.cli.errors import CliError
 from talos_stacks.machinery import ConfigError, parse_configuration

@@ -24,7 +24,7 @@ PLATFORM = PlatformKind(
         Rule(rules.check_shared_datastores, reads=(("platform", "imageDatastore"), ("platform", "datastore"))),
         Rule(rules.check_vm_ids),
         Rule(rules.check_system_disk_size),
-        Rule(rules.check_control_plane_resources),
+        Rule(rules.check_control_plane_resources, only_warns_if=lambda topology: topology.is_imported),
         Rule(rules.check_host_quorum, warning=True),
         Rule(rules.check_mappings_declared, reads=(("platform", "pciMappings", "*"),)),
         Rule(rules.check_unused_mappings, warning=True, reads=(("nodes", "*", "pci"),)),

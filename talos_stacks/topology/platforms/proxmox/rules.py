@@ -144,7 +144,10 @@ def check_vm_ids(topology: Topology) -> Iterator[Finding]:
 
 
 def check_control_plane_resources(topology: Topology) -> Iterator[Finding]:
-    """Require enough memory and cores on control plane nodes for etcd and the API server."""
+    """Require enough memory and cores on control plane nodes for etcd and the API server.
+
+    An imported cluster already runs with less, so it gets a warning.
+    """
     for index, node in _nodes(topology):
         if node.is_controlplane and node.memory < _CONTROLPLANE_MEMORY:
             hint = f"give {node.name} at least {_CONTROLPLANE_MEMORY}"
