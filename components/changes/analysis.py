@@ -107,6 +107,7 @@ WARNINGS: tuple[ChangeRule[Finding], ...] = (
     ChangeRule(cluster_settings.check_endpoint),
     ChangeRule(cluster_settings.check_excluded_endpoint),
     ChangeRule(volume_selectors.check_repaired_selectors),
+    ChangeRule(volume_selectors.check_lost_volumes),
     ChangeRule(token_issuer.check_new_issuer),
     ChangeRule(etcd_upgrade.check_patch_release),
     ChangeRule(untested_versions.check_rollback),

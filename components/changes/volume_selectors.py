@@ -1,9 +1,11 @@
-"""The rule for volumes whose disk selector an earlier release wrote."""
+"""The rules for the user volumes of running nodes: repaired disk selectors, and volumes that a node loses."""
 
 from collections.abc import Iterator
 
-from talos_stacks.findings import NOTHING, Finding
+from talos_stacks.findings import NOTHING, Finding, join_names
 from talos_stacks.machineconfig.disk_settings import is_selector_repair, volume_settings
+from talos_stacks.machinery import Configuration
+from talos_stacks.topology.platforms.bare_metal.settings import BareMetalSettings
 
 from .change import StackChange
 
@@ -27,3 +29,29 @@ def check_repaired_selectors(change: StackChange) -> Iterator[Finding]:
                     f" one is created, which hides the files that pods wrote to {volume.mount_point}",
                     "if `talos-stacks status` reports the volume as failed, copy those files first",
                 )
+
+
+def check_lost_volumes(change: StackChange) -> Iterator[Finding]:
+    """Warn when a running node loses a volume that is still in `platform.volumes`, as after a change of `roles`."""
+    platform = change.topology.platform
+    if not isinstance(platform, BareMetalSettings):
+        return
+    for name in platform.volumes:
+        losing = []
+        for old, node in change.existing_nodes:
+            if name in platform.volumes_of(node) or not _has_volume(old.configuration, name):
+                continue
+            if (final := change.render(node)) and not _has_volume(final.configuration, name):
+                losing.append(node.name)
+        if losing:
+            yield Finding.at(
+                ("platform", "volumes", name),
+                NOTHING,
+                f"is removed from {join_names(losing, limit=3)}; the disk keeps its data, but pods there that use"
+                f" /var/mnt/{name} no longer find it",
+                "to keep the volume, list the node's role in `roles`, and its disk in `disks`",
+            )
+
+
+def _has_volume(config: Configuration, name: str) -> bool:
+    return any(document.name == name for document in config.of_kind("UserVolumeConfig"))

@@ -67,6 +67,7 @@ class JournalEvent(StrEnum):
     NODE_CORDONED = "node-cordoned"
     NODE_UNCORDONED = "node-uncordoned"
     NOTHING_TO_BOOT = "nothing-to-boot"
+    PLANNED_SHUTDOWN = "planned-shutdown"
     PODS_KILLED = "pods-killed"
     PORT_DETACHED = "port-detached"
     PORT_OPENED = "port-opened"

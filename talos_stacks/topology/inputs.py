@@ -109,7 +109,7 @@ class BareMetalSettingsArgs:
     link: LinkArgs | None = None
     """The primary link of all nodes, if it is a bond or a VLAN. A node can override it."""
     volumes: Mapping[str, VolumeArgs] | None = None
-    """Local volumes on every worker, by name. Each is mounted at /var/mnt/<name> and visible to the kubelet."""
+    """Local volumes by name. Each is mounted at /var/mnt/<name> and visible to the kubelet."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -669,7 +669,7 @@ class OpenStackNodeArgs(_NodeArgs):
     boot_volume: BootVolumeArgs | None = field(default=None, metadata={"key": "bootVolume"})
     """The volume that the server boots from. Defaults to `platform.bootVolume`."""
     volumes: Mapping[str, DataVolumeArgs] | None = None
-    """A worker's data volumes by name. They are kept when the server is replaced, and deleted with their entry."""
+    """The node's data volumes by name. They are kept when the server is replaced, and deleted with their entry."""
     adopt: str | None = None
     """The ID of an existing server to import into the stack unchanged; requires `port`. Remove this key after the
     import."""
@@ -892,7 +892,7 @@ class ProxmoxNodeArgs(_NodeArgs):
     pci: Sequence[PciDeviceArgs] | None = None
     """Host PCI devices to pass through to the VM."""
     volumes: Mapping[str, DataDiskArgs] | None = None
-    """Data disks by name, which only workers can mount. They belong to the VM and are deleted with it."""
+    """Data disks by name. They belong to the VM and are deleted with it."""
     mac: str | None = None
     """The MAC address of eth0, for when a switch or DHCP server needs a fixed one. By default, Proxmox VE generates
     one."""
@@ -1100,7 +1100,7 @@ class ScalewayNodeArgs(_NodeArgs):
     """A separate volume for /var, which holds images, logs, emptyDir volumes and etcd data. By default, /var is on
     the root volume."""
     volumes: Mapping[str, FilesystemVolumeArgs] | None = None
-    """A worker's data volumes by name. They are kept when the Instance is replaced, and deleted with their node."""
+    """The node's data volumes by name. They are kept when the Instance is replaced, and deleted with their node."""
     adopt: InstanceArgs | None = None
     """An existing Instance to import into the stack unchanged. Remove this key after the import."""
 
@@ -1389,11 +1389,14 @@ class VolumeArgs:
     """A filesystem on a dedicated disk, mounted at /var/mnt/<name>. Talos formats the disk if it is empty."""
 
     disk: str
-    """The disk to use, by its name in each worker's `disks`."""
+    """The disk to use, by its name in each node's `disks`."""
     min_size: str = field(metadata={"key": "minSize"})
     """The minimum size with a unit, such as 100GiB. The volume grows to fill the disk."""
     filesystem: Literal["xfs", "ext4"] | None = None
     """The filesystem to format the volume with."""
+    roles: Sequence[str] | None = None
+    """The roles whose nodes get the volume. Each of those nodes must have the disk. Without this key, the volume is
+    on the workers that have the disk, and on no control plane node."""
 
 
 @dataclass(frozen=True, kw_only=True)

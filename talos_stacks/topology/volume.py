@@ -1,5 +1,6 @@
-"""Local volumes: dedicated worker disks that pods can use through the kubelet."""
+"""Local volumes: dedicated disks that pods can use through the kubelet."""
 
+from collections.abc import Collection
 from dataclasses import dataclass
 from typing import Annotated, Literal, Self
 
@@ -7,7 +8,8 @@ from pydantic import AfterValidator, Field
 
 from talos_stacks.topology.disk import Disk
 from talos_stacks.topology.model import Model, reject
-from talos_stacks.topology.types import Name, matching, typed
+from talos_stacks.topology.role import Role, RoleName
+from talos_stacks.topology.types import Name, distinct, matching, typed
 
 _MAX_NAME_LENGTH = 34
 _SIZE = r"[1-9][0-9]*(MB|GB|TB|MiB|GiB|TiB)"
@@ -28,11 +30,26 @@ class Volume(Model):
     """A filesystem on a dedicated disk, mounted at /var/mnt/<name>. Talos formats the disk if it is empty."""
 
     disk: Name = Field(examples=["local"])
-    """The disk to use, by its name in each worker's `disks`."""
+    """The disk to use, by its name in each node's `disks`."""
     min_size: Size = Field(examples=["100GiB"])
     """The minimum size with a unit, such as 100GiB. The volume grows to fill the disk."""
     filesystem: Literal["xfs", "ext4"] = "xfs"
     """The filesystem to format the volume with."""
+    roles: Annotated[tuple[RoleName, ...], AfterValidator(distinct)] = Field((), examples=[["controlplane"]])
+    """The roles whose nodes get the volume. Each of those nodes must have the disk. Without this key, the volume is on
+    the workers that have the disk, and on no control plane node."""
+
+    def covers(self, role: Role) -> bool:
+        """Return whether the nodes of a role get the volume if they have its disk."""
+        return is_volume_of_role(self.roles, role.name, role.machine_type)
+
+
+def is_volume_of_role(roles: Collection[str], role: str, machine_type: str) -> bool:
+    """Return whether a volume with these ``roles`` is for the nodes of a role.
+
+    The answer must not depend on the other nodes, or adding and removing a worker would format or unmount disks.
+    """
+    return role in roles if roles else machine_type == "worker"
 
 
 @dataclass(frozen=True)

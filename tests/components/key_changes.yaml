@@ -98,7 +98,7 @@ platforms:
         mtu: 9000
         bond: {mode: 802.3ad, members: ["0000:18:00.0", "0000:18:00.1", "0000:18:00.2"], xmitHashPolicy: layer3+4, lacpRate: fast, miimon: 100}
         vlan: {id: 110, mtu: 1500}
-      volumes: {local: {disk: local, filesystem: xfs, minSize: 500GiB}}
+      volumes: {local: {disk: local, filesystem: xfs, minSize: 500GiB, roles: [worker]}}
     node: {installDisk: {path: /dev/disk/by-id/one}}
     worker:
       link: {<<: *link, name: bond1}
@@ -264,6 +264,7 @@ edits:
   platform.volumes.*.disk: other
   platform.volumes.*.filesystem: ext4
   platform.volumes.*.minSize: 600GiB
+  platform.volumes.*.roles: [system]
   platform.endpoint: https://other.example.net:8006
   platform.host: pve3
   platform.datastore: other

@@ -42,7 +42,8 @@ NOT_COMPARED = {
         unapplied-disk-encryption unapplied-firewall unapplied-hostname unapplied-volumes volume-name
         whole-disk-guess""",
     "has its setting only in documents": "anonymous-access first-match",
-    "reads no patch": "kubeadm-snapshot node-fault release-defect size talos-access-admin unlike-peers",
+    "reads no patch": """
+        kubeadm-snapshot longhorn-extensions node-fault release-defect size talos-access-admin unlike-peers""",
     "compares with the state": " ".join(CHANGE_CHECKS),
     "repeats what Talos says about each form": "talos-warns talosctl-refuses",
     "reads the settings through unknown-argument": "unverified-argument",

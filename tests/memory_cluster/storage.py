@@ -1,5 +1,6 @@
 """Storage systems, as the health checks and the search for last replicas see them."""
 
+from talos_stacks.clients.talos.gen import resources_pb2 as specs
 from talos_stacks.health.workload.spec import Check, HealthChecks
 
 CEPH_CHECKS = HealthChecks((Check("rook-ceph"),), timeout=1)
@@ -28,13 +29,19 @@ class Ceph:
         return {"items": [{"metadata": {"name": "ceph", "namespace": "rook-ceph"}, "status": status}]}
 
 
-def add_replica(cluster, node):
+def add_replica(cluster, node, path="/var/lib/longhorn/"):
     """Give the Longhorn volume pvc-1 a healthy replica on a Node."""
     status = {"conditions": _READY, "diskStatus": {"default": {"diskUUID": node, "conditions": _READY}}}
     spec = {"volumeName": "pvc-1", "nodeID": node, "diskID": node, "healthyAt": "2026-01-01T00:00:00Z"}
+    spec["diskPath"] = path
     cluster.kubernetes.add("nodes.longhorn.io", {"metadata": {"name": node}, "status": status})
     cluster.kubernetes.add("replicas.longhorn.io", {"metadata": {"name": f"pvc-1-{node}"}, "spec": spec})
     cluster.kubernetes.add("volumes.longhorn.io", {"metadata": {"name": "pvc-1"}})
+
+
+def add_user_volume(machine, phase="READY", location="/dev/sdb1"):
+    """Give a machine the user volume at /var/mnt/longhorn."""
+    machine.resources["VolumeStatuses"] = {"u-longhorn": specs.VolumeStatusSpec(phase=phase, location=location)}
 
 
 def set_drain_policy(cluster, policy):

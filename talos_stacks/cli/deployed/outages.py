@@ -93,8 +93,9 @@ def loss_lines(
     drained: Collection[str],
     erased: Collection[str] = (),
     old_addresses: Mapping[str, str] | None = None,
+    kept: Collection[str] = (),
 ) -> list[str]:
-    """Return the lines that warn of what is lost when these nodes are drained and erased."""
+    """Return the lines that warn of what is lost when these nodes are drained and erased, except for ``kept``."""
     topology = context.topology
     kubeadm = topology.migration.kubeadm.nodes if topology.migration else ()
     known: list[Node | KubeadmNode] = [*topology.nodes, *topology.retiring, *kubeadm]
@@ -106,13 +107,13 @@ def loss_lines(
     # After an interrupted move, a control plane may have its new address already.
     servers = [*context.members, *(NodeRef.of(node) for node in topology.controlplanes if node.name in moving)]
     with routes_during_moves(topology, moving):
-        lines = run_async(lambda: describe_losses([*machines.values()], erased, servers, context.credentials))
+        lines = run_async(lambda: describe_losses([*machines.values()], erased, servers, context.credentials, kept))
     return [f"{WARNING_PREFIX}{lines[0]}", *lines[1:]] if lines else []
 
 
-def warn_about_erased_disks(context: ClusterContext, erased: Collection[str]) -> None:
-    """Name the step that Longhorn needs, now that a command has erased these nodes."""
-    for message, hint in run_async(lambda: describe_erased_disks(context.members, context.credentials, erased)):
+def warn_about_erased_disks(context: ClusterContext, erased: Collection[str], kept: Collection[str] = ()) -> None:
+    """Name the step that Longhorn needs, now that a command has erased these nodes, except for ``kept``."""
+    for message, hint in run_async(lambda: describe_erased_disks(context.members, context.credentials, erased, kept)):
         warn(f"{message}; {hint}")
 
 

@@ -1,4 +1,4 @@
-"""The system volumes that a reset has to wipe."""
+"""The system volumes that a reset has to wipe, and the user volumes that it keeps."""
 
 from collections.abc import Sequence
 
@@ -17,6 +17,15 @@ async def labels_to_wipe(client: Client, labels: Sequence[str]) -> tuple[str, ..
         return tuple(labels)
     partitions = await client.partitions()
     return (*labels, *(label for label in missing if label in partitions))
+
+
+async def mounts_outside_ephemeral(client: Client) -> list[str]:
+    """Return the mount points of the ready user volumes that are partitions or disks. Wiping EPHEMERAL keeps them."""
+    return sorted(
+        f"/var/mnt/{name.removeprefix('u-')}"
+        for name, status in (await read_volumes(client)).items()
+        if name.startswith("u-") and status.location and status.phase == status.READY
+    )
 
 
 async def awaits_installation(client: Client) -> bool:

@@ -13,7 +13,7 @@ from dataclasses import dataclass
 
 from talos_stacks.clients.kubernetes import Client
 from talos_stacks.clients.kubernetes.objects import Object
-from talos_stacks.health.workload.last_replicas import list_longhorn_objects
+from talos_stacks.health.workload.last_replicas import is_below, list_longhorn_objects
 from talos_stacks.health.workload.selection import field_of
 
 GUIDE = "docs/how-to/nodes.md#add-an-erased-disk-to-longhorn-again"
@@ -69,16 +69,18 @@ class LonghornDisks:
             disks += _erased_disks_of(node)
         return disks
 
-    def describe(self, just_erased: Collection[str] = ()) -> list[tuple[str, str]]:
+    def describe(self, just_erased: Collection[str] = (), kept: Collection[str] = ()) -> list[tuple[str, str]]:
         """Return a message and a hint for each erased disk.
 
         Longhorn notices an erasure only once its manager runs on the node again, which can take minutes. A node in
-        ``just_erased`` therefore gets a message even if none of its disks is reported yet.
+        ``just_erased`` therefore gets a message even if none of its disks is reported yet, unless they are all below
+        the mount points in ``kept``.
         """
         messages = [(disk.problem, disk.fix) for disk in self.erased]
         for node in self.nodes:
             name = node["metadata"]["name"]
-            if name in just_erased and _disks_of(node) and not any(_erased_disks_of(node)):
+            has_lost_disk = any(not is_below(disk.get("path", ""), kept) for disk in _disks_of(node).values())
+            if name in just_erased and has_lost_disk and not any(_erased_disks_of(node)):
                 problem = f"Longhorn has disks on {name}, and does not use an erased one until you add it again"
                 hint = f"once Longhorn runs there again, `talos-stacks doctor` prints the commands ({GUIDE})"
                 messages.append((problem, hint))

@@ -5,6 +5,7 @@ in longhorn-manager 5ddaa369f). Such a disk is not ready, or has a new UUID (``f
 """
 
 from collections.abc import Collection
+from pathlib import PurePosixPath
 
 from talos_stacks.clients.kubernetes import Client, nodes, unless_not_found
 from talos_stacks.clients.kubernetes.objects import Object
@@ -12,8 +13,11 @@ from talos_stacks.health.workload.presets import LONGHORN
 from talos_stacks.health.workload.selection import field_of, true_condition
 
 
-async def find_last_replicas(client: Client, erased: Collection[str]) -> list[str]:
-    """Name the volumes with data on these Nodes and no healthy replica on another. Raises KubernetesError."""
+async def find_last_replicas(client: Client, erased: Collection[str], kept: Collection[str] = ()) -> list[str]:
+    """Name the volumes with data on these Nodes and no healthy replica on another. Raises KubernetesError.
+
+    The erasure does not touch the replicas below the mount points in ``kept``.
+    """
     replicas = await list_longhorn_objects(client, "replicas")
     if not any(field_of(replica, "spec.nodeID") in erased for replica in replicas):
         return []
@@ -23,9 +27,9 @@ async def find_last_replicas(client: Client, erased: Collection[str]) -> list[st
         disk = spec.get("nodeID"), spec.get("diskID")
         if not spec.get("healthyAt") or disk not in is_usable:
             continue
-        if spec["nodeID"] in erased:
+        if spec["nodeID"] in erased and not is_below(spec.get("diskPath", ""), kept):
             at_risk.add(spec["volumeName"])  # Longhorn can salvage a failed replica
-        elif is_usable[disk] and not spec.get("failedAt"):
+        elif (is_usable[disk] or spec["nodeID"] in erased) and not spec.get("failedAt"):
             safe.add(spec["volumeName"])
     lost = at_risk - safe
     return sorted(
@@ -33,6 +37,11 @@ async def find_last_replicas(client: Client, erased: Collection[str]) -> list[st
         for volume in await list_longhorn_objects(client, "volumes")
         if volume["metadata"]["name"] in lost
     )
+
+
+def is_below(path: str, mount_points: Collection[str]) -> bool:
+    """Return whether the path of a Longhorn disk is on one of these mounts."""
+    return any(map(PurePosixPath(path).is_relative_to, mount_points))
 
 
 async def moves_replicas_on_cordon(client: Client) -> bool:

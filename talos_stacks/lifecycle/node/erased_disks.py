@@ -11,7 +11,10 @@ from talos_stacks.lifecycle.node.spec import NodeRef
 
 
 async def describe_erased_disks(
-    control_planes: Sequence[NodeRef], credentials: Credentials, just_erased: Collection[str] = ()
+    control_planes: Sequence[NodeRef],
+    credentials: Credentials,
+    just_erased: Collection[str] = (),
+    kept: Collection[str] = (),
 ) -> list[tuple[str, str]]:
     """Return a message and a hint for each such disk. There are none if Kubernetes is unreachable."""
     try:
@@ -19,4 +22,4 @@ async def describe_erased_disks(
             disks = await LonghornDisks.read(client)
     except (NotReady, KubernetesError):
         return []
-    return disks.describe(just_erased)
+    return disks.describe(just_erased, kept)

@@ -3,7 +3,7 @@
 import asyncio
 import contextlib
 import time
-from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Mapping, Sequence
 from dataclasses import replace
 from typing import TypeVar
 
@@ -117,15 +117,16 @@ class MachineNode:
             warn(report, f"{error}; continuing anyway, as the stack file allows")
             self._has_pods_left = True
 
-    async def require_other_replicas(self, *, before_drain: bool = False) -> None:
+    async def require_other_replicas(self, *, before_drain: bool = False, kept: Collection[str] = ()) -> None:
         """Raise OperationError if erasing the machine would destroy a Longhorn volume.
 
-        ``before_drain`` lets a volume pass if Longhorn is going to move it during the drain.
+        ``before_drain`` lets a volume pass if Longhorn is going to move it during the drain. ``kept`` has the mount
+        points that the erasure does not touch.
         """
 
         async def find(client: Client) -> list[str]:
             node = await self._find(client)
-            volumes = await find_last_replicas(client, [(node or self._task.machine).name])
+            volumes = await find_last_replicas(client, [(node or self._task.machine).name], kept)
             return [] if volumes and before_drain and await moves_replicas_on_cordon(client) else volumes
 
         if volumes := await self._with_retries(find):

@@ -7,8 +7,11 @@ from talos_stacks.clients.kubernetes import Client, KubernetesError, Node, nodes
 from talos_stacks.clients.kubernetes.drain import pods_to_evict
 from talos_stacks.clients.kubernetes.objects import Object
 from talos_stacks.clients.kubernetes.volumes import local_volumes
-from talos_stacks.clients.talos import Credentials, NotReady
+from talos_stacks.clients.talos import Credentials, NotReady, TalosError
+from talos_stacks.clients.talos.pool import Addressable, ClientPool
+from talos_stacks.clients.talos.volumes import mounts_outside_ephemeral
 from talos_stacks.findings import join_names
+from talos_stacks.health.polling import WaitOptions
 from talos_stacks.health.probes import ONE_TRY
 from talos_stacks.health.workload.last_replicas import find_last_replicas
 from talos_stacks.lifecycle.node.kubernetes_node import any_api
@@ -18,18 +21,27 @@ _CONCURRENT_NODES = 8
 
 
 async def describe_losses(
-    drained: Sequence[NodeRef], erased: Collection[str], control_planes: Sequence[NodeRef], credentials: Credentials
+    drained: Sequence[NodeRef],
+    erased: Collection[str],
+    control_planes: Sequence[NodeRef],
+    credentials: Credentials,
+    kept: Collection[str] = (),
 ) -> list[str]:
-    """Return the lines of a warning, or none if nothing is lost. ``erased`` names some of the drained nodes."""
+    """Return the lines of a warning, or none if nothing is lost. ``erased`` names some of the drained nodes.
+
+    ``kept`` has the mount points that their erasure does not touch.
+    """
     try:
         async with any_api(control_planes, credentials, ONE_TRY) as api:
-            losses = await find_losses(api, drained, erased)
+            losses = await find_losses(api, drained, erased, kept)
     except (NotReady, KubernetesError):
         return ["Kubernetes could not be queried, so it is unknown which pods and local volumes will be lost"]
     return ["this will be lost:", *(f"  {loss}" for loss in losses)] if losses else []
 
 
-async def find_losses(api: Client, drained: Sequence[NodeRef], erased: Collection[str]) -> list[str]:
+async def find_losses(
+    api: Client, drained: Sequence[NodeRef], erased: Collection[str], kept: Collection[str] = ()
+) -> list[str]:
     """Return one line for each node and kind of loss. Raises KubernetesError."""
     limit = asyncio.Semaphore(_CONCURRENT_NODES)
     scratch_pods: list[str] = []
@@ -42,7 +54,7 @@ async def find_losses(api: Client, drained: Sequence[NodeRef], erased: Collectio
             lost = {"pods that no controller recreates": [_name(pod) for pod in pods if not _has_controller(pod)]}
             if machine.name in erased:
                 lost["local volumes, if their disk is erased or leaves"] = await local_volumes(api, node)
-                last = await find_last_replicas(api, [node.name])
+                last = await find_last_replicas(api, [node.name], kept)
                 lost["last replicas of Longhorn volumes, which block the erasure"] = last
         scratch_pods.extend(_name(pod) for pod in pods if _has_scratch_data(pod))
         return [f"{machine.name}: {kind}: {', '.join(sorted(names))}" for kind, names in lost.items() if names]
@@ -51,6 +63,23 @@ async def find_losses(api: Client, drained: Sequence[NodeRef], erased: Collectio
     if scratch_pods:  # most clusters have many, and few of them matter
         lines.append(f"the emptyDir data of {join_names(sorted(scratch_pods), limit=5)}")
     return lines
+
+
+async def find_kept_mounts(client_pool: ClientPool, machine: Addressable) -> list[str]:
+    """Return the mount points whose data survives an erasure of /var. There are none if the machine cannot tell.
+
+    The stack file is no evidence: until a volume is ready, pods write to its path on the system disk.
+    """
+    try:
+        return await mounts_outside_ephemeral(await client_pool.client(machine))
+    except TalosError:
+        return []
+
+
+async def read_kept_mounts(machine: Addressable, credentials: Credentials, wait_options: WaitOptions) -> list[str]:
+    """Return ``find_kept_mounts`` for a caller that has no client pool."""
+    async with wait_options.client_pool(credentials) as client_pool:
+        return await find_kept_mounts(client_pool, machine)
 
 
 def _name(pod: Object) -> str:

@@ -37,6 +37,7 @@ from talos_stacks.lifecycle.node.annotations import (
 )
 from talos_stacks.lifecycle.node.etcd_member import EtcdMembership
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode
+from talos_stacks.lifecycle.node.losses import find_kept_mounts
 from talos_stacks.lifecycle.node.quorum_lock import quorum_lock
 from talos_stacks.lifecycle.node.spec import Outage, PriorState, Task
 from talos_stacks.program_report import ProgramReport, send
@@ -185,10 +186,11 @@ class NodeOutage:
         await self._check_upgrade_marker(disruption, node)
         if not obstacle:
             await self._wait_for_workload()
+        kept = await find_kept_mounts(self._client_pool, self._machine) if disruption is Disruption.REJOIN else []
         if disruption is Disruption.REJOIN and obstacle == _NO_API:
             self._warn("is erased although it is unknown whether it has the last replica of a volume")
         elif disruption in _ERASURES:
-            await self.node.require_other_replicas(before_drain=not obstacle)
+            await self.node.require_other_replicas(before_drain=not obstacle, kept=kept)
         if obstacle:
             skipped = "a drain and without the health checks" if self._task.health_checks else "a drain"
             send(ProgramReport(deviating=[self._machine.name]))
@@ -196,7 +198,7 @@ class NodeOutage:
             return
         await self.node.drain()
         if disruption in _ERASURES:
-            await self.node.require_other_replicas()
+            await self.node.require_other_replicas(kept=kept)
 
     async def _is_machine_ready(self) -> bool:
         try:

@@ -253,6 +253,7 @@ FINAL_CHECKS: tuple[Check[FinalConfig], ...] = (
     Check("static-pod-twice", static_pods.check_static_pod_names),
     Check("missing-extension", extensions.check_required_extensions),
     Check("extension-waits", extensions.check_extension_configs, warning=True),
+    Check("longhorn-extensions", extensions.check_longhorn_extensions, warning=True),
     Check("empty-unsets-nothing", ignored_empty_values.check_empty_values),
     Check("delete-misses", contract_format.check_ineffective_deletes, warning=True),
     Check(REMOVED_BY_IMPORT, check_removed_values, warning=True),

@@ -344,13 +344,14 @@ def _disk_encryption(facts: NodeFacts) -> Iterator[Setting]:
 
 def _volumes(facts: NodeFacts) -> Iterator[Setting]:
     """Require the node's local volumes, their kubelet mounts and its disk for EPHEMERAL."""
+    patch = f"{facts.node.machine_type}/45-volumes"
     for local in facts.volumes.values():
         provisioning = {"diskSelector": {"match": facts.disk_expression(local.disk)}, "minSize": local.volume.min_size}
         values = {"provisioning": provisioning, "filesystem": _is_filesystem(local.volume.filesystem)}
-        yield _setting("volumes", "worker/45-volumes", _document(f"UserVolumeConfig/{local.name}", values))
+        yield _setting("volumes", patch, _document(f"UserVolumeConfig/{local.name}", values))
         if not facts.in_documents:
             form = _field("machine.kubelet.extraMounts", [{"source": local.mount_point}])
-            yield _setting("volumes", "worker/45-volumes", form)
+            yield _setting("volumes", patch, form)
     if facts.ephemeral:
         selector = {"diskSelector": {"match": facts.disk_expression(facts.ephemeral)}}
         form = _document("VolumeConfig/EPHEMERAL", selector, "provisioning")

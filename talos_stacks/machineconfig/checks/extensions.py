@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from talos_stacks.findings import Finding
+from talos_stacks.findings import Finding, join_names
 from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.topology.extensions import EXTENSIONS
 
@@ -32,6 +32,8 @@ _NEEDS_SERVICE_CONFIG = (
     "zerotier",
 )
 """Extensions whose service (of the same name) waits for a config, as of siderolabs/extensions 1.10 to 1.14."""
+_LONGHORN_EXTENSIONS = ("siderolabs/iscsi-tools", "siderolabs/util-linux-tools")
+"""They have iscsiadm and fstrim. Source: "Talos Linux Support" in the documentation of Longhorn 1.12."""
 
 
 def check_required_extensions(final: FinalConfig) -> Iterator[Finding]:
@@ -53,6 +55,22 @@ def check_extension_configs(final: FinalConfig) -> Iterator[Finding]:
             message = f"siderolabs/{extension} in image {final.node.image} has no configuration"
             hint = f"add a patch with an ExtensionServiceConfig named {extension}, or remove the extension"
             yield final.finding(f"{message}, so the node will not finish booting", hint)
+
+
+def check_longhorn_extensions(final: FinalConfig) -> Iterator[Finding]:
+    """Warn when a stack uses Longhorn, and a node that runs pods lacks a system extension that Longhorn needs."""
+    topology, node = final.topology, final.node
+    has_preset = any(check.preset == "longhorn" for check in topology.rollout.health_checks)
+    has_chart = any((chart.chart or name) == "longhorn" for name, chart in topology.manifests.charts.items())
+    is_tainted = any(taint["effect"] != "PreferNoSchedule" for taint in node.known_role.registered_taints)
+    runs_pods = not is_tainted and (topology.allow_scheduling_on_control_planes or not node.is_controlplane)
+    image = topology.image_of(node)
+    if not (has_preset or has_chart) or not runs_pods or not image.has_known_contents:
+        return
+    if missing := [name for name in _LONGHORN_EXTENSIONS if not image.has(name)]:
+        message = f"Longhorn needs {join_names(missing)}, which image {node.image} lacks"
+        hint = f"add that to images.{node.image}.extensions, or waive this check if Longhorn does not run on the node"
+        yield final.finding(message, hint)
 
 
 def _requirements(final: FinalConfig) -> Iterator[tuple[str, str, str, tuple[str | int, ...], tuple[str, ...]]]:

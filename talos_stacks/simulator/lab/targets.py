@@ -38,7 +38,7 @@ class TargetInvariants:
     """Records a ``violation`` for a write that none of the running operations may have made.
 
     A machine belongs to each stack whose state has its cluster name and its hostname. A write while no stack is locked
-    is the user's own, and is not judged.
+    is the user's own, and is not judged. Such a shutdown is recorded as planned, for the other invariants.
     """
 
     def __init__(self, journal: Journal, run: Run) -> None:
@@ -62,6 +62,8 @@ class TargetInvariants:
         stacks = [self._run.stack, *self._run.settings().get("guests", ())]  # a foundation has no nodes
         operations = [operation for stack in stacks for operation in self._operations_on(stack)]
         if not operations:
+            if entry["method"] == "Shutdown":
+                self._journal.record(JournalEvent.PLANNED_SHUTDOWN, machine)
             return
         locked = {operation.stack for operation in operations}
         owners = [stack for stack in stacks if stack not in locked and self._has_node(stack, entry)]

@@ -26,6 +26,7 @@ class _Cluster:
     voting: set[str] = field(default_factory=set)
     up: set[str] = field(default_factory=set)
     restarting: set[str] = field(default_factory=set)  # nodes whose API server was replaced and is not up yet
+    shut_down: set[str] = field(default_factory=set)  # members that the user shut down, and that are not up again
     broken: set[str] = field(default_factory=set)
 
 
@@ -34,6 +35,7 @@ class Invariants:
 
     A cluster with one voting member is exempt from the quorum invariant, because any reboot loses quorum. Deleted
     machines count as lost only when a remaining machine gets an API call, because a destroy deletes all of them.
+    Members that the user shut down count only while another member is down too.
     """
 
     def __init__(self, journal: Journal) -> None:
@@ -62,6 +64,7 @@ class Invariants:
             JournalEvent.ETCD_HEALTHY: self._on_etcd_healthy,
             JournalEvent.APISERVER_RESTART: self._on_apiserver_restart,
             JournalEvent.APISERVER_UP: self._on_apiserver_up,
+            JournalEvent.PLANNED_SHUTDOWN: self._on_planned_shutdown,
             JournalEvent.ETCD_DOWN: self._on_etcd_down,
             JournalEvent.ETCD_LEFT: self._on_etcd_left,
         }
@@ -143,6 +146,7 @@ class Invariants:
 
     def _on_etcd_up(self, machine: str, cluster: _Cluster, _: Entry) -> None:
         cluster.up.add(machine)
+        cluster.shut_down.discard(machine)
         self._check(machine, cluster)
 
     def _on_etcd_healthy(self, machine: str, cluster: _Cluster, entry: Entry) -> None:
@@ -161,6 +165,9 @@ class Invariants:
     def _on_apiserver_up(self, machine: str, cluster: _Cluster, _: Entry) -> None:
         cluster.restarting.discard(machine)
 
+    def _on_planned_shutdown(self, machine: str, cluster: _Cluster, _: Entry) -> None:
+        cluster.shut_down.add(machine)
+
     def _on_etcd_down(self, machine: str, cluster: _Cluster, _: Entry) -> None:
         cluster.restarting.discard(machine)
         cluster.up.discard(machine)
@@ -174,6 +181,8 @@ class Invariants:
 
     def _check(self, machine: str, cluster: _Cluster) -> None:
         down = cluster.voting - cluster.up
+        if down <= cluster.shut_down:
+            down = set()
         quorum_lost = len(cluster.voting) - len(down) < len(cluster.voting) // 2 + 1
         self._update_invariant(QUORUM, quorum_lost and len(cluster.voting) > 1, machine, cluster)
         self._update_invariant(TWO_DOWN, len(down) > 1, machine, cluster)

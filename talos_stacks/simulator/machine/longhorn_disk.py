@@ -4,9 +4,12 @@ Source: longhorn-manager v1.12.1, controller/node_controller.go and webhook/reso
 """
 
 from dataclasses import dataclass, field
-from typing import Any
+from typing import Any, Self
 
 DISK_NAME = "default-disk"
+USER_VOLUME = "longhorn"
+"""A machine that joins with a user volume of this name has its replicas there, and not in /var/lib/longhorn."""
+_USER_VOLUME_PATH = f"/var/mnt/{USER_VOLUME}/"
 
 
 class DiskChangeError(ValueError):
@@ -24,6 +27,16 @@ class LonghornDisk:
     spec: dict[str, Any] | None = field(default_factory=_default_spec)
     erased_at: float | None = None
     """When the disk lost the UUID that Longhorn has recorded, or None if it still has it."""
+
+    @classmethod
+    def on_user_volume(cls) -> Self:
+        """Return a disk whose data path is the user volume."""
+        return cls({**_default_spec(), "path": _USER_VOLUME_PATH})
+
+    @property
+    def is_user_volume(self) -> bool:
+        """Whether the disk is the user volume, which wiping EPHEMERAL keeps."""
+        return self.spec is not None and self.spec.get("path") == _USER_VOLUME_PATH
 
     @property
     def is_erased(self) -> bool:

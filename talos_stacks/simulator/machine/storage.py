@@ -15,7 +15,8 @@ from typing import Any
 
 from talos_stacks.simulator.clock import Clock
 from talos_stacks.simulator.journal import Entry, Journal, JournalEvent
-from talos_stacks.simulator.machine.longhorn_disk import LonghornDisk
+from talos_stacks.simulator.machine.longhorn_disk import USER_VOLUME, LonghornDisk
+from talos_stacks.simulator.machine.settings import Settings
 from talos_stacks.simulator.machine.views import MachineView
 
 LAST_REPLICA = "a volume without a healthy replica"
@@ -61,6 +62,8 @@ class StorageNode:
     started: float | None
     healthy_since: float | None
     is_up: bool = True
+    is_shut_down: bool = False
+    """Whether the user has shut the machine down."""
     timer: asyncio.TimerHandle | None = None
     degraded_at: float = 0.0
     """When its replicas last stopped being healthy."""
@@ -173,11 +176,16 @@ class ReplicatedStorage:
         name, event = entry["machine"], entry["event"]
         if self._enabled and event == JournalEvent.KUBELET_JOINED:
             self._on_joined(name)
+        elif event == JournalEvent.PLANNED_SHUTDOWN and (node := self.nodes.get(name)):
+            node.is_shut_down = True
         elif self._enabled and event in (*_STOPS, *_REMOVALS) and (node := self.nodes.get(name)):
             self._on_stopped(name, node, is_removed=event in _REMOVALS)
-            if event in _REMOVALS and (not entry.get("labels") or "EPHEMERAL" in entry["labels"]):
+            labels = entry.get("labels")
+            keeps_config = bool(labels and "STATE" not in labels)
+            is_erased = event in _REMOVALS and (not labels or "EPHEMERAL" in labels)
+            if is_erased and not (keeps_config and self.longhorn_disks[name].is_user_volume):
                 self._on_erased(name, node)
-                self._erase_longhorn_disk(name, keeps_config=entry.get("labels") == ["EPHEMERAL"])
+                self._erase_longhorn_disk(name, keeps_config=keeps_config)
 
     def _on_erased(self, name: str, node: StorageNode) -> None:
         intact = [holder for holder, at in self.detached.items() if at > max(self._erasures.get(holder, [-1.0]))]
@@ -207,9 +215,12 @@ class ReplicatedStorage:
             self.longhorn_disks[name].erased_at = None
         if node := self.nodes.get(name):
             node.is_up, node.hostname = True, machine.session.hostname
+            node.is_shut_down = False
             node.evicted = dict.fromkeys(node.evicted, now)
             self._start_pods(name, node)
         elif layout.uses_control_planes or machine.session.settings.role == "worker":
+            if name not in self.serials and _has_longhorn_volume(machine.session.settings):
+                self.longhorn_disks[name] = LonghornDisk.on_user_volume()
             self.nodes[name] = StorageNode(machine.session.hostname, layout.zones.get(name, ""), now, now)
             if not self._has_room_for_replicas(name):
                 self.nodes[name].healthy_since = None
@@ -223,7 +234,8 @@ class ReplicatedStorage:
             self._schedule(node, (lambda: self._forget(name)) if is_removed else None)
         node.is_up = False
         # Only a destroy removes nodes without a cordon, and it is meant to erase the data.
-        self._stop_replicas(name, node, is_intended=is_removed and node.hostname not in self.cordoned)
+        is_destroyed = is_removed and node.hostname not in self.cordoned
+        self._stop_replicas(name, node, is_intended=is_destroyed or node.is_shut_down)
 
     def _stop_replicas(self, name: str, node: StorageNode, *, is_intended: bool = False) -> None:
         if node.healthy_since is not None:
@@ -270,3 +282,7 @@ class ReplicatedStorage:
         self._journal.record(JournalEvent.REDUNDANCY, healthy=healthy, replicas=replicas)
         if before[0] and not healthy and replicas > 1 and not is_intended:  # a single replica is lost by any reboot
             self._journal.violation(LAST_REPLICA, machine, unhealthy=unhealthy)
+
+
+def _has_longhorn_volume(settings: Settings) -> bool:
+    return any((it.get("kind"), it.get("name")) == ("UserVolumeConfig", USER_VOLUME) for it in settings.documents)

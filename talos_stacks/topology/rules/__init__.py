@@ -75,7 +75,6 @@ RULES: tuple[Rule[Topology], ...] = (
     Rule(nodes.check_control_plane_present, reads=_ROLES),
     Rule(nodes.check_retiring_control_planes, reads=_ROLES),
     Rule(nodes.check_holds),
-    Rule(nodes.check_volumes_on_workers, reads=_ROLES),
     Rule(nodes.check_tpm_keys, reads=(("images", "*"),)),
     Rule(nodes.check_control_plane_count, warning=True),
     Rule(nodes.check_accept_quorum_loss, reads=_ROLES),

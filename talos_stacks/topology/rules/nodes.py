@@ -147,11 +147,3 @@ def check_tpm_keys(topology: Topology) -> Iterator[Finding]:
     for index, node in enumerate(topology.nodes):
         if node.disk_encryption and node.disk_encryption.tpm and (problem := tpm_error(topology, node)):
             yield Finding.at(("nodes", index, "diskEncryption", "tpm"), True, *problem)
-
-
-def check_volumes_on_workers(topology: Topology) -> Iterator[Finding]:
-    """Reject local volumes on control plane nodes."""
-    for index, node in enumerate(topology.nodes):
-        if node.is_controlplane and topology.platform.volumes_of(node):
-            message = f"{node.name} is a control plane node, and only workers mount volumes"
-            yield Finding.at(("nodes", index, "volumes"), NOTHING, message, "move them to a worker")

@@ -71,7 +71,7 @@ _PLATFORM = _keys(
     " pool network externalNetwork securityGroups loadBalancerPool vipPort floatingAddress vpc privateNetwork gateway"
     " talosApi imageBucket bootImage",
     link=_LINK,
-    volumes={ANY_NAME: _keys("disk minSize filesystem")},
+    volumes={ANY_NAME: _keys("disk minSize filesystem roles")},
     serverGroups=_PLACEMENT,
     placementGroups=_PLACEMENT,
     bootVolume=_SYSTEM_VOLUME,

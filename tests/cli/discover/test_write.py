@@ -301,3 +301,13 @@ def test_no_route_on_macos_names_the_local_network_permission(run, target, hints
     write_project(tmp_path, STACK)
     code, _, err = run("discover", target)
     assert code == 1 and err.count("Local Network") == (hints if system == "Darwin" else 0)
+
+
+@pytest.mark.parametrize(("roles", "disks"), [("", None), (", roles: [controlplane]", {"data": {"serial": "A21"}})])
+def test_control_plane_gets_a_data_disk_only_for_a_volume_of_its_role(run, booted, tmp_path, monkeypatch, roles, disks):
+    platform = f"{{ kind: bare-metal, volumes: {{ local: {{ disk: data, minSize: 10GiB{roles} }} }} }}"
+    node = "    nodes:\n      - { name: cp, role: controlplane, address: NET.21, installDisk: { serial: B21 } }\n"
+    path = write_project(tmp_path, HEAD.replace("{ kind: bare-metal }", platform) + node)
+    booted += [two_disks(21)]
+    assert run(*WRITE)[0] == 0
+    assert cluster_in(path)["nodes"][0].get("disks") == disks

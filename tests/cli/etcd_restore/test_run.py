@@ -8,6 +8,7 @@ from talos_stacks.health.reconfigure import RECONFIGURE
 from talos_stacks.lifecycle.snapshots import bolt
 from tests.cli.etcd_restore.project import IDENTITY, RESTORED, checkpoints, secrets
 from tests.cli.updates import Keyboard
+from tests.memory_cluster.storage import add_user_volume
 
 
 def test_restore_erases_all_control_planes_and_starts_etcd_from_the_snapshot(project, memory, monkeypatch):
@@ -78,3 +79,9 @@ def test_erased_longhorn_disks_are_reported(project, memory):
         memory.kubernetes.add("nodes.longhorn.io", {"metadata": metadata, "spec": {"disks": {"default": {}}}})
     (warning,) = (line for line in project.restore("--discard-current").err.splitlines() if "doctor" in line)
     assert "cp2" in warning
+
+
+def test_question_names_the_volumes_that_keep_their_data(project, memory):
+    add_user_volume(memory["cp2"])
+    (line,) = (line for line in project.restore("--discard-current").err.splitlines() if "keeps the data" in line)
+    assert "cp2 keeps the data in /var/mnt/longhorn" in line

@@ -6,6 +6,7 @@ from talos_stacks.clients.talos import Code
 from talos_stacks.lifecycle.snapshots import keys
 from tests.cli.destroy.support import write_stack
 from tests.memory_cluster.errors import RpcError
+from tests.memory_cluster.storage import add_replica, add_user_volume
 
 BACKUP_GUIDE = "etcd.md#set-up-backups"
 
@@ -38,3 +39,13 @@ def test_failed_snapshot_stops_the_rejoin(run, memory, settings):
     assert (code, memory.changes) == (1, [])
     assert memory.requests("EtcdSnapshot")
     assert BACKUP_GUIDE not in err
+
+
+def test_replicas_on_a_user_volume_are_not_reported_as_lost(run, memory):
+    add_user_volume(memory["cp3"])
+    add_replica(memory, "cp3", "/var/mnt/longhorn")
+    (longhorn_node,) = memory.kubernetes.objects["nodes.longhorn.io"].values()
+    longhorn_node["spec"] = {"disks": {"default": {"path": "/var/mnt/longhorn"}}}
+    code, _, err = run("etcd", "rejoin", "cp3", "--yes")
+    assert code == 0 and "the data in /var/mnt/longhorn is kept" in err
+    assert "Longhorn" not in err

@@ -19,7 +19,7 @@ from tests.lifecycle.node.outages import (
     steps,
 )
 from tests.memory_cluster.errors import HttpError, RpcError
-from tests.memory_cluster.storage import add_replica, set_drain_policy
+from tests.memory_cluster.storage import add_replica, add_user_volume, set_drain_policy
 from tests.reports import reported, request_report
 
 every_erasure = pytest.mark.parametrize("operation", ["wipe", "removal", "rejoin"])
@@ -266,6 +266,26 @@ async def test_last_replica_is_found_if_the_node_has_another_name_or_is_deleted(
     add_replica(memory, node_name or "w1")
     assert "pvc-1" in await refusal(memory, "removal", "w1")
     assert memory.changes == []
+
+
+async def test_last_replica_on_a_user_volume_stops_every_erasure_but_a_rejoin(memory):
+    add_user_volume(memory["cp1"])
+    add_replica(memory, "cp1", "/var/mnt/longhorn/")
+    for operation in ("wipe", "removal"):
+        assert "pvc-1" in await refusal(memory, operation, "cp1")
+    await run(memory, "rejoin", "cp1")
+    assert "Reset cp1" in memory.changes
+
+
+@pytest.mark.parametrize(
+    ("volume", "path"),
+    [({"phase": "FAILED"}, "/var/mnt/longhorn"), ({"location": ""}, "/var/mnt/longhorn"), ({}, "/var/mnt/longhorn-2")],
+    ids=["failed", "directory", "other path"],
+)
+async def test_last_replica_on_the_system_disk_stops_a_rejoin_despite_a_user_volume(memory, volume, path):
+    add_user_volume(memory["cp1"], **volume)
+    add_replica(memory, "cp1", path)
+    assert "pvc-1" in await refusal(memory, "rejoin", "cp1")
 
 
 async def test_last_replica_stops_no_reboot(memory):

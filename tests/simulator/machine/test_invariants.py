@@ -53,6 +53,16 @@ def test_violation_is_reported_again_only_after_recovery(journal: Journal) -> No
     assert record_events(journal, "etcd-up cp1", "etcd-up cp2", "etcd-down cp1") == [QUORUM, TWO_DOWN, QUORUM, TWO_DOWN]
 
 
+def test_planned_shutdown_violates_nothing_until_the_members_are_back(journal: Journal) -> None:
+    events = (f"{event} cp{number}" for event in ("planned-shutdown", "etcd-down", "etcd-up") for number in (1, 2, 3))
+    assert record_events(journal, *UP, *events) == []
+    assert record_events(journal, "etcd-down cp1", "etcd-down cp2") == [QUORUM, TWO_DOWN]
+
+
+def test_member_must_stay_up_while_the_user_has_shut_down_another(journal: Journal) -> None:
+    assert record_events(journal, *UP, "planned-shutdown cp1", "etcd-down cp1", "etcd-down cp2") == [QUORUM, TWO_DOWN]
+
+
 def test_learner_going_down_violates_nothing(journal: Journal) -> None:
     assert record_events(journal, *UP[:5], "etcd-down cp3") == []
 

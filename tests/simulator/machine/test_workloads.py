@@ -20,9 +20,11 @@ class Workers(Clock):
         super().__init__()
         self.time = 0.0
         self.journal = Journal(folder / "journal.jsonl", self)
-        role = SimpleNamespace(role="worker")
+        self.settings = SimpleNamespace(role="worker", documents=[])
         self.storage = ReplicatedStorage(
-            self.journal, self, lambda name: SimpleNamespace(session=SimpleNamespace(hostname=name, settings=role))
+            self.journal,
+            self,
+            lambda name: SimpleNamespace(session=SimpleNamespace(hostname=name, settings=self.settings)),
         )
         self.storage.rebuild_seconds = 0  # it ends at the test's next await
 
@@ -173,3 +175,21 @@ def test_dead_node_counts_against_max_unavailable(limit: int | str, updated: int
     assert [advance(1, 0), advance(2, 10), advance(2, 20)] == [3, 0, updated]
     del alive["c"]
     assert advance(2, 30) == 2
+
+
+@pytest.mark.parametrize("is_planned", [True, False])
+async def test_only_a_planned_shutdown_may_stop_every_replica(workers: Workers, is_planned: bool) -> None:
+    workers.start("longhorn")
+    for name in "abc":
+        if is_planned:
+            workers.journal.record(JournalEvent.PLANNED_SHUTDOWN, name)
+        workers.journal.record(JournalEvent.POWER_OFF, name)
+    assert [entry["invariant"] for entry in workers.journal.violations()] == ([] if is_planned else [LAST_REPLICA])
+
+
+async def test_longhorn_disk_on_a_user_volume_survives_a_wipe_of_ephemeral(workers: Workers) -> None:
+    workers.settings.documents.append({"kind": "UserVolumeConfig", "name": "longhorn"})
+    workers.start("longhorn")
+    workers.journal.record(JournalEvent.RESET, "a", labels=["EPHEMERAL"])
+    workers.journal.record(JournalEvent.DELETED, "b")
+    assert [workers.storage.longhorn_disks[name].is_erased for name in "ab"] == [False, True]

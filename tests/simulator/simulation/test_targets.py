@@ -93,3 +93,11 @@ def test_other_stack_may_take_over_a_node_that_it_has_imported_or_that_has_left_
         assert watched.call("w-2", "ApplyConfiguration") == []
         watched.record_nodes("copy", "mine", "w-1")
         assert watched.call("w-1", "ApplyConfiguration") == []
+
+
+def test_only_a_shutdown_outside_of_a_command_is_planned(watched):
+    with watched.running("mine", "up"):
+        watched.call("w-1", "Shutdown")
+    watched.call("w-1", "Reboot")
+    watched.call("w-2", "Shutdown")
+    assert [entry["machine"] for entry in watched.journal.events(JournalEvent.PLANNED_SHUTDOWN)] == ["w-2"]

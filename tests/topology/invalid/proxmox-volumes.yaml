@@ -1,5 +1,4 @@
 # nodes[1].mac: BC-24 is not a unicast MAC address; use the form BC:24:11:00:00:01, with an even second digit
-# nodes[0].volumes: cp-01 is a control plane node, and only workers mount volumes; move them to a worker
 # nodes[1].volumes.other.slot: 1 is also the slot of data; use another slot
 # nodes[1].volumes.archives-of-the-year-two: starts with the same characters as archives-of-the-year-one, so both disks would get one serial number; make the names differ within their first 20 characters
 config:

@@ -1,4 +1,4 @@
-# nodes[3].disks: worker-01 has no disk local, which volume scratch needs; add it to the node's disks
+# nodes[3].disks: worker-01 has no disk local, which volume scratch needs; add it to the node's disks, or give the node a role that is not in platform.volumes.scratch.roles
 config:
   talos-stacks:cluster:
     name: demo
@@ -6,7 +6,7 @@ config:
     secrets: {generate: true}
     network: {nodes: [10.1.0.0/24, 10.2.0.0/24, 10.3.0.0/24]}
     endpoint: https://k8s.example.net:6443
-    platform: {kind: bare-metal, volumes: {scratch: {disk: local, minSize: 100GiB}}}
+    platform: {kind: bare-metal, volumes: {scratch: {disk: local, minSize: 100GiB, roles: [worker]}}}
     zones: 
       dc1: {network: 10.1.0.0/24, gateway: 10.1.0.1}
       dc2: {network: 10.2.0.0/24, gateway: 10.2.0.1}

@@ -13,6 +13,7 @@ from talos_stacks.findings import join_names
 from talos_stacks.lifecycle.inspection.disk_contents import data_fault, foreign_formats
 from talos_stacks.migration.yaml_writer import Blank
 from talos_stacks.topology.node_ranges import machine_types, mapping
+from talos_stacks.topology.volume import is_volume_of_role
 
 Ask: TypeAlias = Callable[[str, tuple[str, ...]], int | None]
 """Takes a question and its options, and returns the index of the answer, or None."""
@@ -72,11 +73,15 @@ def _position(machine: Machine, disk: Disk) -> str:
 
 
 def _volume_disks(cluster: Mapping[str, Any], node: Mapping[str, Any]) -> list[str]:
+    """Return the names of the disks that the volumes of a node's role use."""
     role = str(node.get("role"))
-    volumes = mapping(mapping(cluster.get("platform")).get("volumes"))
-    names = (mapping(volume).get("disk") for volume in volumes.values())
-    is_control_plane = machine_types(cluster).get(role, role) == "controlplane"
-    return [] if is_control_plane else [*dict.fromkeys(name for name in names if isinstance(name, str))]
+    machine_type = machine_types(cluster).get(role, "controlplane" if role == "controlplane" else "worker")
+    names = []
+    for volume in map(mapping, mapping(mapping(cluster.get("platform")).get("volumes")).values()):
+        roles = volume.get("roles")
+        if is_volume_of_role(roles if isinstance(roles, list) else (), role, machine_type):
+            names.append(volume.get("disk"))
+    return [*dict.fromkeys(name for name in names if isinstance(name, str))]
 
 
 class _DiskSettings:

@@ -10,7 +10,9 @@ from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_sta
 from talos_stacks.cli.output.confirm import add_yes_option, confirm
 from talos_stacks.cli.output.terminal import print_progress, print_result, warn
 from talos_stacks.deployed.comparison import Requirements
+from talos_stacks.findings import join_names
 from talos_stacks.health.polling import label
+from talos_stacks.lifecycle.node.losses import read_kept_mounts
 from talos_stacks.lifecycle.node.rejoin import rejoin
 from talos_stacks.lifecycle.node.spec import Outage
 from talos_stacks.lifecycle.node.task_inputs import outage_fields
@@ -19,8 +21,9 @@ from talos_stacks.lifecycle.snapshots.precaution import describe_missing_backup
 _ABOUT = """Erase /var on one control plane, including its local volumes, and let it join etcd again with a copy of
 the other members' data. This repairs a member that is corrupt, cannot start, stays a learner or was removed.
 
-The other members must have quorum. The node keeps its machine config, and is drained if Kubernetes
-works. Its CORRUPT alarm is cleared. After an interruption, run the same command again."""
+The other members must have quorum. The node keeps its machine config and the user volumes on its data
+disks, and is drained if Kubernetes works. Its CORRUPT alarm is cleared. After an interruption, run the same
+command again."""
 _EPILOG = """examples:
   talos-stacks etcd rejoin cp-02 --stack prod"""
 
@@ -50,11 +53,13 @@ def run(options: argparse.Namespace) -> int:
     if context.topology.backup is None:
         warn(describe_missing_backup(step))
     plan = f"{label(node)} will rejoin etcd, which erases all of its /var, including local volumes"
-    confirm(options, "\n".join([plan, *loss_lines(context, [node.name], [node.name])]), node.name)
+    if kept := run_async(lambda: read_kept_mounts(node, context.credentials, context.wait_options)):
+        plan += f"; the data in {join_names(kept)} is kept"
+    confirm(options, "\n".join([plan, *loss_lines(context, [node.name], [node.name], kept=kept)]), node.name)
     task = Outage(**outage_fields(context.topology, node, context.members))
     with lock.held():
         back_up_before(step, context)
         run_async(lambda: rejoin(task, context.credentials, print_progress))
-    warn_about_erased_disks(context, [node.name])
+    warn_about_erased_disks(context, [node.name], kept)
     print_result(f"{node.name} is a voting etcd member again")
     return 0

@@ -21,9 +21,11 @@ from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_sta
 from talos_stacks.cli.output.confirm import add_yes_option, confirm
 from talos_stacks.cli.output.terminal import print_progress, print_result, warn
 from talos_stacks.deployed.comparison import Aspect, Requirements
+from talos_stacks.findings import join_names
 from talos_stacks.health import quorum_loss
 from talos_stacks.health.polling import all_of, label
 from talos_stacks.health.quorum_loss import EtcdDataObservation, EtcdDataState
+from talos_stacks.lifecycle.node.losses import read_kept_mounts
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.snapshots import restore
 from talos_stacks.lifecycle.snapshots.database import SnapshotVerifier
@@ -46,7 +48,7 @@ current data is saved first, if the stack has a key for snapshots.
 All control planes that have etcd data are then reset at once: each erases its whole EPHEMERAL partition
 and reboots with its machine config. That partition is /var, so local volumes on the control planes
 (hostPath, local-path, Longhorn's default directory) are erased too, and no etcd snapshot contains
-them. Copy them elsewhere first.
+them. Copy them elsewhere first. The user volumes on data disks are kept.
 
 etcd then starts from the snapshot on one control plane, and the others join it. Everything written
 since the snapshot is lost. The kubelet of a worker that joined since then is restarted, so that it
@@ -97,7 +99,8 @@ def run(options: argparse.Namespace) -> int:
     backup = context.topology.backup
     storage = storage_for(backup, Path()) if backup else SnapshotStorage("", Path())
     status = run_async(lambda: _restore(options, context, control_planes, storage))
-    warn_about_erased_disks(context, [node.name for node in control_planes])
+    kept = [it.mount_point for node in control_planes for it in context.topology.platform.volumes_of(node).values()]
+    warn_about_erased_disks(context, [node.name for node in control_planes], kept)
     return status
 
 
@@ -176,7 +179,9 @@ async def _clear_control_planes(
     else:  # No update makes progress, and the lock of a failed one must not delay the repair.
         lock = CommandLock(context, "without an etcd leader, the restore does not wait", is_optional=True)
     backup = RestoreBackup(context, confirmed, _age_identity(options, context))
-    _confirm(options, context, confirmed, database, [*notes, *backup.describe()])
+    _confirm(
+        options, context, confirmed, database, [*notes, *backup.describe(), *await _kept_volumes(context, confirmed)]
+    )
     locks.enter_context(lock.held())
     if not await backup.save():
         confirm(options, "WARNING: the current etcd data could not be saved, and will be lost", context.topology.name)
@@ -189,6 +194,15 @@ async def _clear_control_planes(
         for node in observations
         if node.state is EtcdDataState.UNCONFIGURED
     )
+
+
+async def _kept_volumes(context: ClusterContext, observations: Sequence[EtcdDataObservation]) -> list[str]:
+    """Return a line for each node that is erased and has volumes outside /var."""
+    lines = []
+    for machine in (observation.machine for observation in observations if observation.has_data):
+        if kept := await read_kept_mounts(machine, context.credentials, context.wait_options):
+            lines.append(f"{machine.name} keeps the data in {join_names(kept)}, which does not go back in time")
+    return lines
 
 
 async def _reconcile_nodes(context: ClusterContext, control_planes: Sequence[Node]) -> None:
@@ -272,12 +286,15 @@ def _warnings(context: ClusterContext, observations: Sequence[EtcdDataObservatio
         )
         if context.topology.allow_scheduling_on_control_planes:
             yield (
-                "WARNING: these control planes run workloads, and all replicas of a volume on them are erased together;"
-                " save them first with `talosctl -n ADDRESS cp /var/PATH DIRECTORY`"
+                "WARNING: these control planes run workloads, and all replicas of a volume on their system disks are"
+                " erased together; save them first with `talosctl -n ADDRESS cp /var/PATH DIRECTORY`"
             )
     for observation in observations:
         if observation.state is EtcdDataState.UNCONFIGURED:
             yield f"the install disk is erased on {label(observation.machine)}, where Talos is installed"
+            node = context.topology.node(observation.machine.name)
+            if volumes := context.topology.platform.volumes_of(node):
+                yield f"{node.name} formats the disks for {join_names(volumes)}, unless they already hold that volume"
     if restore.is_corrupt(observations):
         yield "etcd has a CORRUPT alarm; if `talos-stacks etcd status` names only one member, rejoin that one instead"
     if _has_leader(observations):

@@ -101,6 +101,7 @@ class Longhorn(Operator):
             "volumeName": volume,
             "nodeID": node.hostname if node else machine,
             "diskID": self._disk(machine, self._now if since is None else since),
+            "diskPath": (self._storage.longhorn_disks[machine].spec or {}).get("path", ""),
             "healthyAt": healthy_at,
             "lastHealthyAt": healthy_at,
             "failedAt": "",

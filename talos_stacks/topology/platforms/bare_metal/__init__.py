@@ -7,6 +7,7 @@ from talos_stacks.topology.platforms.base import PlatformKind
 from talos_stacks.topology.rules.rule import Rule
 
 _BOOT_KEYS = ("bmc", "interface", "link")
+_VOLUME_KEYS = (("platform", "volumes"), ("platform", "volumes", "*", "roles"), ("nodes", "*", "disks"))
 PLATFORM = PlatformKind(
     kind="bare-metal",
     settings=BareMetalSettings,
@@ -19,7 +20,8 @@ PLATFORM = PlatformKind(
         Rule(rules.check_ambiguous_disks, reads=(("versions", "contract"),)),
         Rule(rules.check_ambiguous_install_disks, warning=True),
         Rule(rules.check_shared_wwids, warning=True),
-        Rule(rules.check_volume_disks, reads=(("platform", "volumes"), ("nodes", "*", "disks"))),
+        Rule(rules.check_volume_disks, reads=_VOLUME_KEYS),
+        Rule(rules.check_volumes_reach_nodes, warning=True, reads=_VOLUME_KEYS),
         Rule(rules.check_shared_bmcs, reads=(("nodes", "*", "bmc"),)),
         Rule(
             rules.check_boot_addresses,

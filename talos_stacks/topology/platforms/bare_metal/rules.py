@@ -1,6 +1,6 @@
 """Validation rules for bare metal."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 
 from talos_stacks.findings import NOTHING, Finding, Path, did_you_mean, join_names
 from talos_stacks.releases.talos_features import uses_documents
@@ -9,6 +9,7 @@ from talos_stacks.topology.node import Node
 from talos_stacks.topology.platforms.bare_metal.node import BareMetalNode, bmc_of
 from talos_stacks.topology.platforms.bare_metal.settings import BareMetalSettings
 from talos_stacks.topology.topology import Topology
+from talos_stacks.topology.volume import Volume
 
 
 def check_vip_interface(topology: Topology) -> Iterator[Finding]:
@@ -98,22 +99,61 @@ def check_shared_wwids(topology: Topology) -> Iterator[Finding]:
 
 
 def check_volume_disks(topology: Topology) -> Iterator[Finding]:
-    """Require every worker to have each volume's disk, separate from its install disk."""
-    if not isinstance(topology.platform, BareMetalSettings):
-        return
-    for index, node in enumerate(topology.nodes):
-        if node.is_controlplane or not isinstance(node, BareMetalNode):
-            continue
-        for name, volume in topology.platform.volumes.items():
+    """Require a volume's disk on the nodes of its `roles`, and keep it separate from the install disk."""
+    for name, volume in _volumes(topology).items():
+        for index, node in enumerate(topology.nodes):
+            if not isinstance(node, BareMetalNode) or not volume.covers(node.known_role):
+                continue
             disk = node.disks.get(volume.disk)
-            if disk is None:
-                hint = f"add it to the node's disks{did_you_mean(volume.disk, node.disks)}"
+            if disk is None and volume.roles:
                 message = f"{node.name} has no disk {volume.disk}, which volume {name} needs"
+                hint = (
+                    f"add it to the node's disks{did_you_mean(volume.disk, node.disks)}, or give the node a role that"
+                    f" is not in platform.volumes.{name}.roles"
+                )
                 also = (("nodes", index, "disks", volume.disk),)
                 yield Finding.at(("nodes", index, "disks"), NOTHING, message, hint, also)
-            elif is_same_disk(disk, node.install_disk):
+            elif disk and is_same_disk(disk, node.install_disk):
                 message = f"is both the install disk of {node.name} and the disk of volume {name}"
                 yield Finding.at(("nodes", index, "disks", volume.disk), disk.identity, message, "use another disk")
+
+
+def check_volumes_reach_nodes(topology: Topology) -> Iterator[Finding]:
+    """Warn about a volume that no node gets, or that has no `roles` and leaves out nodes that run pods."""
+    for name, volume in _volumes(topology).items():
+        problems = [] if volume.roles else list(_left_out_nodes(topology, name, volume))
+        if not problems and not any(volume.covers(node.known_role) for node in topology.nodes):
+            roles = f"no node has the role {' or '.join(volume.roles)}" if volume.roles else "the stack has no workers"
+            problems = [(f"reaches no node, because {roles}", "list your nodes' roles in its `roles`, or remove it")]
+        for message, hint in problems:
+            yield Finding.at(("platform", "volumes", name), NOTHING, message, hint)
+
+
+def _left_out_nodes(topology: Topology, name: str, volume: Volume) -> Iterator[tuple[str, str]]:
+    """Yield a message and a hint for each kind of node that runs pods without a volume that has no ``roles``."""
+    owners = {node.name: node for node in topology.nodes if volume.disk in _disks(node)}
+    consequence = f"so pods there that use /var/mnt/{name} write to the system disk"
+    unused = [node.name for node in topology.controlplanes if node.name in owners]
+    if unused and (topology.allow_scheduling_on_control_planes or len(unused) == len(owners)):
+        roles = ", ".join(dict.fromkeys(node.role for node in owners.values()))
+        yield (
+            f"is not on {join_names(unused, limit=3)}, because only workers get it without `roles`, {consequence}",
+            f"set its `roles: [{roles}]`, which formats the disk {volume.disk} there and hides the files that pods have"
+            " written to that path; to leave the disk alone, list only roles of workers, or remove the volume",
+        )
+    if lacking := [node.name for node in topology.workers if node.name not in owners]:
+        yield (
+            f"is not on {join_names(lacking, limit=3)} for lack of the disk {volume.disk}, {consequence}",
+            "add the disk to `disks`, or give those nodes a role of their own and list the other roles in `roles`",
+        )
+
+
+def _volumes(topology: Topology) -> Mapping[str, Volume]:
+    return topology.platform.volumes if isinstance(topology.platform, BareMetalSettings) else {}
+
+
+def _disks(node: Node) -> Mapping[str, Disk]:
+    return node.disks if isinstance(node, BareMetalNode) else {}
 
 
 def check_shared_bmcs(topology: Topology) -> Iterator[Finding]:

@@ -19,14 +19,17 @@ class BareMetalSettings(Platform):
     link: Link | None = None
     """The primary link of all nodes, if it is a bond or a VLAN. A node can override it."""
     volumes: dict[VolumeName, Volume] = Field(default_factory=dict)
-    """Local volumes on every worker, by name. Each is mounted at /var/mnt/<name> and visible to the kubelet."""
+    """Local volumes by name. Each is mounted at /var/mnt/<name> and visible to the kubelet."""
 
     def link_of(self, node: Node) -> Link | None:
         """Return the node's own link, or else the platform's."""
         return (node.link if isinstance(node, BareMetalNode) else None) or self.link
 
     def volumes_of(self, node: Node) -> Mapping[str, LocalVolume]:
-        """Return a worker's volumes. Control plane nodes have none."""
-        if node.is_controlplane or not isinstance(node, BareMetalNode):
-            return {}
-        return {name: LocalVolume(name, volume, node.disks[volume.disk]) for name, volume in self.volumes.items()}
+        """Return the volumes that cover the node's role, and whose disks it has."""
+        disks = node.disks if isinstance(node, BareMetalNode) else {}
+        return {
+            name: LocalVolume(name, volume, disks[volume.disk])
+            for name, volume in self.volumes.items()
+            if volume.covers(node.known_role) and volume.disk in disks
+        }

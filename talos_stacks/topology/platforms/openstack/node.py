@@ -47,7 +47,7 @@ class OpenStackNode(Node):
     boot_volume: BootVolume | None = None
     """The volume that the server boots from. Defaults to `platform.bootVolume`."""
     volumes: dict[VolumeName, DataVolume] = Field(default_factory=dict)
-    """A worker's data volumes by name. They are kept when the server is replaced, and deleted with their entry."""
+    """The node's data volumes by name. They are kept when the server is replaced, and deleted with their entry."""
     adopt: OpenStackId | None = None
     """The ID of an existing server to import into the stack unchanged; requires `port`. Remove this key after the
     import."""

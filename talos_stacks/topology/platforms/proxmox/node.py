@@ -192,7 +192,7 @@ class ProxmoxNode(Node):
     pci: Annotated[tuple[PciDevice, ...], Field(max_length=16), AfterValidator(_with_slots)] = ()
     """Host PCI devices to pass through to the VM."""
     volumes: dict[VolumeName, DataDisk] = Field(default_factory=dict)
-    """Data disks by name, which only workers can mount. They belong to the VM and are deleted with it."""
+    """Data disks by name. They belong to the VM and are deleted with it."""
     mac: Mac | None = None
     """The MAC address of eth0, for when a switch or DHCP server needs a fixed one. By default, Proxmox VE generates
     one."""

@@ -66,7 +66,7 @@ class ScalewayNode(Node):
     """A separate volume for /var, which holds images, logs, emptyDir volumes and etcd data. By default, /var is on the
     root volume."""
     volumes: dict[VolumeName, FilesystemVolume] = Field(default_factory=dict)
-    """A worker's data volumes by name. They are kept when the Instance is replaced, and deleted with their node."""
+    """The node's data volumes by name. They are kept when the Instance is replaced, and deleted with their node."""
 
     adopt: Instance | None = None
     """An existing Instance to import into the stack unchanged. Remove this key after the import."""
