@@ -42,6 +42,7 @@ nav:
       - how-to/proxmox.md
       - how-to/openstack.md
       - how-to/scaleway.md
+      - how-to/homelab.md
   - Configure:
       - how-to/patches.md
       - how-to/patch-recipes.md

@@ -89,10 +89,10 @@ def test_rendered_chart_is_used_until_its_settings_change(run: Run, checkout: Pa
 
 
 def test_manual_shows_both_runs_for_a_new_chart(run: Run, checkout: Path, charts: Charts) -> None:
-    cilium = charts.add("cilium", one=CONFIG_MAP)
-    set_charts(checkout, cilium={**cilium, "digest": None})
+    chart = charts.add("argo-cd", one=CONFIG_MAP)
+    set_charts(checkout, **{"argo-cd": {**chart, "digest": None}})
     assert_documented("chart-digest", run("manifests", "update", "--stack", "lab")[2])
-    set_charts(checkout, cilium=cilium)
+    set_charts(checkout, **{"argo-cd": chart})
     assert_documented("chart-rendered", run("manifests", "update", "--stack", "lab")[1])
 
 

@@ -72,6 +72,13 @@ def test_suggested_roles_keep_the_volume_on_the_workers():
     assert outcome(three_nodes(worker=DISK, roles=["controlplane", "worker"])) == ([*CONTROL_PLANES, "gpu"], [])
 
 
+def test_control_plane_node_of_a_role_that_discover_wrote_is_not_left_out_silently():
+    cluster = three_nodes(roles=["controlplane"]) | {"roles": {"nuc": {"machineType": "controlplane"}}}
+    cluster["nodes"].append({"name": "cp-03", "role": "nuc"})
+    nodes, (warning,) = outcome(cluster)
+    assert nodes == CONTROL_PLANES[:2] and "is not on cp-03" in warning and "`roles: [controlplane, nuc]`" in warning
+
+
 def test_worker_without_the_disk_joins_with_a_warning_unless_its_role_needs_the_disk():
     assert any("is not on gpu for lack of the disk data" in it for it in outcome(three_nodes(worker={}))[1])
     with pytest.raises(PlanError, match="gpu has no disk data, which volume longhorn needs"):
@@ -80,7 +87,7 @@ def test_worker_without_the_disk_joins_with_a_warning_unless_its_role_needs_the_
 
 @pytest.mark.parametrize(
     ("volume", "reason"),
-    [({"roles": ["worker"]}, "no node has the role worker"), ({"disk": "x"}, "the stack has no workers")],
+    [({"disk": "x", "roles": ["worker"]}, "no node has the role worker"), ({"disk": "x"}, "the stack has no workers")],
 )
 def test_volume_that_reaches_no_node_is_reported(volume, reason):
     nodes, (warning,) = outcome(three_nodes(**volume))

@@ -42,7 +42,6 @@ TESTED_ELSEWHERE = {
     *(
         "delete-misses",
         "extension-waits",
-       
         "talos-warns",
         "talosctl-refuses",
         "kms-only",

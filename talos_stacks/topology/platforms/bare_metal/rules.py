@@ -119,9 +119,9 @@ def check_volume_disks(topology: Topology) -> Iterator[Finding]:
 
 
 def check_volumes_reach_nodes(topology: Topology) -> Iterator[Finding]:
-    """Warn about a volume that no node gets, or that has no `roles` and leaves out nodes that run pods."""
+    """Warn about a volume that no node gets, or that leaves out a node which runs pods and probably needs it."""
     for name, volume in _volumes(topology).items():
-        problems = [] if volume.roles else list(_left_out_nodes(topology, name, volume))
+        problems = list(_left_out_nodes(topology, name, volume))
         if not problems and not any(volume.covers(node.known_role) for node in topology.nodes):
             roles = f"no node has the role {' or '.join(volume.roles)}" if volume.roles else "the stack has no workers"
             problems = [(f"reaches no node, because {roles}", "list your nodes' roles in its `roles`, or remove it")]
@@ -130,21 +130,26 @@ def check_volumes_reach_nodes(topology: Topology) -> Iterator[Finding]:
 
 
 def _left_out_nodes(topology: Topology, name: str, volume: Volume) -> Iterator[tuple[str, str]]:
-    """Yield a message and a hint for each kind of node that runs pods without a volume that has no ``roles``."""
-    owners = {node.name: node for node in topology.nodes if volume.disk in _disks(node)}
+    """Yield a message and a hint for the nodes with the disk but not the role, and for workers without the disk."""
+    owners = [node for node in topology.nodes if volume.disk in _disks(node)]
+    unused = [node for node in owners if not volume.covers(node.known_role)]
+    if len(unused) < len(owners) and not topology.allow_scheduling_on_control_planes:
+        unused = [node for node in unused if not node.is_controlplane]
     consequence = f"so pods there that use /var/mnt/{name} write to the system disk"
-    unused = [node.name for node in topology.controlplanes if node.name in owners]
-    if unused and (topology.allow_scheduling_on_control_planes or len(unused) == len(owners)):
-        roles = ", ".join(dict.fromkeys(node.role for node in owners.values()))
+    if unused:
+        reason = "`roles` does not list their role" if volume.roles else "only workers get it without `roles`"
+        covered = (node for node in owners if volume.covers(node.known_role))
+        roles = sorted({node.role for node in (*covered, *unused)})
         yield (
-            f"is not on {join_names(unused, limit=3)}, because only workers get it without `roles`, {consequence}",
-            f"set its `roles: [{roles}]`, which formats the disk {volume.disk} there and hides the files that pods have"
-            " written to that path; to leave the disk alone, list only roles of workers, or remove the volume",
+            f"is not on {join_names((node.name for node in unused), limit=3)}, because {reason}, {consequence}",
+            f"set its `roles: [{', '.join(roles)}]`, which formats the disk {volume.disk} there and hides the files"
+            " that pods have written to that path; to leave the disk alone, give it another name in `disks`",
         )
-    if lacking := [node.name for node in topology.workers if node.name not in owners]:
+    lacking = [node.name for node in topology.workers if volume.disk not in _disks(node)]
+    if lacking and not volume.roles:
         yield (
             f"is not on {join_names(lacking, limit=3)} for lack of the disk {volume.disk}, {consequence}",
-            "add the disk to `disks`, or give those nodes a role of their own and list the other roles in `roles`",
+            "add the disk to `disks`, or list in `roles` only roles whose nodes all have it",
         )
 
 
