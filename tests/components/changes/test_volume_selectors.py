@@ -6,7 +6,7 @@ from talos_stacks.machineconfig import make_plan
 from talos_stacks.machineconfig.templates import context
 from tests.components.changes.support import ROOT, change_of, errors, warnings
 from tests.e2e.support.small import small_cluster
-from tests.machineconfig.test_control_plane_volumes import DISK, three_nodes
+from tests.machineconfig.homelab import DISK, three_nodes
 
 
 def test_repaired_selector_warns_once_of_hidden_files(monkeypatch):
