@@ -43,6 +43,9 @@ def nodes() -> Iterator[Any]:
             yield pytest.param(args, patches[node.name], id=f"{name}-{node.name}")
 
 
+NODES = list(nodes())
+
+
 def generate(args: GenerateArgs, patches: Sequence[Patch]) -> dict[str, Any]:
     """Generate the config as the provider does, independently of the code under test."""
     texts = tuple(patch.text for patch in patches)
@@ -76,12 +79,12 @@ def check_replay(args: GenerateArgs, patches: Sequence[Patch]) -> Origins:
     return result
 
 
-@pytest.mark.parametrize(("args", "patches"), list(nodes()))
+@pytest.mark.parametrize(("args", "patches"), NODES)
 def test_history_files_reproduce_each_value(args: GenerateArgs, patches: tuple[Patch, ...]) -> None:
     check_replay(args, patches)
 
 
-@pytest.mark.parametrize(("args", "patches"), list(nodes()))
+@pytest.mark.parametrize(("args", "patches"), NODES)
 def test_history_files_reproduce_each_list_entry(args: GenerateArgs, patches: tuple[Patch, ...]) -> None:
     result = trace_origins(args, patches)
     for title, path, value, steps in result.all():
@@ -91,7 +94,7 @@ def test_history_files_reproduce_each_list_entry(args: GenerateArgs, patches: tu
             assert value in value_at(partial[title], path[:-1]), format_config_path(title, path)
 
 
-@pytest.mark.parametrize(("args", "patches"), list(nodes()))
+@pytest.mark.parametrize(("args", "patches"), NODES)
 def test_step_line_mentions_the_key_or_value(args: GenerateArgs, patches: tuple[Patch, ...]) -> None:
     rows: dict[tuple[str, int | None], str] = defaultdict(str)  # one template line may render as several
     for patch in patches:
@@ -108,7 +111,7 @@ def test_step_line_mentions_the_key_or_value(args: GenerateArgs, patches: tuple[
                 )
 
 
-@pytest.mark.parametrize(("args", "patches"), list(nodes()))
+@pytest.mark.parametrize(("args", "patches"), NODES)
 def test_removing_the_last_file_restores_the_earlier_value(args: GenerateArgs, patches: tuple[Patch, ...]) -> None:
     result = trace_origins(args, patches)
     for source in {patch.source for patch in patches}:
@@ -126,7 +129,7 @@ def test_removing_the_last_file_restores_the_earlier_value(args: GenerateArgs, p
             )
 
 
-@pytest.mark.parametrize(("args", "patches"), list(nodes()))
+@pytest.mark.parametrize(("args", "patches"), NODES)
 def test_formatted_path_can_be_looked_up(args: GenerateArgs, patches: tuple[Patch, ...]) -> None:
     result = trace_origins(args, patches)
     for title, path, _, _ in result.all():
