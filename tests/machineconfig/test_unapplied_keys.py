@@ -88,7 +88,8 @@ EXTRAS = {
 def clusters() -> Iterator[dict[str, Any]]:
     """Yield clusters that together use every built-in patch, in both config formats."""
     leased = raw(platform__dhcp=True, nodes=[CP1 | {"mac": "BC:24:11:00:00:01"}])
-    for cluster in (raw(**EXTRAS), raw(**DUAL), leased, *map(stack, PLATFORMS)):
+    with_volume = raw(nodes=[CP1 | {"volumes": {"data": {"slot": 1, "size": 10}}}])
+    for cluster in (raw(**EXTRAS), raw(**DUAL), leased, with_volume, *map(stack, PLATFORMS)):
         yield {**cluster, "versions": CONTRACT_1_13}
         yield {**cluster, "versions": DEFAULT}
 
