@@ -1,4 +1,4 @@
-"""The facts in which the simulator differs from the recordings, each with its reason. Any other difference fails."""
+"""The facts in which the fakes differ from the recordings, each with its reason. Any other difference fails."""
 
 from dataclasses import dataclass
 from fnmatch import fnmatchcase
@@ -76,3 +76,39 @@ VM_DIFFERENCES = (
     Difference("*", "kube-[cs]*", "*.enabled", "the recorded node was too slow to run these two static pods"),
     Difference("*", "dry_label", "ApplyConfiguration.text", "the simulator rejects with the messages of `machinery`"),
 )
+_OTHER_SERVICES = ("apid", "auditd", "containerd", "cri", "machined", "sandboxd", "syslogd", "trustd", "udevd")
+_NOT_KEPT_IN_MEMORY = (
+    *(("*", f"*).metadata.{key}") for key in ("annotations.*", "created", "owner", "updated")),
+    ("*", "*.spec.yaml_spec"),
+    ("*", "ApplyConfiguration.messages.mode_details"),
+    *(("disks", f"*).{key}") for key in ("bus_path", "modalias", "model", "readonly", "subsystem", "type", "wwid")),
+    *(("etcd_status", f"*.member_status.{key}") for key in ("db_size*", "raft_*", "*_version")),
+    ("kubelet", "*._decoded.args"),
+    ("members*", "*.legacy_members"),
+    *(("*", f"List.(schematic).spec._decoded.{key}") for key in ("image", "metadata.author", "metadata.description")),
+    *(("services", f"*.{key}") for key in ("events.ts", "health.last_change")),
+    *(("services", f"*.services({name}).*") for name in _OTHER_SERVICES),
+    *(("version", f"*.version.{key}") for key in ("go_version", "sha")),
+)
+_REJECTED_CONFIGS = ("empty", "junk", "unknown", "invalid", "selector_*")
+MEMORY_DIFFERENCES = (
+    *(Difference("*", call, path, "the cluster in memory omits it") for call, path in _NOT_KEPT_IN_MEMORY),
+    *(Difference("*", f"dry_{name}", "*", "it does not validate configs") for name in _REJECTED_CONFIGS),
+    Difference("v1.14/*", "dry_label", "*", "it does not validate configs"),
+    *(
+        Difference("v1.1[23]/[cw]*", call, "*", "it does not compare configs, so none needs a reboot")
+        for call in ("dry_env", "dry_env_noreboot")
+    ),
+    Difference("*", "machine_status", "*(nodeReady).*", "a test sets the unmet conditions, apart from the services"),
+    Difference("*", "kube-[cs]*", "*.enabled", "its only static pod is the API server"),
+    Difference("*", "manifests", "List.(*", "it has no bootstrap manifests"),
+    Difference("*-iso", "partitions", "List.(*", "it has volumes only on a system disk"),
+    Difference("*", "*", "*.sizes", "it sends a file in one message"),
+    Difference("*", "forfeit", "*.messages", "it does not name the new leader"),
+    Difference("v1.1[23]/*", "pull_*", "*Pull.text", "it has the wording of Talos 1.14"),
+    Difference("v1.12/worker-*", "disarm", "*.text", "it has the wording of Talos 1.13"),
+    Difference("v1.14/vm/*", "version", "*.platform.*", "its machines are bare metal"),
+    Difference("v1.12/maintenance", "dry_*", "*.messages", "without the details, the response is empty"),
+    Difference("*/maintenance*", "services", "*.messages", "it runs no services in maintenance mode"),
+)
+"""They apply in addition to the simulator's, of which most are properties of the recorded machines."""

@@ -1,4 +1,4 @@
-"""Reduce a recorded call to the facts in which the simulator must agree with Talos.
+"""Reduce a recorded call to the facts in which a fake must agree with Talos.
 
 A fact is a path into an exchange and a value. Every field of every answer is one, unless a rule here says otherwise.
 """

@@ -1,14 +1,10 @@
 """A simulated machine with the disks that real Talos reported in metal mode."""
 
 from talos_stacks.simulator.image_factory.registry import Registry
-from tests.contract.recordings import METAL_STATES, load
+from tests.contract.recordings import METAL_STATES, answers, load
 
 MAINTENANCE = METAL_STATES[0]
 (SCHEMATIC,) = Registry().schematics
-
-
-def answers(recording, name):
-    return next(call for call in recording["calls"] if call["call"] == name)["wire"][0]["answers"]
 
 
 async def recorded_machine(lab):

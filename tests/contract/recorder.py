@@ -15,11 +15,11 @@ from google.protobuf.message import Message
 from grpclib import events
 from grpclib.client import Channel
 
-from talos_stacks.clients.talos import Client, Credentials, TalosError
+from talos_stacks.clients.talos import Client, Code, Credentials, TalosError
 from talos_stacks.clients.talos.gen import machine_pb2, resources_pb2
 from talos_stacks.ports import TALOS_API_PORT
 from tests.contract.calls import ANONYMOUS, CALLS, PLANS, Inputs, Plan
-from tests.contract.recordings import Document
+from tests.contract.recordings import HANG, Document, load, outcome
 
 MAX_ANSWERS = 16
 """The number of messages that are kept of a stream."""
@@ -92,6 +92,16 @@ async def record(
     return json.loads(text)
 
 
+async def record_again(
+    name: str, address: str, credentials_by_role: Mapping[str, Credentials], inputs: Inputs
+) -> Document:
+    """Make the calls of a recording to a fake machine, except for those of roles without credentials."""
+    calls = [call for call in load(name)["calls"] if call["as"] in (ANONYMOUS, *credentials_by_role)]
+    plan = tuple((call["as"], call["call"]) for call in calls)
+    hanging = [step for step, call in zip(plan, calls, strict=True) if outcome(call["wire"][-1]) == HANG]
+    return await record(name, address, credentials_by_role, inputs, machine="fake", plan=plan, hanging=hanging)
+
+
 def write(recording: Document, folder: Path) -> Path:
     """Write a recording into the folder of a Talos minor version, and return the file."""
     folder.mkdir(parents=True, exist_ok=True)
@@ -101,7 +111,8 @@ def write(recording: Document, folder: Path) -> Path:
 
 
 async def _capture(client: Client, name: str, inputs: Inputs) -> list[Document]:
-    wire = _listen(client._connection.channel)
+    connection = client._connection
+    wire = _listen(connection.channel) if connection.channel else _listen_in_memory(connection)
     failure = "no status"
     try:
         await CALLS[name](client, inputs)
@@ -139,6 +150,28 @@ def _listen(channel: Channel) -> list[Document]:
     events.listen(channel, events.SendMessage, sent)
     events.listen(channel, events.RecvMessage, received)
     events.listen(channel, events.RecvTrailingMetadata, ended)
+    return wire
+
+
+def _listen_in_memory(connection: Any) -> list[Document]:
+    """Return a list that receives every exchange with the cluster in memory, which has no channel."""
+    wire: list[Document] = []
+    make_exchange = connection.exchange
+
+    async def exchange(method: Any, request: Any, timeout: float) -> list[Message]:
+        wire.append({"method": method.name, "answers": []})
+        entry = wire[-1]
+        entry["request"] = _without_secrets(request[0] if isinstance(request, list) else request, entry)
+        try:
+            responses = await make_exchange(method, request, timeout)
+        except TalosError as error:
+            if error.was_sent and error.code is not Code.DEADLINE_EXCEEDED:
+                entry.update(code=error.code.name, text=error.message)
+            raise
+        entry.update(code="OK", answers=[_without_secrets(response, entry) for response in responses])
+        return responses
+
+    connection.exchange = exchange
     return wire
 
 

@@ -1,6 +1,7 @@
 """Find and read the recordings of real Talos: one folder per minor version in `recorded/`."""
 
 import json
+import re
 from functools import cache
 from pathlib import Path
 from typing import Any
@@ -30,6 +31,18 @@ VM_STATE = f"{VM}/controlplane-upgraded"
 def load(name: str) -> Document:
     """Return a recording."""
     return json.loads((FOLDER / f"{name}.json").read_text())
+
+
+def answers(recording: Document, name: str) -> list[Document]:
+    """Return the responses to the first call of this name."""
+    return next(call for call in recording["calls"] if call["call"] == name)["wire"][0]["answers"]
+
+
+def recorded_version(folder: str) -> str:
+    """Return the patch version that the recordings of a folder name, or else the first one."""
+    descriptions = " ".join(load(name)["machine"] for name in STATES if name.startswith(f"{folder}/"))
+    named = re.search(rf"{re.escape(folder)}\.\d+", descriptions)
+    return named[0] if named else f"{folder}.0"
 
 
 def outcome(exchange: Document) -> str:

@@ -7,10 +7,10 @@ import pytest
 from talos_stacks.clients.talos.gen.resources_pb2 import VolumeStatusSpec
 from tests.contract.calls import ADMIN, Inputs
 from tests.contract.differences import METAL_DIFFERENCES, SHARED_DIFFERENCES
-from tests.contract.metal_machine import SCHEMATIC, answers, recorded_machine
-from tests.contract.mismatches import mismatches
-from tests.contract.recorder import record
-from tests.contract.recordings import METAL, METAL_STATES, load
+from tests.contract.metal_machine import SCHEMATIC, recorded_machine
+from tests.contract.mismatches import assert_answers_as_recorded, assert_differences_occur
+from tests.contract.recorder import record_again
+from tests.contract.recordings import METAL, METAL_STATES, answers, load
 from tests.simulator.machine.devices import (
     ENCRYPTION,
     configure,
@@ -40,10 +40,8 @@ def installer_output(recording):
 
 async def test_simulator_answers_as_recorded(lab):
     async def record_state(name):
-        plan = tuple((call["as"], call["call"]) for call in load(name)["calls"])
         inputs = Inputs(lab.configuration("a", "controlplane", INSTALL), f"{REPOSITORY}:v1.13.8", 60.0)
-        credentials = {ADMIN: lab.credentials()}
-        simulated[name] = await record(name, machine.hardware.address, credentials, inputs, machine="", plan=plan)
+        simulated[name] = await record_again(name, machine.hardware.address, {ADMIN: lab.credentials()}, inputs)
 
     lab.use(CONTRACT_1_13)
     simulated, machine = {}, await recorded_machine(lab)
@@ -53,11 +51,8 @@ async def test_simulator_answers_as_recorded(lab):
     lab.faults.set("a", "installer-fails")
     await record_state(INSTALLER_FAILS)
 
-    actual = [mismatch for name in METAL_STATES for mismatch in mismatches(name, simulated)]
-    listed = (*SHARED_DIFFERENCES, *METAL_DIFFERENCES)
-    unlisted = [str(mismatch) for mismatch in actual if not any(map(mismatch.is_covered_by, listed))]
-    assert not unlisted, "\n".join(unlisted)
-    assert [entry for entry in METAL_DIFFERENCES if not any(mismatch.is_covered_by(entry) for mismatch in actual)] == []
+    assert_answers_as_recorded(METAL_STATES, simulated, (*SHARED_DIFFERENCES, *METAL_DIFFERENCES))
+    assert_differences_occur(METAL_STATES, simulated, METAL_DIFFERENCES)
     assert installer_output(simulated[INSTALLER_FAILS]) == installer_output(load(INSTALLER_FAILS)) == (512, True)
 
 

@@ -4,7 +4,7 @@ import pytest
 import pytest_asyncio
 
 from tests.contract.differences import DIFFERENCES
-from tests.contract.mismatches import mismatches
+from tests.contract.mismatches import assert_answers_as_recorded, assert_differences_occur
 from tests.contract.phases import recorded_phases
 from tests.contract.recordings import STATES, find
 from tests.contract.walk import Walk
@@ -27,18 +27,11 @@ async def simulated(tmp_path_factory):
 
 @pytest.mark.parametrize("name", STATES)
 def test_simulator_answers_as_recorded(name, simulated):
-    unlisted = [
-        f"{mismatch.call} as {mismatch.role}: {mismatch.path}:"
-        f" Talos has {mismatch.real!r}, the simulator {mismatch.simulated!r}"
-        for mismatch in mismatches(name, simulated)
-        if not any(map(mismatch.is_covered_by, DIFFERENCES))
-    ]
-    assert not unlisted, "\n".join(unlisted)
+    assert_answers_as_recorded([name], simulated, DIFFERENCES)
 
 
 def test_every_listed_difference_still_occurs(simulated):
-    actual = [mismatch for name in STATES for mismatch in mismatches(name, simulated)]
-    assert [entry for entry in DIFFERENCES if not any(mismatch.is_covered_by(entry) for mismatch in actual)] == []
+    assert_differences_occur(STATES, simulated, DIFFERENCES)
 
 
 @pytest.mark.parametrize("name", [*find("timeline-reboot"), *find("timeline-reset-graceful")])

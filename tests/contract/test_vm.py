@@ -9,9 +9,9 @@ from talos_stacks.clients.talos import Client
 from talos_stacks.simulator.machine.devices import Disk
 from tests.contract.calls import ADMIN, Inputs
 from tests.contract.differences import SHARED_DIFFERENCES, VM_DIFFERENCES
-from tests.contract.mismatches import mismatches
+from tests.contract.mismatches import assert_answers_as_recorded, assert_differences_occur
 from tests.contract.phases import follow, is_ready, recorded_phases
-from tests.contract.recorder import record
+from tests.contract.recorder import record_again
 from tests.contract.recordings import VM, VM_STATE, load
 from tests.documents import document
 from tests.simulator.machine.devices import configure, get, restart, volume_status
@@ -33,15 +33,11 @@ async def vm_lab(tmp_path_factory):
 
 
 async def test_simulator_answers_as_recorded(vm_lab):
-    plan = tuple((call["as"], call["call"]) for call in load(VM_STATE)["calls"])
     inputs = Inputs(vm_lab.configuration("cp"), installer(TALOS), 60.0)
     address = vm_lab.named("cp").hardware.address
-    simulated = await record(VM_STATE, address, {ADMIN: vm_lab.credentials()}, inputs, machine="", plan=plan)
-    actual = list(mismatches(VM_STATE, {VM_STATE: simulated}))
-    listed = (*SHARED_DIFFERENCES, *VM_DIFFERENCES)
-    unlisted = [str(mismatch) for mismatch in actual if not any(map(mismatch.is_covered_by, listed))]
-    assert not unlisted, "\n".join(unlisted)
-    assert [entry for entry in VM_DIFFERENCES if not any(mismatch.is_covered_by(entry) for mismatch in actual)] == []
+    simulated = {VM_STATE: await record_again(VM_STATE, address, {ADMIN: vm_lab.credentials()}, inputs)}
+    assert_answers_as_recorded([VM_STATE], simulated, (*SHARED_DIFFERENCES, *VM_DIFFERENCES))
+    assert_differences_occur([VM_STATE], simulated, VM_DIFFERENCES)
 
 
 async def test_upgrade_goes_through_the_recorded_phases(vm_lab):

@@ -1,6 +1,5 @@
 """Walk one simulated cluster through the recorded states, and record it as real Talos was recorded."""
 
-import re
 from collections.abc import Awaitable, Callable
 from functools import partial
 
@@ -10,8 +9,8 @@ from talos_stacks.simulator.image_factory.registry import Registry
 from talos_stacks.simulator.machine import Machine
 from tests.contract.calls import ADMIN, ETCD_BACKUP, OPERATOR, READER, Inputs
 from tests.contract.phases import Phase, follow, is_ready
-from tests.contract.recorder import record
-from tests.contract.recordings import HANG, STATES, Document, find, load, outcome
+from tests.contract.recorder import record_again
+from tests.contract.recordings import STATES, Document, find, recorded_version
 from tests.simulator.machine.lab import Lab, has_booted, until
 from tests.simulator.machine.patches import installer
 
@@ -29,7 +28,7 @@ class Walk:
         """The phases that the simulator went through, by the names of the real timelines."""
         self._lab = lab
         self._folder = folder
-        self._version = _recorded_version(folder)
+        self._version = recorded_version(folder)
         lab.use({"talos": self._version, "kubernetes": "v1.35.0", "contract": "v1.12"})  # all recorded releases take it
         self._credentials = {role: _credentials(lab, role) for role in (ADMIN, OPERATOR, READER, ETCD_BACKUP)}
 
@@ -89,16 +88,8 @@ class Walk:
         name = f"{self._folder}/{state}"
         if name not in STATES:
             return False
-        outcomes = [((call["as"], call["call"]), outcome(call["wire"][-1])) for call in load(name)["calls"]]
-        self.recordings[name] = await record(
-            state,
-            machine.hardware.address,
-            self._credentials,
-            Inputs(self._configuration(machine), installer(self._version), _TIMEOUT, during_snapshot),
-            machine="simulator",
-            plan=tuple(step for step, _ in outcomes),
-            hanging=[step for step, code in outcomes if code == HANG],
-        )
+        inputs = Inputs(self._configuration(machine), installer(self._version), _TIMEOUT, during_snapshot)
+        self.recordings[name] = await record_again(name, machine.hardware.address, self._credentials, inputs)
         return True
 
     async def _follow(self, timeline: str, machine: Machine, start: Callable[[Client], Awaitable[object]]) -> None:
@@ -141,13 +132,6 @@ class Walk:
     async def _has_lost_quorum(self, machine: Machine) -> bool:
         status = await self._query(machine, Client.etcd_status)
         return status is not None and not status.leader and not machine.session.etcd.healthy
-
-
-def _recorded_version(folder: str) -> str:
-    """Return the patch version that the recordings name, or else the first one."""
-    descriptions = " ".join(load(name)["machine"] for name in STATES if name.startswith(f"{folder}/"))
-    named = re.search(rf"{re.escape(folder)}\.\d+", descriptions)
-    return named[0] if named else f"{folder}.0"
 
 
 def _credentials(lab: Lab, role: str) -> Credentials:

@@ -34,6 +34,7 @@ class MemoryCluster(CallLog):
         credentials: Their roster has each Talos machine as it was added.
         handlers: ``handler(machine, request)`` by Talos call, or by request such as `GET /version`. A test may add any.
         lines: What an operation has passed to ``report``.
+        missing_tags: The image tags that no registry has.
         vip: The name of the machine that holds the VIP, if there is one.
     """
 
@@ -47,6 +48,7 @@ class MemoryCluster(CallLog):
         self.handlers = dict(HANDLERS)
         self.lines = []
         self.report = self.lines.append
+        self.missing_tags = set()
         self.vip = None
 
     def __getitem__(self, name):

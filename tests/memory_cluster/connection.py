@@ -6,14 +6,14 @@ of their type, such as `MachineStatuses`.
 
 import asyncio
 import ssl
-from functools import partial
 
 from talos_stacks.clients.talos import Code
 from talos_stacks.clients.talos.connection import Connection
 from talos_stacks.clients.talos.models import Stage
 from tests.memory_cluster import etcd_calls, machine_calls
+from tests.memory_cluster.access import check_access
 from tests.memory_cluster.calls import Call
-from tests.memory_cluster.errors import LostConnectionError, RpcError
+from tests.memory_cluster.errors import LostConnectionError, RpcError, missing_resource
 from tests.memory_cluster.resources import RESOURCES
 
 _CHANGES = machine_calls.CHANGES | etcd_calls.CHANGES
@@ -35,31 +35,30 @@ class MemoryConnection(Connection):
         pass
 
     async def call(self, method, requests, timeout):
-        fields = await self._exchange(method, requests[0], timeout) or {}
-        if "messages" in method.reply_type.DESCRIPTOR.fields_by_name:
-            return method.reply_type(messages=[fields])
-        return method.reply_type(**fields)
+        (response,) = await self.exchange(method, requests[0], timeout)
+        return response
 
     async def upload(self, method, requests, timeout):
         return await self.call(method, [[request async for request in requests]], timeout)
 
     async def stream(self, method, request, timeout):
-        for fields in await self._exchange(method, request, timeout):
-            yield method.reply_type(**fields)
+        for response in await self.exchange(method, request, timeout):
+            yield response
 
     async def download(self, method, request, timeout):
-        for fields in await self._exchange(method, request, timeout):
-            yield fields["bytes"]
+        for response in await self.exchange(method, request, timeout):
+            yield response.bytes
 
-    async def _exchange(self, method, request, timeout):
+    async def exchange(self, method, request, timeout):
+        """Make a call, and return all of its responses."""
         machine = None
         try:
             async with asyncio.timeout(timeout):
                 machine = await self._connect()
-                name, handler = self._route(method, request)
+                name, handler = self._route(machine, method, request)
                 is_change = name in _CHANGES and not getattr(request, "dry_run", False)
                 call = Call(name, machine.name, server=machine.name, request=request, is_change=is_change)
-                return await self._cluster.serve(call, partial(handler, machine, request))
+                return _responses(method.reply_type, await self._cluster.serve(call, handler))
         except TimeoutError:
             failure = self.error(Code.DEADLINE_EXCEEDED, f"no response within {timeout:g} s")
         except LostConnectionError:
@@ -74,18 +73,29 @@ class MemoryConnection(Connection):
         if machine.stage is Stage.MAINTENANCE and self._has_credentials:
             raise RpcError(Code.UNAUTHENTICATED, "certificate verification failed: self-signed certificate")
         if machine.stage is not Stage.MAINTENANCE and not self._has_credentials:
-            raise RpcError(Code.UNAUTHENTICATED, "tlsv13 alert certificate required")
+            raise RpcError(Code.UNAVAILABLE, f"{self._address} closed the connection during the call")
         return machine
 
-    def _route(self, method, request):
-        service, _, name = method.name.rpartition("/")
+    def _route(self, machine, method, request):
+        _, service, name = method.name.split("/")
         if service.endswith(".State"):
-            return _kind(request), _get_resource if name == "Get" else _list_resources
-        if service.endswith(".LifecycleService"):
-            name = "Install"
-        if name not in self._cluster.handlers:
-            self._cluster.fail_test(f"unknown Talos call {method.name}")
-        return name, self._cluster.handlers[name]
+            handler = _get_resource if name == "Get" else _list_resources
+            name = _kind(request)
+        else:
+            name = "Install" if service.endswith(".LifecycleService") else name
+            handler = self._cluster.handlers.get(name) or self._cluster.fail_test(f"unknown Talos call {method.name}")
+
+        def handle():
+            check_access(machine, service, name)
+            return handler(machine, request)
+
+        return name, handle
+
+
+def _responses(kind, result):
+    if isinstance(result, list):
+        return [kind(**fields) for fields in result]
+    return [kind(messages=[result or {}]) if "messages" in kind.DESCRIPTOR.fields_by_name else kind(**(result or {}))]
 
 
 def _kind(request):
@@ -97,8 +107,9 @@ def _list_resources(machine, request):
     if kind not in machine.resources and kind not in RESOURCES:
         machine.cluster.fail_test(f"unknown resource type {request.type}")
     specs = machine.resources[kind] if kind in machine.resources else RESOURCES[kind](machine)
+    metadata = {"namespace": request.namespace, "type": request.type, "version": "1", "phase": "running"}
     return [
-        {"resource": {"metadata": {"id": name, "version": "1"}, "spec": {"proto_spec": spec.SerializeToString()}}}
+        {"resource": {"metadata": metadata | {"id": name}, "spec": {"proto_spec": spec.SerializeToString()}}}
         for name, spec in specs.items()
     ]
 
@@ -107,4 +118,4 @@ def _get_resource(machine, request):
     for response in _list_resources(machine, request):
         if response["resource"]["metadata"]["id"] == request.id:
             return response
-    raise RpcError(Code.NOT_FOUND, "resource doesn't exist")
+    raise missing_resource(request.type, request.namespace, request.id)

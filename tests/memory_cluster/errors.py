@@ -1,5 +1,7 @@
 """What a handler or a hook raises to fail a call. The real clients get it as a TalosError or a KubernetesError."""
 
+from talos_stacks.clients.talos import Code
+
 
 class RpcError(Exception):
     """An error of Talos or etcd, with a gRPC code."""
@@ -19,3 +21,7 @@ class HttpError(Exception):
 
 class LostConnectionError(Exception):
     """A broken connection to any API."""
+
+
+def missing_resource(kind, namespace, name):
+    return RpcError(Code.NOT_FOUND, f"resource {kind}({namespace}/{name}@undefined) doesn't exist")

@@ -6,6 +6,9 @@ from dataclasses import dataclass
 from talos_stacks.clients.talos import Code
 from tests.memory_cluster.errors import RpcError
 
+NO_LEADER = "etcdserver: no leader"
+NOT_FOR_LEARNER = "etcdserver: rpc not supported for learner"
+
 
 @dataclass
 class Member:
@@ -50,13 +53,13 @@ class Etcd:
 
     def join_waiting_machines(self):
         for machine in self._machines.values():
-            if self.leader and machine.is_up and machine.etcd_state == "Preparing" and machine.name not in self.names:
+            if self.leader and machine.is_up and machine.is_waiting_to_join and machine.name not in self.names:
                 machine.join_etcd()
 
     def remove(self, member_id):
         """Unlike etcd, this does not protect quorum, so that only the guards under test do."""
         if member_id not in [member.id for member in self.members]:
-            raise RpcError(Code.NOT_FOUND, "etcdserver: member not found")
+            raise RpcError(Code.NOT_FOUND, f"failed to remove member {member_id}: etcdserver: member not found")
         self.members = [member for member in self.members if member.id != member_id]
 
     def forfeit(self, member):

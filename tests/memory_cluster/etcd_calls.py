@@ -1,13 +1,16 @@
-"""The etcd calls of the Talos API. Talos holds a call while the member does not run, or needs a leader and has none."""
+"""The etcd calls of the Talos API. Talos holds a call while the member does not run, and some without a leader."""
 
 from talos_stacks.clients.talos import Code
 from tests.memory_cluster.calls import hang
 from tests.memory_cluster.errors import RpcError
+from tests.memory_cluster.etcd import NO_LEADER, NOT_FOR_LEARNER
+
+_NO_SNAPSHOT = (
+    "Failed to run pre stage: error verifying snapshot: stat /var/lib/etcd.snapshot: no such file or directory"
+)
 
 
 async def _running_etcd(machine):
-    if not machine.is_control_plane:
-        raise RpcError(Code.UNIMPLEMENTED, "the call is only available on control plane nodes")
     if machine.etcd_state != "Running":
         await hang()
     return machine.cluster.etcd
@@ -27,21 +30,34 @@ async def _status(machine, _):
         "member_id": machine.member.id,
         "leader": leader.id if leader else 0,
         "is_learner": machine.member.is_learner,
-        "errors": etcd.status_errors,
+        "errors": etcd.status_errors if leader else [NO_LEADER, *etcd.status_errors],
     }
     return {"member_status": status}
 
 
-async def _members(machine, _):
+async def _members(machine, request):
+    etcd = await _running_etcd(machine)
+    if machine.member.is_learner and request.query_local:
+        raise RpcError(Code.UNKNOWN, NOT_FOR_LEARNER)
+    if not machine.etcd_leader:
+        raise RpcError(Code.UNKNOWN, NO_LEADER)
     members = [
-        {"id": it.id, "hostname": it.name, "is_learner": it.is_learner, "peer_urls": [f"https://{it.address}:2380"]}
-        for it in (await etcd_with_leader(machine)).members
+        {
+            "id": member.id,
+            "hostname": member.name,
+            "is_learner": member.is_learner,
+            "peer_urls": [f"https://{member.address}:2380"],
+            "client_urls": [f"https://{member.address}:2379"],
+        }
+        for member in etcd.members
     ]
     return {"members": members}
 
 
 async def _alarms(machine, _):
     etcd = await etcd_with_leader(machine)
+    if machine.member.is_learner:
+        raise RpcError(Code.UNKNOWN, f"failed to list etcd alarms: {NOT_FOR_LEARNER}")
     return {"member_alarms": [{"member_id": member, "alarm": kind} for member, kind in etcd.alarms]}
 
 
@@ -62,7 +78,11 @@ async def _forfeit(machine, _):
 
 
 async def _remove(machine, request):
-    etcd = await etcd_with_leader(machine)
+    etcd = await _running_etcd(machine)
+    if not machine.etcd_leader:
+        raise RpcError(
+            Code.UNKNOWN, f"failed to remove member: failed to remove member {request.member_id}: {NO_LEADER}"
+        )
     etcd.remove(request.member_id)
     etcd.join_waiting_machines()
 
@@ -77,6 +97,9 @@ def _bootstrap(machine, request):
         raise RpcError(Code.ALREADY_EXISTS, "etcd data directory is not empty")
     if etcd.leader:
         machine.cluster.fail_test(f"{machine.name} has bootstrapped a second etcd")
+    if request.recover_etcd and machine.uploaded_snapshot is None:
+        machine.services["etcd"] = ("Failed", None, _NO_SNAPSHOT)
+        return
     etcd.snapshot = machine.uploaded_snapshot if request.recover_etcd else b""
     etcd.members = []
     machine.join_etcd()

@@ -2,17 +2,21 @@
 
 import json
 from dataclasses import dataclass, field
+from functools import partial
 
 from talos_stacks.clients.talos import Code
 from talos_stacks.clients.talos.models import Stage
 from talos_stacks.lifecycle.node.spec import KubeadmMachine, NodeRef
+from talos_stacks.machinery.contract import contract_of
 from tests.memory_cluster.errors import RpcError
-from tests.memory_cluster.etcd import Member
+from tests.memory_cluster.etcd import NOT_FOR_LEARNER, Member
 
 CLUSTER_NAME = "memory"
 VERSION = "v1.13.8"
 NODE_GRACE = 2.0
 """Seconds after which Kubernetes notices that a machine is gone. All delays are short, because polls cost CPU time."""
+_HEALTHY = ("Running", True, "Health check successful")
+_PREPARING = ("Preparing", None, "Running pre state")
 
 
 @dataclass
@@ -48,6 +52,8 @@ class Machine:
     boots: int = 1
     stop_seconds: float = 0.15
     boot_seconds: float = 0.15
+    booting_seconds: float = 0.1
+    """How long the booting stage lasts, which follows ``boot_seconds`` without an API."""
     version: str = VERSION
     schematic: str = ""
     images: set[str] = field(default_factory=set)
@@ -80,6 +86,10 @@ class Machine:
         return self.role == "controlplane"
 
     @property
+    def is_before_1_13(self):
+        return contract_of(self.version) < contract_of("v1.13")
+
+    @property
     def is_up(self):
         return self.is_on and self.stage is not Stage.MAINTENANCE
 
@@ -103,6 +113,25 @@ class Machine:
         if self.member is None:
             return "Preparing"
         return "Running" if self.member in self.cluster.etcd.members else "Waiting"
+
+    @property
+    def is_waiting_to_join(self):
+        return self.etcd_state == "Preparing" and self.member is None
+
+    @property
+    def service_states(self):
+        """The state, health and message of each service."""
+        if self.stage is Stage.MAINTENANCE:
+            return {}
+        services = {"kubelet": _HEALTHY, "etcd": self._etcd_service()} | self.services
+        return {name: service for name, service in services.items() if service}
+
+    def _etcd_service(self):
+        if self.etcd_state != "Running":
+            return {None: None, "Preparing": _PREPARING}.get(self.etcd_state, (self.etcd_state, False, ""))
+        if not self.etcd_leader:
+            return ("Running", False, "context deadline exceeded")
+        return ("Running", False, NOT_FOR_LEARNER) if self.member.is_learner else _HEALTHY
 
     @property
     def reaches_etcd_peers(self):
@@ -129,19 +158,33 @@ class Machine:
         self.stage = Stage.MAINTENANCE
         self._expire_node()
 
-    def boot(self):
+    def boot(self, *, at_once=True):
         self.is_on = True
         self.boots += 1
         self.services = {}
-        if self.stage is Stage.MAINTENANCE:
-            return
-        self.stage = Stage.RUNNING
+        if self.stage is not Stage.MAINTENANCE:
+            self.start_boot(at_once=at_once)
+
+    def start_boot(self, *, at_once=False):
+        """Enter the booting stage, also from maintenance mode, and leave it after ``booting_seconds``."""
+        self.stage = Stage.BOOTING
+        self.services = dict.fromkeys(self.service_states, _PREPARING)
         if self.installed and not self.rolls_back:
             repository, _, self.version = self.installed.rpartition(":")
             self.schematic = repository.partition("installer/")[2]
         self.installed = ""
         self.config = self.staged_config or self.config
         self.staged_config = ""
+        if at_once:
+            self._finish_boot(self.boots)
+        else:
+            self.cluster.clock.later(self.booting_seconds, partial(self._finish_boot, self.boots))
+
+    def _finish_boot(self, boots):
+        if (self.boots, self.stage, self.is_on) != (boots, Stage.BOOTING, True):
+            return
+        self.stage = Stage.RUNNING
+        self.services = {name: service for name, service in self.services.items() if service is not _PREPARING}
         self.cluster.etcd.join_waiting_machines()
         self.cluster.kubernetes.register(self)
 
@@ -156,7 +199,7 @@ class Machine:
             self.release_vip()
             self.cluster.clock.later(NODE_GRACE, self._expire_node)
             if reboot:
-                self.cluster.clock.later(self.boot_seconds, self.boot)
+                self.cluster.clock.later(self.boot_seconds, partial(self.boot, at_once=False))
 
         self.stage = stage
         self.cluster.clock.later(self.stop_seconds, stop)

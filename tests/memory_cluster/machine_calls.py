@@ -1,24 +1,35 @@
 """The Talos calls apart from etcd's. A handler returns the fields of its response, or a list of them for a stream."""
 
+import re
 import time
 
 from talos_stacks.clients.talos import ApplyMode, Code
 from talos_stacks.clients.talos.models import Stage, WipeMode
 from tests.memory_cluster.credentials import kubeconfig_archive
-from tests.memory_cluster.errors import RpcError
+from tests.memory_cluster.errors import RpcError, missing_resource
 from tests.memory_cluster.resources import API_SERVER, CONTAINER_ID
 
 
 def _services(machine, _):
-    services = {"kubelet": ("Running", True, "")}
-    if machine.etcd_state:
-        services["etcd"] = (machine.etcd_state, bool(machine.etcd_leader), "")
     listed = []
-    for name, service in (services | machine.services).items():
-        if service:
-            state, healthy, message = service
-            listed.append({"id": name, "state": state, "health": {"healthy": healthy, "last_message": message}})
+    for name, (state, healthy, message) in machine.service_states.items():
+        health = {"healthy": bool(healthy), "unknown": healthy is None}
+        if healthy is False:
+            health["last_message"] = message if state == "Running" else "service not running"
+        if state == "Running" and healthy is not None:
+            message = message if healthy else f"Health check failed: {message}"
+        listed.append(
+            {"id": name, "state": state, "health": health, "events": {"events": [{"state": state, "msg": message}]}}
+        )
     return {"services": listed}
+
+
+def _version(machine, _):
+    return {
+        "version": {"tag": machine.version, "os": "linux", "arch": "amd64"},
+        "platform": {"name": "metal", "mode": "metal"},
+        "features": None if machine.stage is Stage.MAINTENANCE else {"rbac": True},
+    }
 
 
 def _read(machine, request):
@@ -30,8 +41,10 @@ def _read(machine, request):
     if machine.member:
         files["/var/lib/etcd/member/snap/db"] = machine.cluster.etcd.snapshot
     files |= machine.files
+    if request.path == "/var" or any(path.startswith(f"{request.path}/") for path in files):
+        raise RpcError(Code.UNKNOWN, "path must be a regular file")
     if request.path not in files:
-        raise RpcError(Code.UNKNOWN, f"stat {request.path}: no such file or directory")
+        raise RpcError(Code.NOT_FOUND, f"stat {request.path}: no such file or directory")
     return [{"bytes": files[request.path]}]
 
 
@@ -49,38 +62,70 @@ def _disks(machine, _):
     return {"disks": disks}
 
 
+def _pull_image(machine, image):
+    if image.rpartition(":")[2] in machine.cluster.missing_tags:
+        reason = f'failed to pull image "{image}": failed to resolve reference "{image}": {image}: not found'
+        raise RpcError(Code.NOT_FOUND, f"error pulling image: {reason}")
+    machine.images.add(image)
+
+
 def _pull(machine, request):
-    machine.images.add(request.image_ref)
-    return []
+    _pull_image(machine, request.image_ref)
+    return [{"name": request.image_ref}]
 
 
 def _install(machine, request):
     image = request.source.image_name
     if not image:
-        raise RpcError(Code.INVALID_ARGUMENT, "an installer image is required")
+        raise RpcError(Code.INVALID_ARGUMENT, "installer image name is required")
     if image not in machine.images:
-        raise RpcError(Code.INTERNAL, f"installer image {image} not found in containerd store")
+        reason = f'installer image "{image}" not found in containerd store: image "{image}": not found'
+        raise RpcError(Code.INTERNAL, f"upgrade failed: {reason}")
     if machine.installer_exit_code == 0:
         machine.installed = image
     return [{"progress": {"exit_code": machine.installer_exit_code}}]
 
 
 def _upgrade(machine, request):
+    _pull_image(machine, request.image)
     machine.go_down(Stage.UPGRADING)
     machine.installed = request.image
 
 
+def _effective_mode(machine, mode):
+    if not (machine.stage is Stage.MAINTENANCE and machine.is_before_1_13):
+        return ApplyMode.NO_REBOOT if mode is ApplyMode.AUTO else mode
+    if mode in (ApplyMode.NO_REBOOT, ApplyMode.STAGED):
+        name = mode.name.lower().replace("_", "-")
+        raise RpcError(Code.UNIMPLEMENTED, f"apply configuration --mode='{name}' is not supported in maintenance mode")
+    return ApplyMode.REBOOT
+
+
 def _apply(machine, request):
+    mode = _effective_mode(machine, ApplyMode(request.mode)).value
     if request.dry_run:
-        return {"mode": request.mode}
+        return {"mode": mode}
     if request.mode == ApplyMode.STAGED.value:
         machine.staged_config = request.data.decode()
     else:
         machine.config = request.data.decode()
         machine.staged_config = ""
-    if machine.stage is Stage.MAINTENANCE or request.mode == ApplyMode.REBOOT.value:
+    if machine.stage is Stage.MAINTENANCE:
+        machine.start_boot()
+    elif request.mode == ApplyMode.REBOOT.value:
         machine.go_down()
-    return {"mode": request.mode}
+    return {"mode": mode}
+
+
+def _check_reset(machine, request):
+    volumes = re.findall(r"kind: VolumeConfig,?\s+name: (\w+)", machine.active_config)
+    for label in (partition.label for partition in request.system_partitions_to_wipe):
+        if label not in ("META", "STATE", "EPHEMERAL", *volumes):
+            reason = missing_resource("VolumeStatuses.block.talos.dev", "runtime", label)
+            raise RpcError(Code.UNKNOWN, f'failed to get volume status with label "{label}": {reason}')
+    for path in request.user_disks_to_wipe:
+        if path not in [f"/dev/{disk.name}" for disk in machine.disks]:
+            raise RpcError(Code.UNKNOWN, f"reset user disk failed: device {path} wasn't found")
 
 
 def _reset(machine, request):
@@ -98,6 +143,7 @@ def _reset(machine, request):
         if "STATE" in labels:
             machine.stage = Stage.MAINTENANCE
 
+    _check_reset(machine, request)
     if machine.aborted_resets:
         machine.aborted_resets -= 1
         machine.go_down(Stage.RESETTING)
@@ -115,12 +161,13 @@ QUERIES = {
     "Containers": _containers,
     "Disks": _disks,
     "Hostname": lambda machine, _: {"hostname": machine.hostname},
+    "ImagePull": lambda machine, request: _pull_image(machine, request.reference),
     "Kubeconfig": lambda *_: [{"bytes": kubeconfig_archive()}],
     "Logs": lambda *_: [],
     "Pull": _pull,
     "Read": _read,
     "ServiceList": _services,
-    "Version": lambda machine, _: {"version": {"tag": machine.version, "arch": "amd64"}, "platform": {"name": "metal"}},
+    "Version": _version,
 }
 CHANGES = {
     "ApplyConfiguration": _apply,

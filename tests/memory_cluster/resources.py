@@ -9,27 +9,38 @@ from talos_stacks.clients.talos.models import Stage
 API_SERVER = "kube-apiserver"
 CONTAINER_ID = "0a1b"
 POD_VERSIONS = {"talos.dev/config-version": "1"}
-_IMAGE = "registry.k8s.io/kube-apiserver:v1.36.2"
+_KUBERNETES = "v1.36.2"
+_IMAGE = f"registry.k8s.io/{API_SERVER}:{_KUBERNETES}"
 _EMPTY = (
     "AdmissionControlConfigs",
     "AuditPolicyConfigs",
     "AuthorizationConfigs",
     "BlockDevices",
-    "ControllerManagerConfigs",
     "KubeletConfigs",
     "KubeletSecrets",
-    "KubeletSpecs",
     "KubernetesRootSecrets",
     "KubernetesSecrets",
+    "Manifests",
     "Members",
-    "SchedulerConfigs",
     "UnattendedInstallStatuses",
 )
 
 
 def _machine_statuses(machine):
-    status = {"ready": not machine.unmet, "unmet_conditions": [{"name": name} for name in machine.unmet]}
-    return {"machine": specs.MachineStatusSpec(stage=machine.stage.value, status=status)}
+    """The boot lasts until etcd has become healthy or has failed. A machine that goes down stays ready."""
+    problems = [
+        f"{name} not {'healthy' if state == 'Running' else 'running'}"
+        for name, (state, healthy, _) in machine.service_states.items()
+        if not (state == "Running" and healthy)
+    ]
+    unmet = dict.fromkeys(machine.unmet, "") | ({"services": ", ".join(problems)} if problems else {})
+    is_joining = machine.is_waiting_to_join or (
+        machine.etcd_state == "Running" and machine.member and machine.member.is_learner
+    )
+    stage = Stage.BOOTING if machine.stage is Stage.RUNNING and is_joining else machine.stage
+    conditions = [{"name": name, "reason": reason} for name, reason in unmet.items()]
+    status = {"ready": not unmet, "unmet_conditions": conditions}
+    return {"machine": specs.MachineStatusSpec(stage=stage.value, status=status)}
 
 
 def _machine_configs(machine):
@@ -47,6 +58,11 @@ def _extensions(machine):
 def _static_pods(machine):
     pod = {"metadata": {"annotations": POD_VERSIONS}, "spec": {"containers": [{"image": _IMAGE}]}}
     return {API_SERVER: ParseDict({"pod": pod}, kubernetes_pb2.StaticPodSpec())} if machine.is_control_plane else {}
+
+
+def _pod_config(name, kind):
+    spec = kind(image=f"registry.k8s.io/{name}:{_KUBERNETES}")
+    return lambda machine: {name: spec} if machine.is_control_plane and machine.is_up else {}
 
 
 def _volumes(machine):
@@ -83,16 +99,20 @@ def _addresses(machine):
 RESOURCES = {
     **dict.fromkeys(_EMPTY, lambda _: {}),
     "AddressSpecs": _addresses,
-    "APIServerConfigs": lambda _: {API_SERVER: specs.APIServerConfigSpec(image=_IMAGE)},
+    "APIServerConfigs": _pod_config(API_SERVER, specs.APIServerConfigSpec),
+    "ControllerManagerConfigs": _pod_config("kube-controller-manager", specs.ControllerManagerConfigSpec),
     "DiscoveredVolumes": _discovered_volumes,
     "Disks": _disks,
     "ExtensionStatuses": _extensions,
     "Infos": lambda machine: {"current": specs.InfoSpec(cluster_name=machine.cluster_name)},
+    "KubeletSpecs": lambda _: {"kubelet": specs.KubeletSpecSpec(image=f"ghcr.io/siderolabs/kubelet:{_KUBERNETES}")},
     "MachineConfigs": _machine_configs,
     "MachineStatuses": _machine_statuses,
     "Nodenames": lambda machine: {"nodename": kubernetes_pb2.NodenameSpec(nodename=machine.hostname)},
+    "SchedulerConfigs": _pod_config("kube-scheduler", specs.SchedulerConfigSpec),
     "StaticPods": _static_pods,
     "SystemDisks": _system_disks,
     "TimeStatuses": lambda _: {"node": specs.TimeStatusSpec(synced=True)},
+    "Versions": lambda machine: {"version": specs.VersionSpec(version=machine.version)},
     "VolumeStatuses": _volumes,
 }

@@ -17,7 +17,8 @@ from tests.cli.discover.support import CONTROL_PLANE, HEAD, Keyboard, cluster_in
 from tests.cli.states import deployed_state
 from tests.compatibility.pins import assert_pinned_keys
 from tests.contract import recordings
-from tests.contract.metal_machine import MAINTENANCE, answers, recorded_machine
+from tests.contract.metal_machine import MAINTENANCE, recorded_machine
+from tests.contract.recordings import answers
 from tests.simulator.machine.devices import configure
 from tests.simulator.machine.lab import until
 from tests.versions import CONTRACT_1_13

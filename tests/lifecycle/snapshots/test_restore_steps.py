@@ -105,7 +105,7 @@ async def test_node_that_has_given_up_joining_is_rebooted_once(memory):
 async def test_new_machine_must_boot_with_its_config(memory):
     machine = memory["cp1"]
     machine.enter_maintenance()
-    machine.boot_seconds = 1000
+    memory.after("ApplyConfiguration", machine.power_off)
     with pytest.raises(NotReady):
         await restore.configure(machine.ref, "config", memory.credentials, wait_options=memory.wait_options())
     assert machine.config == "config"

@@ -38,7 +38,7 @@ async def test_node_is_upgraded_once(memory):
         assert await run(memory, "upgrade", "w1") == {}
     assert steps(memory) == UPGRADE
     assert_ends_on(memory, NEW_VERSION)
-    assert len(memory.reported(EventKind.STEP)) == 3
+    assert len(memory.reported(EventKind.STEP)) == 4
     assert memory.reported(EventKind.NOTICE) == []
 
 
