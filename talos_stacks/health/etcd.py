@@ -98,6 +98,9 @@ async def _detect_etcd(
         nonlocal has_etcd
         if await in_maintenance(client_pool, node):
             return None
+        if not reachable(client_pool, [node]):
+            hint = "make the stack's state available, which has them"
+            return Unmet("the CAs of the kubeadm cluster are not available", hint, final=True)
         client = await client_pool.client(node)
         services = await client.services()
         etcd = services.get("etcd")

@@ -144,3 +144,15 @@ async def test_unexpected_error_of_the_watch_is_not_lost(empty_memory):
     with pytest.raises(ZeroDivisionError):
         async with call(etcd.retrying_failed_joins, memory):
             await asyncio.sleep(1)
+
+
+@pytest.mark.parametrize(("talos_has_etcd", "exists"), [(True, True), (False, None)])
+async def test_kubeadm_control_plane_is_unknown_without_its_cas(empty_memory, talos_has_etcd, exists):
+    memory = empty_memory.populate(control_planes=1)
+    credentials = memory.credentials
+    memory.add("old1", "controlplane", has_talos=False)
+    memory.before("ServiceList", lambda: asyncio.sleep(1))  # A closed port answers sooner than Talos.
+    if not talos_has_etcd:
+        memory["cp1"].member = None
+    existence = await etcd.existence(memory.control_planes, credentials, wait_options=memory.wait_options())
+    assert existence.exists is exists
