@@ -1,46 +1,100 @@
-"""A Pulumi CLI in the test's own process. It has one state, and lists the commands that would change something."""
+"""A Pulumi CLI in the test's own process, with one stack. Its locks and backups are files, as in a directory backend.
+
+A command's name is its first word, or for `pulumi stack` its second one, such as "export".
+"""
 
 import json
 import os
 import subprocess
-from dataclasses import dataclass, field
+from datetime import datetime
 from pathlib import Path
 from unittest.mock import patch
 
 from talos_stacks.internal_variables import INPUTS_REPORT
 from talos_stacks.program_report import ProgramReport, send
 from talos_stacks.pulumi_cli.launcher import Launch
+from talos_stacks.pulumi_cli.stack import PulumiStack
+from talos_stacks.pulumi_state import tokens
+from tests.pulumi_cli.lock_holders import UNUSED_PID, lock_of
+from tests.pulumi_state.replacement import entry
+
+ROOT = entry(tokens.STACK, name="own-trial")
+MISSING = "error: no stack named 'trial' found"
+CORRUPT = "error: failed to load checkpoint: unexpected end of JSON input"
 
 
-@dataclass
+class _CommandError(Exception):
+    pass
+
+
+def _name(launch):
+    return launch.command[2 if launch.command[1] == "stack" else 1]
+
+
+def _state_entry(key):
+    return property(lambda self: self.state.setdefault(key, []), lambda self, value: self.state.update({key: value}))
+
+
 class MemoryPulumi:
-    url: str
-    resources: list = field(default_factory=list)
-    pending: list = field(default_factory=list)
-    config: dict = field(default_factory=dict)
-    preview: dict = field(default_factory=dict)
-    report: ProgramReport = field(default_factory=ProgramReport)
-    errors: dict = field(default_factory=dict)
-    """The stderr of each command that fails, by its first words."""
-    previews: int = 0
-    writes: list = field(default_factory=list)
-    """The launches that change the state or a resource."""
+    """Answers for any stack. ``stack``, `lock` and `back_up` are for the stack `trial` of the project `own`."""
+
+    resources = _state_entry("resources")
+    pending = _state_entry("pending_operations")
+
+    def __init__(self, folder):
+        self.stack = PulumiStack(Path("pulumi"), "trial", folder)
+        self.url = f"file://{folder}"
+        self.state = {"resources": []}
+        """The deployment, or ``MISSING`` or ``CORRUPT``."""
+        self.other_stacks = []
+        self.config = {}
+        self.preview = {}
+        self.report = ProgramReport()
+        self.errors = {}
+        """The stderr of each command that fails."""
+        self.before = {}
+        """For a command, what happens just before each of its next runs."""
+        self.previews = 0
+        self.writes = []
+        """The launches that change the state or a resource."""
+        self.files = folder / ".pulumi/stacks/own"
+        self._locks = folder / ".pulumi/locks/organization/own/trial"
 
     @property
     def changes(self):
-        """The first word of each of ``writes``."""
-        return [launch.command[1] for launch in self.writes]
+        return list(map(_name, self.writes))
+
+    @property
+    def locks(self):
+        return sorted(self._locks.glob("*"))
+
+    def lock(self, pid=UNUSED_PID, **changes):
+        file = self._locks / f"{len(self.locks)}.json"
+        file.parent.mkdir(parents=True, exist_ok=True)
+        file.write_text(json.dumps(lock_of(pid, **changes)))
+        return file
+
+    def back_up(self, state, time="2026-12-01T00:00:00Z"):
+        seconds = datetime.fromisoformat(time).timestamp()
+        file = self.stack.folder / f".pulumi/backups/own/trial/trial.{seconds:.0f}.json"
+        file.parent.mkdir(parents=True, exist_ok=True)
+        file.write_text(json.dumps({"checkpoint": {"latest": state}}))
+        os.utime(file, (seconds, seconds))
 
     def capture(self, launch, stdin="", timeout=None):
-        for words, error in self.errors.items():
-            if " ".join(launch.command[1:]).startswith(words):
-                return subprocess.CompletedProcess(launch.command, 255, "", error)
+        if actions := self.before.get(_name(launch)):
+            actions.pop(0)()
+        if _name(launch) in self.errors:
+            return subprocess.CompletedProcess(launch.command, 255, "", self.errors[_name(launch)])
+        try:
+            return subprocess.CompletedProcess(launch.command, 0, self._answer(launch, stdin), "")
+        except _CommandError as error:
+            return subprocess.CompletedProcess(launch.command, 255, "", str(error))
+
+    def _answer(self, launch, stdin):
         if file := launch.environment.get(INPUTS_REPORT):
             with patch.dict(os.environ, {INPUTS_REPORT: file}):
                 send(self.report)
-        return subprocess.CompletedProcess(launch.command, 0, self._answer(launch, stdin), "")
-
-    def _answer(self, launch, stdin):
         match launch.command[1:]:
             case ["version"]:
                 return "v3.274.1"
@@ -48,33 +102,67 @@ class MemoryPulumi:
                 return json.dumps({"url": self.url})
             case ["config", "--json" | "--show-secrets", *_]:
                 return json.dumps(self.config)
+            case ["stack", "ls", *_]:
+                return json.dumps([{"name": name} for name in self.other_stacks])
             case ["stack", "export", *_]:
-                return json.dumps({"deployment": {"resources": self.resources, "pending_operations": self.pending}})
+                return json.dumps({"deployment": self._load()})
             case ["stack", "tag", "get", *_] | ["stack", "--show-name", *_]:
+                self._load()
                 return ""
             case ["preview", *flags]:
                 if flags[:1] == ["--save-plan"]:
                     Path(flags[1]).write_text('{"resourcePlans": {}}')
                 self.previews += 1
                 return json.dumps(self.preview)
-        self._write(launch, stdin)
+        self._write(launch.command[1:], stdin)
+        self.writes.append(launch)
         return ""
 
-    def _write(self, launch, stdin):
-        match launch.command[1:]:
+    def _write(self, arguments, stdin):
+        match arguments:
             case ["config", "set", "--secret", "--raw", key, *_]:
                 self.config[key] = {"value": stdin, "secret": True}
             case ["config", "rm", key, *_]:
                 del self.config[key]
+            case ["cancel", *_]:
+                for file in self.locks:
+                    file.unlink()
+            case ["stack", "init", *_]:
+                self._take_lock()
+                assert self.state == MISSING
+                self.state = {}
             case ["stack", "import", *_]:
-                self.resources = json.loads(stdin)["deployment"]["resources"]
+                self._take_lock()
+                assert self.state != MISSING
+                self.state = {"resources": json.loads(stdin)["deployment"]["resources"]}
             case ["refresh", *flags] if "--clear-pending-creates" in flags:
-                self.pending = []
-            case ["up" | "refresh" | "destroy", *_] | ["state", "unprotect", *_] | ["stack", "tag", "set" | "rm", *_]:
+                self._clear_pending(flags)
+            case ["up" | "refresh" | "destroy", *_] | ["state", "unprotect", *_]:
+                self._take_lock()
+            case ["stack", "tag", "set" | "rm", *_]:
                 pass
-            case arguments:
+            case _:
                 raise AssertionError(f"unexpected command: pulumi {arguments}")
-        self.writes.append(launch)
+
+    def _clear_pending(self, flags):
+        resources = self._load().get("resources", [])
+        urns = [item["urn"] for item in resources if not item.get("delete")]
+        if len(urns) > len(set(urns)):
+            raise _CommandError("error: snapshot integrity failure; refusing to use it")
+        self._take_lock()
+        if roots := [item["urn"] for item in resources if item["type"] == tokens.STACK]:
+            assert flags[flags.index("--target") + 1] == roots[0], "it may drop resources"
+        self.state = {"resources": resources}
+
+    def _load(self):
+        if isinstance(self.state, str):
+            raise _CommandError(self.state)
+        return self.state
+
+    def _take_lock(self):
+        line = "  {}: created by {username}@{hostname} (pid {pid}) at {timestamp}"
+        if lines := [line.format(file.as_uri(), **json.loads(file.read_text())) for file in self.locks]:
+            raise _CommandError("\n".join([f"error: the stack is currently locked by {len(lines)} lock(s).", *lines]))
 
 
 def memory_pulumi(folder: Path, monkeypatch) -> MemoryPulumi:
@@ -83,7 +171,7 @@ def memory_pulumi(folder: Path, monkeypatch) -> MemoryPulumi:
     for name in ("pulumi", "pulumi-language-python"):
         (folder / "bin" / name).touch(0o755)
     monkeypatch.setenv("PATH", str(folder / "bin"))
-    pulumi = MemoryPulumi(f"file://{folder}")
+    pulumi = MemoryPulumi(folder)
     monkeypatch.setattr(Launch, "capture", lambda *arguments, **options: pulumi.capture(*arguments, **options))
     monkeypatch.setattr(Launch, "run", lambda launch: pulumi.capture(launch).returncode)
     monkeypatch.setattr("talos_stacks.pulumi_cli.stack.prepare_downloads", lambda *_: {})

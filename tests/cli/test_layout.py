@@ -207,7 +207,7 @@ def deployed(fake_nodes, empty_memory, bundle, tmp_path, monkeypatch):
     monkeypatch.setattr("asyncio.open_connection", AsyncMock(side_effect=ConnectionRefusedError))
     mock_http(monkeypatch, lambda _: httpx.Response(503))
     fake_updates(monkeypatch)
-    pulumi.errors["stack ls"] = "error: the state is unreadable"
+    pulumi.errors["ls"] = "error: the state is unreadable"
     monkeypatch.setattr("talos_stacks.cli.deployed.backend.set_value", lambda *_: None)
 
 

@@ -213,7 +213,7 @@ def test_unknown_node_is_not_replaced(run, pulumi, updates):
 def test_replacement_migrates_the_state_first_and_warns_of_no_order(run, pulumi, updates, monkeypatch):
     monkeypatch.setattr(stack_update, "with_order_warnings", None)
     pulumi.report = ProgramReport(unplannable=["renews a client certificate"])
-    assert (run("replace", "small-worker", "--yes")[0], pulumi.changes) == (0, ["up", "stack", "stack"])
+    assert (run("replace", "small-worker", "--yes")[0], pulumi.changes) == (0, ["up", "tag", "tag"])
     assert updates.options[0][-2:] == ["--replace", NODE["urn"]]
 
 

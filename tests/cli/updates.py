@@ -1,4 +1,4 @@
-"""Fakes for the commands that update a stack."""
+"""Stubs for the commands that update a stack: the run of the update, the keyboard, and the steps of a preview."""
 
 import io
 from collections.abc import Callable, Mapping, Sequence

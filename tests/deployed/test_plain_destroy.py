@@ -151,7 +151,7 @@ def test_protection_of_a_superseded_resource_does_not_count(check):
 
 
 def test_state_that_cannot_be_decrypted_stops_the_destroy(check, pulumi):
-    pulumi.errors["stack export"] = "error: incorrect passphrase"
+    pulumi.errors["export"] = "error: incorrect passphrase"
     with pytest.raises(OperationError, match="incorrect passphrase"):
         check()
 

@@ -7,14 +7,18 @@ from pathlib import Path
 import pytest
 
 from tests.checkout import ROOT
-from tests.pulumi_cli.fake_backend import FakeBackend, running
+from tests.cli.memory_pulumi import ROOT as ROOT_RESOURCE
+from tests.cli.memory_pulumi import memory_pulumi
+from tests.pulumi_cli.lock_holders import running
 
 
 @pytest.fixture
 def fake_backend(tmp_path, monkeypatch):
     """Change to a project whose Pulumi is in memory, outside CI."""
-    pulumi = FakeBackend(tmp_path)
-    monkeypatch.setattr("talos_stacks.pulumi_cli.stack.run_pulumi", pulumi.run)
+    pulumi = memory_pulumi(tmp_path, monkeypatch)
+    pulumi.resources = [ROOT_RESOURCE]
+    pulumi.files.mkdir(parents=True)
+    (tmp_path / "Pulumi.yaml").write_text("name: own\nruntime: python\n")
     monkeypatch.chdir(tmp_path)
     monkeypatch.delenv("CI", raising=False)
     return pulumi

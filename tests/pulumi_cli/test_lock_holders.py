@@ -15,7 +15,7 @@ from talos_stacks.pulumi_cli.lock_holders import START_KEY, current_holders, hol
 from talos_stacks.pulumi_cli.processes import process_start
 from talos_stacks.pulumi_cli.stack import PulumiStack
 from talos_stacks.pulumi_cli.stack_lock import remove_killed_command_locks
-from tests.pulumi_cli.fake_backend import UNUSED_PID, lock_of, running
+from tests.pulumi_cli.lock_holders import UNUSED_PID, lock_of, running
 from tests.waiting import eventually
 
 HOLDER = """

@@ -11,8 +11,8 @@ from talos_stacks.pulumi_cli.plan_origin import require_fresh
 from talos_stacks.pulumi_cli.plans import enforcing_options, pulumi_command
 from talos_stacks.pulumi_cli.stack import PulumiError
 from talos_stacks.pulumi_state import tokens
+from tests.cli.memory_pulumi import ROOT
 from tests.cli.updates import step
-from tests.pulumi_cli.fake_backend import ROOT
 from tests.pulumi_state.replacement import UNFINISHED, vm
 
 FILE = Path("plan.json")

@@ -6,7 +6,7 @@ import pytest
 
 from talos_stacks.pulumi_cli import recover
 from talos_stacks.pulumi_cli.processes import process_start
-from tests.pulumi_cli.fake_backend import CORRUPT, MISSING, ROOT
+from tests.cli.memory_pulumi import CORRUPT, MISSING, ROOT
 from tests.pulumi_state.replacement import membership, release
 
 PENDING = {"resources": [ROOT], "pending_operations": [{"type": "updating", "resource": release(1)}]}

@@ -10,8 +10,8 @@ from talos_stacks.pulumi_cli.recover import parser, recover, run
 from talos_stacks.pulumi_cli.stack import PulumiError
 from talos_stacks.pulumi_state import tokens
 from talos_stacks.pulumi_state.release import WRITTEN_BY
+from tests.cli.memory_pulumi import CORRUPT, MISSING, ROOT
 from tests.network import mock_http
-from tests.pulumi_cli.fake_backend import CORRUPT, MISSING, ROOT
 from tests.pulumi_state.replacement import entry, membership, release, vm
 
 EARLIER = "2026-12-01T00:00:00Z"

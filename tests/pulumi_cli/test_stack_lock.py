@@ -17,7 +17,7 @@ from talos_stacks.pulumi_cli import state_store
 from talos_stacks.pulumi_cli.lock_holders import current_holders
 from talos_stacks.pulumi_cli.migrations import migrate
 from talos_stacks.pulumi_cli.stack import PulumiError
-from tests.pulumi_cli.fake_backend import UNUSED_PID
+from tests.pulumi_cli.lock_holders import UNUSED_PID
 
 
 @pytest.fixture

@@ -55,7 +55,7 @@ def test_protection_stays_if_the_destroy_could_not_start(run, pulumi, monkeypatc
     assert (code, pulumi.changes) == (1, []) and "logflow" in err.lower()
 
 
-@pytest.mark.parametrize("command", ["stack export", "state unprotect", "destroy"])
+@pytest.mark.parametrize("command", ["export", "state", "destroy"])
 def test_failure_of_pulumi_ends_the_command(run, pulumi, command):
     pulumi.resources.append(SECRETS)
     pulumi.errors[command] = "error: the backend is down"

@@ -93,13 +93,13 @@ def test_vm_on_an_offline_host_is_given_up_only_after_the_confirmation(run, pulu
     monkeypatch.setattr("sys.stdin", Keyboard("no\n"))
     code, _, err = run(*DESTROY)
     assert (code, pulumi.changes) == (1, []) and "pve is offline" in err and err.count("VM 121") == 1
-    assert (run(*DESTROY, "--yes")[0], pulumi.changes) == (0, ["stack", "destroy"])
+    assert (run(*DESTROY, "--yes")[0], pulumi.changes) == (0, ["import", "destroy"])
     assert pulumi.resources[-1]["retainOnDelete"]
 
 
 def test_vm_whose_host_is_back_is_deleted_after_all(run, pulumi):
     pulumi.resources[-1:] = [platform(staleVms={"121": "w-1"}), VM | {"retainOnDelete": True}]
-    assert (run(*DESTROY, "--yes")[0], pulumi.changes) == (0, ["stack", "destroy"])
+    assert (run(*DESTROY, "--yes")[0], pulumi.changes) == (0, ["import", "destroy"])
     assert "retainOnDelete" not in pulumi.resources[-1]
 
 
