@@ -41,4 +41,5 @@ class LayoutReader:
             {str(node.get("name")): str(node.get("zone") or "") for node in stack.nodes},
             bool(stack.cluster.get("allowSchedulingOnControlPlanes", not has_workers)),
             self._repairs_disks,
+            deletes_volumes=stack.platform == "proxmox",
         )

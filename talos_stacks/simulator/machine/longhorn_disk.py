@@ -35,7 +35,7 @@ class LonghornDisk:
 
     @property
     def is_user_volume(self) -> bool:
-        """Whether the disk is the user volume, which wiping EPHEMERAL keeps."""
+        """Whether the disk is the user volume, which a reset keeps."""
         return self.spec is not None and self.spec.get("path") == _USER_VOLUME_PATH
 
     @property

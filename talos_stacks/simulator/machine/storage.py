@@ -40,6 +40,8 @@ class StorageLayout:
     uses_control_planes: bool = False
     repairs_disks: bool = False
     """Whether a simulated administrator adds an erased disk to Longhorn again as soon as its node is back."""
+    deletes_volumes: bool = False
+    """Whether the data disks of a machine are deleted with it."""
 
 
 class PodState(Enum):
@@ -180,12 +182,14 @@ class ReplicatedStorage:
             node.is_shut_down = True
         elif self._enabled and event in (*_STOPS, *_REMOVALS) and (node := self.nodes.get(name)):
             self._on_stopped(name, node, is_removed=event in _REMOVALS)
-            labels = entry.get("labels")
-            keeps_config = bool(labels and "STATE" not in labels)
-            is_erased = event in _REMOVALS and (not labels or "EPHEMERAL" in labels)
-            if is_erased and not (keeps_config and self.longhorn_disks[name].is_user_volume):
+            if event in _REMOVALS and self._erases_replicas(entry):
                 self._on_erased(name, node)
-                self._erase_longhorn_disk(name, keeps_config=keeps_config)
+                self._erase_longhorn_disk(name, keeps_config=entry.get("labels") == ["EPHEMERAL"])
+
+    def _erases_replicas(self, removal: Entry) -> bool:
+        if self.longhorn_disks[removal["machine"]].is_user_volume:
+            return removal["event"] == JournalEvent.DELETED and self.layout().deletes_volumes
+        return not removal.get("labels") or "EPHEMERAL" in removal["labels"]
 
     def _on_erased(self, name: str, node: StorageNode) -> None:
         intact = [holder for holder, at in self.detached.items() if at > max(self._erasures.get(holder, [-1.0]))]

@@ -187,9 +187,11 @@ async def test_only_a_planned_shutdown_may_stop_every_replica(workers: Workers, 
     assert [entry["invariant"] for entry in workers.journal.violations()] == ([] if is_planned else [LAST_REPLICA])
 
 
-async def test_longhorn_disk_on_a_user_volume_survives_a_wipe_of_ephemeral(workers: Workers) -> None:
+@pytest.mark.parametrize("deletes_volumes", [True, False])
+async def test_longhorn_disk_on_a_user_volume_is_erased_only_with_its_vm(workers: Workers, deletes_volumes) -> None:
     workers.settings.documents.append({"kind": "UserVolumeConfig", "name": "longhorn"})
     workers.start("longhorn")
-    workers.journal.record(JournalEvent.RESET, "a", labels=["EPHEMERAL"])
+    workers.storage.layout = lambda: StorageLayout(frozenset(["longhorn"]), deletes_volumes=deletes_volumes)
+    workers.journal.record(JournalEvent.RESET, "a", labels=["EPHEMERAL", "STATE"])
     workers.journal.record(JournalEvent.DELETED, "b")
-    assert [workers.storage.longhorn_disks[name].is_erased for name in "ab"] == [False, True]
+    assert [workers.storage.longhorn_disks[name].is_erased for name in "ab"] == [False, deletes_volumes]
