@@ -24,12 +24,12 @@ if TYPE_CHECKING:
 
 pytest_plugins = (
     "pytester",
-    "tests.tiers",  # first, because pytest warns if another plugin has already imported it
     "tests.groups",
     "tests.guarantee_skips",
     "tests.memory_cluster.fixtures",
     "tests.other_tools",
     "tests.progress_line",
+    "tests.tiers",
     "tests.unretrieved",
 )
 

@@ -1,4 +1,7 @@
-"""A pytest plugin that selects and orders the tests. A test's markers alone decide its tier."""
+"""A pytest plugin that selects and orders the tests. A test's markers alone decide its tier.
+
+Other plugins import this one before pytest loads it. This word keeps pytest from warning of that: PYTEST_DONT_REWRITE
+"""
 
 from collections import Counter
 from collections.abc import Iterable
