@@ -1,12 +1,14 @@
 """Each platform revokes its credential, which is then replaced, on each route that logs in from the state."""
 
+import asyncio
 import copy
 import json
 import os
 import subprocess
+from contextlib import nullcontext
 from functools import cache, partialmethod
 from pathlib import Path
-from unittest.mock import Mock, patch
+from unittest.mock import AsyncMock, Mock, patch
 
 import httpx
 import pulumi
@@ -20,7 +22,7 @@ from talos_stacks.clients import scaleway
 from talos_stacks.deployed import destroy_checks
 from talos_stacks.deployed.state import DeployedState
 from talos_stacks.program_report import report_file
-from talos_stacks.pulumi_cli import command, credentials, port_access, recover, update_preview
+from talos_stacks.pulumi_cli import command, credentials, platform_access, port_access, recover, update_preview
 from talos_stacks.pulumi_cli.credential_hints import credential_hints
 from talos_stacks.pulumi_cli.preview import PulumiPreview, Step
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack
@@ -249,12 +251,17 @@ def answering(status, method=None):
     return lambda request, response: httpx.Response(status) if method in (None, request.method) else response
 
 
+def answering_lists(status):
+    return lambda request, response: httpx.Response(status) if request.url.path.endswith("/servers") else response
+
+
 @pytest.mark.parametrize(
     ("scene", "restrict", "problem"),
     [
         ("openstack", token_with(project={"id": "other"}), "belongs to the project other"),
         ("proxmox", privileges(), "lacks VM.Audit on /vms/"),
         ("scaleway", answering(403), "lacks a permission"),
+        ("scaleway", answering_lists(401), "is wrong, expired or revoked"),
         ("proxmox", answering(503), "could not be checked"),
     ],
     indirect=["scene"],
@@ -274,6 +281,45 @@ def test_program_rejects_a_credential_that_cannot_see_the_machines(scene, monkey
     with pytest.raises(pulumi.RunError, match=r"proxmoxApiToken lacks VM\.Audit"):
         scene.deployment.up(scene.cluster)
     assert provider_inputs(scene.resources) == before
+
+
+@on("openstack")
+def test_program_checks_the_new_identity_and_only_warns_without_an_answer(scene, monkeypatch):
+    scene.replace()
+    find = AsyncMock(return_value=platform_access.AccessProblem("no answer", is_denied=False))
+    monkeypatch.setattr(platform_access, "find_access_problem", find)
+    monkeypatch.setattr(pulumi.log, "warn", warn := Mock())
+    scene.deployment.preview(scene.cluster)
+    checked = reveal(find.call_args.args[0].only("pulumi:providers:openstack").inputs)
+    assert (checked["applicationCredentialId"], checked["applicationCredentialSecret"]) == ("a" * 32, scene.secret)
+    assert "no answer" in str(warn.mock_calls)
+
+
+@on("proxmox")
+@pytest.mark.parametrize(("status", "outcome"), [(401, pytest.raises(PulumiError)), (503, nullcontext())])
+def test_platform_that_gives_no_answer_has_not_rejected_the_credential(scene, status, outcome):
+    scene.restrict = answering(status)
+    with outcome:
+        credentials.require_accepted_credential(STACK, "nothing is cleaned up")
+    assert scene.hosts
+
+
+@on("proxmox")
+def test_credential_needs_no_access_to_a_machine_that_is_already_deleted(scene):
+    scene.replace()
+    scene.restrict = privileges()
+    for machine in StateIndex(scene.resources).machines.values():
+        scene.deployment.state[machine.urn]["pendingReplacement"] = True
+    assert credentials.store_credentials(STACK) and len(scene.imports) == 1
+
+
+@on("openstack")
+def test_credential_is_not_stored_for_a_provider_without_a_url(scene):
+    scene.replace()
+    del scene.deployment.state[StateIndex(scene.resources).only("pulumi:providers:openstack").urn]["inputs"]["authUrl"]
+    with pytest.raises(PulumiError, match="authUrl"):
+        credentials.store_credentials(STACK)
+    assert (scene.imports, scene.hosts) == ([], set())
 
 
 def test_revoked_credential_of_an_old_checkout_is_not_stored(scene):
@@ -356,9 +402,27 @@ def test_destroy_resets_nothing_with_a_credential_that_only_reads(scene, destroy
     assert f"{scene.name} {problem}" in errors and changes == []
 
 
+def with_users_provider(scene):
+    """Return the state as if a user's program had created the provider."""
+    urn = StateIndex(scene.resources).only("pulumi:providers:openstack").urn
+    return json.loads(json.dumps(scene.resources).replace(urn, "urn:pulumi:s::p::pulumi:providers:openstack::own"))
+
+
+@on("openstack")
+@pytest.mark.parametrize("reason", ["its secret is in a variable", "it has no machines"])
+def test_destroy_does_not_log_in_for_every_provider_of_the_user(scene, reason):
+    resources = with_users_provider(scene)
+    if reason == "it has no machines":
+        resources = [item for item in resources if item["type"] not in tokens.MACHINES]
+    else:
+        for item in resources:
+            item.get("inputs", {}).pop("applicationCredentialSecret", None)
+    assert asyncio.run(platform_access.find_access_problem(StateIndex(resources), must_delete=True)) is None
+    assert not scene.hosts
+
+
 @on("openstack")
 def test_plain_destroy_checks_a_provider_that_the_program_has_passed(scene):
-    urn = StateIndex(scene.resources).only("pulumi:providers:openstack").urn
-    resources = json.loads(json.dumps(scene.resources).replace(urn, "urn:pulumi:s::p::pulumi:providers:openstack::own"))
+    resources = with_users_provider(scene)
     with pytest.raises(PulumiError, match="credential of the provider own is wrong"):
         destroy_checks.require_removable(STACK, None, StateIndex(resources), DeployedState(), warn=print)

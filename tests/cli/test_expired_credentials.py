@@ -26,6 +26,7 @@ from talos_stacks.pulumi_cli.credential_copies import (
     replaced_logins,
     with_inputs,
 )
+from talos_stacks.pulumi_cli.credentials import find_outdated
 from talos_stacks.pulumi_cli.stack import PulumiError
 from talos_stacks.pulumi_state import StateIndex, tokens
 from talos_stacks.topology import load
@@ -51,19 +52,34 @@ def test_expired_talosconfig_is_rejected_with_its_date(run, checkout, bundle, wo
 
 @pytest.mark.parametrize("is_rotating", [False, True])
 def test_expired_certificate_of_the_provider_stops_a_destroy_until_its_own_ca_has_renewed_it(bundle, is_rotating):
-    client = expired(bundle.os)
+    ca = generate_talos_ca(datetime.now(UTC)) if is_rotating else bundle.os
+    client = expired(ca)
     deployment = exported(bundle, client)["deployment"]
     provider = resource(LIFECYCLE, "machines", inputs={"crt": secret(client.crt), "key": secret(client.key)})
     deployment["resources"].append(provider)
     if is_rotating:
-        pairs = [asdict(bundle.os), asdict(generate_talos_ca(datetime.now(UTC)))]
+        pairs = [asdict(bundle.os), asdict(ca)]
         deployment["resources"].append(resource(tokens.ROTATED_SECRETS, "new", outputs={"talosPairs": secret(pairs)}))
     state = StateIndex.of_deployment(deployment)
     with pytest.raises(PulumiError, match=r"certificate in the state has expired.*talos-stacks recover"):
         require_access(Mock(), state)
     renewed = renewed_certificates(state)
-    assert is_issued_by(renewed[provider["urn"]]["crt"], bundle.os.crt)
+    assert is_issued_by(renewed[provider["urn"]]["crt"], ca.crt)
     require_access(Mock(), StateIndex.of_deployment(with_inputs(deployment, renewed)))
+
+
+@pytest.mark.parametrize(("hours_left", "is_renewed"), [(12, True), (48, False)])
+def test_state_is_rewritten_only_for_a_certificate_that_may_expire_during_the_command(bundle, hours_left, is_renewed):
+    age = timedelta(days=300)
+    client = client_certificate(bundle.os, now=datetime.now(UTC) - age, lifetime=age + timedelta(hours=hours_left))
+    deployment = exported(bundle, client)["deployment"]
+    deployment["resources"].append(resource(LIFECYCLE, "machines", inputs={"crt": secret(client.crt)}))
+    assert bool(renewed_certificates(StateIndex.of_deployment(deployment))) is is_renewed
+
+
+def test_config_is_not_decrypted_for_a_state_that_cannot_be_read():
+    stack = Mock(**{"run.return_value.returncode": 1})
+    assert find_outdated(stack) is None and not stack.config.called
 
 
 async def test_plain_refresh_with_an_expired_certificate_warns(bundle, monkeypatch):

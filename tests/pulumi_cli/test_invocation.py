@@ -2,9 +2,11 @@
 
 import subprocess
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
+from talos_stacks.pulumi_cli import invocation
 from talos_stacks.pulumi_cli.flags import flag_names, selects_resources
 from talos_stacks.pulumi_cli.invocation import Invocation, invocations, is_partial_update, is_refreshing
 from talos_stacks.pulumi_cli.stack import PulumiStack
@@ -73,9 +75,19 @@ def test_inline_program_reads_the_flags_that_a_wrapper_adds(tmp_path):
         assert [list(found.values("--target")) for found in invocations("prod")] == [["urn"]]
 
 
-def test_variable_makes_an_update_partial(monkeypatch):
-    monkeypatch.setenv("PULUMI_OPTION_EXCLUDE", "urn")
-    assert is_partial_update("lab")
+def test_program_finds_the_command_above_its_host_past_a_process_that_it_cannot_read(monkeypatch):
+    lines = ["python __main__.py", "", "host 127.0.0.1:40000", "pulumi up", "pulumi destroy"]
+    details = {"cwd": None, "environ": {}, "create_time": 0}
+    program, *parents = (Mock(cmdline=line.split, as_dict=lambda _: details, children=lambda **_: []) for line in lines)
+    program.parents.return_value = parents
+    monkeypatch.setattr(invocation, "psutil", Mock(Process=lambda: program))
+    assert [found.operation for found in invocations()] == ["up"]
+
+
+@pytest.mark.parametrize(("name", "is_partial"), [("EXCLUDE", True), ("X", False)])
+def test_variable_of_a_long_flag_makes_an_update_partial(monkeypatch, name, is_partial):
+    monkeypatch.setenv(f"PULUMI_OPTION_{name}", "urn")
+    assert is_partial_update("lab") is is_partial
 
 
 def test_inline_program_reads_the_variables_of_its_command():

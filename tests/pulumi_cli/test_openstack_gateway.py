@@ -140,14 +140,12 @@ async def test_second_floating_ip_cannot_forward_to_the_same_target(project: Pro
 
 
 @pytest.mark.parametrize(("mode", "left_open"), [(True, {50111}), ("during-up", set())])
-async def test_rebuild_leaves_the_permanent_forwards_that_it_found(
+def test_rebuild_leaves_the_permanent_forwards_that_it_found(
     mode: object, left_open: set[int], project: Project
 ) -> None:
-    await gateway(cluster()).open({FIRST})
-    lost = gateway(cluster(mode))
-    await lost.keep_existing()
-    await lost.open(BOTH)
-    await lost.close(BOTH)
+    asyncio.run(gateway(cluster()).open({FIRST}))
+    with port_access.open_ports(gateway(cluster(mode))._stack, Purpose.REBUILD):
+        assert project.open_ports > {50111, 50121}
     assert project.open_ports == left_open
 
 
@@ -219,6 +217,11 @@ async def test_advice_frees_only_the_forward_that_is_taken(project: Project) -> 
 async def test_unknown_floating_ip_is_reported_before_the_network_exists() -> None:
     with pytest.raises(CloudError, match=r"no such floating IP.* in their network, with .*open set to false"):
         await gateway(cluster(address="203.0.113.99"), "").open(BOTH)
+
+
+@pytest.mark.usefixtures("project")
+async def test_stack_without_a_network_has_nothing_to_close_even_with_an_unknown_floating_ip() -> None:
+    assert await gateway(cluster(address="203.0.113.99"), "").close(BOTH) == 0
 
 
 @pytest.mark.parametrize(

@@ -6,12 +6,12 @@ import sys
 import time
 from ipaddress import IPv4Address
 from types import SimpleNamespace
-from unittest.mock import AsyncMock
+from unittest.mock import AsyncMock, Mock, call
 
 import pytest
 
 from talos_stacks.clients.scaleway.gateway import PortForward
-from talos_stacks.pulumi_cli import port_leases
+from talos_stacks.pulumi_cli import port_keeper, port_leases
 from talos_stacks.pulumi_cli.gateway import Gateway, PortForwardError
 from talos_stacks.pulumi_cli.launcher import Launch
 from talos_stacks.pulumi_cli.port_access import run_with_open_ports
@@ -58,6 +58,15 @@ def test_ports_are_closed_when_their_command_is_killed(cloud):
     keeper = PortKeeper(cloud.stack, PortRequest(cloud.cluster, "not-a-key", Purpose.COMMAND), {})
     assert asyncio.run(cloud.reachable()) == ALL_PORTS
     keeper._process.communicate()  # closes the pipe without a message
+    assert asyncio.run(cloud.rules()) == set()
+
+
+def test_ports_stay_open_until_the_pulumi_of_a_killed_command_has_exited(cloud, monkeypatch):
+    monkeypatch.setattr(port_keeper, "is_running", is_running := Mock(side_effect=[True, True, False]))
+    keeper = PortKeeper(cloud.stack, PortRequest(cloud.cluster, "not-a-key", Purpose.UPDATE), {})
+    keeper.keep_for(4321)
+    keeper._process.communicate()
+    assert is_running.mock_calls == [call(4321)] * 3
     assert asyncio.run(cloud.rules()) == set()
 
 

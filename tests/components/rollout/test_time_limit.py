@@ -1,7 +1,7 @@
 """Which nodes begin after the deadline, with the hooks called directly."""
 
 import asyncio
-from types import SimpleNamespace
+from types import NoneType, SimpleNamespace
 from unittest.mock import AsyncMock
 
 import pulumi
@@ -126,6 +126,29 @@ async def test_next_step_does_not_wait_for_the_machine_of_a_postponed_control_pl
     assert not await is_waiting(waiting)
 
 
+async def test_next_step_fails_with_the_removal_that_it_waits_for(probe):
+    update = Update(probe)
+    update.pending("memberships", CP2)
+    update.rollout.registry.memberships[CP2].urn.future = AsyncMock(side_effect=pulumi.RunError("removal failed"))
+    with pytest.raises(pulumi.RunError, match="removal failed"):
+        await update.rollout._preparation.wait_for_removals(update.topology.node(CP1))
+
+
+@pytest.mark.parametrize("changes_kubernetes", [False, True])
+async def test_stop_waits_for_every_new_control_plane_once_one_has_joined(probe, changes_kubernetes):
+    update = Update(probe, new=[CP2, CP3])
+    update.rollout.planner.changes_kubernetes.return_value = changes_kubernetes
+    applied = update.pending("applies", CP3)
+    await update.begin(CP2, StepKind.JOIN)
+    await update.finish(CP2)
+    update.deadline.has_passed = True
+    late = update.begin("a1")
+    assert await is_waiting(late)
+    applied.set()
+    with pytest.raises(TimeLimitReached):
+        await late
+
+
 @pytest.mark.parametrize(
     ("name", "kind", "interrupted", "begins"),
     [
@@ -164,6 +187,22 @@ async def test_removals_do_not_begin_after_the_deadline(probe):
     update.deadline.has_passed = True
     with pytest.raises(pulumi.RunError, match="stopped before changing old"):
         await update.rollout.time_limit.before_removals()
+
+
+@pytest.mark.parametrize(
+    ("leaving", "has_joined", "begins"),
+    [("old-cp", True, True), ("old-cp", False, False), ("old-worker", True, False)],
+)
+async def test_only_a_control_plane_whose_successor_has_joined_is_removed_late(probe, leaving, has_joined, begins):
+    update = Update(probe, {leaving: StepKind.REMOVAL}, new=[CP3])
+    limit = update.rollout.time_limit
+    limit._control_planes = [*update.topology.controlplanes, SimpleNamespace(name="old-cp")]
+    if has_joined:
+        await update.begin(CP3, StepKind.JOIN)
+        await update.finish(CP3)
+    update.deadline.has_passed = True
+    (error,) = await asyncio.gather(limit.before_removals(), return_exceptions=True)
+    assert type(error) is (NoneType if begins else pulumi.RunError)
 
 
 async def test_kubernetes_upgrade_is_asked_to_pause_and_does_not_begin_late(probe, monkeypatch):
