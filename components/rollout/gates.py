@@ -10,6 +10,7 @@ from talos_stacks.lifecycle.rollout.health import HealthProbe
 from talos_stacks.lifecycle.rollout.scheduler import RolloutScheduler
 from talos_stacks.lifecycle.rollout.unhealthy_first import HealthSurvey
 from talos_stacks.machineconfig import NodeFacts
+from talos_stacks.machineconfig.impact import effects_of_texts
 from talos_stacks.topology import Node
 
 from .context import RolloutContext, RolloutPart
@@ -112,6 +113,12 @@ class Gates(RolloutPart):
         credentials = await self._credentials()
         is_staged = applied.mode == "staged"
         await check_image_drift(node, applied.text, config, credentials, self._wait_options, is_staged=is_staged)
+
+    def changed_settings(self, node: Node, config: str) -> frozenset[str]:
+        """Return the names of the settings in which a config differs from the node's deployed one."""
+        applied = self._state.nodes.get(node.name)
+        effects = effects_of_texts(applied.text, config, self._topology.talos_of(node).minor) if applied else ()
+        return frozenset(".".join(map(str, effect.setting[:2])) for effect in effects)
 
     async def wait_for_network(self, node: Node) -> None:
         """Let a network change that had no trial take effect."""

@@ -108,7 +108,7 @@ class HookPairs(RolloutPart):
             operation.config = await self.shared_drain.early_config(operation.node)
 
     async def describe(self, operation: NodeOperation, resources_of: ResourcesOf) -> NodeChange:
-        """Describe an operation to the scheduler. A migration has its own order."""
+        """Note an operation's place in the plan, and describe it to the scheduler. A migration has its own order."""
 
         async def wait_until_done(name: str) -> None:
             if name in self._state.joined:
@@ -118,6 +118,10 @@ class HookPairs(RolloutPart):
         plan = await self.planner.plan()
         step = next((step for step in plan.steps.get(operation.node.name, ()) if step.kind is kind), None)
         kinds = dict.fromkeys(filter(None, (kind, *operation.shared)))
+        operation.is_live = kind is StepKind.CONFIG and not (step and step.reboots)
+        operation.has_later_step = bool(
+            set(plan.steps_after(operation.node.name, kind)) - {*kinds, StepKind.KUBERNETES}
+        )
         soaked_as = " and ".join(kinds)  # Each combination has its own soak.
         if kind is StepKind.CONFIG and step is None:
             soaked_as = ""

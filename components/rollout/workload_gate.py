@@ -1,4 +1,4 @@
-"""The health checks of the workload after a node was replaced, and the warning about systems without one."""
+"""The checks of the workload at the end of an update, and the warning about systems without a health check."""
 
 import contextlib
 from collections.abc import AsyncIterator
@@ -19,11 +19,12 @@ if TYPE_CHECKING:
 
 
 class WorkloadGate(RolloutPart):
-    """Runs ``rollout.healthChecks``. Without any, only the warnings contact the cluster."""
+    """Runs the checks that no node's own gates can finish."""
 
     def __init__(self, context: RolloutContext, probe: HealthProbe) -> None:
         super().__init__(context)
         self._probe = probe
+        self._held = context.held
         self._replaced: list[Node] = []
 
     def record_join(self, node: Node) -> None:
@@ -32,17 +33,18 @@ class WorkloadGate(RolloutPart):
             self._replaced.append(node)
 
     async def finish(self) -> None:
-        """Wait for the recovery from the replacements, unless a node is still down. Raises ``pulumi.RunError``.
+        """Wait for the recovery from replacements and repairs, unless a node is down. Raises ``pulumi.RunError``.
 
-        This comes last, because the workload may need every replacement in order to recover.
+        This comes last, because the workload may need every one of them in order to recover.
         """
-        if not self._replaced:
-            return
-        await self._warn_about_erased_disks()
-        if not self._topology.rollout.health_checks:
-            return
+        if self._replaced:
+            await self._warn_about_erased_disks()
         try:
-            if not await self._probe.find_unhealthy(self._topology.nodes):
+            if self._state.is_bootstrapped or self._topology.migration:
+                recovery = await self._probe.recovery()
+                await recovery.finish(recovery.changed, {*self._held, *(node.name for node in self._topology.nodes)})
+            has_checks = self._replaced and self._topology.rollout.health_checks
+            if has_checks and not await self._probe.find_unhealthy(self._topology.nodes):
                 async with self._machine_node(self._replaced[-1]) as machine_node:
                     await machine_node.wait_for_workload()
         except NotReady as error:

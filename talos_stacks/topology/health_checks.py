@@ -1,4 +1,4 @@
-"""The entries of ``rollout.healthChecks``."""
+"""The entries of ``rollout.healthChecks``, and ``rollout.workloadCheck``."""
 
 from functools import partial
 from typing import Annotated, Any, Literal, get_args
@@ -8,7 +8,7 @@ from pydantic_core.core_schema import CoreSchema, no_info_before_validator_funct
 
 from talos_stacks.topology.model import Model, reject, reject_unknown
 from talos_stacks.topology.role import LabelName, LabelValue
-from talos_stacks.topology.types import Integer, Name, matching, typed
+from talos_stacks.topology.types import Flag, Integer, Name, distinct, matching, typed
 
 Preset = Literal["rook-ceph", "longhorn", "cloudnative-pg"]
 
@@ -83,6 +83,17 @@ class HealthCheck(Model):
         if self.hold_for is not None:
             return self.hold_for
         return 0 if self.preset or self.heartbeat else 60
+
+
+class WorkloadCheck(Model):
+    """The built-in check that each workload with a ready pod on a node comes back after that node's change."""
+
+    enabled: Flag = True
+    """Stop the rollout if a workload does not come back."""
+    exclude_namespaces: Annotated[tuple[Name, ...], AfterValidator(distinct)] = ()
+    """The namespaces whose workloads need not come back."""
+    timeout: Annotated[Integer, Field(ge=1)] | None = None
+    """How long to wait for the workloads of one node, in seconds. Defaults to `rollout.timeout`."""
 
 
 class OrPresetName:

@@ -1038,6 +1038,8 @@ class RolloutArgs:
     your own conditions on Kubernetes objects."""
     health_check_timeout: int | None = field(default=None, metadata={"key": "healthCheckTimeout"})
     """How long to wait for the health checks before or after one node, in seconds."""
+    workload_check: WorkloadCheckArgs | None = field(default=None, metadata={"key": "workloadCheck"})
+    """Which workloads have to come back after a node's change before the next node begins. By default, all do."""
     drain: DrainArgs | None = None
     """How nodes are drained before a reboot, an upgrade or their removal."""
     reset: ResetArgs | None = None
@@ -1416,6 +1418,18 @@ class WaiverArgs:
     value."""
     reason: str
     """Why the finding is acceptable, for future readers."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class WorkloadCheckArgs:
+    """The built-in check that each workload with a ready pod on a node comes back after that node's change."""
+
+    enabled: bool | None = None
+    """Stop the rollout if a workload does not come back."""
+    exclude_namespaces: Sequence[str] | None = field(default=None, metadata={"key": "excludeNamespaces"})
+    """The namespaces whose workloads need not come back."""
+    timeout: int | None = None
+    """How long to wait for the workloads of one node, in seconds. Defaults to `rollout.timeout`."""
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -7,7 +7,7 @@ from pydantic import AfterValidator, Field, StrictStr, ValidationInfo, field_val
 from talos_stacks.releases.talos_features import encrypts_in_steps, uses_documents
 from talos_stacks.topology.contract_raise import DefaultName, PartName
 from talos_stacks.topology.extensions import ALIASES
-from talos_stacks.topology.health_checks import HealthCheck, OrPresetName
+from talos_stacks.topology.health_checks import HealthCheck, OrPresetName, WorkloadCheck
 from talos_stacks.topology.image_source import Customization, InstallerName, InstallerTag, Repository, SchematicId
 from talos_stacks.topology.model import Model, reject
 from talos_stacks.topology.predecessors import Predecessors
@@ -289,6 +289,8 @@ class Rollout(Model):
     your own conditions on Kubernetes objects."""
     health_check_timeout: Annotated[Integer, Field(ge=1)] = 7200
     """How long to wait for the health checks before or after one node, in seconds."""
+    workload_check: WorkloadCheck = WorkloadCheck()
+    """Which workloads have to come back after a node's change before the next node begins. By default, all do."""
     drain: Drain = Drain()
     """How nodes are drained before a reboot, an upgrade or their removal."""
     reset: Reset = Reset()

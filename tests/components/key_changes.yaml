@@ -75,6 +75,7 @@ stack:
     - {preset: longhorn, holdFor: 10}
     - {apiVersion: apps/v1, kind: StatefulSet, namespace: kafka, name: broker, labelSelector: {app: kafka}, expr: status.readyReplicas == spec.replicas, heartbeat: status.reportedAt, holdFor: 10}
     healthCheckTimeout: 7200
+    workloadCheck: {enabled: true, excludeNamespaces: [ci], timeout: 900}
     tryTimeout: 120
     drain: {timeout: 300, onTimeout: stop}
     reset: {systemLabelsToWipe: [STATE, EPHEMERAL], reboot: true}

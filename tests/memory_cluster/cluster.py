@@ -20,6 +20,7 @@ from tests.memory_cluster.errors import LostConnectionError
 from tests.memory_cluster.etcd import Etcd
 from tests.memory_cluster.kubernetes import Kubernetes
 from tests.memory_cluster.machine import Machine
+from tests.memory_cluster.workloads import Workloads
 
 TIMEOUT = 4.0
 """Seconds. It is short because the polls of a wait cost CPU time."""
@@ -44,6 +45,7 @@ class MemoryCluster(CallLog):
         self.machines = {}
         self.etcd = Etcd(self.machines)
         self.kubernetes = Kubernetes()
+        self.workloads = Workloads(self)
         self.credentials = replace(talos_credentials())
         self.handlers = dict(HANDLERS)
         self.lines = []

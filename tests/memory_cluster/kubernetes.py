@@ -10,6 +10,7 @@ _BUILT_IN = (
     "configmaps",
     "daemonsets",
     "deployments",
+    "events",
     "leases",
     "nodes",
     "persistentvolumeclaims",

@@ -7,6 +7,7 @@ and `create`, `patch` or `delete` with a target such as nodes/w1.
 import re
 from functools import partial
 
+from talos_stacks.health.workload.selection import field_of
 from tests.clients.kubernetes.server import merge_patch
 from tests.memory_cluster.calls import Call
 from tests.memory_cluster.errors import HttpError
@@ -15,6 +16,8 @@ _PATH = re.compile(
     r"/(?:api|apis/(?P<group>[^/]+))/[^/]+(?:/namespaces/(?P<namespace>[^/]+))?"
     r"/(?P<plural>[^/]+)(?:/(?P<name>[^/]+))?(?P<eviction>/eviction)?"
 )
+_FIELDS = ("spec.nodeName", "status.phase", "involvedObject.uid", "type")
+"""What a field selector may name."""
 _ALARMS = {"NOSPACE": "etcdserver: mvcc: database space exceeded", "CORRUPT": "etcdserver: corrupt cluster"}
 
 
@@ -28,6 +31,7 @@ async def serve(machine, request, body):
             raise HttpError(500, "etcdserver: request timed out")
         if is_change and cluster.etcd.alarms:
             raise HttpError(500, _ALARMS[cluster.etcd.alarms[0][1]])
+        cluster.workloads.reconcile()
         return handler()
 
     return await cluster.serve(Call(name, target, server=machine.name, request=body, is_change=is_change), respond)
@@ -86,7 +90,7 @@ class _ObjectRequest:
 
     def _is_selected(self, item):
         metadata = item["metadata"]
-        values = {**metadata.get("labels", {}), "spec.nodeName": item.get("spec", {}).get("nodeName")}
+        values = {**metadata.get("labels", {}), **{path: field_of(item, path) for path in _FIELDS}}
         terms = f"{self._query.get('labelSelector', '')},{self._query.get('fieldSelector', '')}".split(",")
         for term in filter(None, terms):
             key, has_value, value = term.partition("=")
@@ -95,7 +99,10 @@ class _ObjectRequest:
         return self._parts["namespace"] in (None, metadata.get("namespace"))
 
     def _list(self):
-        return {"metadata": {}, "items": list(filter(self._is_selected, self._objects().values()))}
+        items = list(filter(self._is_selected, self._objects().values()))
+        start = int(self._query.get("continue", 0))
+        end = start + int(self._query.get("limit", len(items)))
+        return {"metadata": {"continue": str(end)} if end < len(items) else {}, "items": items[start:end]}
 
     def _get(self):
         item = self._objects().get(self._name)

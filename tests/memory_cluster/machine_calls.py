@@ -51,7 +51,8 @@ def _read(machine, request):
 def _containers(machine, _):
     pod = f"kube-system/{API_SERVER}-{machine.name}"
     info = {"id": f"{pod}:{API_SERVER}:{CONTAINER_ID}", "pod_id": pod, "name": API_SERVER}
-    return {"containers": [info | {"status": "CONTAINER_RUNNING"}] if machine.is_control_plane else []}
+    static = [info | {"status": "CONTAINER_RUNNING"}] if machine.is_control_plane else []
+    return {"containers": [*static, *machine.cluster.workloads.containers(machine)]}
 
 
 def _disks(machine, _):

@@ -10,6 +10,7 @@ from typing import Any
 from talos_stacks import progress
 from talos_stacks.clients.kubernetes.client import Client, KubernetesError
 from talos_stacks.clients.kubernetes.nodes import nodes
+from talos_stacks.clients.kubernetes.pods import pods_on
 from talos_stacks.findings import join_names, plural
 
 _MIRROR = "kubernetes.io/config.mirror"
@@ -152,8 +153,7 @@ async def _evict_all(client: Client, node: str, targets: _Targets) -> dict[str, 
 
 async def pods_to_evict(client: Client, node: str) -> list[Mapping[str, Any]]:
     """Return the pods that a drain of the Node would evict. Raises KubernetesError."""
-    pod_list = await client.get("/api/v1/pods", fieldSelector=f"spec.nodeName={node}")
-    return [pod for pod in pod_list["items"] if is_evictable(pod) and pod["spec"].get("nodeName") == node]
+    return [pod for pod in await pods_on(client, node) if is_evictable(pod)]
 
 
 def _tolerates_cordon(pod: Mapping[str, Any]) -> bool:

@@ -17,6 +17,12 @@ async def all_pods(client: Client) -> list[Pod]:
     return list((await client.get("/api/v1/pods"))["items"])
 
 
+async def pods_on(client: Client, node: str) -> list[Pod]:
+    """Return the pods of one Node."""
+    listed = (await client.get("/api/v1/pods", fieldSelector=f"spec.nodeName={node}"))["items"]
+    return [pod for pod in listed if pod["spec"].get("nodeName") == node]
+
+
 def failure(pod: Pod) -> str:
     """Return why a pod's container cannot run, or "" if the pod runs or only takes time to start."""
     status = pod.get("status") or {}

@@ -6,6 +6,7 @@ from typing import Any
 from talos_stacks.clients.kubernetes.client import Client, unless_not_found
 from talos_stacks.clients.kubernetes.drain import is_finished
 from talos_stacks.clients.kubernetes.nodes import Node
+from talos_stacks.clients.kubernetes.pods import Pod, pods_on
 
 _ATTACHMENTS = "/apis/storage.k8s.io/v1/volumeattachments"
 
@@ -21,7 +22,7 @@ async def volumes_to_detach(client: Client, node: str) -> list[str]:
         attached = {spec["source"].get("persistentVolumeName") for spec in specs if spec["nodeName"] == node} - {None}
     if not attached:
         return []
-    for pod in (await client.get("/api/v1/pods", fieldSelector=f"spec.nodeName={node}"))["items"]:
+    for pod in await pods_on(client, node):
         metadata = pod["metadata"]
         for volume in () if is_finished(pod) else pod["spec"].get("volumes", ()):
             generated = f"{metadata['name']}-{volume['name']}" if "ephemeral" in volume else ""
@@ -41,6 +42,18 @@ async def local_volumes(client: Client, node: Node) -> list[str]:
                 name, claim = volume["metadata"]["name"], volume["spec"].get("claimRef")
                 names.append(f"{name} ({claim.get('namespace')}/{claim.get('name')})" if claim else name)
     return names
+
+
+async def has_local_volume(client: Client, node: Node, pod: Pod) -> bool:
+    """Return whether a pod claims a PersistentVolume whose data is on a Node. Raises KubernetesError."""
+    claims = f"/api/v1/namespaces/{pod['metadata']['namespace']}/persistentvolumeclaims"
+    for volume in pod["spec"].get("volumes") or ():
+        if claim := volume.get("persistentVolumeClaim", {}).get("claimName"):
+            with unless_not_found():
+                name = (await client.get(f"{claims}/{claim}"))["spec"].get("volumeName")
+                if name and _is_stored_on((await client.get(f"/api/v1/persistentvolumes/{name}"))["spec"], node):
+                    return True
+    return False
 
 
 def _is_stored_on(spec: Mapping[str, Any], node: Node) -> bool:

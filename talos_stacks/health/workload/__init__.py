@@ -1,4 +1,5 @@
 """Decide whether the workload of a cluster, such as replicated storage, can do without a node.
 
-``spec`` describes the checks, and ``probe`` polls them. ``presets`` has the built-in ones.
+``spec`` describes the checks, and ``probe`` polls them. ``presets`` has the built-in ones. ``baseline`` and
+``shortfalls`` compare the ready pods of any controller before and after a node's change.
 """

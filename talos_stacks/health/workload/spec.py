@@ -26,27 +26,45 @@ class Check:
 
 
 @dataclass(frozen=True)
+class WorkloadCheck:
+    """The settings of ``rollout.workloadCheck``. A ``timeout`` of 0 means ``rollout.timeout``."""
+
+    is_enabled: bool = True
+    excluded_namespaces: tuple[str, ...] = ()
+    timeout: float = 0.0
+
+
+DEFAULT_WORKLOAD_CHECK = WorkloadCheck()
+
+
+@dataclass(frozen=True)
 class HealthChecks:
-    """The checks and their timeout in seconds. It is false without any check."""
+    """The user's checks and their timeout in seconds, and the built-in check. It is false without any of the former."""
 
     checks: tuple[Check, ...] = ()
     timeout: float = 0.0
     has_schedulable_control_planes: bool = False
+    workloads: WorkloadCheck = DEFAULT_WORKLOAD_CHECK
 
     def __bool__(self) -> bool:
         return bool(self.checks)
 
     @property
     def text(self) -> str:
-        """The JSON form."""
-        return json.dumps(asdict(self), sort_keys=True)
+        """The JSON form. It omits the defaults of the built-in check, so that a stored provider has no diff."""
+        values = asdict(self)
+        if self.workloads == DEFAULT_WORKLOAD_CHECK:
+            del values["workloads"]
+        return json.dumps(values, sort_keys=True)
 
     @classmethod
     def parse(cls, text: str) -> "HealthChecks":
         """Parse the JSON form. An empty text has no checks."""
         values = json.loads(text or "{}")
         checks = tuple(Check(**check) for check in values.pop("checks", ()))
-        return cls(checks, **values)
+        workloads = values.pop("workloads", {})
+        workloads["excluded_namespaces"] = tuple(workloads.get("excluded_namespaces", ()))
+        return cls(checks, **values, workloads=WorkloadCheck(**workloads))
 
 
 def is_skipped() -> bool:

@@ -58,7 +58,7 @@ class _Removal:
         self._machine = removal.machine
         self._client_pool = client_pool
         self._wait_options = wait_options
-        self._outage = NodeOutage(removal, client_pool, wait_options)
+        self._outage = NodeOutage(removal, client_pool, wait_options, successor=removal.successor)
         self._node = self._outage.node
         self._successor = MachineNode(replace(removal, machine=removal.successor), client_pool, wait_options)
         self._membership = EtcdMembership(removal, client_pool, wait_options)
@@ -81,6 +81,10 @@ class _Removal:
             step = next_step(await self._observe())
             if step is KubeadmRemovalStep.NOTHING:
                 await self._release_network()
+                if (
+                    not self._removal.address_is_kept
+                ):  # Otherwise the successor has yet to join, and the next node waits.
+                    await self._outage.wait_for_erased_workloads()
                 return
             self._wait_options.report(progress.step(self._machine, step.value))
             await self._steps[step]()

@@ -30,6 +30,7 @@ from talos_stacks.lifecycle.kubernetes_upgrade.pause import is_pause_requested
 from talos_stacks.lifecycle.kubernetes_upgrade.preflight import Preflight
 from talos_stacks.lifecycle.kubernetes_upgrade.spec import KubernetesTarget, NodeImages
 from talos_stacks.lifecycle.node.kubernetes_node import operation_context
+from talos_stacks.lifecycle.node.recovery_gate import Change
 from talos_stacks.lifecycle.rollout.deadline import TimeLimitReached
 from talos_stacks.lifecycle.rollout.order import Group, RolloutOrder
 from talos_stacks.lifecycle.rollout.soak import Soak
@@ -83,7 +84,7 @@ class _Upgrade:
             return
         members = [config.member for config in configs]
         control_planes = [member for member in members if member.is_control_plane]
-        gates = Gates(control_planes, self._client_pool, self._wait_options)
+        gates = Gates(control_planes, self._client_pool, self._wait_options, self._kubernetes.health_checks.workloads)
         if outdated:
             checks = Preflight(self._kubernetes.version, members, self._client_pool, self._wait_options)
             await checks.run({config.member.machine.name: config.text for config in configs})
@@ -111,14 +112,19 @@ class _Upgrade:
             async with self._soaked(config.member, is_due=is_first or config.member.machine.name in unfinished):
                 machine = config.member.machine
                 if machine.name in outdated:
+                    change = Change.live("the kubelet's version", is_control_plane=config.member.is_control_plane)
+                    await gates.recovery.wait_for_damaged(machine, change)
                     await gates.leases.record(machine)
+                    await gates.recovery.record(machine, change, is_repair=not gates.leases.is_required(machine))
                 await self._change(config.member, KUBELET, gates)
                 await gates.leases.wait(machine, has_restarted=True)
+                await gates.recovery.wait(machine)
 
         await all_of(upgrade(config) for config in configs if config.member.machine.name not in outdated)
         upgraded = (config.member.machine for config in configs if config.member.machine.name not in outdated)
         await gates.leases.wait_for_unverified(upgraded)
-        batches = list(self._order.batches(outdated))
+        damaged = await gates.recovery.find_damaged() & outdated.keys()  # first, because this may be their repair
+        batches = [*self._order.batches(damaged), *self._order.batches(outdated.keys() - damaged)]
         for index, batch in enumerate(batches):
             if is_pause_requested(self._client_pool.credentials):  # A kubelet may be older than the API servers.
                 raise TimeLimitReached(name for later in batches[index:] for name in later.nodes)

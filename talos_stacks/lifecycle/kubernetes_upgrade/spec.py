@@ -39,7 +39,7 @@ class KubernetesTarget(ResourceInputs):
     """The target Kubernetes version of a cluster. ``timeout`` is in seconds, for each step.
 
     ``cluster_exists`` means that the cluster already exists. A new cluster gets its version with the first machine
-    configs. Without an ``order``, the kubelets are upgraded one at a time. ``health_checks`` are for its soak.
+    configs. Without an ``order``, the kubelets are upgraded one at a time. ``health_checks`` are for its gates.
     """
 
     version: str = field(metadata=wire("version", str))

@@ -13,6 +13,7 @@ TALOSCTL_CORDON = "talos.dev/client-cordoned"
 CORDON = "talos-stacks.dev/cordoned"
 SOAK = "talos-stacks.dev/soak"
 UNVERIFIED = "talos-stacks.dev/unverified"
+WORKLOADS = "talos-stacks.dev/workloads"
 COMMAND = "talos-stacks.dev/command"
 _COMMAND_LIFETIME = 24 * 3600
 """Seconds after which the same command is a new request, and no longer resumes an interrupted one."""

@@ -48,7 +48,7 @@ _TALOS_DRAIN = 300.0
 """Seconds for which Talos drains a Node itself, in the legacy Upgrade call and in a graceful reset."""
 _DETACH_TIMEOUT = 120.0
 """The most seconds to wait for CSI volumes to detach after a drain."""
-_WORKLOAD_BACKOFF = Backoff(first=0.25, factor=1.2, longest=5.0)
+WORKLOAD_BACKOFF = Backoff(first=0.25, factor=1.2, longest=5.0)
 """A poll of the health checks can list thousands of objects."""
 
 
@@ -159,9 +159,9 @@ class MachineNode:
             if unmet is None:
                 return None
             unmet = await erased_disks.explain(client, unmet)
-            return replace(unmet, seen=unmet.seen + await _describe_absent_nodes(client))
+            return replace(unmet, seen=unmet.seen + await describe_absent_nodes(client))
 
-        wait_options = replace(self._wait_options, timeout=checks.timeout, backoff=_WORKLOAD_BACKOFF)
+        wait_options = replace(self._wait_options, timeout=checks.timeout, backoff=WORKLOAD_BACKOFF)
         await poll_until(self._task.machine, poll, wait_options)
 
     async def _has_workload_pods(self, client: Client) -> bool:
@@ -232,7 +232,7 @@ class MachineNode:
         timeout = min(self._task.drain_timeout, _DETACH_TIMEOUT)
         try:
             await poll_until(
-                self._task.machine, probe, replace(self._wait_options, timeout=timeout, backoff=_WORKLOAD_BACKOFF)
+                self._task.machine, probe, replace(self._wait_options, timeout=timeout, backoff=WORKLOAD_BACKOFF)
             )
         except NotReady as error:
             warn(self._wait_options.report, f"{error}; continuing")
@@ -421,7 +421,7 @@ async def _client_if_ready(client_pool: ClientPool, node: NodeRef, within: float
         return str(error)
 
 
-async def _describe_absent_nodes(client: Client) -> str:
+async def describe_absent_nodes(client: Client) -> str:
     """Name the Nodes that may be what a failing health check is missing."""
     with contextlib.suppress(KubernetesError):
         if names := [node.name for node in await nodes.nodes(client) if node.unschedulable or not node.ready]:

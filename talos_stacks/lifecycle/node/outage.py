@@ -3,7 +3,8 @@
 1. Require the machine to be this node. For a control plane, check that etcd keeps quorum without it.
 2. Reject the outage if it would boot an unfinished Talos upgrade.
 3. Wait for the health checks, then cordon and drain the Node. Only a Node that is not ready skips this, or a control
-   plane while an etcd alarm keeps Kubernetes from writing.
+   plane while an etcd alarm keeps Kubernetes from writing. An erasure first notes the workloads that have to come back,
+   which `NodeRunner` does for every other change.
 4. Before an erasure, check that the node has no last replica of a volume.
 5. For a control plane, take the quorum lock, check quorum again, and hand over the VIP and etcd leadership.
 6. Run the action. If anything up to here fails, uncordon the Node.
@@ -26,6 +27,7 @@ from talos_stacks.health.identity import require_identity
 from talos_stacks.health.polling import WaitOptions, label, warn
 from talos_stacks.health.probes import QUICK_PROBE
 from talos_stacks.health.quorum import MemberOperation
+from talos_stacks.health.workload.baseline import Loss
 from talos_stacks.health.workload.spec import SKIP, is_skipped
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.annotations import (
@@ -39,7 +41,8 @@ from talos_stacks.lifecycle.node.etcd_member import EtcdMembership
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode
 from talos_stacks.lifecycle.node.losses import find_kept_mounts
 from talos_stacks.lifecycle.node.quorum_lock import quorum_lock
-from talos_stacks.lifecycle.node.spec import Outage, PriorState, Task
+from talos_stacks.lifecycle.node.recovery_gate import Change, RecoveryGate
+from talos_stacks.lifecycle.node.spec import NodeRef, Outage, PriorState, Task
 from talos_stacks.program_report import ProgramReport, send
 
 Action = Callable[[], Awaitable[None]]
@@ -74,9 +77,18 @@ class NodeOutage:
     """One outage of one node. Methods raise NotReady, TalosError, KubernetesError, DrainError and OperationError."""
 
     def __init__(
-        self, task: Task, client_pool: ClientPool, wait_options: WaitOptions, *, holds_quorum_lock: bool = False
+        self,
+        task: Task,
+        client_pool: ClientPool,
+        wait_options: WaitOptions,
+        *,
+        holds_quorum_lock: bool = False,
+        successor: NodeRef | None = None,
     ) -> None:
-        """Set ``holds_quorum_lock`` if the caller has the lock already, because the node goes down after the action."""
+        """Set ``holds_quorum_lock`` if the caller has the lock already, because the node goes down after the action.
+
+        ``successor`` is the node that takes the place of this one after a removal.
+        """
         self.node = MachineNode(task, client_pool, wait_options)
         self.prior = PriorState()
         self._task, self._machine = task, task.machine
@@ -84,6 +96,9 @@ class NodeOutage:
         self._member = EtcdMembership(task, client_pool, wait_options)
         self._holds_quorum_lock = holds_quorum_lock
         self._has_checked_workload = False
+        self._successor = successor
+        check = task.health_checks.workloads
+        self._recovery = RecoveryGate(task.control_planes, client_pool.credentials, wait_options, check)
 
     async def take_down(self, disruption: Disruption, action: Action, until: Action | None = None) -> None:
         """Take every precaution, and run the action.
@@ -173,6 +188,10 @@ class NodeOutage:
         if prior.was_serving:
             await self.node.wait_for_workload()
 
+    async def wait_for_erased_workloads(self) -> None:
+        """Wait for the workloads that an erasure has evicted, once the node or its successor can take them."""
+        await self._recovery.finish([self._machine.name])
+
     async def _prepare(self, disruption: Disruption) -> None:
         await require_identity(self._client_pool, self._machine)  # before the drain, which finds the Node by address
         await self._wait_for_quorum(disruption)
@@ -196,9 +215,24 @@ class NodeOutage:
             send(ProgramReport(deviating=[self._machine.name]))
             self._warn(f"goes down without {skipped}, because {obstacle}")
             return
+        if disruption in _ERASURES and not self._recovery.is_required(self._machine):
+            await self._note_workloads(disruption)
         await self.node.drain()
         if disruption in _ERASURES:
             await self.node.require_other_replicas(kept=kept)
+
+    async def _note_workloads(self, disruption: Disruption) -> None:
+        is_removal = disruption in _REMOVALS
+        keeps_name = not is_removal or (self._successor and self._successor.name == self._machine.name)
+        change = Change(
+            is_control_plane=self._task.is_control_plane,
+            loss=Loss.LOCAL_DATA if keeps_name else Loss.NODE,
+            deletes_node=is_removal,
+            successor=self._successor,
+        )
+        if disruption is not Disruption.REJOIN:  # The repair of etcd waits for no application.
+            await self._recovery.wait_for_damaged(self._machine, change)
+        await self._recovery.record(self._machine, change)
 
     async def _is_machine_ready(self) -> bool:
         try:

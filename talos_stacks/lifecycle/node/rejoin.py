@@ -46,6 +46,7 @@ async def rejoin(task: Outage, credentials: Credentials, report: Report) -> None
         await outage.take_down_once(command, boot, Disruption.REJOIN, erase, partial(node_reboot.wait_for_reboot, boot))
         await wait([(machine, [API_RESPONDS, ETCD, etcd_voter(())])], credentials, wait_options=wait_options)
         await outage.restore(outage.prior)
+        await outage.wait_for_erased_workloads()
 
 
 async def _is_only_corrupt_member(task: Outage, client_pool: ClientPool) -> bool:

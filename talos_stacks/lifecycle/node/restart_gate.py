@@ -6,6 +6,8 @@ from collections.abc import Sequence
 from talos_stacks.health.conditions import WORKER, control_plane_checks
 from talos_stacks.health.polling import WaitOptions, wait
 from talos_stacks.health.propagation import SETTLE
+from talos_stacks.health.workload.spec import DEFAULT_WORKLOAD_CHECK, WorkloadCheck
+from talos_stacks.lifecycle.node import recovery_gate
 from talos_stacks.lifecycle.node.lease_gate import LeaseGate
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.rotation.apply import Change, ConfigUpdater
@@ -20,6 +22,7 @@ class RollingRestart:
         workers: Sequence[NodeRef],
         machines: ConfigUpdater,
         wait_options: WaitOptions,
+        check: WorkloadCheck = DEFAULT_WORKLOAD_CHECK,
     ) -> None:
         """All machines must accept clients of the newest Talos CA."""
         self._control_planes = control_planes
@@ -27,6 +30,7 @@ class RollingRestart:
         self._machines = machines
         self._wait_options = wait_options
         self._leases = LeaseGate(control_planes, machines.newest_credentials, wait_options)
+        self._recovery = recovery_gate.RecoveryGate(control_planes, machines.newest_credentials, wait_options, check)
 
     async def change_control_planes(self, change: Change, message: str) -> None:
         """Change each control plane while all are healthy, including one that an interrupted run has changed."""
@@ -51,7 +55,10 @@ class RollingRestart:
             await self.change_worker(worker, change, message)
 
     async def _apply(self, machine: NodeRef, change: Change, message: str) -> bool:
+        restart = recovery_gate.Change.live("the secrets", is_control_plane=machine in self._control_planes)
+        await self._recovery.wait_for_damaged(machine, restart)
         await self._leases.record(machine)
+        await self._recovery.record(machine, restart, is_repair=not self._leases.is_required(machine))
         changed = await self._machines.apply_change(machine, change, message)
         if changed:
             await asyncio.sleep(SETTLE)
@@ -61,6 +68,7 @@ class RollingRestart:
         if self._machines.running([machine]):
             await self._leases.wait(machine, has_restarted=True)
             await self._leases.wait_for_unverified([machine])
+            await self._recovery.wait(machine)
 
     async def _wait_for_control_planes(self) -> None:
         checks = control_plane_checks(self._machines.running(self._control_planes))

@@ -3,7 +3,7 @@
 from collections.abc import Collection, Iterable
 from typing import Any
 
-from talos_stacks.health.workload.spec import Check, HealthChecks
+from talos_stacks.health.workload.spec import Check, HealthChecks, WorkloadCheck
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.topology import KubeadmNode, Node, Topology
 
@@ -46,9 +46,12 @@ def health_checks_of(topology: Topology) -> HealthChecks:
         )
         for check in topology.rollout.health_checks
     )
+    settings = topology.rollout.workload_check
+    workloads = WorkloadCheck(settings.enabled, settings.exclude_namespaces, settings.timeout or 0.0)
     if not checks:
-        return HealthChecks()
-    return HealthChecks(checks, topology.rollout.health_check_timeout, topology.allow_scheduling_on_control_planes)
+        return HealthChecks(workloads=workloads)
+    timeout = topology.rollout.health_check_timeout
+    return HealthChecks(checks, timeout, topology.allow_scheduling_on_control_planes, workloads)
 
 
 def outage_fields(topology: Topology, node: Node, control_planes: ControlPlanes) -> dict[str, Any]:

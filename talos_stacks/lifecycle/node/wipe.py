@@ -90,6 +90,7 @@ class _WipeRun:
         problem = await self._annotate(command_annotation(None, plan.record(is_finished=True)))
         if problem and self._outage.prior.was_serving:
             self._warn(f"the next wipe of these disks may count as a repetition of this one, because {problem}")
+        await self._outage.wait_for_erased_workloads()
 
     async def _wipe(self, plan: WipePlan) -> None:
         plan.locate(await self._read_disks())  # so that the node is not drained in vain

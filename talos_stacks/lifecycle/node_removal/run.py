@@ -116,7 +116,9 @@ class _Removal:
         self._client_pool = client_pool
         self._wait_options = wait_options
         self._alone = alone
-        self._outage = NodeOutage(membership, client_pool, wait_options)
+        self._retires = self._machine.name in membership.retiring
+        successor = None if self._retires else self._machine
+        self._outage = NodeOutage(membership, client_pool, wait_options, successor=successor)
         self._node = self._outage.node
         self._etcd_member = EtcdMembership(membership, client_pool, wait_options)
         self._reset_boot_id = ""  # the boot ID at the time of the reset request
@@ -148,12 +150,14 @@ class _Removal:
                 attempts -= 1
                 if not attempts or not _was_interrupted(error):
                     raise
-        if self._outage.prior.was_serving and self._machine.name in self._membership.retiring:
+        if self._retires and not self._alone:
             await self._wait_for_recovery()
 
     async def _wait_for_recovery(self) -> None:
         try:
-            await self._node.wait_for_workload()
+            if self._outage.prior.was_serving:
+                await self._node.wait_for_workload()
+            await self._outage.wait_for_erased_workloads()
         except NotReady as error:
             raise OperationError(
                 f"{self._machine.name} was removed, but the workload has not recovered: {error}"

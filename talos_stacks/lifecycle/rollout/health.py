@@ -26,11 +26,13 @@ from talos_stacks.health.probes import NO_RETRY, NODE_PROBE
 from talos_stacks.health.quorum import Decision, MemberOperation
 from talos_stacks.health.try_mode import settled_configs
 from talos_stacks.lifecycle.node.spec import with_moved
+from talos_stacks.lifecycle.node.task_inputs import health_checks_of
 from talos_stacks.lifecycle.rollout.dead_nodes import describe_choices
 from talos_stacks.topology import KubeadmNode, Node, Topology
 
 if TYPE_CHECKING:
     from talos_stacks.lifecycle.node.lease_gate import LeaseGate
+    from talos_stacks.lifecycle.node.recovery_gate import RecoveryGate
 
 GetCredentials = Callable[[], Awaitable[Credentials]]
 """Returns the os:admin credentials, once Pulumi has resolved them."""
@@ -69,6 +71,7 @@ class HealthProbe:
         self._wait_options = wait_options
         self._shared_pool: contextlib.AbstractAsyncContextManager[ClientPool] | None = None
         self._leases: LeaseGate | None = None
+        self._recovery: RecoveryGate | None = None
         self._started = time.monotonic()
 
     async def leases(self) -> "LeaseGate":
@@ -79,11 +82,22 @@ class HealthProbe:
         self._leases = self._leases or LeaseGate(self._members, credentials, self._wait_options, started=self._started)
         return self._leases
 
+    async def recovery(self) -> "RecoveryGate":
+        """Return the gate of this rollout that waits for the workloads."""
+        from talos_stacks.lifecycle.node.recovery_gate import RecoveryGate  # not needed in a preview
+
+        credentials = await self._credentials()
+        if self._recovery is None:
+            check = health_checks_of(self._topology).workloads
+            self._recovery = RecoveryGate(self._members, credentials, self._wait_options, check)
+        return self._recovery
+
     async def follow(self, moved: Node) -> None:
         """Use a node's new address from now on."""
         self._topology = self._topology.model_copy(update={"nodes": with_moved(self._topology.nodes, moved)})
         self._members = with_moved(self._members, moved)
         (await self.leases()).follow(moved)
+        (await self.recovery()).follow(moved)
 
     async def etcd_exists(self) -> bool | None:
         """Return whether any control plane runs etcd, or None if none does and some did not respond."""

@@ -33,6 +33,10 @@ class NodeOperation:
     """How the scheduler orders and soaks the node."""
     interrupted: Collection[str] = ()
     """The nodes that an interrupted run has drained. They go first."""
+    is_live: bool = False
+    """The node only gets a config that needs no reboot."""
+    has_later_step: bool = False
+    """The node takes another step in this update, which may be what its pods need."""
     needs_slot: bool = True
     """False if there is no working cluster to protect. No gate then waits for any node's health."""
     is_repair: bool = False

@@ -10,6 +10,7 @@ from contextlib import AsyncExitStack, nullcontext
 from functools import partial
 from typing import Protocol
 
+from talos_stacks.clients.talos import NotReady
 from talos_stacks.health.polling import WaitOptions, warn
 from talos_stacks.health.probes import NODE_PROBE
 from talos_stacks.health.propagation import SETTLE
@@ -17,6 +18,7 @@ from talos_stacks.health.shared_connections import shared_connections
 from talos_stacks.lifecycle.node.kubernetes_node import operation_context
 from talos_stacks.lifecycle.node.outage import NodeOutage
 from talos_stacks.lifecycle.node.quorum_lock import quorum_lock
+from talos_stacks.lifecycle.node.recovery_gate import Change
 from talos_stacks.lifecycle.node.spec import Task, with_moved
 from talos_stacks.lifecycle.node.staged_config import uncordon_node
 from talos_stacks.lifecycle.node.task_inputs import task_fields
@@ -49,6 +51,9 @@ class ConfigGates(Protocol):
     async def check_image_drift(self, node: Node, config: str) -> None:
         """Reject a config that would revert a Kubernetes upgrade made outside Pulumi."""
 
+    def changed_settings(self, node: Node, config: str) -> frozenset[str]:
+        """Return the names of the settings in which a config differs from the node's deployed one."""
+
     async def wait_for_network(self, node: Node) -> None:
         """Let a network change that had no trial take effect."""
 
@@ -80,6 +85,7 @@ class NodeRunner:
         self._scheduler = scheduler
         self._effects = effects
         self._config_gates = config_gates
+        self._waiting_for_damaged = asyncio.Lock()
 
     async def run(self, operation: NodeOperation) -> None:
         """Take a node through an operation whose action makes the whole change."""
@@ -127,6 +133,8 @@ class NodeRunner:
                 self._scheduler.stop(node)
                 await (await self._probe.leases()).abandon(node)
             await self._uncordon(operation, NODE_PROBE)
+            if self._scheduler.holds_slot(node):
+                await (await self._probe.recovery()).postpone(node)
         finally:
             self._scheduler.release(node)  # last, so that this node's error precedes those of the waiting nodes
 
@@ -148,16 +156,57 @@ class NodeRunner:
             async with shared_connections():
                 await self._record_lease(operation)
                 await self._effects.record(operation.node)
+        if operation.needs_slot and not operation.is_joining:
+            is_repair = await self._is_repair(operation)
+            await (await self._probe.recovery()).record(operation.node, self._describe(operation), is_repair=is_repair)
 
     async def _pass_cluster_gates(self, operation: NodeOperation) -> None:
         node = operation.node
         leases = await self._probe.leases()
+        await self._wait_for_damaged(operation)
         is_healthy = await self._acquire_slot(operation)  # and wait until the other nodes are healthy
+        recovery, change = await self._probe.recovery(), self._describe(operation)
+        while is_healthy and await recovery.is_blocked(node, change):  # by a node that has changed meanwhile
+            await operation.provider_step.aclose()
+            self._scheduler.release(node)
+            await self._wait_for_damaged(operation)
+            is_healthy = await self._acquire_slot(operation)
         if is_healthy:
             await leases.wait_for_unverified(self._nodes_that_block(node))
             await self._scheduler.finish_soaks(node)
         self._scheduler.require_time(node, operation.change)  # again, because these waits can be long
         await self._scheduler.begin_soak(node)
+
+    async def _is_repair(self, operation: NodeOperation) -> bool:
+        return operation.is_repair or operation.is_joining or not await self._scheduler.is_healthy(operation.node)
+
+    async def _wait_for_damaged(self, operation: NodeOperation) -> None:
+        """Wait without a slot, which the repair may need. The time does not run out while other nodes are changing."""
+        node, scheduler = operation.node, self._scheduler
+        recovery = await self._probe.recovery()
+        if await self._is_repair(operation) or not await recovery.find_damaged():
+            return
+        change = self._describe(operation)
+        while await recovery.is_blocked(node, change):
+            async with self._waiting_for_damaged:
+                scheduler.require_no_failure(node)
+                releases = scheduler.releases
+                try:
+                    await recovery.wait_for_damaged(node, change)
+                except NotReady:
+                    scheduler.require_no_failure(node)
+                    if scheduler.is_idle and releases == scheduler.releases:
+                        scheduler.stop(node)
+                        raise
+
+    def _describe(self, operation: NodeOperation) -> Change:
+        node, gates = operation.node, self._config_gates
+        return Change(
+            is_control_plane=node.is_controlplane,
+            settings=gates.changed_settings(node, operation.config) if gates and operation.config else frozenset(),
+            is_live=operation.is_live,
+            skips_workers=node.is_controlplane and operation.kind is not None,  # A plain reboot repairs no worker.
+        )
 
     async def _record_lease(self, operation: NodeOperation) -> None:
         if operation.needs_slot and not operation.is_repair:
@@ -198,7 +247,16 @@ class NodeRunner:
             await self._effects.wait(node)
         if operation.prior.was_serving:
             await self._restore_workload(operation)  # before the next drain, and before a soak
+        recovery = await self._probe.recovery()
+        if operation.is_joining:
+            recovery.expect(node)
+        if recovery.is_required(node):
+            await self._uncordon(operation, self._wait_options)
+        if operation.has_later_step:
+            await recovery.postpone(node)
+        await recovery.wait(node, repeats=self._scheduler.is_soaked(node))
         await self._scheduler.soak(node)
+        await recovery.wait(node)  # A probe can take a while to fail.
 
     async def _acquire_slot(self, operation: NodeOperation) -> bool:
         check_quorum = None

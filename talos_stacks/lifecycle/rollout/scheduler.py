@@ -78,6 +78,7 @@ class RolloutScheduler:
         self._soaked: set[tuple[str, str]] = set()  # each role and kind of change whose soak has passed
         self._soaking: dict[str, str] = {}  # the kind of change of each holder that is soaked afterwards
         self._unfinished_soaks = Once(self._find_unfinished_soaks)
+        self._damaged = Once(self._find_damaged)
         self._queued = {node.name: asyncio.Event() for node in topology.nodes}
         self._waiting_joiners = 0  # control planes that need the slot to join
         self._joiner_is_waiting = asyncio.Event()
@@ -87,6 +88,8 @@ class RolloutScheduler:
         self._unhealthy_workers_respond = Once(self._wait_for_dead_workers)
         self._vip_holders = Once(probe.find_vip_holders)
         self._failed_node: str | None = None
+        self.releases = 0
+        """How often a node has released its slot."""
 
     async def acquire(
         self,
@@ -160,6 +163,19 @@ class RolloutScheduler:
         """Return whether the node has a slot now."""
         return node.name in self._slots[node.machine_type]
 
+    @property
+    def is_idle(self) -> bool:
+        """Whether no node has a slot now."""
+        return not any(map(self.holds_slot, self._topology.nodes))
+
+    def is_soaked(self, node: Node) -> bool:
+        """Return whether the holder of a slot is soaked after its change."""
+        return node.name in self._soaking
+
+    async def is_healthy(self, node: Node) -> bool:
+        """Return whether the node was healthy when its role was probed."""
+        return not await self._survey.is_unhealthy(node)
+
     def stop(self, node: Node) -> None:
         """Give no further node a slot, because this one has failed."""
         self._failed_node = self._failed_node or node.name
@@ -170,6 +186,7 @@ class RolloutScheduler:
             return
         self._soaking.pop(node.name, None)
         self._shared_check_expiry = 0.0
+        self.releases += 1
         if failed:
             self.stop(node)
         self._slots[node.machine_type].release(node.name)
@@ -204,7 +221,7 @@ class RolloutScheduler:
         self, node: Node, interrupted: Collection[str], change: NodeChange = NodeChange()
     ) -> None:
         """Wait until the nodes that go before this one have queued for a slot, or their head start is over."""
-        for group in await self._survey.predecessors_of(node, {*interrupted, *await self._unfinished_soaks()}):
+        for group in await self._survey.predecessors_of(node, await self._half_done(interrupted)):
             await asyncio.gather(
                 *map(self._wait_until_queued, {*change.among(group), *group.intersection(interrupted)})
             )
@@ -216,7 +233,14 @@ class RolloutScheduler:
     async def _priority(self, node: Node, interrupted: Collection[str]) -> int:
         if await self._survey.is_unhealthy(node):
             return _UNHEALTHY
-        return _INTERRUPTED if node.name in interrupted or node.name in await self._unfinished_soaks() else _IN_ORDER
+        return _INTERRUPTED if node.name in await self._half_done(interrupted) else _IN_ORDER
+
+    async def _half_done(self, interrupted: Collection[str]) -> set[str]:
+        """Return the nodes that an earlier rollout has changed, but did not see pass all gates."""
+        return {*interrupted, *await self._unfinished_soaks(), *await self._damaged()}
+
+    async def _find_damaged(self) -> frozenset[str]:
+        return await (await self._probe.recovery()).find_damaged()
 
     async def _wait_for_peers(self, node: Node, change: NodeChange, last: Collection[str]) -> None:
         """Let the earlier nodes of the group queue first. This is limited, because they may need this Pulumi step."""

@@ -56,6 +56,11 @@ class RolloutPlan:
             return ()
         return tuple(step for step in steps if step.shares_drain)
 
+    def steps_after(self, name: str, kind: StepKind | None) -> list[StepKind]:
+        """Return the kinds of the steps that a node takes after one of this kind."""
+        later = list(StepKind)[list(StepKind).index(kind) + 1 :] if kind else []
+        return [step.kind for step in self.steps.get(name, ()) if step.kind in later]
+
     def batches(self, kind: StepKind) -> list[Batch]:
         """Return the batches and soaks of one kind of step. A step that shares a drain has no batch of its own."""
         return list(self.order.batches(self._nodes(lambda step: step.kind is kind and not step.shares_drain)))

@@ -9,6 +9,7 @@ from talos_stacks.clients.kubernetes import KubernetesError
 from talos_stacks.clients.talos import CredentialsError, NotReady, TalosError
 from talos_stacks.health.conditions import API_RESPONDS
 from talos_stacks.health.polling import Report, WaitOptions, wait
+from talos_stacks.health.workload.spec import DEFAULT_WORKLOAD_CHECK, WorkloadCheck
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.restart_gate import RollingRestart
 from talos_stacks.lifecycle.node.spec import NodeRef
@@ -30,6 +31,7 @@ async def rotate(
     *,
     leaving: Collection[str] = (),
     roster: Roster | None = None,
+    check: WorkloadCheck = DEFAULT_WORKLOAD_CHECK,
 ) -> None:
     """Roll the newest CAs and bootstrap token out to all nodes, or resume doing so. Raises OperationError.
 
@@ -48,7 +50,7 @@ async def rotate(
             if len(set(authorities.kubernetes)) > 1:
                 await rotation.rotate_kubernetes_ca()
             if len(set(tokens)) > 1:
-                await rotate_token(tokens, control_planes, workers, machines, wait_options)
+                await rotate_token(tokens, control_planes, workers, machines, wait_options, check)
     except (NotReady, TalosError, CredentialsError, KubernetesError) as error:
         raise OperationError(str(error)) from None
 
@@ -78,9 +80,14 @@ class _CaRotation:
 
         A kubelet keeps its client certificate as long as its own machine accepts the CA that signed it. An API server
         that dropped the old CA first would reject every kubelet that has not dropped it yet.
+
+        The workloads are not checked. A pod that has loaded only the old CA fails once the API servers have the new
+        one, on whichever node it runs, so stopping would protect nothing and would leave the rotation half done.
         """
         pairs = self.authorities.kubernetes
-        restart = RollingRestart(self.control_planes, self.workers, self.machines, self.wait_options)
+        restart = RollingRestart(
+            self.control_planes, self.workers, self.machines, self.wait_options, WorkloadCheck(is_enabled=False)
+        )
         for step in (RotationStep.ACCEPT, RotationStep.ISSUE):
             await restart.change_all(*_change(step, CaKind.KUBERNETES, pairs))
         drop = _change(RotationStep.DROP, CaKind.KUBERNETES, pairs)

@@ -5,6 +5,7 @@ from functools import partial
 
 from talos_stacks.clients.kubernetes import Client, managers, unless_not_found
 from talos_stacks.health.polling import WaitOptions
+from talos_stacks.health.workload.spec import DEFAULT_WORKLOAD_CHECK, WorkloadCheck
 from talos_stacks.lifecycle.manifests.run import retry_with_api
 from talos_stacks.lifecycle.node.restart_gate import RollingRestart
 from talos_stacks.lifecycle.node.spec import NodeRef
@@ -24,6 +25,7 @@ async def rotate_token(
     workers: Sequence[NodeRef],
     machines: ConfigUpdater,
     wait_options: WaitOptions,
+    check: WorkloadCheck = DEFAULT_WORKLOAD_CHECK,
 ) -> None:
     """Switch the cluster to the last of ``tokens``, or resume doing so. Raises NotReady, TalosError and OperationError.
 
@@ -37,7 +39,7 @@ async def rotate_token(
             await retry_with_api(running, machines.newest, wait_options, waiting_for, work, hint)
 
     await with_api("a Secret with the new bootstrap token", partial(_create_secret, new))
-    restart = RollingRestart(control_planes, workers, machines, wait_options)
+    restart = RollingRestart(control_planes, workers, machines, wait_options, check)
     await restart.change_all(partial(with_token, new), "uses the new bootstrap token")
     await with_api("the old bootstrap tokens to be deleted", partial(_delete_secrets, old))
 

@@ -121,6 +121,7 @@ _CLUSTER = _keys(
         tryTimeout=Permission.ALLOWED,
         healthChecks=_keys("preset apiVersion kind namespace name labelSelector expr heartbeat holdFor"),
         reset=_keys("systemLabelsToWipe reboot"),
+        workloadCheck=_keys("enabled excludeNamespaces timeout"),
     ),
     waivers=_keys("check node path value reason rule"),
 )

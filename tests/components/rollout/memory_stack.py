@@ -1,16 +1,19 @@
 """Run the hooks of an update against the cluster in memory, around a fake platform."""
 
 from dataclasses import replace
-from functools import cache
+from functools import cache, partial
 from types import SimpleNamespace
 
 import pulumi
 from talos_stacks.components.nodes.base import ProvisionedNode
+from talos_stacks.components.resources.node import talos_installation
 from talos_stacks.components.rollout.hooks import Rollout
 from talos_stacks.components.rollout.machine_change import PowerBehavior
 
+from talos_stacks.clients.talos import ApplyMode
 from talos_stacks.clients.talos.gen.resources_pb2 import DiscoveredVolumeSpec, VolumeStatusSpec
 from talos_stacks.deployed.state import AppliedConfig, DeployedState, InstalledTalos
+from talos_stacks.lifecycle.talos_upgrade.run import upgrade_node
 from talos_stacks.machineconfig.schematic import installed_schematic
 from talos_stacks.machinery import GenerateArgs, generate_configuration, generate_secrets
 from talos_stacks.topology import load
@@ -124,6 +127,35 @@ class MemoryStack:
         """Run the hooks of a Release whose provider does nothing."""
         for hook in (*self.rollout.release_gates.before_update, *self.rollout.release_gates.after_update):
             await hook(SimpleNamespace(name=name))
+
+    async def upgrade(self, name):
+        """Run the hooks of a Release around the provider's upgrade."""
+        node = self.topology.node(name)
+        schematic = installed_schematic(self.topology.image_of(node))
+        release = talos_installation(self.topology, node, schematic, self.topology.controlplanes)
+        provider = partial(upgrade_node, release, self.memory.credentials, self.memory.report, adopt=False)
+        await self._step(self.rollout.release_gates, SimpleNamespace(name=name), provider)
+
+    async def apply_config(self, name):
+        """Run the hooks of a ConfigurationApply around the provider's apply."""
+        config = await self.rollout.registry.configs[name].future()
+
+        async def provider():
+            async with self.memory.client_pool() as client_pool:
+                await (await client_pool.client(self.memory[name].ref)).apply(config, mode=ApplyMode.NO_REBOOT)
+            self.state.nodes[name] = replace(self.state.nodes[name], text=config)
+
+        args = SimpleNamespace(name=name, new_inputs={"machineConfigurationInput": config})
+        await self._step(self.rollout.configuration_gates(None), args, provider)
+
+    async def _step(self, hooks, args, provider):
+        await hooks.before_update[-1](args)
+        try:
+            await provider()
+        except Exception:
+            await hooks.on_error[-1](args)
+            raise
+        await hooks.after_update[-1](args)
 
     async def _is_running(self, name):
         return self.memory[name].is_on

@@ -28,7 +28,17 @@ class RotationResource(Resource):
             timeout = float(inputs["timeout"])
             roster = call.roster.for_updates()
             history = CaHistory.of(inputs)
-            await rotate(history, tokens, control_planes, workers, timeout, call.report, leaving=leaving, roster=roster)
+            await rotate(
+                history,
+                tokens,
+                control_planes,
+                workers,
+                timeout,
+                call.report,
+                leaving=leaving,
+                roster=roster,
+                check=call.health_checks.workloads,
+            )
         return {}
 
 

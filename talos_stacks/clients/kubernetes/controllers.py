@@ -1,0 +1,115 @@
+"""Read the controller of a pod, and list that controller's pods, whatever its kind."""
+
+from collections.abc import AsyncIterator
+from dataclasses import dataclass
+
+from talos_stacks.clients.kubernetes.client import Client
+from talos_stacks.clients.kubernetes.objects import Object, Objects, Reference, Resource
+from talos_stacks.clients.kubernetes.pods import Pod
+
+_PAGE = 250  # pods
+_APPS = {
+    kind: Resource("/apis/apps/v1", f"{kind.lower()}s", namespaced=True)
+    for kind in ("DaemonSet", "Deployment", "ReplicaSet", "StatefulSet")
+}
+_OPERATORS = {
+    "In": "{key} in ({values})",
+    "NotIn": "{key} notin ({values})",
+    "Exists": "{key}",
+    "DoesNotExist": "!{key}",
+}
+
+
+def controllers_of(pod: Pod) -> list[Reference]:
+    """Return a pod's controller, after the Deployment that may be behind it. A static pod is its own controller.
+
+    A Deployment names each ReplicaSet after itself and the label pod-template-hash, which saves reading the ReplicaSet.
+    """
+    metadata = pod["metadata"]
+    owner = next((owner for owner in metadata.get("ownerReferences") or () if owner.get("controller")), None)
+    if owner is None:
+        return []
+    namespace, group = metadata["namespace"], owner.get("apiVersion", "").rpartition("/")[0]
+    if (group, owner["kind"]) == ("", "Node"):
+        return [Reference("Pod", namespace, metadata["name"])]
+    direct = Reference(owner["kind"], namespace, owner["name"], group)
+    suffix = f"-{(metadata.get('labels') or {}).get('pod-template-hash')}"
+    if (group, direct.kind) == ("apps", "ReplicaSet") and direct.name.endswith(suffix):
+        return [Reference("Deployment", namespace, direct.name.removesuffix(suffix), group), direct]
+    return [direct]
+
+
+@dataclass(frozen=True)
+class Controller:
+    """A controller as it is now. Kinds of operators have only some of these fields."""
+
+    reference: Reference
+    found: Object
+
+    @property
+    def spec(self) -> Object:
+        """The controller's spec."""
+        return self.found.get("spec") or {}
+
+    @property
+    def generation(self) -> int:
+        """A number that grows with each change of the spec."""
+        return int(self.found["metadata"].get("generation", 0))
+
+    @property
+    def wanted(self) -> int | None:
+        """How many pods it wants, if it says so. CloudNativePG calls them instances."""
+        counts = (self.spec.get("replicas"), self.spec.get("instances"))
+        return next((count for count in counts if isinstance(count, int)), None)
+
+    @property
+    def reported_ready(self) -> int:
+        """How many ready pods its status reports. Kubernetes omits a zero."""
+        return self._reported("readyReplicas")
+
+    @property
+    def reported_pods(self) -> int:
+        """How many pods its status reports, ready or not."""
+        return max(self._reported("replicas"), self.reported_ready)
+
+    @property
+    def selector(self) -> str:
+        """The label selector of its pods. Empty for an operator's kind, in which a selector can mean anything."""
+        selector = self.spec.get("selector", {}) if self.reference.group == "apps" else {}
+        terms = [f"{key}={value}" for key, value in (selector.get("matchLabels") or {}).items()]
+        for item in selector.get("matchExpressions") or ():
+            terms.append(_OPERATORS[item["operator"]].format(key=item["key"], values=",".join(item.get("values", ()))))
+        return ",".join(terms)
+
+    def _reported(self, name: str) -> int:
+        count = (self.found.get("status") or {}).get(name)
+        return count if isinstance(count, int) else 0
+
+
+class Controllers:
+    """Reads controllers through one API server. Methods raise KubernetesError."""
+
+    def __init__(self, client: Client) -> None:
+        self._client = client
+        self._objects = Objects(client)
+
+    async def get(self, reference: Reference) -> Controller | None:
+        """Return a controller, or None if it is deleted or being deleted."""
+        resource = _APPS.get(reference.kind) if reference.group == "apps" else None
+        resource = resource or await self._objects.resource(reference.group, reference.kind)
+        found = await self._objects.get(resource.path(reference.namespace, reference.name)) if resource else None
+        return Controller(reference, found) if found and not found["metadata"].get("deletionTimestamp") else None
+
+    async def pods(self, reference: Reference, selector: str, **query: str) -> AsyncIterator[Pod]:
+        """Yield the pods of a controller, a page at a time. ``selector`` only narrows the search."""
+        query["limit"] = str(_PAGE)
+        if selector:
+            query["labelSelector"] = selector
+        while True:
+            page = await self._client.get(f"/api/v1/namespaces/{reference.namespace}/pods", **query)
+            for pod in page["items"]:
+                if reference in controllers_of(pod):
+                    yield pod
+            query["continue"] = (page.get("metadata") or {}).get("continue", "")
+            if not query["continue"]:
+                return

@@ -1,0 +1,13 @@
+"""Read the events of an object."""
+
+from talos_stacks.clients.kubernetes.client import Client
+from talos_stacks.clients.kubernetes.objects import Object
+
+
+async def last_warning(client: Client, obj: Object) -> str:
+    """Return the reason and the message of the latest warning, or an empty string. Raises KubernetesError."""
+    metadata = obj["metadata"]
+    path = f"/api/v1/namespaces/{metadata.get('namespace', 'default')}/events"
+    events = (await client.get(path, fieldSelector=f"involvedObject.uid={metadata.get('uid')},type=Warning"))["items"]
+    latest = max(events, key=lambda event: event.get("lastTimestamp") or event.get("eventTime") or "", default=None)
+    return f"{latest.get('reason')}: {latest.get('message')}" if latest else ""

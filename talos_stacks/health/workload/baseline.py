@@ -1,0 +1,135 @@
+"""Note the controllers that have a ready pod on a Node, before that Node changes."""
+
+import asyncio
+from collections import defaultdict
+from collections.abc import Awaitable, Collection, Iterable, Sequence
+from dataclasses import dataclass
+from enum import Enum, auto
+from typing import TypeVar
+
+from talos_stacks.clients.kubernetes import Client, Node
+from talos_stacks.clients.kubernetes.controllers import Controllers, controllers_of
+from talos_stacks.clients.kubernetes.objects import Reference
+from talos_stacks.clients.kubernetes.placement import is_pinned
+from talos_stacks.clients.kubernetes.pods import Pod, is_ready, pods_on
+from talos_stacks.clients.kubernetes.volumes import has_local_volume
+
+T = TypeVar("T")
+
+MAX_COUNTED = 10
+"""Above this number of ready pods, a controller's own count is used. It can lag, but its pods may fill the cluster."""
+_CONCURRENCY = 8
+
+
+class Loss(Enum):
+    """What a change destroys. The user has confirmed that, so the pods that depend on it need not come back."""
+
+    NOTHING = auto()
+    LOCAL_DATA = auto()
+    NODE = auto()
+    """The local data, and the Node's name."""
+
+
+@dataclass(frozen=True)
+class Baseline:
+    """A controller before a change, and the number of its ready pods that have to come back.
+
+    ``selector`` finds the pods of an operator's kind.
+    """
+
+    controller: Reference
+    ready: int = 1
+    generation: int = 0
+    selector: str = ""
+
+    @property
+    def is_per_node(self) -> bool:
+        """Whether it needs one pod on the node, as a DaemonSet and a static pod do."""
+        return self.controller.kind in ("DaemonSet", "Pod")
+
+
+async def read_baselines(api: Client, node: Node, excluded: Collection[str], loss: Loss) -> list[Baseline]:
+    """Return the baselines of a Node's controllers, outside the ``excluded`` namespaces. Raises KubernetesError."""
+    by_controller: dict[Reference, list[Pod]] = defaultdict(list)
+    for pod in await pods_on(api, node.name):
+        if is_serving(pod) and _is_long_running(pod) and pod["metadata"]["namespace"] not in excluded:
+            for reference in controllers_of(pod)[:1]:
+                by_controller[reference].append(pod)
+    reader = _BaselineReader(api, node, loss)
+    baselines = await gather_few(reader.read(pods) for pods in by_controller.values())
+    return [baseline for baseline in baselines if baseline]
+
+
+def is_serving(pod: Pod) -> bool:
+    """Return whether a pod is ready and is not being deleted."""
+    return is_ready(pod) and not pod["metadata"].get("deletionTimestamp")
+
+
+async def gather_few(requests: Iterable[Awaitable[T]]) -> list[T]:
+    """Return the results in order, with only a few requests in flight. After an error, no further request starts."""
+    results: dict[int, T] = {}
+    errors: list[Exception] = []
+    numbered = enumerate(requests)
+
+    async def work() -> None:
+        while not errors and (item := next(numbered, None)):
+            try:
+                results[item[0]] = await item[1]
+            except Exception as error:  # raised below, once the other requests have ended
+                errors.append(error)
+
+    await asyncio.gather(*(work() for _ in range(_CONCURRENCY)))
+    if errors:
+        raise errors[0]
+    return [results[number] for number in sorted(results)]
+
+
+def _is_long_running(pod: Pod) -> bool:
+    """The pods of Jobs and workflows may end. The static pods of the control plane have gates of their own."""
+    is_control_plane = (pod["metadata"].get("labels") or {}).get("tier") == "control-plane"
+    if is_control_plane and any(reference.kind == "Pod" for reference in controllers_of(pod)):
+        return False
+    return bool(pod["spec"].get("restartPolicy", "Always") == "Always")
+
+
+class _BaselineReader:
+    """Reads the controllers of one Node."""
+
+    def __init__(self, api: Client, node: Node, loss: Loss) -> None:
+        self._api = api
+        self._node = node
+        self._loss = loss
+        self._controllers = Controllers(api)
+
+    async def read(self, pods: Sequence[Pod]) -> Baseline | None:
+        """Return the baseline of the controller of these pods, or None if none of them has to come back."""
+        for reference in controllers_of(pods[0]):
+            if Baseline(reference).is_per_node:
+                return Baseline(reference)
+            if controller := await self._controllers.get(reference):
+                break
+        else:
+            return None
+        lost = sum([await self._is_lost(pod) for pod in pods])
+        if lost == len(pods):
+            return None
+        selector = "" if controller.selector else _labels_naming(reference, pods[0])
+        ready = controller.reported_ready
+        if reference.group != "apps" and ready <= MAX_COUNTED:
+            listed = self._controllers.pods(reference, selector)
+            ready = sum([is_serving(pod) async for pod in listed])
+        return Baseline(reference, max(ready, len(pods)) - lost, controller.generation, selector)
+
+    async def _is_lost(self, pod: Pod) -> bool:
+        if self._loss is Loss.NOTHING:
+            return False
+        has_host_path = any("hostPath" in volume for volume in pod["spec"].get("volumes") or ())
+        if is_pinned(pod["spec"]) and (has_host_path or self._loss is Loss.NODE):
+            return True
+        return await has_local_volume(self._api, self._node, pod)
+
+
+def _labels_naming(controller: Reference, pod: Pod) -> str:
+    """Operators label their pods with the name of the owner, as in cnpg.io/cluster. That avoids listing a namespace."""
+    labels = pod["metadata"].get("labels") or {}
+    return next((f"{key}={value}" for key, value in sorted(labels.items()) if value == controller.name), "")

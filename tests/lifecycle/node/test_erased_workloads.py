@@ -1,0 +1,151 @@
+"""The workloads of a node that is erased have to come back elsewhere, or on its successor."""
+
+import pytest
+
+from talos_stacks.clients.talos import NotReady
+from talos_stacks.clients.talos.models import Stage
+from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.lifecycle.kubeadm_removal.run import remove_kubeadm_machine
+from talos_stacks.lifecycle.kubeadm_removal.spec import KubeadmRemoval
+from talos_stacks.lifecycle.node.annotations import WORKLOADS
+from tests.lifecycle.node.outages import raise_alarm, refusal, run
+from tests.lifecycle.node.test_recovery_gate import add_shop, damage, new_gate
+
+RETIRING = {"retiring": ("w1", "w2")}
+
+
+def records(memory):
+    annotations = (memory.kubernetes.annotations(name) for name in memory.kubernetes.nodes)
+    return [key for keys in annotations for key in keys if key.startswith(WORKLOADS)]
+
+
+def join_again(memory, name):
+    memory[name].stage = Stage.RUNNING
+    memory[name].boot()
+
+
+async def test_retirement_stops_after_the_first_node_and_so_does_its_repetition(memory):
+    shop = add_shop(memory)
+    assert "w1 was removed, but the workload has not recovered" in await refusal(memory, "removal", "w1", **RETIRING)
+    assert "Deployment default/shop" in await refusal(memory, "removal", "w1", **RETIRING)
+    assert "w2 was not changed" in await refusal(memory, "removal", "w2", **RETIRING)
+    assert memory.workloads.ready_on(shop) == ["w2"]
+
+    memory.workloads.update(shop, replicas=1)
+    await run(memory, "removal", "w1", **RETIRING)
+    assert records(memory) == []
+
+
+async def test_retirement_needs_no_daemon_pod_and_no_pod_that_was_tied_to_the_node(memory):
+    workloads = memory.workloads
+    workloads.add("agent", "DaemonSet")
+    workloads.add("database", "StatefulSet", 1, volumes=[workloads.add_local_volume("w1")])
+    workloads.add("osd", replicas=1, nodeSelector={"kubernetes.io/hostname": "w1"})
+    shop = workloads.add("shop", one_per_node=False)
+    await run(memory, "removal", "w1", **RETIRING)
+    assert workloads.ready_on(shop) == ["w2", "w2"]
+    assert records(memory) == []
+
+
+async def test_pod_of_a_removed_node_does_not_count(memory):
+    add_shop(memory)
+    memory.workloads.is_manager_running = False
+    assert "is on a Node that is gone" in await refusal(memory, "removal", "w1", drain_timeout=0, **RETIRING)
+
+
+async def test_dead_node_retires_without_a_wait(memory):
+    add_shop(memory)
+    await damage(memory)
+    memory["w1"].power_off()
+    await run(memory, "removal", "w1", **RETIRING)
+    assert "w1" not in memory.kubernetes.nodes
+
+
+async def test_retirement_of_the_damaged_node_is_a_repair(memory):
+    shop = add_shop(memory, one_per_node=False)
+    await damage(memory)
+    await run(memory, "removal", "w1", **RETIRING)
+    assert memory.workloads.ready_on(shop) == ["w2", "w2"]
+
+
+async def test_next_replacement_waits_for_the_daemon_sets_on_the_successor(memory):
+    memory.workloads.add("agent", "DaemonSet")
+    await run(memory, "removal", "w1")
+    memory.workloads.broken["w1"] = "no network"
+    join_again(memory, "w1")
+    assert "DaemonSet default/agent to have a ready pod on w1" in await refusal(memory, "removal", "w2")
+    memory.workloads.broken.clear()
+    await run(memory, "removal", "w2")
+    assert len(records(memory)) == 1
+
+
+async def test_replacements_of_one_batch_do_not_wait_for_each_other(memory):
+    memory.workloads.add("shop")
+    gate = new_gate(memory)
+    for name in ("w1", "w2"):
+        await run(memory, "removal", name)
+    for name in ("w1", "w2"):
+        join_again(memory, name)
+        gate.expect(memory[name].ref)
+    memory.workloads.broken["w2"] = "no network"
+    with pytest.raises(NotReady, match="Deployment default/shop"):
+        await gate.finish(gate.changed)
+    memory.workloads.broken.clear()
+    await gate.finish(gate.changed)
+    assert records(memory) == []
+
+
+async def test_record_of_a_node_that_was_reset_goes_when_the_node_leaves_the_stack(memory):
+    memory.workloads.add("agent", "DaemonSet")
+    await run(memory, "removal", "w1")
+    await new_gate(memory).finish((), memory.machines)
+    assert len(records(memory)) == 1
+    await new_gate(memory).finish((), memory.machines.keys() - {"w1"})
+    assert records(memory) == []
+
+
+@pytest.mark.parametrize(("operation", "name"), [("wipe", "w1"), ("rejoin", "cp1")])
+@pytest.mark.parametrize("has_local_data", [True, False])
+async def test_erased_node_needs_its_pods_back_unless_their_data_was_on_it(memory, operation, name, has_local_data):
+    workloads = memory.workloads
+    workloads.uses_control_planes = True
+    volumes = [workloads.add_local_volume(name)] if has_local_data else []
+    workloads.add("database", "StatefulSet", 1, volumes=volumes, nodeSelector={"kubernetes.io/hostname": name})
+    memory.after(f"cordon {name}", lambda: workloads.broken.update({name: "no data"}))
+    if has_local_data:
+        await run(memory, operation, name)
+        assert records(memory) == []
+    else:
+        assert "StatefulSet default/database" in await refusal(memory, operation, name)
+
+
+async def test_wipe_waits_for_a_damaged_node_but_the_repair_of_etcd_does_not(memory):
+    add_shop(memory)
+    await damage(memory)
+    assert "w2 was not changed" in await refusal(memory, "wipe", "w2")
+    await run(memory, "rejoin", "cp1")
+    assert "Reset cp1" in memory.changes
+
+
+async def test_control_plane_is_erased_during_an_etcd_alarm(memory):
+    memory.workloads.uses_control_planes = True
+    memory.workloads.add("shop", replicas=5)
+    raise_alarm(memory)
+    await run(memory, "rejoin", "cp1")
+    assert "Reset cp1" in memory.changes
+
+
+@pytest.mark.parametrize("works", [True, False])
+async def test_successor_of_a_kubeadm_node_needs_its_daemon_sets(memory, works):
+    old = memory.add("old1", "worker", has_talos=False)
+    memory.workloads.add("agent", "DaemonSet")
+    if not works:
+        memory.workloads.broken["w1"] = "no network"
+    memory.after("cordon old1", lambda: memory.clock.later(1, old.power_off))
+    removal = memory.task(KubeadmRemoval, "old1", successor=memory["w1"].ref, timeout=60)
+    if works:
+        await remove_kubeadm_machine(removal, memory.credentials, memory.report)
+        assert records(memory) == []
+    else:
+        with pytest.raises(OperationError, match="DaemonSet default/agent to have a ready pod on w1"):
+            await remove_kubeadm_machine(removal, memory.credentials, memory.report)

@@ -1,0 +1,385 @@
+"""Which workloads the gate waits for after a node's change, and what it remembers."""
+
+import asyncio
+import json
+
+import pytest
+
+from talos_stacks.clients.talos import Code, NotReady
+from talos_stacks.health.workload.spec import SKIP, HealthChecks, WorkloadCheck
+from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.lifecycle.node.annotations import WORKLOADS
+from talos_stacks.lifecycle.node.recovery_gate import Change, RecoveryGate
+from tests.lifecycle.node.outages import raise_alarm
+from tests.memory_cluster.errors import HttpError, RpcError
+
+REBOOT = Change(is_control_plane=False)
+POOL = {"pool": "web"}
+
+
+def new_gate(memory, **check):
+    return RecoveryGate(memory.control_planes, memory.credentials, memory.wait_options(), WorkloadCheck(**check))
+
+
+def evict(memory, name="w1"):
+    for pod in list(memory.kubernetes.pods.values()):
+        is_daemon = any(owner["kind"] in ("DaemonSet", "Node") for owner in pod["metadata"]["ownerReferences"])
+        if pod["spec"].get("nodeName") == name and not is_daemon:
+            del memory.kubernetes.pods[pod["metadata"]["name"]]
+
+
+async def change(memory, *effects, **check):
+    """Pass w1 through the gate, and return the seconds that the gate has added."""
+    gate, start = new_gate(memory, **check), memory.clock.now
+    await gate.record(memory["w1"].ref, REBOOT)
+    for effect in effects:
+        effect(memory)
+    await gate.wait(memory["w1"].ref)
+    assert WORKLOADS not in memory.kubernetes.annotations("w1")
+    return memory.clock.now - start
+
+
+async def failure(memory, *effects, **check):
+    with pytest.raises(NotReady) as raised:
+        await change(memory, *effects, **check)
+    return str(raised.value)
+
+
+def add_shop(memory, kind="Deployment", **options):
+    """Add a workload with a pod on each worker, which selects them by a label."""
+    for name in ("w1", "w2"):
+        memory.workloads.label(name, **POOL)
+    return memory.workloads.add("shop", kind, nodeSelector=POOL, **options)
+
+
+def unlabel(memory):
+    memory.workloads.label("w1")
+
+
+def break_network(memory):
+    memory.workloads.broken["w1"] = "plugin type=flannel failed (add)"
+
+
+def reboot(memory):
+    memory["w1"].boot()
+
+
+@pytest.mark.parametrize("kind", ["Deployment", "StatefulSet", "DaemonSet", "Database"])
+async def test_ready_workloads_add_no_wait(memory, kind):
+    add_shop(memory, kind)
+    assert await change(memory, evict, reboot) == 0
+    assert memory.lines == []
+
+
+@pytest.mark.parametrize("kind", ["Deployment", "StatefulSet", "Database"])
+async def test_error_names_the_workload_the_pod_and_the_reason_of_the_scheduler(memory, kind):
+    add_shop(memory, kind)
+    message = await failure(memory, unlabel, evict)
+    assert f"for {kind} default/shop to have 2 ready pods; last seen: it has 1; pod default/shop-" in message
+    assert "is not scheduled: Unschedulable (0/2 nodes are available: 1 node(s) didn't match Pod's node" in message
+    assert f"waiting for {kind} default/shop to have 2 ready pods" in memory.lines[0]
+
+
+@pytest.mark.parametrize("kind", ["Deployment", "DaemonSet"])
+async def test_error_has_the_reason_of_the_kubelet(memory, kind):
+    add_shop(memory, kind)
+    assert "is Pending (FailedCreatePodSandBox: plugin type=flannel failed" in await failure(memory, break_network)
+
+
+async def test_wait_ends_when_a_slow_pod_is_ready(memory):
+    add_shop(memory)
+    memory.workloads.start_seconds = 30
+    assert 30 <= await change(memory, evict, timeout=60) < 36
+
+
+@pytest.mark.parametrize("kind", ["Deployment", "DaemonSet"])
+@pytest.mark.parametrize("effect", [reboot, break_network])
+async def test_pod_that_is_only_reported_as_ready_does_not_count(memory, kind, effect):
+    add_shop(memory, kind)
+    memory.workloads.silent.add("w1")
+    assert "is reported as ready, but its container app does not run" in await failure(memory, effect)
+
+
+async def test_pod_on_a_node_that_is_not_ready_does_not_count(memory):
+    add_shop(memory, "DaemonSet")
+    assert "not ready" in await failure(memory, lambda _: memory.kubernetes.set_ready("w1", False))
+
+
+async def test_stale_status_of_a_controller_does_not_count(memory):
+    add_shop(memory)
+    memory.workloads.is_manager_running = False
+    assert "it has 1; no pod says why, so see `kubectl -n default describe deployment shop`" in await failure(
+        memory, evict
+    )
+
+
+@pytest.mark.parametrize("is_silent", [True, False])
+async def test_status_of_a_large_workload_is_corrected_by_the_pods_on_the_node(memory, is_silent):
+    add_shop(memory, replicas=24, one_per_node=False)
+    memory.workloads.is_manager_running = False
+    memory.workloads.silent = {"w1"} if is_silent else set()
+    assert "to have 24 ready pods; last seen: it has 12; pod default/shop-" in await failure(memory, break_network)
+
+
+async def test_pending_pod_of_a_large_workload_is_named(memory):
+    add_shop(memory, replicas=24, one_per_node=False)
+    memory.workloads.capacity = 12
+    assert "is not scheduled" in await failure(memory, unlabel, evict)
+
+
+@pytest.mark.parametrize(
+    ("call", "error"),
+    [
+        ("list pods", HttpError(500)),
+        ("list pods", HttpError(403)),
+        ("get deployments/shop", HttpError(503)),
+        ("readyz", HttpError(500)),
+        ("Containers w1", RpcError(Code.UNKNOWN, "the runtime is down")),
+    ],
+)
+async def test_unanswered_query_has_not_passed(memory, call, error):
+    add_shop(memory)
+    assert "its workloads to come back" in await failure(memory, lambda _: memory.fail(call, error))
+
+
+@pytest.mark.parametrize("status", [403, 500])
+async def test_healthy_node_does_not_change_without_a_baseline(memory, status):
+    memory.fail("list pods", HttpError(status))
+    with pytest.raises((NotReady, OperationError)):
+        await new_gate(memory).record(memory["w1"].ref, REBOOT)
+
+
+@pytest.mark.parametrize("call", ["readyz", "list pods"])
+async def test_repair_does_not_wait_for_kubernetes(memory, call):
+    memory.fail(call, HttpError(500))
+    await new_gate(memory).record(memory["w1"].ref, REBOOT, is_repair=True)
+    assert memory.clock.now == 0
+    assert "skipping the workload check" in memory.warnings[0]
+
+
+async def test_etcd_alarm_skips_the_check(memory):
+    add_shop(memory)
+    raise_alarm(memory)
+    assert await change(memory, break_network) == 0
+    assert "etcd has an alarm" in memory.warnings[0]
+
+
+async def test_unhealthy_workload_only_has_to_be_as_healthy_as_before(memory):
+    add_shop(memory, replicas=5)
+    memory.workloads.add("crashing", nodeSelector={"no": "node"})
+    assert await change(memory, evict) == 0
+
+
+async def test_workload_without_a_ready_pod_on_the_node_is_ignored(memory):
+    add_shop(memory)
+    break_network(memory)
+    assert await change(memory, lambda _: memory.workloads.broken.update(w2="down")) == 0
+
+
+@pytest.mark.parametrize(("kind", "policy"), [("Job", "Never"), ("Job", "OnFailure"), ("Workflow", "Never")])
+async def test_pods_that_may_end_are_ignored(memory, kind, policy):
+    add_shop(memory, kind, restartPolicy=policy)
+    assert await change(memory, unlabel, evict) == 0
+
+
+@pytest.mark.parametrize("owner", ["", "ReplicaSet"])
+async def test_pod_without_an_existing_controller_is_ignored(memory, owner):
+    memory.kubernetes.objects["replicasets"] = {}
+    pod = memory.kubernetes.add_pod("bare", "w1", owner)
+    pod["status"]["conditions"] = [{"type": "Ready", "status": "True"}]
+    for reference in pod["metadata"]["ownerReferences"]:
+        reference["apiVersion"] = "apps/v1"
+    assert await change(memory, evict) == 0
+
+
+@pytest.mark.parametrize("kind", ["Deployment", "StatefulSet", "Database"])
+@pytest.mark.parametrize("edit", ["scale down", "scale to zero", "new revision", "deletion"])
+async def test_edit_during_the_wait_ends_it(memory, kind, edit):
+    shop, workloads = add_shop(memory, kind), memory.workloads
+
+    def new_revision():
+        workloads.update(shop, template={"spec": {}})
+        for pod in workloads.pods_of(shop):
+            del memory.kubernetes.pods[pod["metadata"]["name"]]
+
+    edits = {
+        "scale down": lambda: workloads.update(shop, replicas=1),
+        "scale to zero": lambda: workloads.update(shop, replicas=0),
+        "new revision": new_revision,
+        "deletion": lambda: workloads.delete(shop),
+    }
+    memory.clock.later(1, edits[edit])
+    assert 1 <= await change(memory, unlabel, evict) < 2
+
+
+async def test_scale_up_during_the_change_requires_no_more_pods(memory):
+    shop = add_shop(memory)
+    assert await change(memory, evict, lambda _: memory.workloads.update(shop, replicas=9)) == 0
+
+
+async def test_new_revision_that_does_not_come_back_fails(memory):
+    shop = add_shop(memory)
+    template = {"spec": {"nodeSelector": {"no": "node"}}}
+    assert "it has 0" in await failure(memory, lambda _: memory.workloads.update(shop, template=template))
+
+
+async def test_operator_that_does_not_say_how_many_pods_it_wants(memory):
+    shop = add_shop(memory, "Database")
+    shop["spec"]["size"] = shop["spec"].pop("replicas")
+    memory.workloads.is_manager_running = False
+    assert "it has 1" in await failure(memory, evict)
+    memory.workloads.is_manager_running = True
+    assert await change(memory, unlabel, evict, lambda _: memory.workloads.update(shop, size=1)) == 0
+
+
+async def test_pods_of_an_operator_are_counted_across_pages(memory, monkeypatch):
+    monkeypatch.setattr("talos_stacks.clients.kubernetes.controllers._PAGE", 2)
+    add_shop(memory, "Database", replicas=5, one_per_node=False)
+    assert await change(memory, evict) == 0
+    assert "to have 5 ready pods" in await failure(memory, break_network)
+
+
+@pytest.mark.parametrize("edit", ["label", "taint", "deletion"])
+async def test_daemon_set_that_no_longer_wants_the_node_is_ignored(memory, edit):
+    shop = add_shop(memory, "DaemonSet")
+    taint = {"spec": {"taints": [{"key": "dedicated", "value": "db", "effect": "NoExecute"}]}}
+    edits = {
+        "label": unlabel,
+        "taint": lambda _: memory.kubernetes.patch_node("w1", taint),
+        "deletion": lambda _: memory.workloads.delete(shop),
+    }
+    assert await change(memory, break_network, edits[edit]) == 0
+
+
+async def test_daemon_set_is_required_on_a_node_that_is_not_initialized(memory):
+    add_shop(memory, "DaemonSet")
+    taint = {"spec": {"taints": [{"key": "node.cloudprovider.kubernetes.io/uninitialized", "effect": "NoSchedule"}]}}
+    message = await failure(memory, break_network, lambda _: memory.kubernetes.patch_node("w1", taint))
+    assert "DaemonSet default/shop to have a ready pod on w1" in message
+
+
+async def test_static_pod_has_to_be_ready_unless_the_config_drops_it(memory):
+    pod = memory.kubernetes.add_pod("proxy-w1", "w1", "Node")
+    ready = {"type": "Ready", "status": "True"}
+    pod["status"]["conditions"] = [ready]
+    assert "static Pod default/proxy-w1" in await failure(memory, lambda _: ready.update(status="False"))
+    ready["status"] = "True"
+    assert await change(memory, lambda _: memory.kubernetes.pods.pop("proxy-w1")) == 0
+
+
+async def test_cluster_without_a_cni_is_not_checked(memory):
+    add_shop(memory, "DaemonSet", hostNetwork=True)
+    for name in memory.machines:
+        memory.kubernetes.set_ready(name, False)
+    assert await change(memory, reboot) == 0
+    assert (memory.lines, memory.changes) == ([], [])
+
+
+async def test_excluded_namespace_is_ignored(memory):
+    add_shop(memory, namespace="ci")
+    assert await change(memory, break_network, excluded_namespaces=("ci",)) == 0
+
+
+async def test_disabled_or_skipped_check_makes_no_request(memory, monkeypatch):
+    add_shop(memory)
+    await change(memory, break_network, is_enabled=False)
+    monkeypatch.setenv(SKIP, "1")
+    await change(memory, break_network)
+    assert memory.calls == []
+
+
+async def damage(memory, first=REBOOT):
+    """Leave w1 as an update does that is killed during the wait."""
+    gate = new_gate(memory)
+    await gate.record(memory["w1"].ref, first)
+    break_network(memory)
+    with pytest.raises(TimeoutError):
+        await asyncio.wait_for(gate.wait(memory["w1"].ref), 1)
+
+
+async def test_killed_wait_blocks_the_next_node_until_the_suggested_command(memory):
+    add_shop(memory)
+    await damage(memory)
+    with pytest.raises(NotReady, match=f"w2 was not changed.*`kubectl annotate node w1 {WORKLOADS}-`"):
+        await new_gate(memory).wait_for_damaged(memory["w2"].ref, REBOOT)
+    del memory.kubernetes.annotations("w1")[WORKLOADS]
+    assert not await new_gate(memory).is_blocked(memory["w2"].ref, REBOOT)
+
+
+async def test_record_is_removed_once_the_workloads_are_back(memory):
+    add_shop(memory)
+    await damage(memory)
+    assert await new_gate(memory).find_damaged() == {"w1"}
+    memory.workloads.broken.clear()
+    assert await new_gate(memory).find_damaged() == set()
+    assert WORKLOADS not in memory.kubernetes.annotations("w1")
+
+
+async def test_change_that_does_not_repair_the_damaged_node_keeps_its_record(memory):
+    add_shop(memory)
+    memory.workloads.add("agent", "DaemonSet")
+    await damage(memory)
+    gate = new_gate(memory)
+    await gate.wait_for_damaged(memory["w1"].ref, REBOOT)
+    await gate.record(memory["w1"].ref, REBOOT)
+    await gate.wait(memory["w1"].ref)
+    assert await new_gate(memory).is_blocked(memory["w2"].ref, REBOOT)
+    with pytest.raises(NotReady, match=r"DaemonSet default/agent.*also not back: Deployment default/shop"):
+        await gate.finish(gate.changed)
+
+
+async def test_only_the_same_settings_block_a_change_without_a_reboot(memory):
+    add_shop(memory)
+    await damage(memory, Change.live("machine.sysctls", is_control_plane=False))
+    gate, w2 = new_gate(memory), memory["w2"].ref
+    assert await gate.is_blocked(w2, Change.live("machine.sysctls", is_control_plane=False))
+    assert not await gate.is_blocked(w2, Change.live("machine.nodeLabels", is_control_plane=False))
+
+
+async def test_exclusion_and_death_end_the_block(memory):
+    add_shop(memory, "DaemonSet")
+    await damage(memory)
+    memory["w1"].power_off()
+    assert not await new_gate(memory).is_blocked(memory["w2"].ref, REBOOT)
+    memory["w1"].boot()
+    assert await new_gate(memory).is_blocked(memory["w2"].ref, REBOOT)
+    assert not await new_gate(memory, excluded_namespaces=("default",)).is_blocked(memory["w2"].ref, REBOOT)
+
+
+async def test_etcd_alarm_lets_a_control_plane_pass_a_damaged_node(memory):
+    add_shop(memory)
+    await damage(memory)
+    raise_alarm(memory)
+    start = memory.clock.now
+    await new_gate(memory).wait_for_damaged(memory["cp1"].ref, Change(is_control_plane=True))
+    assert memory.clock.now == start
+
+
+async def test_update_that_changes_no_damaged_node_only_warns(memory):
+    add_shop(memory)
+    await damage(memory)
+    await new_gate(memory).finish((), memory.machines)
+    assert "Deployment default/shop" in memory.warnings[0]
+
+
+@pytest.mark.parametrize("text", ["", "true", "[]", '{"workloads": [[1]]}', '{"workloads": 3}'])
+async def test_invalid_annotation_is_ignored(memory, text):
+    memory.kubernetes.annotations("w1")[WORKLOADS] = text
+    assert await new_gate(memory).find_damaged() == set()
+
+
+async def test_annotation_stays_small_and_has_the_workloads_that_failed(memory):
+    for number in range(250):
+        name = f"{number:03}".ljust(253, "x")
+        pod = memory.kubernetes.add_pod(name, "w1", "Node", namespace="n" * 63)
+        pod["status"]["conditions"] = [{"type": "Ready", "status": "True"}]
+    await failure(memory, lambda _: pod["status"].pop("conditions"))
+    first, *_ = (patch["metadata"]["annotations"][WORKLOADS] for patch in memory.requests("annotate w1"))
+    assert len(first) < 25_000
+    assert [entry[2] for entry in json.loads(memory.kubernetes.annotations("w1")[WORKLOADS])["workloads"]] == [name]
+
+
+def test_provider_input_has_the_check_only_if_the_stack_sets_it():
+    assert "workloads" not in HealthChecks().text
+    checks = HealthChecks(workloads=WorkloadCheck(excluded_namespaces=("ci",), timeout=5))
+    assert HealthChecks.parse(checks.text) == checks
