@@ -20,6 +20,11 @@ DISK_TYPE_CEL = {
 """The CEL expression for each disk type."""
 REAL_DISK_CEL = 'disk.transport != ""'
 """The condition with which Talos keeps loop devices out of an install disk selector."""
+EPHEMERAL_LIMIT_HINT = (
+    "set provisioning.maxSize in a VolumeConfig for EPHEMERAL (Talos never shrinks it, so an installed node then needs"
+    " `talos-stacks replace NODE`, which erases /var)"
+)
+"""How to make room for a volume on the system disk."""
 _PREFIXES = {
     "VolumeConfig": "",
     "UserVolumeConfig": "u-",

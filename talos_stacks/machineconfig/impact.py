@@ -90,13 +90,14 @@ def effects(old: Documents, new: Documents, minor: int, *, upgrades: bool = Fals
     Pass ``upgrades`` if the node is also upgraded to its installer image. A config change alone does not upgrade it.
     """
     formats = {format_of(old), format_of(new)}
-    found: dict[ConfigPath | None, Effect] = {}
+    found: dict[tuple[ConfigPath | None, bool], Effect] = {}
     if len(formats) > 1 and uses_documents.contract in formats:  # the API server gets other flags
-        found[None] = Effect(None, Impact.SERVICE)
+        found[None, False] = Effect(None, Impact.SERVICE)
     comparison = _Comparison(*in_same_format(old, new), minor, upgrades=upgrades)
     for effect in comparison.effects():
-        previous = found.get(effect.location, effect)
-        found[effect.location] = max(previous, effect, key=lambda item: [*Impact].index(item.impact))
+        # A limit that waits for a wipe must not hide the reboot that another key of its new document needs.
+        key = (effect.location, effect.impact is Impact.REINSTALL and effect.setting[1:] in _SIZE_LIMITS)
+        found[key] = max(found.get(key, effect), effect, key=lambda item: [*Impact].index(item.impact))
     return tuple(found.values())
 
 
@@ -182,7 +183,11 @@ class _Comparison:
         if not has_volume(change.document, self._old, self._new):
             return None
         if setting[1:] in _SIZE_LIMITS:
-            return Impact.REBOOT if _volume_grows(change.document, self._old, self._new) else Impact.NOTHING
+            if _volume_grows(change.document, self._old, self._new):
+                return Impact.REBOOT
+            limits = (get(side, change.document, "provisioning", "maxSize") for side in (self._old, self._new))
+            is_lower = setting[-1] == "maxSize" and not _is_higher_limit(*limits)
+            return Impact.REINSTALL if is_lower else Impact.NOTHING
         if setting[1:] in _PLACEMENT and not is_selector_repair(change.old, change.new):
             return Impact.NOTHING  # the disk has grown, and the volume follows at the next boot
         return impact_on_existing_volume(setting)
@@ -251,12 +256,14 @@ def _volume_grows(title: str, old: Documents, new: Documents) -> bool:
     grows_by_default = title == "VolumeConfig/EPHEMERAL"
     if not after.get("grow", grows_by_default):
         return False
-    old_limit, new_limit = before.get("maxSize"), after.get("maxSize")
-    if not before.get("grow", grows_by_default) or not new_limit:
-        return True
-    if not old_limit:
-        return False
+    return not before.get("grow", grows_by_default) or _is_higher_limit(before.get("maxSize"), after.get("maxSize"))
+
+
+def _is_higher_limit(old: object, new: object) -> bool:
+    """Return whether a new ``maxSize`` may allow more than the old one. A volume without one has no limit."""
+    if not old or not new:
+        return not new
     try:
-        return parse_byte_size(str(new_limit)) > parse_byte_size(str(old_limit))
+        return parse_byte_size(str(new)) > parse_byte_size(str(old))
     except ValueError:
         return True  # a percentage or a negative size depends on the disk

@@ -2045,11 +2045,25 @@
       name: eth1
       addresses: [{address: 10.9.0.2/24}]
       routes: [{gateway: 10.9.0.1}]
+- rule: containerd-ignores
+  warns: true
+  line: >-
+    patches/worker/70-x.yaml:4 (w1): containerd can ignore containerd.discard_unpacked_layers in this place; set
+    discard_unpacked_layers under [plugins."io.containerd.cri.v1.images"] [containerd-ignores]
+  files:
+    worker/70-x.yaml: |
+      apiVersion: v1alpha1
+      kind: CRICustomizationConfig
+      name: layers
+      content: |
+        [plugins."io.containerd.grpc.v1.cri".containerd]
+          discard_unpacked_layers = false
 - rule: no-room
   warns: true
   line: >-
     patches/worker/70-x.yaml:6 (w1): volume data is on the system disk, where EPHEMERAL takes all free space; set
-    provisioning.maxSize in a VolumeConfig for EPHEMERAL [no-room]
+    provisioning.maxSize in a VolumeConfig for EPHEMERAL (Talos never shrinks it, so an installed node then needs
+    `talos-stacks replace NODE`, which erases /var) [no-room]
   files:
     worker/70-x.yaml: |
       apiVersion: v1alpha1

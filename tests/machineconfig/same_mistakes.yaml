@@ -309,11 +309,19 @@ static-pod-twice:
   - fields: "machine: {pods: [{metadata: {name: kube-scheduler, namespace: kube-system}, spec: {containers: [{name: a, image: a}]}}]}"
 mount:
   - fields: "machine: {pods: [{metadata: {name: a}, spec: {containers: [{name: a, image: a}], volumes: [{hostPath: {path: /data}}]}}]}"
+extension-waits:
+  - keys: {images__default__extensions: [siderolabs/zfs]}
+    fields: "machine: {kernel: {modules: [{name: dummy}]}}"
 missing-extension:
   - fields: "machine: {kernel: {modules: [{name: drbd}]}}"
 file-syntax:
   - fields: "machine: {files: [{path: /etc/cri/conf.d/20-customization.part, op: create, content: '[a'}]}"
     documents: ["kind: CRICustomizationConfig, name: a, content: '[a'"]
+containerd-ignores:
+  - fields: >-
+      machine: {files: [{path: /etc/cri/conf.d/20-customization.part, op: create,
+      content: 'plugins.cri.enable_cdi = true'}]}
+    documents: ["kind: CRICustomizationConfig, name: a, content: 'plugins.cri.enable_cdi = true'"]
 file-syntax-guess:
   - fields: "machine: {udev: {rules: ['KERNEL==sda']}}"
 mirror-path:

@@ -251,8 +251,9 @@ def test_kernel_module_document_needs_a_reboot_only_to_unload_or_change_a_module
         ("VolumeConfig", "EPHEMERAL", "maxSize: 900MiB", "maxSize: 20GiB", Impact.REBOOT),
         ("VolumeConfig", "EPHEMERAL", "maxSize: 20GiB", "maxSize: 80%", Impact.REBOOT),
         ("VolumeConfig", "EPHEMERAL", "maxSize: 20GiB", "", Impact.REBOOT),
-        ("VolumeConfig", "EPHEMERAL", "maxSize: 20GiB", "maxSize: 10GiB", Impact.NOTHING),
-        ("VolumeConfig", "EPHEMERAL", "", "maxSize: 10GiB", Impact.NOTHING),
+        ("VolumeConfig", "EPHEMERAL", "maxSize: 20GiB", "maxSize: 10GiB", Impact.REINSTALL),
+        ("VolumeConfig", "EPHEMERAL", "", "maxSize: 10GiB", Impact.REINSTALL),
+        ("UserVolumeConfig", "data", "maxSize: 2GiB", "maxSize: 1GiB", Impact.REINSTALL),
         ("UserVolumeConfig", "data", "maxSize: 1GiB", "maxSize: 2GiB", Impact.NOTHING),
         ("UserVolumeConfig", "data", "maxSize: 1GiB", "maxSize: 1GiB, grow: true", Impact.REBOOT),
     ],
@@ -260,6 +261,12 @@ def test_kernel_module_document_needs_a_reboot_only_to_unload_or_change_a_module
 def test_volume_grows_only_at_boot(kind: str, name: str, before: str, after: str, impact: Impact) -> None:
     old, new = (document(kind, f"name: {name}\nprovisioning: {{minSize: 1MB, {limits}}}") for limits in (before, after))
     assert impacts(old, new, 13) == {impact}
+
+
+def test_new_limit_does_not_hide_the_reboot_for_mount_options() -> None:
+    limit = "provisioning: {maxSize: 10GiB}"
+    assert impacts("", volume(limit), 14) == {Impact.REINSTALL}
+    assert impacts("", volume(f"{limit}\nmount: {{secure: false}}"), 14) == {Impact.REINSTALL, Impact.REBOOT}
 
 
 @pytest.mark.parametrize("minor", [13, 14])

@@ -95,6 +95,28 @@ def test_extension_without_service_config_warns(tmp_path: Path) -> None:
     assert lldpd_findings({"all/70-x.yaml": document}) == []
 
 
+@pytest.mark.parametrize(
+    ("extension", "module", "hint"),
+    [
+        (
+            "nvidia-container-toolkit-production",
+            "nvidia_uvm",
+            "loads nvidia, or give nodes without a GPU another image",
+        ),
+        ("zfs", "zfs", "loads zfs, or remove the extension"),
+    ],
+)
+def test_extension_without_its_kernel_module_warns(extension, module, hint, tmp_path):
+    def waits(files):
+        extensions = [f"siderolabs/{name}" for name in (extension, "nvidia-open-gpu-kernel-modules-production")]
+        refused, warned = errors_and_warnings(tmp_path, files, images__default__extensions=extensions)
+        return [*refused, *(line for line in warned if "[extension-waits]" in line)]
+
+    (line,) = waits({})
+    assert f"siderolabs/{extension} in image default waits for the kernel module" in line and hint in line
+    assert waits({"all/70-x.yaml": f"apiVersion: v1alpha1\nkind: KernelModuleConfig\nname: {module}\n"}) == []
+
+
 def test_every_check_has_a_mutation_and_a_summary() -> None:
     tested = {mutation["rule"] for mutation in mutations()} | TESTED_ELSEWHERE
     untested, unknown = sorted(CHECKS.keys() - tested), sorted(tested - CHECKS.keys())

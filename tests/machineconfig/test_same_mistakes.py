@@ -38,7 +38,7 @@ NOT_COMPARED = {
         authentication-twice etcd-image etcd-members etcd-subnets file-outside-var kernel-arguments kubeadm-etcd
         machine-certificate unapplied-etcd unwritten-file worker-etcd""",
     "has its setting in the same document from contract v1.12 on": """
-        extension-waits firewall-drops-answers firewall-node-ports host-name host-name-auto no-room too-large
+        firewall-drops-answers firewall-node-ports host-name host-name-auto no-room too-large
         unapplied-disk-encryption unapplied-firewall unapplied-hostname unapplied-volumes volume-name
         whole-disk-guess""",
     "has its setting only in documents": "anonymous-access first-match",

@@ -9,7 +9,13 @@ from dataclasses import replace
 
 from talos_stacks.clients.talos.hardware import MBR, Disk, Hardware, selector_fields
 from talos_stacks.lifecycle.inspection.fault import Fault
-from talos_stacks.machineconfig.disk_settings import InstallDisk, VolumeSettings, install_disk, volume_settings
+from talos_stacks.machineconfig.disk_settings import (
+    EPHEMERAL_LIMIT_HINT,
+    InstallDisk,
+    VolumeSettings,
+    install_disk,
+    volume_settings,
+)
 from talos_stacks.machinery import Configuration
 from talos_stacks.machinery.cel.evaluate import evaluate
 
@@ -124,6 +130,8 @@ class _Layout:
         elif matches and not suitable:
             obstacles = "; ".join(self._obstacle(volume, disk.dev_path) for disk in matches)
             hint = "lower minSize, select another disk, or wipe this one if its data is not needed"
+            if all(disk.dev_path == self._system_disk for disk in matches):
+                hint = f"select another disk, lower minSize, or {EPHEMERAL_LIMIT_HINT}"
             yield Fault(subject, f"needs {format_size(volume.min_size)}, but {obstacles}", hint, request)
         else:
             yield _selector_fault(subject, volume.selector, suitable or matches, request)

@@ -10,6 +10,7 @@ from itertools import takewhile
 from talos_stacks.component_arguments import Setting, settings_of
 from talos_stacks.findings import Finding, Path
 from talos_stacks.machineconfig.checks.arguments import is_enabled
+from talos_stacks.machineconfig.checks.containerd import IMAGES_PLUGIN
 from talos_stacks.machineconfig.checks.file_syntax import containerd_settings
 from talos_stacks.machineconfig.checks.interfaces import parse_address
 from talos_stacks.machineconfig.checks.pods import FALSE_WORDS
@@ -226,7 +227,7 @@ def _shutdown_periods(final: FinalConfig, arguments: Mapping[str, str]) -> Itera
 
 def _containerd(final: FinalConfig) -> Iterator[_Conflict]:
     for title, path, settings in containerd_settings(final):
-        registry = get(settings, "plugins", "io.containerd.cri.v1.images", "registry")
+        registry = get(settings, "plugins", IMAGES_PLUGIN, "registry")
         if get(registry, "mirrors") and get(registry, "config_path") != "":
             hint = "use network.registryMirrors in the stack file instead"
             yield _Conflict(path, "registry.config_path", hint, "registry.mirrors", title)

@@ -14,6 +14,7 @@ from talos_stacks.machineconfig.checks.selectors import (
     required_attributes,
     surely_matches,
 )
+from talos_stacks.machineconfig.disk_settings import EPHEMERAL_LIMIT_HINT
 from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machinery.checks.volumes import absolute_size
 from talos_stacks.topology import Disk as DeclaredDisk
@@ -126,7 +127,7 @@ def check_ephemeral_limit(final: FinalConfig) -> Iterator[Finding]:
         elsewhere = evaluate_selector(volume.match, {**_WRITABLE, SYSTEM_DISK: False})
         if not volume.title.startswith("VolumeConfig/") and not volume.whole and elsewhere is False:
             message = f"volume {volume.name} is on the system disk, where EPHEMERAL takes all free space"
-            hint = "set provisioning.maxSize in a VolumeConfig for EPHEMERAL"
+            hint = EPHEMERAL_LIMIT_HINT
             yield final.finding(message, hint, title=volume.title, path=_MATCH)
 
 

@@ -1,5 +1,6 @@
 """Check that the node's image has the system extensions that its patches need."""
 
+import re
 from collections.abc import Iterator
 
 from talos_stacks.findings import Finding, join_names
@@ -34,6 +35,16 @@ _NEEDS_SERVICE_CONFIG = (
 """Extensions whose service (of the same name) waits for a config, as of siderolabs/extensions 1.10 to 1.14."""
 _LONGHORN_EXTENSIONS = ("siderolabs/iscsi-tools", "siderolabs/util-linux-tools")
 """They have iscsiadm and fstrim. Source: "Talos Linux Support" in the documentation of Longhorn 1.12."""
+_NEEDS_MODULE = {
+    "cachefiles": ("cachefilesd",),
+    "nvidia": tuple(
+        f"nvidia-{name}-{branch}"
+        for name in ("container-toolkit", "fabricmanager")
+        for branch in ("lts", "production", "new-feature")
+    ),
+    "zfs": ("zfs",),
+}
+"""Kernel modules that nothing loads by itself, and the extensions whose service waits for their device or driver."""
 
 
 def check_required_extensions(final: FinalConfig) -> Iterator[Finding]:
@@ -47,13 +58,21 @@ def check_required_extensions(final: FinalConfig) -> Iterator[Finding]:
 
 
 def check_extension_configs(final: FinalConfig) -> Iterator[Finding]:
-    """Warn when an extension service has no ExtensionServiceConfig, because the node never finishes booting."""
+    """Warn when an extension service lacks its config or its kernel module, because the node never finishes booting."""
     image = final.topology.image_of(final.node)
     configured = {document.name for document in final.configuration.of_kind("ExtensionServiceConfig")}
     for extension in _NEEDS_SERVICE_CONFIG:
         if image.has(extension) and extension not in configured:
             message = f"siderolabs/{extension} in image {final.node.image} has no configuration"
             hint = f"add a patch with an ExtensionServiceConfig named {extension}, or remove the extension"
+            yield final.finding(f"{message}, so the node will not finish booting", hint)
+    # A module such as nvidia_uvm loads the one that it depends on.
+    loaded = {re.split("[-_]", name)[0] for _, _, name in final.all_at("machine", "kernel", "modules", "*", "name")}
+    for module, extensions in _NEEDS_MODULE.items():
+        if module not in loaded and (waiting := next(filter(image.has, extensions), None)):
+            message = f"siderolabs/{waiting} in image {final.node.image} waits for the kernel module {module}"
+            otherwise = "give nodes without a GPU another image" if module == "nvidia" else "remove the extension"
+            hint = f"add a patch that loads {module}, or {otherwise}"
             yield final.finding(f"{message}, so the node will not finish booting", hint)
 
 

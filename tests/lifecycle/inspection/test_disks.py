@@ -79,6 +79,12 @@ def test_volumes(volumes, contents, expected):
     assert_fault(disk_faults(config(*volumes, install=SYSTEM), hardware(contents=contents), is_new=True), expected)
 
 
+def test_full_system_disk_is_never_to_be_wiped():
+    installed = hardware("/dev/vda", [partition("EPHEMERAL", 12 * GIB, "/dev/vda")])
+    (fault,) = disk_faults(config(volume("a", "system_disk", "5GiB"), install=SYSTEM), installed, is_new=False)
+    assert "`talos-stacks replace NODE`, which erases /var" in fault.hint and "wipe" not in fault.hint
+
+
 def test_selector_that_cannot_be_evaluated_is_only_a_warning():
     (fault,) = disk_faults(config(volume("a", "int(disk.serial) == 5"), install=SYSTEM), hardware(), is_new=True)
     assert not fault.blocks and "cannot be evaluated" in fault.problem
