@@ -243,6 +243,7 @@ OTHER_PROGRAMS = {
     "pulumi_cli/language_host.py": "the Pulumi program",
     "pulumi_cli/port_keeper.py": "the port keeper",
     "pulumi_cli/signals.py": "the witness",
+    "pulumi_cli/text_encoding.py": "this command again",
     "pulumi_cli/tools/build.py": "Go",
 }
 

@@ -12,6 +12,7 @@ from talos_stacks import terminal_clock
 from talos_stacks.lazy_dataclasses import defer_dataclass_methods
 from talos_stacks.masking import masked_streams
 from talos_stacks.process import DEBUG_VARIABLE, tune_garbage_collector
+from talos_stacks.pulumi_cli.text_encoding import use_utf8
 
 Command: TypeAlias = Callable[[], int]
 INTERRUPTED = 130
@@ -31,6 +32,7 @@ def run(load: Callable[[], Command]) -> int:
     if sys.stdout is None:
         sys.stderr.write("standard output is closed; nothing was done\n")
         return 1
+    use_utf8()
     with terminal_clock.running(), masked_streams():
         return _run(load)
 

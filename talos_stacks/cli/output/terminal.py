@@ -10,6 +10,7 @@ from typing import IO
 
 from talos_stacks.masking import mask_json, unmasked
 from talos_stacks.pulumi_cli.hints import address_hints
+from talos_stacks.pulumi_cli.text_encoding import as_utf8, is_utf8
 from talos_stacks.pulumi_cli.wrapping import wrap, write_message
 
 _COLORS = {"red": 31, "green": 32, "yellow": 33, "dim": 2, "bold": 1}
@@ -39,12 +40,13 @@ def print_result(text: str = "", *, hanging: int = 2) -> None:
 
 def print_markup(text: str) -> None:
     """Print Markdown or HTML to stdout. It has hints like a message, but is never wrapped."""
-    sys.stdout.write(f"{address_hints(text)}\n")
+    print_verbatim(address_hints(text))
 
 
 def print_verbatim(text: str) -> None:
     """Print data to stdout, such as a part of a machine config. Commands in it are no hints, and stay as they are."""
-    sys.stdout.write(f"{text}\n")
+    with as_utf8(sys.stdout):
+        sys.stdout.write(f"{text}\n")
 
 
 def warn(text: str) -> None:
@@ -65,13 +67,14 @@ def print_question(text: str) -> None:
 
 def print_json(value: object, *, verbatim: bool = False) -> None:
     """Print a value to stdout as indented JSON. ``verbatim`` is for one that holds data instead of messages."""
-    text = json.dumps(mask_json(value), indent=2, ensure_ascii=False)
+    text = json.dumps(mask_json(value), indent=2, ensure_ascii=not is_utf8(getattr(sys.stdout, "encoding", None)))
     print_unmasked(text if verbatim else address_hints(text))  # masking the text could break its syntax
 
 
 def print_unmasked(text: str) -> None:
     """Print a line to stdout even if it has a secret, such as the credential that the user has asked for."""
-    unmasked(sys.stdout).write(f"{text}\n")
+    with as_utf8(sys.stdout):
+        unmasked(sys.stdout).write(f"{text}\n")
 
 
 @contextlib.contextmanager
