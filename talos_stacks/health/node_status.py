@@ -47,9 +47,12 @@ async def query_node(client_pool: ClientPool, machine: Addressable) -> NodeRepor
     try:
         version = (await client.version()).tag
     except TalosError as error:
-        if error.code is Code.UNAUTHENTICATED and await in_maintenance(client_pool, machine):
+        if error.code is not Code.UNAUTHENTICATED:
+            return NodeReport(error.message)
+        if await in_maintenance(client_pool, machine):
             return await _query_maintenance_mode(await client_pool.anonymous(machine))
-        return NodeReport(error.message)
+        # A certificate error does not name its cause, such as a wrong clock.
+        return NodeReport("; ".join(filter(None, (error.message, error.hint))))
     report = NodeReport(version=version, certificate_until=_expiry(client.certificate))
     with contextlib.suppress(TalosError):
         status = await client.machine_status()
