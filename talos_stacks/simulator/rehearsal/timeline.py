@@ -42,7 +42,8 @@ def build_lanes(entries: Sequence[Entry], start: int = 0) -> tuple[Lane, ...]:
     if any(machine.is_busy for machine in changed) or not moments:
         moments.append(history.now)
     window = max(min(moments) - _MARGIN, 0.0), max(moments) + _MARGIN
-    machines = (*changed, *(machine for machine in history.machines.values() if machine not in changed))
+    others = (machine for machine in history.machines.values() if machine not in changed)
+    machines = (*changed, *(machine for machine in others if marks[machine.name] or not machine.is_spare))
     lanes = (
         _etcd_lane(history, window),
         _api_lane(history, window),

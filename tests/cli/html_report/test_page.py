@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from talos_stacks.cli.output.html_report import grouped
+from talos_stacks.cli.output.html_report import Page, grouped, html
 from talos_stacks.cli.output.html_report.axis import Axis
 from talos_stacks.simulator.journal import Entry
 from talos_stacks.simulator.rehearsal.outcome import Kind, Outcome
@@ -106,6 +106,18 @@ def test_timeline_shows_only_the_change_in_its_order() -> None:
     upgrade = ["cordoned", "installing", "cordoned", "booting", "joining", "cordoned"]
     assert [span.state for span in machines[0].spans] == ["running", *upgrade, "running"]
     assert [mark.says for mark in machines[0].marks] == ["kubelet registered", "configured"]
+
+
+def test_timeline_omits_a_machine_that_never_became_a_node() -> None:
+    spare = [JOURNAL[0] | {"machine": "spare", "event": event} for event in ("power-on", "maintenance")]
+    entries = [entry | {"n": n} for n, entry in enumerate([*spare, *JOURNAL[:KUBERNETES]])]
+    assert build_lanes(entries, TALOS + len(spare)) == build_lanes(JOURNAL[:KUBERNETES], TALOS)
+
+
+def test_added_nodes_are_named_without_an_empty_section() -> None:
+    changes = grouped([{"node": "w1", "only": "new", "changes": []}])
+    page = html(Page(about="", is_well=True, verdict="", cluster={"name": "a"}, compared="Changes", changes=changes))
+    assert "w1 (added)" in page and "<details" not in page
 
 
 def test_timeline_shows_the_storage_that_the_rollout_waits_for() -> None:

@@ -126,6 +126,11 @@ class MachineHistory:
         )
 
     @property
+    def is_spare(self) -> bool:
+        """Whether the machine is no node and waits for a config, like one that the lab has added for a preview."""
+        return not self.software.is_member and self.state in (State.OFF, State.BOOTING, State.MAINTENANCE)
+
+    @property
     def turn(self) -> tuple[float, float]:
         """When the machine was first out of service and when it was back, or else when it was first configured."""
         if self._busy_from == math.inf:
