@@ -19,10 +19,10 @@ def with_runner(content, runner):
     return re.sub(rb"runs-on:.*", b"runs-on:" + runner, content)
 
 
-def update(project, source, target, edit):
+def update(project, source, target, edit, earlier=(b"exec pipelines", b"pipelines")):
     """Return the new file of the release, and the changes of a project with an edited version of the earlier one."""
     new = project_files()[source]
-    old = with_runner(new.replace(b"exec pipelines", b"pipelines"), b" ubuntu-24.04")
+    old = with_runner(new.replace(*earlier), b" ubuntu-24.04")
     for name, content in {source: old, target: edit(old)}.items():
         (project / name).parent.mkdir(parents=True, exist_ok=True)
         (project / name).write_bytes(content)
@@ -43,6 +43,16 @@ def update(project, source, target, edit):
 def test_users_settings_stay_in_the_new_pipeline(source, target, edit, tmp_path):
     new, changes = update(tmp_path, source, target, edit)
     assert [change.new for change in changes.files if change.name == target] == [edit(new)]
+
+
+@pytest.mark.parametrize("runner", [b" ubuntu-24.04", b" self-hosted", b" [self-hosted, ours]", b"\n      group: ours"])
+@pytest.mark.parametrize("has_guard", [False, True])
+def test_own_runner_is_noted_when_the_workflow_begins_to_reject_it(runner, has_guard, tmp_path):
+    source, target = "pipelines/github/validate.yml", ".github/workflows/validate.yml"
+    earlier = (b"Require a", b"Need a") if has_guard else (b"DISPOSABLE_RUNNERS", b"OTHER")
+    _, changes = update(tmp_path, source, target, lambda text: with_runner(text, runner), earlier)
+    is_noted = any("now fail on a self-hosted runner" in note for note in changes.notes)
+    assert is_noted == (not has_guard and b"ubuntu" not in runner)
 
 
 def test_copy_with_a_conflict_is_kept_and_reported(tmp_path):

@@ -25,6 +25,9 @@ _WORKFLOWS = "pipelines/github/"
 _RUN_WITH_SECRETS = ("pipelines/", "Makefile", INSTALLER)
 _REHEARSED = re.compile(rb"\[.*\](?= # the stacks to rehearse)")
 """The one value in pipelines/ that the manual tells users to change."""
+_RUNNER = re.compile(rb"^ *runs-on: *([^\s#]*)", re.MULTILINE)
+_RUNNER_GUARD = b"TALOS_STACKS_DISPOSABLE_RUNNERS"
+"""Marks a workflow that stops on a self-hosted runner."""
 _PULUMI_VERSION = re.compile(rb"^requiredPulumiVersion:([^\r\n]*)", re.MULTILINE)
 _MINIMUM = re.compile(rb"""\s*["']?>=\s*v?(\d+)\.(\d+)\.(\d+)["']?\s*(?:#.*)?""")
 
@@ -136,6 +139,11 @@ class _Planner:
             self.changes.notes.append(f"{workflow} is your copy of {name}; make the same changes to it")
         elif merged != copy:
             self.changes.files.append(FileChange(workflow, copy, merged))
+        if _RUNNER_GUARD in new and _RUNNER_GUARD not in copy and {*_RUNNER.findall(copy)} - {*_RUNNER.findall(new)}:
+            self.changes.notes.append(
+                f"the jobs of {workflow} now fail on a self-hosted runner, because they run a pull request's code; set"
+                " runs-on to a hosted runner, or declare yours disposable (docs/reference/pipelines.md#runners)"
+            )
 
     def _offer(self, name: str, new: bytes, reason: str) -> None:
         """Leave a file as it is, and put the release's version where the user can merge it."""
