@@ -17,6 +17,7 @@ from talos_stacks.project.git_ignore import keep_out_of_git
 from talos_stacks.simulator import control
 from talos_stacks.simulator.settings import HOME, home
 
+SETTINGS_FILE = "run.json"
 FORMAT = 3
 """The lab format, recorded in run.json. Labs of the earliest releases have none.
 
@@ -122,7 +123,7 @@ class Run:
     def settings(self) -> dict[str, Any]:
         """Return the contents of run.json, such as the PID and the start-up settings, or {} if there is no lab."""
         try:
-            settings = json.loads((self.folder / "run.json").read_text())
+            settings = json.loads((self.folder / SETTINGS_FILE).read_text())
         except (OSError, ValueError, RecursionError):
             return {}
         return settings if isinstance(settings, dict) else {}
@@ -132,7 +133,7 @@ class Run:
         merged = self.settings() | settings
         temporary = self.folder / f".run.{os.getpid()}"
         temporary.write_text(json.dumps(merged, indent=1))
-        temporary.replace(self.folder / "run.json")
+        temporary.replace(self.folder / SETTINGS_FILE)
 
     def create(self) -> None:
         """Create the lab's folder, accessible only by its owner, and generate its passphrase."""

@@ -30,7 +30,7 @@ from talos_stacks.simulator.lab import plugins, project
 from talos_stacks.simulator.lab.bmcs import check_bmcs
 from talos_stacks.simulator.lab.guests import check_guests, guests_of, hosted_stacks
 from talos_stacks.simulator.networking import namespace, network
-from talos_stacks.simulator.run import FORMAT, Run
+from talos_stacks.simulator.run import FORMAT, SETTINGS_FILE, Run
 from talos_stacks.simulator.settings import HOME, is_enabled, speed
 from talos_stacks.simulator.stackfile import StackFile
 from talos_stacks.simulator.tools import ETCD, ETCDUTL, OLDER_ETCD, VERSITYGW
@@ -101,10 +101,16 @@ def choose_health_checks(run: Run, stack: StackFile) -> None:
 
 def _update(run: Run, stack: StackFile, log: Log) -> None:
     run.save(root=str(stack.path.parent))
-    _write_environment(run, stack, ensure_tool(PULUMI, log))
+    _write_environment(run, stack, _real_pulumi(log))
     if run.settings()["kubernetes"]:
         _ensure_kubernetes(stack, log)  # an upgrade may need another minor version
     project.add_machines(stack, run)
+
+
+def _real_pulumi(log: Log) -> Path:
+    """Return Pulumi itself. Inside a lab, PATH starts with that lab's wrapper, which must not wrap itself."""
+    folders = (folder for folder in os.get_exec_path() if not os.access(Path(folder).parent / SETTINGS_FILE, os.F_OK))
+    return ensure_tool(PULUMI, log, path=os.pathsep.join(folders))
 
 
 def _lifecycle_lock(run: Run, log: Log) -> AbstractContextManager[None]:
@@ -118,7 +124,8 @@ def _create(run: Run, stack: StackFile, log: Log, snapshot: str, upcoming: Stack
         network.should_isolate(upcoming, lambda _: None)  # raises if only that version needs an isolated network
     for version in (stack, upcoming or stack):
         check_bmcs(version, is_isolated=isolated)
-    pulumi, etcd, etcdutl = (ensure_tool(tool, log) for tool in (PULUMI, ETCD, ETCDUTL))
+    pulumi = _real_pulumi(log)
+    etcd, etcdutl = (ensure_tool(tool, log) for tool in (ETCD, ETCDUTL))
     kubeadm_config = read_cluster_configuration() if stack.kubeadm else {}
     kubernetes = _ensure_kubernetes(stack, log) if stack.kubeadm or is_enabled("LAB_KUBERNETES") else None
     _stop(run)  # a crashed lab, or one that is replaced
