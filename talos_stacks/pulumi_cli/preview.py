@@ -19,7 +19,7 @@ from talos_stacks.pulumi_state import StateResource, tokens, urn_name, urn_type
 from talos_stacks.pulumi_state.host_outage import HostOutage
 
 _NO_CHANGE_OPS = frozenset({"same", "read", "refresh"})
-_EXIT_CODE_ERROR = re.compile(r"program exited with non-zero exit code: -?\d+$", re.I)
+_EXIT_CODE_ERROR = re.compile(r"program exited with non-zero exit code: (-?\d+)$", re.I)
 """The language host's error for a program that has crashed. Older hosts also add it to the program's own error."""
 _HOST_FAILURE = re.compile(r"During handling of the above(?:(?!During handling).)*'_ErrorAlreadyReported'", re.S)
 """What the language host adds to an error that precedes ``complete_pulumi_sdk``, such as a syntax error."""
@@ -114,7 +114,7 @@ def run_preview(stack: PulumiStack, options: Sequence[str], environment: Mapping
     errors = _messages(diagnostics, "error")
     notes = _messages(diagnostics, "info", "info#err")
     if errors and all(map(_EXIT_CODE_ERROR.search, errors)):  # Only the program's standard error has the reason.
-        errors = _crash_report(diagnostics) or errors
+        errors = (*_crash_report(diagnostics), *errors)
         notes = _messages(diagnostics, "info")
     if result.returncode and not errors:
         errors = (f"`pulumi preview` exited with code {result.returncode}",)
@@ -124,7 +124,7 @@ def run_preview(stack: PulumiStack, options: Sequence[str], environment: Mapping
     return PulumiPreview(
         tuple(_parse_step(step) for step in steps if step["op"] not in _NO_CHANGE_OPS),
         (*_messages(diagnostics, "warning"), *report.outage.cautions),
-        tuple(message for message in errors if not _EXIT_CODE_ERROR.search(message)) or errors,
+        tuple(message for message in errors if not _is_plain_failure(message)) or errors,
         notes,
         is_partial=selects_resources(options, {**os.environ, **environment}),
         report=report,
@@ -132,6 +132,12 @@ def run_preview(stack: PulumiStack, options: Sequence[str], environment: Mapping
         options=options,
         environment=environment,
     )
+
+
+def _is_plain_failure(message: str) -> bool:
+    """Return whether an error says only that the program failed. Another exit code can mean that it was killed."""
+    match = _EXIT_CODE_ERROR.search(message)
+    return match is not None and match[1] == "1"
 
 
 def run_program(

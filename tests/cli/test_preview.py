@@ -141,6 +141,16 @@ def test_exit_code_error_is_shown_only_without_other_errors(reasons, checkout, t
     assert list(run_preview(read("lab", checkout)).errors) == (reasons or [exited])
 
 
+@pytest.mark.parametrize("code", [-1, 137, 11])
+@pytest.mark.parametrize("severity", ["error", "info#err"])
+def test_exit_code_of_a_killed_program_is_kept(code, severity, checkout, tmp_path, monkeypatch):
+    exited = f"an unhandled error occurred: program exited with non-zero exit code: {code}"
+    diagnostics = [{"severity": severity, "message": "last words\n"}, {"severity": "error", "message": f"{exited}\n"}]
+    (tmp_path / "preview.json").write_text(json.dumps({"diagnostics": diagnostics}))
+    use_fake_pulumi(tmp_path / "preview.json", tmp_path, monkeypatch)
+    assert run_preview(read("lab", checkout)).errors == ("last words", exited)
+
+
 def test_standard_error_of_a_program_that_reported_nothing_is_the_error(checkout, tmp_path, monkeypatch):
     diagnostics = [
         {"severity": "info#err", "message": "ModuleNotFoundError: No module named 'talos_stacks'\n"},
