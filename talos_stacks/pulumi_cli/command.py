@@ -13,7 +13,14 @@ from pathlib import Path
 
 from talos_stacks.internal_variables import CONFIRMED_ERASURES
 from talos_stacks.pulumi_cli import recover
-from talos_stacks.pulumi_cli.flags import RUN_PROGRAM, SELECTING_FLAGS, flag_names, flag_values, values_in_variables
+from talos_stacks.pulumi_cli.flags import (
+    RUN_PROGRAM,
+    SELECTING_FLAGS,
+    flag_names,
+    flag_values,
+    values_in_variables,
+    working_folder,
+)
 from talos_stacks.pulumi_cli.lock_holders import require_unlocked
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack, prepare_launch, project_folder
 from talos_stacks.pulumi_cli.stack_errors import explain_other_organization, precheck_error
@@ -52,7 +59,7 @@ def main(arguments: Sequence[str], recover_nodes: recover.NodeRecovery = lambda 
 
 def _without_linked_environment(arguments: Sequence[str]) -> Sequence[str]:
     """Keep ``install`` away from a .venv that is a link. It has all packages, and Pulumi would fail to create it."""
-    if [*arguments[:1]] != ["install"] or not (project_folder(None) / ".venv").is_symlink():
+    if [*arguments[:1]] != ["install"] or not (project_folder(working_folder(arguments)) / ".venv").is_symlink():
         return arguments
     write_message("==> .venv is a link to an environment that has its packages; installing only plugins", sys.stderr)
     return [*arguments, "--no-dependencies"]
@@ -123,5 +130,5 @@ def _require_changeable(stack: PulumiStack, arguments: Sequence[str]) -> None:
     if plans and arguments[0] in ("up", "update") and CONFIRMED_ERASURES not in os.environ:
         from talos_stacks.pulumi_cli.plan_origin import require_fresh  # slow to import
 
-        folder = Path(*flag_values(arguments, "--cwd", "-C")[-1:])
+        folder = working_folder(arguments)
         require_fresh(replace(stack, folder=project_folder(folder)), folder / plans[-1])

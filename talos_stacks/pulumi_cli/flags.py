@@ -1,7 +1,8 @@
 """Read the flags of a Pulumi command line."""
 
 import csv
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from pathlib import Path
 
 STACK_FLAGS = ("--stack", "-s")
 TARGET_FLAGS = ("--target", "-t", "--target-replace")
@@ -93,3 +94,8 @@ def values_in_variables(flags: Iterable[str], environment: Mapping[str, str]) ->
 def variable_of(flag: str) -> str:
     """Return the environment variable from which Pulumi takes a long flag that is not on the command line."""
     return f"PULUMI_OPTION_{flag.lstrip('-').replace('-', '_').upper()}"
+
+
+def working_folder(arguments: Sequence[str], start: Path | None = None) -> Path:
+    """Return the folder that Pulumi works in, if it is started in ``start`` or else in the current folder."""
+    return Path(start or "", *flag_values(arguments, "--cwd", "-C")[-1:])

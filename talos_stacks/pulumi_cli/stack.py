@@ -15,7 +15,7 @@ from talos_stacks.project import PROJECT
 from talos_stacks.project.release import describe_newer_state
 from talos_stacks.pulumi_cli.downloads import prepare_downloads
 from talos_stacks.pulumi_cli.errors import PulumiError as PulumiError
-from talos_stacks.pulumi_cli.flags import STACK_FLAGS, flag_values
+from talos_stacks.pulumi_cli.flags import STACK_FLAGS, flag_values, working_folder
 from talos_stacks.pulumi_cli.launcher import FEWER_COLLECTIONS, NO_UPDATE_CHECK, Launch
 from talos_stacks.pulumi_cli.launcher import Result as Result
 from talos_stacks.pulumi_cli.organization import StackName, qualify
@@ -52,9 +52,8 @@ def pulumi_environment(
     """
     command = arguments[0] if arguments else ""
     variables = {**NO_UPDATE_CHECK, **(base or os.environ)}
-    working_folder = Path(folder or "", *flag_values(arguments, "--cwd", "-C")[-1:])
     try:
-        variables |= prepare_downloads(executable, arguments, project_folder(working_folder))
+        variables |= prepare_downloads(executable, arguments, project_folder(working_folder(arguments, folder)))
     except ToolError as error:
         raise PulumiError(str(error)) from None
     if command == "preview":

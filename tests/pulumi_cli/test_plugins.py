@@ -172,14 +172,15 @@ def test_real_language_host_never_gets_to_create_the_projects_environment(fake, 
 
 
 @pytest.mark.parametrize(("is_link", "expected"), [(True, "install --no-dependencies"), (False, "install")])
-def test_install_leaves_a_linked_environment_alone(is_link, expected, tmp_path, monkeypatch):
+@pytest.mark.parametrize("options", [[], ["--cwd", "project"], ["-C", "project"]])
+def test_install_leaves_a_linked_environment_alone(is_link, expected, options, tmp_path, monkeypatch):
     monkeypatch.setenv("TALOS_STACKS_DOWNLOADS", "off")
     pulumi = tmp_path / "bin/pulumi"
     write_script(pulumi, ["true"], before='echo "$@" >"$0.log"')
     write_project(project := tmp_path / "project")
     if is_link:
         (project / ".venv").symlink_to(sys.prefix)
-    monkeypatch.chdir(project)
+    monkeypatch.chdir(tmp_path if options else project)
     monkeypatch.setattr(command, "ensure_tool", lambda *_: pulumi)
-    assert command.main(["install"]) == 0
-    assert pulumi.with_suffix(".log").read_text() == f"{expected}\n"
+    assert command.main(["install", *options]) == 0
+    assert pulumi.with_suffix(".log").read_text().split() == ["install", *options, *expected.split()[1:]]
