@@ -65,6 +65,15 @@ def test_machine_is_imported_with_provider_id_format(kind: str, ids: dict[tuple[
     assert all(request.protect and not request.replaceOnChanges for request in imported.values())
 
 
+@pytest.mark.parametrize("dhcp", [False, True])
+def test_imported_vm_keeps_its_cloud_init_drive_or_stays_without_one(dhcp: bool) -> None:
+    cluster = cluster_with_imports("proxmox")
+    cluster["platform"]["dhcp"] = dhcp
+    for number, node in enumerate(cluster["nodes"]):
+        node["mac"] = f"BC:24:11:00:00:0{number}"
+    assert "initialization" in requests(cluster, secrets=SECRETS, preview=True)["VmLegacy", CONTROL_PLANE].ignoreChanges
+
+
 def instance_state(**inputs: Any) -> list[dict[str, Any]]:
     kind = "openstack:compute/instance:Instance"
     return [{"urn": f"urn:pulumi:small::talos-stacks::{kind}::{CONTROL_PLANE}", "type": kind, "inputs": inputs}]

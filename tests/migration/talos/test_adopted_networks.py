@@ -6,7 +6,7 @@ import pytest
 
 from talos_stacks.cli.main import main
 from tests.migration.talos.clusters import LINK, MACHINES, NAME, VIP_ON_DHCP, ExampleCluster, configurations
-from tests.migration.talos.test_tofu import imported, proxmox_vm, resource_id
+from tests.migration.talos.tofu_states import imported, proxmox_vm, resource_id
 
 pytestmark = pytest.mark.slow
 

@@ -1,50 +1,18 @@
 """Adoption of the VMs in an OpenTofu state. Values that the state lacks become blanks."""
 
 import json
-from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
 import pytest
-import yaml
 
 from talos_stacks.cli.main import main
 from talos_stacks.machineconfig.disk_settings import slot_expression
-from tests.compatibility.pins import assert_pinned_keys
 from tests.documents import document
-from tests.migration.talos.clusters import EXAMPLES, MACHINES, NAME, VIP_ON_DHCP, ExampleCluster, configurations
+from tests.migration.talos.clusters import MACHINES, NAME, VIP_ON_DHCP, ExampleCluster, configurations
+from tests.migration.talos.tofu_states import TEXTS, UUID, Resources, imported, proxmox_vm, resource_id
 
 pytestmark = pytest.mark.slow
-
-TEXTS = configurations(EXAMPLES["addresses_and_a_vip"])
-_ID = "6f2c1d7e-5b0a-4c3e-9a41-{}{:011}"
-Resources = dict[str, list[dict[str, Any]]]
-
-
-def resource_id(kind: str, name: str) -> str:
-    """Return a distinct ID for each kind of resource of each node."""
-    return _ID.format(kind, list(MACHINES).index(name))
-
-
-def imported(
-    resources: Resources, tmp_path: Path, capsys: pytest.CaptureFixture[str], texts: Mapping[str, str] = TEXTS
-) -> dict[str, Any]:
-    """Import a state with these resources. Return the JSON output, with the parsed topology as ``cluster``."""
-    applied = [{"node": MACHINES[name][0], "machine_configuration": text} for name, text in texts.items()]
-    state = [
-        {"type": kind, "name": "this", "instances": [{"attributes": attributes} for attributes in instances]}
-        for kind, instances in {**resources, "talos_machine_configuration_apply": applied}.items()
-    ]
-    (tmp_path / "state.json").write_text(json.dumps({"version": 4, "resources": state}))
-    arguments = ["import", "tofu", str(tmp_path / "state.json"), "--name", "imported", "--adopt", "--output", "json"]
-    code = main(arguments)
-    output = capsys.readouterr()
-    assert code != 1, output.err
-    result: dict[str, Any] = json.loads(output.out)
-    assert_pinned_keys("import", result)
-    assert (result["differences"], code) == ([], 2 if result["blanks"] else 0)
-    cluster = yaml.safe_load(result["files"]["Pulumi.imported.yaml"])["config"]["talos-stacks:cluster"]
-    return {**result, "cluster": cluster, "nodes": {node["name"]: node for node in cluster["nodes"]}}
 
 
 def test_proxmox_vms_are_adopted(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
@@ -69,21 +37,6 @@ def test_proxmox_vms_are_adopted(tmp_path: Path, capsys: pytest.CaptureFixture[s
         (501, True, None),
         (502, True, "pve2"),
     ]
-
-
-def proxmox_vm(name: str, **attributes: Any) -> dict[str, Any]:
-    """Return a VM as a stack would create it, with other attributes."""
-    return {
-        "name": name,
-        "vm_id": 500 + list(TEXTS).index(name),
-        "node_name": "pve1",
-        "cpu": [{"cores": 4, "type": "host", "sockets": 1, "flags": []}],
-        "memory": [{"dedicated": 8192, "floating": 0}],
-        "disk": [{"interface": "scsi0", "size": 40, "datastore_id": "local-lvm", "cache": "none"}],
-        "network_device": [{"bridge": "vmbr0", "vlan_id": 20}],
-        "timeout_create": 1800,
-        **attributes,
-    }
 
 
 @pytest.mark.parametrize("selector", ['disk.dev_path == "/dev/sdb"', "disk.size < 100u * GiB", slot_expression(1)])
@@ -138,7 +91,7 @@ def test_proxmox_settings_are_written_or_listed(selector, tmp_path, capsys):
 
 
 def test_openstack_servers_are_adopted(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    network, subnet, volume = (_ID.format(kind, 0) for kind in "789")
+    network, subnet, volume = (UUID.format(kind, 0) for kind in "789")
     servers = [
         {
             "id": resource_id("1", name),
@@ -162,7 +115,7 @@ def test_openstack_servers_are_adopted(tmp_path: Path, capsys: pytest.CaptureFix
         for name, (address, _) in MACHINES.items()
         if name != "cp-2"
     ]
-    vip = {"id": _ID.format("4", 0), "network_id": network, "all_fixed_ips": ["10.1.0.10"], "fixed_ip": []}
+    vip = {"id": UUID.format("4", 0), "network_id": network, "all_fixed_ips": ["10.1.0.10"], "fixed_ip": []}
     ports.append(vip)
     resources: Resources = {
         "openstack_compute_instance_v2": servers,
@@ -193,7 +146,7 @@ def test_openstack_servers_are_adopted(tmp_path: Path, capsys: pytest.CaptureFix
 
 
 def test_scaleway_instances_are_adopted(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    project, network = (_ID.format(kind, 0) for kind in "78")
+    project, network = (UUID.format(kind, 0) for kind in "78")
     servers = [
         {
             "id": f"fr-par-1/{resource_id('1', name)}",
