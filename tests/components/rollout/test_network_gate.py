@@ -14,7 +14,7 @@ from talos_stacks.lifecycle.rollout.health import HealthProbe
 from tests.components.rollout.support import CONTROL_PLANES, lab_topology
 from tests.docs.outputs import assert_documented
 from tests.documents import document
-from tests.simulator.machine.lab import cancel_when, etcd, running, until
+from tests.simulator.machine.lab import cancel_when, running, until
 from tests.simulator.machine.patches import route
 from tests.simulator.machine.support import SYSCTL
 from tests.versions import CONTRACT_1_13, DEFAULT
@@ -64,9 +64,9 @@ class Site:
 
 
 @pytest.fixture
-async def site(request, tmp_path, monkeypatch):
+async def site(request, virtual_clock, tmp_path, monkeypatch):
     monkeypatch.setattr("talos_stacks.lifecycle.node.config_trial.SETTLE", 0.3)
-    async for lab in running(tmp_path, etcd()):
+    async for lab in running(tmp_path):
         lab.use(getattr(request, "param", DEFAULT))
         machine = await lab.in_maintenance(NAME, 11)
         await lab.apply(machine, lab.configuration(NAME))

@@ -8,7 +8,9 @@ import pytest
 from talos_stacks.clients.kubernetes import DrainError, KubernetesError
 from talos_stacks.clients.talos import NotReady, TalosError
 from talos_stacks.lifecycle.errors import OperationError
-from talos_stacks.lifecycle.node.annotations import ANNOTATION, Marker, Phase
+from talos_stacks.lifecycle.kubeadm_removal.run import remove_kubeadm_machine
+from talos_stacks.lifecycle.kubeadm_removal.spec import KubeadmRemoval
+from talos_stacks.lifecycle.node.annotations import ANNOTATION, UNVERIFIED, Marker, Phase
 from talos_stacks.lifecycle.node.outage import NodeOutage
 from talos_stacks.lifecycle.node.power_off import prepare_power_off
 from talos_stacks.lifecycle.node.rejoin import rejoin
@@ -35,7 +37,9 @@ _OPERATIONS = {
     "removal": (remove_node, Membership, {"labels": (), "reboot": True}),
     "rejoin": (rejoin, Outage, {}),
 }
-every_operation = pytest.mark.parametrize("operation", _OPERATIONS)
+every_operation = pytest.mark.parametrize("operation", tuple(_OPERATIONS))
+"""The operations on a Talos machine."""
+_OPERATIONS["kubeadm"] = (remove_kubeadm_machine, KubeadmRemoval, {})
 
 
 async def run(memory, operation, name, **fields):
@@ -61,6 +65,13 @@ async def outage_of(memory, name, **fields):
 def steps(memory):
     """Return the changes, without those that only record progress."""
     return [change for change in memory.changes if not change.startswith("annotate")]
+
+
+def leftovers(memory, name, *, ignoring=UNVERIFIED):
+    """Return our annotations and the cordon. The Lease check's annotation rightly stays until the gate passes."""
+    ours = [key for key in memory.kubernetes.annotations(name) if key.startswith("talos-stacks.dev/")]
+    cordon = ["unschedulable"] if name in memory.kubernetes.cordoned else []
+    return [key for key in ours if key != ignoring] + cordon
 
 
 def mark_upgrade(memory, name, phase=Phase.INSTALLED, boot=None):

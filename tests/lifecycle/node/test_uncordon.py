@@ -1,218 +1,123 @@
-"""A transient Kubernetes API error or a concurrent write never leaves a node cordoned."""
+"""A transient Kubernetes API error never leaves a node cordoned, and only our own cordons are lifted."""
 
-import asyncio
 from types import SimpleNamespace
-from typing import Any
-from unittest.mock import AsyncMock
 
-import pulumi
 import pytest
-import pytest_asyncio
-from talos_stacks.components.rollout.hooks import Rollout
 from talos_stacks.components.rollout.machine_change import PowerBehavior
 
-from talos_stacks.clients.kubernetes import Client, KubernetesError
-from talos_stacks.lifecycle.errors import OperationError
-from talos_stacks.lifecycle.node.annotations import ANNOTATION, CORDON, TALOSCTL_CORDON, Marker, Phase
-from talos_stacks.simulator.machine import drain
-from talos_stacks.simulator.machine.services import kubelet
-from tests.components.rollout.support import lab_topology
-from tests.documents import document
-from tests.lifecycle.kubernetes_upgrade.support import api
-from tests.lifecycle.node.support import changed
-from tests.lifecycle.talos_upgrade.support import PLANES, TalosUpgrade
-from tests.simulator.machine.lab import Lab, until
-from tests.simulator.machine.patches import SCHEMATIC
+from talos_stacks.clients.talos.models import Stage
+from talos_stacks.lifecycle.node.annotations import ANNOTATION, CORDON, TALOSCTL_CORDON
+from tests.lifecycle.node.hooks import NEEDS_REBOOT, begin_apply, deploy, new_rollout
+from tests.lifecycle.node.outages import leftovers, mark_upgrade, refusal, run
+from tests.memory_cluster.errors import HttpError, LostConnectionError
 
-pytestmark = [pytest.mark.slow, pytest.mark.asyncio(loop_scope="module")]
-
-CORDONED = {"metadata": {"annotations": {CORDON: "true"}}, "spec": {"unschedulable": True}}
-UNCORDONED = {"metadata": {"annotations": {CORDON: None}}, "spec": {"unschedulable": None}}
+pytestmark = pytest.mark.slow
 
 
-@pytest_asyncio.fixture(autouse=True, loop_scope="module")
-async def uncordoned_worker(cluster, monkeypatch):
-    for kind in ("resource", "error"):
-        monkeypatch.setattr(f"pulumi.resource_hooks.register_{kind}_hook", lambda _: None)
-    await (await api(cluster)).nodes.patch("w1", UNCORDONED)
+@pytest.fixture
+def deployed(empty_memory, monkeypatch):
+    return deploy(empty_memory, monkeypatch)
 
 
-def fail_uncordon(monkeypatch, *statuses):
-    """Fail the next uncordon calls with these HTTP statuses (None: no response). Return those not used yet."""
-    pending, merge = list(statuses), Client.merge
-
-    async def unreliable_merge(client, path, patch):
-        if pending and patch.get("spec") == UNCORDONED["spec"]:
-            raise KubernetesError("cp1", pending.pop(0), "injected failure")
-        return await merge(client, path, patch)
-
-    monkeypatch.setattr(Client, "merge", unreliable_merge)
-    return pending
+def fail_uncordon(memory, *statuses):
+    """Fail the next uncordon calls with these HTTP statuses (None: no response)."""
+    for status in statuses:
+        memory.fail("uncordon", HttpError(status) if status else LostConnectionError(), times=1)
 
 
-def new_rollout(lab, power=None, **settings):
-    disk = {"serial": "disk"}
-    nodes = [
-        {"name": name, "role": role, "address": lab.named(name).hardware.address, "installDisk": disk}
-        for name, role in (dict.fromkeys(PLANES, "controlplane") | {"w1": "worker"}).items()
-    ]
-    network = {"nodes": f"{lab.network}.0/24", "vip": lab.vip, "interface": "eth0"}
-    topology = lab_topology(network=network, nodes=nodes, rollout=settings)
-    return Rollout(topology, {"w1": SCHEMATIC}, pulumi.Output.from_input(lab.credentials()), power=power)
-
-
-def config_hooks(lab, **settings):
-    """Return the hooks around a config apply in the lab's cluster."""
-    return new_rollout(lab, **settings).configuration_gates(pulumi.ResourceHook("impact", lambda _: None))
-
-
-def machine_hooks(lab, *, shuts_down, **power):
-    """Return the hooks around a change for which the platform powers a machine off."""
-
+def power_of(memory, **behavior):
     async def is_running(name):
-        return lab.named(name).describe()["stage"] != "off"
+        return memory[name].is_on
 
-    return new_rollout(lab, PowerBehavior(lambda _: True, shuts_down, is_running, **power)).machine_gates
-
-
-def apply_args(config):
-    return SimpleNamespace(name="w1", new_inputs={"machineConfigurationInput": config})
+    return PowerBehavior(is_running=is_running, **behavior)
 
 
-async def test_config_reboot_retries_the_uncordon(cluster, monkeypatch):
-    worker, pending = TalosUpgrade(cluster, "w1"), fail_uncordon(monkeypatch, 500, None, 429)
-    hooks, args = config_hooks(cluster), apply_args(changed(worker, "retried"))
-    await hooks.before_update[-1](args)
-    await hooks.after_update[-1](args)
-    assert (worker.count("reboot"), await worker.leftovers(), pending) == (1, [], [])
+async def test_config_reboot_retries_the_uncordon(deployed):
+    fail_uncordon(deployed, 500, None, 429)
+    finish = await begin_apply(deployed, "w1", NEEDS_REBOOT)
+    await finish()
+    assert (deployed.changes.count("Reboot w1"), leftovers(deployed, "w1")) == (1, [])
+    assert len(deployed.requests("uncordon")) == 4
 
 
-async def test_talos_upgrade_retries_the_uncordon(cluster, monkeypatch):
-    worker, pending = TalosUpgrade(cluster, "w1"), fail_uncordon(monkeypatch, 503, None)
-    await worker.run()
-    assert (await worker.leftovers(), pending) == ([], [])
+async def test_talos_upgrade_retries_the_uncordon(memory):
+    fail_uncordon(memory, 503, None)
+    await run(memory, "upgrade", "w1", timeout=40)
+    assert (leftovers(memory, "w1"), len(memory.requests("uncordon"))) == ([], 3)
 
 
 @pytest.mark.parametrize("is_cordoned", [True, False], ids=["cordoned", "only annotated"])
-async def test_cordon_of_talosctl_survives_an_upgrade_with_a_warning(cluster, is_cordoned):
-    worker, nodes = TalosUpgrade(cluster, "w1"), (await api(cluster)).nodes
-    annotated = {"metadata": {"annotations": {"talos.dev/client-cordoned": "true"}}}
-    await nodes.patch("w1", annotated | {"spec": {"unschedulable": is_cordoned}})
-    await worker.run()
-    await nodes.patch("w1", {"metadata": {"annotations": {TALOSCTL_CORDON: None}}})
-    assert await worker.leftovers() == (["unschedulable"] if is_cordoned else [])
-    assert any("w1: talosctl has cordoned it" in message for message in worker.messages) is is_cordoned
+async def test_cordon_of_talosctl_survives_an_upgrade_with_a_warning(memory, is_cordoned):
+    memory.kubernetes.cordon("w1", TALOSCTL_CORDON)
+    if not is_cordoned:
+        memory.kubernetes.uncordon("w1")
+    await run(memory, "upgrade", "w1")
+    assert leftovers(memory, "w1") == (["unschedulable"] if is_cordoned else [])
+    assert any("w1: talosctl has cordoned it" in warning for warning in memory.warnings) is is_cordoned
 
 
-async def test_permanent_api_error_fails_the_upgrade_until_the_next_update(cluster, monkeypatch):
-    worker = TalosUpgrade(cluster, "w1")
-    fail_uncordon(monkeypatch, 403)
-    with pytest.raises(OperationError, match="injected failure"):
-        await worker.run()
-    await worker.run()
-    assert await worker.leftovers() == []
+async def test_permanent_api_error_fails_the_upgrade_until_the_next_update(memory):
+    fail_uncordon(memory, 403)
+    assert "injected error" in await refusal(memory, "upgrade", "w1")
+    await run(memory, "upgrade", "w1")
+    assert leftovers(memory, "w1") == []
 
 
 @pytest.mark.parametrize("hook", ["after_update", "on_error"])
-async def test_apply_without_reboot_removes_an_earlier_cordon(cluster, hook):
-    worker = TalosUpgrade(cluster, "w1")
-    await (await api(cluster)).nodes.patch("w1", CORDONED)
-    hooks, args = config_hooks(cluster, applyMode="no_reboot"), apply_args(worker.machine.session.text)
-    await hooks.before_update[-1](args)
-    await getattr(hooks, hook)[-1](args)
-    assert await worker.leftovers() == []
+async def test_apply_without_reboot_removes_an_earlier_cordon(deployed, hook):
+    deployed.kubernetes.cordon("w1", CORDON)
+    finish = await begin_apply(deployed, "w1", applyMode="no_reboot")
+    await finish(hook)
+    assert leftovers(deployed, "w1") == []
 
 
-MACHINE_UPDATE = SimpleNamespace(name="w1", failed_operation="update")
+async def test_node_is_drained_and_shut_down_then_uncordoned(deployed):
+    power = power_of(deployed, powers_off=lambda _: True, starts_stopped_machines=True)
+    hooks = new_rollout(deployed, power).machine_gates
+    await hooks.before_update[-1](SimpleNamespace(name="w1"))
+    assert not deployed["w1"].is_on, "a provider that finds the machine running does not start it"
+    assert deployed.changes.count("Shutdown w1") == 1 and leftovers(deployed, "w1") == [CORDON, "unschedulable"]
+    deployed["w1"].boot(at_once=False)
+    await hooks.after_update[-1](SimpleNamespace(name="w1"))
+    assert leftovers(deployed, "w1") == []
 
 
-async def test_node_is_drained_and_shut_down_then_uncordoned(cluster):
-    worker, hooks = TalosUpgrade(cluster, "w1"), machine_hooks(cluster, shuts_down=True)
-    await hooks.before_update[-1](MACHINE_UPDATE)
-    assert worker.count("power-off") == 1, "a provider that finds the machine running does not start it"
-    assert await worker.leftovers() == [CORDON, "unschedulable"]
-    await worker.machine.power_on()
-    await hooks.after_update[-1](MACHINE_UPDATE)
-    assert await worker.leftovers() == []
-
-
-async def test_stopped_control_planes_are_started_without_quorum(cluster):
-    async def is_running(name):
-        return cluster.named(name).describe()["stage"] != "off"
-
-    stopped = list(PLANES)[1:]
-    for name in stopped:
-        await cluster.named(name).power_off()
-    rollout = new_rollout(cluster, PowerBehavior(is_running=is_running), timeout=30)
-    for name in stopped:  # one after the other, as with --parallel 1
-        await rollout.machine_gates.before_update[-1](SimpleNamespace(name=name))
-        await cluster.named(name).power_on()
-        await rollout.machine_gates.after_update[-1](SimpleNamespace(name=name))
-    assert [cluster.named(name).describe()["stage"] for name in stopped] == ["running", "running"]
+async def test_stopped_control_planes_are_started_without_quorum(deployed):
+    stopped = [deployed["cp2"], deployed["cp3"]]
+    for machine in stopped:
+        machine.power_off()
+    rollout = new_rollout(deployed, power_of(deployed), timeout=30)
+    for machine in stopped:  # one after the other, as with --parallel 1
+        await rollout.machine_gates.before_update[-1](SimpleNamespace(name=machine.name))
+        machine.boot(at_once=False)
+        await rollout.machine_gates.after_update[-1](SimpleNamespace(name=machine.name))
+    assert [machine.stage for machine in stopped] == [Stage.RUNNING, Stage.RUNNING]
     await rollout.probe.wait_for_cluster()
 
 
 @pytest.mark.parametrize(
     ("annotations", "left"),
-    [
-        ({CORDON: "true"}, []),
-        ({}, ["unschedulable"]),
-        ({CORDON: "true", ANNOTATION: Marker(Phase.INSTALLED, "a", "b").text}, [ANNOTATION]),
-    ],
+    [((CORDON,), []), ((), ["unschedulable"]), ((CORDON,), [ANNOTATION])],
     ids=["ours", "the operator's", "unfinished upgrade"],
 )
-async def test_update_ends_by_removing_only_our_stale_cordons(cluster, annotations, left):
-    nodes = (await api(cluster)).nodes
-    await nodes.patch("w1", {**CORDONED, "metadata": {"annotations": annotations}})
-    assert await new_rollout(cluster).remove_leftover_cordons()
-    leftovers = await TalosUpgrade(cluster, "w1").leftovers()
-    await nodes.patch("w1", {"metadata": {"annotations": {ANNOTATION: None}}})
-    assert sorted(leftovers) == left
+async def test_update_ends_by_removing_only_our_stale_cordons(deployed, annotations, left):
+    deployed.kubernetes.cordon("w1", *annotations)
+    if ANNOTATION in left:
+        mark_upgrade(deployed, "w1", boot="earlier")
+    assert await new_rollout(deployed).remove_leftover_cordons()
+    assert leftovers(deployed, "w1") == left
 
 
 @pytest.mark.parametrize(("manager", "left"), [("ours", []), ("kubectl", ["unschedulable"])])
 @pytest.mark.parametrize("step", ["end of the update", "config apply"])
-async def test_stale_annotation_does_not_lift_a_later_cordon(cluster, manager, left, step):
-    fields = {"ours": {"f:metadata": {"f:annotations": {f"f:{CORDON}": {}}}}, "kubectl": {}}
-    fields[manager]["f:spec"] = {"f:unschedulable": {}}
-    managed = [{"manager": name, "operation": "Update", "fieldsV1": owned} for name, owned in fields.items()]
-    nodes = (await api(cluster)).nodes
-    await nodes.patch("w1", {**CORDONED, "metadata": {"annotations": {CORDON: "true"}, "managedFields": managed}})
+async def test_stale_annotation_does_not_lift_a_later_cordon(deployed, manager, left, step):
+    deployed.kubernetes.cordon("w1", CORDON)
+    if manager == "kubectl":
+        deployed.kubernetes.uncordon("w1")
+        deployed.kubernetes.cordon("w1")
     if step == "config apply":
-        hooks, args = config_hooks(cluster, applyMode="no_reboot"), apply_args(cluster.named("w1").session.text)
-        await hooks.before_update[-1](args)
-        await hooks.after_update[-1](args)
+        finish = await begin_apply(deployed, "w1", applyMode="no_reboot")
+        await finish()
     else:
-        await new_rollout(cluster).remove_leftover_cordons()
-    await nodes.patch("w1", {"metadata": {"managedFields": None}})
-    assert await TalosUpgrade(cluster, "w1").leftovers() == left
-
-
-async def test_simulated_kubelet_registration_keeps_a_concurrent_uncordon(cluster):
-    worker, nodes = TalosUpgrade(cluster, "w1"), (await api(cluster)).nodes
-    for _ in range(10):
-        await nodes.patch("w1", CORDONED)
-        await asyncio.gather(nodes.patch("w1", UNCORDONED), nodes.put("w1", kubelet.node(worker.machine.session)))
-        assert await worker.leftovers() == []
-
-
-async def test_simulated_talos_retries_its_own_uncordon(cluster, monkeypatch):
-    marked = {"metadata": {"annotations": {"talos.dev/cordoned": "true"}}}
-    monkeypatch.setattr(drain, "get_node", AsyncMock(return_value=marked))
-    monkeypatch.setattr(drain, "_set_cordoned", AsyncMock(side_effect=[False, True]))
-    worker = TalosUpgrade(cluster, "w1")
-    await drain.uncordon(worker.machine.session)
-    assert worker.count("uncordoned") == 1
-
-
-async def test_label_changes_reach_the_node_and_keep_foreign_taints(cluster: Lab) -> None:
-    nodes, taints = (await api(cluster)).nodes, [{"key": "manual", "effect": "NoSchedule"}]
-    await nodes.patch("w1", {"spec": {"taints": taints}})
-
-    async def labeled() -> dict[str, Any] | None:
-        node = await nodes.one("w1")
-        return node if node and "rack" in node["metadata"]["labels"] else None
-
-    config = cluster.configuration("w1", "worker", document("KubeNodeConfig", labels={"rack": "a"}), vip=True)
-    await cluster.apply(cluster.named("w1"), config)
-    assert (await until(labeled, "the label"))["spec"]["taints"] == taints
+        await new_rollout(deployed).remove_leftover_cordons()
+    assert leftovers(deployed, "w1") == left

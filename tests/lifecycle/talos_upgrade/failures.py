@@ -13,10 +13,5 @@ async def assert_succeeds(upgrade: TalosUpgrade, times: int = 1) -> None:
     assert upgrade.lab.events("violation") == []
 
 
-DRAIN_ERROR = DrainError(
-    "w1", 5, {"default/web-1": "Cannot evict pod as it would violate the pod's disruption budget."}
-)
-
-
 async def blocked_drain(*_: object, **__: object) -> None:
-    raise DRAIN_ERROR
+    raise DrainError("w1", 5, {"default/web-1": "Cannot evict pod as it would violate the pod's disruption budget."})

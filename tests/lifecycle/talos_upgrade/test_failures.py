@@ -1,101 +1,107 @@
 """Failed Talos upgrades report the last observation and a hint, and succeed on a retry once the cause is fixed."""
 
+from types import SimpleNamespace
+
 import pytest
 
-from talos_stacks.clients.talos import Client
+from talos_stacks.clients.talos.models import Stage
 from talos_stacks.lifecycle.errors import OperationError
-from tests.lifecycle.stuck import stuck_on
-from tests.lifecycle.talos_upgrade.failures import assert_succeeds, blocked_drain
-from tests.lifecycle.talos_upgrade.support import TalosUpgrade
-from tests.simulator.machine.lab import Lab, until
+from tests.lifecycle.node.outages import NEW_VERSION, leftovers, run
+from tests.lifecycle.talos_upgrade.kills import killed
+from tests.memory_cluster.machine import VERSION
 
-pytestmark = [pytest.mark.slow, pytest.mark.asyncio(loop_scope="module")]
+pytestmark = pytest.mark.slow
 
 
-async def test_full_disk_fails_the_installer_without_a_reboot(cluster: Lab) -> None:
-    upgrade = TalosUpgrade(cluster, "w1")
-    before = upgrade.machine.version
-    cluster.faults.set("w1", "full-disk")
-    expected = rf"w1 \(.*\): the installer failed with exit code \d+: .*no space left on device; .* still runs {before}"
+async def assert_fails(memory, name, expected, **fields):
     with pytest.raises(OperationError, match=expected):
-        await upgrade.run()
-    cluster.faults.clear("w1")
-    assert not upgrade.count("reboot")
-    await assert_succeeds(upgrade)
+        await run(memory, "upgrade", name, **fields)
 
 
-async def test_node_that_never_comes_back_times_out(cluster: Lab) -> None:
-    upgrade = TalosUpgrade(cluster, "w1", timeout=6.0)
-    cluster.faults.set("w1", "kexec-hangs")
+async def assert_succeeds(memory, name, operation="upgrade", **fields):
+    """Run the upgrade. With all earlier attempts, it installs once, reboots no other node, and leaves nothing."""
+    await run(memory, operation, name, **({"timeout": 4} | fields))
+    assert memory[name].version == NEW_VERSION
+    assert memory.changes.count(f"Install {name}") + memory.changes.count(f"Upgrade {name}") == 1
+    assert {call.target for call in memory.calls if call.name in ("Reboot", "Upgrade")} == {name}
+    assert leftovers(memory, name) == []
+
+
+async def test_full_disk_fails_the_installer_without_a_reboot(memory):
+    install, output = memory.handlers["Install"], "Error: write /boot/B/vmlinuz: no space left on device\n"
+    memory.handlers["Install"] = lambda *_: [{"progress": {"message": output}}, {"progress": {"exit_code": 1}}]
+    expected = rf"w1 \(.*\): the installer failed with exit code 1: .*no space left on device; .* still runs {VERSION}"
+    await assert_fails(memory, "w1", expected)
+    assert not memory.requests("Reboot")
+    memory.handlers["Install"] = install
+    memory.changes.clear()
+    await assert_succeeds(memory, "w1")
+
+
+async def test_node_that_never_comes_back_times_out(memory):
+    memory["w1"].boot_seconds = 1000
     expected = (
         r"w1 \(.*\): waited \d+ s for the node to come back from its reboot; last seen: .*; check the node's console"
         r".*`rollout.rebootMode: powercycle`"
     )
-    with pytest.raises(OperationError, match=expected):
-        await upgrade.run()
-    cluster.faults.clear("w1")
-    await upgrade.machine.power_off()
-    await upgrade.machine.power_on()
-    await assert_succeeds(upgrade.again())
+    await assert_fails(memory, "w1", expected)
+    memory["w1"].boot()
+    await assert_succeeds(memory, "w1")
 
 
-async def test_node_that_hangs_while_booting_times_out(cluster: Lab) -> None:
-    upgrade = TalosUpgrade(cluster, "cp2", timeout=8.0)
-    cluster.faults.set("cp2", "hangs", stage=1)
+async def test_node_that_hangs_while_booting_times_out(memory):
+    memory["cp2"].booting_seconds = 100
     expected = r"cp2 \(.*\): waited \d+ s for the node to be running and ready; last seen: the machine stage is booting"
-    with pytest.raises(OperationError, match=expected):
-        await upgrade.run()
-    cluster.faults.clear("cp2")
-    await assert_succeeds(upgrade.again())
+    await assert_fails(memory, "cp2", expected)
+    memory.clock.advance(100)
+    await assert_succeeds(memory, "cp2")
 
 
-async def test_lagging_learner_blocks_upgrading_another_control_plane(cluster: Lab) -> None:
+async def test_lagging_learner_blocks_upgrading_another_control_plane(memory):
     """The other control plane is not installed either."""
-    upgrade, behind = TalosUpgrade(cluster, "cp2", timeout=6.0), cluster.named("cp3")
-    for fault in ("etcd-lost", "etcd-behind"):
-        cluster.faults.set("cp3", fault)
-    added = len(cluster.events("etcd-member-added", "cp3"))
-    await behind.power_off()
-    await behind.power_on()
-    await until(lambda: len(cluster.events("etcd-member-added", "cp3")) > added, "cp3 to rejoin")
+    memory["cp3"].member.is_learner = True
     expected = (
         r"cp2 \(.*\): waited \d+ s for etcd quorum to allow the node to go down; last seen: .*cp3 is still a"
         r" learner.*if it does not catch up, rejoin it with `talos-stacks etcd rejoin"
     )
-    with stuck_on("cp3 is still a learner"), pytest.raises(OperationError, match=expected):
-        await upgrade.run()
-    assert not upgrade.count("installed") and await upgrade.leftovers() == []
-    cluster.faults.clear("cp3")
-    await assert_succeeds(upgrade.again())
+    await assert_fails(memory, "cp2", expected)
+    assert not memory.requests("Install") and leftovers(memory, "cp2") == []
+    memory["cp3"].member.is_learner = False
+    await assert_succeeds(memory, "cp2")
 
 
-async def test_drain_timeout_fails_the_upgrade_and_uncordons(cluster: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
-    upgrade = TalosUpgrade(cluster, "w1")
-    monkeypatch.setattr("talos_stacks.lifecycle.node.kubernetes_node.drain", blocked_drain)
-    with pytest.raises(OperationError, match=r"w1: drain timed out after 5 s: default/web-1: Cannot evict pod as it"):
-        await upgrade.run()
-    assert not upgrade.count("installed")
-    assert await upgrade.leftovers() == [], "the Node is uncordoned"
-    monkeypatch.undo()
-    await assert_succeeds(upgrade)
+async def test_drain_timeout_fails_the_upgrade_and_uncordons(memory):
+    memory.kubernetes.protected.add("app-w1")
+    await assert_fails(memory, "w1", "w1: drain timed out after 1 s: default/app-w1: Cannot evict pod as it")
+    assert not memory.requests("Install")
+    assert leftovers(memory, "w1") == [], "the Node is uncordoned"
+    memory.kubernetes.protected.clear()
+    await assert_succeeds(memory, "w1")
 
 
-async def test_drain_timeout_is_tolerated_if_configured(cluster: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
-    upgrade = TalosUpgrade(cluster, "w1", go_on_undrained=True)
-    monkeypatch.setattr("talos_stacks.lifecycle.node.kubernetes_node.drain", blocked_drain)
-    await assert_succeeds(upgrade)
-    assert any("drain timed out" in line and "continuing anyway" in line for line in upgrade.messages)
+async def test_drain_timeout_is_tolerated_if_configured(memory):
+    memory.kubernetes.protected.add("app-w1")
+    await assert_succeeds(memory, "w1", go_on_undrained=True)
+    assert any("drain timed out" in line and "continuing anyway" in line for line in memory.lines)
 
 
-async def test_control_plane_going_down_blocks_upgrading_another(cluster: Lab) -> None:
+async def test_control_plane_going_down_blocks_upgrading_another(memory):
     """The other node's etcd is still healthy at that point."""
-    upgrade, other = TalosUpgrade(cluster, "cp1", timeout=4.0), cluster.named("cp3")
-    cluster.faults.set("cp3", "hangs", stage=8)
-    async with Client(other.hardware.address, cluster.credentials()) as client:
-        await client.upgrade(upgrade.release.image)
-    expected = "cp3 is unknown: the node is rebooting or shutting down"
-    with stuck_on(expected), pytest.raises(OperationError, match=expected):
-        await upgrade.run()
-    assert not upgrade.count("installed")
-    cluster.faults.clear("cp3")
-    await assert_succeeds(upgrade.again())
+    memory["cp3"].stage = Stage.UPGRADING
+    await assert_fails(memory, "cp1", "cp3 is unknown: the node is rebooting or shutting down")
+    assert not memory.requests("Install")
+    memory["cp3"].boot()
+    await assert_succeeds(memory, "cp1")
+
+
+@pytest.mark.parametrize(
+    ("name", "operation", "least"), [("w1", "upgrade", 7), ("cp2", "upgrade", 8), ("w1", "staged upgrade", 4)]
+)
+async def test_upgrade_killed_after_any_call_resumes_with_one_installation(memory, name, operation, least):
+    after = 1
+    while await killed(SimpleNamespace(run=lambda: run(memory, operation, name)), after):
+        await assert_succeeds(memory, name, operation)
+        memory[name].version = VERSION
+        memory.changes.clear()
+        after += 1
+    assert after > least

@@ -4,16 +4,22 @@ import asyncio
 import contextlib
 import gzip
 import tarfile
+from unittest.mock import AsyncMock
 
 import pytest
 from grpclib import GRPCError, Status
 
 from talos_stacks.clients.talos.gen.cluster_pb2 import HealthCheckRequest
 from talos_stacks.clients.talos.gen.machine_pb2 import EtcdRemoveMemberByIDRequest, ResetRequest
+from talos_stacks.lifecycle.node.annotations import CORDON
 from talos_stacks.machinery.pki import CLIENT_AUTH
+from talos_stacks.simulator.machine import drain
 from talos_stacks.simulator.machine.http import send_request
 from talos_stacks.simulator.machine.pki import CertificateAuthority, client_context
+from talos_stacks.simulator.machine.services import kubelet
 from talos_stacks.simulator.networking.loadbalancer import LoadBalancer
+from tests.documents import document
+from tests.lifecycle.kubernetes_upgrade.support import api
 from tests.simulator.machine.lab import Lab, until
 from tests.simulator.machine.support import CONTROL_PLANES, healthy_again, kubernetes, members
 
@@ -32,6 +38,37 @@ async def test_all_control_planes_vote_and_agree_on_members(cluster: Lab) -> Non
     status = (await cluster.call(cluster.named("cp2"), "EtcdStatus")).messages[0].member_status
     assert status.member_id == (await members(cluster))["cp2"].id
     assert status.leader in {member.id for member in (await members(cluster)).values()}
+
+
+async def test_kubelet_registration_keeps_a_concurrent_uncordon(cluster: Lab) -> None:
+    nodes, session = (await api(cluster)).nodes, cluster.named("w1").session
+    for _ in range(10):
+        await nodes.patch("w1", {"metadata": {"annotations": {CORDON: "true"}}, "spec": {"unschedulable": True}})
+        uncordon = {"metadata": {"annotations": {CORDON: None}}, "spec": {"unschedulable": None}}
+        await asyncio.gather(nodes.patch("w1", uncordon), nodes.put("w1", kubelet.node(session)))
+        node = await nodes.one("w1")
+        assert not node["spec"].get("unschedulable") and CORDON not in node["metadata"].get("annotations", {})
+
+
+async def test_talos_retries_its_own_uncordon(cluster: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
+    marked = {"metadata": {"annotations": {"talos.dev/cordoned": "true"}}}
+    monkeypatch.setattr(drain, "get_node", AsyncMock(return_value=marked))
+    monkeypatch.setattr(drain, "_set_cordoned", AsyncMock(side_effect=[False, True]))
+    await drain.uncordon(cluster.named("w1").session)
+    assert len(cluster.events("uncordoned", "w1")) == 1
+
+
+async def test_label_changes_reach_the_node_and_keep_foreign_taints(cluster: Lab) -> None:
+    nodes, taints = (await api(cluster)).nodes, [{"key": "manual", "effect": "NoSchedule"}]
+    await nodes.patch("w1", {"spec": {"taints": taints}})
+
+    async def labeled() -> dict | None:
+        node = await nodes.one("w1")
+        return node if node and "rack" in node["metadata"]["labels"] else None
+
+    config = cluster.configuration("w1", "worker", document("KubeNodeConfig", labels={"rack": "a"}), vip=True)
+    await cluster.apply(cluster.named("w1"), config)
+    assert (await until(labeled, "the label"))["spec"]["taints"] == taints
 
 
 async def test_second_bootstrap_is_rejected_on_every_node(cluster: Lab) -> None:
