@@ -1,12 +1,11 @@
-"""`talos-stacks reboot` and its soak, against simulated nodes with real etcd."""
+"""`talos-stacks reboot` and its soak."""
 
-import asyncio
 import json
 import os
 import re
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
-from types import SimpleNamespace
 from unittest.mock import AsyncMock
 
 import pytest
@@ -15,50 +14,47 @@ from talos_stacks.cli.commands.preview.pulumi_preview import PulumiPreview, Step
 from talos_stacks.cli.commands.preview.summary import Preview
 from talos_stacks.cli.commands.pulumi import run_pulumi
 from talos_stacks.lifecycle.node import losses
-from talos_stacks.lifecycle.node.annotations import ANNOTATION, CORDON, SOAK, Marker, Phase
+from talos_stacks.lifecycle.node.annotations import CORDON, SOAK
 from talos_stacks.lifecycle.rollout import soak, steps
 from talos_stacks.pulumi_cli.lock_holders import LockHolder
 from talos_stacks.pulumi_cli.stack import PulumiStack
 from talos_stacks.pulumi_cli.stack_lock import hold_stack_lock
 from talos_stacks.pulumi_cli.statefiles import lock_folder
-from talos_stacks.pulumi_state import DeployedCluster, StateIndex
-from tests.cli.machines import Commands, add_data_disk
-from tests.clients.kubernetes.server import pod
+from talos_stacks.pulumi_state import StateIndex
+from tests.cli.destroy.support import write_stack
+from tests.cli.memory_project import write_project
+from tests.cli.memory_pulumi import memory_pulumi
 from tests.docs.outputs import assert_documented
-from tests.lifecycle.kubernetes_upgrade.support import api
-from tests.simulator.machine.lab import Lab, until
+from tests.lifecycle.node.outages import mark_upgrade
 
-pytestmark = [pytest.mark.slow, pytest.mark.asyncio(loop_scope="module"), pytest.mark.usefixtures("no_violation")]
+pytestmark = pytest.mark.slow
+LOCKS = Path(lock_folder("talos-stacks", "demo"))
 
 
 @pytest.fixture
-def commands(cluster: Lab, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Commands:
-    runner = Commands(cluster, tmp_path / "checkout")
-    runner.patch_state(monkeypatch)
-    monkeypatch.setattr("talos_stacks.cli.commands.reboot.pulumi_executable", lambda: Path("pulumi"))
-    monkeypatch.setattr(PulumiStack, "backend_url", lambda _: f"file://{tmp_path}")
-    monkeypatch.setattr("sys.stdin.isatty", lambda: False)
-    monkeypatch.setattr(soak, "POLL_SECONDS", 0.1)
-    return runner
+def memory(empty_memory):
+    for name in ("cp1", "cp2", "cp3", "w1"):
+        empty_memory.add(name, "worker" if name == "w1" else "controlplane", cluster_name="demo")
+    return empty_memory
 
 
-def lock_stack(commands: Commands) -> None:
-    folder = commands.folder.parent / lock_folder("talos-stacks", "demo")
-    folder.mkdir(parents=True, exist_ok=True)
+@pytest.fixture(autouse=True)
+def settings(memory, tmp_path, monkeypatch):
+    return write_project(memory, memory_pulumi(tmp_path, monkeypatch), tmp_path, monkeypatch, "demo")
+
+
+def lock_stack():
+    LOCKS.mkdir(parents=True, exist_ok=True)
     holder = {"hostname": "runner", "pid": 1, "username": "ci", "timestamp": "2026-01-01T00:00:00Z"}
-    (folder / "lock.json").write_text(json.dumps(holder))
+    (LOCKS / "lock.json").write_text(json.dumps(holder))
 
 
-def lock_files(commands: Commands) -> list[Path]:
-    return list((commands.folder.parent / lock_folder("talos-stacks", "demo")).iterdir())
+def lock_files():
+    return [file.name for file in LOCKS.iterdir()]
 
 
-def reboots(lab: Lab) -> list[str]:
-    return [event["machine"] for event in lab.events("reboot")]
-
-
-async def node(lab: Lab, name: str) -> dict:
-    return await (await api(lab)).nodes.one(name)
+def reboots(memory):
+    return [call.target for call in memory.calls if call.name == "Reboot"]
 
 
 @pytest.mark.parametrize(
@@ -70,56 +66,50 @@ async def node(lab: Lab, name: str) -> dict:
         (("--all",), "4 nodes of demo will be rebooted:\n  batches: [cp1] [cp2] [cp3] [w1]\n"),
     ],
 )
-async def test_nothing_is_rebooted_without_valid_names_and_confirmation(commands, arguments, message) -> None:
-    before = reboots(commands.lab)
-    code, _, err = await commands.run("reboot", *arguments)
-    assert code == 1 and message in err and reboots(commands.lab) == before
+def test_nothing_is_rebooted_without_valid_names_and_confirmation(run, memory, arguments, message):
+    code, _, err = run("reboot", *arguments)
+    assert code == 1 and message in err and reboots(memory) == []
 
 
-async def test_guide_shows_the_batches_of_a_reboot(commands: Commands) -> None:
-    _, _, err = await commands.run("reboot", "--all")
-    assert_documented("reboot-all", err)
+def test_guide_shows_the_batches_of_a_reboot(run):
+    assert_documented("reboot-all", run("reboot", "--all")[2])
 
 
-async def test_held_node_is_left_out_and_cannot_be_named(commands: Commands) -> None:
-    commands.cluster["nodes"][-1]["hold"] = True
-    _, _, err = await commands.run("reboot", "--all")
-    assert "3 nodes of demo will be rebooted:\n  batches: [cp1] [cp2] [cp3]\n" in err
-    code, _, err = await commands.run("reboot", "w1", "--yes")
+def test_held_node_is_left_out_and_cannot_be_named(run, settings):
+    settings["nodes"][-1]["hold"] = True
+    write_stack(settings, "demo")
+    assert "3 nodes of demo will be rebooted:\n  batches: [cp1] [cp2] [cp3]\n" in run("reboot", "--all")[2]
+    code, _, err = run("reboot", "w1", "--yes")
     assert code == 1 and "w1 is held" in err
 
 
-async def test_node_with_an_unfinished_upgrade_is_not_rebooted(commands: Commands) -> None:
-    nodes, marker = (await api(commands.lab)).nodes, Marker(Phase.INSTALLED, "boot", "image")
-    await nodes.patch("w1", {"metadata": {"annotations": {ANNOTATION: marker.text}}})
-    code, _, err = await commands.run("reboot", "w1", "--yes")
-    await nodes.patch("w1", {"metadata": {"annotations": {ANNOTATION: None}}})
+def test_node_with_an_unfinished_upgrade_is_not_rebooted(run, memory):
+    mark_upgrade(memory, "w1", boot="earlier")
+    code, _, err = run("reboot", "w1", "--yes")
     assert code == 1 and "w1: a Talos upgrade is unfinished" in err
 
 
-async def test_update_that_starts_stops_the_reboot_before_the_next_node(commands: Commands) -> None:
-    lab, since = commands.lab, len(reboots(commands.lab))
-    lab.journal.watch(lambda entry: entry["event"] == "reboot" and lock_stack(commands))
-    code, _, err = await commands.run("reboot", "w1", "cp2", "--yes")
-    assert "no further node is rebooted" in err and len(lock_files(commands)) == 1
+def test_update_that_starts_stops_the_reboot_before_the_next_node(run, memory):
+    memory.after("Reboot", lock_stack)
+    code, _, err = run("reboot", "w1", "cp2", "--yes")
+    assert "no further node is rebooted" in err and len(lock_files()) == 1
     assert code == 1 and "demo is locked" in err and "talos-stacks reboot w1 --stack demo" in err
-    assert reboots(lab)[since:] == ["cp2"] and not (await node(lab, "cp2"))["spec"].get("unschedulable")
+    assert reboots(memory) == ["cp2"] and memory.kubernetes.cordoned == []
 
 
 @pytest.mark.parametrize(
     "command", [("reboot", "w1"), ("wipe", "w1", "/dev/sdb"), ("reset", "w1")], ids=lambda it: it[0]
 )
-async def test_command_lists_its_losses_before_it_asks_and_needs_the_lock(commands, monkeypatch, command) -> None:
-    add_data_disk(commands.lab.named("w1"))
-    monkeypatch.setattr(losses, "pods_to_evict", AsyncMock(return_value=[pod("debug", "w1", owner="")]))
-    code, _, err = await commands.run(*command)
+def test_command_lists_its_losses_before_it_asks_and_needs_the_lock(run, memory, command):
+    memory.kubernetes.add_pod("debug", "w1", owner="")
+    code, _, err = run(*command)
     assert code == 1 and re.search(r"w1: pods that no controller recreates: default/debug\n.*nothing was done", err)
-    lock_stack(commands)
-    code, _, err = await commands.run(*command, "--yes")
+    lock_stack()
+    code, _, err = run(*command, "--yes")
     assert code == 1 and "demo is locked" in err
 
 
-async def test_up_lists_its_losses_before_it_asks(commands: Commands, monkeypatch) -> None:
+def test_up_lists_its_losses_before_it_asks(run, monkeypatch):
     monkeypatch.setattr("os.environ", dict(os.environ))
     monkeypatch.setattr(losses, "local_volumes", AsyncMock(return_value=["data"]))
     preview = PulumiPreview((Step("delete", "talos-lifecycle", "Membership", "w1", (), {}, {}),), (), ())
@@ -128,70 +118,63 @@ async def test_up_lists_its_losses_before_it_asks(commands: Commands, monkeypatc
     plan = steps.RolloutPlan({"w1": (steps.Step(steps.StepKind.REMOVAL, drains=True, erases=True),)})
     summary = replace(Preview.of("demo", preview), rollout=plan)
     monkeypatch.setattr("talos_stacks.cli.commands.up.planning.summarize", lambda *_, **__: summary)
-    code, out, err = await commands.run("up")
+    code, out, err = run("up")
     assert code == 1 and re.search("w1: local volumes.*: data", out) and "confirm with --yes" in err
 
 
-async def test_lock_of_a_killed_command_is_removed_but_not_that_of_a_killed_update(commands, monkeypatch) -> None:
+def test_lock_of_a_killed_command_is_removed_but_not_that_of_a_killed_update(run, tmp_path, monkeypatch):
     monkeypatch.setattr(LockHolder, "is_alive", lambda _: False)
-    with hold_stack_lock(PulumiStack(Path("pulumi"), "demo", commands.folder), ""):
-        lock_stack(commands)
-        _, _, err = await commands.run("reboot", "w1", "--yes")
-        assert [file.name for file in lock_files(commands)] == ["lock.json"] and "talos-stacks recover" in err
+    with hold_stack_lock(PulumiStack(Path("pulumi"), "demo", tmp_path), ""):
+        lock_stack()
+        _, _, err = run("reboot", "w1", "--yes")
+        assert lock_files() == ["lock.json"] and "talos-stacks recover" in err
 
 
 @pytest.mark.parametrize("is_alias", [False, True])
-async def test_recover_removes_our_cordon(commands: Commands, monkeypatch, capsys, is_alias) -> None:
+def test_recover_removes_our_cordon(run, memory, monkeypatch, capsys, is_alias):
     monkeypatch.setattr("os.environ", dict(os.environ))
     monkeypatch.setattr("talos_stacks.pulumi_cli.recover.recover", lambda *_: [])
-    monkeypatch.setattr(PulumiStack, "deployment", lambda _: {})
-    monkeypatch.setattr(DeployedCluster, "of", lambda _: SimpleNamespace(is_bootstrapped=True))
-    cordon = {"metadata": {"annotations": {CORDON: "true"}}, "spec": {"unschedulable": True}}
-    await (await api(commands.lab)).nodes.patch("w1", cordon)
-    if is_alias:
-        commands.write_stack_file()
-        monkeypatch.chdir(commands.folder)
-        code, (out, err) = await asyncio.to_thread(run_pulumi, ["recover", "--stack", "demo"]), capsys.readouterr()
-    else:
-        code, out, err = await commands.run("recover")
+    memory.kubernetes.cordon("w1", CORDON)
+    code, out, err = (run_pulumi(["recover", "--stack", "demo"]), *capsys.readouterr()) if is_alias else run("recover")
     assert code == 0 and "w1: removed the cordon" in out, err
-    assert not (await node(commands.lab, "w1"))["spec"].get("unschedulable")
+    assert memory.kubernetes.cordoned == []
 
 
-async def start_soak(commands: Commands, monkeypatch: pytest.MonkeyPatch) -> asyncio.Task:
-    """Reboot the worker, and return the command once its soak has polled."""
-    polls, find_problem = [], soak.Soak._find_problem
+def during_soak(settings, monkeypatch, action):
+    """Give the stack a soak, and call ``action()`` after its first poll."""
+    pending, find_problem = [action], soak.Soak._find_problem
 
-    async def counted(*arguments):
-        polls.append(await find_problem(*arguments))
-        return polls[-1]
+    async def poll(*arguments):
+        problem = await find_problem(*arguments)
+        if pending:
+            pending.pop()()
+        return problem
 
-    monkeypatch.setattr(soak.Soak, "_find_problem", counted)
-    commands.cluster["rollout"]["soak"] = 120
-    reboot = asyncio.create_task(commands.run("reboot", "w1", "--yes"))
-    await until(lambda: polls or reboot.done(), "the soak")
-    return reboot
+    monkeypatch.setattr(soak.Soak, "_find_problem", poll)
+    settings["rollout"]["soak"] = 120
+    write_stack(settings, "demo")
 
 
-async def test_health_check_that_turns_unhealthy_fails_the_soak(commands: Commands, monkeypatch) -> None:
+def test_health_check_that_turns_unhealthy_fails_the_soak(run, memory, settings, monkeypatch):
     check = {"apiVersion": "v1", "kind": "Node", "name": "cp1", "expr": "!('broken' in metadata.labels)", "holdFor": 0}
-    commands.cluster["rollout"]["healthChecks"] = [check]
-    reboot, nodes = await start_soak(commands, monkeypatch), (await api(commands.lab)).nodes
-    await nodes.patch("cp1", {"metadata": {"labels": {"broken": "true"}}})
-    code, _, err = await reboot
-    await nodes.patch("cp1", {"metadata": {"labels": {"broken": None}}})
+    settings["rollout"]["healthChecks"] = [check]
+    memory.handlers["GET /api/v1"] = lambda *_: {"resources": [{"kind": "Node", "name": "nodes", "namespaced": False}]}
+    memory.kubernetes.patch_node("cp1", {"metadata": {"labels": {"rack": "a"}}})
+    label = partial(memory.kubernetes.patch_node, "cp1", {"metadata": {"labels": {"broken": "true"}}})
+    during_soak(settings, monkeypatch, label)
+    code, _, err = run("reboot", "w1", "--yes")
     assert code == 1 and re.search("failed its soak .*Node cp1", err), err
 
 
-async def test_crash_fails_the_soak_and_the_next_rollout_repeats_it(commands: Commands, monkeypatch) -> None:
-    lab, reboot = commands.lab, await start_soak(commands, monkeypatch)
-    assert not (await node(lab, "w1"))["spec"].get("unschedulable") and len(lock_files(commands)) == 1
-    await lab.named("w1").power_off()
-    await lab.named("w1").power_on()
-    code, _, err = await reboot
-    assert code == 1 and "failed its soak" in err and SOAK in (await node(lab, "w1"))["metadata"]["annotations"]
+def test_crash_fails_the_soak_and_the_next_rollout_repeats_it(run, memory, settings, monkeypatch):
+    def crash():
+        assert memory.kubernetes.cordoned == [] and len(lock_files()) == 1
+        memory["w1"].boot()
 
-    commands.cluster["rollout"]["soak"] = 1
-    code, out, err = await commands.run("reboot", "w1", "--yes")
-    assert (code, out) == (0, "rebooted 1 node\n") and "passed its soak" in err and not lock_files(commands)
-    assert SOAK not in (await node(lab, "w1"))["metadata"]["annotations"]
+    during_soak(settings, monkeypatch, crash)
+    code, _, err = run("reboot", "w1", "--yes")
+    assert code == 1 and "failed its soak" in err and SOAK in memory.kubernetes.annotations("w1")
+
+    code, out, err = run("reboot", "w1", "--yes")
+    assert (code, out) == (0, "rebooted 1 node\n") and "passed its soak" in err and not lock_files()
+    assert SOAK not in memory.kubernetes.annotations("w1")
