@@ -16,6 +16,7 @@ _PATH = re.compile(
     r"/(?:api|apis/(?P<group>[^/]+))/[^/]+(?:/namespaces/(?P<namespace>[^/]+))?"
     r"/(?P<plural>[^/]+)(?:/(?P<name>[^/]+))?(?P<eviction>/eviction)?"
 )
+_CUSTOM_GROUP = re.compile(r"/apis/([^/]+\.[^/]+(?<!\.k8s\.io))/[^/]+")
 _FIELDS = ("spec.nodeName", "status.phase", "involvedObject.uid", "type")
 """What a field selector may name."""
 _ALARMS = {"NOSPACE": "etcdserver: mvcc: database space exceeded", "CORRUPT": "etcdserver: corrupt cluster"}
@@ -44,8 +45,15 @@ def _route(machine, request, body):
         return request.method, path, partial(handler, machine, request)
     if path == "/readyz":
         return "readyz", machine.name, dict
+    group = _CUSTOM_GROUP.fullmatch(path)
+    if group and not any(resource.endswith(group[1]) for resource in cluster.kubernetes.objects):
+        return "discover", group[1], _not_installed
     parts = _PATH.fullmatch(path) or cluster.fail_test(f"unknown request {request.method} {path}")
     return _ObjectRequest(cluster, parts, request.url.params, body).route(request.method)
+
+
+def _not_installed():
+    raise HttpError(404, "the server could not find the requested resource")
 
 
 class _ObjectRequest:
@@ -80,7 +88,7 @@ class _ObjectRequest:
     def _objects(self):
         if self._resource not in self._kubernetes.objects:
             if self._is_custom:
-                raise HttpError(404, "the server could not find the requested resource")
+                _not_installed()
             self._cluster.fail_test(f"unknown resource {self._resource}")
         if self._resource == "leases":
             for machine in self._cluster.machines.values():

@@ -17,7 +17,6 @@ from talos_stacks.lifecycle.node.quorum_lock import cluster_lock
 from tests.lifecycle.kubeadm_removal.migration import serve_tokens
 from tests.lifecycle.node.outages import leftovers, mark_upgrade, raise_alarm, refusal, run
 from tests.memory_cluster.calls import ALWAYS
-from tests.memory_cluster.errors import HttpError
 from tests.memory_cluster.storage import add_replica
 from tests.simulator.machine.lab import cancel_when
 
@@ -92,10 +91,6 @@ async def test_unready_node_goes_down_undrained_with_a_warning(memory, attempts)
 
 @every_caller
 async def test_failing_health_check_stops_it_unless_skipped_with_a_warning(memory, attempts, monkeypatch):
-    def missing_api(*_):
-        raise HttpError(404)
-
-    memory.handlers["GET /apis/example.net/v1"] = missing_api
     failing = HealthChecks((Check(api_version="example.net/v1", kind="Missing", expr="true"),), 60)
     fields = {"health_checks": failing, "drain_timeout": 0.0}
     await attempts.assert_stops("w1", f"no kind Missing in example.net/v1.*{SKIP}=1", **fields)
