@@ -119,9 +119,9 @@ class HookPairs(RolloutPart):
         step = next((step for step in plan.steps.get(operation.node.name, ()) if step.kind is kind), None)
         kinds = dict.fromkeys(filter(None, (kind, *operation.shared)))
         operation.is_live = kind is StepKind.CONFIG and not (step and step.reboots)
-        operation.has_later_step = bool(
-            set(plan.steps_after(operation.node.name, kind)) - {*kinds, StepKind.KUBERNETES}
-        )
+        later = [other for other in plan.steps_after(operation.node.name, kind) if other not in kinds]
+        # A config after a Kubernetes upgrade comes too late to help, because all nodes go before it.
+        operation.has_later_step = bool(later) and later[0] is not StepKind.KUBERNETES
         soaked_as = " and ".join(kinds)  # Each combination has its own soak.
         if kind is StepKind.CONFIG and step is None:
             soaked_as = ""

@@ -178,7 +178,7 @@ class Workloads:
                 return
             obstacles[next(reason for reason, applies in checks.items() if applies)] += 1
         reasons = ", ".join(f"{count} node(s) {reason}" for reason, count in sorted(obstacles.items()))
-        message = f"0/{len(self._nodes())} nodes are available: {reasons}."
+        message = f"0/{len(self._nodes())} nodes are available: {reasons}. preemption: it is not helpful."
         condition = {"type": "PodScheduled", "status": "False", "reason": "Unschedulable", "message": message}
         pod["status"] = {"phase": "Pending", "conditions": [condition]}
 

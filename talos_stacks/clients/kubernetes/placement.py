@@ -51,7 +51,7 @@ def _required_terms(spec: Object) -> list[Sequence[Object]]:
 
 
 def _matches(requirement: Object, labels: Mapping[str, str]) -> bool:
-    value, values = labels.get(requirement["key"]), requirement.get("values") or ()
+    value, values = labels.get(requirement["key"]), requirement.get("values") or []
     match requirement["operator"]:
         case "In":
             return value in values

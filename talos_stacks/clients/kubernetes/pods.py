@@ -1,5 +1,6 @@
 """Describe the state of pods, as `kubectl describe` would explain it."""
 
+import re
 from collections.abc import Mapping
 from typing import Any
 
@@ -10,6 +11,8 @@ Pod = Mapping[str, Any]
 
 _STARTING = ("ContainerCreating", "PodInitializing")
 _MAX_MESSAGE = 200  # characters
+_PREEMPTION = re.compile(r"(?: no new claims to deallocate,)? preemption: .*")
+"""The end of the scheduler's message, which only repeats that no Node fits."""
 
 
 async def all_pods(client: Client) -> list[Pod]:
@@ -61,5 +64,5 @@ def describe(pod: Pod) -> str:
 
 def _with_message(state: Mapping[str, Any]) -> str:
     reason = str(state.get("reason", "unknown"))
-    message = masked_line(str(state.get("message", "")), _MAX_MESSAGE)
+    message = masked_line(_PREEMPTION.sub("", str(state.get("message", ""))), _MAX_MESSAGE)
     return f"{reason} ({message})" if message else reason

@@ -154,10 +154,13 @@ class Client:
         request = machine_pb2.ServiceRestartRequest(id=name)
         self._connection.single((await self._connection.call(self._machine.ServiceRestart, [request], 60.0)).messages)
 
-    async def containers(self) -> tuple[Container, ...]:
-        """Return the containers of the node's pods from the container runtime, including exited ones."""
+    async def containers(self, *, timeout: float = 0) -> tuple[Container, ...]:
+        """Return the containers of the node's pods from the container runtime, including exited ones.
+
+        Talos asks the runtime about each container in turn, so a full node may need a longer ``timeout`` than usual.
+        """
         request = machine_pb2.ContainersRequest(namespace=_KUBERNETES_NAMESPACE, driver=common_pb2.CRI)
-        response = await self._query(self._machine.Containers, request)
+        response = await self._query(self._machine.Containers, request, timeout)
         return decode.containers(self._connection.single(response.messages).containers)
 
     async def logs(self, name: str, *, container: bool = False, tail: int) -> str:
@@ -505,8 +508,8 @@ class Client:
         self._prefers_stored_kubeconfig = text is not None
         return text
 
-    async def _query(self, method: ServiceMethod[Request, Response], request: Request) -> Response:
-        return await self._with_retries(lambda: self._connection.call(method, [request], self._timeout))
+    async def _query(self, method: ServiceMethod[Request, Response], request: Request, timeout: float = 0) -> Response:
+        return await self._with_retries(lambda: self._connection.call(method, [request], timeout or self._timeout))
 
     async def _spec(self, namespace: str, kind: str, name: str) -> bytes:
         """Return the serialized spec of a COSI resource."""

@@ -5,8 +5,9 @@ can still say Ready. So a pod on the changed node counts only if its Node is rea
 """
 
 import contextlib
-from collections.abc import Awaitable, Callable, Collection, Sequence
+from collections.abc import Callable, Collection, Coroutine, Sequence
 from dataclasses import dataclass
+from typing import Any
 
 from talos_stacks.clients.kubernetes import Client, KubernetesError, Node
 from talos_stacks.clients.kubernetes.controllers import Controller, Controllers, controllers_of
@@ -48,7 +49,7 @@ class ChangedNode:
     old_name: str
     name: str
     node: Node | None
-    containers: Callable[[], Awaitable[Sequence[Container]]]
+    containers: Callable[[], Coroutine[Any, Any, Sequence[Container]]]
 
 
 class ShortfallSearch:

@@ -31,6 +31,7 @@ from talos_stacks.lifecycle.node.spec import NodeRef, with_moved
 _WAITING_FOR = "its workloads to come back"
 _SKIP_HINT = f"to skip the check once, set {SKIP}=1 ({GUIDE}#if-an-application-does-not-come-back)"
 _HINT = f"fix the cause or revert the change, and run the command again; {_SKIP_HINT}"
+_CONTAINERS_TIMEOUT = 30.0  # seconds
 _ONE_TRY = replace(QUICK_PROBE, backoff=NO_RETRY)
 
 
@@ -137,8 +138,8 @@ class RecoveryGate:
                 record = watch.record
                 hint = (
                     f"{machine.name} was not changed, because that could spread the damage; fix the cause or revert"
-                    f" the last change of {record.name}, and run the command again; if you accept the loss, run"
-                    f" `kubectl annotate node {record.holder} {record.key}-` first"
+                    f" the last change of {record.name}, and run the command again;"
+                    f" {_describe_acceptance(record)} first"
                 )
                 await self._wait_for(client_pool, watch, hint, unless_suspended=True)
 
@@ -213,12 +214,7 @@ class RecoveryGate:
                 if watch.record.names.intersection(names):
                     await self._wait_for(client_pool, watch, _HINT, unless_suspended=watch.record not in noted)
                 elif members is not None and watch.unmet and not watch.is_suspended:
-                    problem = (
-                        f"since an earlier change, it is waiting for {watch.unmet.waiting_for}: {watch.unmet.seen}"
-                    )
-                    warn(
-                        self._wait_options.report, f"{watch.record.name}: {problem}; no other node goes down until then"
-                    )
+                    warn(self._wait_options.report, _describe_damage(watch.record, watch.unmet))
 
     def _blockers(self, machine: Addressable, change: Change) -> list[_Watch]:
         if any(machine.name in watch.record.names for watch in self._damaged.values()):
@@ -348,7 +344,7 @@ class RecoveryGate:
         node: Node | None = None
 
         async def containers() -> Sequence[Container]:
-            return await (await client_pool.client(machine)).containers() if machine else ()
+            return await (await client_pool.client(machine)).containers(timeout=_CONTAINERS_TIMEOUT) if machine else ()
 
         if machine:
             try:  # The change may have renamed the node.
@@ -375,6 +371,17 @@ class RecoveryGate:
 
     def _warn(self, machine: Addressable, message: str) -> None:
         warn(self._wait_options.report, f"{label(machine)}: {message}")
+
+
+def _describe_damage(record: RecoveryRecord, unmet: Unmet) -> str:
+    return (
+        f"{record.name}: a workload has not come back since its last change, so the next rollout waits for"
+        f" {unmet.waiting_for}; last seen: {unmet.seen}; {_describe_acceptance(record)}"
+    )
+
+
+def _describe_acceptance(record: RecoveryRecord) -> str:
+    return f"if you accept the loss, run `kubectl annotate node {record.holder} {record.key}-`"
 
 
 async def _store(api: Client, record: RecoveryRecord) -> None:

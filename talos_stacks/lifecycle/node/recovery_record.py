@@ -87,11 +87,12 @@ def _parse(holder: str, text: str) -> RecoveryRecord | None:
             Baseline(Reference(*map(str, reference)), int(ready), int(generation), str(selector))
             for *reference, ready, generation, selector in fields["workloads"]
         )
+        machine = fields["machine"]
         return RecoveryRecord(
             name=str(fields["name"]),
             node_name=str(fields["node"]),
             holder=holder,
-            machine=NodeRef(*map(str, fields["machine"])) if fields["machine"] else None,
+            machine=NodeRef(str(machine[0]), str(machine[1])) if machine else None,
             is_control_plane=bool(fields["controlPlane"]),
             settings=frozenset(map(str, fields["settings"])),
             baselines=baselines,

@@ -9,9 +9,12 @@ import pytest
 from talos_stacks.clients.talos import NotReady
 from talos_stacks.health.workload.spec import SKIP
 from talos_stacks.lifecycle.node.annotations import WORKLOADS
+from talos_stacks.lifecycle.rollout.operation import NodeOperation
 from talos_stacks.lifecycle.rollout.reboot import RollingReboot
+from talos_stacks.lifecycle.rollout.steps import StepKind
 from tests.components.rollout.memory_stack import NEEDS_REBOOT
-from tests.lifecycle.node.outages import NEW_VERSION
+from tests.lifecycle.node.outages import NEW_VERSION, run
+from tests.lifecycle.node.test_erased_workloads import join_again
 from tests.memory_cluster.calls import ALWAYS
 
 pytestmark = pytest.mark.slow
@@ -196,6 +199,21 @@ async def test_update_fails_at_its_end_if_the_last_node_is_not_repaired(stack):
     stack.start_update(SYSCTL)
     await stack.apply_config("w2")
     with pytest.raises(pulumi.RunError, match="Deployment default/shop"):
+        await stack.rollout.workload.finish()
+
+
+async def test_update_fails_at_its_end_if_a_successor_does_not_run_its_daemon_sets(stack):
+    memory, _ = deploy(stack, kind="DaemonSet")
+    stack.start_update()
+    await stack.rollout.goes_first(stack.topology.node("w2"))  # The update has read the Nodes before the removal.
+    await run(memory, "removal", "w1")
+    join_again(memory, "w1")
+    memory.workloads.label("w1", **POOL)
+    memory.workloads.broken["w1"] = "no network"
+    await stack.rollout._gates.runner.run(NodeOperation(stack.topology.node("w1"), StepKind.JOIN))
+    with pytest.raises(NotReady, match="w2 was not changed"):
+        await stack.change_machine("w2")
+    with pytest.raises(pulumi.RunError, match="DaemonSet default/shop to have a ready pod on w1"):
         await stack.rollout.workload.finish()
 
 

@@ -7,9 +7,10 @@ import pytest
 import pytest_asyncio
 
 from talos_stacks.health.polling import WaitOptions
-from talos_stacks.health.workload.spec import SKIP, Check, HealthChecks
+from talos_stacks.health.workload.spec import SKIP, Check, HealthChecks, WorkloadCheck
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node import kubernetes_node
+from talos_stacks.lifecycle.node.recovery_gate import Change, RecoveryGate
 from talos_stacks.lifecycle.node.staged_config import stage_and_reboot, uncordon_node
 from talos_stacks.lifecycle.node_removal import run
 from talos_stacks.simulator.machine.storage import StorageLayout
@@ -47,6 +48,16 @@ async def test_upgrade_ends_only_after_the_rebuild(lab: Lab, preset: str) -> Non
     upgrade = TalosUpgrade(lab, "w1", health_checks=replace(ALL, checks=(Check(preset),)))
     await upgrade.run()
     assert upgrade.count("reboot") == 1 and is_rebuilt(lab)
+
+
+async def test_workload_check_waits_for_the_simulated_database(lab: Lab) -> None:
+    upgrade, lines = TalosUpgrade(lab, "w1"), []
+    node, wait_options = upgrade.release.machine, WaitOptions(timeout=60, report=lines.append)
+    gate = RecoveryGate(upgrade.release.control_planes, lab.credentials(), wait_options, WorkloadCheck())
+    await gate.record(node, Change(is_control_plane=False))
+    await upgrade.run()
+    await gate.wait(node)
+    assert "waiting for Cluster database/postgres to have 4 ready pods" in lines[0] and is_rebuilt(lab)
 
 
 async def test_next_update_waits_for_the_rebuild_that_an_interrupted_one_caused(lab: Lab) -> None:

@@ -77,6 +77,7 @@ async def test_error_names_the_workload_the_pod_and_the_reason_of_the_scheduler(
     message = await failure(memory, unlabel, evict)
     assert f"for {kind} default/shop to have 2 ready pods; last seen: it has 1; pod default/shop-" in message
     assert "is not scheduled: Unschedulable (0/2 nodes are available: 1 node(s) didn't match Pod's node" in message
+    assert "preemption" not in message
     assert f"waiting for {kind} default/shop to have 2 ready pods" in memory.lines[0]
 
 
@@ -84,6 +85,12 @@ async def test_error_names_the_workload_the_pod_and_the_reason_of_the_scheduler(
 async def test_error_has_the_reason_of_the_kubelet(memory, kind):
     add_shop(memory, kind)
     assert "is Pending (FailedCreatePodSandBox: plugin type=flannel failed" in await failure(memory, break_network)
+
+
+async def test_full_node_may_take_long_to_list_its_containers(memory):
+    add_shop(memory)
+    memory.before("Containers w1", lambda: asyncio.sleep(20))
+    assert await change(memory, reboot, timeout=60) == 20
 
 
 async def test_wait_ends_when_a_slow_pod_is_ready(memory):

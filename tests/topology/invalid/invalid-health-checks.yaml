@@ -7,6 +7,7 @@
 # rollout.healthChecks[5].labelSelector: is a string, not a mapping; list the labels directly, as in labelSelector: { app: broker }
 # rollout.healthChecks[5].holdFor: 5m is a string, not an integer; use 300: the value is in seconds, without a suffix
 # rollout.healthChecks[5].timeout: unknown key; use rollout.healthCheckTimeout, which applies to all checks
+# rollout.workloadCheck.excludeNamespaces[0]: CI is not a valid name; use at most 63 lowercase letters, digits and hyphens, with no hyphen at either end (RFC 1123)
 config:
   talos-stacks:cluster:
     name: demo
@@ -27,6 +28,7 @@ config:
     - {name: worker-01, role: worker, address: 192.168.1.131, cores: 4, memory: 8192}
     rollout:
       healthCheckTimeout: 60
+      workloadCheck: {excludeNamespaces: [CI]}
       healthChecks:
       - rook-cehp
       - {apiVersion: apps/v1, kind: StatefulSet, expr: status.readyReplicas = 3}

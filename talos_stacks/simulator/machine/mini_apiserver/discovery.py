@@ -31,6 +31,7 @@ def documents(kinds: Sequence[Kind]) -> dict[str, dict[str, Any]]:
     return {
         "/api": {"kind": "APIVersions", "versions": ["v1"], "serverAddressByClientCIDRs": []},
         "/apis": {"kind": "APIGroupList", "apiVersion": "v1", "groups": list(groups.values())},
+        **{f"/apis/{name}": {"kind": "APIGroup", "apiVersion": "v1", **group} for name, group in groups.items()},
         **lists,
     }
 
