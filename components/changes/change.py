@@ -39,6 +39,19 @@ class StackChange:
         return [(self.state.nodes[node.name], node) for node in self.topology.nodes if node.name in self.state.nodes]
 
     @cached_property
+    def control_planes(self) -> list[tuple[AppliedConfig, Node]]:
+        """The control planes that stay, each with its applied config, for rules about the settings of the cluster.
+
+        If all of them are new, each is paired with the config of one that retires.
+        """
+        staying = [(old, node) for old, node in self.existing_nodes if old.is_controlplane and node.is_controlplane]
+        retiring = (self.state.nodes.get(node.name) for node in self.topology.retiring)
+        predecessor = next((old for old in retiring if old and old.is_controlplane), None)
+        if staying or predecessor is None:
+            return staying
+        return [(predecessor, node) for node in self.topology.controlplanes]
+
+    @cached_property
     def pending(self) -> PendingChanges:
         """What differs between the state and the stack file."""
         return PendingChanges(self.topology, self.state, self.render_text, self.platform.assigns_addresses)

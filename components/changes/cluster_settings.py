@@ -17,7 +17,7 @@ def check_subnets(change: StackChange) -> Iterator[Finding]:
     """Reject a change of the pod or service subnets."""
     network = change.topology.network
     subnets = {"podSubnets": network.pod_subnets, "serviceSubnets": network.service_subnets}
-    for old, node in [(old, node) for old, node in change.existing_nodes if old.is_controlplane][:1]:
+    for old, node in change.control_planes[:1]:
         for field in changed_bootstrap_fields(old.text, change.render_text(node)):
             key = str(field.setting[-1])
             if field.setting[:-1] == ("cluster", "network") and key in subnets:
@@ -57,7 +57,7 @@ def check_name(change: StackChange) -> Iterator[Finding]:
 def check_endpoint(change: StackChange) -> Iterator[Finding]:
     """Warn that exported kubeconfigs keep the old endpoint."""
     new = change.topology.endpoint.url
-    for applied, node in [(old, node) for old, node in change.existing_nodes if old.is_controlplane][:1]:
+    for applied, node in change.control_planes[:1]:
         old, final = applied.configuration.endpoint, change.render(node)
         if final and old not in ("", new, final.configuration.endpoint):
             message = f"is not the endpoint in the kubeconfig output ({old}), which this update changes"

@@ -115,8 +115,8 @@ def _switches(change: StackChange) -> Iterator[_Switch]:
     if state.kubeconfig is None:
         return
     was_held = (state.manifests_resource.output(HELD) if state.manifests_resource else None) or ()
-    for old, node in change.existing_nodes:
-        if not (node.is_controlplane and old.is_controlplane) or node.hold or node.name in was_held:
+    for old, node in change.control_planes:
+        if node.hold or node.name in was_held:
             continue
         final = change.render(node)
         switch = _compare(change, old, final) if final else None

@@ -18,6 +18,7 @@ _FIRST_SYNC = (
     " applied now, and manual changes to objects that Talos created may be reverted"
 )
 _PRUNED = "deleted from Kubernetes, unless another manager has taken it over"
+_WORKLOADS = ("CronJob", "DaemonSet", "Deployment", "Pod", "ReplicaSet", "StatefulSet")
 _ORPHANED = "Talos before 1.13 kept no inventory, so this stays in Kubernetes"
 
 
@@ -91,6 +92,11 @@ async def _report(args: pulumi.ResourceHookArgs, held: Sequence[str] = ()) -> No
     }
     for line in _describe_changes(old["manifests"], new.get("manifests") or {}, outcome, hidden):
         pulumi.log.info(line)
+    if has_inventory and (stopped := list(_deleted_workloads(old["manifests"], new.get("manifests") or {}))):
+        pulumi.log.warn(
+            f"the update deletes {join_names(stopped, limit=8)}, so their pods stop, whatever their disruption budgets;"
+            " to keep the objects of a chart or folder, list it in manifests.bootstrapOnly"
+        )
     kept = {secret_key(item) for objects in released.values() for item in objects if item["kind"] == "Secret"}
     for name in sorted(old_secrets - secrets - kept):
         pulumi.log.info(f"Secret {name}: removed; {_PRUNED} or a manifest has it")
@@ -111,6 +117,17 @@ def _may_prune(old: Mapping[str, Any], new: Mapping[str, Any], outputs: Mapping[
     if any(kind != ADDED for kind in kinds) or UNLISTED in (outputs.get("drift") or {}).values():
         return True
     return old.get("settings") != new.get("settings")
+
+
+def _deleted_workloads(old: Mapping[str, Any], new: Mapping[str, Any]) -> Iterator[str]:
+    """Yield the workloads that no manifest has anymore. The state does not have the objects of a secret or a URL."""
+    remaining = {name for text in new.values() for name in objects_of(str(text))}
+    for manifest, change in changes(old, new).items():
+        objects = objects_of(str(old.get(manifest, "")))
+        if change == REMOVED and not objects:
+            yield f"any workloads of manifest {manifest}"
+        elif change == REMOVED or objects_of(str(new[manifest])):
+            yield from (name for name in objects if name not in remaining and name.partition(" ")[0] in _WORKLOADS)
 
 
 def _describe_changes(old: Mapping[str, Any], new: Mapping[str, Any], outcome: str, hidden: str) -> Iterator[str]:

@@ -83,9 +83,9 @@ def rejects_new_tokens(change: StackChange, name: str) -> bool:
 
 
 def _compare(change: StackChange) -> Iterator[tuple[FinalConfig, _TokenSettings, _TokenSettings]]:
-    """Yield each existing control plane's new config and its old and new settings, unless those are secrets."""
-    for old, node in change.existing_nodes:
-        if node.is_controlplane and old.is_controlplane and (final := change.render(node)):
+    """Yield each control plane's new config and its old and new settings, unless those are secrets."""
+    for old, node in change.control_planes:
+        if final := change.render(node):
             new = _TokenSettings.of(final.configuration)
             if not any(map(has_placeholder, (*new.issuers, *new.audiences))):
                 yield final, _TokenSettings.of(old.configuration), new

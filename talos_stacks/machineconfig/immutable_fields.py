@@ -167,13 +167,13 @@ def _fields(old: Documents, new: Documents) -> Iterator[ImmutableChange]:
     for path, consequence in _FIELDS.items():
         before = get(left, *path)
         if before != get(right, *path) and (before or path[-1] not in ENCRYPTION_KEYS):
-            yield ImmutableChange(_location_of(path, old, new), path, consequence)
+            yield ImmutableChange(location_of_change(path, old, new), path, consequence)
     taints = ("machine", "nodeTaints")
     if get(right, "machine", "type") == "worker" and get(left, *taints) != get(right, *taints):
-        yield ImmutableChange(_location_of(taints, old, new), taints, _WORKER_TAINTS)
+        yield ImmutableChange(location_of_change(taints, old, new), taints, _WORKER_TAINTS)
 
 
-def _location_of(field: Path, old: Documents, new: Documents) -> ConfigPath:
+def location_of_change(field: Path, old: Documents, new: Documents) -> ConfigPath:
     """Return where the new config has a field, or where the old one had it if its document is gone."""
     title, path = locate_field(field, new)
     if title == MAIN and get(new.get(MAIN), *path) is None:

@@ -175,6 +175,13 @@ def test_adding_a_stack_changes_no_other_file(run: Run, tmp_path: Path) -> None:
     assert run("check", "--project", "mine")[1] == "mine: no findings\nsecond: no findings\n"
 
 
+@pytest.mark.parametrize("workers", ["none", "10.20.0.121"])
+def test_stack_without_workers_keeps_its_pods_when_it_gets_one(run: Run, tmp_path: Path, workers: str) -> None:
+    assert run("new", "mine", *arguments("bare-metal", workers=workers))[0] == 0
+    text = (tmp_path / "mine/Pulumi.mine.yaml").read_text()
+    assert ("allowSchedulingOnControlPlanes: true" in text) is (workers == "none")
+
+
 def test_all_missing_values_are_reported_together(run: Run, tmp_path: Path) -> None:
     code, _, err = run("new", "mine", "--platform", "proxmox", "--set", "controlplanes=10.0.0.111")
     assert code == 1

@@ -4,6 +4,7 @@
 # `before` the old one if there is any. `documents` has both again, for an edit that the converter leaves to the user.
 # A patch goes to the control plane nodes, unless `for` names another folder. `stack` and `stack before` change the
 # stack file. `expect` lists the impacts on the first node that changes, so that all forms cannot be wrong together.
+# `pods` is a part of the one warning about pods. An edit without that key must be harmless to them.
 
 # The stack file
 pod subnets: {stack: {network.podSubnets: [10.200.0.0/16]}, expect: [IDENTITY], rejected: true}
@@ -29,7 +30,7 @@ single sign-on: {stack: {apiServer.oidc: {issuer: "https://login.example.net", c
 encryption at rest: {stack before: {apiServer.encryption: reads}, stack: {apiServer.encryption: writes}, expect: [SERVICE]}
 no encryption at rest: {stack before: {apiServer.encryption: reads}, stack: {apiServer.encryption: none}}
 scheduling on control planes: {stack: {allowSchedulingOnControlPlanes: true}, expect: [LIVE, SERVICE]}
-firewall: {stack: {firewall: {talosApi: [10.8.0.0/24], kubernetesApi: [10.8.0.0/24]}}, expect: [LIVE]}
+firewall: {stack: {firewall: {talosApi: [10.8.0.0/24], kubernetesApi: [10.8.0.0/24]}}, expect: [LIVE], pods: blocks every port}
 Talos API access: {stack: {talosAccess: {on-call: "os:operator"}}}
 serving certificates: {stack: {kubelet.servingCertificates: {approver: v0.10.0, metricsServer: v0.9.1}}, expect: [MANIFESTS, SERVICE]}
 power cycle: {stack: {rollout.rebootMode: powercycle}, expect: [LIVE]}
@@ -79,13 +80,13 @@ node CIDR mask:
   documents: {after: "kind: KubeNetworkConfig\nnodeCIDRMaskSizeIPv4: 25"}
   expect: [SERVICE]
 controller manager flag: {after: "cluster: {controllerManager: {extraArgs: {v: '3'}}}", expect: [SERVICE]}
-no controller manager: {after: "machine: {controlPlane: {controllerManager: {disabled: true}}}", expect: [SERVICE]}
+no controller manager: {after: "machine: {controlPlane: {controllerManager: {disabled: true}}}", expect: [SERVICE], pods: no pod is replaced}
 scheduler config: {after: "cluster: {scheduler: {config: {parallelism: 4}}}", expect: [SERVICE]}
-no scheduler: {after: "machine: {controlPlane: {scheduler: {disabled: true}}}", expect: [SERVICE]}
+no scheduler: {after: "machine: {controlPlane: {scheduler: {disabled: true}}}", expect: [SERVICE], pods: stay Pending}
 etcd flag: {after: "cluster: {etcd: {extraArgs: {election-timeout: '2000'}}}", expect: [REBOOT]}
 external cloud provider: {after: "cluster: {externalCloudProvider: {enabled: true}}", expect: [SERVICE]}
-KubePrism port: {for: all, after: "machine: {features: {kubePrism: {port: 7446}}}", expect: [SERVICE]}
-no KubePrism: {for: all, after: "machine: {features: {kubePrism: {enabled: false}}}", expect: [SERVICE]}
+KubePrism port: {for: all, after: "machine: {features: {kubePrism: {port: 7446}}}", expect: [SERVICE], pods: another port}
+no KubePrism: {for: all, after: "machine: {features: {kubePrism: {enabled: false}}}", expect: [SERVICE], pods: is turned off}
 Talos API for pods:
   after: "machine: {features: {kubernetesTalosAPIAccess: {enabled: true, allowedRoles: ['os:reader'], allowedKubernetesNamespaces: [a]}}}"
   expect: [LIVE]
@@ -100,7 +101,7 @@ headers of an external manifest:
     before: "kind: KubeExternalManifestConfig\nname: a\nurl: https://example.net/a.yaml"
     after: "kind: KubeExternalManifestConfig\nname: a\nurl: https://example.net/a.yaml\nheaders: {X-Token: CANARY}"
   expect: [MANIFESTS]
-no CoreDNS: {after: "cluster: {coreDNS: {disabled: true}}", expect: [MANIFESTS]}
+no CoreDNS: {after: "cluster: {coreDNS: {disabled: true}}", expect: [MANIFESTS], pods: turns CoreDNS off}
 CoreDNS image: {after: "cluster: {coreDNS: {image: 'example.net/coredns:v1'}}", expect: [MANIFESTS]}
 kube-proxy mode: {after: "cluster: {proxy: {mode: ipvs}}", expect: [MANIFESTS]}
 Flannel flag: {after: "cluster: {network: {cni: {name: flannel, flannel: {extraArgs: [--iface=eth0]}}}}", expect: [MANIFESTS]}
@@ -112,7 +113,7 @@ registered taints:
   for: worker
   after: "machine: {kubelet: {extraConfig: {registerWithTaints: [{key: a, effect: NoSchedule}]}}}"
   expect: [NOTHING]
-cluster DNS: {for: all, after: "machine: {kubelet: {clusterDNS: [10.96.0.11]}}", expect: [SERVICE]}
+cluster DNS: {for: all, after: "machine: {kubelet: {clusterDNS: [10.96.0.11]}}", expect: [SERVICE], pods: running pods keep the old one}
 node IP: {for: all, after: "machine: {kubelet: {nodeIP: {validSubnets: ['!10.9.0.99/32']}}}", expect: [SERVICE]}
 registration with the FQDN: {for: all, after: "machine: {kubelet: {registerWithFQDN: true}}", expect: [SERVICE]}
 credential provider: {for: all, after: "machine: {kubelet: {credentialProviderConfig: {providers: [{name: a}]}}}", expect: [SERVICE]}
@@ -144,7 +145,7 @@ image cache: {for: all, after: "machine: {features: {imageCache: {localEnabled: 
 host DNS: {for: all, after: "machine: {features: {hostDNS: {enabled: true, resolveMemberNames: true}}}", expect: [LIVE]}
 search domains: {for: all, after: "machine: {network: {searchDomains: [example.net]}}", expect: [LIVE]}
 static host: {for: all, after: "machine: {network: {extraHostEntries: [{ip: 10.9.0.9, aliases: [a]}]}}", expect: [LIVE]}
-KubeSpan: {for: all, after: "machine: {network: {kubespan: {enabled: true}}}", expect: [LIVE]}
+KubeSpan: {for: all, after: "machine: {network: {kubespan: {enabled: true}}}", expect: [LIVE], pods: changes the MTU}
 second link: {for: all, after: "machine: {network: {interfaces: [{interface: eth1, mtu: 9000}]}}", expect: [LIVE]}
 key of an encrypted partition:
   for: all
@@ -160,3 +161,48 @@ encryption of a partition:
   documents: {after: "kind: VolumeConfig\nname: STATE\nencryption: {provider: luks2, keys: [{slot: 0, nodeID: {}}]}"}
   expect: [REINSTALL]
   rejected: true
+
+# Changes that hurt pods, and their harmless opposites
+evicting taint: {after: "machine: {nodeTaints: {a: NoExecute}}", pods: tolerate it at once}
+evicting taint of a worker: {for: worker, after: "machine: {nodeTaints: {a: 'b:NoExecute'}}", pods: kubectl taint}
+removed taint: {before: "machine: {nodeTaints: {a: NoExecute}}"}
+taint of a control plane that runs pods:
+  stack before: {allowSchedulingOnControlPlanes: true}
+  stack: {allowSchedulingOnControlPlanes: true}
+  after: "machine: {nodeTaints: {a: 'b:NoSchedule'}}"
+  pods: cannot return after a drain
+no scheduling on control planes: {stack before: {allowSchedulingOnControlPlanes: true}}
+removed label:
+  stack before: {nodes.1.role: gpu, roles.gpu.labels: {example.net/a: b}}
+  stack: {nodes.1.role: gpu, roles.gpu: {}}
+  pods: is removed, so DaemonSets
+changed label: {for: all, before: "machine: {nodeLabels: {a: b}}", after: "machine: {nodeLabels: {a: c}}", pods: "changes, so DaemonSets"}
+removed static pod: {for: all, before: "machine: {pods: [{metadata: {name: a}, spec: {containers: [{name: a}]}}]}", pods: static pod}
+removed seccomp profile: {for: all, before: "machine: {seccompProfiles: [{name: a, value: {defaultAction: SCMP_ACT_LOG}}]}", pods: profile}
+removed registry password: {for: all, before: "machine: {registries: {config: {r.example.net: {auth: {username: a, password: b}}}}}", pods: whose image}
+removed credential provider: {for: all, before: "machine: {kubelet: {credentialProviderConfig: {providers: [{name: a}]}}}", pods: whose image}
+removed registry mirror: {stack before: {network.registryMirrors: {ghcr.io: ["https://mirror.example.net"]}}}
+fewer pods: {for: all, after: "machine: {kubelet: {extraConfig: {maxPods: 50}}}", pods: no longer fit}
+second cluster DNS: {for: all, before: "machine: {kubelet: {clusterDNS: [10.96.0.10]}}", after: "machine: {kubelet: {clusterDNS: [10.96.0.10, 10.96.0.11]}}"}
+no host DNS for CoreDNS: {for: all, after: "machine: {features: {hostDNS: {enabled: true, forwardKubeDNSToHost: false}}}", pods: no longer serves CoreDNS}
+no KubeSpan: {for: all, before: "machine: {network: {kubespan: {enabled: true}}}", pods: only KubeSpan connects}
+network policies: {after: "cluster: {network: {cni: {name: flannel, flannel: {kubeNetworkPoliciesEnabled: true}}}}", pods: NetworkPolicies}
+stricter Pod Security:
+  after: "cluster: {apiServer: {admissionControl: [{name: PodSecurity, configuration: {defaults: {enforce: restricted}}}]}}"
+  pods: stricter Pod Security level
+looser Pod Security: {after: "cluster: {apiServer: {admissionControl: [{name: PodSecurity, configuration: {defaults: {enforce: privileged}}}]}}"}
+end of an exemption:
+  before: "cluster: {apiServer: {admissionControl: [{name: PodSecurity, configuration: {exemptions: {namespaces: [a]}}}]}}"
+  pods: ends an exemption
+stricter Namespace:
+  before: "cluster: {inlineManifests: [{name: a, contents: '{kind: Namespace, metadata: {name: a, labels: {pod-security.kubernetes.io/enforce: privileged}}}'}]}"
+  after: "cluster: {inlineManifests: [{name: a, contents: '{kind: Namespace, metadata: {name: a}}'}]}"
+  pods: gives a Namespace
+closed port of a workload:
+  stack before: {firewall: {talosApi: [10.8.0.0/24], kubernetesApi: [10.8.0.0/24], workloads: {web: {tcp: [80, 443]}}}}
+  stack: {firewall: {talosApi: [10.8.0.0/24], kubernetesApi: [10.8.0.0/24], workloads: {web: {tcp: [443]}}}}
+  pods: no longer lets some clients
+other operators and a renamed workload:
+  stack before: {firewall: {talosApi: [10.8.0.0/24], kubernetesApi: [10.8.0.0/24], workloads: {web: {tcp: [80]}}}}
+  stack: {firewall: {talosApi: [10.7.0.0/24], kubernetesApi: [10.7.0.0/24], workloads: {www: {tcp: [80, 443]}}}}
+no firewall: {stack before: {firewall: {talosApi: [10.8.0.0/24], kubernetesApi: [10.8.0.0/24]}}}

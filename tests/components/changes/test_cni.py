@@ -16,6 +16,8 @@ from tests.components.changes.support import PLATFORM, deployed_resources, error
 from tests.components.changes.test_same_edits import FORMS, cluster
 from tests.versions import CONTRACT_1_12
 
+pytestmark = pytest.mark.slow
+
 NONE = {"network.cni": "none"}
 WAIVER = {"waivers": [{"check": "cni-change", "reason": "planned"}]}
 CHART = {"repository": "https://charts.example.net", "version": "1.0.0", "digest": f"sha256:{'0' * 64}"}

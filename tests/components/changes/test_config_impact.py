@@ -15,6 +15,7 @@ from talos_stacks.machineconfig.provenance import lookup
 from talos_stacks.machineconfig.provenance.lookup import SourceLookup
 from talos_stacks.machinery import ConfigError, generate_configuration
 from tests.components.changes.support import lab_plan
+from tests.docs.outputs import assert_documented
 from tests.documents import document
 
 pytestmark = pytest.mark.slow
@@ -88,6 +89,13 @@ def test_first_or_removed_mtu_is_not_called_protected(report, patches, before, a
 
     (warning,) = report(render(plan(before)), plan(after))
     assert "is not protected by try mode" in warning and reason in warning
+
+
+def test_warning_about_pods_names_all_its_nodes_once(report, patches):
+    old = render(lab_plan(patches=patches))
+    (patches / "worker/70-own.yaml").write_text(document("KubeletConfig", config={"maxPods": 20}))
+    (warning,) = report(old, lab_plan(patches=patches))
+    assert_documented("pod-impact", warning)
 
 
 def test_rotated_ca_is_left_to_the_rotation_rule(report, patches):

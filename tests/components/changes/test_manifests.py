@@ -39,6 +39,19 @@ async def test_preview_lists_changed_manifests_and_pruned_objects(logged):
     ]
 
 
+async def test_deleted_workloads_get_a_warning(logged, monkeypatch):
+    warnings = []
+    monkeypatch.setattr("pulumi.log.warn", warnings.append)
+    workload = "apiVersion: apps/v1\nkind: Deployment\nmetadata: {name: web, namespace: shop}\n"
+    await report({"a": workload, "b": CONFIG_MAP}, {"moved": workload})
+    await report({"a": workload}, {"a": "digest"})
+    await report({"a": workload}, {}, old_talos="v1.12.4")
+    assert warnings == []
+    await report({"a": f"{workload}---\n{CONFIG_MAP}", "b": "digest"}, {"a": CONFIG_MAP})
+    (warning,) = warnings
+    assert warning.startswith("the update deletes Deployment shop/web and any workloads of manifest b, so their pods")
+
+
 async def test_handover_is_not_reported_as_a_deletion(logged):
     secret = '[{"kind": "Secret", "metadata": {"name": "key"}}]'
     old = {"talos": TALOS, "manifests": {"a": CONFIG_MAP}, "secrets": ["default/key"]}

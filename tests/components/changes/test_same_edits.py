@@ -16,6 +16,7 @@ from talos_stacks.machineconfig.immutable_fields import immutable_changes, parse
 from talos_stacks.machineconfig.impact import effects
 from talos_stacks.machineconfig.network_changes import can_break_connections, network_changes
 from talos_stacks.machineconfig.plan import unchecked_plan
+from talos_stacks.machineconfig.pod_impact import pod_impacts
 from talos_stacks.machineconfig.redaction import redact_rendered, secret_paths
 from talos_stacks.releases.compatibility import DEFAULT_TALOS
 from talos_stacks.topology import load
@@ -45,13 +46,14 @@ CANARY = "CANARY"
 
 @dataclass(frozen=True)
 class Verdict:
-    """What the user is told and what the rollout does. All but the findings are by node."""
+    """What the user is told and what the rollout does. All but the last three are by node."""
 
     impacts: dict
     read_once: dict
     is_tried: dict
     can_break_connections: dict
     shows_value: dict
+    pods: list
     errors: list
     warnings: list
 
@@ -114,6 +116,7 @@ def verdict_of(edit, form, folder):
         by_node(lambda *pair: bool(network_changes(*pair))),
         by_node(can_break_connections),
         by_node(shows_canary),
+        consequences_for_pods(change),
         keys_of(analyze(change, ERRORS)),
         keys_of(analyze(change, WARNINGS)),
     )
@@ -121,6 +124,11 @@ def verdict_of(edit, form, folder):
 
 def impacts(old, new):
     return sorted({effect.impact.name for effect in effects(old, new, DEFAULT_TALOS.minor, upgrades=True)})
+
+
+def consequences_for_pods(change):
+    configs = ((old.configuration, change.render(node).configuration) for old, node in change.existing_nodes)
+    return sorted({impact.consequence for pair in configs for impact in pod_impacts(*pair)})
 
 
 def shows_canary(*sides):
@@ -140,6 +148,7 @@ def test_edit_has_the_same_verdict_in_every_form(name, tmp_path):
     usual = verdicts["documents"]
     changed = next(found for found in usual["impacts"].values() if found)
     assert (changed, bool(usual["errors"])) == (edit.get("expect", changed), edit.get("rejected", False))
+    assert [edit.get("pods", "?") in text for text in usual["pods"]] == [True] * ("pods" in edit), usual["pods"]
     differences = {
         (name, form, part): (usual[part], value)
         for form, verdict in verdicts.items()

@@ -358,6 +358,8 @@ def build_cluster(answers: Answers) -> dict[str, Any]:
             _set_nested(cluster, key.split("."), value)
     _add_derived_values(cluster)
     cluster["platform"] = cluster.pop("platform")
+    if _split(texts["workers"]) in ([], ["none"]):  # the default would change with the first worker
+        cluster["allowSchedulingOnControlPlanes"] = True
     node_values = {key.removeprefix("nodes."): value for key, value in values.items() if key.startswith("nodes.")}
     cluster["nodes"] = [
         {
