@@ -20,6 +20,7 @@ from talos_stacks.releases.versions import parse_tag
 from .change import StackChange
 
 _MANUAL = "docs/reference/changes.md#changes-of-the-pod-network"
+_GUIDE = "docs/how-to/homelab.md#switch-from-flannel"
 _REBOOT = "run `talos-stacks reboot --all`"
 
 
@@ -74,7 +75,7 @@ class _Switch:
 
     @property
     def next_steps(self) -> str:
-        """What the user must do after the update."""
+        """What the user must do after the update, and the page that explains it."""
         steps = []
         if self.removed and not self.prunes:
             steps.append(f"delete {self.removed} with kubectl")
@@ -82,7 +83,8 @@ class _Switch:
             steps.append("install a CNI")
         elif self.proxies.removed and not self.proxies.has_any:
             steps.append("make sure that the CNI replaces kube-proxy")
-        return f"{', '.join(steps)}, and {_REBOOT}" if steps else _REBOOT
+        page = _GUIDE if FLANNEL in self.cnis.removed else _MANUAL
+        return f"{', '.join(steps)}, and {_REBOOT} ({page})" if steps else f"{_REBOOT} ({page})"
 
 
 def check_cni_change(change: StackChange) -> Iterator[Finding]:
@@ -92,14 +94,14 @@ def check_cni_change(change: StackChange) -> Iterator[Finding]:
 
 def describe_cni_change(change: StackChange) -> Iterator[str]:
     """Note what must follow a waived change of the pod network."""
-    notes = (f"this update {switch.action}; afterward, {switch.next_steps} ({_MANUAL})" for switch in _switches(change))
+    notes = (f"this update {switch.action}; afterward, {switch.next_steps}" for switch in _switches(change))
     return iter(dict.fromkeys(notes))
 
 
 def _finding(switch: _Switch) -> Finding:
     network = switch.final.topology.network
     message = f"{switch.action}; {switch.consequence}"
-    hint = f"undo the change, or waive it for one update, and afterward {switch.next_steps} ({_MANUAL})"
+    hint = f"undo the change, or waive it for one update, and afterward {switch.next_steps}"
     if FLANNEL in (switch.cnis.added if network.cni == "flannel" else switch.cnis.removed):
         finding = Finding.at(("network", "cni"), network.cni, message, hint)
     elif KUBE_PROXY in (switch.proxies.added if network.kube_proxy else switch.proxies.removed):

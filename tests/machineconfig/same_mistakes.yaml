@@ -267,6 +267,9 @@ pods-without-addresses:
   - fields: "machine: {kubelet: {extraConfig: {maxPods: 500}}}"
   - fields: "cluster: {controllerManager: {extraArgs: {node-cidr-mask-size-ipv4: '26'}}}"
     documents: ["kind: KubeNetworkConfig, nodeCIDRMaskSizeIPv4: 26"]
+second-cni:
+  - fields: "cluster: {extraManifests: ['https://example.net/calico.yaml']}"
+    keys: {network__cni: flannel}
 runtime-value:
   - fields: "cluster: {apiServer: {admissionControl: [{name: PodSecurity, configuration: {defaults: {enforce: strict}}}]}}"
   - fields: "cluster: {apiServer: {authorizationConfig: [{type: Webhook, name: a, webhook: {failurePolicy: Allow}}]}}"

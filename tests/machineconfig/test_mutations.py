@@ -36,6 +36,7 @@ TESTED_ELSEWHERE = {
     "firewall-node-ports",
     "floating-endpoint",
     "unlike-peers",
+    "second-cni",
     "longhorn-extensions",
     "removed-by-import",
     *("kubeadm-encryption", "kubeadm-etcd", "kubeadm-snapshot", "message-size", "secret-in-clear", "size"),

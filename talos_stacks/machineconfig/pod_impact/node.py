@@ -44,8 +44,8 @@ def find_taints(pair: ConfigPair) -> Iterator[PodImpact]:
             continue
         is_applied = pair.is_controlplane and field != _REGISTERED_TAINTS
         if taint.endswith(":NoExecute"):
-            when = "at once" if is_applied else "as soon as you set it with `kubectl taint`"
-            consequence = f"has a new NoExecute taint, which evicts the pods that do not tolerate it {when}"
+            when = "immediately" if is_applied else "once you set it with `kubectl taint`"
+            consequence = f"has a new NoExecute taint, so pods without a toleration are evicted {when}"
             yield pair.impact(field, f"{consequence}, whatever their disruption budgets", hint)
         elif taint.endswith(":NoSchedule") and is_applied and runs_ordinary_pods(pair.new):
             consequence = "has a new NoSchedule taint, so a pod that does not tolerate it cannot return after a drain"

@@ -163,7 +163,7 @@ encryption of a partition:
   rejected: true
 
 # Changes that hurt pods, and their harmless opposites
-evicting taint: {after: "machine: {nodeTaints: {a: NoExecute}}", pods: tolerate it at once}
+evicting taint: {after: "machine: {nodeTaints: {a: NoExecute}}", pods: evicted immediately}
 evicting taint of a worker: {for: worker, after: "machine: {nodeTaints: {a: 'b:NoExecute'}}", pods: kubectl taint}
 removed taint: {before: "machine: {nodeTaints: {a: NoExecute}}"}
 taint of a control plane that runs pods:
