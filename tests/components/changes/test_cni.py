@@ -12,8 +12,8 @@ from talos_stacks.machineconfig import make_plan
 from talos_stacks.machineconfig.charts import with_header
 from talos_stacks.pulumi_state import StateResource
 from talos_stacks.topology import load
+from tests.components.changes.forms import FORMS, cluster
 from tests.components.changes.support import PLATFORM, deployed_resources, errors, notes, read_state, warnings
-from tests.components.changes.test_same_edits import FORMS, cluster
 from tests.versions import CONTRACT_1_12
 
 pytestmark = pytest.mark.slow

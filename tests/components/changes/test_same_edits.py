@@ -9,7 +9,6 @@ from talos_stacks.components.changes.analysis import ERRORS, WARNINGS, analyze
 from talos_stacks.components.changes.change import StackChange
 
 from talos_stacks.machineconfig.change_text import format_change
-from talos_stacks.machineconfig.contracts.parts import PARTS
 from talos_stacks.machineconfig.contracts.patch_rewrite import RewriteOptions, rewrite_patch
 from talos_stacks.machineconfig.diff import compare
 from talos_stacks.machineconfig.immutable_fields import immutable_changes, parse_pair
@@ -21,18 +20,12 @@ from talos_stacks.machineconfig.redaction import redact_rendered, secret_paths
 from talos_stacks.releases.compatibility import DEFAULT_TALOS
 from talos_stacks.topology import load
 from tests import versions
+from tests.components.changes.forms import FORMS, KEPT_PARTS, cluster
 from tests.components.changes.support import PLATFORM, deployed_resources, read_state
 
 pytestmark = pytest.mark.slow
 
 EDITS = yaml.safe_load(Path(__file__).with_name("same_edits.yaml").read_text())
-KEPT_PARTS = [part.name for part in PARTS]
-FORMS = {
-    "fields": {"contract": "v1.13"},
-    "documents": {},
-    "raised": {"withoutDefaults": KEPT_PARTS},
-}
-"""The versions of each form. All run the Talos release of a new cluster."""
 _ROLE_TAINTS = (
     "Before contract v1.14, a role's taints are those that the kubelet registers with, not ones Talos manages."
 )
@@ -56,27 +49,6 @@ class Verdict:
     pods: list
     errors: list
     warnings: list
-
-
-def cluster(form, changes):
-    raw = {
-        "name": "mine",
-        "versions": {**versions.DEFAULT, **FORMS[form]},
-        "secrets": {"generate": True},
-        "network": {"nodes": "10.9.0.0/24", "gateway": "10.9.0.1", "vip": "10.9.0.5", "interface": "eth0"},
-        "platform": {"kind": "bare-metal"},
-        "nodes": [
-            {"name": "cp", "role": "controlplane", "address": "10.9.0.11", "installDisk": {"serial": "S1"}},
-            {"name": "w", "role": "worker", "address": "10.9.0.21", "installDisk": {"serial": "S2"}},
-        ],
-    }
-    for key, value in changes.items():
-        *parents, last = key.split(".")
-        parent = raw
-        for step in parents:
-            parent = parent[int(step)] if step.isdigit() else parent.setdefault(step, {})
-        parent[last] = getattr(versions, value) if str(value).startswith("NEXT_") else value
-    return raw
 
 
 def patch_text(edit, side, form):
