@@ -229,8 +229,9 @@ async def test_only_api_server_can_break_and_be_repaired(lab):
     await repair.change("cp1")
     await repair.change("w1")
     await repair.finish()
-    (warning,) = repair.warnings
+    warning, about_workloads = repair.warnings
     assert "cp1" in warning and "because no API server is ready" in warning and await unverified(lab) == []
+    assert "cp1" in about_workloads and "skipping the workload check" in about_workloads
 
 
 @pytest.mark.parametrize(

@@ -14,14 +14,13 @@ from talos_stacks.lifecycle.rollout.reboot import RollingReboot
 from talos_stacks.lifecycle.rollout.steps import StepKind
 from tests.components.rollout.memory_stack import NEEDS_REBOOT
 from tests.lifecycle.node.outages import NEW_VERSION, run
-from tests.lifecycle.node.test_erased_workloads import join_again
+from tests.lifecycle.node.workloads import POOL, join_again
 from tests.memory_cluster.calls import ALWAYS
 
 pytestmark = pytest.mark.slow
 
 SYSCTL = "machine: {sysctls: {vm.swappiness: '11'}}"
 LABEL = "machine: {nodeLabels: {pool: web}}"
-POOL = {"pool": "web"}
 
 
 async def reboot(stack, *names):

@@ -3,13 +3,12 @@
 import pytest
 
 from talos_stacks.clients.talos import NotReady
-from talos_stacks.clients.talos.models import Stage
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.kubeadm_removal.run import remove_kubeadm_machine
 from talos_stacks.lifecycle.kubeadm_removal.spec import KubeadmRemoval
 from talos_stacks.lifecycle.node.annotations import WORKLOADS
 from tests.lifecycle.node.outages import raise_alarm, refusal, run
-from tests.lifecycle.node.test_recovery_gate import add_shop, damage, new_gate
+from tests.lifecycle.node.workloads import add_shop, damage, join_again, new_gate
 
 RETIRING = {"retiring": ("w1", "w2")}
 
@@ -17,11 +16,6 @@ RETIRING = {"retiring": ("w1", "w2")}
 def records(memory):
     annotations = (memory.kubernetes.annotations(name) for name in memory.kubernetes.nodes)
     return [key for keys in annotations for key in keys if key.startswith(WORKLOADS)]
-
-
-def join_again(memory, name):
-    memory[name].stage = Stage.RUNNING
-    memory[name].boot()
 
 
 async def test_retirement_stops_after_the_first_node_and_so_does_its_repetition(memory):

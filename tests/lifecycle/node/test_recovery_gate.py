@@ -9,16 +9,10 @@ from talos_stacks.clients.talos import Code, NotReady
 from talos_stacks.health.workload.spec import SKIP, HealthChecks, WorkloadCheck
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.annotations import WORKLOADS
-from talos_stacks.lifecycle.node.recovery_gate import Change, RecoveryGate
+from talos_stacks.lifecycle.node.recovery_gate import Change
 from tests.lifecycle.node.outages import raise_alarm
+from tests.lifecycle.node.workloads import REBOOT, add_shop, break_network, damage, new_gate
 from tests.memory_cluster.errors import HttpError, RpcError
-
-REBOOT = Change(is_control_plane=False)
-POOL = {"pool": "web"}
-
-
-def new_gate(memory, **check):
-    return RecoveryGate(memory.control_planes, memory.credentials, memory.wait_options(), WorkloadCheck(**check))
 
 
 def evict(memory, name="w1"):
@@ -45,19 +39,8 @@ async def failure(memory, *effects, **check):
     return str(raised.value)
 
 
-def add_shop(memory, kind="Deployment", **options):
-    """Add a workload with a pod on each worker, which selects them by a label."""
-    for name in ("w1", "w2"):
-        memory.workloads.label(name, **POOL)
-    return memory.workloads.add("shop", kind, nodeSelector=POOL, **options)
-
-
 def unlabel(memory):
     memory.workloads.label("w1")
-
-
-def break_network(memory):
-    memory.workloads.broken["w1"] = "plugin type=flannel failed (add)"
 
 
 def reboot(memory):
@@ -293,15 +276,6 @@ async def test_disabled_or_skipped_check_makes_no_request(memory, monkeypatch):
     monkeypatch.setenv(SKIP, "1")
     await change(memory, break_network)
     assert memory.calls == []
-
-
-async def damage(memory, first=REBOOT):
-    """Leave w1 as an update does that is killed during the wait."""
-    gate = new_gate(memory)
-    await gate.record(memory["w1"].ref, first)
-    break_network(memory)
-    with pytest.raises(TimeoutError):
-        await asyncio.wait_for(gate.wait(memory["w1"].ref), 1)
 
 
 async def test_killed_wait_blocks_the_next_node_until_the_suggested_command(memory):

@@ -1,0 +1,41 @@
+"""Applications on the cluster in memory, and what damages them."""
+
+import asyncio
+
+import pytest
+
+from talos_stacks.clients.talos.models import Stage
+from talos_stacks.health.workload.spec import WorkloadCheck
+from talos_stacks.lifecycle.node.recovery_gate import Change, RecoveryGate
+
+REBOOT = Change(is_control_plane=False)
+POOL = {"pool": "web"}
+
+
+def new_gate(memory, **check):
+    return RecoveryGate(memory.control_planes, memory.credentials, memory.wait_options(), WorkloadCheck(**check))
+
+
+def add_shop(memory, kind="Deployment", **options):
+    """Add a workload with a pod on each worker, which selects them by a label."""
+    for name in ("w1", "w2"):
+        memory.workloads.label(name, **POOL)
+    return memory.workloads.add("shop", kind, nodeSelector=POOL, **options)
+
+
+def break_network(memory):
+    memory.workloads.broken["w1"] = "plugin type=flannel failed (add)"
+
+
+async def damage(memory, first=REBOOT):
+    """Leave w1 as an update does that is killed during the wait."""
+    gate = new_gate(memory)
+    await gate.record(memory["w1"].ref, first)
+    break_network(memory)
+    with pytest.raises(TimeoutError):
+        await asyncio.wait_for(gate.wait(memory["w1"].ref), 1)
+
+
+def join_again(memory, name):
+    memory[name].stage = Stage.RUNNING
+    memory[name].boot()
