@@ -14,8 +14,8 @@ from cosmic_ray.work_item import WorkItem, WorkResult
 
 from tests.checkout import ROOT
 from tests.mutations.mutants import harmless, mutants_of
-from tests.mutations.reach import record_path, save_record
-from tests.mutations.scope import GUARDS, all_modules, modules_of
+from tests.mutations.reach import record_path, save_record, watch
+from tests.mutations.scope import KINDS, all_modules, modules_of
 from tests.mutations.selection import Selection
 from tests.mutations.trials import Trials
 
@@ -42,11 +42,11 @@ def _count(text: str) -> int:
 
 
 def _modules(name: str) -> list[str]:
-    modules = [module for module in all_modules() if f"{module}/".startswith(f"{os.path.relpath(name, ROOT)}/")]
-    if not modules and name not in GUARDS:
-        hint = f"add it to tests/mutations/scope.py, or choose from {', '.join(GUARDS)}"
+    modules = modules_of(os.path.relpath(name, ROOT))
+    if not modules:
+        hint = f"name a module or folder that tests/mutations/scope.py does not exclude, or one of {', '.join(KINDS)}"
         raise argparse.ArgumentTypeError(f'"{name}" is not in the scope; {hint}')
-    return modules or modules_of(name)
+    return modules
 
 
 def _test_files(path: str) -> list[str]:
@@ -127,6 +127,7 @@ def main(arguments: Sequence[str]) -> int:
     counted = [mutant for mutant in mutants if mutant.job_id not in wording]
     _print(f"==> {len(counted)} mutants, without {len(mutants) - len(counted)} that change only a message's wording")
     sample = draw(counted, options.sample, options.seed)
+    watch(mutant.mutations[0] for mutant in sample)
     record_reach(files, options.workers)
     results = run_trials([mutant for mutant in sample if mutant.job_id not in equivalent], files, options)
     return 0 if summarize(sample, results, equivalent) else 1

@@ -10,15 +10,13 @@ from cosmic_ray.work_item import MutationSpec, WorkItem
 from tests.checkout import ROOT
 from tests.mutations.operators import OPERATORS, text_of
 from tests.mutations.reach import line_names
-from tests.mutations.scope import all_modules, guard_modules
 
 
 def mutants_of(module: str) -> list[WorkItem]:
     """Return the mutants in a module's functions. Their IDs have no line number, so they outlast other edits."""
-    only_protects = module in all_modules() and module not in guard_modules()
     nodes = list(ast_nodes(get_ast_from_path(ROOT / module)))
     mutants, seen = [], Counter()
-    for operator in ["unprotected"] if only_protects else OPERATORS:
+    for operator in OPERATORS:
         matches = [node for node in nodes for _ in OPERATORS[operator].mutation_positions(node)]
         for occurrence, node in enumerate(matches):
             line = line_names(module).get(node.start_pos[0])

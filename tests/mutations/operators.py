@@ -9,8 +9,8 @@ from cosmic_ray.operators.operator import Example, Operator
 from cosmic_ray.plugins import get_operator
 from parso.python.tree import Name
 
-from tests.mutations.scope import PROTECTIONS
-
+PROTECTIONS = ("Output.secret", "mask")
+"""The functions that protect a value."""
 _NO_GUARD = re.compile(r"(^|\.)_?(report|print_progress|info|sleep|add_argument|add_\w+_option)$")
 """The calls that only show progress, pace a loop or declare an option."""
 

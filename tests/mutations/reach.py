@@ -1,23 +1,26 @@
 """A pytest plugin that records with coverage.py which lines each in-process test of every CI run reaches.
 
 There is one record for each test file. An outdated record can only select the wrong tests, which lowers the score.
+It has only the functions that will be mutated, because all lines of the product would take too much time and memory.
 """
 
 import ast
 import hashlib
 import json
 from collections import defaultdict
+from collections.abc import Iterable
 from functools import cache
 from pathlib import Path
 
 import coverage
 import pytest
+from cosmic_ray.work_item import MutationSpec
 
 from tests.checkout import ROOT
-from tests.mutations.scope import all_modules
 from tests.tiers import EVERY_COMMIT, tier_of
 
 FOLDER = ROOT / "out/mutations/reach"
+_WATCHED = FOLDER / "watched.json"
 
 
 @cache
@@ -33,9 +36,18 @@ def line_names(module: str) -> dict[int, str]:
     return names
 
 
+def watch(mutations: Iterable[MutationSpec]) -> None:
+    """Limit the records to the functions of these mutations. A file tells the processes that run the tests."""
+    lines = defaultdict(list)
+    for module, function in sorted({(item.module_path.as_posix(), item.definition_name) for item in mutations}):
+        lines[module] += [name for name in line_names(module).values() if name.startswith(f"{function}:")]
+    FOLDER.mkdir(parents=True, exist_ok=True)
+    _WATCHED.write_text(json.dumps(lines))
+
+
 def record_path(file: str) -> Path:
-    """Return where the record of a test file's present text is."""
-    digest = hashlib.sha256((ROOT / file).read_bytes()).hexdigest()[:12]
+    """Return where the record for the present text of a test file and of the watched functions is."""
+    digest = hashlib.sha256((ROOT / file).read_bytes() + _WATCHED.read_bytes()).hexdigest()[:12]
     return FOLDER / f"{file}.{digest}.json"
 
 
@@ -50,7 +62,8 @@ def pytest_configure(config):
 
 class _Recorder:
     def __init__(self):
-        include = [str(ROOT / module) for module in all_modules()]
+        self._watched = json.loads(_WATCHED.read_text())
+        include = [str(ROOT / module) for module in self._watched]
         self._coverage = coverage.Coverage(data_file=None, config_file=False, include=include)
         self._coverage.set_option("run:disable_warnings", ["no-data-collected"])
         self._coverage.set_option("run:core", "ctrace")  # the default of Python 3.14 has no contexts
@@ -113,8 +126,8 @@ class _Recorder:
     def _lines_by_context(self):
         data = self._coverage.get_data()
         reached = defaultdict(set)
-        for module in all_modules():
-            names = line_names(module)
+        for module, watched in self._watched.items():
+            names = {number: name for number, name in line_names(module).items() if name in watched}
             for number, contexts in data.contexts_by_lineno(str(ROOT / module)).items():
                 for context in contexts if number in names else ():
                     reached[context].add((module, names[number]))

@@ -9,10 +9,11 @@ from cosmic_ray import work_item
 from cosmic_ray.mutating import mutate_code
 
 from tests.checkout import ROOT
+from tests.mutations import reach, scope
 from tests.mutations.__main__ import draw, main, summarize
 from tests.mutations.mutants import harmless, mutants_of
 from tests.mutations.operators import OPERATORS
-from tests.mutations.scope import GUARDS, all_modules, modules_of
+from tests.mutations.scope import EXCLUDED, KINDS, all_modules, modules_of
 
 pytestmark = pytest.mark.slow
 
@@ -62,8 +63,35 @@ def test_dropped_secret_is_still_an_output():
     assert mutate_code("a = pulumi.Output.secret(b)", OPERATORS["unprotected"], 0) == "a = pulumi.Output.from_input(b)"
 
 
-def test_moved_module_does_not_leave_the_scope_unnoticed():
-    assert [pattern for patterns in GUARDS.values() for pattern in patterns if not modules_of(pattern)] == []
+def test_new_module_in_a_new_package_is_in_the_scope(tmp_path, monkeypatch):
+    files = ["components/new/guard.py", "talos_stacks/new/deep/guard.py", "talos_stacks/simulator/new.py"]
+    for file in files:
+        (tmp_path / file).parent.mkdir(parents=True)
+        (tmp_path / file).touch()
+    monkeypatch.setattr(scope, "ROOT", tmp_path)
+    assert all_modules.__wrapped__() == files[:2]
+
+
+def test_every_exclusion_and_kind_names_something():
+    assert [path for path in EXCLUDED if not (ROOT / path).exists()] == []
+    assert [kind for kind in KINDS if not modules_of(kind)] == []
+
+
+def test_path_selects_a_module_or_a_whole_folder():
+    assert modules_of(MODULE) == [MODULE]
+    assert modules_of("talos_stacks/mask") == modules_of("talos_stacks/simulator") == []
+    assert "talos_stacks/health/workload/last_replicas.py" in modules_of("talos_stacks/health")
+
+
+def test_record_serves_only_the_functions_that_it_has_watched(tmp_path, monkeypatch):
+    monkeypatch.setattr(reach, "FOLDER", tmp_path)
+    monkeypatch.setattr(reach, "_WATCHED", tmp_path / "watched.json")
+    first, *_, last = mutants_of(MODULE)
+    paths = []
+    for mutant in (first, last, first):
+        reach.watch(mutant.mutations)
+        paths.append(reach.record_path("tests/mutations/test_score.py"))
+    assert paths[0] == paths[2] != paths[1]
 
 
 @pytest.mark.parametrize("section", ["equivalent", "wording"])
