@@ -261,7 +261,7 @@ def answering_lists(status):
         ("openstack", token_with(project={"id": "other"}), "belongs to the project other"),
         ("proxmox", privileges(), "lacks VM.Audit on /vms/"),
         ("scaleway", answering(403), "lacks a permission"),
-        ("scaleway", answering_lists(401), "is wrong, expired or revoked"),
+        ("scaleway", answering_lists(503), "could not be checked"),
         ("proxmox", answering(503), "could not be checked"),
     ],
     indirect=["scene"],
