@@ -5,7 +5,6 @@ from collections.abc import Iterator
 from talos_stacks.findings import NOTHING, Finding, join_names
 from talos_stacks.machineconfig.disk_settings import is_selector_repair, volume_settings
 from talos_stacks.machinery import Configuration
-from talos_stacks.topology.platforms.bare_metal.settings import BareMetalSettings
 
 from .change import StackChange
 
@@ -34,9 +33,7 @@ def check_repaired_selectors(change: StackChange) -> Iterator[Finding]:
 def check_lost_volumes(change: StackChange) -> Iterator[Finding]:
     """Warn when a running node loses a volume that is still in `platform.volumes`, as after a change of `roles`."""
     platform = change.topology.platform
-    if not isinstance(platform, BareMetalSettings):
-        return
-    for name in platform.volumes:
+    for name in platform.common_volume_names():
         losing = []
         for old, node in change.existing_nodes:
             if name in platform.volumes_of(node) or not _has_volume(old.configuration, name):

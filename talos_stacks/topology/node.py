@@ -218,6 +218,10 @@ class Platform(Model):
         """Return a node's primary link, if the stack file describes more than an interface name."""
         return None
 
+    def common_volume_names(self) -> tuple[str, ...]:
+        """Return the names of the volumes that the platform declares for several nodes at once."""
+        return ()
+
     def volumes_of(self, node: Node) -> Mapping[str, LocalVolume]:
         """Return a node's local volumes by name."""
         return {}

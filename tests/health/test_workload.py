@@ -212,6 +212,7 @@ async def test_volumes_of_remaining_pods_and_other_nodes_need_not_detach() -> No
     api, attached = Api(), {"evicted": "w1", "daemon": "w1", "elsewhere": "w2"}
     specs = ({"nodeName": node, "source": {"persistentVolumeName": name}} for name, node in attached.items())
     api.put("/apis/storage.k8s.io/v1", "VolumeAttachment", *({"spec": spec} for spec in specs))
-    api.put("/api/v1", "Pod", named("agent", spec={"volumes": [{"persistentVolumeClaim": {"claimName": "logs"}}]}))
+    claims = [{"persistentVolumeClaim": {"claimName": "logs"}}]
+    api.put("/api/v1", "Pod", named("agent", spec={"nodeName": "w1", "volumes": claims}))
     api.paths["/api/v1/namespaces/data/persistentvolumeclaims/logs"] = {"spec": {"volumeName": "daemon"}}
     assert await volumes_to_detach(api.client, "w1") == ["evicted"]

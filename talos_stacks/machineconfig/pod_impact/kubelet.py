@@ -26,7 +26,9 @@ _THRESHOLDS = {
 _POLICIES = ("cpuManagerPolicy", "memoryManagerPolicy", "topologyManagerPolicy")
 _AMOUNT = re.compile(r"([0-9]+(?:\.[0-9]+)?)(%|m|[kMGT]|[KMGT]i|)")
 _FACTORS = {
-    **{"%": 1, "m": 0.001, "": 1},
+    "%": 1,
+    "m": 0.001,
+    "": 1,
     **{unit: 1000**power for power, unit in enumerate("kMGT", 1)},
     **{f"{unit}i": 1024**power for power, unit in enumerate("KMGT", 1)},
 }
@@ -67,7 +69,9 @@ def find_new_cluster_dns(pair: ConfigPair) -> Iterator[PodImpact]:
     own = pair.values(*_CLUSTER_DNS)
     before, after = _entries(old or own[0]), _entries(new or own[1])
     if before != after and not (before and before < after):
-        consequence = "changes, so new pods resolve names only through the new address, and running pods keep the old one"
+        consequence = (
+            "changes, so new pods resolve names only through the new address, and running pods keep the old one"
+        )
         hint = "keep both addresses working until all pods are recreated"
         yield pair.impact(field if old != new else _CLUSTER_DNS, consequence, hint)
 

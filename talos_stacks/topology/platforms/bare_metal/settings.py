@@ -25,6 +25,10 @@ class BareMetalSettings(Platform):
         """Return the node's own link, or else the platform's."""
         return (node.link if isinstance(node, BareMetalNode) else None) or self.link
 
+    def common_volume_names(self) -> tuple[str, ...]:
+        """Return the names in `platform.volumes`."""
+        return tuple(self.volumes)
+
     def volumes_of(self, node: Node) -> Mapping[str, LocalVolume]:
         """Return the volumes that cover the node's role, and whose disks it has."""
         disks = node.disks if isinstance(node, BareMetalNode) else {}
