@@ -24,6 +24,7 @@ from talos_stacks.lifecycle.node.direct_route import without_direct_route
 from talos_stacks.lifecycle.node.task_inputs import task_fields
 from talos_stacks.lifecycle.node_removal.run import remove_node
 from talos_stacks.lifecycle.node_removal.spec import Membership
+from talos_stacks.lifecycle.node_removal.steps import Erasure
 from talos_stacks.lifecycle.snapshots.precaution import describe_missing_backup, snapshot_before
 from talos_stacks.topology import Migration, Node, Topology
 
@@ -32,7 +33,7 @@ cluster, as when it retires. Its machine then waits in maintenance mode.
 
 The node is drained within its PodDisruptionBudgets. A control plane leaves etcd if the others keep quorum. The
 system partitions are wiped, and the Kubernetes Node is deleted. The last control plane cannot be reset; use
-`destroy`.
+`destroy`. A machine that does not answer cannot be reset; retire or replace its node.
 
 `talos-stacks up --refresh` configures the machine again. After an interruption, run the same `reset` command again
 to resume.
@@ -42,6 +43,11 @@ Longhorn's default directory)."""
 _EPILOG = """examples:
   talos-stacks reset talos-worker-01 --stack homelab
   talos-stacks reset talos-worker-01 --stack homelab --system-labels-to-wipe STATE --yes"""
+_RESULTS = {
+    Erasure.SEEN: "was reset",
+    Erasure.ACCEPTED: "has accepted the reset, but has not answered at its address since",
+    Erasure.NOT_SEEN: "is not in the cluster as a Talos node, but its machine was not erased",
+}
 
 
 def add(parsers: Parsers) -> None:
@@ -84,6 +90,8 @@ def _reset(options: argparse.Namespace, resetting: set[str]) -> int:
     plan = f"{node.name} ({node.address}) will leave {context.topology.name}, and {wiped}"
     confirm(options, "\n".join([plan, *loss_lines(context, [node.name], [node.name])]), node.name)
     membership = Membership(**task_fields(context.topology, node, context.members), labels=labels, reboot=True)
+    migration = context.topology.migration
+    is_going_back = migration is not None and node in migration.now  # That must also work if the successor is dead.
     with lock.held():
         if node.is_controlplane:
             back_up_before(step, context)
@@ -91,13 +99,16 @@ def _reset(options: argparse.Namespace, resetting: set[str]) -> int:
         resetting.add(str(node.address))
         if options.talosconfig:
             _warn_about_port_forward(context, node)
-        run_async(lambda: remove_node(membership, context.credentials, print_progress))
-    warn_about_erased_disks(context, [node.name])
+        erasure = run_async(
+            lambda: remove_node(membership, context.credentials, print_progress, may_be_dead=is_going_back)
+        )
+    if erasure is not Erasure.NOT_SEEN:
+        warn_about_erased_disks(context, [node.name])
     advice = f"run `talos-stacks up --refresh --stack {context.stack.name}` to configure it again"
     if node.hold:
         advice = f"remove its `hold`, and {advice}"
-    print_result(f"{node.name} was reset; {advice}")
-    if (migration := context.topology.migration) and node in migration.now:
+    print_result(f"{node.name} {_RESULTS[erasure]}; {advice}")
+    if migration and is_going_back:
         print_result(_describe_going_back(migration, node))
     return 0
 

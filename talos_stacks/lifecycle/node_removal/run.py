@@ -26,7 +26,7 @@ from talos_stacks.lifecycle.node.kubernetes_node import MachineNode, operation_c
 from talos_stacks.lifecycle.node.outage import Disruption, NodeOutage
 from talos_stacks.lifecycle.node.spec import KubeadmMachine
 from talos_stacks.lifecycle.node_removal.spec import Membership
-from talos_stacks.lifecycle.node_removal.steps import RemovalObservation, RemovalState, RemovalStep, next_step
+from talos_stacks.lifecycle.node_removal.steps import Erasure, RemovalObservation, RemovalState, RemovalStep, next_step
 from talos_stacks.machine_identity import MachineIdentity, Roster
 
 _DEAD_AFTER = 30.0
@@ -42,6 +42,11 @@ _MAY_HAVE_MOVED = (
     "a reset machine loses its static address, so it may be waiting at a DHCP address, where it accepts a config from"
     " anyone; check its console, and power it off if you no longer need it"
 )
+_SILENT_MACHINE = (
+    "does not answer, so it may still have its data and its machine config. Make it reachable, and run the command"
+    " again. If it is dead, or an earlier reset has changed its address, use `talos-stacks replace` or `retire: true`"
+    " instead (docs/how-to/dead-node.md)"
+)
 _one_at_a_time = asyncio.Lock()
 
 
@@ -50,18 +55,24 @@ def dead_after(timeout: float) -> float:
     return min(_DEAD_AFTER, timeout / 4)
 
 
-async def remove_node(membership: Membership, credentials: Credentials, report: Report) -> None:
-    """Remove the node, or resume its removal. Raises OperationError."""
+async def remove_node(
+    membership: Membership, credentials: Credentials, report: Report, *, may_be_dead: bool = True
+) -> Erasure:
+    """Remove the node, or resume its removal. Raises OperationError.
+
+    Without ``may_be_dead``, a machine that does not answer keeps its Node and its etcd member, and that is an error.
+    """
     credentials = replace(credentials, roster=_expected_machines(membership, credentials.roster))
     async with operation_context(membership.timeout, credentials, report) as (client_pool, wait_options):
         alone = DESTROY in os.environ or await _has_no_etcd(membership, credentials, wait_options)
         async with contextlib.nullcontext() if alone else _one_at_a_time:
             try:
-                await _Removal(membership, client_pool, wait_options, alone=alone).run()
+                return await _Removal(membership, client_pool, wait_options, alone=alone, may_be_dead=may_be_dead).run()
             except WrongMachineError as error:
                 if not alone:
                     raise
                 warn(report, f"{error.node}: {error.message}")  # Without a cluster, nothing else is left to remove.
+                return Erasure.NOT_SEEN
 
 
 def _expected_machines(membership: Membership, known: Roster) -> Roster:
@@ -109,13 +120,20 @@ class _Removal:
     """The removal of one node. ``alone`` means that no cluster remains, so the machine only needs a reset."""
 
     def __init__(
-        self, membership: Membership, client_pool: ClientPool, wait_options: WaitOptions, *, alone: bool
+        self,
+        membership: Membership,
+        client_pool: ClientPool,
+        wait_options: WaitOptions,
+        *,
+        alone: bool,
+        may_be_dead: bool,
     ) -> None:
         self._membership = membership
         self._machine = membership.machine
         self._client_pool = client_pool
         self._wait_options = wait_options
         self._alone = alone
+        self._may_be_dead = may_be_dead
         self._retires = self._machine.name in membership.retiring
         successor = None if self._retires else self._machine
         self._outage = NodeOutage(membership, client_pool, wait_options, successor=successor)
@@ -123,6 +141,7 @@ class _Removal:
         self._etcd_member = EtcdMembership(membership, client_pool, wait_options)
         self._reset_boot_id = ""  # the boot ID at the time of the reset request
         self._resets = 0
+        self._is_reset_accepted = False
         self._is_gone = False  # whether the wait for a response has run out, and none has come since
         self._reset_wait = wait_options
         self._steps: Mapping[RemovalStep, Callable[[], Awaitable[None]]] = {
@@ -133,7 +152,7 @@ class _Removal:
             RemovalStep.DELETE_NODE: self._delete_node,
         }
 
-    async def run(self) -> None:
+    async def run(self) -> Erasure:
         """Take steps until there is nothing left to do."""
         attempts = _ATTEMPTS
         while True:
@@ -152,6 +171,9 @@ class _Removal:
                     raise
         if self._retires and not self._alone:
             await self._wait_for_recovery()
+        if observed.state is RemovalState.MAINTENANCE:
+            return Erasure.SEEN
+        return Erasure.ACCEPTED if self._is_reset_accepted else Erasure.NOT_SEEN
 
     async def _wait_for_recovery(self) -> None:
         try:
@@ -186,6 +208,8 @@ class _Removal:
                 is_ready = bool(node and node.ready) and not await self._is_status_frozen()
                 if doubt := self._reason_to_wait(member, is_ready, clock() - start):
                     return doubt
+                if not (self._may_be_dead or self._is_reset_accepted):
+                    raise OperationError(f"{label(self._machine)}: {_SILENT_MACHINE}")
                 if not (self._alone or self._resets):
                     await self._node.require_other_replicas()  # Its VM is deleted next, or its disk installed over.
             return RemovalObservation(state, member, node is not None)
@@ -238,7 +262,8 @@ class _Removal:
         if silent < longest:
             return Unmet("no response", "check the node's console", what)
         self._is_gone = True
-        self._wait_options.report(progress.activity(self._machine, f"no response for {silent:.0f} s; {outcome}"))
+        if self._may_be_dead or self._is_reset_accepted:
+            self._wait_options.report(progress.activity(self._machine, f"no response for {silent:.0f} s; {outcome}"))
         return None
 
     async def _leave(self) -> None:
@@ -280,6 +305,7 @@ class _Removal:
                 f"{problem}; see `talosctl -n {self._machine.address} dmesg` and its console, then run `up` again"
             )
         self._wait_options.report(f"{problem}; retrying")
+        self._is_reset_accepted = False
         self._reset_boot_id = ""
         return True
 
@@ -310,6 +336,7 @@ class _Removal:
                 await self._drop_config(client)
             else:
                 await client.reset(graceful=leaves, reboot=self._membership.reboot, labels=labels)
+            self._is_reset_accepted = True
 
         async def wait_for_start() -> None:
             await self._wait_for(

@@ -1,7 +1,7 @@
 """Pick the next step in the removal of a node from its observed state. Makes no calls."""
 
 from dataclasses import dataclass
-from enum import Enum
+from enum import Enum, auto
 
 
 class RemovalStep(Enum):
@@ -26,6 +26,17 @@ class RemovalState(Enum):
     """Its machine config is gone."""
     UNREACHABLE = "unreachable"
     """Its Node is not ready either, or it was reset."""
+
+
+class Erasure(Enum):
+    """What a removal has observed of the machine's reset."""
+
+    SEEN = auto()
+    """The machine is in maintenance mode."""
+    ACCEPTED = auto()
+    """Talos accepted the reset, and the machine then fell silent. It may be off, or have a DHCP address."""
+    NOT_SEEN = auto()
+    """The machine may still have its data and its machine config."""
 
 
 @dataclass(frozen=True)

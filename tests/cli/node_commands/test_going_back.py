@@ -69,6 +69,13 @@ def test_reset_names_the_old_machine_that_is_off(run, migration, memory):
     assert "old-worker is down" in run("reset", "w1", "--yes")[2]
 
 
+def test_reset_of_a_dead_successor_goes_back_and_says_that_nothing_was_erased(run, migration, memory):
+    write_stack(migration.settings())
+    memory["w1"].power_off()
+    code, out, err = run("reset", "w1", "--yes")
+    assert (code, memory.requests("Reset")) == (0, []) and "was not erased" in out and "was reset" not in out, err
+
+
 def test_recover_lifts_only_our_cordon(run, migration, memory):
     write_stack(migration.settings())
     memory.kubernetes.cordon("old1", CORDON)

@@ -40,6 +40,26 @@ def test_question_says_whether_the_wiped_partitions_include_var(
     assert (code, "/var" in err) == (0, erases_var) and "warning" not in err
 
 
+@pytest.mark.parametrize("name", ["w1", "cp3"])
+def test_silent_machine_keeps_its_node_and_its_member(run, memory, name):
+    memory[name].power_off()
+    code, out, err = run("reset", name, "--yes")
+    assert (code, out, memory.changes) == (1, "", []) and "dead-node.md" in err and "as dead" not in err
+
+
+def test_machine_that_dies_before_it_gets_the_call_was_not_reset(run, memory):
+    memory.before("Reset", memory["w1"].power_off)
+    memory.fail("Reset", RpcError(Code.UNAVAILABLE))
+    code, out, err = run("reset", "w1", "--yes")
+    assert (code, out) == (1, "") and "may still have its data" in " ".join(err.split())
+
+
+def test_machine_that_stays_silent_after_the_call_has_only_accepted_it(run, memory):
+    memory["w1"].boot_seconds = 100_000
+    code, out, _ = run("reset", "w1", "--yes")
+    assert code == 0 and out.startswith("w1 has accepted the reset, but")
+
+
 def test_control_plane_without_backups_gets_a_warning_before_the_question(run):
     assert "etcd.md#set-up-backups" in run("reset", "cp3")[2]
 
