@@ -11,8 +11,15 @@ from talos_stacks.deployed.secrets import DeployedSecrets
 from talos_stacks.deployed.state import DeployedState
 from talos_stacks.deployed.vm_guests import FoundGuest, find_guests, proxmox_vms
 from talos_stacks.findings import WARNING_PREFIX, join_names
+from talos_stacks.health.polling import label
 from talos_stacks.internal_variables import CHECK_DELETION
-from talos_stacks.lifecycle.node.direct_route import describe_missing_route, without_direct_route
+from talos_stacks.lifecycle.node.direct_route import (
+    PortState,
+    describe_missing_route,
+    probe_ports,
+    without_direct_route,
+)
+from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.machine_identity import MachineIdentity, Roster
 from talos_stacks.program_report.machine_text import describe_deleted_disks
 from talos_stacks.project.release import describe_newer_state
@@ -65,7 +72,7 @@ def require_own_cluster(stack: PulumiStack, topology: Topology | None, resources
         raise PulumiError(
             f"nothing was destroyed: {stack.name} has adopted the VMs of {join_names(adopted)}, but its import is"
             " unfinished, so they may belong to another stack. To forget the stack and keep everything on the platform,"
-            f" run `talos-stacks pulumi stack rm {stack.name} --force --preserve-config`"
+            f" run {_removal_command(stack)}"
         )
     return deployed
 
@@ -164,8 +171,8 @@ def require_removable(
         warn(warning)
     if topology and (resources.machines or stale_vms(resources)):
         return _require_deletable(stack, warn)
-    if topology and topology.platform.kind == "bare-metal":
-        _require_direct_routes(topology, resources, deployed)
+    if not resources.machines and (topology is None or topology.platform.kind == "bare-metal"):
+        _require_reachable_nodes(stack, topology, resources, deployed, warn)
     return HostOutage()
 
 
@@ -177,12 +184,41 @@ def _credentials(resources: StateIndex) -> list[Credentials]:
     return [replace(DeployedState.of(state), secrets=DeployedSecrets.of(state)).credentials]
 
 
-def _require_direct_routes(topology: Topology, resources: StateIndex, deployed: DeployedState) -> None:
-    """Resetting the endpoints could otherwise leave other machines running, with no secrets to manage them."""
-    entries = (*topology.nodes, *topology.retiring)
-    nodes = [node.at_address(deployed.locations[node.name]) for node in entries if node.name in deployed.locations]
-    if missing := asyncio.run(without_direct_route(nodes, topology, lambda: _credentials(resources))):
-        raise PulumiError(describe_missing_route(missing, "resetting all nodes at once"))
+def _removal_command(stack: PulumiStack) -> str:
+    return f"`talos-stacks pulumi stack rm {stack.name} --force --preserve-config`"
+
+
+def _require_reachable_nodes(
+    stack: PulumiStack,
+    topology: Topology | None,
+    resources: StateIndex,
+    deployed: DeployedState,
+    warn: Callable[[str], None],
+) -> None:
+    """A bare-metal node that cannot be reset keeps running, and the destroy deletes the secrets that manage it."""
+    nodes = {name: NodeRef(name, str(address)) for name, address in deployed.locations.items()}
+    ports = asyncio.run(probe_ports({name: node.address for name, node in nodes.items()}))
+    cut_off = {name for name, port in ports.items() if port is PortState.UNROUTABLE}
+    silent = [nodes[name] for name, port in ports.items() if port is PortState.SILENT]
+    if topology and silent and not cut_off:
+        entries = (*topology.nodes, *topology.retiring)
+        located = [node.at_address(deployed.locations[node.name]) for node in entries if node.name in nodes]
+        proxied = asyncio.run(without_direct_route(located, topology, lambda: _credentials(resources)))
+        cut_off = {node.name for node in proxied}
+    if_gone = f"If the machines are really gone, forget the stack with {_removal_command(stack)}"
+    if cut_off:
+        problem = describe_missing_route((nodes[name] for name in sorted(cut_off)), "resetting all nodes at once")
+        raise PulumiError(f"{problem}\n{if_gone}" if len(cut_off) == len(nodes) else problem)
+    if not silent:
+        return
+    names = join_names(map(label, silent), limit=5)
+    # An interrupted destroy has deleted the configs from the state before it reset the first node.
+    if len(silent) == len(nodes) and deployed.nodes:
+        raise PulumiError(
+            f"nothing was destroyed, because no node answers: {names}. The cluster may still run, and nobody could"
+            f" manage it without its secrets; check your network or VPN. {if_gone}"
+        )
+    warn(f"no answer from {names}; a machine that stays silent is not reset, and keeps its data and its machine config")
 
 
 def _require_deletable(stack: PulumiStack, warn: Callable[[str], None]) -> HostOutage:

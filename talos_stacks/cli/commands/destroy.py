@@ -32,7 +32,8 @@ first.
 
 The nodes are reset without a drain and without a check of etcd's quorum. Bare-metal nodes return to maintenance
 mode, or power off if the stack file says so. Unreachable nodes, and machines that are not the nodes in the state,
-are listed and left as they are. On Proxmox VE, nothing is destroyed if another guest has the ID of a node's VM, or
+are listed and left as they are. On bare metal, nothing is destroyed if no node answers, or if this host has no
+route to one of them. On Proxmox VE, nothing is destroyed if another guest has the ID of a node's VM, or
 if that cannot be checked. No node is reset unless the platform accepts the stack's credential for the deletion.
 
 Without --yes, you must type the stack's name. After a failure or an interruption, run the same command again

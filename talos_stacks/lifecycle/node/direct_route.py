@@ -1,11 +1,12 @@
 """Find the nodes to which this host has no direct route. No endpoint proxies to a machine in maintenance mode."""
 
 import asyncio
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from enum import Enum, auto
 
 from talos_stacks.clients.talos import Client, Code, Credentials, TalosError, address_map
 from talos_stacks.clients.talos.errors import ProxiedError
+from talos_stacks.clients.talos.pool import Addressable
 from talos_stacks.clients.talos.route_search import is_unroutable
 from talos_stacks.findings import join_names
 from talos_stacks.health.polling import label
@@ -17,7 +18,9 @@ _NEIGHBORS = 3
 """How many other nodes to try in place of a machine that may be off."""
 
 
-class _Port(Enum):
+class PortState(Enum):
+    """How the port of the Talos API responds to a connection from this host."""
+
     ANSWERS = auto()
     """It accepts or refuses the connection."""
     SILENT = auto()
@@ -33,11 +36,11 @@ async def without_direct_route(
     """
     if topology.platform.port_forward_mode:
         return []
-    ports = dict(zip((node.name for node in nodes), await asyncio.gather(*map(_probe, nodes)), strict=True))
-    unroutable = [node for node in nodes if ports[node.name] is _Port.UNROUTABLE]
+    ports = await probe_ports({node.name: str(node.address) for node in nodes})
+    unroutable = [node for node in nodes if ports[node.name] is PortState.UNROUTABLE]
     if unroutable and (topology.remote_access.talos_endpoints or await _any_answers(topology.controlplanes)):
         return unroutable
-    silent = [node for node in nodes if ports[node.name] is _Port.SILENT]
+    silent = [node for node in nodes if ports[node.name] is PortState.SILENT]
     candidates = credentials() if silent else ()
     others = [node for node in topology.nodes if node.name not in ports]
 
@@ -53,7 +56,7 @@ async def without_direct_route(
     return [node for node, result in zip(silent, results, strict=True) if result]
 
 
-def describe_missing_route(nodes: Sequence[Node], purpose: str) -> str:
+def describe_missing_route(nodes: Iterable[Addressable], purpose: str) -> str:
     """Return the error for nodes without a direct route. ``purpose`` names what needs one."""
     return (
         f"{join_names(map(label, nodes), limit=5)}: this host has no direct route to port {TALOS_API_PORT}, which"
@@ -62,20 +65,25 @@ def describe_missing_route(nodes: Sequence[Node], purpose: str) -> str:
     )
 
 
-async def _probe(node: Node) -> _Port:
+async def probe_ports(addresses: Mapping[str, str]) -> dict[str, PortState]:
+    """Return the state of each node's port. ``addresses`` and the result are by the node's name."""
+    return dict(zip(addresses, await asyncio.gather(*map(_probe, addresses.values())), strict=True))
+
+
+async def _probe(address: str) -> PortState:
     try:
         async with asyncio.timeout(_TIMEOUT):
-            _, writer = await asyncio.open_connection(str(node.address), TALOS_API_PORT)
+            _, writer = await asyncio.open_connection(address, TALOS_API_PORT)
     except ConnectionRefusedError:
-        return _Port.ANSWERS
+        return PortState.ANSWERS
     except OSError as error:
-        return _Port.UNROUTABLE if is_unroutable(error) else _Port.SILENT
+        return PortState.UNROUTABLE if is_unroutable(error) else PortState.SILENT
     writer.close()
-    return _Port.ANSWERS
+    return PortState.ANSWERS
 
 
 async def _any_answers(nodes: Sequence[Node]) -> bool:
-    return _Port.ANSWERS in await asyncio.gather(*map(_probe, nodes))
+    return PortState.ANSWERS in await asyncio.gather(*(_probe(str(node.address)) for node in nodes))
 
 
 async def _any_proxied(nodes: Sequence[Node], candidates: Sequence[Credentials]) -> bool:

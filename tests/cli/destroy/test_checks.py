@@ -105,8 +105,28 @@ def test_silent_node_that_an_endpoint_still_reaches_stops_the_destroy(run, pulum
     assert (code, pulumi.changes) == (1, []) and "remote-access.md" in err
 
 
-def test_destroy_of_silent_nodes_resumes_without_the_secrets(run, pulumi, connect):
+@pytest.mark.parametrize("error", [TimeoutError(), OSError(errno.ENETUNREACH, ""), OSError(errno.EHOSTUNREACH, "")])
+@pytest.mark.parametrize("name", ["small-worker", "not-in-the-stack-file"])
+def test_cluster_that_does_not_answer_keeps_its_secrets(run, pulumi, connect, error, name):
+    connect.side_effect = error
+    pulumi.resources = [CLUSTER, *configured(name, "10.30.0.121")]
+    code, _, err = run(*DESTROY, "--yes")
+    assert (code, pulumi.changes) == (1, []) and name in err and "stack rm lab" in " ".join(err.split())
+
+
+def test_silent_node_is_named_before_the_question(run, pulumi, connect):
+    def respond(address, _):
+        raise TimeoutError if address == "10.30.0.121" else ConnectionRefusedError
+
+    connect.side_effect = respond
+    pulumi.resources += configured("small-controlplane", "10.30.0.111")
+    assert "no answer from small-worker (10.30.0.121);" in run(*DESTROY)[2] and not pulumi.changes
+    assert (run(*DESTROY, "--yes")[0], pulumi.changes) == (0, ["destroy"])
+
+
+def test_destroy_resumes_although_the_reset_nodes_are_silent(run, pulumi, connect):
     connect.side_effect = TimeoutError
+    pulumi.resources = [CLUSTER, membership("small-worker", "10.30.0.121")]
     assert (run(*DESTROY, "--yes")[0], pulumi.changes) == (0, ["destroy"])
 
 
