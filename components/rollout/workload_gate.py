@@ -42,7 +42,10 @@ class WorkloadGate(RolloutPart):
         try:
             if self._state.is_bootstrapped or self._topology.migration:
                 recovery = await self._probe.recovery()
-                await recovery.finish(recovery.changed, {*self._held, *(node.name for node in self._topology.nodes)})
+                members = {*self._held, *(node.name for node in self._topology.nodes)}
+                # A retirement follows this wait, and may be what repairs the damage of an earlier update.
+                will_retire = any(node.name in self._state.memberships for node in self._topology.retiring)
+                await recovery.finish(recovery.changed if will_retire else recovery.changed | members, members)
             has_checks = self._replaced and self._topology.rollout.health_checks
             if has_checks and not await self._probe.find_unhealthy(self._topology.nodes):
                 async with self._machine_node(self._replaced[-1]) as machine_node:

@@ -52,11 +52,6 @@ class Controller:
         return self.found.get("spec") or {}
 
     @property
-    def generation(self) -> int:
-        """A number that grows with each change of the spec."""
-        return int(self.found["metadata"].get("generation", 0))
-
-    @property
     def wanted(self) -> int | None:
         """How many pods it wants, if it says so. CloudNativePG calls them instances."""
         counts = (self.spec.get("replicas"), self.spec.get("instances"))

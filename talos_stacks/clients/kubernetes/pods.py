@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Mapping
+from datetime import UTC, datetime, timedelta
 from typing import Any
 
 from talos_stacks.clients.kubernetes.client import Client
@@ -11,6 +12,8 @@ Pod = Mapping[str, Any]
 
 _STARTING = ("ContainerCreating", "PodInitializing")
 _MAX_MESSAGE = 200  # characters
+_SHORT_RUN = timedelta(seconds=60)
+_MARGIN = timedelta(seconds=3)
 _PREEMPTION = re.compile(r"(?: no new claims to deallocate,)? preemption: .*")
 """The end of the scheduler's message, which only repeats that no Node fits."""
 
@@ -46,6 +49,23 @@ def is_ready(pod: Pod) -> bool:
     return any((condition["type"], condition.get("status")) == ("Ready", "True") for condition in conditions)
 
 
+def is_in_crash_loop(pod: Pod) -> bool:
+    """Return whether a container has ended soon after its last start, and has not yet run for twice as long again.
+
+    Without a readiness probe, such a pod is ready between its crashes. A reboot ends a long run, so it does not count.
+    """
+    for container in (pod.get("status") or {}).get("containerStatuses") or ():
+        last = (container.get("lastState") or {}).get("terminated") or {}
+        running = (container.get("state") or {}).get("running") or {}
+        times = (last.get("startedAt"), last.get("finishedAt"), running.get("startedAt"))
+        if all(times):
+            started, ended, restarted = (datetime.fromisoformat(str(time)) for time in times)
+            last_run = ended - started
+            if last_run < _SHORT_RUN and datetime.now(UTC) - restarted < 2 * last_run + _MARGIN:
+                return True
+    return False
+
+
 def describe(pod: Pod) -> str:
     """Name a pod, and say how far it has come."""
     name = f"pod {pod['metadata']['namespace']}/{pod['metadata']['name']}"
@@ -59,6 +79,8 @@ def describe(pod: Pod) -> str:
         return f"{name} is {status.get('phase', 'Pending')}"
     if not is_ready(pod):
         return f"{name} is running but not ready"
+    if is_in_crash_loop(pod):
+        return f"{name} has just restarted after a short run"
     return f"{name} is running"
 
 

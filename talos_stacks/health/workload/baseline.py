@@ -7,11 +7,11 @@ from dataclasses import dataclass
 from enum import Enum, auto
 from typing import TypeVar
 
-from talos_stacks.clients.kubernetes import Client, Node
-from talos_stacks.clients.kubernetes.controllers import Controllers, controllers_of
+from talos_stacks.clients.kubernetes import Client, KubernetesError, Node
+from talos_stacks.clients.kubernetes.controllers import Controller, Controllers, controllers_of
 from talos_stacks.clients.kubernetes.objects import Reference
 from talos_stacks.clients.kubernetes.placement import is_pinned
-from talos_stacks.clients.kubernetes.pods import Pod, is_ready, pods_on
+from talos_stacks.clients.kubernetes.pods import Pod, is_in_crash_loop, is_ready, pods_on
 from talos_stacks.clients.kubernetes.volumes import has_local_volume
 
 T = TypeVar("T")
@@ -34,12 +34,13 @@ class Loss(Enum):
 class Baseline:
     """A controller before a change, and the number of its ready pods that have to come back.
 
-    ``selector`` finds the pods of an operator's kind.
+    ``selector`` finds the pods of an operator's kind. Without ``has_count``, the controller does not say how many pods
+    it wants, so only its pods show that.
     """
 
     controller: Reference
     ready: int = 1
-    generation: int = 0
+    has_count: bool = True
     selector: str = ""
 
     @property
@@ -52,7 +53,7 @@ async def read_baselines(api: Client, node: Node, excluded: Collection[str], los
     """Return the baselines of a Node's controllers, outside the ``excluded`` namespaces. Raises KubernetesError."""
     by_controller: dict[Reference, list[Pod]] = defaultdict(list)
     for pod in await pods_on(api, node.name):
-        if is_serving(pod) and _is_long_running(pod) and pod["metadata"]["namespace"] not in excluded:
+        if is_serving(pod) and is_long_running(pod) and pod["metadata"]["namespace"] not in excluded:
             for reference in controllers_of(pod)[:1]:
                 by_controller[reference].append(pod)
     reader = _BaselineReader(api, node, loss)
@@ -61,8 +62,8 @@ async def read_baselines(api: Client, node: Node, excluded: Collection[str], los
 
 
 def is_serving(pod: Pod) -> bool:
-    """Return whether a pod is ready and is not being deleted."""
-    return is_ready(pod) and not pod["metadata"].get("deletionTimestamp")
+    """Return whether a pod is ready, and is neither being deleted nor between two crashes."""
+    return is_ready(pod) and not pod["metadata"].get("deletionTimestamp") and not is_in_crash_loop(pod)
 
 
 async def gather_few(requests: Iterable[Awaitable[T]]) -> list[T]:
@@ -84,8 +85,8 @@ async def gather_few(requests: Iterable[Awaitable[T]]) -> list[T]:
     return [results[number] for number in sorted(results)]
 
 
-def _is_long_running(pod: Pod) -> bool:
-    """The pods of Jobs and workflows may end. The static pods of the control plane have gates of their own."""
+def is_long_running(pod: Pod) -> bool:
+    """Return whether a pod has to keep running. Those of Jobs may end, and the control plane has gates of its own."""
     is_control_plane = (pod["metadata"].get("labels") or {}).get("tier") == "control-plane"
     if is_control_plane and any(reference.kind == "Pod" for reference in controllers_of(pod)):
         return False
@@ -106,7 +107,7 @@ class _BaselineReader:
         for reference in controllers_of(pods[0]):
             if Baseline(reference).is_per_node:
                 return Baseline(reference)
-            if controller := await self._controllers.get(reference):
+            if controller := await self._read_controller(reference):
                 break
         else:
             return None
@@ -117,8 +118,17 @@ class _BaselineReader:
         ready = controller.reported_ready
         if reference.group != "apps" and ready <= MAX_COUNTED:
             listed = self._controllers.pods(reference, selector)
-            ready = sum([is_serving(pod) async for pod in listed])
-        return Baseline(reference, max(ready, len(pods)) - lost, controller.generation, selector)
+            ready = sum([is_serving(pod) and is_long_running(pod) async for pod in listed])
+        return Baseline(reference, max(ready, len(pods)) - lost, controller.wanted is not None, selector)
+
+    async def _read_controller(self, reference: Reference) -> Controller | None:
+        """An operator's kind can be unreadable while its pods work, as when its conversion webhook is down."""
+        try:
+            return await self._controllers.get(reference)
+        except KubernetesError:
+            if reference.group == "apps":
+                raise
+            return Controller(reference, {})
 
     async def _is_lost(self, pod: Pod) -> bool:
         if self._loss is Loss.NOTHING:

@@ -17,7 +17,7 @@ from talos_stacks.clients.kubernetes.placement import is_meant_for
 from talos_stacks.clients.kubernetes.pods import Pod, describe, pods_on
 from talos_stacks.clients.talos.models import Container
 from talos_stacks.findings import plural
-from talos_stacks.health.workload.baseline import MAX_COUNTED, Baseline, gather_few, is_serving
+from talos_stacks.health.workload.baseline import MAX_COUNTED, Baseline, gather_few, is_long_running, is_serving
 from talos_stacks.masking import masked_line
 from talos_stacks.once import Once
 
@@ -87,20 +87,20 @@ class ShortfallSearch:
         local = [pod for pod in self._local_pods if baseline.controller in controllers_of(pod)]
         if baseline.is_per_node:
             return await self._check_node(baseline, local)
-        controller = await self._controllers.get(baseline.controller)
+        reference = baseline.controller
+        controller = await self._controllers.get(reference) if baseline.has_count else Controller(reference, {})
         if controller is None:
             return None
         selector = controller.selector or baseline.selector
         is_counted = controller.reported_ready <= MAX_COUNTED
         pods = [pod async for pod in self._controllers.pods(controller.reference, selector)] if is_counted else local
+        pods = [pod for pod in pods if is_long_running(pod)]
         unready = [pod for pod in pods if not await self._counts(pod)]
         ready = len(pods) - len(unready)
         if not is_counted:  # Correct the status by what is known about the pods on this node.
             stale = sum(map(is_serving, unready))
             ready = min(controller.reported_ready - stale, controller.reported_pods - len(_active(unready)))
-        wanted = controller.wanted
-        if wanted is None:  # Only a new spec can mean that it wants fewer, and then its pods show how many.
-            wanted = len(_active(pods)) if controller.generation != baseline.generation else baseline.ready
+        wanted = len(_active(pods)) if controller.wanted is None else controller.wanted
         needed = min(baseline.ready, wanted)
         if ready >= needed:
             return None

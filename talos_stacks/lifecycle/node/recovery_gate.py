@@ -11,6 +11,8 @@ from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass, replace
 
 from talos_stacks.clients.kubernetes import Client, KubernetesError, Node, nodes
+from talos_stacks.clients.kubernetes.controllers import controllers_of
+from talos_stacks.clients.kubernetes.drain import pods_to_evict
 from talos_stacks.clients.talos import Credentials, NotReady, TalosError
 from talos_stacks.clients.talos.models import Container
 from talos_stacks.clients.talos.pool import Addressable, ClientPool, has_talos
@@ -19,17 +21,19 @@ from talos_stacks.health import etcd_alarms, kubelet
 from talos_stacks.health.polling import WaitOptions, label, poll_until, warn
 from talos_stacks.health.probes import NO_RETRY, QUICK_PROBE
 from talos_stacks.health.unmet import Unmet
-from talos_stacks.health.workload.baseline import Loss, read_baselines
+from talos_stacks.health.workload.baseline import Loss, is_serving, read_baselines
 from talos_stacks.health.workload.shortfalls import ChangedNode, ShortfallSearch
 from talos_stacks.health.workload.spec import GUIDE, SKIP, WorkloadCheck, is_skipped
 from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.lifecycle.node.annotations import WORKLOADS
 from talos_stacks.lifecycle.node.kubernetes_node import WORKLOAD_BACKOFF, describe_absent_nodes, poll_api, ready_api
 from talos_stacks.lifecycle.node.lease_reader import CLIENT_ERRORS, describe_error
 from talos_stacks.lifecycle.node.recovery_record import RecoveryRecord, records_on
 from talos_stacks.lifecycle.node.spec import NodeRef, with_moved
 
 _WAITING_FOR = "its workloads to come back"
-_SKIP_HINT = f"to skip the check once, set {SKIP}=1 ({GUIDE}#if-an-application-does-not-come-back)"
+_MANUAL = f"{GUIDE}#if-an-application-does-not-come-back"
+_SKIP_HINT = f"to skip the check once, set {SKIP}=1 ({_MANUAL})"
 _HINT = f"fix the cause or revert the change, and run the command again; {_SKIP_HINT}"
 _CONTAINERS_TIMEOUT = 30.0  # seconds
 _ONE_TRY = replace(QUICK_PROBE, backoff=NO_RETRY)
@@ -124,7 +128,8 @@ class RecoveryGate:
         """Return whether `wait_for_damaged` has anything to wait for."""
         with self._unless_etcd_alarm(machine):
             await self._read_records(self._wait_options, machine)
-        return bool(self._blockers(machine, change))
+        blockers = self._blockers(machine, change)
+        return bool(blockers) and not await self._has_only_stuck_pods(machine, blockers)
 
     async def wait_for_damaged(self, machine: Addressable, change: Change) -> None:
         """Wait for the workloads that other nodes lack since an earlier change, unless this node is damaged too."""
@@ -139,7 +144,7 @@ class RecoveryGate:
                 hint = (
                     f"{machine.name} was not changed, because that could spread the damage; fix the cause or revert"
                     f" the last change of {record.name}, and run the command again;"
-                    f" {_describe_acceptance(record)} first"
+                    f" {_describe_acceptance(record)} first; if this change is the repair, set {SKIP}=1"
                 )
                 await self._wait_for(client_pool, watch, hint, unless_suspended=True)
 
@@ -158,6 +163,8 @@ class RecoveryGate:
                 except KubernetesError:
                     del self._changing[machine.name]
                     raise
+                if record.key != WORKLOADS:  # This record has taken over what the Node's own annotation lists.
+                    self._damaged.pop((machine.name, WORKLOADS), None)
 
         wait_options = _ONE_TRY if is_repair else self._wait_options
         try:
@@ -212,7 +219,9 @@ class RecoveryGate:
         async with self._wait_options.client_pool(self._credentials) as client_pool:
             for watch in list(self._damaged.values()):
                 if watch.record.names.intersection(names):
-                    await self._wait_for(client_pool, watch, _HINT, unless_suspended=watch.record not in noted)
+                    await self._wait_for(
+                        client_pool, watch, _describe_fix(watch.record), unless_suspended=watch.record not in noted
+                    )
                 elif members is not None and watch.unmet and not watch.is_suspended:
                     warn(self._wait_options.report, _describe_damage(watch.record, watch.unmet))
 
@@ -226,6 +235,23 @@ class RecoveryGate:
             and (watch.record.is_control_plane or not change.skips_workers)
             and (watch.record.settings & change.settings or not change.is_live)
         ]
+
+    async def _has_only_stuck_pods(self, machine: Addressable, blockers: Sequence[_Watch]) -> bool:
+        """Return whether a missing pod is stuck on this node, and a drain would evict no pod that works.
+
+        A node can pass its check because its pods have moved, and show its damage only when the next drain sends them
+        back. Its change may then be the repair.
+        """
+        if any(watch.record.name in self._changing for watch in blockers):  # Those pods may only be starting.
+            return False
+        missing = {baseline.controller for watch in blockers for baseline in watch.record.baselines}
+        with contextlib.suppress(*CLIENT_ERRORS):
+            async with self._wait_options.client_pool(self._credentials) as client_pool:
+                api = await self._api(client_pool)
+                node = await nodes.node_at(api, str(machine.address), machine.name)
+                pods = await pods_to_evict(api, node.name) if node else []
+            return not any(map(is_serving, pods)) and any(missing.intersection(controllers_of(pod)) for pod in pods)
+        return False
 
     async def _read_records(
         self, wait_options: WaitOptions, machine: Addressable | None = None, members: Collection[str] | None = None
@@ -252,9 +278,11 @@ class RecoveryGate:
         if node is None or not node.ready:
             return None
         baselines = await read_baselines(api, node, self._check.excluded_namespaces, change.loss)
-        if not baselines:
+        # The deletion of a Node would take the record of an earlier change with it.
+        earlier = self._damaged.get((machine.name, WORKLOADS)) if change.deletes_node else None
+        if not baselines and not earlier:
             return None
-        return RecoveryRecord(
+        record = RecoveryRecord(
             name=machine.name,
             node_name=node.name,
             holder=await self._find_other_holder(api, machine) or node.name if change.deletes_node else node.name,
@@ -263,6 +291,7 @@ class RecoveryGate:
             settings=change.settings,
             baselines=tuple(baselines),
         )
+        return record.including(earlier.record) if earlier else record
 
     async def _find_other_holder(self, api: Client, machine: NodeRef) -> str:
         """Return the Node of another control plane, if possible one that stays."""
@@ -378,6 +407,12 @@ def _describe_damage(record: RecoveryRecord, unmet: Unmet) -> str:
         f"{record.name}: a workload has not come back since its last change, so the next rollout waits for"
         f" {unmet.waiting_for}; last seen: {unmet.seen}; {_describe_acceptance(record)}"
     )
+
+
+def _describe_fix(record: RecoveryRecord) -> str:
+    """Return the hint at the end of an operation. A node that has left has no change to revert."""
+    fix = "fix the cause or revert the change" if record.machine else "scale the workload down or make room for its pod"
+    return f"{fix}, and run the command again; {_describe_acceptance(record)} first ({_MANUAL})"
 
 
 def _describe_acceptance(record: RecoveryRecord) -> str:

@@ -52,7 +52,7 @@ class RecoveryRecord:
         """The annotation's value. If the workloads do not fit, the last ones are left out."""
         workloads, size = [], 0
         for baseline in self.baselines:
-            entry = [*astuple(baseline.controller), baseline.ready, baseline.generation, baseline.selector]
+            entry = [*astuple(baseline.controller), baseline.ready, baseline.has_count, baseline.selector]
             size += len(json.dumps(entry))
             if size <= _MAX_BYTES:
                 workloads.append(entry)
@@ -84,8 +84,8 @@ def _parse(holder: str, text: str) -> RecoveryRecord | None:
     try:
         fields = json.loads(text)
         baselines = tuple(
-            Baseline(Reference(*map(str, reference)), int(ready), int(generation), str(selector))
-            for *reference, ready, generation, selector in fields["workloads"]
+            Baseline(Reference(*map(str, reference)), int(ready), bool(has_count), str(selector))
+            for *reference, ready, has_count, selector in fields["workloads"]
         )
         machine = fields["machine"]
         return RecoveryRecord(

@@ -1,6 +1,7 @@
 """Every path through the runner stops at the first node after which an application does not come back."""
 
 import asyncio
+from functools import partial
 from unittest.mock import AsyncMock
 
 import pulumi
@@ -147,6 +148,52 @@ async def test_damaged_node_gets_its_repair_before_a_node_that_arrived_first(sta
     assert await errors_of(first, stack.apply_config("w2")) == []
     assert [step for step in stack.steps if step.startswith("Reboot")] == ["Reboot w2", "Reboot w1"]
     assert memory.workloads.ready_on(shop) == ["w1", "w2"]
+
+
+async def break_both_workers(stack):
+    """w1 passes its check, because its pod moves to w2. The drain of w2 then sends both pods to w1."""
+    memory, shop = deploy(stack, one_per_node=False)
+    for name in ("w1", "w2"):
+        memory.after(f"Reboot {name}", partial(memory.workloads.broken.update, {name: "no network"}))
+    stack.start_update(NEEDS_REBOOT)
+    await stack.apply_config("w1")
+    assert await errors_of(stack.apply_config("w2"))
+    return memory, shop
+
+
+async def test_revert_reaches_the_node_on_which_the_pods_are_stuck(stack):
+    memory, shop = await break_both_workers(stack)
+    for name in ("w1", "w2"):
+        memory.after(f"Reboot {name}", partial(memory.workloads.broken.pop, name))
+    stack.start_update()
+    assert await errors_of(stack.apply_config("w2"), stack.apply_config("w1")) == []
+    await stack.rollout.workload.finish()
+    assert len(memory.workloads.ready_on(shop)) == 2
+
+
+async def test_node_with_a_stuck_pod_waits_if_it_also_has_one_that_works(stack):
+    memory, shop = deploy(stack, one_per_node=False)
+    memory.workloads.start_seconds = 100_000
+    stack.start_update(NEEDS_REBOOT)
+    assert await errors_of(stack.apply_config("w1"))
+    assert [pod["spec"]["nodeName"] for pod in memory.workloads.pods_of(shop)] == ["w2", "w2"]
+    stack.start_update(NEEDS_REBOOT)
+    assert "w2 was not changed" in (await errors_of(stack.apply_config("w2")))[0]
+
+
+async def test_repeated_update_without_a_step_fails_while_the_application_is_down(stack):
+    await break_both_workers(stack)
+    stack.start_update(NEEDS_REBOOT)
+    with pytest.raises(pulumi.RunError, match=r"Deployment default/shop.*kubectl annotate node w2"):
+        await stack.rollout.workload.finish()
+
+
+async def test_earlier_damage_does_not_keep_an_update_from_its_retirement(stack):
+    await break_both_workers(stack)
+    stack.node_settings["w1"] = {"retire": True}
+    stack.start_update(NEEDS_REBOOT)
+    await stack.rollout.workload.finish()
+    assert "Deployment default/shop" in stack.log["warn"][-1]
 
 
 async def test_damaged_node_does_not_wait_for_earlier_zones(stack):

@@ -21,7 +21,8 @@ def records(memory):
 async def test_retirement_stops_after_the_first_node_and_so_does_its_repetition(memory):
     shop = add_shop(memory)
     assert "w1 was removed, but the workload has not recovered" in await refusal(memory, "removal", "w1", **RETIRING)
-    assert "Deployment default/shop" in await refusal(memory, "removal", "w1", **RETIRING)
+    message = await refusal(memory, "removal", "w1", **RETIRING)
+    assert all(part in message for part in ("Deployment default/shop", "scale the workload down", "kubectl annotate"))
     assert "w2 was not changed" in await refusal(memory, "removal", "w2", **RETIRING)
     assert memory.workloads.ready_on(shop) == ["w2"]
 
@@ -60,6 +61,21 @@ async def test_retirement_of_the_damaged_node_is_a_repair(memory):
     await damage(memory)
     await run(memory, "removal", "w1", **RETIRING)
     assert memory.workloads.ready_on(shop) == ["w2", "w2"]
+
+
+async def test_replacement_of_the_damaged_node_keeps_what_it_lacks(memory):
+    add_shop(memory)
+    await damage(memory)
+    await run(memory, "removal", "w1")
+    join_again(memory, "w1")
+    assert "Deployment default/shop" in await refusal(memory, "removal", "w2")
+
+
+async def test_retirement_needs_no_pod_of_an_operator_that_runs_one_on_each_node(memory):
+    del memory.workloads.add("store", "StorageCluster")["spec"]["replicas"]
+    memory.workloads.is_manager_running = False
+    await run(memory, "removal", "w1", **RETIRING)
+    assert records(memory) == []
 
 
 async def test_next_replacement_waits_for_the_daemon_sets_on_the_successor(memory):

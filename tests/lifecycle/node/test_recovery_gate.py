@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+from datetime import UTC, datetime, timedelta
 
 import pytest
 
@@ -11,7 +12,7 @@ from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.annotations import WORKLOADS
 from talos_stacks.lifecycle.node.recovery_gate import Change
 from tests.lifecycle.node.outages import raise_alarm
-from tests.lifecycle.node.workloads import REBOOT, add_shop, break_network, damage, new_gate
+from tests.lifecycle.node.workloads import POOL, REBOOT, add_shop, break_network, damage, new_gate
 from tests.memory_cluster.errors import HttpError, RpcError
 
 
@@ -213,13 +214,50 @@ async def test_new_revision_that_does_not_come_back_fails(memory):
     assert "it has 0" in await failure(memory, lambda _: memory.workloads.update(shop, template=template))
 
 
-async def test_operator_that_does_not_say_how_many_pods_it_wants(memory):
+async def test_operator_that_states_no_count_needs_only_the_pods_that_it_has(memory):
     shop = add_shop(memory, "Database")
     shop["spec"]["size"] = shop["spec"].pop("replicas")
+    assert await change(memory, unlabel, evict, lambda _: shop["spec"].update(size=1)) == 0
+    shop["spec"]["size"] = 2
+    memory.workloads.label("w1", **POOL)
+    assert "is not scheduled" in await failure(memory, unlabel, evict)
+
+
+async def test_short_lived_pod_of_an_operator_may_end(memory):
+    shop = add_shop(memory, "Database")
+    task = next(pod for pod in memory.workloads.pods_of(shop) if pod["spec"]["nodeName"] == "w2")
+    task["spec"]["restartPolicy"] = "Never"
     memory.workloads.is_manager_running = False
-    assert "it has 1" in await failure(memory, evict)
-    memory.workloads.is_manager_running = True
-    assert await change(memory, unlabel, evict, lambda _: memory.workloads.update(shop, size=1)) == 0
+    shop["status"] = {}
+    assert await change(memory, lambda _: memory.kubernetes.pods.pop(task["metadata"]["name"])) == 0
+
+
+async def test_unreadable_resource_of_an_operator_is_judged_by_its_pods(memory):
+    add_shop(memory, "Database")
+    memory.fail("get databases.example.net/shop", HttpError(500))
+    assert await change(memory, evict) == 0
+    assert memory.requests("get databases.example.net/shop")
+    assert "Database" in await failure(memory, break_network)
+
+
+@pytest.mark.parametrize(
+    ("last_run", "running_for", "counts"), [(20, 1, False), (50, 55, False), (4, 600, True), (86400, 0, True)]
+)
+async def test_pod_between_two_crashes_does_not_count(memory, last_run, running_for, counts):
+    def ago(seconds):
+        return (datetime.now(UTC) - timedelta(seconds=seconds)).strftime("%Y-%m-%dT%H:%M:%SZ")
+
+    def restart(_):
+        terminated = {"startedAt": ago(running_for + 10 + last_run), "finishedAt": ago(running_for + 10)}
+        states = {"lastState": {"terminated": terminated}, "state": {"running": {"startedAt": ago(running_for)}}}
+        pod["status"]["containerStatuses"][0] |= states
+
+    pod = next(pod for pod in memory.workloads.pods_of(add_shop(memory)) if pod["spec"]["nodeName"] == "w1")
+    memory.workloads.silent.add("w1")
+    if counts:
+        assert await change(memory, restart) == 0
+    else:
+        assert "has just restarted after a short run" in await failure(memory, restart)
 
 
 async def test_pods_of_an_operator_are_counted_across_pages(memory, monkeypatch):
@@ -336,7 +374,7 @@ async def test_etcd_alarm_lets_a_control_plane_pass_a_damaged_node(memory):
     assert memory.clock.now == start
 
 
-async def test_update_that_changes_no_damaged_node_only_warns(memory):
+async def test_damage_of_a_node_that_is_not_named_is_a_warning(memory):
     add_shop(memory)
     await damage(memory)
     await new_gate(memory).finish((), memory.machines)
