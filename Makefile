@@ -231,7 +231,7 @@ docs: setup ## build the manual as a searchable site in dist/site; a broken link
 
 .PHONY: fuzz
 fuzz: setup ## test with new random topologies, patches and stack files: make fuzz FUZZ=20000
-	@FUZZ=$(or $(FUZZ),5000) $(BIN)/python -m pytest -q --timeout 0 --hypothesis-show-statistics tests/fuzz
+	@FUZZ=$(or $(FUZZ),5000) $(BIN)/python -m pytest -q --timeout 0 --hypothesis-show-statistics $(ALL_BUT_SEARCHES) tests/fuzz
 
 .PHONY: fuzz-oracle
 fuzz-oracle: setup library ## compare machinery/ with Talos's library on new random patches and all edge cases: make fuzz-oracle N=20000

@@ -142,8 +142,6 @@ CASES = [
     for kind in PLATFORMS
     for key in sorted((locations(kind).keys() | section(kind, "instead").keys()) - _CASES_FILE["elsewhere"].keys())
 ]
-ONCE = {key: kind for kind, key in CASES}
-"""The one platform on which CI tests each key."""
 
 
 def test_cases_cover_every_schema_key() -> None:
@@ -151,10 +149,8 @@ def test_cases_cover_every_schema_key() -> None:
     assert sorted(frozenset().union(*map(keys, PLATFORMS)) ^ covered) == []
 
 
-@pytest.mark.parametrize(
-    ("kind", "key"),
-    [pytest.param(*case, marks=[] if ONCE[case[1]] == case[0] else [pytest.mark.exhaustive]) for case in CASES],
-)
+@pytest.mark.exhaustive
+@pytest.mark.parametrize(("kind", "key"), CASES)
 def test_changing_key_has_effect_or_message(kind: str, key: str) -> None:
     assert bool(effect(kind, key)) is (key not in SILENT)
 

@@ -15,7 +15,7 @@ from tests.fuzz.profile import examples
 from tests.machineconfig.stacks import BARE_METAL, OLD, PATCHES, raw, write
 from tests.versions import CONTRACT_1_13
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.exhaustive
 
 STACKS: list[dict[str, Any]] = [{}, BARE_METAL, {"versions": CONTRACT_1_13}, {"versions": OLD}]
 

@@ -18,7 +18,7 @@ from pulumi.runtime.proto import provider_pb2_grpc
 from talos_stacks.simulator.fake_providers.values import encode
 from tests.waiting import eventually
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.exhaustive
 
 
 @contextmanager

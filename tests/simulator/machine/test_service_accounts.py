@@ -15,7 +15,7 @@ from talos_stacks.simulator.machine.pki import client_context
 from tests.documents import document
 from tests.simulator.machine.lab import until
 
-pytestmark = [pytest.mark.slow, pytest.mark.asyncio(loop_scope="module")]
+pytestmark = [pytest.mark.exhaustive, pytest.mark.asyncio(loop_scope="module")]
 NAMESPACE = "/api/v1/namespaces/people"
 SECRETS = f"{NAMESPACE}/secrets"
 ACCOUNTS = "/apis/talos.dev/v1alpha1/namespaces/people/serviceaccounts"

@@ -16,7 +16,7 @@ from talos_stacks.simulator.lab.server import Simulator
 from talos_stacks.simulator.run import Run
 from talos_stacks.simulator.stackfile import FACTORY_ADDRESS, StackError, read
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.exhaustive
 
 STACK = """\
 encryptionsalt: v1:AAAAAAAAAAA=:v1:x:y
