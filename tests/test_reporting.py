@@ -57,11 +57,11 @@ def test_skips():
 """
 
 
-def run_pytest(folder, source, name="tests/test_sample.py"):
+def run_pytest(folder, source):
     """Run a test file with the project's settings and plugins."""
-    (folder / name).parent.mkdir(parents=True)
-    (folder / name).write_text(source)
-    plugins = ("pytest_asyncio.plugin", "pytest_timeout", "tests.progress_line", "tests.unretrieved")
+    (folder / "tests").mkdir()
+    (folder / "tests/test_sample.py").write_text(source)
+    plugins = ("pytest_asyncio.plugin", "pytest_timeout", "tests.progress_line", "tests.tiers", "tests.unretrieved")
     command = [sys.executable, "-m", "pytest", "-c", ROOT / "pyproject.toml", "--rootdir", folder]
     command += [f"-p{plugin}" for plugin in plugins]
     command += ["--progress", "-q", "-o", "console_output_style=classic", folder]
@@ -91,8 +91,8 @@ def test_noise_fails_the_run_without_interrupting_a_test(noisy, text):
     assert text in noisy.stdout
 
 
-def test_integration_suite_counts_unretrieved_exceptions(tmp_path):
-    result = run_pytest(tmp_path, NOISY, "tests/e2e/test_sample.py")
+def test_slow_tier_counts_unretrieved_exceptions(tmp_path):
+    result = run_pytest(tmp_path, f"import pytest\npytestmark = pytest.mark.slow\n{NOISY}")
     assert "5 passed, 4 warnings" in result.stdout
     assert "==> WARNING: 2 exceptions were never retrieved" in result.stdout
 
