@@ -19,6 +19,7 @@ from talos_stacks.health.conditions import (
     in_maintenance,
 )
 from talos_stacks.health.shared_connections import share
+from talos_stacks.health.unmet import Unknown
 
 T = TypeVar("T")
 Report = Callable[[str], None]
@@ -196,6 +197,14 @@ async def report_heartbeats(report: Report, line: Callable[[float], str]) -> Asy
 def warn(report: Report, message: str) -> None:
     """Report a warning, such as a skipped precaution with its reason. Unlike progress, it stays on the screen."""
     report(progress.warning("", message))
+
+
+def assume(answer: T | Unknown, value: T, report: Report, consequence: str) -> T:
+    """Return the answer of a query. If it is unknown, return ``value``, and warn of the consequence and the reason."""
+    if not isinstance(answer, Unknown):
+        return answer
+    warn(report, f"{consequence}: {answer.seen}")
+    return value
 
 
 def label(machine: Addressable) -> str:
