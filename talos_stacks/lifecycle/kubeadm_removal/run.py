@@ -11,10 +11,11 @@ from talos_stacks.clients.talos import Credentials, CredentialsError, NotReady, 
 from talos_stacks.clients.talos.pool import ClientPool, has_talos
 from talos_stacks.health.conditions import Unmet
 from talos_stacks.health.polling import Report, WaitOptions, poll_until
+from talos_stacks.health.unmet import Unknown
 from talos_stacks.lifecycle.kubeadm_removal.kube_vip import KubeVipProbe
 from talos_stacks.lifecycle.kubeadm_removal.marker import removal_annotation
 from talos_stacks.lifecycle.kubeadm_removal.openstack_ports import ServerNetwork
-from talos_stacks.lifecycle.kubeadm_removal.power import Power
+from talos_stacks.lifecycle.kubeadm_removal.power import Power, listening_services
 from talos_stacks.lifecycle.kubeadm_removal.spec import KubeadmRemoval
 from talos_stacks.lifecycle.kubeadm_removal.steps import KubeadmObservation, KubeadmRemovalStep, next_step
 from talos_stacks.lifecycle.kubeadm_removal.verify import wait_until_interoperable
@@ -29,6 +30,10 @@ _JOIN_HINT = (
     " must also be valid for localhost"
 )
 _QUORUM_HINT = "restore quorum first; see `etcdctl endpoint status --cluster` on each control plane"
+_UNIDENTIFIED_HINT = (
+    "if the successor runs there, make its Talos API reachable; if the kubeadm machine does, power it off, and remove"
+    " any etcd member of it with `etcdctl member remove`"
+)
 
 
 async def remove_kubeadm_machine(
@@ -74,7 +79,7 @@ class _Removal:
 
     async def run(self) -> None:
         """Take steps until there is nothing left to do."""
-        if self._removal.address_is_kept and await self._is_replaced():
+        if self._removal.address_is_kept and await poll_until(self._machine, self._is_replaced, self._wait_options):
             return
         await self._power.wait_for_cloud()
         while True:
@@ -89,17 +94,26 @@ class _Removal:
             self._wait_options.report(progress.step(self._machine, step.value))
             await self._steps[step]()
 
-    async def _is_replaced(self) -> bool:
+    async def _is_replaced(self) -> bool | Unknown:
         """Return whether the successor has already taken over the machine's address.
 
-        A successor in maintenance mode does not count, because the old member and Node may still exist.
+        A successor in maintenance mode does not count, because the old member and Node may still exist. A kubeadm
+        machine never answers a Talos call, so silence proves nothing, and the Node decides.
         """
         successor = NodeRef(self._machine.name, self._machine.address)
         try:
             await (await self._client_pool.client(successor)).version()
-        except TalosError:
+        except TalosError as error:
+            silence = error.message
+        else:
+            return True
+        if node := await self._node.read():
+            return bool(node.system) and not node.is_foreign
+        is_member = self._removal.is_control_plane and await self._membership.is_member() is not False
+        if not is_member and not await listening_services(self._machine.address):
             return False
-        return True
+        seen = f"the address is in use, but it has no Node, and Talos does not answer there: {silence}"
+        return Unknown(seen, _UNIDENTIFIED_HINT, "proof that this is still the kubeadm machine")
 
     async def _observe(self) -> KubeadmObservation:
         async def probe() -> KubeadmObservation | Unmet:

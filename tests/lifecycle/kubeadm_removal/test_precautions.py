@@ -169,6 +169,27 @@ async def test_successor_that_has_taken_the_address_is_not_removed(migration):
     assert migration.changes == []
 
 
+@pytest.mark.parametrize("name", ["w1", "cp1"])
+async def test_successor_whose_talos_api_is_silent_is_known_by_its_node(migration, memory, name):
+    memory.fail(f"Version {name}", LostConnectionError())
+    await migration.remove(name)
+    assert memory.changes == [] and not any("poweroff" in line for line in memory.lines)
+
+
+@pytest.mark.parametrize(("name", "is_reachable"), [("w1", True), ("cp1", True), ("cp1", False)])
+async def test_silent_machine_without_a_node_is_left_alone_at_a_reused_address(migration, memory, name, is_reachable):
+    memory.fail(f"Version {name}", LostConnectionError())
+    memory[name].is_reachable = is_reachable
+    del memory.kubernetes.nodes[name]
+    await assert_blocked(migration, "proof that this is still the kubeadm machine", name, successor="")
+
+
+async def test_removal_at_a_reused_address_can_be_repeated_before_the_successor_exists(migration):
+    for _ in range(2):
+        await migration.remove("old-worker")
+        assert migration.changes == WORKER_REMOVED
+
+
 async def test_talos_at_an_address_that_is_not_reused_does_not_complete_the_removal(migration, memory):
     memory.kubernetes.set_ready("w1", False)
     memory["old-worker"].has_talos = True
