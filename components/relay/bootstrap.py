@@ -23,10 +23,13 @@ async def bootstrap_once(topology: Topology, credentials: Credentials, recovery:
     """Bootstrap etcd, unless a control plane already has it.
 
     Raises NotReady if the etcd state of a control plane is unknown, because a second bootstrap could split the cluster.
+    With ``recovery``, raises SnapshotError unless etcd has the snapshot's data.
     """
     node, wait_options = topology.bootstrap, WaitOptions(timeout=topology.rollout.timeout, report=log_info)
     existence = await etcd.existence(topology.controlplanes, credentials, wait_options=wait_options)
     if existence.where:
+        if recovery:
+            await recovery.resume(existence.where, credentials, wait_options)
         detail = f"etcd already exists on {existence.where.name}; recording the bootstrap without repeating it"
         pulumi.log.info(progress.importing("", detail))
         return

@@ -1,11 +1,13 @@
 """Bootstrap the etcd of a new cluster from the snapshot in ``bootstrap.recoverFrom``."""
 
 import asyncio
+import shlex
 from dataclasses import dataclass
 
 import pulumi
 
 from talos_stacks.clients.talos import Credentials
+from talos_stacks.clients.talos.pool import Addressable
 from talos_stacks.findings import Finding
 from talos_stacks.health.polling import WaitOptions
 from talos_stacks.lifecycle.snapshots import restore
@@ -13,7 +15,8 @@ from talos_stacks.lifecycle.snapshots.encryption import SnapshotFile
 from talos_stacks.lifecycle.snapshots.errors import SnapshotError
 from talos_stacks.lifecycle.snapshots.origin import fingerprints
 from talos_stacks.lifecycle.snapshots.ownership import format_cas, has_other_cas
-from talos_stacks.lifecycle.snapshots.revision import with_new_revision
+from talos_stacks.lifecycle.snapshots.proof import finish_restore
+from talos_stacks.lifecycle.snapshots.revision import revisions_after, revisions_after_any_restore, with_new_revision
 from talos_stacks.lifecycle.snapshots.settings import IDENTITY, storage_for
 from talos_stacks.lifecycle.snapshots.storage import SnapshotStorage
 from talos_stacks.migration.secrets_source import SecretsSource
@@ -77,6 +80,26 @@ class Recovery:
             pulumi.log.info(f"{node.name}: starting etcd from {self.source} (sha256 {database.sha256[:16]})")
             source = with_new_revision(snapshot, wait_options.report)
             await restore.bootstrap_from_snapshot(node, source, credentials, wait_options=wait_options)
+        await self._finish(node, revisions_after(source.revision), credentials, wait_options)
+
+    async def resume(self, node: Addressable, credentials: Credentials, wait_options: WaitOptions) -> None:
+        """Require that the existing etcd on a node has started from the snapshot. Raises NotReady or SnapshotError."""
+        with self.storage.reading(self.source) as file:
+            snapshot = SnapshotFile(file, await self._age_identity())
+            await asyncio.to_thread(snapshot.check)
+            expected = revisions_after_any_restore(snapshot)
+        await self._finish(node, expected, credentials, wait_options)
+
+    async def _finish(
+        self, node: Addressable, expected: range, credentials: Credentials, wait_options: WaitOptions
+    ) -> None:
+        running = await finish_restore(node, expected, credentials, wait_options=wait_options)
+        if not running.is_restored:
+            command = f"talos-stacks etcd restore {shlex.quote(self.source)} --discard-current --from-other-cluster"
+            raise SnapshotError(
+                f"bootstrap.recoverFrom: {running.problem}; to keep that data, remove the key; to replace it with the"
+                f" snapshot, run `{command}`, and then `talos-stacks up`"
+            )
 
     async def _age_identity(self) -> str:
         return await self.identity.future() or ""

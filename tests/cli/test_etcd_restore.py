@@ -111,11 +111,16 @@ async def test_etcd_accepts_the_raised_revision_and_keeps_every_record(cluster, 
     assert bucket_of(second, b"meta")[b"finishedCompactRev"] > bucket_of(first, b"meta")[b"finishedCompactRev"]
 
 
-async def test_database_with_a_damaged_meta_page_is_uploaded_as_it_is(cluster):
+@pytest.mark.parametrize("page", [0, 1])
+async def test_database_with_one_damaged_meta_page_is_restored_from_the_other(cluster, tmp_path, page):
     data, warnings = bytearray((await member(cluster, "cp1").snapshot())[:-32]), []
-    data[72] ^= 1  # the checksum
-    assert await with_raised_revision(bytes(data), warnings.append) == data
-    assert "reboot the workers" in warnings[0]
+    page_size = int.from_bytes(data[24:28], "little")
+    data[page * page_size + 72] ^= 1  # the checksum
+    raised = await with_raised_revision(bytes(data), warnings.append)
+    (tmp_path / "raised.db").write_bytes(raised)
+    subprocess.run([cluster.simulation.etcdutl, "snapshot", "status", tmp_path / "raised.db"], check=True)
+    assert bucket_of(raised, b"meta")[b"finishedCompactRev"] > max(bucket_of(raised, b"key"))
+    assert "one meta page" in warnings[0]
 
 
 async def test_snapshot_of_another_cluster_is_rejected_with_and_without_the_state(commands, tmp_path, monkeypatch):

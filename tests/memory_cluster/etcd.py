@@ -4,10 +4,12 @@ import itertools
 from dataclasses import dataclass
 
 from talos_stacks.clients.talos import Code
+from talos_stacks.lifecycle.snapshots import bolt
 from tests.memory_cluster.errors import RpcError
 
 NO_LEADER = "etcdserver: no leader"
 NOT_FOR_LEARNER = "etcdserver: rpc not supported for learner"
+_WRITES = 100
 
 
 @dataclass
@@ -32,6 +34,15 @@ class Etcd:
     @property
     def names(self):
         return [member.name for member in self.members]
+
+    @property
+    def revision(self):
+        """A few writes after the revision up to which ``snapshot`` is compacted, which is where etcd starts."""
+        try:
+            meta = bolt.read_bucket(lambda offset, length: self.snapshot[offset : offset + length], b"meta")
+        except ValueError:
+            meta = {}
+        return int.from_bytes(meta.get(b"finishedCompactRev", b"")[:8]) + _WRITES
 
     @property
     def status_errors(self):

@@ -110,7 +110,10 @@ class _ObjectRequest:
         items = list(filter(self._is_selected, self._objects().values()))
         start = int(self._query.get("continue", 0))
         end = start + int(self._query.get("limit", len(items)))
-        return {"metadata": {"continue": str(end)} if end < len(items) else {}, "items": items[start:end]}
+        metadata = {"resourceVersion": str(self._cluster.etcd.revision)}
+        if end < len(items):
+            metadata["continue"] = str(end)
+        return {"metadata": metadata, "items": items[start:end]}
 
     def _get(self):
         item = self._objects().get(self._name)

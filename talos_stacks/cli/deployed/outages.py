@@ -111,8 +111,10 @@ def loss_lines(
     return [f"{WARNING_PREFIX}{lines[0]}", *lines[1:]] if lines else []
 
 
-def warn_about_erased_disks(context: ClusterContext, erased: Collection[str], kept: Collection[str] = ()) -> None:
-    """Name the step that Longhorn needs, now that a command has erased these nodes, except for ``kept``."""
+def warn_about_erased_disks(
+    context: ClusterContext, erased: Collection[str], kept: Mapping[str, Collection[str]] | None = None
+) -> None:
+    """Name the step that Longhorn needs, now that a command has erased these nodes, except for their ``kept``."""
     for message, hint in run_async(lambda: describe_erased_disks(context.members, context.credentials, erased, kept)):
         warn(f"{message}; {hint}")
 

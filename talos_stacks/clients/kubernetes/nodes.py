@@ -108,6 +108,12 @@ def match(addresses: Mapping[str, str], listed: Sequence[Node]) -> dict[str, Nod
     return {name: node for name, node in matched.items() if node}
 
 
+async def current_revision(client: Client) -> int:
+    """Return the revision of etcd, which Kubernetes reports as the resource version of a list."""
+    listed = await client.get(_NODES, limit="1")
+    return int(listed["metadata"]["resourceVersion"])
+
+
 async def node_at(client: Client, address: str, name: str) -> Node | None:
     """Return the Node with this address, else the Node with this name, else None.
 

@@ -8,7 +8,7 @@ controller/node_controller.go, and Update in webhook/resources/node/validator.go
 
 import json
 import shlex
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
 from talos_stacks.clients.kubernetes import Client
@@ -69,17 +69,20 @@ class LonghornDisks:
             disks += _erased_disks_of(node)
         return disks
 
-    def describe(self, just_erased: Collection[str] = (), kept: Collection[str] = ()) -> list[tuple[str, str]]:
+    def describe(
+        self, just_erased: Collection[str] = (), kept: Mapping[str, Collection[str]] | None = None
+    ) -> list[tuple[str, str]]:
         """Return a message and a hint for each erased disk.
 
         Longhorn notices an erasure only once its manager runs on the node again, which can take minutes. A node in
         ``just_erased`` therefore gets a message even if none of its disks is reported yet, unless they are all below
-        the mount points in ``kept``.
+        its mount points in ``kept``.
         """
         messages = [(disk.problem, disk.fix) for disk in self.erased]
         for node in self.nodes:
             name = node["metadata"]["name"]
-            has_lost_disk = any(not is_below(disk.get("path", ""), kept) for disk in _disks_of(node).values())
+            mounts = kept.get(name, ()) if kept else ()
+            has_lost_disk = any(not is_below(disk.get("path", ""), mounts) for disk in _disks_of(node).values())
             if name in just_erased and has_lost_disk and not any(_erased_disks_of(node)):
                 problem = f"Longhorn has disks on {name}, and does not use an erased one until you add it again"
                 hint = f"once Longhorn runs there again, `talos-stacks doctor` prints the commands ({GUIDE})"

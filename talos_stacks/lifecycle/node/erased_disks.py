@@ -1,6 +1,6 @@
 """Report the disks that Longhorn no longer uses, because their node was erased."""
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Mapping, Sequence
 
 from talos_stacks.clients.kubernetes import KubernetesError
 from talos_stacks.clients.talos import Credentials, NotReady
@@ -14,7 +14,7 @@ async def describe_erased_disks(
     control_planes: Sequence[NodeRef],
     credentials: Credentials,
     just_erased: Collection[str] = (),
-    kept: Collection[str] = (),
+    kept: Mapping[str, Collection[str]] | None = None,
 ) -> list[tuple[str, str]]:
     """Return a message and a hint for each such disk. There are none if Kubernetes is unreachable."""
     try:

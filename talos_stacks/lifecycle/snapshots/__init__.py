@@ -9,5 +9,6 @@ To restore one (``restore``):
 2. Compare the cluster that the snapshot was taken from (``origin``) with this one (``ownership``).
 3. After the confirmation, repeat step 1, and wipe the etcd data on all control planes.
 4. Upload the snapshot with a higher ``revision`` to one of them, and bootstrap etcd from it. A new cluster starts here.
-5. Wait until the other control planes have joined, and give each worker a Node (``restored_nodes``).
+5. Require that revision of the running etcd (``proof``).
+6. Wait until the other control planes have joined, and give each worker a Node (``restored_nodes``).
 """

@@ -27,6 +27,7 @@ _LEAF = 0x02
 _META_PAGE = 0x04
 _IS_BUCKET = 0x01
 _MAX_DEPTH = 4
+_PAGE_SIZES = [1024 << shift for shift in range(15)]
 _NO_FREELIST = 2**64 - 1
 """Makes bbolt find the free pages by itself, as it always does for etcd on Linux."""
 
@@ -64,19 +65,25 @@ def update_bucket(read_at: ReadAt, name: bytes, values: Mapping[bytes, bytes]) -
 
 
 def has_damaged_meta_page(read_at: ReadAt) -> bool:
-    """Return whether a meta page fails its checksum. bbolt then uses the other one, which this module does not."""
-    try:
-        meta, checksum = _read_meta(read_at, 0)
-        if checksum == _checksum(meta):
-            meta, checksum = _read_meta(read_at, meta.page_size)
-    except struct.error:  # The file ends before that page.
-        return False
-    return checksum != _checksum(meta)
+    """Return whether a meta page fails its checksum. As in bbolt, the other one is then used."""
+    return len(_valid_metas(read_at)) < 2
 
 
-def _read_meta(read_at: ReadAt, offset: int) -> tuple[_Meta, int]:
+def _valid_metas(read_at: ReadAt) -> list[_Meta]:
+    """Without the first meta page, the page size is unknown. bbolt then looks for the second at each possible size."""
+    first = _read_meta(read_at, 0)
+    for offset in [first.page_size] if first else _PAGE_SIZES:
+        if second := _read_meta(read_at, offset):
+            return [first, second] if first else [second]
+    return [first] if first else []
+
+
+def _read_meta(read_at: ReadAt, offset: int) -> _Meta | None:
     data = read_at(offset + _PAGE.size, _META.size + _CHECKSUM.size)
-    return _Meta(*_META.unpack_from(data)), _CHECKSUM.unpack_from(data, _META.size)[0]
+    if len(data) < _META.size + _CHECKSUM.size:
+        return None
+    meta = _Meta(*_META.unpack_from(data))
+    return meta if _CHECKSUM.unpack_from(data, _META.size)[0] == _checksum(meta) else None
 
 
 @contextlib.contextmanager
@@ -92,14 +99,11 @@ class _Database:
 
     def __init__(self, read_at: ReadAt) -> None:
         self._read_at = read_at
-        first, first_checksum = _read_meta(read_at, 0)
-        second, second_checksum = _read_meta(read_at, first.page_size)
-        self._page_size = first.page_size
-        self._meta = first
-        self._checksum = first_checksum
-        if second.transaction > first.transaction:
-            self._meta = second
-            self._checksum = second_checksum
+        metas = _valid_metas(read_at)
+        if not metas:
+            raise ValueError("both meta pages are damaged")
+        self._meta = max(metas, key=lambda meta: meta.transaction)
+        self._page_size = self._meta.page_size
         self._buckets = dict(self._items(self._page(self._meta.root)))
 
     def bucket(self, name: bytes) -> dict[bytes, bytes]:
@@ -110,8 +114,6 @@ class _Database:
 
     def update(self, name: bytes, values: Mapping[bytes, bytes]) -> Update:
         """Append a new root page that has the bucket inline, as a transaction would. No page in use is overwritten."""
-        if self._checksum != _checksum(self._meta):
-            raise ValueError("the newest meta page is damaged")
         _, sequence = _BUCKET.unpack_from(self._buckets[name])
         items = {**self.bucket(name), **values}
         inline = _BUCKET.pack(0, sequence) + _PAGE.pack(0, _LEAF, len(items), 0) + _leaf_elements(items, 0)

@@ -15,7 +15,3 @@ class NoHealthyVoterError(SnapshotError):
 
 class UnreachableError(NoHealthyVoterError):
     """No control plane can be reached, so etcd may well be healthy."""
-
-
-class OtherEtcdError(SnapshotError):
-    """The node that was to start etcd from the snapshot has got other etcd data."""

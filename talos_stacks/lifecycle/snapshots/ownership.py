@@ -15,9 +15,7 @@ def differences(snapshot: ClusterIdentity, cluster: ClusterIdentity) -> Iterator
             f"the snapshot's Kubernetes CAs are {format_cas(snapshot.cas)}, but the cluster's are"
             f" {format_cas(cluster.cas)}; with other machine secrets, the cluster cannot decrypt the snapshot's Secrets"
         )
-    if not snapshot.members:
-        yield f"the snapshot's etcd members cannot be read; the cluster's are {format_members(cluster.members)}"
-    elif not _shares_member(snapshot, cluster):
+    if not _shares_member(snapshot, cluster):
         yield (
             f"the snapshot's etcd members are {format_members(snapshot.members)}, but the cluster's are"
             f" {format_members(cluster.members)}"

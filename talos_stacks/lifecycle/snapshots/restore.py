@@ -13,12 +13,13 @@ from talos_stacks.health import etcd, quorum_loss
 from talos_stacks.health.cluster import wait_for_healthy_cluster
 from talos_stacks.health.conditions import API_RESPONDS, ETCD, INSTALLED, Condition, Unmet, etcd_voter, rebooted
 from talos_stacks.health.etcd import failed_before_start, retrying_failed_joins
-from talos_stacks.health.etcd_alarms import CORRUPT, active_alarms, alarms_in
+from talos_stacks.health.etcd_alarms import CORRUPT, alarms_in
 from talos_stacks.health.members import UNREACHABLE, UNREACHABLE_HINT
 from talos_stacks.health.polling import Report, WaitOptions, label, poll_until, report_heartbeats, wait, warn
 from talos_stacks.health.quorum import majority
 from talos_stacks.health.quorum_loss import EtcdDataObservation, EtcdDataState
-from talos_stacks.lifecycle.snapshots.errors import OtherEtcdError, SnapshotError, UnreachableError
+from talos_stacks.health.unmet import Unknown
+from talos_stacks.lifecycle.snapshots.errors import SnapshotError, UnreachableError
 
 SnapshotSource = Callable[[], AsyncIterator[bytes]]
 """Returns a new stream of the plaintext snapshot."""
@@ -36,54 +37,66 @@ async def bootstrap_from_snapshot(
     credentials: Credentials,
     *,
     skip_hash: bool = False,
-    may_have_started: bool = True,
     wait_options: WaitOptions,
 ) -> None:
     """Bootstrap etcd from a snapshot on a control plane that is waiting for it, and wait until the member votes.
 
-    An existing etcd counts as success if an interrupted run ``may_have_started`` it from this snapshot, or if the
-    answer to this run's own call was lost. Otherwise it raises OtherEtcdError. Also raises NotReady, TalosError and
-    SnapshotError.
+    A node that has etcd data keeps it, because an attempt whose answer was lost may have started that etcd. Only
+    ``proof.finish_restore`` tells whether it has the snapshot. Raises NotReady, TalosError and SnapshotError.
     """
     async with wait_options.client_pool(credentials) as client_pool:
         client = await client_pool.client(machine)
 
-        async def start() -> None:
-            nonlocal may_have_started
-            try:
-                await client.bootstrap(recover=True, skip_hash_check=skip_hash)
-            except TalosError as error:
-                may_have_started = may_have_started or error.may_have_taken_effect
-                raise
-
-        async def attempt() -> Unmet | None:
+        async def attempt() -> bool | Unmet:
             try:
                 await client.etcd_recover(snapshot(), timeout=wait_options.timeout)
-                await start()
+                await client.bootstrap(recover=True, skip_hash_check=skip_hash)
             except TalosError as error:
                 if error.code in _RETRYABLE:
                     return Unmet(error.message, error.hint, "the node to accept the snapshot")
                 if error.code is not Code.ALREADY_EXISTS:
                     raise
-                if not may_have_started:
-                    raise OtherEtcdError(
-                        f"the snapshot was not restored: {label(machine)} has etcd data again; stop the etcd member"
-                        " that it has joined, or whatever has bootstrapped it, and run the same command again"
-                    ) from None
-            return None
+                return False
+            return True
 
-        await poll_until(machine, attempt, wait_options)
+        is_accepted = await poll_until(machine, attempt, wait_options)
     await wait([(machine, [_RESTORED, ETCD, etcd_voter(())])], credentials, wait_options=wait_options)
-    await _clear_restored_alarms(machine, credentials, wait_options)
+    if is_accepted:  # The proof needs the API server, which should not have to start without writes.
+        await clear_restored_alarms(machine, credentials, wait_options)
 
 
-async def _clear_restored_alarms(machine: Addressable, credentials: Credentials, wait_options: WaitOptions) -> None:
-    """A snapshot has the alarms of the members that it was taken from, with which the new etcd would reject writes."""
+async def clear_restored_alarms(machine: Addressable, credentials: Credentials, wait_options: WaitOptions) -> None:
+    """Clear the alarms that a snapshot brings along, with which the new etcd would reject writes. Raises NotReady."""
+    kinds: set[str] = set()
+
+    async def clear(client_pool: ClientPool, machine: Addressable) -> Unmet | None:
+        client = await client_pool.client(machine)
+        if alarms := alarms_in(await client.etcd_status()):
+            kinds.update(alarm.kind for alarm in alarms)
+            await client.etcd_disarm()
+            alarms = alarms_in(await client.etcd_status())
+        if alarms:
+            return Unmet(f"etcd has a {alarms[0].kind} alarm", "run `talos-stacks etcd status` for the repair")
+        return None
+
+    await wait([(machine, [Condition("etcd to have no alarm", clear)])], credentials, wait_options=wait_options)
+    if kinds:
+        names = " and ".join(sorted(kinds))
+        warn(wait_options.report, f"cleared the {names} alarm that was active when the snapshot was taken")
+
+
+async def has_leader(machine: Addressable, credentials: Credentials, *, wait_options: WaitOptions) -> bool:
+    """Return whether the etcd member of a node has a leader. Raises NotReady if the node does not tell."""
+
+    async def probe() -> bool | Unknown:
+        node = await quorum_loss.observe_node(client_pool, machine)
+        if node.state is EtcdDataState.UNKNOWN:
+            hint = f"bring the node back, or pass --lost {machine.name} if it will never come back with its data"
+            return Unknown(node.detail, hint, "the state of its etcd")
+        return node.state is EtcdDataState.HAS_LEADER
+
     async with wait_options.client_pool(credentials) as client_pool:
-        if alarms := await active_alarms(client_pool, [machine]):
-            await (await client_pool.client(machine)).etcd_disarm()
-            kinds = " and ".join(sorted({alarm.kind for alarm in alarms}))
-            warn(wait_options.report, f"cleared the {kinds} alarm that was active when the snapshot was taken")
+        return await poll_until(machine, probe, wait_options)
 
 
 async def prove_quorum_loss(

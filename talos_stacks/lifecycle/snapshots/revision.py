@@ -8,44 +8,76 @@ Source: ``restore`` in etcd's storage/mvcc/kvstore.go, which starts at the compa
 import hashlib
 import struct
 import time
-from collections.abc import AsyncIterator
-from functools import partial
+from collections.abc import AsyncIterator, Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
 
 from talos_stacks.health.polling import Report, warn
 from talos_stacks.lifecycle.snapshots import bolt
 from talos_stacks.lifecycle.snapshots.database import SnapshotVerifier
 from talos_stacks.lifecycle.snapshots.encryption import SnapshotFile
 from talos_stacks.lifecycle.snapshots.errors import SnapshotError
-from talos_stacks.lifecycle.snapshots.restore import SnapshotSource
 
 _BUCKET = b"meta"
 _COMPACTION_KEYS = (b"scheduledCompactRev", b"finishedCompactRev")
 _REVISION = struct.Struct(">QcQ")
 """The revision, an underscore, and the position within its transaction."""
 _SMALLEST_INCREASE = 10**9
+_EARLIEST_STAMP = 10**15
+"""A time in 2001, in microseconds. No cluster makes that many writes."""
+_MOST_DAILY_WRITES = 10**8
+"""A higher revision is the stamp of another restore."""
+_REVISION_LIMIT = 2**63
 
 
-def with_new_revision(snapshot: SnapshotFile, report: Report) -> SnapshotSource:
-    """Return the stream to upload. If a damaged meta page prevents the change, warn and return the original.
+@dataclass(frozen=True)
+class StampedSnapshot:
+    """A snapshot from which etcd starts at ``revision``. A call returns a new stream to upload."""
 
-    Raises SnapshotError if the database lacks pages, which no hash shows for a copied file.
-    """
+    revision: int
+    snapshot: SnapshotFile
+    update: bolt.Update
+
+    def __call__(self) -> AsyncIterator[bytes]:
+        """Return the new database and its hash."""
+        return _updated_chunks(self.snapshot, self.update)
+
+
+def with_new_revision(snapshot: SnapshotFile, report: Report) -> StampedSnapshot:
+    """Return the snapshot to upload. Raises SnapshotError if the database lacks pages, which a copy can."""
     if not snapshot.size:  # Only the check finds the size, and whether the file is encrypted.
         snapshot.check(skip_hash=True)
-    try:
-        compacted = _REVISION.pack(_choose_revision(snapshot), b"_", 0)
+    with _reading_database():
+        # The time in microseconds also exceeds the revisions since an earlier restore of any snapshot.
+        revision = max(time.time_ns() // 1000, _lowest_stamp(snapshot))
+        compacted = _REVISION.pack(revision, b"_", 0)
         update = bolt.update_bucket(snapshot.read_at, _BUCKET, dict.fromkeys(_COMPACTION_KEYS, compacted))
-    except (ValueError, struct.error) as error:
-        if not bolt.has_damaged_meta_page(snapshot.read_at):
-            raise SnapshotError(f"the database is truncated or damaged: {error}; use another snapshot") from None
-        warn(
-            report,
-            f"cannot raise the snapshot's revision: {error}; pods that keep running can miss changes, so reboot the"
-            " workers with `talos-stacks reboot` after the restore",
-        )
-        return snapshot.chunks
     _require_all_pages(snapshot.size, update)
-    return partial(_updated_chunks, snapshot, update)
+    if bolt.has_damaged_meta_page(snapshot.read_at):
+        warn(report, "one meta page of the database is damaged, so the snapshot may lack its last transaction")
+    return StampedSnapshot(revision, snapshot, update)
+
+
+def revisions_after(stamp: int) -> range:
+    """Return the revisions that an etcd can have within a day after it has started at this one."""
+    return range(stamp, stamp + _MOST_DAILY_WRITES)
+
+
+def revisions_after_any_restore(snapshot: SnapshotFile) -> range:
+    """Return the revisions that an etcd can have if it has started from this snapshot, with an unknown stamp.
+
+    Neither an empty etcd nor the one that the snapshot was taken from gets there by itself. Raises SnapshotError.
+    """
+    with _reading_database():
+        return range(_lowest_stamp(snapshot), _REVISION_LIMIT)
+
+
+@contextmanager
+def _reading_database() -> Iterator[None]:
+    try:
+        yield
+    except (ValueError, struct.error) as error:
+        raise SnapshotError(f"the database is truncated or damaged: {error}; use another snapshot") from None
 
 
 def _require_all_pages(size: int, update: bolt.Update) -> None:
@@ -53,12 +85,10 @@ def _require_all_pages(size: int, update: bolt.Update) -> None:
         raise SnapshotError(f"the database is truncated after {size} bytes; use another snapshot")
 
 
-def _choose_revision(snapshot: SnapshotFile) -> int:
-    """Use the time in microseconds, which also exceeds the revisions since an earlier restore of any snapshot."""
-    revision = time.time_ns() // 1000
-    if stored := bolt.read_bucket(snapshot.read_at, _BUCKET).get(_COMPACTION_KEYS[0]):
-        revision = max(revision, _REVISION.unpack(stored)[0] + _SMALLEST_INCREASE)
-    return revision
+def _lowest_stamp(snapshot: SnapshotFile) -> int:
+    stored = bolt.read_bucket(snapshot.read_at, _BUCKET).get(_COMPACTION_KEYS[0])
+    compacted: int = _REVISION.unpack(stored)[0] if stored else 0
+    return max(_EARLIEST_STAMP, compacted + _SMALLEST_INCREASE)
 
 
 async def _updated_chunks(snapshot: SnapshotFile, update: bolt.Update) -> AsyncIterator[bytes]:

@@ -63,10 +63,27 @@ def test_truncated_copy_of_a_database_erases_nothing(project):
     assert "truncated" in project.rejection(*FORCED, "--skip-hash-check")
 
 
-@pytest.mark.parametrize(("kept", "zeros"), [(40, 0), (4096, 0), (2 * 4096, 0), (2 * 4096, 16 * 4096)])
+@pytest.mark.parametrize(
+    ("kept", "zeros"), [(40, 0), (4096, 0), (4096, 16 * 4096), (2 * 4096, 0), (2 * 4096, 16 * 4096)]
+)
 def test_copy_without_its_root_page_erases_nothing(project, kept, zeros):
     SNAPSHOT.write_bytes(SNAPSHOT.read_bytes()[:kept] + bytes(zeros))
     assert "truncated or damaged" in project.rejection(*FORCED, "--skip-hash-check", "--from-other-cluster")
+
+
+@pytest.mark.parametrize("options", [(), ("--from-other-cluster",)])
+def test_copy_whose_members_cannot_be_read_erases_nothing(project, options):
+    SNAPSHOT.write_bytes(SNAPSHOT.read_bytes()[:-32].replace(b"peerURLs", bytes(8)))
+    error = project.rejection(*FORCED, "--skip-hash-check", *options)
+    assert "members cannot be read" in error and "--from-other-cluster" not in error
+
+
+@pytest.mark.parametrize("page", [0, 1])
+def test_copy_with_one_damaged_meta_page_is_restored_from_the_other(project, page):
+    data = bytearray(SNAPSHOT.read_bytes()[:-32])
+    data[page * 4096 + 25] ^= 1  # the page size
+    SNAPSHOT.write_bytes(data)
+    assert "one meta page" in project.restore("--discard-current", "--skip-hash-check").err
 
 
 def test_snapshot_for_another_key_needs_its_identity(project):

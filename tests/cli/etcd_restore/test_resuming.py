@@ -1,5 +1,6 @@
 """An interrupted `etcd restore` resumes, and does not erase the etcd that it has restored."""
 
+import json
 import os
 import shutil
 import time
@@ -8,9 +9,9 @@ from pathlib import Path
 import pytest
 
 from talos_stacks.clients.talos import Code
-from talos_stacks.health.polling import WaitOptions
 from tests.cli.etcd_restore.project import RESTORED, checkpoints
-from tests.memory_cluster.errors import LostConnectionError, RpcError
+from tests.lifecycle.snapshots.files import cluster_snapshot
+from tests.memory_cluster.errors import HttpError, RpcError
 
 DAY = 24 * 3600
 OLD_CHECKPOINT = Path("state/talos-stacks/restore-memory.json")
@@ -51,36 +52,85 @@ def test_old_etcd_that_survives_a_failed_reset_does_not_count_as_restored(projec
     assert "--discard-current" in project.rejection("--yes")
 
 
-def fail_to_connect(memory):
-    """Make one connection fail between the identity check and the bootstrap call."""
-
-    async def fail_once(*_):
-        del memory.connect
-        raise LostConnectionError
-
-    memory.after("EtcdRecover", lambda: memory.after("MachineConfigs", lambda: setattr(memory, "connect", fail_once)))
+def start_empty_etcd(memory):
+    """Do what `talosctl bootstrap` does."""
+    memory.etcd.snapshot = b""
+    memory.etcd.members = []
+    memory["cp1"].join_etcd()
+    memory.etcd.join_waiting_machines()
 
 
-def interrupt_identity_check(memory):
-    """Make the first attempt fail between the upload and the bootstrap call."""
-    error = RpcError(Code.UNAVAILABLE)
-    memory.after("EtcdRecover", lambda: memory.fail("MachineConfigs", error, times=WaitOptions().attempts))
+def drop_revision(checkpoint):
+    """Make the checkpoint one of 0.9.0."""
+    content = json.loads(checkpoint.read_text())
+    del content["revision"]
+    checkpoint.write_text(json.dumps(content))
 
 
-@pytest.mark.parametrize("mishap", [None, fail_to_connect, interrupt_identity_check])
-def test_etcd_that_starts_without_the_snapshot_does_not_count_as_restored(project, memory, mishap):
-    def start_other_etcd():
-        memory.etcd.members = []
-        memory["cp1"].join_etcd()
-        memory.etcd.join_waiting_machines()
-
-    if mishap:
-        mishap(memory)
-    memory.before("Bootstrap", start_other_etcd)
+@pytest.mark.parametrize("is_answer_lost", [False, True])
+def test_etcd_that_starts_without_the_snapshot_does_not_count_as_restored(project, memory, is_answer_lost):
+    memory.before("Bootstrap", lambda: start_empty_etcd(memory))
+    if is_answer_lost:
+        memory.fail("Bootstrap", RpcError(Code.UNAVAILABLE), times=1)
     code, out, err = project.run("--discard-current", "--yes")
-    assert code == 1 and "the snapshot was not restored" in err and "is restored" not in out
-    assert "--discard-current" in project.rejection("--yes")
+    assert (code, out, checkpoints()) == (1, "", [])
+    assert "the snapshot was not restored" in err and "again with --discard-current" in err
     project.restore("--discard-current")
+
+
+@pytest.mark.parametrize("is_old_checkpoint", [False, True])
+def test_etcd_that_someone_bootstraps_after_a_failed_upload_is_not_resumed(project, memory, is_old_checkpoint):
+    interrupt(project, memory, "EtcdRecover", takes_effect=False)
+    if is_old_checkpoint:
+        drop_revision(*checkpoints())
+    start_empty_etcd(memory)
+    error = project.rejection("--yes")
+    assert "the snapshot was not restored" in error and "--discard-current" in error
+    project.restore("--discard-current")
+
+
+@pytest.mark.parametrize(
+    "restored_at", [None, -1, 3600], ids=["never restored", "restored before", "with a fast clock"]
+)
+def test_lost_members_that_return_after_a_failed_upload_are_not_resumed(project, memory, restored_at):
+    if restored_at:
+        stamp = time.time_ns() // 1000 + restored_at * 10**6
+        memory.etcd.snapshot = cluster_snapshot(project.members, compacted=stamp)
+    lost = ("--lost=cp2", "--lost=cp3")
+    for name in ("cp2", "cp3"):
+        memory[name].power_off()
+    memory.fail("EtcdRecover", RpcError(Code.INTERNAL), times=1)
+    assert project.run("--yes", *lost)[0] == 1
+    memory.etcd.remove(memory.etcd.members[0].id)
+    for name in ("cp2", "cp3"):
+        memory[name].boot()
+    memory.etcd.alarms.append((memory["cp2"].member.id, "NOSPACE"))
+    assert "the snapshot was not restored" in project.rejection("--yes", *lost)
+    assert "remove it from --lost" in project.rejection("--yes", "--discard-current", *lost)
+    project.restore("--discard-current")
+
+
+def test_restore_is_neither_reported_nor_repeated_while_kubernetes_cannot_prove_it(project, memory, checkpoint):
+    memory.fail("list nodes", HttpError(503))
+    assert f"delete {checkpoint.absolute()} and add --discard-current" in project.rejection(
+        "--discard-current", "--yes"
+    )
+    memory.clear_hooks()
+    checkpoint.unlink()
+    project.restore("--discard-current")
+    assert memory.changes == RESTORED * 2
+
+
+def test_restored_etcd_is_not_erased_again_because_one_query_fails(project, memory, checkpoint):
+    memory.fail("EtcdStatus cp1", RpcError(Code.INTERNAL), times=1)
+    project.restore("--discard-current")
+    assert memory.changes == RESTORED
+
+
+def test_resumed_restore_clears_the_alarm_of_the_snapshot(project, memory, checkpoint):
+    memory.etcd.alarms.append((7, "NOSPACE"))
+    assert "cleared the NOSPACE alarm" in project.restore().err
+    assert memory.etcd.alarms == []
 
 
 def test_lost_answer_to_the_bootstrap_does_not_fail_the_restore(project, memory):
@@ -107,8 +157,11 @@ def test_checkpoint_is_only_for_its_stack_and_its_snapshot(project, checkpoint):
     assert "--discard-current" in project.rejection("--yes")
 
 
-def test_checkpoint_of_an_older_release_is_resumed_and_removed(project, memory, checkpoint):
-    checkpoint.rename(OLD_CHECKPOINT)
+@pytest.mark.parametrize("has_old_name", [False, True])
+def test_checkpoint_of_an_older_release_is_resumed_and_removed(project, memory, checkpoint, has_old_name):
+    drop_revision(checkpoint)
+    if has_old_name:
+        checkpoint.rename(OLD_CHECKPOINT)
     project.restore()
     assert (memory.changes, checkpoints()) == (RESTORED, [])
 

@@ -85,3 +85,14 @@ def test_question_names_the_volumes_that_keep_their_data(project, memory):
     add_user_volume(memory["cp2"])
     (line,) = (line for line in project.restore("--discard-current").err.splitlines() if "keeps the data" in line)
     assert "cp2 keeps the data in /var/mnt/longhorn" in line
+
+
+def test_only_a_volume_that_the_machine_has_mounted_spares_its_longhorn_disk(project, memory):
+    project.stack["platform"]["volumes"] = {"longhorn": {"disk": "local", "minSize": "10GiB"}}
+    for name in ("cp1", "cp2"):
+        metadata = {"name": name, "namespace": "longhorn-system"}
+        disks = {"data": {"path": "/var/mnt/longhorn"}}
+        memory.kubernetes.add("nodes.longhorn.io", {"metadata": metadata, "spec": {"disks": disks}})
+    add_user_volume(memory["cp2"])
+    (warning,) = (line for line in project.restore("--discard-current").err.splitlines() if "doctor" in line)
+    assert "cp1" in warning

@@ -1,18 +1,22 @@
 """A repeated update never bootstraps a second etcd."""
 
-from unittest.mock import AsyncMock
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 from talos_stacks.components.relay.bootstrap import bootstrap_once
 from talos_stacks.components.relay.recovery import Recovery
 
 from talos_stacks.clients.talos import Code, NotReady, TalosError
+from talos_stacks.lifecycle.snapshots.errors import SnapshotError
+from talos_stacks.lifecycle.snapshots.storage import SnapshotStorage
 from talos_stacks.topology import load
 from tests.examples import lab_cluster
+from tests.lifecycle.snapshots.files import cluster_snapshot
 from tests.memory_cluster.errors import RpcError
 
 TOPOLOGY = load(lab_cluster() | {"rollout": {"timeout": 30}})
 FIRST, _, LAST = (node.name for node in TOPOLOGY.controlplanes)
+EARLIER_STAMP = 1_700_000_000 * 10**6
 
 
 @pytest.fixture
@@ -66,3 +70,33 @@ async def test_other_error_is_not_recorded_as_a_bootstrap(new_cluster):
     with pytest.raises(TalosError):
         await bootstrap(new_cluster)
     assert len(new_cluster.requests("Bootstrap")) == 1
+
+
+@pytest.fixture
+def real_recovery(tmp_path):
+    """The snapshot is from a cluster that was itself restored."""
+    (tmp_path / "old.db").write_bytes(cluster_snapshot([], data=b"yesterday", compacted=EARLIER_STAMP))
+    return Recovery("old.db", SnapshotStorage("", tmp_path), Mock(future=AsyncMock(return_value="")))
+
+
+async def test_interrupted_recovery_is_recognized_by_its_revision(new_cluster, real_recovery):
+    new_cluster.fail("Bootstrap", RpcError(Code.INTERNAL), times=1, takes_effect=True)
+    with pytest.raises(TalosError):
+        await bootstrap(new_cluster, real_recovery)
+    await bootstrap(new_cluster, real_recovery)
+    assert new_cluster.changes == [f"EtcdRecover {FIRST}", f"Bootstrap {FIRST}"]
+
+
+@pytest.mark.parametrize("compacted", [0, EARLIER_STAMP + 5000], ids=["empty", "the snapshot's source"])
+async def test_existing_etcd_without_the_snapshot_fails_the_recovery(new_cluster, real_recovery, compacted):
+    new_cluster[LAST].join_etcd()
+    new_cluster.etcd.snapshot = cluster_snapshot([], compacted=compacted)
+    with pytest.raises(SnapshotError, match=r"recoverFrom: the snapshot was not restored.*etcd restore old\.db"):
+        await bootstrap(new_cluster, real_recovery)
+    assert new_cluster.changes == []
+
+
+async def test_etcd_that_starts_during_the_upload_fails_the_recovery(new_cluster, real_recovery):
+    new_cluster.before("Bootstrap", new_cluster[FIRST].join_etcd)
+    with pytest.raises(SnapshotError, match="the snapshot was not restored"):
+        await bootstrap(new_cluster, real_recovery)

@@ -25,13 +25,15 @@ def snapshot(pages: int = 64, filling: bytes = b"k", records: bytes = b"") -> by
     return _with_hash((_HEADER + records).ljust(pages * 4096, filling))
 
 
-def cluster_snapshot(members: Iterable[Member], certificates: str = "", data: bytes = b"") -> bytes:
+def cluster_snapshot(members: Iterable[Member], certificates: str = "", data: bytes = b"", compacted: int = 0) -> bytes:
     """Return a snapshot with a cluster's etcd members and CAs, in the layout of bbolt's internal/common."""
     entries = {}
     for member in members:
         urls = [f"https://{address}:2380" for address in member.addresses]
         entries[b"%x" % member.id] = json.dumps({"id": member.id, "peerURLs": urls, "name": member.name}).encode()
-    buckets = {b"members": bytes(16) + _leaf(entries), b"meta": bytes(16) + _leaf({})}
+    keys = (b"finishedCompactRev", b"scheduledCompactRev") if compacted else ()
+    compaction = dict.fromkeys(keys, struct.pack(">QcQ", compacted, b"_", 0))
+    buckets = {b"members": bytes(16) + _leaf(entries), b"meta": bytes(16) + _leaf(compaction)}
     meta = _HEADER + struct.pack("<IIQQQQQ", 4096, 0, 2, 0, 0, 4, 1)  # the root is page 2 of 4
     checksum = 0xCBF29CE484222325  # FNV-1a
     for byte in meta[16:]:

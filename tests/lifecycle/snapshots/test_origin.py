@@ -72,8 +72,7 @@ def test_snapshot_without_cas_needs_more_than_a_member_name():
 def test_unreadable_database_proves_nothing(filling):
     file = SnapshotFile(io.BytesIO(snapshot(filling=filling)), "")
     file.check()
-    (difference,) = differences(file.origin(), cluster())
-    assert difference == "the snapshot's etcd members cannot be read; the cluster's are cp-1 (10.0.0.1)"
+    assert file.origin().members == ()
 
 
 @pytest.mark.parametrize("cut", [20, 400])

@@ -145,6 +145,20 @@ async def test_alarm_in_the_snapshot_is_cleared_with_a_warning(memory):
     assert memory.etcd.alarms == [] and "NOSPACE" in warning
 
 
+async def test_alarm_is_cleared_although_its_query_fails_for_a_while(memory):
+    memory.etcd.alarms.append((7, "NOSPACE"))
+    memory.after("EtcdMemberList", lambda: memory.fail("EtcdStatus", RpcError(Code.INTERNAL), times=2))
+    await bootstrap(memory)
+    assert memory.etcd.alarms == []
+
+
+async def test_alarm_that_stays_fails_the_restore(memory):
+    memory.etcd.alarms.append((7, "NOSPACE"))
+    memory.handlers["EtcdAlarmDisarm"] = lambda *_: None
+    with pytest.raises(NotReady, match="NOSPACE"):
+        await bootstrap(memory)
+
+
 async def test_revision_is_raised_without_an_earlier_check():
     original = cluster_snapshot([])
     source = with_new_revision(SnapshotFile(io.BytesIO(original), ""), pytest.fail)

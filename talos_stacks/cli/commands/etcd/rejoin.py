@@ -60,6 +60,6 @@ def run(options: argparse.Namespace) -> int:
     with lock.held():
         back_up_before(step, context)
         run_async(lambda: rejoin(task, context.credentials, print_progress))
-    warn_about_erased_disks(context, [node.name], kept)
+    warn_about_erased_disks(context, [node.name], {node.name: kept})
     print_result(f"{node.name} is a voting etcd member again")
     return 0

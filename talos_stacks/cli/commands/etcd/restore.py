@@ -1,28 +1,25 @@
 """`talos-stacks etcd restore`: restore etcd from a snapshot."""
 
 import argparse
-import hashlib
-import json
-import os
-import time
-from collections.abc import Iterable, Iterator, Sequence
-from contextlib import ExitStack, contextmanager, suppress
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import ExitStack
 from pathlib import Path
 
 from talos_stacks.cli.commands.etcd.decrypt import add_identity_option, read_identity
 from talos_stacks.cli.commands.etcd.restore_backup import RestoreBackup
+from talos_stacks.cli.commands.etcd.restore_checkpoint import RestoreCheckpoint
 from talos_stacks.cli.commands.etcd.restore_origin import OPTION, check_origin
 from talos_stacks.cli.configs.rendered_configs import prepare
-from talos_stacks.cli.deployed import audit
 from talos_stacks.cli.deployed.cluster_context import ClusterContext, load_context, run_async
 from talos_stacks.cli.deployed.outages import CommandLock, warn_about_erased_disks
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, add_talosconfig_option
 from talos_stacks.cli.output.confirm import add_yes_option, confirm
 from talos_stacks.cli.output.terminal import print_progress, print_result, warn
+from talos_stacks.clients.talos import NotReady
+from talos_stacks.clients.talos.pool import Addressable
 from talos_stacks.deployed.comparison import Aspect, Requirements
 from talos_stacks.findings import join_names
-from talos_stacks.health import quorum_loss
 from talos_stacks.health.polling import all_of, label
 from talos_stacks.health.quorum_loss import EtcdDataObservation, EtcdDataState
 from talos_stacks.lifecycle.node.losses import read_kept_mounts
@@ -30,9 +27,9 @@ from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.snapshots import restore
 from talos_stacks.lifecycle.snapshots.database import SnapshotVerifier
 from talos_stacks.lifecycle.snapshots.encryption import SnapshotFile
-from talos_stacks.lifecycle.snapshots.errors import OtherEtcdError
+from talos_stacks.lifecycle.snapshots.proof import RunningEtcd, finish_restore
 from talos_stacks.lifecycle.snapshots.restored_nodes import reconcile_nodes
-from talos_stacks.lifecycle.snapshots.revision import with_new_revision
+from talos_stacks.lifecycle.snapshots.revision import StampedSnapshot, revisions_after, with_new_revision
 from talos_stacks.lifecycle.snapshots.settings import IDENTITY, storage_for
 from talos_stacks.lifecycle.snapshots.storage import SnapshotStorage
 from talos_stacks.topology import Node, Topology
@@ -58,8 +55,6 @@ _EPILOG = """examples:
   talos-stacks etcd restore s3://backups/prod/prod-20261201T120000Z.db.age --stack prod --lost cp-02 --lost cp-03
   talos-stacks etcd restore yesterday.db.age --discard-current --stack prod
   talos-stacks etcd restore copied.db --skip-hash-check --stack prod      # a copy of /var/lib/etcd/member/snap/db"""
-_RESUMABLE_SECONDS = 24 * 3600
-"""After this time, the same command is a new restore, and no longer resumes an interrupted one."""
 
 
 def add(parsers: Parsers) -> None:
@@ -98,27 +93,31 @@ def run(options: argparse.Namespace) -> int:
     control_planes = _remaining_control_planes(context, options.lost)
     backup = context.topology.backup
     storage = storage_for(backup, Path()) if backup else SnapshotStorage("", Path())
-    status = run_async(lambda: _restore(options, context, control_planes, storage))
-    kept = [it.mount_point for node in control_planes for it in context.topology.platform.volumes_of(node).values()]
+    kept = run_async(lambda: _restore(options, context, control_planes, storage))
+    _print_next_steps(context, options.lost)
     warn_about_erased_disks(context, [node.name for node in control_planes], kept)
-    return status
+    return 0
 
 
 async def _restore(
     options: argparse.Namespace, context: ClusterContext, control_planes: list[Node], storage: SnapshotStorage
-) -> int:
+) -> dict[str, list[str]]:
+    """Restore the snapshot, and return the mount points on each control plane that have kept their data."""
     credentials, wait_options = context.credentials, context.wait_options
     with storage.reading(options.snapshot) as file, ExitStack() as cleanup:
         snapshot = SnapshotFile(file, _age_identity(options, context))
         database = snapshot.check(skip_hash=options.skip_hash_check)
-        checkpoint = _Checkpoint(context, database, _bootstrap_node(context.topology, control_planes))
-        if await checkpoint.is_done(context):
+        checkpoint = RestoreCheckpoint(context, database, _bootstrap_node(context.topology, control_planes))
+        if await _resume(context, checkpoint, snapshot):
             print_progress("resuming an unfinished restore of this snapshot; what was written since then is kept")
+            kept = await _read_kept_mounts(context, control_planes)
         else:
             observations = await _prove(options, context)
             notes = await check_origin(options, context, observations, snapshot.origin())
             source = with_new_revision(snapshot, wait_options.report)
-            cleanup.enter_context(checkpoint.reserved())
+            cleanup.enter_context(checkpoint.reserved(source.revision))
+            kept = await _read_kept_mounts(context, [observation.machine for observation in observations])
+            notes += _describe_kept_mounts(observations, kept)
             await _clear_control_planes(options, context, observations, database, notes, cleanup)
             await _start_etcd(options, context, checkpoint, source)
     print_progress(
@@ -127,27 +126,56 @@ async def _restore(
     await restore.wait_for_control_planes(control_planes, credentials, wait_options=wait_options)
     await _reconcile_nodes(context, control_planes)
     checkpoint.remove()
-    _print_next_steps(context, options.lost)
-    return 0
+    return kept
+
+
+async def _resume(context: ClusterContext, checkpoint: RestoreCheckpoint, snapshot: SnapshotFile) -> bool:
+    """Return whether an interrupted run has started the running etcd from this snapshot."""
+    expected = checkpoint.expected_revisions(snapshot)
+    if expected is None:
+        return False
+    if not await restore.has_leader(checkpoint.node, context.credentials, wait_options=context.wait_options):
+        return False
+    running = await _finish(context, checkpoint, expected)
+    if not running.is_restored:
+        warn(f"{running.problem}; the restore starts over")
+    return running.is_restored
 
 
 async def _start_etcd(
-    options: argparse.Namespace, context: ClusterContext, checkpoint: "_Checkpoint", source: restore.SnapshotSource
+    options: argparse.Namespace, context: ClusterContext, checkpoint: RestoreCheckpoint, source: StampedSnapshot
 ) -> None:
     checkpoint.write()
     print_progress(f"{label(checkpoint.node)}: starting etcd from the snapshot")
-    try:
-        await restore.bootstrap_from_snapshot(
-            checkpoint.node,
-            source,
-            context.credentials,
-            skip_hash=options.skip_hash_check,
-            may_have_started=False,
-            wait_options=context.wait_options,
+    await restore.bootstrap_from_snapshot(
+        checkpoint.node,
+        source,
+        context.credentials,
+        skip_hash=options.skip_hash_check,
+        wait_options=context.wait_options,
+    )
+    running = await _finish(context, checkpoint, revisions_after(source.revision))
+    if not running.is_restored:
+        raise CliError(
+            f"{running.problem}; stop the etcd member that the node has joined, or whatever has bootstrapped it, and"
+            " run the same command again with --discard-current"
         )
-    except OtherEtcdError:
-        checkpoint.remove()  # or the next run would take that etcd for the restored one
-        raise
+
+
+async def _finish(context: ClusterContext, checkpoint: RestoreCheckpoint, expected: range) -> RunningEtcd:
+    """Observe the running etcd. If it has other data, there is nothing to resume, so the checkpoint is removed."""
+    try:
+        running = await finish_restore(
+            checkpoint.node, expected, context.credentials, wait_options=context.wait_options
+        )
+    except NotReady as error:
+        raise CliError(
+            f"{error}\nthe restore is not finished; run the same command again to resume it, or, to start over, delete"
+            f" {checkpoint.path} and add --discard-current"
+        ) from None
+    if not running.is_restored:
+        checkpoint.remove()
+    return running
 
 
 async def _prove(
@@ -179,9 +207,7 @@ async def _clear_control_planes(
     else:  # No update makes progress, and the lock of a failed one must not delay the repair.
         lock = CommandLock(context, "without an etcd leader, the restore does not wait", is_optional=True)
     backup = RestoreBackup(context, confirmed, _age_identity(options, context))
-    _confirm(
-        options, context, confirmed, database, [*notes, *backup.describe(), *await _kept_volumes(context, confirmed)]
-    )
+    _confirm(options, context, confirmed, database, [*notes, *backup.describe()])
     locks.enter_context(lock.held())
     if not await backup.save():
         confirm(options, "WARNING: the current etcd data could not be saved, and will be lost", context.topology.name)
@@ -196,13 +222,18 @@ async def _clear_control_planes(
     )
 
 
-async def _kept_volumes(context: ClusterContext, observations: Sequence[EtcdDataObservation]) -> list[str]:
-    """Return a line for each node that is erased and has volumes outside /var."""
-    lines = []
-    for machine in (observation.machine for observation in observations if observation.has_data):
-        if kept := await read_kept_mounts(machine, context.credentials, context.wait_options):
-            lines.append(f"{machine.name} keeps the data in {join_names(kept)}, which does not go back in time")
-    return lines
+async def _read_kept_mounts(context: ClusterContext, machines: Sequence[Addressable]) -> dict[str, list[str]]:
+    return {
+        machine.name: await read_kept_mounts(machine, context.credentials, context.wait_options) for machine in machines
+    }
+
+
+def _describe_kept_mounts(observations: Sequence[EtcdDataObservation], kept: Mapping[str, list[str]]) -> Iterator[str]:
+    """Yield a line for each node that is erased and has volumes outside /var."""
+    for observation in observations:
+        name = observation.machine.name
+        if observation.has_data and kept[name]:
+            yield f"{name} keeps the data in {join_names(kept[name])}, which does not go back in time"
 
 
 async def _reconcile_nodes(context: ClusterContext, control_planes: Sequence[Node]) -> None:
@@ -305,70 +336,6 @@ def _warnings(context: ClusterContext, observations: Sequence[EtcdDataObservatio
         f" {context.stack.path.name}"
         " nor in cluster discovery cannot be found; it would keep its old data, so power it off first"
     )
-
-
-class _Checkpoint:
-    """Records that this snapshot is about to start on this node, so that a rerun recognizes the restored etcd."""
-
-    def __init__(self, context: ClusterContext, database: SnapshotVerifier, node: Node) -> None:
-        self.node = node
-        name = context.topology.name
-        # A copied stack can share any one of these with its original.
-        owner = [context.stack.name.encode(), str(node.address).encode(), context.credentials.ca.strip()]
-        digest = hashlib.sha256(b"\n".join(owner)).hexdigest()[:16]
-        self._path = audit.log_path().with_name(f"restore-{name}-{digest}.json")
-        self._reserved_path = self._path.with_suffix(f".{os.getpid()}")
-        self._old_path = self._path.with_name(f"restore-{name}.json")  # written by 0.3.0
-        self._content = {"sha256": database.sha256, "node": node.name, "address": str(node.address)}
-
-    async def is_done(self, context: ClusterContext) -> bool:
-        """Return whether etcd has a leader on the node, and this same snapshot was about to start there."""
-        if not (self._matches(self._path) or self._matches(self._old_path)):
-            return False
-        async with context.wait_options.client_pool(context.credentials) as client_pool:
-            observation = await quorum_loss.observe_node(client_pool, self.node)
-        return observation.state is EtcdDataState.HAS_LEADER
-
-    @contextmanager
-    def reserved(self) -> Iterator[None]:
-        """Write the content under another name, so that `write` needs no free space. Raises CliError."""
-        try:
-            self._reserve()
-            yield
-        finally:
-            with suppress(OSError):
-                self._reserved_path.unlink()
-
-    def write(self) -> None:
-        """Make the reserved checkpoint valid. A failure must not stop a restore that has erased the nodes."""
-        try:
-            self._reserved_path.touch()
-            self._reserved_path.replace(self._path)
-        except OSError as error:
-            warn(f"cannot write {self._path}: {error.strerror}; after an interruption, the restore starts over")
-
-    def remove(self) -> None:
-        """Delete the checkpoint."""
-        self._path.unlink(missing_ok=True)
-        if self._matches(self._old_path):
-            self._old_path.unlink()
-
-    def _reserve(self) -> None:
-        try:
-            self._path.parent.mkdir(parents=True, exist_ok=True, mode=0o700)
-            self._reserved_path.write_text(json.dumps(self._content), encoding="utf-8")
-        except OSError as error:
-            raise CliError(
-                f"nothing was changed: cannot write the restore's checkpoint in {self._path.parent}: {error.strerror};"
-                " fix that, or set XDG_STATE_HOME to another folder"
-            ) from None
-
-    def _matches(self, path: Path) -> bool:
-        try:
-            is_recent = time.time() - path.stat().st_mtime <= _RESUMABLE_SECONDS
-            return is_recent and json.loads(path.read_text(encoding="utf-8")) == self._content
-        except (OSError, ValueError):
-            return False
 
 
 def _print_next_steps(context: ClusterContext, lost: Sequence[str]) -> None:

@@ -21,6 +21,11 @@ async def check_origin(
     origin: ClusterIdentity,
 ) -> list[str]:
     """Return the lines about the snapshot's origin for the question. Raises CliError if it is not this cluster."""
+    if not origin.members:
+        raise CliError(
+            f"nothing was changed: {options.snapshot} is truncated or damaged, because its etcd members cannot be read;"
+            " use another snapshot"
+        )
     name = context.topology.name
     cluster = ClusterIdentity(await _cluster_cas(context, observations), _cluster_members(context, observations))
     differences = list(ownership.differences(origin, cluster))

@@ -25,6 +25,10 @@ class Nodes:
         joined, has_network = reporting_nodes(self._session), self._has_network()
         return [self._with_condition(json.loads(value), joined, has_network) for value in stored.values()]
 
+    async def revision(self) -> str:
+        """Return the revision of etcd, which is the resource version of a list."""
+        return str((await local_etcd(self._session).header())["revision"])
+
     async def liveness(self) -> dict[str, bool]:
         """Return whether the kubelet of each Node is reporting."""
         nodes = await self.list_all()

@@ -246,7 +246,8 @@ class KubeApi:
         items = await self._items(path, request.query.get("labelSelector", ""))
         if path == _NODES and table.is_requested(request.headers):
             return Response.of(table.nodes_table(items))
-        return Response.of({"kind": _LISTS[path], "apiVersion": version, "metadata": {}, "items": items})
+        metadata = {"resourceVersion": await self.nodes.revision()} if path == _NODES else {}
+        return Response.of({"kind": _LISTS[path], "apiVersion": version, "metadata": metadata, "items": items})
 
     async def _items(self, path: str, selector: str) -> list[dict[str, Any]]:
         if path == _NODES:
