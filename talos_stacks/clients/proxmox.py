@@ -75,13 +75,13 @@ class Client(JsonClient):
         """Return whether each host is online. The status ``unknown`` only means that it sends no statistics."""
         return {entry["node"]: entry["status"] != "offline" for entry in await self.get("/nodes")}
 
-    async def has_quorum(self) -> bool:
-        """Return False if the Proxmox cluster is known to lack quorum. Only ``Sys.Audit`` on ``/`` shows that."""
+    async def has_quorum(self) -> bool | None:
+        """Return whether the Proxmox cluster has quorum, or None if the token lacks ``Sys.Audit`` on ``/``."""
         try:
             entries = await self.get("/cluster/status")
         except ProxmoxError as error:
             if error.status == HTTPStatus.FORBIDDEN:
-                return True
+                return None
             raise
         return all(entry.get("quorate") for entry in entries if entry["type"] == "cluster")
 

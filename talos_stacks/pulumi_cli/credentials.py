@@ -23,7 +23,7 @@ from talos_stacks.pulumi_cli.credential_copies import (
 )
 from talos_stacks.pulumi_cli.credential_hints import MANUAL, REPLACE_HINT
 from talos_stacks.pulumi_cli.lock_holders import require_unlocked
-from talos_stacks.pulumi_cli.platform_access import find_access_problem
+from talos_stacks.pulumi_cli.platform_access import AccessProblem, find_access_problem
 from talos_stacks.pulumi_cli.port_forwards import configured_cluster
 from talos_stacks.pulumi_cli.preview import run_program
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack, parse_json, project_name
@@ -86,16 +86,14 @@ def store_credentials(stack: PulumiStack) -> list[str]:
     return [f"stored {outdated.description} in the state"]
 
 
-def require_accepted_credential(stack: PulumiStack, consequence: str) -> None:
-    """Raise PulumiError if the platform rejects the credential in the stack's config. No answer is no rejection."""
+def find_credential_problem(stack: PulumiStack) -> AccessProblem | None:
+    """Return why the credential in the stack's config cannot be used, or None if the platform accepts it."""
     deployment = _decrypted_deployment(stack)
     state = StateIndex.of_deployment(deployment)
     if not own_providers(state):
-        return
+        return None
     current = StateIndex.of_deployment(with_inputs(deployment, _replaced_logins(stack, state)))
-    problem = asyncio.run(find_access_problem(current))
-    if problem and problem.is_denied:
-        raise PulumiError(f"{problem.message}, so {consequence}; {REPLACE_HINT}, and run this command again ({MANUAL})")
+    return asyncio.run(find_access_problem(current))
 
 
 def _decrypted_deployment(stack: PulumiStack) -> Mapping[str, Any]:

@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from talos_stacks.findings import join_names
+from talos_stacks.pulumi_cli.credential_hints import MANUAL, REPLACE_HINT
 from talos_stacks.pulumi_cli.help_page import HelpParser
 from talos_stacks.pulumi_cli.lock_holders import LockHolder, blocking_holders, holders_in_files, require_dead_holders
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack, combined_output, project_name
@@ -62,12 +63,13 @@ Secrets, schematics and machine configs come out the same, a bootstrap is checke
 read. The lifecycle resources resume from what they observe, and an image file is reused or overwritten."""
 
 
-def recover(stack: PulumiStack, force: bool, restore: str = "") -> list[str]:
+def recover(stack: PulumiStack, force: bool, restore: str = "", *, may_leave_orphans: bool = False) -> list[str]:
     """Recover a stack and return one line per action. Raises PulumiError if an update is or may be running.
 
     Args:
         force: Assume that a lock holder is dead if this host cannot check.
         restore: ``yes`` restores the newest backup if the state is unreadable. A timestamp always restores that backup.
+        may_leave_orphans: Clear the pending operations even if the platform does not answer.
     """
     url = stack.backend_url()
     actions = _remove_partial_files(stack, url, force)
@@ -76,7 +78,7 @@ def recover(stack: PulumiStack, force: bool, restore: str = "") -> list[str]:
         actions += _restore_backup(stack, url, _list_backups(stack, url), restore, force)
     try:
         deployment = _export(stack)
-        _require_access_to_orphans(stack, deployment)
+        _require_access_to_orphans(stack, deployment, may_leave_orphans=may_leave_orphans)
         if Leftovers(deployment).is_state_invalid:  # Pulumi would clear nothing in it
             actions += _repair(stack, deployment, force)
         holders = _clear_pending(stack, deployment)
@@ -103,15 +105,27 @@ def recover(stack: PulumiStack, force: bool, restore: str = "") -> list[str]:
     return actions
 
 
-def _require_access_to_orphans(stack: PulumiStack, deployment: dict[str, Any]) -> None:
-    """Raise PulumiError for a rejected credential. Once an operation is cleared, no later run can find its orphan."""
-    if any(map(_can_leave_orphan, deployment.get("pending_operations") or ())):
-        from talos_stacks.pulumi_cli.credentials import require_accepted_credential  # slow to import
+def _require_access_to_orphans(stack: PulumiStack, deployment: dict[str, Any], *, may_leave_orphans: bool) -> None:
+    """Raise PulumiError unless the platform accepts the credential. No later run finds a cleared operation's orphan."""
+    if not any(map(can_leave_orphan, deployment.get("pending_operations") or ())):
+        return
+    from talos_stacks.pulumi_cli.credentials import find_credential_problem  # slow to import
 
-        require_accepted_credential(stack, f"what the last update of {stack.name} was creating cannot be cleaned up")
+    problem = find_credential_problem(stack)
+    if problem is None:
+        return
+    message = f"{problem.message}, so what the last update of {stack.name} was creating cannot be cleaned up"
+    if problem.is_denied:
+        raise PulumiError(f"{message}; {REPLACE_HINT}, and run this command again ({MANUAL})")
+    if not may_leave_orphans:
+        raise PulumiError(
+            f"{message}; try again when the platform answers. If you cannot wait, run"
+            f" `talos-stacks recover --stack {stack.name} --leave-orphans`, and delete what it names yourself"
+        )
 
 
-def _can_leave_orphan(operation: dict[str, Any]) -> bool:
+def can_leave_orphan(operation: dict[str, Any]) -> bool:
+    """Return whether a pending operation may have created something that the state lacks."""
     resource = StateResource.of(operation["resource"])
     return operation["type"] == "creating" and _REPEATABLE.isdisjoint((resource.package, resource.type))
 
@@ -274,7 +288,7 @@ def clean_up_operation(stack: PulumiStack, operation: dict[str, Any]) -> list[st
     """Describe a cleared pending operation, and delete the resource it orphaned if that can be identified."""
     resource = StateResource.of(operation["resource"])
     lines = [f"no longer pending, interrupted while {operation['type']}: {resource.type} {resource.name}"]
-    if _can_leave_orphan(operation):
+    if can_leave_orphan(operation):
         lines.append(f"  {_handle_orphan(stack, operation['resource'])}")
     return lines
 
@@ -314,9 +328,14 @@ def parser(default_stack: str | None) -> argparse.ArgumentParser:
 
 
 def add_options(command: argparse.ArgumentParser) -> None:
-    """Add --force and --restore."""
+    """Add --force, --leave-orphans and --restore."""
     command.add_argument(
         "--force", action="store_true", help="assume that a lock holder is dead if this host cannot check"
+    )
+    command.add_argument(
+        "--leave-orphans",
+        action="store_true",
+        help="continue if the platform does not answer, although what the update was creating may then stay there",
     )
     command.add_argument(
         "--restore",
@@ -330,10 +349,19 @@ def main(executable: Path, arguments: Sequence[str], recover_nodes: NodeRecovery
     """Run ``talos-stacks-pulumi recover`` and return its exit code."""
     options = parser(os.environ.get("PULUMI_STACK")).parse_args(arguments)
     stack = PulumiStack(executable, options.stack)
-    return run(stack, options.force, options.restore, lambda: recover_nodes(stack))
+    return run(
+        stack, options.force, options.restore, lambda: recover_nodes(stack), may_leave_orphans=options.leave_orphans
+    )
 
 
-def run(stack: PulumiStack, force: bool, restore: str, recover_nodes: Callable[[], list[str]] = list) -> int:
+def run(
+    stack: PulumiStack,
+    force: bool,
+    restore: str,
+    recover_nodes: Callable[[], list[str]] = list,
+    *,
+    may_leave_orphans: bool = False,
+) -> int:
     """Recover a stack and print the actions. Return 0 if it is ready for the next update, and 1 otherwise.
 
     ``recover_nodes`` runs once a gateway's leftover ports are closed, and returns further actions.
@@ -341,7 +369,7 @@ def run(stack: PulumiStack, force: bool, restore: str, recover_nodes: Callable[[
     from talos_stacks.pulumi_cli.port_access import close_leftover_ports  # slow to import
 
     try:
-        actions = recover(stack, force, restore)
+        actions = recover(stack, force, restore, may_leave_orphans=may_leave_orphans)
         has_open_ports = bool(close_leftover_ports(stack))
         actions += recover_nodes()
     except PulumiError as error:

@@ -5,7 +5,6 @@ import copy
 import json
 import os
 import subprocess
-from contextlib import nullcontext
 from functools import cache, partialmethod
 from pathlib import Path
 from unittest.mock import AsyncMock, Mock, patch
@@ -296,12 +295,10 @@ def test_program_checks_the_new_identity_and_only_warns_without_an_answer(scene,
 
 
 @on("proxmox")
-@pytest.mark.parametrize(("status", "outcome"), [(401, pytest.raises(PulumiError)), (503, nullcontext())])
-def test_platform_that_gives_no_answer_has_not_rejected_the_credential(scene, status, outcome):
+@pytest.mark.parametrize(("status", "is_denied"), [(401, True), (503, False)])
+def test_platform_that_gives_no_answer_has_not_rejected_the_credential(scene, status, is_denied):
     scene.restrict = answering(status)
-    with outcome:
-        credentials.require_accepted_credential(STACK, "nothing is cleaned up")
-    assert scene.hosts
+    assert credentials.find_credential_problem(STACK).is_denied is is_denied
 
 
 @on("proxmox")
@@ -351,6 +348,17 @@ def test_orphan_stays_pending_until_a_credential_can_delete_it(scene, monkeypatc
     scene.replace()
     recover.recover(STACK, force=False)
     assert not scene.pending and delete.call_count == 1
+
+
+def test_orphan_stays_pending_while_the_platform_does_not_answer(scene, monkeypatch):
+    machine = next(item for item in scene.resources if item["type"] in tokens.MACHINES)
+    scene.pending = [{"type": "creating", "resource": machine}]
+    scene.restrict = lambda *_: httpx.Response(503, json={})
+    monkeypatch.setattr(f"talos_stacks.pulumi_cli.{scene.kind}_orphans.delete_orphan", Mock(return_value="it stays"))
+    with pytest.raises(PulumiError, match="recover --stack lab --leave-orphans"):
+        recover.recover(STACK, force=True)
+    assert scene.pending
+    assert "  it stays" in recover.recover(STACK, force=False, may_leave_orphans=True) and not scene.pending
 
 
 @on("openstack")

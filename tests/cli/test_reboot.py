@@ -133,7 +133,7 @@ def test_lock_of_a_killed_command_is_removed_but_not_that_of_a_killed_update(run
 @pytest.mark.parametrize("is_alias", [False, True])
 def test_recover_removes_our_cordon(run, memory, monkeypatch, capsys, is_alias):
     monkeypatch.setattr("os.environ", dict(os.environ))
-    monkeypatch.setattr("talos_stacks.pulumi_cli.recover.recover", lambda *_: [])
+    monkeypatch.setattr("talos_stacks.pulumi_cli.recover.recover", lambda *_, **__: [])
     memory.kubernetes.cordon("w1", CORDON)
     code, out, err = (run_pulumi(["recover", "--stack", "demo"]), *capsys.readouterr()) if is_alias else run("recover")
     assert code == 0 and "w1: removed the cordon" in out, err

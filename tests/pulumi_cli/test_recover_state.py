@@ -123,9 +123,11 @@ def test_only_a_creation_that_cannot_be_repeated_may_leave_an_orphan(pulumi, ope
 
 
 @pytest.mark.parametrize(
-    ("operation", "status", "stays"), [("creating", 401, True), ("creating", 500, False), ("updating", 401, False)]
+    ("operation", "status", "stays"), [("creating", 401, True), ("creating", 500, True), ("updating", 401, False)]
 )
-def test_only_a_rejected_credential_keeps_a_possible_orphan_pending(pulumi, operation, status, stays, monkeypatch):
+def test_possible_orphan_stays_pending_unless_the_platform_accepts_the_credential(
+    pulumi, operation, status, stays, monkeypatch
+):
     mock_http(monkeypatch, lambda _: httpx.Response(status))
     login = {"endpoint": "https://pve.example:8006", "apiToken": "me@pve!talos=expired"}
     provider = entry(tokens.CLUSTER, f"{tokens.PROVIDER_PREFIX}proxmoxve", id="1", inputs=login)

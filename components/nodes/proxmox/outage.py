@@ -10,7 +10,7 @@ from typing import Any
 
 import pulumi
 
-from talos_stacks.clients.proxmox import ProxmoxError
+from talos_stacks.clients.proxmox import Client, ProxmoxError
 from talos_stacks.findings import Finding, Location, join_names
 from talos_stacks.pulumi_state import StateIndex, StateResource
 from talos_stacks.pulumi_state.host_outage import MANUAL, HostOutage, stale_vms
@@ -45,8 +45,8 @@ async def find_outage(args: OutageArgs) -> tuple[HostOutage, list[Finding]]:
     try:
         async with client:
             hosts = await client.hosts()
-            has_quorum = all(hosts.values()) or await client.has_quorum()
-            site = _Site(args, hosts, await client.guests(), has_quorum=has_quorum)
+            quorum_obstacle = await _find_quorum_obstacle(client, hosts)
+            site = _Site(args, hosts, await client.guests(), quorum_obstacle=quorum_obstacle)
             pool = state.outputs("PoolLegacy").get("poolId")
             earlier = await handle_stale_vms(
                 client, site.unclaimed(recorded), site.guests, pool, site.is_offline, uuids=stale_uuids(state, recorded)
@@ -66,6 +66,18 @@ async def find_outage(args: OutageArgs) -> tuple[HostOutage, list[Finding]]:
     return site.outage(earlier, site.rebuild_obstacles(votes)), errors
 
 
+async def _find_quorum_obstacle(client: Client, hosts: Mapping[str, bool]) -> tuple[str, str] | None:
+    """Return why the Proxmox cluster may be unable to create a VM, and the fix. Raises ProxmoxError."""
+    has_quorum = all(hosts.values()) or await client.has_quorum()
+    if has_quorum is not None:
+        return None if has_quorum else ("the Proxmox cluster has lost quorum", _NO_QUORUM_HINT)
+    online = sum(hosts.values())
+    if 2 * online > len(hosts):  # By default, each host has one vote.
+        return None
+    problem = f"only {online} of {len(hosts)} hosts are online, and the token cannot see whether they have quorum"
+    return problem, f"grant it Sys.Audit on /; if `pvecm status` shows no quorum, first {_NO_QUORUM_HINT}"
+
+
 def _unchecked_replacements(args: OutageArgs, error: ProxmoxError) -> Iterator[Finding]:
     """A replacement erases its node first, so it must be known that the new VM can be created."""
     for node in args.topology.nodes:
@@ -79,10 +91,15 @@ class _Site:
     """The stack's VMs and files, and what Proxmox VE reports about their hosts."""
 
     def __init__(
-        self, args: OutageArgs, hosts: Mapping[str, bool], guests: Mapping[int, Mapping[str, Any]], *, has_quorum: bool
+        self,
+        args: OutageArgs,
+        hosts: Mapping[str, bool],
+        guests: Mapping[int, Mapping[str, Any]],
+        *,
+        quorum_obstacle: tuple[str, str] | None,
     ) -> None:
         self._args = args
-        self._has_quorum = has_quorum
+        self._quorum_obstacle = quorum_obstacle
         self._hosts = dict(hosts)
         self.guests = guests
         self._settings = settings_of(args.topology)
@@ -203,10 +220,7 @@ class _Site:
         """Return why each node that stays on an offline host cannot be rebuilt, and what helps instead."""
         obstacles = {}
         for name in self._kept:
-            obstacle = self._obstacle(name, votes)
-            if obstacle is None and not self._has_quorum:
-                obstacle = "the Proxmox cluster has lost quorum", _NO_QUORUM_HINT
-            if obstacle:
+            if obstacle := self._obstacle(name, votes) or self._quorum_obstacle:
                 problem, hint = obstacle
                 obstacles[name] = f"{name} cannot be rebuilt, because {problem}; {hint}"
         return obstacles
@@ -265,9 +279,9 @@ class _Site:
                 problem = "is offline" if host in self._hosts else "is not in the Proxmox cluster"
                 hint = f"use {join_names(self._online_hosts(), conjunction='or')}"
                 yield Finding.at((*location, "host"), host, f"{problem}, so {name} cannot be created there", hint)
-            elif not self._has_quorum:
-                problem = f"cannot create the VM of {name}, because the Proxmox cluster has lost quorum"
-                yield Finding.at((*location, "host"), host, problem, _NO_QUORUM_HINT)
+            elif self._quorum_obstacle:
+                reason, hint = self._quorum_obstacle
+                yield Finding.at((*location, "host"), host, f"cannot create the VM of {name}, because {reason}", hint)
             if owner and self.is_offline(owner["node"]):
                 problem = f"stays taken while {owner['node']} is offline"
                 hint = f"wait for that host, or set `vmId: {self._free_id(node)}` ({MANUAL})"

@@ -1,13 +1,13 @@
 """`talos-stacks destroy`: destroy a cluster or a foundation."""
 
 import argparse
-from collections.abc import Iterator, Mapping, Sequence
-from typing import Any
+from collections.abc import Iterator, Mapping
 
 from talos_stacks.cli.commands.up.preparation import recover_dead_update
 from talos_stacks.cli.deployed import backend, pulumi, state
 from talos_stacks.cli.deployed.cluster_context import load_topology
 from talos_stacks.cli.deployed.foundation import describe_destroyed_foundation, require_unused_foundation
+from talos_stacks.cli.deployed.interrupted_run import confirm_recovery, pending_operations
 from talos_stacks.cli.deployed.leftovers import describe_leftovers
 from talos_stacks.cli.deployed.offline_hosts import give_up, revoke_unused_consent
 from talos_stacks.cli.errors import CliError
@@ -21,8 +21,6 @@ from talos_stacks.deployed.state import DeployedState
 from talos_stacks.findings import WARNING_PREFIX
 from talos_stacks.internal_variables import DEPLOYED_ROSTER, DESTROY
 from talos_stacks.pulumi_cli.credentials import store_credentials
-from talos_stacks.pulumi_cli.errors import PulumiError
-from talos_stacks.pulumi_cli.lock_holders import current_holders, require_dead_holders
 from talos_stacks.pulumi_state import StateIndex, StateResource, tokens
 from talos_stacks.topology import Topology
 
@@ -89,7 +87,7 @@ def _destroy(stack: StackFile, options: argparse.Namespace) -> None:
     effects += destroy_checks.require_own_vms(resources, outage, may_be_unchecked=options.delete_unchecked_vms)
     confirm(options, "\n".join(effects), stack.name)
     if tuple(StateIndex(backend.decrypted_resources(stack))) != tuple(resources):
-        raise _changed_state_error(stack)
+        raise CliError(f"nothing was destroyed, because the state of {stack.name} has changed; run this command again")
     if not options.yes:  # the question may have waited for hours
         for warning in destroy_checks.require_access(target, resources, may_be_unchecked=options.delete_unchecked_vms):
             _warn(warning)
@@ -108,41 +106,20 @@ def _warn(line: str) -> None:
     print_progress(f"==> {line}")
 
 
-def _changed_state_error(stack: StackFile) -> CliError:
-    return CliError(f"nothing was destroyed, because the state of {stack.name} has changed; run this command again")
-
-
 def _recover_abandoned_run(stack: StackFile, options: argparse.Namespace) -> None:
     """Recover the stack if Pulumi was killed, or has abandoned its steps at a second signal.
 
     The platform finishes an abandoned deletion, and the provider of Proxmox VE fails to delete a VM that is gone.
-    The recovery can delete an orphan VM, and the checks need the recovered state, so it has a question of its own.
     """
     target = pulumi.pulumi_stack(stack)
-    try:
-        operations = target.deployment().get("pending_operations") or []
-    except PulumiError:  # The caller reads the state next, and explains the failure.
-        return
+    operations = pending_operations(target)
     if not operations:
         return
-    require_dead_holders(target, current_holders(target), force=False)  # so that nobody confirms in vain
-    confirm(options, "\n".join(_describe_recovery(stack, operations)), stack.name)
-    if target.deployment().get("pending_operations") != operations:
-        raise _changed_state_error(stack)
+    confirm_recovery(target, operations, lambda description: confirm(options, description, stack.name))
     recover_dead_update(target, yes=True)
     deleted = [StateResource.of(item["resource"]) for item in operations if item["type"] == "deleting"]
     if targets := [f"--target={item.urn}" for item in deleted if item.type in tokens.MACHINES]:
         pulumi.run(stack, "refresh", *targets, *_UNATTENDED)
-
-
-def _describe_recovery(stack: StackFile, operations: Sequence[Mapping[str, Any]]) -> Iterator[str]:
-    yield (
-        f"{stack.name} must be recovered from an interrupted run before it can be destroyed; this deletes what that run"
-        " created but did not store in the state, such as a VM"
-    )
-    for operation in operations:
-        resource = StateResource.of(operation["resource"])
-        yield f"  interrupted while {operation['type']}: {resource.kind} {resource.name}"
 
 
 def _remove_nodes_first(

@@ -14,7 +14,7 @@ from talos_stacks.simulator.cloud import proxmox_migration, proxmox_storage
 from talos_stacks.simulator.cloud.proxmox_vms import Vms
 from talos_stacks.simulator.fake_providers.machines import SimulatorClient
 from talos_stacks.simulator.fake_providers.proxmoxve import hosts, power, site, tags
-from talos_stacks.simulator.fake_providers.proxmoxve.errors import ApiError
+from talos_stacks.simulator.fake_providers.proxmoxve.errors import ApiError, missing_permission
 from talos_stacks.simulator.fake_providers.proxmoxve.session import is_valid_token
 from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
 from talos_stacks.simulator.fake_providers.resource import ProviderError
@@ -92,6 +92,8 @@ class Api:
         if route == "GET /nodes":
             return [_host(state, name) for name in hosts.names(state, self._cluster())]
         if route == "GET /cluster/status":
+            if site.lacks_privilege("Sys.Audit"):
+                raise missing_permission("/, Sys.Audit")
             return [{"type": "cluster", "quorate": int(hosts.has_quorum(state))}]
         if route == "GET /cluster/resources" and query == {"type": "vm"}:
             return [_guest(state, number) for number in state["vms"]]

@@ -1,4 +1,4 @@
-"""`destroy` recovers an interrupted run, which can delete a VM, only after a confirmation."""
+"""`destroy` and the updates recover an interrupted run, which can delete a VM, only after a confirmation."""
 
 import json
 
@@ -53,3 +53,13 @@ def test_machine_whose_deletion_was_abandoned_is_refreshed_first(run, pulumi):
     pulumi.pending += [{"type": "deleting", "resource": item} for item in (VM, membership("w-1", "10.30.0.121"))]
     assert (run(*DESTROY, "--yes")[0], pulumi.changes) == (0, ["refresh", "refresh", "destroy"])
     assert targets(pulumi.writes[1]) == [VM["urn"]]
+
+
+@pytest.mark.parametrize("command", [("up",), ("replace", "w-1")])
+@pytest.mark.parametrize("answer", ["n", "y"])
+def test_update_asks_before_it_deletes_an_orphan(run, host, monkeypatch, command, answer):
+    at_questions = []
+    monkeypatch.setattr("sys.stdin", Keyboard(f"{answer}\n", lambda: at_questions.append([*host.guests])))
+    _, out, _ = run(*command, "--stack", "lab")
+    assert at_questions[0] == [121, 122] and "interrupted while creating: VmLegacy w-2" in out
+    assert (122 in host.guests) is (answer == "n")

@@ -122,6 +122,14 @@ def test_vm_stays_if_proxmox_has_lost_quorum(stack: Deployment) -> None:
         stack.preview(cluster(**REBUILT))
 
 
+def test_token_that_cannot_see_the_quorum_needs_a_majority_of_the_hosts(stack: Deployment, describe_site: Any) -> None:
+    describe_site(missingPrivileges=["Sys.Audit"])
+    with pytest.raises(pulumi.RunError, match=r"only 1 of 2 hosts are online.*grant it Sys\.Audit on /"):
+        stack.preview(cluster(**REBUILT))
+    describe_site(missingPrivileges=["Sys.Audit"], hosts=["pve", "pve2", "pve3"])
+    assert stack.preview(cluster(**REBUILT))
+
+
 def test_vm_that_ha_would_start_again_is_not_given_up(stack: Deployment) -> None:
     with Store(stack.site.path).transaction() as proxmox:
         proxmox["vms"]["121"]["ha"] = True

@@ -52,7 +52,9 @@ def run(options: argparse.Namespace) -> int:
             return forget_vm(stack, target, options.forget_vm)
         return accept_vm(stack, target, options.accept_vm)
     if options.talosconfig is None:
-        return recover.run(target, options.force, options.restore, lambda: uncordon(target))
+        return recover.run(
+            target, options.force, options.restore, lambda: uncordon(target), may_leave_orphans=options.leave_orphans
+        )
     if options.restore:
         raise CliError("--restore uses a backup, and --talosconfig rebuilds the state without one; pass only one")
     from talos_stacks.cli.commands.recover.rebuild import rebuild  # slow to import

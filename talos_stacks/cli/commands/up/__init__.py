@@ -49,7 +49,7 @@ While the update runs, you see each node's step and what it waits for. Pulumi's 
 The plan starts with every machine and disk that the update erases. The update stops if it would
 erase anything else, or if a file has changed since the preview.
 
-The command offers to create a missing stack, and recovers from an update that was killed on this machine. Ctrl-C
+The command offers to create a missing stack, and to recover from an update that was killed on this machine. Ctrl-C
 stops the update; run the same command to resume. To undo a failed update, revert the files and run `up` again.
 
 --all shows the plans of all stacks, asks once, and updates one stack at a time. A stack changes only while

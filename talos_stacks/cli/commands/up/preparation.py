@@ -7,6 +7,7 @@ import sys
 from talos_stacks import terminal_clock
 from talos_stacks.cli.commands.up.existing_cluster import sign_of_existing_cluster
 from talos_stacks.cli.deployed import backend, labs
+from talos_stacks.cli.deployed.interrupted_run import confirm_recovery, pending_operations
 from talos_stacks.cli.deployed.pulumi import as_cli_error, pulumi_stack
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.output.terminal import print_question, print_result
@@ -51,8 +52,17 @@ def prepare(stack: StackFile, target: PulumiStack, *, yes: bool, may_create: boo
 
 
 def recover_dead_update(target: PulumiStack, *, yes: bool) -> None:
-    """Do what `recover` does. Raises PulumiError if the update may still be running."""
-    _require_terminal(f"the last update of {target.name} did not finish, and was not recovered", yes=yes)
+    """Do what `recover` does, after a question if that may delete something. Raises CliError and PulumiError."""
+    refusal = f"the last update of {target.name} did not finish, and was not recovered"
+    _require_terminal(refusal, yes=yes)
+
+    def confirm(description: str) -> None:
+        print_result(description)
+        ask(f"Recover {target.name}?", refusal, yes=yes)
+
+    operations = [] if yes else pending_operations(target)
+    if any(map(recover.can_leave_orphan, operations)):
+        confirm_recovery(target, operations, confirm)
     actions = recover.recover(target, force=False)
     print_result("\n    ".join([f"==> recovered {target.name} from an update that did not finish", *actions]))
     close_leftover_ports(target)  # the user may yet decline the update

@@ -96,9 +96,10 @@ async def _check_version(version: dict[str, Any]) -> AsyncIterator[PlatformProbl
 
 
 async def _check_quorum(client: Client) -> AsyncIterator[PlatformProblem]:
-    if "Sys.Audit" not in await client.privileges("/"):
+    has_quorum = await client.has_quorum() if "Sys.Audit" in await client.privileges("/") else None
+    if has_quorum is None:
         yield PlatformProblem("not checked: the quorum of the Proxmox cluster", "grant Sys.Audit on /", "notice")
-    elif not await client.has_quorum():
+    elif not has_quorum:
         message = "the Proxmox cluster has no quorum, so no VM can be created, changed or started"
         yield PlatformProblem(message, "start its other hosts, and see `pvecm status`")
 
