@@ -13,12 +13,7 @@ from talos_stacks.deployed.vm_guests import FoundGuest, find_guests, proxmox_vms
 from talos_stacks.findings import WARNING_PREFIX, join_names
 from talos_stacks.health.polling import label
 from talos_stacks.internal_variables import CHECK_DELETION
-from talos_stacks.lifecycle.node.direct_route import (
-    PortState,
-    describe_missing_route,
-    probe_ports,
-    without_direct_route,
-)
+from talos_stacks.lifecycle.node.direct_route import PortState, describe_missing_route, probe_routes
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.machine_identity import MachineIdentity, Roster
 from talos_stacks.program_report.machine_text import describe_deleted_disks
@@ -161,18 +156,15 @@ def require_removable(
     stack: PulumiStack,
     topology: Topology | None,
     resources: StateIndex,
-    deployed: DeployedState,
     *,
     warn: Callable[[str], None],
     may_be_unchecked: bool = False,
 ) -> HostOutage:
-    """Require that the platform would delete all VMs, or that all machines have a route. Return what to give up."""
+    """Require that the platform would delete all VMs. Return what to give up."""
     for warning in require_access(stack, resources, may_be_unchecked=may_be_unchecked):
         warn(warning)
     if topology and (resources.machines or stale_vms(resources)):
         return _require_deletable(stack, warn)
-    if not resources.machines and (topology is None or topology.platform.kind == "bare-metal"):
-        _require_reachable_nodes(stack, topology, resources, deployed, warn)
     return HostOutage()
 
 
@@ -188,37 +180,38 @@ def _removal_command(stack: PulumiStack) -> str:
     return f"`talos-stacks pulumi stack rm {stack.name} --force --preserve-config`"
 
 
-def _require_reachable_nodes(
+def require_reachable_nodes(
     stack: PulumiStack,
     topology: Topology | None,
     resources: StateIndex,
     deployed: DeployedState,
     warn: Callable[[str], None],
-) -> None:
-    """A bare-metal node that cannot be reset keeps running, and the destroy deletes the secrets that manage it."""
-    nodes = {name: NodeRef(name, str(address)) for name, address in deployed.locations.items()}
-    ports = asyncio.run(probe_ports({name: node.address for name, node in nodes.items()}))
-    cut_off = {name for name, port in ports.items() if port is PortState.UNROUTABLE}
-    silent = [nodes[name] for name, port in ports.items() if port is PortState.SILENT]
-    if topology and silent and not cut_off:
-        entries = (*topology.nodes, *topology.retiring)
-        located = [node.at_address(deployed.locations[node.name]) for node in entries if node.name in nodes]
-        proxied = asyncio.run(without_direct_route(located, topology, lambda: _credentials(resources)))
-        cut_off = {node.name for node in proxied}
+) -> list[str]:
+    """Require a route to the bare-metal nodes. Return the names of those that answer, and so must accept their reset.
+
+    A bare-metal node that cannot be reset keeps running, and the destroy deletes the secrets that manage it.
+    """
+    if resources.machines or (topology and topology.platform.kind != "bare-metal"):
+        return []
+    nodes = [NodeRef(name, str(address)) for name, address in sorted(deployed.locations.items())]
+    ports = asyncio.run(probe_routes(nodes, topology, lambda: _credentials(resources)))
     if_gone = f"If the machines are really gone, forget the stack with {_removal_command(stack)}"
-    if cut_off:
-        problem = describe_missing_route((nodes[name] for name in sorted(cut_off)), "resetting all nodes at once")
-        raise PulumiError(f"{problem}\n{if_gone}" if len(cut_off) == len(nodes) else problem)
+    if cut_off := [node for node in nodes if ports[node.name] in (PortState.UNROUTABLE, PortState.BLOCKED)]:
+        problem = describe_missing_route(cut_off, "resetting all nodes at once")
+        raise PulumiError(f"{problem}\n{if_gone}" if cut_off == nodes else problem)
+    answering = [node.name for node in nodes if ports[node.name] is PortState.OPEN]
+    silent = [node for node in nodes if node.name not in answering]
     if not silent:
-        return
+        return answering
     names = join_names(map(label, silent), limit=5)
     # An interrupted destroy has deleted the configs from the state before it reset the first node.
-    if len(silent) == len(nodes) and deployed.nodes:
+    if not answering and deployed.nodes:
         raise PulumiError(
             f"nothing was destroyed, because no node answers: {names}. The cluster may still run, and nobody could"
-            f" manage it without its secrets; check your network or VPN. {if_gone}"
+            f" manage it without its secrets; check your network, VPN and firewall. {if_gone}"
         )
     warn(f"no answer from {names}; a machine that stays silent is not reset, and keeps its data and its machine config")
+    return answering
 
 
 def _require_deletable(stack: PulumiStack, warn: Callable[[str], None]) -> HostOutage:

@@ -13,7 +13,6 @@ from dataclasses import dataclass
 from functools import partial
 
 from talos_stacks.deployed import destroy_checks
-from talos_stacks.deployed.state import DeployedState
 from talos_stacks.findings import FindingsError, join_names
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.routes import use_routes
@@ -78,6 +77,8 @@ class CheckedDestroy:
     roster: Roster
     ports: SharedPorts
     warnings: Sequence[str]
+    answering: Sequence[str]
+    """The bare-metal nodes that have answered the check."""
 
 
 def check_destroy(name: str, provider_id: str) -> CheckedDestroy:
@@ -152,24 +153,23 @@ def _check_cluster(engine: Engine, resources: StateIndex) -> CheckedDestroy:
     warnings = [] if topology else [_WITHOUT_TOPOLOGY]
     destroy_checks.reject_migration(topology)
     deployed = destroy_checks.require_own_cluster(stack, topology, resources)
-    warnings += _check_machines(stack, topology, resources, deployed)
+    if topology:
+        use_routes(topology)
+    warnings += _check_machines(stack, topology, resources)
+    answering = destroy_checks.require_reachable_nodes(stack, topology, resources, deployed, warnings.append)
     ports = SharedPorts()
     if topology and (gateway := port_forwards.gateway_type(topology)):
         secret = port_forwards.configured_secret(stack, gateway)
         # This may be the preview, so it only tries the credential.
         asyncio.run(port_forwards.open_since(topology, {gateway.secret_name: secret}, resources))
         ports = SharedPorts(partial(PortKeeper.open, engine, cluster, secret, is_update=False))
-    return CheckedDestroy(destroy_checks.expected_machines(resources, deployed), ports, warnings)
+    return CheckedDestroy(destroy_checks.expected_machines(resources, deployed), ports, warnings, answering)
 
 
-def _check_machines(
-    stack: PulumiStack, topology: Topology | None, resources: StateIndex, deployed: DeployedState
-) -> list[str]:
+def _check_machines(stack: PulumiStack, topology: Topology | None, resources: StateIndex) -> list[str]:
     """Raise PulumiError if a machine would stay, or is not the stack's. Return the warnings."""
     warnings: list[str] = []
-    if topology:
-        use_routes(topology)
-    outage = destroy_checks.require_removable(stack, topology, resources, deployed, warn=warnings.append)
+    outage = destroy_checks.require_removable(stack, topology, resources, warn=warnings.append)
     if outage.urns or marked_vms(resources):
         raise PulumiError(
             "nothing was destroyed: a Proxmox VE host is or was offline, and Pulumi cannot decide whether to give up"

@@ -19,7 +19,6 @@ from talos_stacks.cli.commands.up import planning
 from talos_stacks.cli.project.stackfile import read
 from talos_stacks.clients import scaleway
 from talos_stacks.deployed import destroy_checks
-from talos_stacks.deployed.state import DeployedState
 from talos_stacks.program_report import report_file
 from talos_stacks.pulumi_cli import command, credentials, platform_access, port_access, recover, update_preview
 from talos_stacks.pulumi_cli.credential_hints import credential_hints
@@ -433,4 +432,4 @@ def test_destroy_does_not_log_in_for_every_provider_of_the_user(scene, reason):
 def test_plain_destroy_checks_a_provider_that_the_program_has_passed(scene):
     resources = with_users_provider(scene)
     with pytest.raises(PulumiError, match="credential of the provider own is wrong"):
-        destroy_checks.require_removable(STACK, None, StateIndex(resources), DeployedState(), warn=print)
+        destroy_checks.require_removable(STACK, None, StateIndex(resources), warn=print)

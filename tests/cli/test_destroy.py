@@ -18,7 +18,7 @@ IMPORTED_SECRETS = resource(tokens.SECRETS, "machine-secrets", importID="secrets
 @pytest.fixture(autouse=True)
 def offline(tmp_path, monkeypatch):
     memory_pulumi(tmp_path, monkeypatch)
-    monkeypatch.setattr("asyncio.open_connection", AsyncMock(side_effect=ConnectionRefusedError))
+    monkeypatch.setattr("asyncio.open_connection", AsyncMock(return_value=(None, Mock())))
 
 
 @pytest.fixture

@@ -1,6 +1,7 @@
 """What the provider makes of the flags and the state of a plain destroy. tests/e2e/test_plain_destroy.py runs it."""
 
 import asyncio
+import errno
 import os
 from unittest.mock import AsyncMock, Mock
 
@@ -11,7 +12,7 @@ from pulumi.runtime.proto.provider_pb2 import ConfigureRequest
 
 from talos_stacks.clients.talos import address_map
 from talos_stacks.deployed import plain_destroy
-from talos_stacks.internal_variables import DESTROY
+from talos_stacks.internal_variables import ANSWERING_NODES, DESTROY
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.provider.plugin import Plugin
 from talos_stacks.lifecycle.provider.server import Servicer
@@ -52,7 +53,13 @@ def host(monkeypatch):
 
 
 @pytest.fixture
-def check(pulumi, monkeypatch):
+def connect(monkeypatch):
+    monkeypatch.setattr("asyncio.open_connection", connect := AsyncMock(return_value=(None, Mock())))
+    return connect
+
+
+@pytest.fixture
+def check(pulumi, connect, monkeypatch):
     """Check a destroy with these flags and variables, on a state with one node and these resources."""
     monkeypatch.setattr(psutil.Process, "environ", lambda _: {})
 
@@ -125,6 +132,15 @@ def test_checks_get_the_config_file_and_no_other_option(check):
 def test_state_of_another_stack_with_the_same_name_is_not_trusted(check):
     with pytest.raises(OperationError, match="is another stack"):
         check(provider="other")
+
+
+@pytest.mark.parametrize("error", [TimeoutError(), ConnectionRefusedError(), OSError(errno.ENETUNREACH, "")])
+@pytest.mark.parametrize("cluster", [None, small_cluster("bare-metal")], ids=["no config", "bare metal"])
+def test_cluster_without_a_route_keeps_its_secrets(check, connect, cluster, error):
+    assert check(cluster=cluster).answering == ["w-1"]
+    connect.side_effect = error
+    with pytest.raises(OperationError, match="stack rm acme/lab"):
+        check(cluster=cluster)
 
 
 def test_unfinished_kubeadm_migration_is_not_destroyed(check):
@@ -247,10 +263,12 @@ async def test_last_reset_closes_the_ports_and_fails_if_they_stay_open():
 async def test_provider_skips_drains_only_in_a_destroy_that_has_passed(monkeypatch, operation, error, is_whole):
     monkeypatch.setattr(os, "environ", {})
     monkeypatch.setattr(invocation, "_invocations_of", lambda _: [invocation.Invocation([operation], None)])
-    monkeypatch.setattr(plain_destroy, "check_destroy", Mock(side_effect=error, return_value=Mock(warnings=[])))
+    monkeypatch.setattr(
+        plain_destroy, "check_destroy", Mock(side_effect=error, return_value=Mock(warnings=[], answering=["w-1"]))
+    )
     request, context = ConfigureRequest(urn=PROVIDER["urn"], args={"ca": "certificate"}), AsyncMock()
     await Servicer([], "", Plugin(Mock()), "").Configure(request, context)
-    assert (DESTROY in os.environ) is is_whole
+    assert (DESTROY in os.environ, os.environ.get(ANSWERING_NODES) == "w-1") == (is_whole, is_whole)
     assert context.abort.called is bool(error)
 
 

@@ -19,7 +19,7 @@ from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.deployed import destroy_checks
 from talos_stacks.deployed.state import DeployedState
 from talos_stacks.findings import WARNING_PREFIX
-from talos_stacks.internal_variables import DEPLOYED_ROSTER, DESTROY
+from talos_stacks.internal_variables import ANSWERING_NODES, DEPLOYED_ROSTER, DESTROY
 from talos_stacks.pulumi_cli.credentials import store_credentials
 from talos_stacks.pulumi_state import StateIndex, StateResource, tokens
 from talos_stacks.topology import Topology
@@ -77,8 +77,9 @@ def _destroy(stack: StackFile, options: argparse.Namespace) -> None:
     deployed = destroy_checks.require_own_cluster(target, topology, resources)
     effects = list(_describe_effects(stack, resources, deployed))
     outage = destroy_checks.require_removable(
-        target, topology, resources, deployed, warn=_warn, may_be_unchecked=options.delete_unchecked_vms
+        target, topology, resources, warn=_warn, may_be_unchecked=options.delete_unchecked_vms
     )
+    answering = destroy_checks.require_reachable_nodes(target, topology, resources, deployed, _warn)
     effects += [f"{WARNING_PREFIX}{caution}" for caution in outage.cautions]
     if topology and resources.machines:
         effects += describe_leftovers(stack, exported)
@@ -92,12 +93,17 @@ def _destroy(stack: StackFile, options: argparse.Namespace) -> None:
         for warning in destroy_checks.require_access(target, resources, may_be_unchecked=options.delete_unchecked_vms):
             _warn(warning)
         destroy_checks.require_own_vms(resources, outage, may_be_unchecked=options.delete_unchecked_vms)
+        destroy_checks.require_reachable_nodes(target, topology, resources, deployed, warn=lambda _: None)
     require_unused_foundation(stack.name, resources)
     revoke_unused_consent(stack, resources)
     give_up(stack, outage)
     if protected := state.protected_urns(resources):
         pulumi.run(stack, "state", "unprotect", "--yes", *protected)
-    environment = {DESTROY: stack.name, DEPLOYED_ROSTER: destroy_checks.expected_machines(resources, deployed).text}
+    environment = {
+        DESTROY: stack.name,
+        DEPLOYED_ROSTER: destroy_checks.expected_machines(resources, deployed).text,
+        ANSWERING_NODES: " ".join(answering),
+    }
     _remove_nodes_first(stack, topology, resources, environment)
     pulumi.run(stack, "destroy", "--exclude-protected", *_UNATTENDED, environment=environment)
 

@@ -22,7 +22,7 @@ from talos_stacks.findings import join_names
 from talos_stacks.health.polling import warn
 from talos_stacks.lifecycle.node.direct_route import without_direct_route
 from talos_stacks.lifecycle.node.task_inputs import task_fields
-from talos_stacks.lifecycle.node_removal.run import remove_node
+from talos_stacks.lifecycle.node_removal.run import remove_node, require_response
 from talos_stacks.lifecycle.node_removal.spec import Membership
 from talos_stacks.lifecycle.node_removal.steps import Erasure
 from talos_stacks.lifecycle.snapshots.precaution import describe_missing_backup, snapshot_before
@@ -79,19 +79,18 @@ def _reset(options: argparse.Namespace, resetting: set[str]) -> int:
     labels = tuple(options.system_labels_to_wipe or context.topology.rollout.reset.system_labels_to_wipe)
     if labels and "STATE" not in labels:
         raise CliError("without STATE, the node keeps its machine config and rejoins; add STATE")
-    wiped = f"{join_names(labels) or 'its whole system disk'} will be wiped"
-    if not labels or "EPHEMERAL" in labels:
-        wiped += "\nthis erases all of /var, including local volumes (hostPath, local-path, Longhorn)"
     lock, step = CommandLock(context), f"reset of {node.name}"
+    membership = Membership(**task_fields(context.topology, node, context.members), labels=labels, reboot=True)
+    migration = context.topology.migration
+    is_going_back = migration is not None and node in migration.now  # That must also work if the successor is dead.
+    if not is_going_back:
+        run_async(lambda: require_response(membership, context.credentials, print_progress))
     if node.is_controlplane and context.topology.backup is None:
         warn(print_progress, describe_missing_backup(step))
     if run_async(lambda: without_direct_route([node], context.topology, lambda: [context.credentials])):
         warn(print_progress, f"{node.name}: this host has no direct route to it, so it cannot configure the node again")
-    plan = f"{node.name} ({node.address}) will leave {context.topology.name}, and {wiped}"
+    plan = f"{node.name} ({node.address}) will leave {context.topology.name}, and {_describe_wipe(labels)}"
     confirm(options, "\n".join([plan, *loss_lines(context, [node.name], [node.name])]), node.name)
-    membership = Membership(**task_fields(context.topology, node, context.members), labels=labels, reboot=True)
-    migration = context.topology.migration
-    is_going_back = migration is not None and node in migration.now  # That must also work if the successor is dead.
     with lock.held():
         if node.is_controlplane:
             back_up_before(step, context)
@@ -111,6 +110,13 @@ def _reset(options: argparse.Namespace, resetting: set[str]) -> int:
     if migration and is_going_back:
         print_result(_describe_going_back(migration, node))
     return 0
+
+
+def _describe_wipe(labels: tuple[str, ...]) -> str:
+    wiped = f"{join_names(labels) or 'its whole system disk'} will be wiped"
+    if not labels or "EPHEMERAL" in labels:
+        wiped += "\nthis erases all of /var, including local volumes (hostPath, local-path, Longhorn)"
+    return wiped
 
 
 def _describe_going_back(migration: Migration, node: Node) -> str:

@@ -1,8 +1,9 @@
 """Find the nodes to which this host has no direct route. No endpoint proxies to a machine in maintenance mode."""
 
 import asyncio
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from enum import Enum, auto
+from itertools import compress
 
 from talos_stacks.clients.talos import Client, Code, Credentials, TalosError, address_map
 from talos_stacks.clients.talos.errors import ProxiedError
@@ -21,39 +22,55 @@ _NEIGHBORS = 3
 class PortState(Enum):
     """How the port of the Talos API responds to a connection from this host."""
 
-    ANSWERS = auto()
-    """It accepts or refuses the connection."""
+    OPEN = auto()
+    REFUSED = auto()
+    """The machine is booting, or a firewall rejects the connection."""
     SILENT = auto()
+    BLOCKED = auto()
+    """The port is silent, although an endpoint reaches the machine or its neighbors."""
     UNROUTABLE = auto()
+
+
+async def probe_routes(
+    nodes: Sequence[Addressable], topology: Topology | None, credentials: Callable[[], Sequence[Credentials]]
+) -> dict[str, PortState]:
+    """Return the state of each node's port, by the node's name.
+
+    ``credentials`` returns those that the cluster may accept. It is called only if an address is silent.
+    """
+    states = await asyncio.gather(*(_probe(str(node.address)) for node in nodes))
+    ports = {node.name: state for node, state in zip(nodes, states, strict=True)}
+    silent = [node for node in nodes if ports[node.name] is PortState.SILENT]
+    if topology is None or not silent:
+        return ports
+    candidates = credentials()
+    others = [node for node in topology.nodes if node.name not in ports]
+
+    async def is_blocked(node: Addressable) -> bool:
+        if await _any_proxied([node], candidates):
+            return True
+        alike = _neighbors(node, others, topology)
+        return not await _any_answers(alike) and await _any_proxied(alike, candidates)
+
+    for node in compress(silent, await asyncio.gather(*map(is_blocked, silent))):
+        ports[node.name] = PortState.BLOCKED
+    return ports
 
 
 async def without_direct_route(
     nodes: Sequence[Node], topology: Topology, credentials: Callable[[], Sequence[Credentials]]
 ) -> list[Node]:
-    """Return the nodes that are known to have no direct route. A machine that is only off is not one of them.
+    """Return the nodes that are known to have no direct route, although the cluster may be reachable.
 
-    ``credentials`` returns those that the cluster may accept. It is called only if an address is silent.
+    A machine that is only off is not one of them.
     """
     if topology.platform.port_forward_mode:
         return []
-    ports = await probe_ports({node.name: str(node.address) for node in nodes})
+    ports = await probe_routes(nodes, topology, credentials)
     unroutable = [node for node in nodes if ports[node.name] is PortState.UNROUTABLE]
     if unroutable and (topology.remote_access.talos_endpoints or await _any_answers(topology.controlplanes)):
         return unroutable
-    silent = [node for node in nodes if ports[node.name] is PortState.SILENT]
-    candidates = credentials() if silent else ()
-    others = [node for node in topology.nodes if node.name not in ports]
-
-    async def is_cut_off(node: Node) -> bool:
-        if await _any_proxied([node], candidates):
-            return True
-        subnet = topology.network.network_of(node.address)
-        neighbors = [peer for peer in others if topology.network.network_of(peer.address) == subnet]
-        alike = ([peer for peer in neighbors if peer.machine_type == node.machine_type] or neighbors)[:_NEIGHBORS]
-        return not await _any_answers(alike) and await _any_proxied(alike, candidates)
-
-    results = await asyncio.gather(*map(is_cut_off, silent))
-    return [node for node, result in zip(silent, results, strict=True) if result]
+    return [node for node in nodes if ports[node.name] is PortState.BLOCKED]
 
 
 def describe_missing_route(nodes: Iterable[Addressable], purpose: str) -> str:
@@ -65,9 +82,14 @@ def describe_missing_route(nodes: Iterable[Addressable], purpose: str) -> str:
     )
 
 
-async def probe_ports(addresses: Mapping[str, str]) -> dict[str, PortState]:
-    """Return the state of each node's port. ``addresses`` and the result are by the node's name."""
-    return dict(zip(addresses, await asyncio.gather(*map(_probe, addresses.values())), strict=True))
+def _neighbors(machine: Addressable, others: Sequence[Node], topology: Topology) -> list[Node]:
+    """Return a few of the other nodes in the machine's subnet, with its machine type if there are any."""
+    node = next((node for node in topology.nodes if node.name == machine.name), None)
+    if node is None:
+        return []
+    subnet = topology.network.network_of(node.address)
+    neighbors = [peer for peer in others if topology.network.network_of(peer.address) == subnet]
+    return ([peer for peer in neighbors if peer.machine_type == node.machine_type] or neighbors)[:_NEIGHBORS]
 
 
 async def _probe(address: str) -> PortState:
@@ -75,22 +97,24 @@ async def _probe(address: str) -> PortState:
         async with asyncio.timeout(_TIMEOUT):
             _, writer = await asyncio.open_connection(address, TALOS_API_PORT)
     except ConnectionRefusedError:
-        return PortState.ANSWERS
+        return PortState.REFUSED
     except OSError as error:
         return PortState.UNROUTABLE if is_unroutable(error) else PortState.SILENT
     writer.close()
-    return PortState.ANSWERS
+    return PortState.OPEN
 
 
 async def _any_answers(nodes: Sequence[Node]) -> bool:
-    return PortState.ANSWERS in await asyncio.gather(*(_probe(str(node.address)) for node in nodes))
+    """Return whether packets from this host get through, which a refusal shows too."""
+    states = await asyncio.gather(*(_probe(str(node.address)) for node in nodes))
+    return PortState.OPEN in states or PortState.REFUSED in states
 
 
-async def _any_proxied(nodes: Sequence[Node], candidates: Sequence[Credentials]) -> bool:
+async def _any_proxied(nodes: Sequence[Addressable], candidates: Sequence[Credentials]) -> bool:
     return any(await asyncio.gather(*(_is_seen_by_endpoint(node, each) for node in nodes for each in candidates)))
 
 
-async def _is_seen_by_endpoint(node: Node, credentials: Credentials) -> bool:
+async def _is_seen_by_endpoint(node: Addressable, credentials: Credentials) -> bool:
     try:
         async with Client(str(node.address), credentials, timeout=_TIMEOUT) as client:
             await client.version()

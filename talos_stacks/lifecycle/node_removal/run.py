@@ -19,7 +19,7 @@ from talos_stacks.health.conditions import Unmet, in_maintenance
 from talos_stacks.health.identity import require_identity
 from talos_stacks.health.polling import Report, WaitOptions, label, poll_until, warn
 from talos_stacks.health.probes import NODE_PROBE
-from talos_stacks.internal_variables import DESTROY, WITHOUT_ETCD
+from talos_stacks.internal_variables import ANSWERING_NODES, DESTROY, WITHOUT_ETCD
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.etcd_member import EtcdMembership
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode, operation_context
@@ -47,6 +47,10 @@ _SILENT_MACHINE = (
     " again. If it is dead, or an earlier reset has changed its address, use `talos-stacks replace` or `retire: true`"
     " instead (docs/how-to/dead-node.md)"
 )
+_SILENT_IN_DESTROY = (
+    "no longer answers, so it may still have its data, and the cluster's secrets were kept. Check your network or VPN,"
+    " and run the command again only when the machine answers or is powered off"
+)
 _one_at_a_time = asyncio.Lock()
 
 
@@ -63,6 +67,8 @@ async def remove_node(
     Without ``may_be_dead``, a machine that does not answer keeps its Node and its etcd member, and that is an error.
     """
     credentials = replace(credentials, roster=_expected_machines(membership, credentials.roster))
+    if membership.machine.name in os.environ.get(ANSWERING_NODES, "").split():
+        may_be_dead = False
     async with operation_context(membership.timeout, credentials, report) as (client_pool, wait_options):
         alone = DESTROY in os.environ or await _has_no_etcd(membership, credentials, wait_options)
         async with contextlib.nullcontext() if alone else _one_at_a_time:
@@ -73,6 +79,22 @@ async def remove_node(
                     raise
                 warn(report, f"{error.node}: {error.message}")  # Without a cluster, nothing else is left to remove.
                 return Erasure.NOT_SEEN
+
+
+async def require_response(membership: Membership, credentials: Credentials, report: Report) -> None:
+    """Raise OperationError if the machine stays silent for as long as a removal would wait. This changes nothing."""
+    async with operation_context(membership.timeout, credentials, report) as (client_pool, wait_options):
+        removal = _Removal(membership, client_pool, wait_options, alone=False, may_be_dead=False)
+
+        async def probe() -> Unmet | None:
+            if await removal.read_state() is RemovalState.UNREACHABLE:
+                return Unmet("no response", "check the node's console", "the Talos API to respond")
+            return None
+
+        try:
+            await poll_until(membership.machine, probe, replace(wait_options, timeout=dead_after(membership.timeout)))
+        except NotReady:
+            raise OperationError(f"{label(membership.machine)}: {_SILENT_MACHINE}") from None
 
 
 def _expected_machines(membership: Membership, known: Roster) -> Roster:
@@ -191,7 +213,7 @@ class _Removal:
         start = clock()
 
         async def probe() -> RemovalObservation | Unmet:
-            state = await self._state()
+            state = await self.read_state()
             self._is_gone = self._is_gone and state is RemovalState.UNREACHABLE
             if isinstance(state, Unmet):
                 return state
@@ -209,7 +231,8 @@ class _Removal:
                 if doubt := self._reason_to_wait(member, is_ready, clock() - start):
                     return doubt
                 if not (self._may_be_dead or self._is_reset_accepted):
-                    raise OperationError(f"{label(self._machine)}: {_SILENT_MACHINE}")
+                    problem = _SILENT_IN_DESTROY if DESTROY in os.environ else _SILENT_MACHINE
+                    raise OperationError(f"{label(self._machine)}: {problem}")
                 if not (self._alone or self._resets):
                     await self._node.require_other_replicas()  # Its VM is deleted next, or its disk installed over.
             return RemovalObservation(state, member, node is not None)
@@ -223,7 +246,7 @@ class _Removal:
         member = await self._etcd_member.is_member() if self._membership.is_control_plane else False
         return member, await self._node.read()
 
-    async def _state(self) -> RemovalState | Unmet:
+    async def read_state(self) -> RemovalState | Unmet:
         """Return the machine's state, or an Unmet if it rejects the call, as a node of another cluster does."""
         try:
             status = await (await self._client_pool.client(self._machine)).machine_status()
@@ -362,7 +385,7 @@ class _Removal:
 
     async def _wait_for(self, what: str, is_done: Callable[[RemovalState | Unmet, str], bool]) -> None:
         async def probe() -> Unmet | None:
-            state = await self._state()
+            state = await self.read_state()
             boot = (
                 await (await self._client_pool.client(self._machine)).boot_id() if state is RemovalState.RUNNING else ""
             )

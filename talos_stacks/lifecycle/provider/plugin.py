@@ -30,7 +30,7 @@ from pulumi.provider.experimental.provider import (
 )
 
 from talos_stacks.health.workload.spec import HealthChecks
-from talos_stacks.internal_variables import DEPLOYED_ROSTER, DESTROY
+from talos_stacks.internal_variables import ANSWERING_NODES, DEPLOYED_ROSTER, DESTROY
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node_removal.spec import REMOVAL, ROSTER
 from talos_stacks.lifecycle.provider.inputs import REPEAT
@@ -112,6 +112,7 @@ class Plugin(Provider):
         for warning in checked.warnings:
             await self._log.warn(urn, warning)
         os.environ[DESTROY] = stack_of(urn)
+        os.environ[ANSWERING_NODES] = " ".join(checked.answering)
         self._roster = checked.roster
         self._open_ports = checked.ports.opened
 

@@ -1,6 +1,6 @@
 """A project whose Pulumi, nodes and Proxmox VE host are fakes."""
 
-from unittest.mock import AsyncMock
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 
@@ -27,8 +27,8 @@ def pulumi(tmp_path, monkeypatch):
 
 @pytest.fixture(autouse=True)
 def connect(monkeypatch):
-    """Every address has a route, and refuses the connection."""
-    monkeypatch.setattr("asyncio.open_connection", connect := AsyncMock(side_effect=ConnectionRefusedError))
+    """Every address has a route, and accepts the connection."""
+    monkeypatch.setattr("asyncio.open_connection", connect := AsyncMock(return_value=(None, Mock())))
     return connect
 
 

@@ -1,13 +1,13 @@
 """What `destroy` requires on every platform, what its question lists, and the order of its steps."""
 
 import errno
-from unittest.mock import AsyncMock, MagicMock
+from unittest.mock import DEFAULT, AsyncMock, MagicMock
 
 import pytest
 
 from talos_stacks.clients.talos import Code
 from talos_stacks.clients.talos.errors import ProxiedError
-from talos_stacks.internal_variables import DEPLOYED_ROSTER
+from talos_stacks.internal_variables import ANSWERING_NODES, DEPLOYED_ROSTER
 from talos_stacks.internal_variables import DESTROY as DESTROYED_STACK
 from talos_stacks.machine_identity import Roster
 from talos_stacks.machinery import client_certificate
@@ -105,7 +105,9 @@ def test_silent_node_that_an_endpoint_still_reaches_stops_the_destroy(run, pulum
     assert (code, pulumi.changes) == (1, []) and "remote-access.md" in err
 
 
-@pytest.mark.parametrize("error", [TimeoutError(), OSError(errno.ENETUNREACH, ""), OSError(errno.EHOSTUNREACH, "")])
+@pytest.mark.parametrize(
+    "error", [TimeoutError(), ConnectionRefusedError(), OSError(errno.ENETUNREACH, ""), OSError(errno.EHOSTUNREACH, "")]
+)
 @pytest.mark.parametrize("name", ["small-worker", "not-in-the-stack-file"])
 def test_cluster_that_does_not_answer_keeps_its_secrets(run, pulumi, connect, error, name):
     connect.side_effect = error
@@ -114,14 +116,24 @@ def test_cluster_that_does_not_answer_keeps_its_secrets(run, pulumi, connect, er
     assert (code, pulumi.changes) == (1, []) and name in err and "stack rm lab" in " ".join(err.split())
 
 
-def test_silent_node_is_named_before_the_question(run, pulumi, connect):
+@pytest.mark.parametrize("error", [TimeoutError, ConnectionRefusedError])
+def test_silent_node_is_named_before_the_question(run, pulumi, connect, error):
     def respond(address, _):
-        raise TimeoutError if address == "10.30.0.121" else ConnectionRefusedError
+        if address == "10.30.0.121":
+            raise error
+        return DEFAULT
 
     connect.side_effect = respond
     pulumi.resources += configured("small-controlplane", "10.30.0.111")
     assert "no answer from small-worker (10.30.0.121);" in run(*DESTROY)[2] and not pulumi.changes
     assert (run(*DESTROY, "--yes")[0], pulumi.changes) == (0, ["destroy"])
+    assert (pulumi.writes[0].environment[ANSWERING_NODES], connect.await_count) == ("small-controlplane", 4)
+
+
+def test_route_that_is_lost_during_the_question_stops_the_destroy(run, pulumi, connect, monkeypatch):
+    monkeypatch.setattr("sys.stdin", Keyboard("lab\n", lambda: setattr(connect, "side_effect", TimeoutError)))
+    code, _, err = run(*DESTROY)
+    assert (code, pulumi.changes) == (1, []) and "no node answers" in err
 
 
 def test_destroy_resumes_although_the_reset_nodes_are_silent(run, pulumi, connect):

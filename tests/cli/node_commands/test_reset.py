@@ -47,6 +47,13 @@ def test_silent_machine_keeps_its_node_and_its_member(run, memory, name):
     assert (code, out, memory.changes) == (1, "", []) and "dead-node.md" in err and "as dead" not in err
 
 
+def test_silent_control_plane_is_found_before_the_question_and_the_snapshot(run, memory, settings):
+    write_stack(settings | {"backup": {"recipients": [keys.recipient_of(keys.new_identity())], "to": "backups"}})
+    memory["cp3"].power_off()
+    code, _, err = run("reset", "cp3", "--yes")
+    assert (code, memory.requests("EtcdSnapshot")) == (1, []) and "dead-node.md" in err and "will leave" not in err
+
+
 def test_machine_that_dies_before_it_gets_the_call_was_not_reset(run, memory):
     memory.before("Reset", memory["w1"].power_off)
     memory.fail("Reset", RpcError(Code.UNAVAILABLE))

@@ -7,7 +7,7 @@ import pytest
 from talos_stacks.clients.talos import Code
 from talos_stacks.clients.talos.errors import EndpointError
 from talos_stacks.health.probes import NODE_PROBE
-from talos_stacks.internal_variables import DESTROY, WITHOUT_ETCD
+from talos_stacks.internal_variables import ANSWERING_NODES, DESTROY, WITHOUT_ETCD
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.annotations import CORDON
 from tests.lifecycle.node_removal.in_memory import assert_rejected, remove
@@ -49,6 +49,16 @@ async def test_destroy_needs_neither_the_endpoints_nor_kubernetes(destroyed):
     destroyed.fail("MachineStatuses w1", EndpointError("w1", "no route"))
     await remove(destroyed, "w1")
     assert set(map(str, destroyed.calls)) == {"MachineStatuses w1"}
+
+
+async def test_destroy_fails_if_a_machine_that_has_answered_goes_silent(destroyed, monkeypatch):
+    monkeypatch.setenv(ANSWERING_NODES, "cp1 w1")
+    destroyed["w1"].is_reachable = destroyed["w2"].is_reachable = False
+    await assert_rejected(destroyed, "w1", "secrets were kept")
+    await remove(destroyed, "w2")
+    destroyed["cp1"].boot_seconds = 1000  # It has lost its address with its config.
+    await remove(destroyed, "cp1")
+    assert destroyed.changes == ["Reset cp1"]
 
 
 async def test_failed_destroy_leaves_kubernetes_alone(destroyed):
