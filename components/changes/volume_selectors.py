@@ -4,7 +4,9 @@ from collections.abc import Iterator
 
 from talos_stacks.findings import NOTHING, Finding, join_names
 from talos_stacks.machineconfig.disk_settings import is_selector_repair, volume_settings
-from talos_stacks.machinery import Configuration
+from talos_stacks.machineconfig.paths import ConfigPath
+from talos_stacks.machineconfig.pod_impact.model import ConfigPair
+from talos_stacks.machineconfig.pod_impact.node import find_lost_storage
 
 from .change import StackChange
 
@@ -36,9 +38,10 @@ def check_lost_volumes(change: StackChange) -> Iterator[Finding]:
     for name in platform.common_volume_names():
         losing = []
         for old, node in change.existing_nodes:
-            if name in platform.volumes_of(node) or not _has_volume(old.configuration, name):
+            if name in platform.volumes_of(node) or not (final := change.render(node)):
                 continue
-            if (final := change.render(node)) and not _has_volume(final.configuration, name):
+            impacts = find_lost_storage(ConfigPair(old.configuration, final.configuration))
+            if any(impact.location == ConfigPath(f"UserVolumeConfig/{name}") for impact in impacts):
                 losing.append(node.name)
         if losing:
             yield Finding.at(
@@ -48,7 +51,3 @@ def check_lost_volumes(change: StackChange) -> Iterator[Finding]:
                 f" /var/mnt/{name} no longer find it",
                 "to keep the volume, list the node's role in `roles`, and its disk in `disks`",
             )
-
-
-def _has_volume(config: Configuration, name: str) -> bool:
-    return any(document.name == name for document in config.of_kind("UserVolumeConfig"))

@@ -25,11 +25,13 @@ class Commented:
 
 @dataclass(frozen=True)
 class Blank:
-    """A value that the user must fill in. It is written as null, which `check` rejects."""
+    """A value that the user must fill in. It is written as null, which `check` rejects for a required key."""
 
     description: str
     placeholder: Any = None
     """The placeholder that lets the rest of the file be validated."""
+    text: str = ""
+    """The YAML to write instead of null, for an optional key."""
 
 
 @dataclass(frozen=True)
@@ -97,7 +99,8 @@ def _plain(value: Any, indent: str) -> Any:
 
 def _scalar(value: Any) -> Any:
     if isinstance(value, Blank):
-        return Excerpt(f" # fill in: {value.description}")
+        written = f" {value.text}" if value.text else ""
+        return Excerpt(f"{written} # fill in: {value.description}")
     if isinstance(value, SecretReference):
         call = f'{{{{ secret("{value.name}"){"" if value.is_number else " | flow"} }}}}'
         return Verbatim(f"{value.tag} {call}".lstrip())

@@ -11,13 +11,14 @@ from typing import Any
 from unittest.mock import Mock
 
 import pytest
+import yaml
 
 from talos_stacks.cli.commands.kubeadm import finish
 from talos_stacks.cli.commands.preview.pulumi_preview import PulumiPreview, Step
 from talos_stacks.cli.main import main
 from talos_stacks.machinery import Bundle, client_certificate, generate_secrets
 from talos_stacks.machinery.clients import kubeconfig_of
-from talos_stacks.migration.kubeadm.leftovers import NODES, TOKENS
+from talos_stacks.migration.kubeadm.leftovers import NODES, PROXY, TOKENS
 from tests.advice.following import commands_in
 from tests.cli.migrated_cluster import CONTROL_PLANES, ENCRYPTED, NAMESPACE, UNENCRYPTED, Cluster, migrated_cluster
 from tests.cli.states import with_configs
@@ -248,3 +249,13 @@ def test_trusted_key_copies_are_reported_by_path_only(cluster: Cluster, run: Run
         "other.conf",
         "other.key",
     ]
+
+
+def test_kube_proxy_that_talos_does_not_manage_is_listed(cluster: Cluster, run: Run) -> None:
+    cluster.store.put(f"{PROXY}/kube-proxy", "DaemonSet")
+    file = cluster.fake_nodes.checkout / "Pulumi.lab.yaml"
+    stack = yaml.safe_load(file.read_text())["config"][CLUSTER_KEY]
+    for is_managed in (True, False):
+        stack["network"] |= {"cni": "none", "kubeProxy": is_managed}
+        write_cluster(cluster, stack)
+        assert ("kube-proxy keeps its version" in run("kubeadm", "finish", "--stack", "lab")[1]) is not is_managed

@@ -1,6 +1,7 @@
 import json
 import re
 from collections.abc import Mapping
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
@@ -12,12 +13,17 @@ from talos_stacks.cli.commands.kubeadm import reading
 from talos_stacks.cli.deployed import backend
 from talos_stacks.clients.kubernetes import Client
 from talos_stacks.migration.kubeadm.encryption_steps import read_entries
+from talos_stacks.migration.kubeadm.objects import read_texts
+from talos_stacks.migration.kubeadm.preflight import MigrationTarget, Severity, preflight
+from talos_stacks.topology import load
+from talos_stacks.trees import walk
 from tests.cli.support import Run
 from tests.compatibility.pins import assert_pinned_keys
 from tests.docs.outputs import assert_documented
 from tests.migration.kubeadm import golden
 from tests.migration.kubeadm.clusters import arguments, configuration
 from tests.migration.kubeadm.encrypted import ENCRYPTED_CLUSTER, encryption_file, parse_entries
+from tests.migration.kubeadm.openstack import ID, openstack_cluster
 from tests.versions import TALOS
 
 pytestmark = pytest.mark.slow
@@ -25,6 +31,8 @@ pytestmark = pytest.mark.slow
 ENCRYPTION = """kind: EncryptionConfiguration
 resources: [{ resources: [secrets], providers: [{ secretbox: { keys: [{ name: key2, secret: c2VjcmV0 }] } }] }]
 """
+RECIPIENT = "age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p"
+DISK = "installDisk: /dev/disk/by-id/x"
 COREFILE = "kind: ConfigMap\nmetadata: { name: coredns }\ndata: { Corefile: '.:53 { hosts }' }\n"
 
 
@@ -33,16 +41,15 @@ def fill_blanks(text: str) -> str:
     answers = {
         "kind": "bare-metal",
         "nodes": "[10.0.0.0/24]",
-        "name": "cp-1",
         "address": "10.0.0.31",
         "replaces": "master-1",
-        "recipients": "[age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p]",
+        "recipients": f"[{RECIPIENT}]",
         "to": "s3://backups/corp",
         "installDisk": "/dev/disk/by-id/x",
     }
     text = re.sub("# fill in: the name of the kubeadm .*", "master-1", text)
+    text = re.sub("# fill in: a new IPv4 address for this additional .*", "10.0.0.30", text)
     text = re.sub("# fill in: the kubeadm machine's .*", "10.0.0.11", text)
-    text = re.sub("# fill in: a new hostname.*", "talos-1", text)
     return re.sub(r"(\w+): # fill in: .*", lambda match: f"{match[1]}: {answers[match[1]]}", text)
 
 
@@ -92,7 +99,6 @@ def test_output_passes_check_once_the_blanks_are_filled_in(texts: Mapping[str, s
         "backup.to",
         "kubeadm.nodes[0].name",
         "kubeadm.nodes[0].address",
-        "nodes[0].name",
         "nodes[0].address",
         "nodes[0].installDisk",
     }
@@ -116,12 +122,11 @@ def test_realistic_cluster_matches_the_golden_files_and_passes_check(checkout: P
         assert path.read_text() == text, f"{path.name} differs: make golden, and read the difference"
     code, out, err = run("kubeadm", "transcribe", str(golden.CORP), "--name", "corp", "--out", ".")
     assert_documented("kubeadm-transcribe", out + err)
-    assert (code, err) == (0, "wrote 5 files to .; next: `talos-stacks check --stack corp`\n")
+    assert (code, err) == (0, "wrote 6 files to .; next: `talos-stacks check --stack corp`\n")
     file = checkout / "Pulumi.corp.yaml"
     assert "kind: # fill in: one of bare-metal, " in file.read_text()
-    file.write_text(
-        fill_blanks(file.read_text()).replace("replaces:", "installDisk: /dev/disk/by-id/x\n        replaces:")
-    )
+    text = fill_blanks(file.read_text())
+    file.write_text(re.sub(r"(?m)^(        address: 10.0.0.3.|        replaces: gpu-1)$", rf"\1\n        {DISK}", text))
     code, summary, _ = run("check", "--stack", "corp", "--without-secrets")
     assert code == 0 and summary.startswith("corp: no findings")
 
@@ -131,7 +136,7 @@ def test_no_encryption_key_is_set_while_kubeadm_api_servers_run(checkout: Path, 
     file = checkout / "Pulumi.corp.yaml"
     file.write_text(fill_blanks(file.read_text()))
     assert run("render", "--stack", "corp", "--out", "out")[0] == 0
-    final = (checkout / "out/cp-1/final.yaml").read_text()
+    final = (checkout / "out/talos-1/final.yaml").read_text()
     assert "EncryptionSecret" not in final and "PodSecurity" not in final
     for text in ("service-account-issuer: https://kubernetes.default.svc.corp.test", "10.202.0.0/16", "10.203.0.0/16"):
         assert text in final
@@ -297,7 +302,7 @@ def test_own_encryption_config_survives_a_contract_raise_and_is_never_in_plainte
         code, summary, _ = run("check", "--stack", "corp", "--without-secrets")
         assert code == 0 and summary.startswith("corp: no findings"), summary
         assert run("render", "--stack", "corp", "--out", folder)[0] == 0
-        final = (checkout / folder / "cp-1/final.yaml").read_text()
+        final = (checkout / folder / "talos-1/final.yaml").read_text()
         (document,) = (item for item in yaml.safe_load_all(final) if item.get("kind") == "KubeEtcdEncryptionConfig")
         assert [*map(str, read_entries(document["config"]))] == [*map(str, read_entries(file))]
         assert "EncryptionSecret:" not in final
@@ -307,3 +312,66 @@ def test_own_encryption_config_survives_a_contract_raise_and_is_never_in_plainte
     code, out, err = run("raise-contract", "--stack", "corp", "--yes")
     assert code == 0 and "contract: v1.14" in stack.read_text(), out + err
     assert_same_providers("after")
+
+
+def test_cluster_of_nine_nodes_on_openstack_needs_at_most_15_edits(checkout: Path, run: Run) -> None:
+    """Count the values that the guide has the user set or remove, with new control plane addresses and one pause."""
+    texts = openstack_cluster()
+    (checkout / "evidence").mkdir()
+    for name, text in texts.items():
+        (checkout / name).write_text(text)
+    command = ("kubeadm", "transcribe", *texts, "--stack", "corp", "--platform", "openstack", "--talos", TALOS)
+    assert run(*command, "--out", ".")[0] == 0
+    file = checkout / "Pulumi.corp.yaml"
+    written, stack = (yaml.safe_load(file.read_text()) for _ in range(2))
+    cluster = stack["config"]["talos-stacks:cluster"]
+    cluster["network"] |= {"nodes": "10.30.0.0/24", "gateway": "10.30.0.1", "nameservers": ["10.30.0.2"]}
+    cluster["platform"] |= {
+        "applicationCredential": f"{ID}90",
+        "network": {"id": f"{ID}91", "subnet": f"{ID}92"},
+        "loadBalancerPool": f"{ID}93",
+        "securityGroups": [f"{ID}94"],
+    }
+    cluster["backup"] = {"recipients": [RECIPIENT], "to": "s3://backups/corp"}
+    for index in range(3):
+        cluster["nodes"][index]["address"] = f"10.30.0.3{index}"
+    cluster["kubeadm"]["waivers"] = [{"check": "endpoint-health", "reason": "the pool has a TCP monitor"}]
+    assert [node.name for node in load(cluster).migration.now] == ["master-1-talos"]
+    del cluster["kubeadm"]["upTo"]
+
+    file.write_text(yaml.safe_dump(stack, default_flow_style=False))
+    code, summary, _ = run("check", "--stack", "corp", "--without-secrets")
+    assert code == 0 and summary.startswith("corp: no findings"), summary
+    rule = {"direction": "ingress", "ethertype": "IPv4", "protocol": "tcp"}
+    group = json.dumps({"kind": "SecurityGroup", "id": f"{ID}94", "security_group_rules": [rule]})
+    topology = load(cluster)
+    target = MigrationTarget.of(topology, datetime.now(UTC))
+    report = preflight(read_texts({**texts, "group": group}), target, topology.kubeadm.waived)
+    assert [str(item.finding) for item in report.problems if item.severity is not Severity.WARNING] == []
+
+    before, after = _values(written), _values(stack)
+    edits = [path for path in {*before, *after} if before.get(path) != after.get(path)]
+    assert len(edits) == 15, sorted(map(str, edits))
+
+
+def _values(stack: Any) -> dict[tuple[object, ...], object]:
+    """Return the scalars by path. A waiver is one value, so its reason is left out."""
+    return {path: value for path, value in walk(stack) if not isinstance(value, dict | list) and "reason" not in path}
+
+
+def test_each_control_plane_node_serves_etcd_metrics_at_its_own_address(checkout: Path, run: Run) -> None:
+    texts = openstack_cluster(etcd_flag="--listen-metrics-urls=http://127.0.0.1:2381,http://ADDRESS:2381")
+    (checkout / "evidence").mkdir()
+    assert transcribe(run, checkout, texts, "--out", ".")[0] == 0
+    file = checkout / "Pulumi.corp.yaml"
+    text = fill_blanks(file.read_text()).replace("[10.0.0.0/24]", "[10.30.0.0/24]")
+    file.write_text(text.replace("      upTo: master-1\n", ""))
+    assert run("render", "--stack", "corp", "--out", "out")[0] == 0
+    for number in (1, 2, 3):
+        urls = f"listen-metrics-urls: http://127.0.0.1:2381,http://10.30.0.1{number}:2381"
+        assert urls in (checkout / f"out/master-{number}/final.yaml").read_text()
+
+    patch = checkout / "patches/controlplane/71-corp-kubeadm.yaml.j2"
+    patch.write_text(patch.read_text().replace("node.address", '"10.30.0.11"'))
+    code, out, _ = run("check", "--stack", "corp", "--without-secrets")
+    assert code == 2 and "etcd will not start: listen-metrics-urls has the address of master-1" in out, out

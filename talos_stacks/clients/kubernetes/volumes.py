@@ -38,7 +38,7 @@ async def local_volumes(client: Client, node: Node) -> list[str]:
     names = []
     with unless_not_found():
         for volume in (await client.get("/api/v1/persistentvolumes"))["items"]:
-            if _is_stored_on(volume["spec"], node):
+            if is_stored_on(volume["spec"], node.name, node.labels):
                 name, claim = volume["metadata"]["name"], volume["spec"].get("claimRef")
                 names.append(f"{name} ({claim.get('namespace')}/{claim.get('name')})" if claim else name)
     return names
@@ -51,20 +51,24 @@ async def has_local_volume(client: Client, node: Node, pod: Pod) -> bool:
         if claim := volume.get("persistentVolumeClaim", {}).get("claimName"):
             with unless_not_found():
                 name = (await client.get(f"{claims}/{claim}"))["spec"].get("volumeName")
-                if name and _is_stored_on((await client.get(f"/api/v1/persistentvolumes/{name}"))["spec"], node):
+                spec = (await client.get(f"/api/v1/persistentvolumes/{name}"))["spec"] if name else {}
+                if is_stored_on(spec, node.name, node.labels):
                     return True
     return False
 
 
-def _is_stored_on(spec: Mapping[str, Any], node: Node) -> bool:
-    """A path is on every Node that its affinity allows. A CSI volume is local if its affinity names only this Node."""
+def is_stored_on(spec: Mapping[str, Any], name: str, node_labels: Mapping[str, str]) -> bool:
+    """Return whether the data of a PersistentVolume is on the Node with this name and these labels.
+
+    A path is on every Node that its affinity allows. A CSI volume is local if its affinity names only this Node.
+    """
     is_path = "local" in spec or "hostPath" in spec
     terms = ((spec.get("nodeAffinity") or {}).get("required") or {}).get("nodeSelectorTerms") or ()
-    labels = {"metadata.name": node.name, "kubernetes.io/hostname": node.name, **node.labels}
+    labels = {"metadata.name": name, "kubernetes.io/hostname": name, **node_labels}
     for term in terms:
-        requirements = (*term.get("matchExpressions", ()), *term.get("matchFields", ()))
-        allowed = {item["key"]: item["values"] for item in requirements if item["operator"] == "In"}
-        if [node.name] in allowed.values() or [labels["kubernetes.io/hostname"]] in allowed.values():
+        requirements = (*(term.get("matchExpressions") or ()), *(term.get("matchFields") or ()))
+        allowed = {item["key"]: item.get("values") or [] for item in requirements if item["operator"] == "In"}
+        if [name] in allowed.values() or [labels["kubernetes.io/hostname"]] in allowed.values():
             return True
         if is_path and all(labels.get(key) in values for key, values in allowed.items()):
             return True

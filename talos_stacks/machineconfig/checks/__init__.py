@@ -225,6 +225,7 @@ FINAL_CHECKS: tuple[Check[FinalConfig], ...] = (
     Check("unknown-argument", arguments.check_known_arguments, ignores_placeholders=True, fatal=True),
     Check("unverified-argument", arguments.check_unverified_arguments, warning=True, ignores_placeholders=True),
     Check("argument-conflict", argument_conflicts.check_conflicting_arguments, ignores_placeholders=True, fatal=True),
+    Check("listen-address", argument_conflicts.check_listen_addresses, ignores_placeholders=True, fatal=True),
     Check("overridden-argument", argument_conflicts.check_overridden_arguments, warning=True),
     Check("health-probe", probes.check_health_probes, ignores_placeholders=True),
     Check("etcd-image", arguments.check_etcd_image, ignores_placeholders=True, fatal=True),

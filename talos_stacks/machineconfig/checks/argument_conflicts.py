@@ -79,6 +79,27 @@ def check_conflicting_arguments(final: FinalConfig) -> Iterator[Finding]:
             yield finding
 
 
+def check_listen_addresses(final: FinalConfig) -> Iterator[Finding]:
+    """Reject a component that listens on the address of another machine."""
+    if not final.node.is_controlplane:
+        return
+    etcd, api_server = _arguments(final, _ETCD), _arguments(final, _API_SERVER)
+    listeners = [("kube-apiserver", (*_API_SERVER, "bind-address"), api_server.get("bind-address", ""))]
+    for name in ("listen-metrics-urls", "listen-client-http-urls"):
+        urls = etcd.get(name, "").split(",")
+        listeners += (("etcd", (*_ETCD, name), url.partition("://")[2].rpartition(":")[0]) for url in urls)
+    topology = final.topology
+    for component, path, host in listeners:
+        address = parse_address(host.strip("[]"))
+        if address is None or address in final.node.every_address:
+            continue
+        owners = [node.name for node in topology.nodes if address in node.every_address]
+        owners += [old.name for old in (topology.kubeadm.nodes if topology.kubeadm else ()) if old.address == address]
+        if owners:
+            message = f"{component} will not start: {path[-1]} has the address of {owners[0]}"
+            yield final.finding(message, "use {{ node.address }} or 0.0.0.0", path=path)
+
+
 def check_overridden_arguments(final: FinalConfig) -> Iterator[Finding]:
     """Warn about an argument that does not have its effect, because one that Talos sets takes precedence."""
     if not final.node.is_controlplane:
@@ -118,18 +139,26 @@ def _etcd(final: FinalConfig) -> Iterator[_Conflict]:
         yield _Conflict((*_ETCD, "config-file"), "all of its arguments")
     yield from _etcd_listeners(final, arguments)
     image = image_version(final.find("cluster", "etcd", "image") or "")
-    if manages_etcd_feature_gates(talos):
-        if arguments.get("cipher-suites"):
-            hint = "remove it: the cipher suites of TLS 1.3 cannot be chosen"
-            yield _Conflict((*_ETCD, "cipher-suites"), "tls-min-version=TLS1.3", hint)
-        if arguments.get("tls-max-version") == "TLS1.2":
-            yield _Conflict((*_ETCD, "tls-max-version"), "tls-min-version=TLS1.3")
-    elif (image.contract if image else ETCD[talos.contract]) >= _ETCD_WITH_GATES:
+    yield from _etcd_tls(final, arguments)
+    has_gates = (image.contract if image else ETCD[talos.contract]) >= _ETCD_WITH_GATES
+    if has_gates and not manages_etcd_feature_gates(talos):
         if (name := "watch-progress-notify-interval") in arguments:
             yield _Conflict((*_ETCD, name), f"experimental-{name}")
         for gate in settings_of("etcd", arguments):
             if gate.name in _EXPERIMENTAL_FLAGS:
                 yield _Conflict((*_ETCD, gate.flag), _EXPERIMENTAL_FLAGS[gate.name], setting=gate.name)
+
+
+def _etcd_tls(final: FinalConfig, arguments: Mapping[str, str]) -> Iterator[_Conflict]:
+    if not manages_etcd_feature_gates(final.topology.talos_of(final.node)):
+        if "cipher-suites" in arguments:
+            yield _Conflict((*_ETCD, "cipher-suites"), "the variable ETCD_CIPHER_SUITES")
+        return
+    if arguments.get("cipher-suites"):
+        hint = "remove it: the cipher suites of TLS 1.3 cannot be chosen"
+        yield _Conflict((*_ETCD, "cipher-suites"), "tls-min-version=TLS1.3", hint)
+    if arguments.get("tls-max-version") == "TLS1.2":
+        yield _Conflict((*_ETCD, "tls-max-version"), "tls-min-version=TLS1.3")
 
 
 def _etcd_listeners(final: FinalConfig, arguments: Mapping[str, str]) -> Iterator[_Conflict]:

@@ -10,9 +10,11 @@ from talos_stacks.migration.kubeadm.components import (
 )
 from talos_stacks.migration.kubeadm.configuration import Argument
 from talos_stacks.migration.kubeadm.conversion_report import CONTROL_PLANES, NODES, ConversionBuilder
+from talos_stacks.migration.kubeadm.effective_args import MACHINE_ADDRESS, METRICS_FLAG
 from talos_stacks.migration.kubeadm.nodes import control_plane_addresses
 from talos_stacks.migration.kubeadm.source_cluster import SourceCluster
 from talos_stacks.migration.kubeadm.static_pods import is_local_proxy
+from talos_stacks.migration.yaml_writer import Expression, literal
 
 _CLOUD_PATH = ("cluster", "externalCloudProvider", "enabled")
 _ETCD_DATA_DIR = "/var/lib/etcd"
@@ -111,7 +113,11 @@ def _convert_etcd(existing: SourceCluster, out: ConversionBuilder) -> None:
     if config.external_etcd:
         reject_external_etcd(existing, out)
         return
-    special: FlagHandlers = {"data-dir": lambda arguments: _report_data_dir(arguments[0], out)}
+    special: FlagHandlers = {
+        "data-dir": lambda arguments: _report_data_dir(arguments[0], out),
+        "cipher-suites": lambda arguments: _drop_cipher_suites(arguments[0], out),
+        METRICS_FLAG: lambda arguments: _convert_metrics_urls(arguments, out),
+    }
     ComponentConverter(existing.effective_settings("etcd", out), out, special).convert()
     notes: Mapping[str, str] = {
         "dataDir": f"Talos always uses {_ETCD_DATA_DIR}",
@@ -128,3 +134,19 @@ def _convert_etcd(existing: SourceCluster, out: ConversionBuilder) -> None:
 
 def _report_data_dir(argument: Argument, out: ConversionBuilder) -> None:
     out.change(argument.location, argument.value, f"Talos always uses {_ETCD_DATA_DIR}")
+
+
+def _drop_cipher_suites(argument: Argument, out: ConversionBuilder) -> None:
+    out.change(argument.location, argument.value, "dropped because Talos chooses them, and etcd would not start")
+
+
+def _convert_metrics_urls(arguments: tuple[Argument, ...], out: ConversionBuilder) -> None:
+    """Give each node its own address, because etcd exits if it cannot listen on one."""
+    last = arguments[-1]
+    if not MACHINE_ADDRESS.search(last.value):
+        convert_argument("etcd", arguments, out)
+        return
+    urls = dict.fromkeys(MACHINE_ADDRESS.sub("{}", url) for url in last.value.split(","))
+    template = " ~ node.address ~ ".join(map(literal, ",".join(urls).split("{}")))
+    out.patch(CONTROL_PLANES, ("cluster", "etcd", "extraArgs", METRICS_FLAG), Expression(f"({template})"))
+    out.carry(last.location, last.value, f"cluster.etcd.extraArgs.{METRICS_FLAG}, with each node's own address")

@@ -13,6 +13,8 @@ ADMISSION = "controlplane/70-{}-admission"
 """The patch that removes Talos's PodSecurity policy before CONTROL_PLANES adds the cluster's own."""
 CONTROL_PLANES = "controlplane/71-{}-kubeadm"
 ENCRYPTION = "controlplane/72-{}-encryption"
+POD_DEFAULTS = "all/70-{}-pod-defaults"
+"""The patch that turns off the defaults of Talos that existing pods may not tolerate."""
 NODES = "all/71-{}-kubeadm"
 _WAIVE_FLAG = Location(file="--waive")
 

@@ -1,5 +1,6 @@
 """Work out a component's effective settings by comparing its static pods with the ClusterConfiguration."""
 
+import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
@@ -15,6 +16,10 @@ from talos_stacks.migration.kubeadm.configuration import (
 from talos_stacks.migration.kubeadm.conversion_report import ConversionBuilder
 from talos_stacks.migration.kubeadm.defaults import PER_NODE, RESOURCES, default_arguments
 from talos_stacks.migration.kubeadm.static_pods import StaticPod
+
+METRICS_FLAG = "listen-metrics-urls"
+MACHINE_ADDRESS = re.compile(r"(?<=://)(?!127\.|0\.0\.0\.0|\[::1?\])([0-9.]+|\[[0-9a-fA-F:]+\])(?=:)")
+"""An address in a URL that belongs to one machine, unlike a loopback address or the one for all interfaces."""
 
 
 @dataclass(frozen=True)
@@ -86,13 +91,18 @@ def _common_values(section: str, name: str, pods: Sequence[StaticPod], out: Conv
     values = first.arguments.get(name, ())
     for other in others:
         differing = other.arguments.get(name, ())
-        if differing != values:
+        if _shared_part(name, differing) != _shared_part(name, values):
             message = f"is the value of --{name} here, but {first.file} has {', '.join(values) or 'nothing'}"
             hint = "use the same value on all control plane nodes, or waive this to use the latter"
             shown = ", ".join(differing) or "nothing"
             out.reject(other.location(f"--{name}"), shown, message, hint, f"{section}.{name}.differs")
             break
     return values
+
+
+def _shared_part(name: str, values: tuple[str, ...]) -> tuple[str, ...]:
+    """Return a flag's values without what each machine has for itself."""
+    return tuple(MACHINE_ADDRESS.sub("", value) for value in values) if name == METRICS_FLAG else values
 
 
 def _volumes(component: Component, pods: Sequence[StaticPod]) -> tuple[Volume, ...]:

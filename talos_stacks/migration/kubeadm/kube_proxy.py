@@ -76,7 +76,8 @@ def convert_kube_proxy(existing: SourceCluster, out: ConversionBuilder) -> None:
     if not config.has_proxy:
         out.change(document.location(), "", "dropped because the cluster has no kube-proxy")
         return
-    out.change(document.location(), "", "the existing kube-proxy stays, and Talos does not start another")
+    why = "the existing kube-proxy stays and keeps its version in later upgrades, until you hand it over to Talos"
+    out.change(document.location(), "", why)
     for path, value in _settings(document.value):
         location, text = document.location(*path), _flag_value(value)
         if path == ("mode",):

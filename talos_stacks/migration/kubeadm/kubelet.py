@@ -6,10 +6,11 @@ from ipaddress import ip_network
 from typing import Any
 
 from talos_stacks.findings import NOTHING
+from talos_stacks.machinery.values import get
 from talos_stacks.migration.kubeadm.components import MISSING_HOST_PATH
 from talos_stacks.migration.kubeadm.configuration import Argument, ClusterConfiguration, flag_name, flag_value
 from talos_stacks.migration.kubeadm.control_plane import convert_cloud_provider
-from talos_stacks.migration.kubeadm.conversion_report import NODES, ConversionBuilder
+from talos_stacks.migration.kubeadm.conversion_report import NODES, POD_DEFAULTS, ConversionBuilder
 from talos_stacks.migration.kubeadm.objects import Object
 from talos_stacks.migration.kubeadm.source_cluster import SourceCluster
 from talos_stacks.migration.kubeadm.spellings import normalize_subnet
@@ -32,10 +33,7 @@ _HOST_SPECIFIC = frozenset(
 )
 """Fields that depend on the host's operating system. Talos sets its own values."""
 _PROTECTED = frozenset(
-    (
-        *("authentication", "authorization", "port", "protectKernelDefaults", "rotateCertificates", "seccompDefault"),
-        "staticPodPath",
-    )
+    (*("authentication", "authorization", "port", "protectKernelDefaults", "rotateCertificates", "staticPodPath"),)
 )
 """Fields that a machine config must not set (ProtectedConfigurationFields in Talos)."""
 _PER_NODE_FLAGS = frozenset(
@@ -53,6 +51,7 @@ def convert_kubelet(existing: SourceCluster, out: ConversionBuilder) -> None:
     """Convert custom kubelet settings to ``machine.kubelet``."""
     _convert_extra_args(existing, out)
     document = _configuration(existing, out)
+    _convert_seccomp(existing, document, out)
     if document is None:
         location = existing.configuration.location()
         why = "no KubeletConfiguration was provided (ConfigMap kubelet-config), so kubelets get Talos's defaults"
@@ -65,6 +64,8 @@ def convert_kubelet(existing: SourceCluster, out: ConversionBuilder) -> None:
             _convert_cluster_dns(document, existing.configuration, out)
         elif field == "clusterDomain":
             _convert_cluster_domain(document, existing.configuration, out)
+        elif field == "seccompDefault":
+            out.carry(document.location(field), value, "machine.kubelet.defaultRuntimeSeccompProfileEnabled")
         elif field in _HOST_SPECIFIC:
             out.change(document.location(field), value, "Talos sets its own value")
         elif field in _PROTECTED:
@@ -74,6 +75,17 @@ def convert_kubelet(existing: SourceCluster, out: ConversionBuilder) -> None:
         else:
             out.patch(NODES, (*_CONFIG, field), value)
             out.carry(document.location(field), value, ".".join((*_CONFIG, field)))
+
+
+def _convert_seccomp(existing: SourceCluster, document: Object | None, out: ConversionBuilder) -> None:
+    """Leave pods without a seccomp profile unconfined, unless the kubelets already confine them."""
+    has_flag = get(out.patches, NODES, "machine", "kubelet", "extraArgs", "seccomp-default") == "true"
+    if has_flag or (document and document.value.get("seccompDefault")):
+        return
+    note = "Under kubeadm, a pod without a seccomp profile is unconfined. Talos would give it RuntimeDefault."
+    out.patch(POD_DEFAULTS, ("machine", "kubelet", "defaultRuntimeSeccompProfileEnabled"), False, note)
+    why = "Talos's default seccomp profile for pods is turned off (defaultRuntimeSeccompProfileEnabled)"
+    out.change(existing.configuration.location(), "", why)
 
 
 def _configuration(existing: SourceCluster, out: ConversionBuilder) -> Object | None:
@@ -156,7 +168,6 @@ def _check_protected(document: Object, field: str, config: ClusterConfiguration,
         },
         "authorization": {"mode": "Webhook"},
         "protectKernelDefaults": True,
-        "seccompDefault": True,
         "port": 10250,
         "rotateCertificates": True,
     }

@@ -82,6 +82,11 @@ class Leftovers:
         return bool(self._join_tokens)
 
     @property
+    def has_kube_proxy(self) -> bool:
+        """Whether the DaemonSet kube-proxy exists."""
+        return any(_name(item) == "kube-proxy" for item in self.lists[PROXY])
+
+    @property
     def needs_token(self) -> bool:
         """Whether a new token is needed, because the current one is kubeadm's or does not exist."""
         return self.uses_kubeadm_token or not self.has_token
@@ -125,7 +130,7 @@ class Leftovers:
             bindings = self.lists[f"{_RBAC}/clusterrolebindings"]
             return all(_name(item) != _TALOS_EQUIVALENTS[name] for item in bindings)
         if name == _PROXIER:
-            return any(_name(item) == "kube-proxy" for item in self.lists[PROXY])
+            return self.has_kube_proxy
         return name == ADMINISTRATORS and self.has_kubeadm_ca
 
 

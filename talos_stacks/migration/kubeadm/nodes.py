@@ -6,6 +6,7 @@ from ipaddress import ip_address
 from typing import Any
 
 from talos_stacks.findings import Finding, FindingsError
+from talos_stacks.machinery.values import get
 from talos_stacks.migration.kubeadm.conversion_report import ConversionBuilder, node_patch
 from talos_stacks.migration.kubeadm.objects import Object
 from talos_stacks.migration.kubeadm.source_cluster import SourceCluster
@@ -23,6 +24,9 @@ _CLOUD_LABELS = ("topology.", "failure-domain.", "node.kubernetes.io/instance-ty
 """The prefixes of labels that a cloud controller manager sets."""
 _TRANSIENT_TAINTS = ("node.kubernetes.io/", "node.cloudprovider.kubernetes.io/")
 """The prefixes of taints that Kubernetes adds and removes automatically."""
+_PROVIDER_ID = re.compile(r"openstack://[^/]*/([^/]+)")
+_SUFFIX = "-talos"
+_MAX_NAME = 63  # characters
 
 
 def convert_nodes(existing: SourceCluster, out: ConversionBuilder, platform: str | None = None) -> None:
@@ -31,20 +35,37 @@ def convert_nodes(existing: SourceCluster, out: ConversionBuilder, platform: str
     machines = [
         _machine(node.value["metadata"]["name"], is_control_plane(node), address_of(node)) for node in kubeadm_nodes
     ]
+    names = [
+        _new_name(node, _can_reuse_address(machine, machines, platform), platform, out)
+        for node, machine in zip(kubeadm_nodes, machines, strict=True)
+    ]
     if not kubeadm_nodes:
         addresses = [pod.address for pod in existing.pods if pod.address] or [""]
         machines = [_machine("", True, address.rpartition(":")[0]) for address in addresses]
+        names = [f"talos-{number}" for number in range(1, len(machines) + 1)]
+    out.stack["nodes"] = [
+        _replacement(name, machine, _can_reuse_address(machine, machines, platform))
+        for name, machine in zip(names, machines, strict=True)
+    ]
+    _add_first_control_plane(out.stack["nodes"])
+    out.stack["kubeadm"] = {"upTo": _first_to_join(out.stack["nodes"]), "nodes": machines}
     _convert_scheduling(existing, kubeadm_nodes, out)
     _convert_architecture(kubeadm_nodes, out)
     for node in kubeadm_nodes:
-        name = _name(node)
-        if name != node.value["metadata"]["name"]:
-            full_name = node.value["metadata"]["name"]
-            out.change(node.location("metadata", "name"), full_name, f"becomes {name}, without the domain")
         _convert_labels(node, out)
         _convert_taints(node, out)
-    out.stack["kubeadm"] = {"nodes": machines}
-    out.stack["nodes"] = [_replacement(old, out, _can_reuse_address(old, machines, platform)) for old in machines]
+
+
+def successor_name(node: Object, out: ConversionBuilder) -> str:
+    """Return the name of the Talos node that replaces a Node."""
+    old_name = node.value["metadata"]["name"]
+    return str(next(new["name"] for new in out.stack["nodes"] if new.get("replaces") == old_name))
+
+
+def server_of(node: Object) -> str:
+    """Return the ID of the OpenStack server in a Node's provider ID, or "" if it names none."""
+    match = _PROVIDER_ID.fullmatch(str(get(node.value, "spec", "providerID")))
+    return match[1] if match else ""
 
 
 def kubeadm_node_objects(existing: SourceCluster) -> list[Object]:
@@ -72,20 +93,40 @@ def _can_reuse_address(machine: Mapping[str, Any], machines: list[dict[str, Any]
     return platform in (None, *ADDRESS_REUSE_PLATFORMS) and control_planes != [machine]
 
 
-def _replacement(machine: Mapping[str, Any], out: ConversionBuilder, reuses_address: bool) -> dict[str, Any]:
-    """Return the Talos node for a kubeadm machine. It can keep the machine's name only along with its address."""
-    node = {
-        "name": Blank("the Talos node's hostname"),
+def _new_name(node: Object, reuses_address: bool, platform: str | None, out: ConversionBuilder) -> str:
+    """Choose the name of a Node's replacement, and report it if it differs."""
+    name, why = _name(node), "without the domain"
+    renamed = name[: _MAX_NAME - len(_SUFFIX)] + _SUFFIX
+    if not reuses_address:
+        name, why = renamed, "because a name can be reused only along with its address"
+    elif platform == "openstack" and server_of(node):
+        name, why = renamed, "because the old server keeps its name, and the cloud controller finds a server by name"
+    if name != node.value["metadata"]["name"]:
+        out.change(node.location("metadata", "name"), node.value["metadata"]["name"], f"becomes {name}, {why}")
+    return name
+
+
+def _replacement(name: str, machine: Mapping[str, Any], reuses_address: bool) -> dict[str, Any]:
+    return {
+        "name": name,
         "role": machine["role"],
         "address": machine["address"] if reuses_address else Blank("a new IPv4 address"),
-        "replaces": Blank("a name from kubeadm.nodes"),
+        "replaces": Blank("a name from kubeadm.nodes") if isinstance(machine["name"], Blank) else machine["name"],
     }
-    if not isinstance(machine["name"], Blank):
-        name = machine["name"].partition(".")[0]
-        note = f"; also rename patches/node/{name}" if node_patch(name) in out.patches else ""
-        node["name"] = name if reuses_address else Blank(f"a new hostname{note}")
-        node["replaces"] = machine["name"]
-    return node
+
+
+def _add_first_control_plane(nodes: list[dict[str, Any]]) -> None:
+    """Add a node that can join before the workers, if the only control plane node has to wait for them."""
+    if len(nodes) > 1 and [node["role"] for node in nodes].count("controlplane") == 1:
+        address = Blank("a new IPv4 address for this additional node, which the Talos workers need in order to join")
+        nodes.append({"name": f"first{_SUFFIX}", "role": "controlplane", "address": address})
+
+
+def _first_to_join(nodes: list[dict[str, Any]]) -> str:
+    """Return the name of the first node in ``Migration.order``."""
+    control_planes = [node for node in nodes if node["role"] == "controlplane"]
+    additional = [node for node in control_planes if "replaces" not in node]
+    return str([*additional, *control_planes, *nodes][0]["name"])
 
 
 def _name(node: Object) -> str:
@@ -107,13 +148,14 @@ def address_of(node: Object) -> str:
         raise FindingsError([Finding(node.location("status", "addresses"), problem, hint)]) from None
 
 
-def _labels_of(node: Object) -> Mapping[str, str]:
+def labels_of(node: Object) -> Mapping[str, str]:
+    """Return a Node's labels."""
     return node.value["metadata"].get("labels") or {}
 
 
 def is_control_plane(node: Object) -> bool:
     """Return whether a Node has the control plane label."""
-    return _CONTROL_PLANE in _labels_of(node)
+    return _CONTROL_PLANE in labels_of(node)
 
 
 def _taints_of(node: Object) -> Iterator[Mapping[str, str]]:
@@ -157,15 +199,15 @@ def _convert_architecture(kubeadm_nodes: list[Object], out: ConversionBuilder) -
 def _convert_labels(node: Object, out: ConversionBuilder) -> None:
     """Copy the labels that a node may set on itself, because Talos registers a new Node object."""
     has_cloud = bool((node.value.get("spec") or {}).get("providerID"))
-    for label, value in sorted(_labels_of(node).items()):
+    for label, value in sorted(labels_of(node).items()):
         location = node.location("metadata", "labels", label)
         if _AUTOMATIC_LABELS.match(label) or (has_cloud and label.startswith(_CLOUD_LABELS)):
             continue
         if is_control_plane(node) or worker_may_set(label):
-            out.patch(node_patch(_name(node)), ("machine", "nodeLabels", label), value)
+            out.patch(node_patch(successor_name(node, out)), ("machine", "nodeLabels", label), value)
             out.carry(location, value, "machine.nodeLabels")
         else:
-            command = f"kubectl label node {_name(node)} {label}={value}"
+            command = f"kubectl label node {successor_name(node, out)} {label}={value}"
             out.change(
                 location, value, f"a worker may not set this label on itself; run `{command}` after it has joined"
             )
@@ -177,7 +219,7 @@ def _convert_taints(node: Object, out: ConversionBuilder) -> None:
     if not custom:
         return
     node.require({"spec": {"taints": [{"effect!": str}]}})
-    location, file = node.location("spec", "taints"), node_patch(_name(node))
+    location, file = node.location("spec", "taints"), node_patch(successor_name(node, out))
     shown = ", ".join(f"{taint['key']}={taint.get('value', '')}:{taint['effect']}" for taint in custom)
     if is_control_plane(node):
         for taint in custom:

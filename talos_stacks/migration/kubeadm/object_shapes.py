@@ -11,6 +11,7 @@ _CONTAINER: Shape = {
     "env": [{"valueFrom": {"configMapKeyRef": {}}}],
     "envFrom": [{"configMapRef": {}}],
     "volumeMounts": [{}],
+    "ports": [{"containerPort": int, "hostPort": int}],
     **dict.fromkeys(("livenessProbe", "readinessProbe", "startupProbe"), _PROBE),
     "resources": {"requests": {}, "limits": {}},
     "securityContext": {"capabilities": {"add": [str]}},
@@ -21,7 +22,8 @@ _POD: Shape = {
     "spec": {"containers": [_CONTAINER], "initContainers": [_CONTAINER], "volumes": [_VOLUME], "nodeSelector": {}},
 }
 _WORKLOAD: Shape = {"spec": {"template": _POD, "replicas": int, "updateStrategy": {}}}
-_SELECTOR_TERMS: Shape = [{"matchExpressions": [{"values": [object]}]}]
+_REQUIREMENTS: Shape = [{"key!": str, "operator!": str, "values": [object]}]
+_SELECTOR_TERMS: Shape = [{"matchExpressions": _REQUIREMENTS, "matchFields": _REQUIREMENTS}]
 
 ANY_OBJECT: Shape = {"metadata": _METADATA}
 SHAPES: Shape = {
@@ -34,7 +36,7 @@ SHAPES: Shape = {
     "Node": {
         "metadata!": {"name!": str},
         "spec": {"taints": [{"key!": str}]},
-        "status": {"nodeInfo": {}, "addresses": [{"address!": str}], "conditions": [{}]},
+        "status": {"nodeInfo": {}, "capacity": {}, "addresses": [{"address!": str}], "conditions": [{}]},
     },
     "NodeEvidence": {"reaches": {}},
     "PersistentVolume": {
@@ -45,6 +47,7 @@ SHAPES: Shape = {
         "spec": {"selector": {"matchLabels": {}}},
         "status": {"expectedPods": int, "desiredHealthy": int, "currentHealthy": int},
     },
+    "Service": {"spec": {"ports": [{"nodePort": int}], "healthCheckNodePort": int}},
     "Secret": {"data": {}, "stringData": {}},
     **dict.fromkeys(("DaemonSet", "Deployment", "Job", "StatefulSet"), _WORKLOAD),
     **{kind: {"nodeRegistration": {}} for kind in ("InitConfiguration", "JoinConfiguration")},

@@ -51,12 +51,15 @@ def check_control_plane_replaced(topology: Topology) -> Iterator[Finding]:
 
 
 def check_up_to(topology: Topology) -> Iterator[Finding]:
-    """Require ``upTo`` to name a node that joins."""
+    """Require ``upTo`` to name a node that joins, and not before the first Talos control plane node."""
     name = topology.kubeadm.up_to if topology.kubeadm else None
     order = [node.name for node in topology.migration.order] if topology.migration else []
     if name is not None and name not in order:
         hint = f"use one of {', '.join(order)}{did_you_mean(name, order)}"
         yield Finding.at((*_SECTION, "upTo"), name, "is not a node that joins the cluster", hint)
+    elif name is not None and topology.migration and not any(node.is_controlplane for node in topology.migration.now):
+        hint = "add a control plane node without `replaces`, which joins first"
+        yield Finding.at((*_SECTION, "upTo"), name, "would join before any Talos control plane node", hint)
 
 
 def check_address_reuse(topology: Topology) -> Iterator[Finding]:

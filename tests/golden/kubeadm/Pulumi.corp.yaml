@@ -38,9 +38,11 @@ config:
     backup:
       recipients: # fill in: a list of public keys for the etcd snapshots; create one with `talos-stacks etcd key`
       to: # fill in: where to store the snapshots, such as s3://backups/prod
-    # The machines that run now. Add `upTo: NODE` to pause after that node. A machine is removed after the node that
-    # `replaces` it has joined, or before if that node reuses its address.
+    # The machines that run now. A machine is removed after the node that `replaces` it has joined, or before if
+    # that node reuses its address. An update pauses after the node in `upTo`; name a later one, or remove it, to
+    # continue.
     kubeadm:
+      upTo: first-talos
       nodes:
         - name: cp-1
           role: controlplane
@@ -49,7 +51,7 @@ config:
           role: worker
           address: 10.0.0.21
     nodes:
-      - name: # fill in: a new hostname
+      - name: cp-1-talos
         role: controlplane
         address: # fill in: a new IPv4 address
         replaces: cp-1
@@ -58,4 +60,8 @@ config:
         role: worker
         address: 10.0.0.21
         replaces: gpu-1
+        installDisk: # fill in: such as {"busPath": "/pci0000:00/0000:00:17.0/ata1/host0/target0:0:0/0:0:0:0"}
+      - name: first-talos
+        role: controlplane
+        address: # fill in: a new IPv4 address for this additional node, which the Talos workers need in order to join
         installDisk: # fill in: such as {"busPath": "/pci0000:00/0000:00:17.0/ata1/host0/target0:0:0/0:0:0:0"}

@@ -216,6 +216,12 @@ def test_multiple_issuers_need_talos_with_list_arguments() -> None:
     assert extra_args == {"service-account-issuer": "https://new", "api-audiences": "https://new,https://old"}
 
 
+def test_etcd_cipher_suites_are_dropped() -> None:
+    result = converted(configuration(etcd__local__extraArgs=arguments(cipher_suites="TLS_AES_128_GCM_SHA256")))
+    assert "cipher-suites" not in result.files[CONTROL_PLANES]
+    assert "etcd.local.extraArgs.cipher-suites" in locations(result.changed)
+
+
 def test_v1beta3_and_v1beta4_convert_identically() -> None:
     extra_args = {"audit-log-maxage": "7", "profiling": "false"}
     older = configuration(apiVersion="kubeadm.k8s.io/v1beta3", apiServer__extraArgs=extra_args)
@@ -494,8 +500,8 @@ def test_control_plane_scheduling_follows_existing_taints(taint: str, takes_pods
     [
         (2, None, "cp-0", "10.0.0.11"),
         (2, "openstack", "cp-0", "10.0.0.11"),
-        (1, None, None, None),
-        (2, "proxmox", None, None),
+        (1, None, "cp-0-talos", None),
+        (2, "proxmox", "cp-0-talos", None),
     ],
 )
 def test_each_node_replaces_a_listed_machine_and_reuses_its_address_if_it_can(count, platform, name, address) -> None:

@@ -486,3 +486,74 @@ def test_mirror_pod_of_a_reset_talos_node_is_not_compared_with_kubeadm() -> None
     kubeadm = api_server("--audit-log-maxage=7")
     talos = {"kind": "Pod", **Pod("kube-apiserver", "a:v1.33.5", (), {}).manifest}
     assert findings_of(run_preflight(kubeadm, talos), "settings") == findings_of(run_preflight(kubeadm), "settings")
+
+
+@pytest.mark.parametrize(
+    ("path", "is_missing"),
+    [
+        ("/etc/kubernetes/cloud.conf", True),
+        ("/etc/kubernetes/", True),
+        ("/etc/kubernetes/pki", True),
+        ("/var/../etc/kubernetes/admin.conf", True),
+        ("/etc/kubernetes/pki/ca.crt", False),
+        ("/etc/kubernetes/manifests", False),
+    ],
+)
+def test_only_talos_own_files_are_accepted_under_etc_kubernetes(path: str, is_missing: bool) -> None:
+    report = run_preflight(workload(volumes=[{"name": "a", "hostPath": {"path": path}}]))
+    assert len(findings_of(report, "host-path")) == is_missing
+
+
+@pytest.mark.parametrize(("kind", "is_checked"), [("DaemonSet", True), ("StatefulSet", True), ("Job", False)])
+def test_workload_of_an_operator_is_checked(kind: str, is_checked: bool) -> None:
+    owned = workload(kind, "calico-node", volumes=[{"name": "a", "hostPath": {"path": "/usr/libexec/kubernetes/a"}}])
+    owned["metadata"]["ownerReferences"] = [{"kind": "Installation"}]
+    report = run_preflight(owned, {"kind": "DaemonSet"}, talos="v1.14.0")
+    assert len(findings_of(report, "host-path")) == is_checked
+    assert len(findings_of(report, "cni-ports")) == (kind == "DaemonSet")
+
+
+@pytest.mark.parametrize(
+    ("source", "key", "value", "is_lost"),
+    [
+        ("csi", "topology.topolvm.io/node", "node-1", True),
+        ("csi", "openebs.io/nodeid", "node-1", True),
+        ("local", "example.net/rack", "r7", True),
+        ("csi", "topology.cinder.csi.openstack.org/zone", "nova", False),
+        ("local", "kubernetes.io/hostname", "talos-1", False),
+    ],
+)
+def test_volume_that_is_pinned_to_a_kubeadm_machine_blocks(source: str, key: str, value: str, is_lost: bool) -> None:
+    worker = node("node-1", "10.0.0.21", control_plane=False)
+    worker["metadata"]["labels"] = {"example.net/rack": "r7", "topology.cinder.csi.openstack.org/zone": "nova"}
+    terms = [{"matchExpressions": [{"key": key, "operator": "In", "values": [value]}]}]
+    spec = {source: {}, "nodeAffinity": {"required": {"nodeSelectorTerms": terms}}}
+    report = run_preflight(CP, worker, {"kind": "PersistentVolume", "metadata": {"name": "a"}, "spec": spec})
+    lost = "stop 3.yaml: PersistentVolume/a: the data is on the disk of node-1 and would be lost"
+    assert findings_of(report, "local-volume") == [lost] * is_lost
+
+
+@pytest.mark.parametrize(
+    ("kind", "path", "read_only", "is_lost"),
+    [
+        ("StatefulSet", "/var/lib/postgres", False, True),
+        ("Deployment", "/opt/app", False, True),
+        ("StatefulSet", "/var/lib/postgres", True, False),
+        ("Deployment", "/var/run/containerd", False, False),
+        ("DaemonSet", "/var/lib/calico", False, False),
+    ],
+)
+def test_data_in_a_host_path_blocks(kind: str, path: str, read_only: bool, is_lost: bool) -> None:
+    container = {"volumeMounts": [{"name": "a", "readOnly": read_only}]}
+    application = workload(kind, container=container, volumes=[{"name": "a", "hostPath": {"path": path}}])
+    assert len(findings_of(run_preflight(application, {"kind": "PersistentVolumeList"}), "local-volume")) == is_lost
+
+
+def test_cluster_under_cluster_api_must_be_paused() -> None:
+    nodes = [node("cp-1", "10.0.0.11"), node("cp-2", "10.0.0.12")]
+    assert findings_of(run_preflight(*nodes), "cluster-api") == []
+    for item in nodes:
+        names = {"cluster.x-k8s.io/cluster-name": "blue", "cluster.x-k8s.io/cluster-namespace": "tenants"}
+        item["metadata"]["annotations"] = names
+    (finding,) = [item for item in run_preflight(*nodes).with_severity(Severity.STOP) if item.check == "cluster-api"]
+    assert "kubectl -n tenants patch clusters.cluster.x-k8s.io blue" in finding.hint

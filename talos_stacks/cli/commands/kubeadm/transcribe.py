@@ -17,12 +17,13 @@ from talos_stacks.cli.options import Parsers, StoreStack, add_command, add_outpu
 from talos_stacks.cli.output.terminal import colorize, print_json, print_progress, print_result
 from talos_stacks.cli.project.write_files import write_stack_files
 from talos_stacks.findings import plural
-from talos_stacks.migration.kubeadm.cni import LISTS
+from talos_stacks.migration.kubeadm import cloud, cni
 from talos_stacks.migration.kubeadm.conversion_report import ReportLine
 from talos_stacks.migration.kubeadm.convert import Conversion, convert
 from talos_stacks.topology.platforms import PLATFORMS
 
 _EXIT_FINDINGS = 2
+_EVIDENCE = "evidence"
 _ABOUT = """Convert a kubeadm cluster's configuration to a stack file and patches, so that Talos nodes can join it.
 The cluster is not changed.
 
@@ -30,7 +31,8 @@ The command reads the following from files, directories or the API:
 
   - ClusterConfiguration (v1beta3, v1beta4), KubeletConfiguration, KubeProxyConfiguration, the Corefile
   - the static pods in /etc/kubernetes/manifests; manual edits are detected and carried over
-  - Nodes, with their addresses, labels and taints
+  - Nodes, with their addresses, taints and cloud provider, and on OpenStack their servers, zones and flavors
+  - the identity URL in the Secret of OpenStack's cloud controller manager
   - the CNI's DaemonSet and Calico's IPPools, for the ports that the CNI needs
   - the API server's audit policy, admission and encryption files, which must be passed as files
 
@@ -77,8 +79,16 @@ def add(parsers: Parsers) -> None:
 
 def run(options: argparse.Namespace) -> int:
     """Convert the configuration, write the files, and print the report."""
-    objects = read_objects(options, lambda kubeconfig: from_cluster(kubeconfig, LISTS))
-    conversion = convert(objects, options.name, options.talos, options.platform, dict(options.waive))
+    objects = read_objects(options, lambda kubeconfig: from_cluster(kubeconfig, {**cni.LISTS, **cloud.LISTS}))
+    has_evidence = options.out is not None and (options.out / _EVIDENCE).is_dir()
+    conversion = convert(
+        objects,
+        options.name,
+        options.talos,
+        options.platform,
+        dict(options.waive),
+        evidence=_EVIDENCE if has_evidence else "",
+    )
     if options.out is not None:
         write_stack_files(options.name, conversion.files, options.out, force=options.force)
     if options.output == "json":

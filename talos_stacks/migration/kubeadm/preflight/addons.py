@@ -1,4 +1,4 @@
-"""Check for workloads that break on Talos or block a drain: host paths, anonymous probes, disruption budgets."""
+"""Check for workloads that break on Talos or block a drain: anonymous probes and disruption budgets."""
 
 import re
 from collections.abc import Iterator, Mapping
@@ -12,53 +12,10 @@ from talos_stacks.migration.kubeadm.preflight.cluster import PreflightCluster, W
 from talos_stacks.migration.kubeadm.preflight.report import INPUT, Problem, blocker, unknown, warning
 from talos_stacks.migration.kubeadm.static_pods import is_local_proxy
 from talos_stacks.ports import KUBERNETES_API_PORT
-from talos_stacks.releases.talos_features import lacks_kubelet_plugin_folder
 
-_AVAILABLE = (
-    *("/dev", "/proc", "/run", "/sys", "/tmp", "/var", "/opt", "/etc/cni", "/etc/kubernetes"),  # noqa: S108 - not opened
-    *("/lib/modules", "/usr/lib/modules", "/etc/ssl", "/etc/pki", "/etc/ca-certificates", "/usr/share/ca-certificates"),
-    *("/usr/local/share/ca-certificates", "/etc/os-release", "/etc/hosts", "/etc/resolv.conf", "/etc/machine-id"),
-)
-"""Paths that exist on Talos or that a pod can create. The source is Talos's Dockerfile and its overlay constants."""
-_PLUGINS = "/usr/libexec/kubernetes"
-"""A path that exists up to Talos 1.13."""
-_MISSING = (
-    *("/etc/kubernetes/pki", "/etc/kubernetes/admin.conf", "/etc/kubernetes/kubelet.conf"),
-    *("/etc/kubernetes/controller-manager.conf", "/etc/kubernetes/scheduler.conf"),
-    *("/etc/kubernetes/super-admin.conf", "/etc/kubernetes/ssl", "/etc/ssl/etcd"),
-    *("/var/lib/docker", "/run/docker.sock", "/run/docker", "/run/dockershim.sock", "/run/crio"),
-    *("/run/systemd", "/run/dbus", "/run/log/journal", "/var/log/journal", "/var/log/syslog"),
-)
-"""Paths under those directories that exist on a kubeadm machine but not on Talos."""
-_WORKLOADS = "DaemonSet"
 _HEALTH_URL = re.compile(r"https://\S*(:6443|(?i:kubernetes))\S*/(healthz|livez|readyz|version)\b")
 _CREDENTIALS = re.compile(r"(?i)authorization|bearer|--cert\b|--token\b|--kubeconfig\b")
 _PROBES = ("livenessProbe", "readinessProbe", "startupProbe")
-
-
-def check_host_paths(cluster: PreflightCluster) -> Iterator[Problem]:
-    """Find workloads that mount a host path that does not exist on Talos."""
-    if not cluster.has_kind(_WORKLOADS):
-        hint = "pass the output of `kubectl get daemonset,deployment,statefulset,cronjob -A -o yaml`, or --kubeconfig"
-        yield unknown(INPUT, "no workloads were provided", hint)
-    available = _AVAILABLE if lacks_kubelet_plugin_folder(cluster.plan.talos) else (*_AVAILABLE, _PLUGINS)
-    for workload in cluster.workloads:
-        for volume in workload.pod.get("volumes") or ():
-            path = str((volume.get("hostPath") or {}).get("path", ""))
-            if path and not _exists_on_talos(path, available):
-                message = f"mounts the host path {show(path)}, which does not exist on Talos"
-                hint = "use a Secret, ConfigMap or volume instead, or keep the workload off the Talos nodes"
-                location = location_of(workload.source, "volumes", str(volume.get("name")))
-                yield blocker(location, message, hint, name_of(workload.source))
-
-
-def _exists_on_talos(path: str, available: tuple[str, ...]) -> bool:
-    path = re.sub(r"^/var/run(?=/|$)", "/run", path.rstrip("/"))
-    return not path or (_is_below(path, available) and not _is_below(path, _MISSING))
-
-
-def _is_below(path: str, parents: tuple[str, ...]) -> bool:
-    return any(f"{path}/".startswith(f"{parent}/") for parent in parents)
 
 
 def check_probes(cluster: PreflightCluster) -> Iterator[Problem]:

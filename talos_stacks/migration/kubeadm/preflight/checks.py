@@ -12,11 +12,13 @@ from talos_stacks.migration.kubeadm.preflight import (
     cilium,
     cloud,
     etcd,
+    host_paths,
     kube_vip,
     local_api,
     machines,
     settings,
     token,
+    workload_ports,
 )
 from talos_stacks.migration.kubeadm.preflight.cluster import MigrationTarget, PreflightCluster
 from talos_stacks.migration.kubeadm.preflight.report import Problem, Report, Severity, apply_waivers
@@ -32,6 +34,7 @@ class Check:
 
 CHECKS: Mapping[str, Check] = {
     "nodes": Check(machines.check_nodes, "all Nodes of the cluster are known and reachable"),
+    "cluster-api": Check(machines.check_cluster_api, "Cluster API does not manage the machines"),
     "settings": Check(
         settings.check_supported, "Talos supports the settings in the ClusterConfiguration and static pods"
     ),
@@ -57,9 +60,9 @@ CHECKS: Mapping[str, Check] = {
         "each address of kube-vip has one owner during and after the migration, and no node uses it as its own",
     ),
     "anonymous-probe": Check(addons.check_probes, "API server health probes are authenticated"),
-    "host-path": Check(addons.check_host_paths, "workloads mount only host paths that exist on Talos"),
+    "host-path": Check(host_paths.check_host_paths, "workloads mount only host paths that exist on Talos"),
     "disruption-budget": Check(addons.check_budgets, "PodDisruptionBudgets allow an eviction"),
-    "local-volume": Check(machines.check_local_volumes, "no PersistentVolume is on the disk of a kubeadm machine"),
+    "local-volume": Check(host_paths.check_local_volumes, "no volume has its data on the disk of a kubeadm machine"),
     "cilium-restarts": Check(cilium.check_restarts, "a Helm upgrade does not restart Cilium agents on kubeadm nodes"),
     "cilium-endpoint": Check(cilium.check_endpoint, "Cilium agents use an API endpoint that kubeadm nodes can reach"),
     "cilium-cgroup": Check(cilium.check_cgroups, "Cilium agents do not mount cgroups themselves"),
@@ -68,6 +71,8 @@ CHECKS: Mapping[str, Check] = {
     ),
     "cilium-envoy": Check(cilium.check_envoy, "a Helm upgrade does not restart Cilium's Envoy on kubeadm nodes"),
     "cni-ports": Check(calico.check_ports, "Talos nodes accept Calico's node-to-node traffic"),
+    "service-ports": Check(workload_ports.check_services, "Talos workers accept traffic to the Services' NodePorts"),
+    "host-ports": Check(workload_ports.check_host_ports, "Talos workers accept traffic to host ports (`up` only)"),
     "cloud-provider": Check(cloud.check_provider, "Nodes are named after their servers and initialized by the cloud"),
     "cinder-driver": Check(cloud.check_cinder, "the Cinder CSI driver can find each Node's server"),
     "clock": Check(machines.check_clocks, "the clocks of the control plane nodes are synchronized"),
@@ -83,6 +88,7 @@ LISTS: Mapping[str, Mapping[str, str]] = {
     "/apis/policy/v1/poddisruptionbudgets": {},
     "/apis/storage.k8s.io/v1/csidrivers": {},
     "/api/v1/persistentvolumes": {},
+    "/api/v1/services": {},
     "/api/v1/namespaces/kube-system/secrets": {"fieldSelector": "type=bootstrap.kubernetes.io/token"},
 }
 """The API lists that the checks need besides kubeadm's ConfigMaps, Nodes and pods: query parameters by path."""

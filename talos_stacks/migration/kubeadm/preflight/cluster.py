@@ -123,13 +123,13 @@ class PreflightCluster(SourceCluster):
 
     @cached_property
     def workloads(self) -> tuple[Workload, ...]:
-        """The workloads that may also run on Talos nodes. Static pods and owned objects are excluded."""
+        """The workloads that may also run on Talos nodes. Static pods, and owned Pods and Jobs, are excluded."""
         static = [*(pod.value for pod in self.other_pods)]
         workloads = []
         for kind, path in _TEMPLATES.items():
             for item in self.all(kind):
-                owned = (item.value.get("metadata") or {}).get("ownerReferences")
-                if owned or item.value in static or (kind == "Pod" and _is_component(item)):
+                is_copy = kind in ("Pod", "Job") and get(item.value, "metadata", "ownerReferences")
+                if is_copy or item.value in static or (kind == "Pod" and _is_component(item)):
                     continue
                 labels = get(item.value, *path, "metadata", "labels") or {}
                 workloads.append(Workload(item, labels, get(item.value, *path, "spec") or {}))

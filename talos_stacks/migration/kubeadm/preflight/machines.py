@@ -1,10 +1,11 @@
-"""Check the machines: reachability, clock synchronization, open ports and local volumes."""
+"""Check the machines: reachability, their manager, clock synchronization and open ports."""
 
 from collections.abc import Iterator
 
 from talos_stacks.findings import Location, join_names
+from talos_stacks.migration.kubeadm.nodes import kubeadm_node_objects
 from talos_stacks.migration.kubeadm.objects import Object
-from talos_stacks.migration.kubeadm.preflight.cluster import InspectedMachine, PreflightCluster, location_of, name_of
+from talos_stacks.migration.kubeadm.preflight.cluster import InspectedMachine, PreflightCluster, location_of
 from talos_stacks.migration.kubeadm.preflight.report import INPUT, Problem, blocker, unknown
 
 _EVIDENCE_HINT = "pass evidence from those hosts (docs/reference/cli-migrate.md#talos-stacks-kubeadm-preflight)"
@@ -14,7 +15,7 @@ _OUTBOUND_PORTS = ("2379", "2380", "10250")
 """The ports that kubeadm control plane nodes must reach on Talos control plane nodes."""
 _NOT_BLOCKED = ("open", "refused")
 """Nothing listens there yet, so a refused connection also shows that no firewall blocks the port."""
-_HOSTNAME = "kubernetes.io/hostname"
+_CLUSTER_API = "cluster.x-k8s.io/"
 
 
 def check_nodes(cluster: PreflightCluster) -> Iterator[Problem]:
@@ -109,27 +110,17 @@ def _probe_results(evidence: Object) -> dict[str, dict[str, str]]:
     return by_address
 
 
-def check_local_volumes(cluster: PreflightCluster) -> Iterator[Problem]:
-    """Find PersistentVolumes whose data is on the disk of a machine that will be removed."""
-    if not cluster.has_kind("PersistentVolume"):
-        hint = "pass the output of `kubectl get pv -o yaml`, or --kubeconfig; waive this if there are none"
-        yield unknown(INPUT, "no PersistentVolumes were provided", hint)
-    removed = {machine.name for machine in cluster.machines}
-    for volume in cluster.all("PersistentVolume"):
-        spec = volume.value.get("spec") or {}
-        hosts = set(_hosts(volume))
-        if not ("local" in spec or "hostPath" in spec) or (hosts and removed and not hosts & removed):
-            continue
-        claim = spec.get("claimRef") or {}
-        owner = f" of {claim.get('namespace')}/{claim.get('name')}" if claim else ""
-        disk = f"the disk of {join_names(sorted(hosts))}" if hosts else "the disk of one machine"
-        hint = "move it to shared storage, or waive this if the application can recreate it"
-        yield blocker(location_of(volume), f"the data{owner} is on {disk} and would be lost", hint, name_of(volume))
-
-
-def _hosts(volume: Object) -> Iterator[str]:
-    required = ((volume.value.get("spec") or {}).get("nodeAffinity") or {}).get("required") or {}
-    for term in required.get("nodeSelectorTerms") or ():
-        for expression in term.get("matchExpressions") or ():
-            if expression.get("key") == _HOSTNAME:
-                yield from map(str, expression.get("values") or ())
+def check_cluster_api(cluster: PreflightCluster) -> Iterator[Problem]:
+    """Find a cluster under Cluster API. Whether it is paused is visible only in its management cluster."""
+    for node in kubeadm_node_objects(cluster):
+        annotations = node.value["metadata"].get("annotations") or {}
+        if any(str(key).startswith(_CLUSTER_API) for key in annotations):
+            name = annotations.get(f"{_CLUSTER_API}cluster-name", "NAME")
+            namespace = annotations.get(f"{_CLUSTER_API}cluster-namespace", "NAMESPACE")
+            message = "belongs to Cluster API, which removes etcd members without a Machine, and recreates machines"
+            hint = (
+                f"run `kubectl -n {namespace} patch clusters.cluster.x-k8s.io {name} --type merge"
+                """ -p '{"spec":{"paused":true}}'` in the management cluster, never resume it, and waive this"""
+            )
+            yield blocker(location_of(node, "annotations"), message, hint)
+            return

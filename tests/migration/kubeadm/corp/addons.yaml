@@ -53,6 +53,12 @@ items:
         required:
           nodeSelectorTerms:
             - matchExpressions: [{ key: kubernetes.io/hostname, operator: In, values: [gpu-1] }]
+  - kind: Service
+    apiVersion: v1
+    metadata: { name: ingress, namespace: shop, uid: 1a4b54cd-6a1c-4a5e-a1f9-0c2f5d7f0008 }
+    spec:
+      type: LoadBalancer
+      ports: [{ port: 443, nodePort: 30443, protocol: TCP }]
   - kind: CSIDriver
     apiVersion: storage.k8s.io/v1
     metadata: { name: cinder.csi.openstack.org, uid: 1a4b54cd-6a1c-4a5e-a1f9-0c2f5d7f0006 }
