@@ -10,6 +10,7 @@ from talos_stacks.internal_variables import (
     DEADLINE,
     MANAGED_PORT_FORWARDS,
     ONLY_STATE,
+    OPEN_PORTS,
     RELAYS_MESSAGES,
     UNREACHABLE_VMS,
 )
@@ -26,6 +27,7 @@ class Instructions:
     unreachable_vms: frozenset[str]
     deadline: str = ""
     relays_messages: bool = False
+    stacks_with_open_ports: frozenset[str] = frozenset()
 
     @classmethod
     def from_environment(cls) -> Self:
@@ -38,4 +40,5 @@ class Instructions:
             unreachable_vms=frozenset(os.environ.get(UNREACHABLE_VMS, "").split()),
             deadline=os.environ.get(DEADLINE, ""),
             relays_messages=bool(os.environ.get(RELAYS_MESSAGES)),
+            stacks_with_open_ports=frozenset(os.environ.get(OPEN_PORTS, "").split()),
         )

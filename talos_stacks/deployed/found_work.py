@@ -7,13 +7,6 @@ from talos_stacks.deployed.state import Ahead, DeployedState, InstalledTalos
 from talos_stacks.lifecycle.node.early_config import MARK
 from talos_stacks.machineconfig.config_images import kubernetes_images, with_kubernetes_images
 from talos_stacks.program_report.model import FoundConfig, FoundTalos, FoundWork
-from talos_stacks.topology import Topology
-
-
-def with_closed_ports(state: DeployedState, topology: Topology) -> DeployedState:
-    """Return the state of a stack whose nodes cannot be queried, because its ports open only during an update."""
-    unchecked = {node.name for node in topology.nodes if node.name in state.begun.targets and not node.hold}
-    return replace(state, ahead=Ahead(unchecked=unchecked))
 
 
 def with_address(state: DeployedState, name: str, address: str) -> DeployedState:

@@ -7,7 +7,7 @@ and the credentials are the user's own. All arguments go to Pulumi, except for t
 
 import os
 import sys
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 from pathlib import Path
 
@@ -40,8 +40,12 @@ _WITHOUT_PROGRAM = ("destroy", "refresh")
 """Those of ``NODE_COMMANDS`` that do not run the program, which would reject the state of a newer release."""
 
 
-def main(arguments: Sequence[str], recover_nodes: recover.NodeRecovery = lambda _: []) -> int:
-    """Run Pulumi or an added command, and return its exit code."""
+def main(
+    arguments: Sequence[str],
+    recover_nodes: recover.NodeRecovery = lambda _: [],
+    wait_for_nodes: Callable[[PulumiStack], None] = lambda _: None,
+) -> int:
+    """Run Pulumi or an added command, and return its exit code. `recover` and `plan` call the two functions."""
     if [*arguments] in ([], ["-h"], ["--help"], ["help"]):
         print(_ADDED_COMMANDS, flush=True)  # noqa: T201
     if reason := logflow_error(arguments, os.environ):  # The added commands start Pulumi several times.
@@ -54,7 +58,7 @@ def main(arguments: Sequence[str], recover_nodes: recover.NodeRecovery = lambda 
         return 1
     if arguments[:1] == ["recover"]:
         return recover.main(executable, arguments[1:], recover_nodes)
-    return _run_checked(executable, _without_linked_environment(arguments))
+    return _run_checked(executable, _without_linked_environment(arguments), wait_for_nodes)
 
 
 def _without_linked_environment(arguments: Sequence[str]) -> Sequence[str]:
@@ -65,9 +69,10 @@ def _without_linked_environment(arguments: Sequence[str]) -> Sequence[str]:
     return [*arguments, "--no-dependencies"]
 
 
-def _run_checked(executable: Path, arguments: Sequence[str]) -> int:
+def _run_checked(executable: Path, arguments: Sequence[str], wait_for_nodes: Callable[[PulumiStack], None]) -> int:
     """Run Pulumi unless the stack is locked, missing or unsafe to use."""
     on_success = None
+    needs_nodes = False
     variables = dict(os.environ)
     try:
         if arguments and arguments[0] in _LOCKING_COMMANDS and not {"-h", "--help"} & {*arguments}:
@@ -75,8 +80,9 @@ def _run_checked(executable: Path, arguments: Sequence[str]) -> int:
         if arguments and arguments[0] in ("plan", "apply"):
             from talos_stacks.pulumi_cli import plans  # slow to import
 
-            command = plans.pulumi_command(executable, arguments)
+            command = plans.pulumi_command(executable, arguments, wait_for_nodes)
             arguments, on_success = command.arguments, command.on_success
+            needs_nodes = command.needs_nodes
             variables.update(command.environment)
         if uses_deployed_providers(arguments, variables) and not {"-h", "--help"} & {*arguments}:
             stack = PulumiStack.selected_by(executable, arguments)
@@ -90,7 +96,7 @@ def _run_checked(executable: Path, arguments: Sequence[str]) -> int:
         elsewhere = explain_other_organization(PulumiStack.selected_by(executable, arguments))
         write_message(elsewhere or reason, sys.stderr)
         return 1
-    if arguments and _needs_open_ports(arguments):
+    if needs_nodes or (arguments and _needs_open_ports(arguments)):
         from talos_stacks.pulumi_cli import port_access  # imports the topology models, too slow for a preview
 
         code = port_access.run_with_open_ports(launch)

@@ -30,6 +30,10 @@ _LOCKING_PROGRAM = re.compile(r"(^|[ /\\])(pulumi(\.exe)?|talos[-_]stacks[\w.-]*
 """Matches the programs whose locks lack ``START_KEY``: Pulumi, and any command of talos-stacks before 0.4.0."""
 
 
+class ForeignLockError(PulumiError):
+    """The stack is locked, and this host cannot check whether the holder still runs."""
+
+
 @dataclass(frozen=True)
 class LockHolder:
     """The process that holds a stack's lock, as the backend reports it."""
@@ -117,7 +121,7 @@ def require_dead_holders(
     remote = [holder.text for holder in holders if holder.is_alive() is None]
     if remote and not force:
         command = address_command(f"talos-stacks recover --stack {stack.name} --force")
-        raise PulumiError(
+        raise ForeignLockError(
             f"{stack.name} is locked ({'; '.join(remote)}), and this host cannot check whether that update is still"
             f" running; {consequence}. Wait for it. Only if it has stopped, run: {command}"
         )
@@ -131,6 +135,15 @@ def require_unlocked(stack: PulumiStack, consequence: str = _UNCHANGED, ignoring
             f"the stack is currently locked by an update that was killed: {holders[0].text}; {consequence}."
             f" Run `talos-stacks recover --stack {stack.name}`"
         )
+
+
+def describe_lock(stack: PulumiStack) -> str:
+    """Return a warning for the reader of a plan if the stack is locked, or else ""."""
+    try:
+        require_unlocked(stack, "no plan can be applied until the lock is gone, so save new plans after that")
+    except PulumiError as error:
+        return str(error)
+    return ""
 
 
 def _parse_file(content: bytes) -> LockHolder:

@@ -18,6 +18,7 @@ from talos_stacks.pulumi_cli.erasure_text import describe_erasures
 from talos_stacks.pulumi_cli.erasures import Erasure, confirmed_keys, descriptions_of, find_erasures
 from talos_stacks.pulumi_cli.file_digests import digest_each_file
 from talos_stacks.pulumi_cli.help_page import HelpParser
+from talos_stacks.pulumi_cli.lock_holders import describe_lock
 from talos_stacks.pulumi_cli.plan_origin import SINGLE_USE, PlanOrigin, require_fresh
 from talos_stacks.pulumi_cli.preview import PulumiPreview, run_preview
 from talos_stacks.pulumi_cli.saved_erasures import require_saved, save_erasures
@@ -25,7 +26,7 @@ from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack
 from talos_stacks.pulumi_cli.update_preview import preview_update
 from talos_stacks.pulumi_cli.wrapping import write_message
 from talos_stacks.pulumi_state import StateIndex
-from talos_stacks.pulumi_state.begun_update import needs_refresh
+from talos_stacks.pulumi_state.begun_update import has_unfinished_update, needs_nodes_for_preview, needs_refresh
 from talos_stacks.pulumi_state.leftovers import Leftovers
 
 _STEPS_KEY = "talosStacksSteps"
@@ -34,7 +35,10 @@ _ABOUT = {
 the update erases are printed first, and are listed in the file.
 
 Normally the file is Pulumi's own update plan. Pulumi rejects such a plan for a state migration, for the import of the
-machine secrets and for a rotation. The file then lists the steps of a preview instead.""",
+machine secrets and for a rotation. The file then lists the steps of a preview instead.
+
+After an update that did not finish, the command opens a gateway's ports, and waits for the nodes that are still
+rebooting. If one of them cannot be queried, the file lists the steps of a preview too.""",
     "apply": """Run exactly the update that `plan` saved, without asking for confirmation. It erases the machines and
 disks that the file lists, and no others.
 
@@ -68,15 +72,19 @@ class PulumiCommand:
     environment: Mapping[str, str] = field(default_factory=dict)
     on_success: Callable[[], None] | None = None
     """What remains to be done after the command."""
+    needs_nodes: bool = False
+    """Whether it is a preview that needs a gateway's ports to be open."""
 
 
-def pulumi_command(executable: Path, arguments: Sequence[str]) -> PulumiCommand:
+def pulumi_command(
+    executable: Path, arguments: Sequence[str], wait_for_nodes: Callable[[PulumiStack], None] = lambda _: None
+) -> PulumiCommand:
     """Prepare ``plan`` or ``apply``, and return the pulumi command that completes it.
 
-    Raises PulumiError if a preview fails or differs from the plan.
+    ``wait_for_nodes`` returns once the nodes that an unfinished update has taken down are back. Raises PulumiError if
+    a preview fails or differs from the plan.
     """
     options = parser(arguments[0]).parse_args(arguments[1:])
-    prepare = _plan if arguments[0] == "plan" else _apply
     stack = PulumiStack(executable, options.stack)
     deployment = stack.deployment()
     if leftovers := Leftovers(deployment):
@@ -86,20 +94,49 @@ def pulumi_command(executable: Path, arguments: Sequence[str]) -> PulumiCommand:
         )
     state = StateIndex.of_deployment(deployment)
     refresh = ["--refresh"] if needs_refresh(state) else []
-    command = prepare(stack, state, options.file.absolute(), refresh)  # A lab's Pulumi runs in another folder.
+    file = options.file.absolute()  # A lab's Pulumi runs in another folder.
+    if arguments[0] == "plan":
+        command = _plan(stack, state, file, refresh, wait_for_nodes)
+        command = replace(command, needs_nodes=needs_nodes_for_preview(state))
+    else:
+        command = _apply(stack, state, file, refresh)
     return replace(command, arguments=[*command.arguments, "--stack", options.stack, "--non-interactive"])
 
 
-def _plan(stack: PulumiStack, state: StateIndex, file: Path, flags: Sequence[str]) -> PulumiCommand:
+def _reaching_nodes(stack: PulumiStack, state: StateIndex) -> contextlib.AbstractContextManager[object]:
+    """Return the context in which a preview finds on the nodes what the update will find. Raises PulumiError."""
+    if not needs_nodes_for_preview(state):
+        return contextlib.nullcontext()
+    from talos_stacks.pulumi_cli.port_access import open_ports  # these are slow to import
+    from talos_stacks.pulumi_cli.port_forwards import Purpose
+
+    return open_ports(stack, Purpose.PREVIEW)
+
+
+def _plan(
+    stack: PulumiStack,
+    state: StateIndex,
+    file: Path,
+    flags: Sequence[str],
+    wait_for_nodes: Callable[[PulumiStack], None],
+) -> PulumiCommand:
     _remove_old_plan(file)
+    if lock := describe_lock(stack):
+        _print_progress(f"warning: {lock}")
     origin = PlanOrigin.of(stack, state)
     files = _digest_files_of(stack)
-    preview = preview_update(stack, flags, {})
+    with _reaching_nodes(stack, state):
+        if has_unfinished_update(state):
+            wait_for_nodes(stack)
+        preview = preview_update(stack, flags, {})
     erasures = _erasures_of(preview, state)
     _print_progress("\n".join(describe_erasures(descriptions_of(erasures), stack.short_name)))
     changes = list(preview.report.unplannable)
     if list(preview.options) != list(flags):  # `apply` needs the same preview to find out how it must refresh.
         changes.append("works around an offline host, a migrated VM or an outdated credential")
+    # If such a node answers later, Pulumi would notice the difference only in the middle of the update.
+    if unchecked := preview.report.found.unchecked:
+        changes.append(f"depends on what an earlier update has left on {join_names(unchecked)}")
     if not changes:
         arguments = ["preview", "--save-plan", str(file), *flags]
         return PulumiCommand(arguments, on_success=partial(_annotate, file, origin, erasures))
@@ -129,11 +166,13 @@ def _apply(stack: PulumiStack, state: StateIndex, file: Path, flags: Sequence[st
     planned = _read_summary(file)
     if planned is None:
         # Pulumi's plan has no step for a superseded resource, and does not know which disks a VM has by now.
-        preview = run_preview(stack, flags, {})
+        with _reaching_nodes(stack, state):
+            preview = run_preview(stack, flags, {})
         options = ["--plan", str(file), *flags]
     else:
         files = _digest_files_of(stack)
-        preview = preview_update(stack, flags, {}, may_write=True, announce=_print_progress)
+        with _reaching_nodes(stack, state):
+            preview = preview_update(stack, flags, {}, may_write=True, announce=_print_progress)
         _require_same(stack, file, planned, _summarize(preview, files))
         options = list(preview.options)
     if preview.has_saved_state:
@@ -166,7 +205,9 @@ def enforcing_options(
     if planned is None:
         return ["--plan", str(file)]
     files = _digest_files_of(stack)
-    _require_same(stack, file, planned, _summarize(run_preview(stack, flags, environment), files))
+    with _reaching_nodes(stack, StateIndex.of_deployment(stack.deployment())):
+        preview = run_preview(stack, flags, environment)
+    _require_same(stack, file, planned, _summarize(preview, files))
     return []
 
 

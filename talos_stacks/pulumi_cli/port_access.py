@@ -8,10 +8,11 @@ from dataclasses import replace
 from pathlib import Path
 
 from talos_stacks import terminal_clock
-from talos_stacks.internal_variables import MANAGED_PORT_FORWARDS
+from talos_stacks.internal_variables import MANAGED_PORT_FORWARDS, OPEN_PORTS
 from talos_stacks.pulumi_cli.gateway import PortForwardError
 from talos_stacks.pulumi_cli.invocation import Invocation
 from talos_stacks.pulumi_cli.launcher import Launch
+from talos_stacks.pulumi_cli.lock_holders import ForeignLockError
 from talos_stacks.pulumi_cli.port_forwards import (
     PortForwards,
     Purpose,
@@ -27,6 +28,8 @@ from talos_stacks.topology import TopologyError, load
 from talos_stacks.topology.node import PortForwardMode
 from talos_stacks.topology.stackfile import StackFileError
 
+_PURPOSES = {"up": Purpose.UPDATE, "preview": Purpose.PREVIEW}
+
 
 def run_with_open_ports(launch: Launch) -> int:
     """Run Pulumi, with the ports open if its stack needs that. The exit code is never 0 if one may still be open."""
@@ -35,7 +38,7 @@ def run_with_open_ports(launch: Launch) -> int:
     try:
         stack = PulumiStack.selected_by(Path(executable), arguments, launch.folder)
         operation = Invocation(arguments, launch.folder).operation
-        request = _read_request(stack, Purpose.UPDATE if operation == "up" else Purpose.REPAIR)
+        request = _read_request(stack, _PURPOSES.get(operation or "", Purpose.REPAIR))
         if request is None:
             return launch.run()
         if operation == "destroy":
@@ -43,7 +46,8 @@ def run_with_open_ports(launch: Launch) -> int:
             if not forwards.has_nodes:
                 asyncio.run(forwards.close())  # No forward may be left when its port is deleted; see `destroy`.
                 return launch.run()
-        launch = replace(launch, environment={**launch.environment, MANAGED_PORT_FORWARDS: "yes"})
+        variables = {MANAGED_PORT_FORWARDS: "yes", OPEN_PORTS: stack.short_name}
+        launch = replace(launch, environment={**launch.environment, **variables})
         with _keeping(stack, request, set()) as keeper, launch.started() as process:
             keeper.keep_for(process.pid)
             code = shell_code(process.wait())
@@ -60,27 +64,63 @@ def open_ports(stack: PulumiStack, purpose: Purpose = Purpose.REPAIR) -> Iterato
     The block adds the address of each node that it resets to the yielded set, so that its port is always closed.
     """
     resetting: set[str] = set()
+    if purpose in (Purpose.COMMAND, Purpose.PREVIEW) and is_keeping_ports(stack.short_name):
+        yield resetting
+        return
     try:
         request = _read_request(stack, purpose)
         if request is None and purpose is Purpose.COMMAND:
             raise PortForwardError(f"cannot read the config of {stack.name}; check with `talos-stacks pulumi config`")
-        with _keeping(stack, request, resetting) if request else contextlib.nullcontext():
+        if request is None:
+            yield resetting
+            return
+        with _keeping(stack, request, resetting) as keeper, _announcing(stack):
+            keeper.keep_for(os.getpid())  # A forked child would keep the keeper's pipe open after a kill.
             yield resetting
     except PortForwardError as error:
         raise PulumiError(str(error)) from None
 
 
-def close_leftover_ports(stack: PulumiStack) -> int:
+def is_keeping_ports(name: str) -> bool:
+    """Return whether this process or its parent is in a block of ``open_ports`` for the stack with this short name."""
+    return name in os.environ.get(OPEN_PORTS, "").split()
+
+
+@contextlib.contextmanager
+def _announcing(stack: PulumiStack) -> Iterator[None]:
+    """Tell nested blocks and child processes, such as the program of a preview, that the ports are open."""
+    outer = os.environ.get(OPEN_PORTS, "")
+    os.environ[OPEN_PORTS] = f"{outer} {stack.short_name}".strip()
+    try:
+        yield
+    finally:
+        if outer:
+            os.environ[OPEN_PORTS] = outer
+        else:
+            del os.environ[OPEN_PORTS]
+
+
+def close_leftover_ports(stack: PulumiStack, *, is_locked: bool = False) -> int:
     """Close the ports that a killed update or command left open. Return 0, or 1 on failure."""
     try:
         if request := _read_request(stack, Purpose.REPAIR, [False, "during-up"]):
             forwards = PortForwards(stack, load(request.cluster), request.secret, request.purpose)
-            if asyncio.run(forwards.close_leftovers()):
+            if asyncio.run(forwards.close_leftovers(is_locked=is_locked)):
                 print_notice(forwards.gateway.closed_message.format(stack=stack.name))
     except PortForwardError as error:
         print_notice(error)
         return 1
     return 0
+
+
+@contextlib.contextmanager
+def closing_ports_if_locked(stack: PulumiStack) -> Iterator[None]:
+    """Close the leftover ports if a lock from another machine stops the block. Its leases protect a running update."""
+    try:
+        yield
+    except ForeignLockError:
+        close_leftover_ports(stack, is_locked=True)
+        raise
 
 
 @contextlib.contextmanager

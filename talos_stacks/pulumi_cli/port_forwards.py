@@ -27,6 +27,7 @@ from talos_stacks.pulumi_cli.scaleway_gateway import ScalewayGateway
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack, project_folder
 from talos_stacks.pulumi_cli.wrapping import write_message
 from talos_stacks.pulumi_state import StateIndex, tokens
+from talos_stacks.pulumi_state.begun_update import needs_nodes_for_preview
 from talos_stacks.topology import Topology, TopologyError, load
 from talos_stacks.topology.node import PortForwardMode
 from talos_stacks.topology.platform_trust import with_deployed_api
@@ -45,7 +46,7 @@ class Purpose(StrEnum):
 
     UPDATE = "update"
     PREVIEW = "preview"
-    """The refresh in the preview of an update. Only these two use the platform's URL in the stack file."""
+    """The preview of an update. Only these two use the platform's URL in the stack file."""
     REPAIR = "repair"
     """A refresh or a reset, which must reach nodes in maintenance mode too."""
     REBUILD = "rebuild"
@@ -71,6 +72,9 @@ class PortForwards:
         self._mode = topology.platform.port_forward_mode
         deployed = _deployed_addresses(state)
         self.has_nodes = any(resource.type == tokens.MEMBERSHIP for resource in state)
+        # An update waits for its nodes, except when it looks for the work of an earlier one.
+        self._asks_once = purpose is Purpose.PREVIEW or (purpose is Purpose.UPDATE and needs_nodes_for_preview(state))
+        self._deployed = deployed
         self._ports = as_forwards(gateway_ports(topology, map(IPv4Address, deployed)))
         unneeded = _unneeded_addresses(topology, state, purpose)
         self._needed = {port for port in self._ports if port.address not in unneeded}
@@ -94,7 +98,7 @@ class PortForwards:
                 await self._leases.wait_for_closing()
                 await self._open_missing()
                 await self._warn_without_lease()
-                if self._purpose is Purpose.COMMAND:
+                if self._purpose is Purpose.COMMAND or (self._asks_once and self._mode == "during-up"):
                     await self._wait_until_usable()
         except BaseException as error:
             if not (isinstance(error, PortForwardError) and error.is_permanent):  # Closing would fail too.
@@ -123,11 +127,16 @@ class PortForwards:
         """Close the ports that no other process uses, and return how many were open."""
         return await self._try_closing(self._close_unless_used)
 
-    async def close_leftovers(self) -> int:
-        """Close the ports that only killed processes have used, and return how many were open."""
+    async def close_leftovers(self, *, is_locked: bool = False) -> int:
+        """Close the ports that only killed processes have used, and return how many were open.
+
+        If the stack ``is_locked``, ports without any lease stay open. Their update may be running, and cannot answer.
+        """
 
         async def attempt() -> int:
             forwards = await self.gateway.forwards()
+            if is_locked and not self._leases.others_among(forwards):
+                return 0
             if any(forward in self._ports or forward.address in self._addresses for forward in forwards):
                 await self._hold(self._lease_kind)  # It protects the ports while the other leases are missing.
                 await self._leases.remove_abandoned()
@@ -185,7 +194,9 @@ class PortForwards:
         """A gateway applies a forward some time after its API has accepted it, and a command asks each node once."""
         talos = {port for port in self._needed if port.private == TALOS_API_PORT}
         existing = talos.intersection(await self.gateway.forwards())
-        if talos and not existing:
+        if self._purpose is not Purpose.COMMAND:  # The update may create the gateway, or some of the nodes.
+            existing = {port for port in existing if port.address in self._deployed}
+        elif talos and not existing:
             address = self._topology.platform.gateway_addresses[0]
             raise PortForwardError(f"platform.gateway.address: {address}: has accepted no port forward to a node")
         await self.gateway.wait_for_answers(existing)
@@ -211,11 +222,11 @@ class PortForwards:
     async def _close_unless_used(self) -> int:
         with contextlib.suppress(PortForwardError), self.gateway.translate_errors():  # A full quota must not stop this.
             await self._hold(LeaseKind.CLOSING)
-        others = await self._leases.others()
         # No forward may be left when a destroy deletes the ports that they lead to.
         is_destroyed = self._purpose is Purpose.DESTROY
-        ended = [lease for lease in others if is_destroyed or not lease.is_valid]
-        users = {lease.kind for lease in others if lease not in ended} - {LeaseKind.CLOSING}
+        ended = await self._leases.others() if is_destroyed else []
+        running = [] if is_destroyed else await self._leases.running_holders()
+        users = {lease.kind for lease in running} - {LeaseKind.CLOSING}
         ports = await self._unused_ports(users)
         count = await self.gateway.close(ports) if ports else 0
         await self._leases.remove(ended)
@@ -224,6 +235,11 @@ class PortForwards:
             print_notice(
                 f"another command or update uses the ports of {self._stack.name}, and closes them when it ends; if it"
                 f" was killed, {self._recover_hint}"
+            )
+        if not all(lease.is_valid for lease in running):
+            print_notice(
+                "warning: the clocks of this machine and of that command's machine differ by more than five minutes;"
+                " correct the wrong one (docs/reference/gateway-ports.md#commands-that-run-at-the-same-time)"
             )
         return count
 
@@ -334,14 +350,14 @@ def _deployed_addresses(state: StateIndex) -> set[str]:
 
 
 def _unneeded_addresses(topology: Topology, state: StateIndex, purpose: Purpose) -> set[str]:
-    """Return the addresses in the stack file that get no port: of retired nodes, and for a command of new ones."""
+    """Return the addresses in the stack file that get no port: of retired nodes, and of new ones until an update."""
     deployed = _deployed_addresses(state)
     is_state_lost = not deployed and not state.cluster.only(tokens.SECRETS)
     if purpose is Purpose.REBUILD or (purpose is Purpose.COMMAND and is_state_lost):
         return set()
     current = {str(node.address) for node in topology.nodes}
     retired = {str(node.address) for node in topology.retiring}
-    if purpose is Purpose.COMMAND:
+    if purpose in (Purpose.COMMAND, Purpose.PREVIEW):
         return (retired | current) - deployed
     with_machine = {str(node.address) for node in topology.retiring if node.name in state.cluster.machines}
     return retired - current - deployed - with_machine

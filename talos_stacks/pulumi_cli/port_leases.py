@@ -81,7 +81,7 @@ class Lease:
 
     @property
     def is_valid(self) -> bool:
-        """Whether its holder may still be running."""
+        """Whether it has not expired, according to this machine's clock."""
         return abs(self.age) <= _LIFETIME_TICKS
 
 
@@ -94,7 +94,7 @@ class Leases:
         self._addresses = addresses
         self._own: set[Lease] = set()
         self.seen: set[LeaseKind] = set()
-        """The kinds of the valid leases that other processes have held so far."""
+        """The kinds of the leases that other running processes have held so far."""
 
     @property
     def is_held(self) -> bool:
@@ -144,9 +144,24 @@ class Leases:
 
     async def remove_abandoned(self) -> None:
         """Remove the leases of killed processes before they expire. A holder that still runs takes a new one."""
+        await self._challenge(await self.others())
+
+    async def running_holders(self) -> list[Lease]:
+        """Return the leases of the other processes that may still run, and remove the rest.
+
+        A lease also looks expired if two clocks disagree, so its holder gets the time to take a new one.
+        """
         others = await self.others()
-        await self.remove(others)
-        if any(lease.is_valid for lease in others):
+        if all(lease.is_valid for lease in others):
+            return others
+        await self._challenge([lease for lease in others if not lease.is_valid])
+        others = await self.others()
+        self.seen.update(lease.kind for lease in others)
+        return others
+
+    async def _challenge(self, leases: Collection[Lease]) -> None:
+        if leases:
+            await self.remove(leases)
             await asyncio.sleep(_ANSWER_POLLS * POLL_SECONDS)
 
     async def remove(self, leases: Collection[Lease]) -> None:

@@ -366,10 +366,11 @@ def run(
 
     ``recover_nodes`` runs once a gateway's leftover ports are closed, and returns further actions.
     """
-    from talos_stacks.pulumi_cli.port_access import close_leftover_ports  # slow to import
+    from talos_stacks.pulumi_cli.port_access import close_leftover_ports, closing_ports_if_locked  # slow to import
 
     try:
-        actions = recover(stack, force, restore, may_leave_orphans=may_leave_orphans)
+        with closing_ports_if_locked(stack):
+            actions = recover(stack, force, restore, may_leave_orphans=may_leave_orphans)
         has_open_ports = bool(close_leftover_ports(stack))
         actions += recover_nodes()
     except PulumiError as error:

@@ -104,6 +104,11 @@ def needs_refresh(state: StateIndex) -> bool:
     return state.needs_refresh or has_unfinished_update(state)
 
 
+def needs_nodes_for_preview(state: StateIndex) -> bool:
+    """Return whether a preview matches the next update only if it can query the nodes."""
+    return needs_refresh(state) or bool(_finished(state).get("unchecked"))
+
+
 def _finished(state: StateIndex) -> Mapping[str, Any]:
     return state.outputs(tokens.CLUSTER).get(FINISHED) or {}
 

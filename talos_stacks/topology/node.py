@@ -134,7 +134,7 @@ class Node(Model):
 
 
 PortForwardMode = Literal[False, True, "during-up"]
-"""When the gateway port forwards are open: never, always, or only during an update."""
+"""When the gateway port forwards are open: never, always, or only during a command."""
 
 
 class Platform(Model):

@@ -7,11 +7,13 @@ from unittest.mock import AsyncMock, Mock
 import pulumi
 import pytest
 from talos_stacks.components.relay.trust import may_find_running_nodes
+from talos_stacks.components.runtime.registry import ProgramRegistry
 from talos_stacks.components.update import unfinished_update
 from talos_stacks.components.update.unfinished_update import StoredUpdate, reject_obstacles, with_unfinished_work
 
 from talos_stacks.deployed.state import Ahead, DeployedState
 from talos_stacks.health.reconfigure import RECONFIGURE
+from talos_stacks.internal_variables import OPEN_PORTS
 from talos_stacks.lifecycle.node.annotations import CORDON
 from talos_stacks.pulumi_state import StateIndex, tokens
 from talos_stacks.pulumi_state.begun_update import BEGUN, FINISHED, TARGETS, BegunUpdate, Targets
@@ -165,13 +167,43 @@ async def test_only_an_update_waits_for_the_node_that_was_left_rebooting(program
     assert state.ahead.unchecked == ({WORKER} if is_preview else set())
 
 
-@pytest.mark.parametrize("is_unfinished", [False, True])
-async def test_preview_behind_closed_ports_queries_no_node_and_warns_after_a_failure(program, is_unfinished):
+@pytest.fixture
+def behind_gateway(program, monkeypatch):
+    """A preview of a stack whose ports are closed between commands."""
     program.is_preview = True
-    topology = SimpleNamespace(nodes=TOPOLOGY.nodes, platform=SimpleNamespace(port_forward_mode="during-up"))
-    state = await with_unfinished_work(replace(STATE, begun=BegunUpdate(OPEN_TARGETS, is_unfinished)), topology)
-    assert (state.ahead.unchecked, program.nodes.calls) == ({WORKER}, [])
-    assert [WORKER in warning for warning in program.warnings] == [True] * is_unfinished
+    monkeypatch.setattr(type(TOPOLOGY.platform), "port_forward_mode", "during-up")
+    monkeypatch.setattr(pulumi, "get_stack", lambda: "prod")
+    monkeypatch.setattr(unfinished_update, "current_program", ProgramRegistry)
+    return program
+
+
+async def test_preview_behind_a_gateway_plans_from_the_nodes_that_answer(behind_gateway, monkeypatch):
+    monkeypatch.setenv("PULUMI_OPTION_SAVE_PLAN", "plan.json")
+    behind_gateway.nodes[WORKER].config = TARGET
+    state = await with_unfinished_work(UNFINISHED, TOPOLOGY)
+    assert (state.nodes[WORKER].text, behind_gateway.warnings) == (TARGET, [])
+
+
+@pytest.mark.parametrize("opened", ["", "prod", "other"])
+async def test_preview_blames_closed_ports_only_if_no_command_has_opened_them(behind_gateway, opened, monkeypatch):
+    monkeypatch.setenv(OPEN_PORTS, opened)
+    behind_gateway.nodes[WORKER].power_off()
+    await with_unfinished_work(UNFINISHED, TOPOLOGY)
+    (warning,) = behind_gateway.warnings
+    assert warning.startswith(f"{WORKER}: cannot be queried")
+    assert ("has not opened the gateway's ports" in warning) is (opened != "prod")
+
+
+@pytest.mark.parametrize("is_unfinished", [False, True])
+async def test_plan_is_saved_for_a_silent_node_but_not_behind_closed_ports(behind_gateway, is_unfinished, monkeypatch):
+    monkeypatch.setenv("PULUMI_OPTION_SAVE_PLAN", "plan.json")
+    behind_gateway.nodes[WORKER].power_off()
+    state = replace(STATE, begun=BegunUpdate(OPEN_TARGETS, is_unfinished))
+    with pytest.raises(pulumi.RunError, match=r"--save-plan plan\.json: .*talos-stacks pulumi plan --stack prod"):
+        await with_unfinished_work(state, TOPOLOGY)
+    monkeypatch.setenv(OPEN_PORTS, "prod")
+    await with_unfinished_work(state, TOPOLOGY)
+    assert ["it fails with this plan" in warning for warning in behind_gateway.warnings] == [True]
 
 
 def test_lost_node_is_no_obstacle_once_it_is_replaced_or_confirmed(monkeypatch):

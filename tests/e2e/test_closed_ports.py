@@ -9,6 +9,9 @@ from talos_stacks.lifecycle.snapshots import keys
 from tests.cli.new_answers import OUTSIDE
 from tests.e2e.support.killing import background_command, up_log
 from tests.e2e.support.new_stack import CONTROL_PLANE_PORT, new_stack, open_ports
+from tests.e2e.support.small import small_cluster
+from tests.e2e.support.upgrades import set_talos_version
+from tests.versions import NEXT_TALOS_PATCH, TALOS
 from tests.waiting import eventually
 
 pytestmark = [pytest.mark.stack, pytest.mark.exhaustive]
@@ -40,3 +43,25 @@ def test_commands_share_the_ports_and_close_them_however_they_end(platform, answ
         assert open_ports(lab) == set()
         lab.cli("destroy", "--yes")
         assert open_ports(lab) == set() and lab.journal("violation") == []
+
+
+def test_plan_undoes_an_upgrade_that_was_canceled_in_a_reboot(rehearsal):
+    rehearsal.topology = small_cluster("scaleway")
+    rehearsal.topology["platform"] |= {"talosApi": {"open": "during-up"}, "bootImage": "nocloud"}
+    rehearsal.save()
+    plan = str(rehearsal.project / "plan-lab.json")
+    with rehearsal.deployed() as lab:
+        since = set_talos_version(lab, NEXT_TALOS_PATCH)
+        with background_command(lab, "up", "--yes", "--skip-preview") as update:
+            eventually(lambda: lab.machines_with("reboot", since) or update.poll() is not None, within=180)
+            os.killpg(update.pid, signal.SIGINT)
+            assert update.wait(180) == 130, up_log(lab).read_text()
+        upgraded = lab.machines_with("reboot", since)
+        since = set_talos_version(lab, TALOS)
+        assert "cannot be queried" not in lab.wrapped_pulumi("plan", "--stack", "lab", plan)
+        opened = len(lab.journal("port-opened"))
+        assert "has not opened the gateway's ports" in lab.pulumi("preview", "--save-plan", f"{plan}.plain", fails=True)
+        assert len(lab.journal("port-opened")) == opened
+        lab.wrapped_pulumi("apply", "--stack", "lab", plan)
+        assert lab.machines_with("reboot", since) == upgraded
+        assert lab.steps() == {} and open_ports(lab) == set() and lab.journal("violation") == []

@@ -11,10 +11,12 @@ from unittest.mock import AsyncMock, Mock, call
 import pytest
 
 from talos_stacks.clients.scaleway.gateway import PortForward
-from talos_stacks.pulumi_cli import port_keeper, port_leases
+from talos_stacks.internal_variables import OPEN_PORTS
+from talos_stacks.pulumi_cli import port_keeper, port_leases, recover
 from talos_stacks.pulumi_cli.gateway import Gateway, PortForwardError
 from talos_stacks.pulumi_cli.launcher import Launch
-from talos_stacks.pulumi_cli.port_access import run_with_open_ports
+from talos_stacks.pulumi_cli.lock_holders import LockHolder, require_dead_holders
+from talos_stacks.pulumi_cli.port_access import open_ports, run_with_open_ports
 from talos_stacks.pulumi_cli.port_forwards import Purpose, open_since
 from talos_stacks.pulumi_cli.port_keeper import PortKeeper, PortRequest
 from talos_stacks.pulumi_cli.port_leases import LeaseKind
@@ -174,6 +176,49 @@ async def test_recovery_closes_the_ports_of_a_killed_update_but_not_those_of_a_r
     end.set()
     await keeping
     assert closed == 0 and await cloud.rules() == set()
+
+
+@pytest.mark.parametrize("minutes", [60, -60])
+@pytest.mark.parametrize("purpose", [*USERS, Purpose.REPAIR])
+async def test_wrong_clock_does_not_close_the_ports_of_a_running_command(minutes, purpose, cloud, monkeypatch, capfd):
+    command = await cloud.opened()
+
+    async def let_it_answer(_):
+        set_clock_ahead(monkeypatch, 0)
+        await command._hold(command._lease_kind)
+        set_clock_ahead(monkeypatch, minutes)
+
+    set_clock_ahead(monkeypatch, minutes)
+    monkeypatch.setattr(port_leases, "asyncio", SimpleNamespace(sleep=let_it_answer))
+    laptop = await cloud.opened(purpose)
+    assert await (laptop.close_leftovers() if purpose is Purpose.REPAIR else laptop.close()) == 0
+    assert await cloud.reachable() == ALL_PORTS and "the clocks of this machine" in capfd.readouterr().err
+
+
+@pytest.mark.parametrize("has_lease", [True, False])
+def test_recovery_that_stops_at_a_lock_closes_the_ports_of_an_abandoned_lease(has_lease, cloud, monkeypatch, capfd):
+    update = asyncio.run(cloud.opened(Purpose.UPDATE))
+    if not has_lease:
+        asyncio.run(update._leases.release())
+    runner = LockHolder("runner", 1, "ci@runner")
+    monkeypatch.setattr(recover, "recover", lambda stack, force, *_, **__: require_dead_holders(stack, [runner], force))
+    assert recover.run(cloud.stack, force=False, restore="") == 1
+    assert "small is locked (ci@runner)" in capfd.readouterr().err
+    assert asyncio.run(cloud.reachable()) == (set() if has_lease else ALL_PORTS)
+
+
+async def test_preview_waits_for_the_ports_of_the_deployed_nodes_and_opens_no_other(cloud):
+    cloud.deployed.remove(WORKER)
+    await cloud.opened(Purpose.PREVIEW)
+    assert await cloud.reachable() == {40111, 50111} and Gateway._is_in_maintenance.await_count == 1
+
+
+def test_nested_block_uses_the_ports_of_the_outer_one(cloud, capfd):
+    with open_ports(cloud.stack, Purpose.PREVIEW):
+        with open_ports(cloud.stack, Purpose.COMMAND):
+            assert len(asyncio.run(cloud.rules())) == len(ALL_PORTS) + 1
+        assert asyncio.run(cloud.reachable()) == ALL_PORTS
+    assert asyncio.run(cloud.rules()) == set() and OPEN_PORTS not in os.environ and capfd.readouterr().err == ""
 
 
 async def test_command_leaves_ports_without_a_lease_open_and_status_reports_only_those(cloud):

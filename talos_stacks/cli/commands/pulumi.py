@@ -2,13 +2,17 @@
 
 import argparse
 from collections.abc import Sequence
+from contextlib import suppress
 
 from talos_stacks.cli.commands.recover.cordons import uncordon
+from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import Parsers, add_command
 from talos_stacks.cli.project.environment import restore_environment
 from talos_stacks.project import find_project
 from talos_stacks.project.manual import restore_manual
 from talos_stacks.pulumi_cli import command
+from talos_stacks.pulumi_cli.organization import StackName, use_organization
+from talos_stacks.pulumi_cli.stack import PulumiStack
 
 _ABOUT = """Run Pulumi with your own backend and credentials, even if it is not on PATH. Use this for what
 talos-stacks has no command for, such as logging in to a backend or setting a secret. For Pulumi's own help, run
@@ -46,4 +50,15 @@ def run(options: argparse.Namespace) -> int:
 
 def run_pulumi(arguments: Sequence[str]) -> int:
     """Run Pulumi or an added command. Its `recover` uncordons nodes like `talos-stacks recover`."""
-    return command.main(arguments, uncordon)
+    return command.main(arguments, uncordon, _wait_for_nodes)
+
+
+def _wait_for_nodes(target: PulumiStack) -> None:
+    """Wait as `up` does before its preview, so that a plan is made from the nodes that the update will find."""
+    from talos_stacks.cli.deployed.unfinished import wait_for_unfinished_nodes  # these are slow to import
+    from talos_stacks.cli.project.stackfile import read
+    from talos_stacks.topology.stackfile import StackFileError
+
+    organization = StackName.parse(target.name).organization
+    with use_organization(organization), suppress(CliError, StackFileError):  # The preview reports these.
+        wait_for_unfinished_nodes(read(target.short_name, find_project()))

@@ -20,6 +20,15 @@ def has_closed_ports(topology: Topology) -> bool:
     return topology.platform.port_forward_mode == "during-up" and not topology.remote_access.kubernetes_url
 
 
+def can_reach_nodes(stack: StackFile, topology: Topology) -> bool:
+    """Return whether the route to the nodes needs no ports, or this command has opened them."""
+    if not has_closed_ports(topology):
+        return True
+    from talos_stacks.pulumi_cli.port_access import is_keeping_ports  # slow to import
+
+    return is_keeping_ports(stack.name)
+
+
 def note_closed_ports(topology: Topology) -> None:
     """Say how talosctl and kubectl reach the nodes, because they cannot open the ports."""
     if has_closed_ports(topology):

@@ -2,7 +2,8 @@
 
 import os
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager, nullcontext
+from typing import Any
 
 from talos_stacks.cli.deployed.backend import as_cli_error as as_cli_error
 from talos_stacks.cli.deployed.backend import pulumi_executable
@@ -73,6 +74,13 @@ def migrate_state(stack: StackFile) -> None:
             raise CliError(f"the state of {stack.name} could not be migrated; no node was changed\n{error}") from None
 
 
+def reaching_nodes_before_update(stack: StackFile) -> AbstractContextManager[object]:
+    """Return the context in which the ports that an update would open lead to the deployed nodes."""
+    if mapping(_raw_platform(stack).get("talosApi")).get("open") == "during-up":
+        return reaching_reset_nodes(stack, is_update=True)
+    return nullcontext()
+
+
 @contextmanager
 def reaching_reset_nodes(stack: StackFile, *, is_update: bool = False) -> Iterator[set[str]]:
     """Open a stack's forwards to nodes in maintenance mode for the block only. Raises CliError.
@@ -80,7 +88,7 @@ def reaching_reset_nodes(stack: StackFile, *, is_update: bool = False) -> Iterat
     The block adds the address of each node that it resets to the yielded set. ``is_update`` means that the block
     belongs to an update, which uses the platform's URL in the stack file.
     """
-    platform = mapping(mapping(stack.config.get("cluster")).get("platform"))
+    platform = _raw_platform(stack)
     mode = mapping(platform.get("talosApi")).get("open")
     has_openstack_gateway = platform.get("kind") == "openstack" and "gateway" in platform
     is_opened_by_context = mode == "during-up" and not is_update  # see `load_context`
@@ -90,3 +98,7 @@ def reaching_reset_nodes(stack: StackFile, *, is_update: bool = False) -> Iterat
     purpose = Purpose.PREVIEW if is_update else Purpose.REPAIR
     with as_cli_error(), port_access.open_ports(pulumi_stack(stack), purpose) as resetting:
         yield resetting
+
+
+def _raw_platform(stack: StackFile) -> Mapping[str, Any]:
+    return mapping(mapping(stack.config.get("cluster")).get("platform"))

@@ -24,10 +24,13 @@ def with_unfinished_work(deployed: DeployedState, topology: Topology, report: Re
 
 
 def wait_for_unfinished_nodes(stack: StackFile) -> None:
-    """Wait for the nodes that an unfinished update has taken down, so that the preview sees them. Raises CliError."""
+    """Wait for the nodes that an unfinished update has taken down, so that the preview sees them.
+
+    The caller opens a gateway's ports. Raises CliError.
+    """
     deployed, topology = None, None
     with contextlib.suppress(CliError, TopologyError):  # the preview reports these
         topology = load(stack.cluster)
         deployed = state.read(stack)
-    if deployed and topology and topology.platform.port_forward_mode != "during-up":  # Its preview queries no node.
+    if deployed and topology:
         with_unfinished_work(deployed, topology, print_progress)

@@ -1,6 +1,7 @@
 """Read the live state of each resource for a refresh. Nothing is changed, and unreachable nodes keep their state."""
 
 import asyncio
+import os
 from collections.abc import Mapping, Sequence
 from typing import Any
 
@@ -14,6 +15,7 @@ from talos_stacks.health.conditions import in_maintenance
 from talos_stacks.health.polling import Report, WaitOptions, warn
 from talos_stacks.health.probes import QUICK_PROBE
 from talos_stacks.health.reconfigure import UNVERIFIED, may_reconfigure, reconfigure_hint
+from talos_stacks.internal_variables import OPEN_PORTS
 from talos_stacks.lifecycle.kubernetes_upgrade.spec import KubernetesTarget, NodeImages
 from talos_stacks.lifecycle.manifests.apply import Applier, Outcome
 from talos_stacks.lifecycle.manifests.desired import read_desired_manifests, secret_references
@@ -29,9 +31,10 @@ from talos_stacks.ports import TALOS_API_PORT
 from talos_stacks.releases.versions import release_of
 
 _MAX_CONCURRENT = 50
-_BEHIND_GATEWAY = (
-    "was not refreshed, because it does not answer through the gateway; plain Pulumi opens no port for a refresh, but"
-    " the talos-stacks command does (docs/reference/up.md#plain-pulumi)"
+_BEHIND_GATEWAY = "was not refreshed, because it does not answer through the gateway"
+_WITHOUT_PORTS = (
+    "; this run has opened no port for its refresh, but `talos-stacks up --refresh` and `talos-stacks preview"
+    " --refresh` do (docs/reference/gateway-ports.md)"
 )
 
 
@@ -71,7 +74,8 @@ async def membership(
             if client_pool.has_kubeadm_credentials and await _is_foreign(spec, client_pool, wait_options):
                 return {"stage": KUBEADM}
             if address_map.lookup(spec.machine.address, TALOS_API_PORT):
-                warn(report, f"{spec.machine.name} {_BEHIND_GATEWAY}")
+                hint = "" if os.environ.get(OPEN_PORTS) else _WITHOUT_PORTS
+                warn(report, f"{spec.machine.name} {_BEHIND_GATEWAY}{hint}")
             return None
         if not spec.is_control_plane or status.stage is not Stage.RUNNING:
             return {}

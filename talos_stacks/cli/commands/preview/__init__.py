@@ -78,7 +78,7 @@ def _preview(options: argparse.Namespace) -> int:
     if options.all:
         return preview_all(options)
     stack = selected_stack(options)
-    summary = preview_stack(stack, refresh=options.refresh)
+    summary = preview_stack(stack, refresh=options.refresh, has_plan=bool(options.plans))
     if options.plans:
         summary = check_saved_plan(summary, options.plans)
     if options.output == "json":

@@ -73,7 +73,7 @@ def merged_lines(previews: Sequence[Preview]) -> Iterator[str]:
 
 def _preview(stack: StackFile, *, refresh: bool, plans: Path | None) -> Json:
     try:
-        summary = preview_stack(stack, refresh=refresh)
+        summary = preview_stack(stack, refresh=refresh, has_plan=bool(plans))
     except CliError:
         backend.decrypted_resources(stack)  # raises a shorter error for a missing stack or passphrase
         raise

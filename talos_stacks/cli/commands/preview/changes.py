@@ -6,7 +6,7 @@ from contextlib import AbstractContextManager, nullcontext, suppress
 from dataclasses import replace
 from pathlib import Path
 
-from talos_stacks.cli.commands.preview.pulumi_preview import PulumiPreview, preview_update
+from talos_stacks.cli.commands.preview.pulumi_preview import PulumiPreview, lock_warning, preview_update
 from talos_stacks.cli.commands.preview.rollout import plan_of, step_kinds
 from talos_stacks.cli.commands.preview.summary import Preview
 from talos_stacks.cli.configs.stack_origins import stack_file_origin
@@ -21,25 +21,32 @@ from talos_stacks.pulumi_cli.erasures import find_erasures
 from talos_stacks.pulumi_cli.flags import RUN_PROGRAM, flag_names
 from talos_stacks.pulumi_cli.saved_erasures import plan_file, read_erasures
 from talos_stacks.pulumi_state import tokens
-from talos_stacks.pulumi_state.begun_update import has_unfinished_update
+from talos_stacks.pulumi_state.begun_update import has_unfinished_update, needs_nodes_for_preview
 from talos_stacks.topology import TopologyError, load
 
 
-def preview_stack(stack: StackFile, *, refresh: bool) -> Preview:
-    """Run a preview and summarize it. It refreshes the state where ``up`` will. Raises CliError."""
+def preview_stack(stack: StackFile, *, refresh: bool, has_plan: bool = False) -> Preview:
+    """Run a preview and summarize it. It refreshes the state where ``up`` will. Raises CliError.
+
+    It opens a gateway's ports only for ``refresh``, or to match a saved plan. A pull request's preview has neither.
+    """
     state = StackState(stack)  # A preview does not change the state, so one export serves all that follows.
     is_resumed = False
+    needs_ports = refresh
     with suppress(CliError):  # the preview reports why the state is unreadable
         is_resumed = has_unfinished_update(state.resources())
-    with _ports_for_refresh(stack, state) if refresh else nullcontext():
+        needs_ports |= has_plan and needs_nodes_for_preview(state.resources())
+    with _open_ports(stack, state) if needs_ports else nullcontext():
         digest = preview_update(stack, "--refresh") if refresh or is_resumed else preview_update(stack)
         summary = summarize(stack, digest, state=state, query_nodes=refresh)
+    if has_plan and (lock := lock_warning(stack)):
+        summary = replace(summary, warnings=(lock, *summary.warnings))
     if summary.errors:
         return summary
     return replace(summary, erasures=tuple(find_erasures(digest.steps, state.resources(), digest.report)))
 
 
-def _ports_for_refresh(stack: StackFile, state: StackState) -> AbstractContextManager[None]:
+def _open_ports(stack: StackFile, state: StackState) -> AbstractContextManager[None]:
     from talos_stacks.cli.deployed.node_ports import has_closed_ports, reaching_nodes  # slow to import
 
     try:

@@ -12,6 +12,7 @@ from talos_stacks.cli.configs.compare import running_and_rendered
 from talos_stacks.cli.configs.rendered_configs import PreparedStack, prepare
 from talos_stacks.cli.deployed import running_configs
 from talos_stacks.cli.deployed.cluster_context import accepted_credentials, load_topology, run_async
+from talos_stacks.cli.deployed.node_ports import can_reach_nodes
 from talos_stacks.cli.deployed.running_configs import RunningConfig
 from talos_stacks.cli.deployed.stack_state import StackState
 from talos_stacks.cli.project.stackfile import StackFile
@@ -40,11 +41,8 @@ class QueriedNodes:
 
 
 def can_query_before_update(stack: StackFile) -> bool:
-    """Return False if the ports open only during an update, or if only the program knows the nodes. Raises CliError.
-
-    The gates of the update then warn about the edits.
-    """
-    return stack.has_cluster and load_topology(stack).platform.port_forward_mode != "during-up"
+    """Return False if only the program knows the nodes, or if the ports are closed. Raises CliError."""
+    return stack.has_cluster and can_reach_nodes(stack, load_topology(stack))
 
 
 def query_configs(

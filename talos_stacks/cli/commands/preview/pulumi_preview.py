@@ -6,6 +6,7 @@ from talos_stacks.cli.deployed.backend import as_cli_error, pulumi_executable
 from talos_stacks.cli.output.terminal import print_result
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.pulumi_cli import preview, update_preview
+from talos_stacks.pulumi_cli.lock_holders import describe_lock
 from talos_stacks.pulumi_cli.preview import PulumiPreview as PulumiPreview
 from talos_stacks.pulumi_cli.preview import Step as Step
 from talos_stacks.pulumi_cli.stack import PulumiStack
@@ -26,6 +27,11 @@ def preview_update(
         return update_preview.preview_update(
             _target(stack), options, environment or {}, may_write=may_write, announce=announce
         )
+
+
+def lock_warning(stack: StackFile) -> str:
+    """Return why no plan of the stack can be applied now, or "" if it is not locked."""
+    return describe_lock(_target(stack))
 
 
 def _target(stack: StackFile) -> PulumiStack:

@@ -3,16 +3,18 @@
 import sys
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping
+from contextlib import ExitStack, suppress
 from dataclasses import dataclass, replace
 
 from talos_stacks.cli.commands.up.planning import PlannedUpdate
 from talos_stacks.cli.commands.up.readiness import Readiness, assess, assess_with_preview
 from talos_stacks.cli.deployed.each_stack import PREVIEWS_AT_ONCE, Unreadable, read_each
+from talos_stacks.cli.deployed.node_ports import reaching_nodes
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.output.html_report import format_seconds
-from talos_stacks.cli.output.terminal import colorize, print_result, warn
+from talos_stacks.cli.output.terminal import colorize, print_result
 from talos_stacks.cli.project.stack_order import ProjectStack, StackOrder
-from talos_stacks.cli.project.stackfile import StackFile
+from talos_stacks.cli.project.stackfile import StackFile, read
 from talos_stacks.findings import join_names
 from talos_stacks.lifecycle.rollout.deadline import Deadline
 
@@ -59,14 +61,15 @@ def wait_for_predecessors(order: StackOrder, name: str, deadline: Deadline | Non
     if not watches:
         return
     _report(f"==> checking {join_names(watches)} before {name}")
-    for other, readiness in _poll_until_ready(order, name, watches, deadline).items():
-        if readiness.caveat:
-            warn(f"{other}: {readiness.caveat}")
+    with ExitStack() as ports:
+        for other in watches:
+            if topology := order.stacks[other].topology:
+                with suppress(CliError):  # Each poll tries again, and reports the error as a problem of that stack.
+                    ports.enter_context(reaching_nodes(read(other, order.folder), topology))
+        _poll_until_ready(order, name, watches, deadline)
 
 
-def _poll_until_ready(
-    order: StackOrder, name: str, watches: Mapping[str, _Watch], deadline: Deadline | None
-) -> dict[str, Readiness]:
+def _poll_until_ready(order: StackOrder, name: str, watches: Mapping[str, _Watch], deadline: Deadline | None) -> None:
     reported: dict[tuple[str, bool], float] = {}
     while True:
         observed, now, pauses = _observe(assess, order, watches), time.time(), []
@@ -89,7 +92,7 @@ def _poll_until_ready(
                 _report(f"{other}: {waiting}")
         is_healthy = not any(watch.failures for watch in watches.values())  # The deadline must not hide a failure.
         if not pauses or (is_healthy and deadline and deadline.has_passed):
-            return observed
+            return
         time.sleep(min(pauses))
 
 

@@ -3,7 +3,7 @@
 import re
 import sys
 from collections.abc import Mapping, Sequence
-from contextlib import AbstractContextManager, nullcontext
+from contextlib import AbstractContextManager, ExitStack, nullcontext
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
@@ -16,7 +16,12 @@ from talos_stacks.cli.commands.up.preparation import open_stack
 from talos_stacks.cli.commands.up.renaming import follow_new_name
 from talos_stacks.cli.deployed import backend
 from talos_stacks.cli.deployed.offline_hosts import revoke_unused_consent
-from talos_stacks.cli.deployed.pulumi import as_cli_error, pulumi_stack, reaching_reset_nodes
+from talos_stacks.cli.deployed.pulumi import (
+    as_cli_error,
+    pulumi_stack,
+    reaching_nodes_before_update,
+    reaching_reset_nodes,
+)
 from talos_stacks.cli.deployed.stack_state import StackState
 from talos_stacks.cli.deployed.unfinished import wait_for_unfinished_nodes
 from talos_stacks.cli.errors import CliError
@@ -29,7 +34,7 @@ from talos_stacks.pulumi_cli.erasures import Erasure, confirmed_keys, descriptio
 from talos_stacks.pulumi_cli.flags import without_flag
 from talos_stacks.pulumi_cli.saved_erasures import require_saved
 from talos_stacks.pulumi_state import StateIndex, tokens
-from talos_stacks.pulumi_state.begun_update import has_unfinished_update, needs_refresh
+from talos_stacks.pulumi_state.begun_update import has_unfinished_update, needs_nodes_for_preview, needs_refresh
 
 _NOT_IN_PREVIEW = {"--continue-on-error", "--suppress-outputs"}
 _SETS_CONFIG = re.compile(r"-c.*|--config(=.*)?", re.DOTALL)
@@ -81,6 +86,8 @@ class PlannedUpdate:
     """Whether the stack has a cluster whose first update has not finished."""
     cautions: Sequence[str] = ()
     """Those of ``lines`` that a summary of several stacks does not have."""
+    needs_nodes: bool = False
+    """Whether the state makes a preview query the nodes."""
 
     @property
     def has_steps(self) -> bool:
@@ -100,8 +107,10 @@ class PlannedUpdate:
         return [word for word in without_flag(self.flags, "--plan") if word.partition("=")[0] not in _NOT_IN_PREVIEW]
 
     def open_ports(self) -> AbstractContextManager[object]:
-        """Return the context in which the refresh of a preview reaches all nodes."""
-        return reaching_reset_nodes(self.request.stack, is_update=True) if "--refresh" in self.flags else nullcontext()
+        """Return the context in which a preview reaches the nodes that it refreshes or queries."""
+        if self.needs_nodes or "--refresh" in self.flags:
+            return reaching_reset_nodes(self.request.stack, is_update=True)
+        return nullcontext()
 
     def run_preview(self) -> PulumiPreview:
         """Run the program for a preview of exactly this update."""
@@ -131,26 +140,42 @@ def plan_update(request: UpdateRequest, state: StateIndex | None = None) -> Plan
     is_resumed = has_unfinished_update(state)
     if request.refresh or needs_refresh(state):
         flags.append("--refresh")
-    _follow_last_update(stack, state)
-    is_first = stack.has_cluster and not state.cluster.only(tokens.KUBECONFIG)
+    _explain_refresh(state)
     plan = PlannedUpdate(
-        request, flags, request.environment, Fingerprint.of(stack, state), is_resumed=is_resumed, is_first=is_first
+        request,
+        flags,
+        request.environment,
+        Fingerprint.of(stack, state),
+        is_resumed=is_resumed,
+        is_first=stack.has_cluster and not state.cluster.only(tokens.KUBECONFIG),
+        needs_nodes=needs_nodes_for_preview(state),
     )
     if request.skip_preview:
         return _without_preview(plan)
+    with ExitStack() as ports:
+        ports.enter_context(plan.open_ports())
+        return _preview(plan, state, ports)
+
+
+def _preview(plan: PlannedUpdate, state: StateIndex, ports: ExitStack) -> PlannedUpdate:
+    """Return the plan with its preview. A gateway's ports stay open until ``ports`` closes."""
+    request, stack = plan.request, plan.request.stack
+    if plan.is_resumed:
+        wait_for_unfinished_nodes(stack)
     print_result(f"==> previewing {stack.name}")
     sys.stdout.flush()
-    if any(map(_SETS_CONFIG.fullmatch, flags)):
+    if any(map(_SETS_CONFIG.fullmatch, plan.flags)):
         plan.run_preview()  # Pulumi saves these values in the stack file
         plan = replace(plan, fingerprint=Fingerprint.of(stack, state))
     stack = read(stack.name, stack.folder)  # the request is older than the fingerprint
     plan = replace(plan, request=replace(request, stack=stack))
-    with plan.open_ports():
-        preview = preview_update(stack, *plan.preview_flags, environment=plan.environment, may_write=True)
+    preview = preview_update(stack, *plan.preview_flags, environment=plan.environment, may_write=True)
     if follow_new_name(stack, state, preview.report.renamed_to, yes=request.yes):
         return plan_update(request)
     plan, state = _as_previewed(plan, state, preview)
     stored = StackState(stack, state)
+    if preview.steps and not preview.errors and not plan.is_first:  # The summary asks the nodes about these steps.
+        ports.enter_context(reaching_nodes_before_update(stack))
     changes = _summarize(plan, preview, stored)
     if request.refresh and changes.edits(overwritten=False):
         # Only now is it known which nodes need their config again, and the program must check those steps too.
@@ -167,6 +192,9 @@ def plan_update(request: UpdateRequest, state: StateIndex | None = None) -> Plan
 def _without_preview(plan: PlannedUpdate) -> PlannedUpdate:
     """Do what an update needs from its preview."""
     stack = plan.request.stack
+    if plan.is_resumed:  # The update's refresh must see them too.
+        with plan.open_ports():
+            wait_for_unfinished_nodes(stack)
     StackState(stack).decrypt_if_possible()  # for masking
     if "--refresh" in plan.flags:
         with as_cli_error():
@@ -175,14 +203,12 @@ def _without_preview(plan: PlannedUpdate) -> PlannedUpdate:
     return plan
 
 
-def _follow_last_update(stack: StackFile, state: StateIndex) -> None:
-    """Say why the state is refreshed, and wait for the nodes that the last update has left down."""
+def _explain_refresh(state: StateIndex) -> None:
+    """Say why the state is refreshed."""
     if state.needs_refresh:
         print_result("==> an earlier update failed on the platform, so this one refreshes the state")
     elif has_unfinished_update(state):
         print_result("==> the last update did not finish, so this one refreshes the state")
-    if has_unfinished_update(state):
-        wait_for_unfinished_nodes(stack)
 
 
 def plan_again(confirmed: PlannedUpdate) -> PlannedUpdate:
@@ -213,8 +239,7 @@ def _summarize(plan: PlannedUpdate, preview: PulumiPreview, state: StackState) -
     if preview.errors:
         state.decrypt_if_possible()  # for masking
         raise CliError("\n".join([*preview.errors, f"nothing was changed in {stack.name}"]))
-    with plan.open_ports() if plan.request.refresh else nullcontext():
-        return summarize(stack, preview, state=state, query_nodes=plan.request.refresh, query_reapplied=True)
+    return summarize(stack, preview, state=state, query_nodes=plan.request.refresh, query_reapplied=True)
 
 
 def _with_preview(plan: PlannedUpdate, stored: StackState, preview: PulumiPreview, changes: Preview) -> PlannedUpdate:

@@ -14,7 +14,7 @@ from talos_stacks.cli.output.terminal import print_question, print_result
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.pulumi_cli import recover
 from talos_stacks.pulumi_cli.lock_holders import current_holders, require_dead_holders
-from talos_stacks.pulumi_cli.port_access import close_leftover_ports
+from talos_stacks.pulumi_cli.port_access import close_leftover_ports, closing_ports_if_locked
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack, is_cloud
 from talos_stacks.pulumi_cli.stack_errors import NO_STACK, explain_error
 from talos_stacks.pulumi_state import StateIndex
@@ -33,7 +33,8 @@ def open_stack(stack: StackFile, *, yes: bool, may_create: bool = True) -> State
 def prepare(stack: StackFile, target: PulumiStack, *, yes: bool, may_create: bool = True) -> StateIndex:
     """Return the state of a stack that exists and that no update holds. Raises CliError and PulumiError."""
     holders = current_holders(target)
-    require_dead_holders(target, holders, force=False)
+    with closing_ports_if_locked(target):
+        require_dead_holders(target, holders, force=False)
     ask_for_passphrase(stack, target)
     try:
         deployment = None if holders else target.deployment()
@@ -63,7 +64,8 @@ def recover_dead_update(target: PulumiStack, *, yes: bool) -> None:
     operations = [] if yes else pending_operations(target)
     if any(map(recover.can_leave_orphan, operations)):
         confirm_recovery(target, operations, confirm)
-    actions = recover.recover(target, force=False)
+    with closing_ports_if_locked(target):
+        actions = recover.recover(target, force=False)
     print_result("\n    ".join([f"==> recovered {target.name} from an update that did not finish", *actions]))
     close_leftover_ports(target)  # the user may yet decline the update
 

@@ -3,7 +3,6 @@
 from dataclasses import dataclass, replace
 
 from talos_stacks.cli.commands.preview.pulumi_preview import run_preview
-from talos_stacks.cli.deployed.cluster_context import load_topology
 from talos_stacks.cli.deployed.history import History
 from talos_stacks.cli.project.stackfile import StackFile
 
@@ -15,8 +14,6 @@ class Readiness:
     problems: tuple[str, ...] = ()
     changed_at: float = 0.0
     """The Unix time since which the stack runs its latest change."""
-    caveat: str = ""
-    """What could not be checked, although nothing is wrong."""
 
 
 def assess(stack: StackFile) -> Readiness:
@@ -26,9 +23,6 @@ def assess(stack: StackFile) -> Readiness:
         return Readiness(("its last update has not succeeded",))
     if not stack.has_cluster:
         return Readiness(changed_at=history.changed_at)
-    if load_topology(stack).platform.port_forward_mode == "during-up":
-        caveat = "its nodes are reachable only during an update, so only the health gates of that update count"
-        return Readiness(changed_at=history.changed_at, caveat=caveat)
     from talos_stacks.cli.commands.up.cluster_problems import find_problems  # slow to import, and rarely needed
 
     return Readiness(find_problems(stack), history.changed_at)

@@ -26,6 +26,7 @@ from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.pulumi_cli.entrypoint import INTERRUPTED
 from talos_stacks.pulumi_cli.lock_holders import blocking_holders, require_dead_holders
 from talos_stacks.pulumi_cli.organization import qualify
+from talos_stacks.pulumi_cli.port_access import closing_ports_if_locked
 from talos_stacks.pulumi_cli.stack_errors import LOCKED
 from talos_stacks.pulumi_state import StateIndex
 
@@ -84,7 +85,8 @@ def apply_update(plan: PlannedUpdate, on_unverified: Callable[[], object] = lamb
         # Only Pulumi can read this backend's lock, or another update has begun during the preview.
         with as_cli_error():
             target = pulumi_stack(stack)
-            require_dead_holders(target, blocking_holders(target, result.cause), force=False)
+            with closing_ports_if_locked(target):
+                require_dead_holders(target, blocking_holders(target, result.cause), force=False)
             recover_dead_update(target, yes=request.yes)
         return _confirm_and_apply(lambda: plan_again(plan))
     if result.report.unverified:
