@@ -140,8 +140,9 @@ def _etcd(final: FinalConfig) -> Iterator[_Conflict]:
     yield from _etcd_listeners(final, arguments)
     image = image_version(final.find("cluster", "etcd", "image") or "")
     yield from _etcd_tls(final, arguments)
-    has_gates = (image.contract if image else ETCD[talos.contract]) >= _ETCD_WITH_GATES
-    if has_gates and not manages_etcd_feature_gates(talos):
+    if manages_etcd_feature_gates(talos):
+        return
+    if (image.contract if image else ETCD[talos.contract]) >= _ETCD_WITH_GATES:
         if (name := "watch-progress-notify-interval") in arguments:
             yield _Conflict((*_ETCD, name), f"experimental-{name}")
         for gate in settings_of("etcd", arguments):
