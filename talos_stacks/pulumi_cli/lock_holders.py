@@ -5,7 +5,6 @@ import os
 import re
 import socket
 from collections.abc import Collection, Iterable, Sequence
-from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import datetime
 
@@ -98,9 +97,13 @@ def holders_in_files(locks: Iterable[bytes]) -> list[LockHolder]:
     return [_parse_file(content) for content in locks]
 
 
-def current_holders(stack: PulumiStack) -> list[LockHolder]:
-    """Return the holders of a stack's lock, or none if only Pulumi can read the backend."""
-    return holders_in_files(_read_locks(stack))
+def current_holders(stack: PulumiStack, *, must_read: bool = False) -> list[LockHolder]:
+    """Return the holders of a stack's lock, or none if only Pulumi can read the backend.
+
+    A bucket that does not answer has none either, because Pulumi checks its lock again. A caller that starts no Pulumi
+    passes ``must_read``, which raises PulumiError instead.
+    """
+    return holders_in_files(_read_locks(stack, must_read=must_read))
 
 
 def blocking_holders(stack: PulumiStack, error: str) -> list[LockHolder]:
@@ -127,9 +130,11 @@ def require_dead_holders(
         )
 
 
-def require_unlocked(stack: PulumiStack, consequence: str = _UNCHANGED, ignoring: Collection[LockHolder] = ()) -> None:
+def require_unlocked(
+    stack: PulumiStack, consequence: str = _UNCHANGED, ignoring: Collection[LockHolder] = (), *, must_read: bool = False
+) -> None:
     """Raise PulumiError if the stack is locked. Pulumi's own error advises removing the lock, whoever holds it."""
-    if holders := [holder for holder in current_holders(stack) if holder not in ignoring]:
+    if holders := [holder for holder in current_holders(stack, must_read=must_read) if holder not in ignoring]:
         require_dead_holders(stack, holders, force=False, consequence=consequence)
         raise PulumiError(
             f"the stack is currently locked by an update that was killed: {holders[0].text}; {consequence}."
@@ -164,14 +169,16 @@ def _parse_time(text: str) -> float | None:
         return None
 
 
-def _read_locks(stack: PulumiStack) -> list[bytes]:
-    """Return the lock files, or none if only Pulumi can read them. Pulumi checks the lock in any case."""
+def _read_locks(stack: PulumiStack, *, must_read: bool) -> list[bytes]:
     url, project = stack.backend_url_of_environment() or stack.backend_url(), project_name(stack.folder)
     if url.startswith(SCHEME):
         return list(StateFiles(url, stack.short_name, project).locks())
     if can_read_locks(url):
         from talos_stacks.pulumi_cli import state_store  # takes 0.1 s to import
 
-        with suppress(state_store.BackendUnreadableError):
+        try:
             return state_store.read_locks(url, project, stack.short_name)
+        except state_store.BackendUnreadableError:
+            if must_read:
+                raise
     return []

@@ -34,7 +34,7 @@ def hold_stack_lock(stack: PulumiStack, consequence: str) -> Iterator[Callable[[
     url, path = stack.backend_url(), _lock_path(stack, own)
 
     def require_no_other() -> None:
-        require_unlocked(stack, consequence, ignoring=[own])
+        require_unlocked(stack, consequence, ignoring=[own], must_read=True)
 
     try:
         write_lock(url, path, content)

@@ -136,6 +136,18 @@ def test_locks_in_a_bucket_are_read_only_with_a_static_key(fake_backend, key, ho
     assert len(current_holders(fake_backend.stack)) == holders
 
 
+def test_command_does_not_start_if_the_bucket_does_not_list_its_locks(
+    fake_backend, command_lock, tmp_path, monkeypatch
+):
+    monkeypatch.setenv("AWS_ACCESS_KEY_ID", "somebody")
+    monkeypatch.setattr(state_store, "S3Store", lambda *_, **__: LocalStore(tmp_path))
+    monkeypatch.setattr(state_store, "list_files", Mock(side_effect=TimeoutError))
+    fake_backend.url = "s3://state"
+    with pytest.raises(CliError, match="cannot access the files in s3://state"), command_lock().held():
+        pass
+    assert fake_backend.locks == []
+
+
 def test_attributes_of_a_lock_file_are_no_second_holder(fake_backend):
     fake_backend.lock().with_suffix(".json.attrs").write_text("{}")
     assert len(current_holders(fake_backend.stack)) == 1

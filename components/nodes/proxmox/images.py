@@ -6,6 +6,7 @@ import pulumi
 from pulumi_proxmoxve import download
 
 from talos_stacks.clients.image_factory import BUILD_SECONDS, FactoryError, ImageFactory
+from talos_stacks.clients.proxmox import ProxmoxError
 from talos_stacks.machineconfig import DiskImage
 from talos_stacks.pulumi_state import StateIndex
 from talos_stacks.topology import Node
@@ -116,7 +117,15 @@ class Images:
         if (file_id := self._unchanged.get(name)) is None:
             return
         host, datastore = self._settings.host_of(node), file_id.partition(":")[0]
-        files = await queries.ask(f"the boot image of {node.name}", lambda client: client.files(host, datastore))
+        try:
+            files = await queries.require(
+                f"the boot image of {node.name}", lambda client: client.files(host, datastore)
+            )
+        except ProxmoxError as error:
+            raise pulumi.RunError(
+                f"no VM was changed: cannot check that {host} has the boot image {file_id} for the new VM of"
+                f" {node.name}: {error}; run the same command again once Proxmox VE lists the files of {datastore}"
+            ) from None
         if files is not None and file_id not in files:
             raise pulumi.RunError(
                 f"no VM was changed: {node.name} cannot be created again, because {host} lacks its boot image"

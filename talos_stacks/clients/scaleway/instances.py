@@ -88,7 +88,7 @@ async def attach_volume(client: Client, zone: str, server_id: str, volume_id: st
     if server is None or volume_id not in server.volumes:
         body = {"volume_id": volume_id, "volume_type": "sbs_volume"}
         await client.post(f"/instance/v1/zones/{zone}/servers/{server_id}/attach-volume", body)
-    await _poll(client, f"/block/v1/zones/{zone}/volumes/{volume_id}", lambda volume: volume["status"] == "in_use")
+    await _wait_for_volume(client, zone, volume_id, lambda volume: volume["status"] == "in_use")
 
 
 async def grow_volume(client: Client, zone: str, volume_id: str, size: int) -> None:
@@ -96,7 +96,17 @@ async def grow_volume(client: Client, zone: str, volume_id: str, size: int) -> N
     path = f"/block/v1/zones/{zone}/volumes/{volume_id}"
     if (await client.get(path))["size"] < size:
         await client.patch(path, {"size": size})
-    await _poll(client, path, lambda volume: volume["size"] >= size and volume["status"] == "in_use")
+    await _wait_for_volume(
+        client, zone, volume_id, lambda volume: volume["size"] >= size and volume["status"] == "in_use"
+    )
+
+
+async def _wait_for_volume(
+    client: Client, zone: str, volume_id: str, is_ready: Callable[[dict[str, Any]], bool]
+) -> None:
+    if await _poll(client, f"/block/v1/zones/{zone}/volumes/{volume_id}", is_ready) is None:
+        message = f"the volume {volume_id} does not exist in {zone}; run `talos-stacks up --refresh`"
+        raise ScalewayError(HTTPStatus.NOT_FOUND, message)
 
 
 async def delete_server(client: Client, zone: str, server_id: str) -> None:

@@ -114,20 +114,20 @@ class ServerControl:
         async with self._errors():
             if await self._answer(self._node) is not Answer.MAINTENANCE:
                 return ""
-            async with self._client(self._node, Answer.MAINTENANCE) as client:
-                disk = await read_system_disk(client)
-            return disk if disk and await self._has_iso() else ""
+            return await self._earlier_installation()
 
     async def prepare_installation(self, check_hardware: Callable[[], Awaitable[None]]) -> None:
         """Make a server that runs its ISO install Talos, and boot from its disk afterward.
 
         Talos never installs over an earlier installation, so that is wiped once ``check_hardware`` has passed.
         """
-        has_installation = bool(await self.disk_to_wipe())
         async with self._errors():
-            if await self._answer(self._node) is not Answer.MAINTENANCE or await self._is_ejected():
+            answer = await self._answer(self._node)
+            if answer is Answer.CONFIGURED or await self._is_ejected():
                 return
-            if has_installation:
+            if answer is Answer.NOTHING and await self._wait_for_talos() is Answer.CONFIGURED:
+                return
+            if await self._earlier_installation():
                 _, checked = await self._read_installation()
                 await check_hardware()
                 await self._wipe(checked)
@@ -152,6 +152,11 @@ class ServerControl:
                 raise OperationError("its server is powered on, but not in maintenance mode; power it off yourself")
             await self._verify_identity(Answer.MAINTENANCE)
             await self._power_off()
+
+    async def _earlier_installation(self) -> str:
+        async with self._client(self._node, Answer.MAINTENANCE) as client:
+            disk = await read_system_disk(client)
+        return disk if disk and await self._has_iso() else ""
 
     async def _start_iso(self) -> None:
         self._report("booting its server from the ISO")

@@ -6,6 +6,7 @@ import re
 from functools import partial
 from pathlib import Path
 from typing import Any
+from unittest.mock import AsyncMock
 
 import pulumi
 import pytest
@@ -147,6 +148,16 @@ def test_vm_stays_if_the_boot_image_of_its_successor_is_gone(
     targets = [stack.resource("VmLegacy", WORKER)["urn"]] if by_command else []
     with pytest.raises(pulumi.RunError, match=r"boot image .* run `talos-stacks up --refresh`"):
         stack.up(cluster() if by_command else cluster(vmId=1121), targets)
+    assert set(vms(stack)) == {"111", "121"}
+
+
+def test_vm_stays_if_the_boot_image_of_its_successor_cannot_be_checked(
+    deployed: Deployment, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    stack = deployed.copy(tmp_path)
+    monkeypatch.setattr(Client, "files", AsyncMock(side_effect=ProxmoxError(500, "storage is not online")))
+    with pytest.raises(pulumi.RunError, match=r"cannot check that pve2 has the boot image .* storage is not online"):
+        stack.up(cluster(vmId=1121))
     assert set(vms(stack)) == {"111", "121"}
 
 

@@ -20,7 +20,7 @@ from talos_stacks.health.polling import WaitOptions
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.servers.run import ServerControl, connect
 from talos_stacks.lifecycle.servers.spec import POWER_CYCLE
-from talos_stacks.lifecycle.servers.steps import BootStep
+from talos_stacks.lifecycle.servers.steps import Answer, BootStep
 from talos_stacks.machineconfig.schematic import Schematic
 from talos_stacks.machinery.pki import SERVER_AUTH
 from talos_stacks.simulator.machine import releases
@@ -220,6 +220,17 @@ async def test_only_the_checked_installation_is_wiped_after_its_name_changed(lab
     with nullcontext() if is_same_disk else pytest.raises(OperationError, match="saw it on the disk with serial OLD"):
         await worker_control(lab, topology_in(lab, bmc(RUNNING))).prepare_installation(swap_names)
     assert [entry["serials"] for entry in lab.events("erased")] == [["OLD"]] * is_same_disk
+
+
+async def test_earlier_installation_is_wiped_although_the_first_probe_gets_no_answer(lab, bmc, monkeypatch):
+    machine = await lab.in_maintenance("worker", 21, uuid=RUNNING, disks=(Disk("/dev/sda", serial="OLD"),))
+    machine.partitions.make_system_disk("/dev/sda")
+    for step in ("_prepare_boot", "_power_off", "_start_blank"):
+        monkeypatch.setattr(ServerControl, step, AsyncMock())
+    monkeypatch.setattr(Redfish, "inserted_images", lambda _: [""])
+    monkeypatch.setattr(ServerControl, "_answer", AsyncMock(side_effect=[Answer.NOTHING, Answer.MAINTENANCE]))
+    await worker_control(lab, topology_in(lab, bmc(RUNNING))).prepare_installation(AsyncMock())
+    assert [entry["serials"] for entry in lab.events("erased")] == [["OLD"]]
 
 
 async def wipe_by_hand(machine, disk):
