@@ -3,7 +3,7 @@
 import pytest
 
 from tests.machineconfig.queries import document, findings_of
-from tests.machineconfig.stacks import IN_FIELDS, TALOS_NETWORK
+from tests.machineconfig.stacks import IN_FIELDS, TALOS_NETWORK, raw
 from tests.versions import DEFAULT
 
 V1_10 = {"talos": "v1.10.9", "kubernetes": "v1.31.9", "contract": "v1.10"}
@@ -117,6 +117,20 @@ def test_overridden_argument_is_a_warning(tmp_path, versions, patch):
 def test_setting_that_defeats_a_health_probe_is_rejected(tmp_path, versions, patch):
     (error,) = findings_of(tmp_path, patch, versions=versions)
     assert error.startswith("error: ") and error.endswith("[health-probe]")
+
+
+@pytest.mark.parametrize(
+    ("versions", "patch"),
+    [
+        (V1_13, arguments("etcd", "listen-metrics-urls: 'http://127.0.0.1:2381,http://192.168.1.122:2381'")),
+        (V1_13, arguments("apiServer", "bind-address: 192.168.1.122")),
+        (DOCUMENTS, document("KubeAPIServerConfig", "extraArgs: {bind-address: 192.168.1.122}")),
+    ],
+)
+def test_listener_on_the_address_of_another_node_is_rejected(tmp_path, versions, patch):
+    findings = findings_of(tmp_path, patch, versions=versions, nodes=raw()["nodes"])
+    (error,) = [line for line in findings if line.endswith("[listen-address]")]
+    assert error.startswith("error: ") and "has the address of w1" in error
 
 
 def test_node_mask_of_the_network_document_counts(tmp_path):

@@ -53,7 +53,7 @@ TESTED_ELSEWHERE = {
     *(f"talos-access-{name}" for name in ("admin", "audit", "disabled", "identity", "namespaces", "secret")),
     *("no-address", "no-address-guess", "release-defect", "argument-conflict", "overridden-argument", "overwritten"),
     *("file-syntax", "file-syntax-guess", "audit-policy", "first-match", "health-probe"),
-    *("machine-certificate", "empty-search-domains"),
+    *("machine-certificate", "empty-search-domains", "listen-address"),
     *UNAPPLIED_CHECKS,
     *CHANGE_CHECKS,
 }

@@ -50,7 +50,7 @@ NOT_COMPARED = {
     "reads the same settings as kubelet-subnets and etcd-subnets": "floating-endpoint",
     "applies only before Talos 1.14": "worker-taint",
     "runs in both forms in its own test": """
-        kubeadm-encryption message-size missing-secret removed-by-import unapplied-talos-access""",
+        kubeadm-encryption listen-address message-size missing-secret removed-by-import unapplied-talos-access""",
 }
 """The checks that have no mistake here, by reason."""
 
