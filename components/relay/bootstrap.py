@@ -28,7 +28,7 @@ async def bootstrap_once(topology: Topology, credentials: Credentials, recovery:
     node, wait_options = topology.bootstrap, WaitOptions(timeout=topology.rollout.timeout, report=log_info)
     existence = await etcd.existence(topology.controlplanes, credentials, wait_options=wait_options)
     if existence.where:
-        if recovery:
+        if recovery and not recovery.is_finished:
             await recovery.resume(existence.where, credentials, wait_options)
         detail = f"etcd already exists on {existence.where.name}; recording the bootstrap without repeating it"
         pulumi.log.info(progress.importing("", detail))

@@ -36,16 +36,20 @@ class Recovery:
     source: str
     storage: SnapshotStorage
     identity: pulumi.Output[str]
+    is_finished: bool = False
+    """The state has recorded the bootstrap, so the snapshot need not exist anymore."""
 
     @classmethod
-    def from_topology(cls, topology: Topology, config: pulumi.Config) -> "Recovery | None":
+    def from_topology(
+        cls, topology: Topology, config: pulumi.Config, *, is_finished: bool = False
+    ) -> "Recovery | None":
         """Return the recovery that the topology requests, or None if etcd starts empty."""
         if topology.bootstrap_given is None:
             return None
         folder = project_folder()
         storage = storage_for(topology.backup, folder) if topology.backup else SnapshotStorage("", folder)
         identity = pulumi.Output.secret(config.get_secret(IDENTITY) or "")
-        return cls(topology.bootstrap_given.recover_from, storage, identity)
+        return cls(topology.bootstrap_given.recover_from, storage, identity, is_finished)
 
     async def check(self, secrets: SecretsSource | None = None) -> None:
         """Raise ``pulumi.RunError`` if the snapshot cannot be read, decrypted or verified.

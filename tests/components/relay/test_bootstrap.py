@@ -1,5 +1,6 @@
 """A repeated update never bootstraps a second etcd."""
 
+from dataclasses import replace
 from unittest.mock import AsyncMock, Mock
 
 import pytest
@@ -30,7 +31,7 @@ def new_cluster(empty_memory, monkeypatch):
 
 @pytest.fixture
 def recovery():
-    return AsyncMock(Recovery)
+    return AsyncMock(Recovery, is_finished=False)
 
 
 async def bootstrap(cluster, recovery=None):
@@ -93,6 +94,13 @@ async def test_existing_etcd_without_the_snapshot_fails_the_recovery(new_cluster
     new_cluster.etcd.snapshot = cluster_snapshot([], compacted=compacted)
     with pytest.raises(SnapshotError, match=r"recoverFrom: the snapshot was not restored.*etcd restore old\.db"):
         await bootstrap(new_cluster, real_recovery)
+    assert new_cluster.changes == []
+
+
+async def test_recorded_bootstrap_needs_no_snapshot(new_cluster, real_recovery, tmp_path):
+    new_cluster[LAST].join_etcd()
+    (tmp_path / "old.db").unlink()
+    await bootstrap(new_cluster, replace(real_recovery, is_finished=True))
     assert new_cluster.changes == []
 
 
