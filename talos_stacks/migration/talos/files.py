@@ -96,7 +96,6 @@ class _NodeFiles:
         """Return a node that has the base config of its type, with its own patches."""
         kind, location = self._type_of(name, files), Location(files[0] if files else "")
         bases = [file for file in self._full if not self._names[file] and self._configs[file].machine_type == kind]
-        bases = [file for file in bases if PurePath(file).stem == kind] or bases
         if len(rivals := [file for file in files if self._configs[file].hostname]) > 1:
             self.errors.append(
                 Finding(Location(rivals[1]), f"has the same hostname as {rivals[0]}", "omit or merge one of the files")

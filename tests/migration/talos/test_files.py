@@ -80,6 +80,15 @@ def test_node_with_several_possible_configs_is_rejected() -> None:
     assert "cp-1 may have the config vda.yaml or vdb.yaml" in errors(texts, CONTROL_PLANE)[0]
 
 
+def test_base_config_is_not_preferred_to_its_patched_copy() -> None:
+    texts = {**TYPES, "controlplane-patched.yaml": TYPES["controlplane.yaml"].replace("/dev/sda", "/dev/vda")}
+    (error,) = errors(texts, CONTROL_PLANE)
+    assert "cp-1 may have the config controlplane.yaml or controlplane-patched.yaml" in error
+    texts["cp-1.yaml"] = texts.pop("controlplane-patched.yaml")
+    (machine,) = machines_in(texts, [CONTROL_PLANE])
+    assert machine.configuration.find("machine", "install", "disk") == "/dev/vda"
+
+
 def test_every_talos_file_below_the_folder_is_used_or_named(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     used = {
         "controlplane.yaml": TYPES["controlplane.yaml"],
