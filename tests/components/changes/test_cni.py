@@ -94,6 +94,14 @@ def test_removal_of_the_only_cni_says_that_another_must_follow(plan):
     assert "no new pod starts" in error and "afterward install a CNI, and run" in error
 
 
+def test_successor_of_the_only_control_plane_needs_the_waiver_too(plan):
+    first = cluster("documents", {})["nodes"][0]
+    nodes = {"nodes": [first | {"retire": True}, first | {"name": "next", "address": "10.9.0.99"}]}
+    old = plan({"nodes": [first]})
+    assert "no new pod starts" in rejection(old, plan(nodes | NONE))
+    assert errors(change(old, plan(nodes))) == []
+
+
 def test_flannel_beside_a_cni_from_another_tool_is_rejected(plan):
     assert "flannel installs Talos's Flannel and kube-proxy" in rejection(plan(NONE), plan())
 

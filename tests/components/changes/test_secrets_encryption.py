@@ -65,6 +65,20 @@ def test_step_from_or_to_the_v1alpha1_field_is_accepted(old, new):
     assert errors(change) == warnings(change) == []
 
 
+@pytest.mark.parametrize(("setting", "is_rejected"), [("none", True), ("writes", False)])
+def test_successor_of_the_only_control_plane_must_read_its_secrets(setting, is_rejected):
+    def single(cluster):
+        cluster.update(nodes=cluster["nodes"][:1], apiServer={"encryption": "writes"})
+
+    def successor(cluster):
+        first = cluster["nodes"][0]
+        nodes = [first | {"retire": True}, first | {"name": "next", "address": "127.0.10.99"}]
+        cluster.update(nodes=nodes, apiServer={"encryption": setting})
+
+    found = errors(change_of(successor, deployed=lab_plan(single)))
+    assert ["would make the current Secrets unreadable on next" in error for error in found] == [True] * is_rejected
+
+
 @pytest.mark.parametrize("contract", ["v1.13", CONTRACT])
 @pytest.mark.parametrize(("old", "new"), [("none", "writes"), ("none", None), ("writes", "none")])
 def test_error_names_the_skipped_step(old, new, contract):
