@@ -14,6 +14,7 @@ from talos_stacks.cli.commands.up.time_limit import TIME_LIMIT_REACHED
 from tests.checkout import ROOT
 from tests.cli.actions import APPLYING, PLANNING, Actions, serve
 from tests.cli.hosts import Api
+from tests.docs.pages import blocks
 from tests.pipelines.gitlab import commit, git
 from tests.pipelines.jobs import GITHUB_JOBS, GITLAB, GITLAB_JOBS, last_command
 from tests.serving import serve_in_thread
@@ -163,6 +164,24 @@ def test_window_needs_a_length_and_may_leave_work_for_the_next(limit, code, expe
     result = run_step("pipelines/run window --all")
     assert (result.returncode, Path("calls").exists()) == (expected, bool(limit))
     assert ("The next window continues" in result.stdout) is (code == TIME_LIMIT_REACHED)
+
+
+@pytest.mark.parametrize(
+    ("start", "limit"),
+    [("09 02:07", "113m"), ("09 03:59", "1m"), ("09 04:00", ""), ("09 01:59", ""), ("09 08:09", ""), ("11 02:07", "")],
+)
+def test_window_of_the_manual_ends_at_a_fixed_time_however_late_its_job_starts(service, start, limit, monkeypatch):
+    """January 9, 2027 is a Saturday."""
+    github, gitlab = (yaml.safe_load(block.text) for block in blocks("docs/how-to/ci.md", "yaml"))
+    script = github["jobs"]["window"]["steps"][-1]["run"] if service == "github" else gitlab["window"]["script"][-1]
+    moment = f"time.strptime('2027-01-{start}', '%Y-%m-%d %H:%M')"
+    date = Path(".venv/bin/date")
+    date.write_text(f"#!{sys.executable} -S\nimport sys, time\nprint(time.strftime(sys.argv[2][1:], {moment}))")
+    date.chmod(0o755)
+    monkeypatch.setenv("PATH", str(date.parent.resolve()), prepend=os.pathsep)
+    stub_command('up) echo "limit=$TALOS_STACKS_STOP_AFTER" ;;')
+    result = run_step(script)
+    assert (result.returncode, result.stdout) == ((0, f"limit={limit}\n") if limit else (1, "")), result.stderr
 
 
 def test_code_of_a_pull_request_stays_off_the_runner_that_deploys(service, monkeypatch):
