@@ -52,6 +52,15 @@ def test_provider_gets_the_removal_settings_of_the_update_that_retires_a_node(to
     assert ["STATE"] in json.loads(provider["removal"]).values()
 
 
+def test_config_that_must_stop_at_the_quorum_check_stops_the_preview(topology, state):
+    topology |= {"rollout": {"applyMode": "reboot"}, "endpoint": "https://api.example.net:6443"}
+    state[:] = deployed_resources(make_plan(topology, patches=ROOT / "patches"))
+    topology["nodes"].append(topology["nodes"][0] | {"name": "second", "address": "10.30.0.112"})
+    topology["network"]["nameservers"] = ["192.0.2.53"]
+    with pytest.raises(pulumi.RunError, match=r"must reboot for the new machine config.* without second, then add"):
+        preview(topology)
+
+
 def test_running_cluster_gets_no_bootstrap_only_manifest(topology, state):
     topology["manifests"]["bootstrapOnly"] = ["runtime-classes"]
     inputs = plain(preview(topology).registered["BootstrapManifests", "bootstrap-manifests"])

@@ -80,9 +80,11 @@ async def test_rebooting_only_control_plane_warns_of_api_outage(monkeypatch: pyt
         ("small-worker", {"memory": {"dedicated": 4096}}, {"memory": {"dedicated": 8192}}),
     ):
         await hooks[0](SimpleNamespace(name=name, old_inputs=old, old_outputs=old, new_inputs=new))
-    reboots.warn_after_preview([])
+    checked: list[Any] = []
+    reboots.warn_after_preview([], checked.append)
     while not warnings:
         await asyncio.sleep(0)
+    assert checked == [{"small-controlplane", "small-worker"}]
     assert warnings == [
         "cores: needs a reboot (small-controlplane); the Kubernetes API is unavailable during the reboot",
         "memory: needs a reboot (small-worker)",

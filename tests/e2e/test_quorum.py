@@ -17,6 +17,7 @@ pytestmark = [pytest.mark.stack, pytest.mark.exhaustive]
 SHORT_TIMEOUT, LONG_TIMEOUT = 8, 120
 """``rollout.timeout`` for updates that must time out, and for those that must not."""
 NAMES = ["lab-controlplane-01", "lab-controlplane-02", "lab-controlplane-03"]
+SYSCTL = "machine:\n  sysctls:\n    vm.max_map_count: '{}'\n"
 
 
 def remove_third_member(cluster: Rehearsal) -> None:
@@ -36,10 +37,12 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Rehearsal]:
         yield rehearsal
 
 
-def roll_out_sysctl(rehearsal: Rehearsal, number: int, *, fails: bool = False) -> tuple[str, list[Json]]:
-    """Set a sysctl on every node. Return the update's output, and the journal entries of applied configs."""
+def roll_out_sysctl(
+    rehearsal: Rehearsal, number: int, *, folder: str = "all", fails: bool = False
+) -> tuple[str, list[Json]]:
+    """Set a sysctl in a patch folder. Return the update's output, and the journal entries of applied configs."""
     before = len(rehearsal.journal())
-    rehearsal.patch("all/90-change.yaml", f"machine:\n  sysctls:\n    vm.max_map_count: '{number}'\n")
+    rehearsal.patch(f"{folder}/90-change.yaml", SYSCTL.format(number))
     output = rehearsal.up(fails=fails)
     return output, [entry for entry in rehearsal.journal()[before:] if entry["event"] == "configuration"]
 
@@ -70,6 +73,9 @@ def test_two_control_planes_reboot_only_with_accept_quorum_loss(cluster: Rehears
     cluster.save()
     cluster.forget(removed["name"])
     output, applied = roll_out_sysctl(cluster, 262145, fails=True)
+    assert applied == [] and "must reboot for the new machine config" in output and "nothing was changed" in output
+    cluster.patch("all/90-change.yaml", SYSCTL.format(262144))
+    output, applied = roll_out_sysctl(cluster, 262145, folder=f"node/{NAMES[0]}", fails=True)  # It may be a repair.
     assert applied == [] and cluster.journal("violation") == []
     assert "add a third control plane first" in output and "rollout.acceptQuorumLoss: true" in output
     assert re.search(r"etcd has 2 voters .*, 2 up, quorum is 2 of 2, and 1 would remain without \S+", output)

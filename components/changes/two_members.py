@@ -1,0 +1,81 @@
+"""Reject an update that must stop at the quorum check, because a control plane reboots while etcd has two members.
+
+That check lets a member reboot if its etcd is already down, and a preview does not know whether it is. So a reboot that
+may be a repair is left to the check.
+"""
+
+from collections.abc import Collection, Iterator, Sequence
+
+import pulumi
+
+from talos_stacks.deployed.state import DeployedState
+from talos_stacks.findings import NOTHING, Finding
+from talos_stacks.health.quorum import ACCEPT, ACCEPT_HINT
+from talos_stacks.pulumi_cli.invocation import is_partial_update
+from talos_stacks.topology import Node, Topology
+
+from ..runtime.messages import node_list
+from .change import StackChange
+
+_PROBLEM = "etcd loses quorum when one of 2 members reboots"
+_ADD_THIRD = f"add a third control plane first; {ACCEPT_HINT}"
+
+
+def check_upgrades(change: StackChange) -> Iterator[Finding]:
+    """Reject a Talos upgrade. It waits until its node is ready, so it is never a repair."""
+    topology = change.topology
+    nodes = [node for node in rebootable_members(topology, change.state) if change.pending.talos_upgrade(node)]
+    if nodes and not is_partial_update(pulumi.get_stack()):
+        message = f"cannot be installed on {node_list(nodes)}, because {_PROBLEM}"
+        hint = _describe_two_updates(topology, change.state) or _ADD_THIRD
+        yield Finding.at(topology.place_of_talos(nodes[0]), str(topology.talos_of(nodes[0])), message, hint)
+
+
+def check_moves(change: StackChange) -> Iterator[Finding]:
+    """Reject a move. It comes before any node joins or leaves, so the members in the state count."""
+    topology, state = change.topology, change.state
+    members = [name for name in state.joined if state.nodes[name].is_controlplane]
+    moves = [move for move in change.pending.moves if move.node.name in members]
+    if len(members) != 2 or len(moves) != 2 or topology.rollout.accept_quorum_loss or state.begun.is_unfinished:
+        return
+    for move in moves:
+        message = f"needs a reboot of {move.node.name}, but {_PROBLEM}"
+        hint = f"add a third control plane in an earlier update; {ACCEPT_HINT}"
+        yield Finding.at((*topology.place_of(move.node), "address"), move.new.address, message, hint)
+
+
+def check_reboots(topology: Topology, state: DeployedState, names: Collection[str], cause: str) -> Iterator[Finding]:
+    """Reject the reboots of the named nodes. ``cause`` is what needs them, such as "the new machine config"."""
+    nodes = [node for node in rebootable_members(topology, state) if node.name in names]
+    hint = _describe_two_updates(topology, state)
+    if len(nodes) == 2 and not state.begun.is_unfinished:  # If the first reboot repairs etcd, the second one stops it.
+        hint = _ADD_THIRD
+    if nodes and hint and not is_partial_update(pulumi.get_stack()):
+        yield Finding.at(("nodes",), NOTHING, f"{node_list(nodes)} must reboot for {cause}, but {_PROBLEM}", hint)
+
+
+def rebootable_members(topology: Topology, state: DeployedState) -> list[Node]:
+    """Return the control planes that an update may reboot, but only if etcd then has two members and must not stop.
+
+    A new control plane joins before any reboot, and a retiring one leaves after all of them.
+    """
+    count = len(topology.controlplanes) + len(_retiring(topology, state))
+    if count != 2 or topology.migration or topology.rollout.accept_quorum_loss or not state.is_bootstrapped:
+        return []
+    running = state.joined & state.configured
+    return [node for node in topology.controlplanes if node.name in running and not node.hold]
+
+
+def _retiring(topology: Topology, state: DeployedState) -> Sequence[Node]:
+    return [node for node in topology.retiring if node.is_controlplane and node.name in state.joined]
+
+
+def _describe_two_updates(topology: Topology, state: DeployedState) -> str:
+    """Return how to reboot a node while it is the only member, or "" if both members stay."""
+    if retiring := _retiring(topology, state):
+        return f"run `up` with only the retirement of {node_list(retiring)}, then make this change and run `up` again"
+    new = [node for node in topology.controlplanes if node.name not in state.nodes]
+    if new and state.kubeconfig:  # Until a first update has finished, the node may be a member already.
+        names = node_list(new)
+        return f"run `up` without {names}, then add {names} and run `up` again; or set {ACCEPT}: true"
+    return ""

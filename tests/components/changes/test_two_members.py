@@ -1,0 +1,125 @@
+"""Updates that would reboot a control plane while etcd has two members."""
+
+from dataclasses import replace
+from functools import cache
+from types import SimpleNamespace
+
+import pulumi
+import pytest
+from talos_stacks.components.changes import two_members
+from talos_stacks.components.changes.change import StackChange
+from talos_stacks.components.update.quorum import check_config_reboots, check_machine_reboots
+
+from talos_stacks.machineconfig import make_plan
+from talos_stacks.pulumi_state.begun_update import BegunUpdate
+from tests.components.changes.support import PLATFORM, deployed_resources, errors, read_state
+from tests.e2e.support.small import small_cluster
+from tests.versions import NEXT_TALOS_PATCH
+
+pytestmark = pytest.mark.slow
+
+CAUSES = ("upgrade", "config", "machine", "disk")
+WITHOUT_SECOND = "run `up` without cp2, then add cp2 and run `up` again; or set rollout.acceptQuorumLoss: true"
+RETIRE_FIRST = "run `up` with only the retirement of cp2, then make this change and run `up` again"
+ADD_THIRD = "add a third control plane"
+
+
+@pytest.fixture(scope="module")
+def plan(tmp_path_factory):
+    """Plan the control planes with these numbers. One with a minus retires, and ``cause`` reboots the others."""
+
+    @cache
+    def build(numbers, cause="", *, accept=False, only=""):
+        cluster = small_cluster("bare-metal") | {"manifests": {}, "rollout": {"acceptQuorumLoss": accept}}
+        cluster["network"] |= {"vip": "10.30.0.100", "interface": "eth0"}
+        template, worker = cluster["nodes"]
+        cluster["nodes"] = [worker]
+        patches = tmp_path_factory.mktemp("project") / "patches"
+        patches.mkdir()
+        (patches.parent / "talos-stacks.json").write_text("{}")
+        for number in map(int, numbers.split()):
+            name = f"cp{abs(number)}"
+            needs = cause if only in ("", name) else ""
+            address = f"10.30.0.{abs(number) + (20 if needs == 'move' else 10)}"
+            cluster["nodes"].append(template | {"name": name, "address": address, "retire": number < 0})
+            if needs == "config":
+                (patches / "node" / name).mkdir(parents=True)
+                (patches / "node" / name / "70-env.yaml").write_text("machine: {env: {SITE: north}}")
+        if cause == "upgrade":
+            cluster["versions"]["talos"] = NEXT_TALOS_PATCH
+        return make_plan(cluster, patches=patches)
+
+    return build
+
+
+async def rejection(old, new, cause, *, replaced=(), **state):
+    """Run the checks of a preview, and return their errors."""
+    change = StackChange(replace(read_state(deployed_resources(old)), **state), new, PLATFORM)
+    previous = SimpleNamespace(deployed=change.state)
+    checked = SimpleNamespace(plan=new, previous=previous, replaced=set(replaced), moves=change.pending.moves)
+    nodes = new.topology.nodes
+    names = [node.name for node in nodes]
+    try:
+        await check_config_reboots(checked, {n.name: pulumi.Output.from_input(change.render_text(n)) for n in nodes})
+        check_machine_reboots(checked, names if cause == "disk" else (), names if cause == "machine" else ())
+    except pulumi.RunError as error:
+        return str(error)
+    return "\n".join(errors(change))
+
+
+@pytest.mark.parametrize("cause", CAUSES)
+@pytest.mark.parametrize(
+    ("old", "new", "hint"),
+    [("1", "1 2", WITHOUT_SECOND), ("1 2", "1 -2", RETIRE_FIRST), ("1 2", "1 2", ADD_THIRD)],
+    ids=["second joins", "second retires", "both stay"],
+)
+async def test_reboot_of_one_of_two_members_is_rejected_with_a_way_out(plan, old, new, hint, cause):
+    error = await rejection(plan(old), plan(new, cause), cause)
+    assert "etcd loses quorum when one of 2 members reboots" in error and hint in error
+
+
+@pytest.mark.parametrize("cause", [*CAUSES, "move"])
+@pytest.mark.parametrize(
+    ("old", "new", "accept"),
+    [
+        pytest.param("1", "1", False, id="only member"),
+        pytest.param("1", "1 2", True, id="accepted"),
+        pytest.param("1", "1 2 3", False, id="two join first"),
+        pytest.param("1 2 3", "1 2 -3", False, id="third leaves last"),
+    ],
+)
+async def test_reboot_that_passes_the_quorum_check_is_accepted(plan, old, new, accept, cause):
+    assert await rejection(plan(old), plan(new, cause, accept=accept), cause) == ""
+
+
+@pytest.mark.parametrize(("old", "new"), [("1", "1 2"), ("1 2", "1 -2"), ("1", "-1 2"), ("1 2", "1 -2 3")])
+async def test_members_change_without_a_reboot(plan, old, new):
+    assert await rejection(plan(old), plan(new), "") == ""
+
+
+@pytest.mark.parametrize("cause", CAUSES)
+@pytest.mark.parametrize(("old", "new"), [("1", "-1 2"), ("1 2", "1 2 3"), ("1 2", "1 -2 3")])
+async def test_successor_or_third_member_joins_before_any_reboot(plan, old, new, cause):
+    assert await rejection(plan(old), plan(new, cause), cause) == ""
+
+
+@pytest.mark.parametrize(("old", "new", "is_rejected"), [("1", "1 2", False), ("1 2", "1 2 3", True)])
+async def test_move_counts_the_members_before_any_joins(plan, old, new, is_rejected):
+    assert (ADD_THIRD in await rejection(plan(old), plan(new, "move"), "move")) is is_rejected
+
+
+@pytest.mark.parametrize("cause", ["config", "move"])
+async def test_reboot_that_may_repair_a_member_is_left_to_the_quorum_check(plan, cause):
+    old = plan("1 2")
+    assert await rejection(old, plan("1 2", cause, only="cp2"), cause) == ""
+    assert await rejection(old, plan("1 2", cause), cause, begun=BegunUpdate(is_unfinished=True)) == ""
+
+
+async def test_replaced_member_does_not_reboot(plan):
+    assert await rejection(plan("1 2"), plan("1 2", "config"), "config", replaced=["cp1", "cp2"]) == ""
+
+
+@pytest.mark.parametrize("cause", CAUSES)
+async def test_partial_update_may_leave_the_reboot_out(plan, cause, monkeypatch):
+    monkeypatch.setattr(two_members, "is_partial_update", lambda _: True)
+    assert await rejection(plan("1"), plan("1 2", cause), cause) == ""
