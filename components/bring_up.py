@@ -265,12 +265,15 @@ class BringUp(pulumi.ComponentResource):
             return
         provisioned, membership = args.machines[node.name], self._registry.memberships[node.name]
         control_planes = [*self._control_planes, *args.leaving]
+        # An earlier update may have stopped before the node joined. Only a new Release accepts maintenance mode.
+        has_yet_to_join = self._deployed.kubeconfig is not None and node.name not in self._deployed.nodes
         options = self._lifecycle_options(
             replace_with=[membership],
             # An interrupted update must not leave the old entry beside the new one, and must leave the node's
             # ConfigurationApply marked as deleted. `talos_stacks.pulumi_state.leftovers` explains why.
             delete_before_replace=True,
             ignore_changes=["version", "schematic", "image"] if node.hold else None,
+            replace_on_changes=["version", "schematic"] if has_yet_to_join else None,
             depends_on=self._order.release_dependencies(node, *provisioned.dependencies, membership),
             hooks=_merge_hooks(
                 _merge_hooks(self._arrival_hooks, self._endpoints.replacement_hooks), args.rollout.release_gates

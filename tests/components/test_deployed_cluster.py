@@ -52,6 +52,14 @@ def test_provider_gets_the_removal_settings_of_the_update_that_retires_a_node(to
     assert ["STATE"] in json.loads(provider["removal"]).values()
 
 
+def test_new_version_replaces_only_the_release_of_a_node_that_has_yet_to_join(topology, state):
+    control_plane, worker = (node["name"] for node in topology["nodes"])
+    state[:] = [item for item in state if not item["urn"].endswith(f"{tokens.CONFIGURATION_APPLY}::{worker}")]
+    requests = preview(topology).requests
+    assert list(requests["Release", worker].replaceOnChanges) == ["version", "schematic"]
+    assert not requests["Release", control_plane].replaceOnChanges
+
+
 def test_config_that_must_stop_at_the_quorum_check_stops_the_preview(topology, state):
     topology |= {"rollout": {"applyMode": "reboot"}, "endpoint": "https://api.example.net:6443"}
     state[:] = deployed_resources(make_plan(topology, patches=ROOT / "patches"))
