@@ -97,7 +97,9 @@ class TimeLimit(RolloutPart):
         plan = await self._planner.plan()
         left = [name for name, steps in plan.steps.items() if {(name, step.kind) for step in steps} - self._taken]
         unplanned = sorted(name for name, event in self._postponed.items() if event.is_set() and name not in left)
-        return TimeLimitReached([*unplanned, *left])
+        changed = {name for name, _ in self._taken}
+        untouched = [name for name in (*unplanned, *left) if name not in changed]
+        return TimeLimitReached(untouched, begun=[name for name in (*unplanned, *left) if name in changed])
 
     async def wait_unless_postponed(self, name: str, resource: pulumi.Resource) -> None:
         """Wait for the step of a node's resource, or until the node is left to the next update."""

@@ -72,7 +72,7 @@ def test_kubernetes_upgrade_pauses_before_it_begins_and_before_the_kubelets(rehe
         stopped_pulumi(lab, limit="0s")
         assert lab.machines_with("configuration", since) == []
         with day_passes_at(lab, "configuration"):
-            stopped_command(lab)
+            assert f"{CONTROL_PLANES[0]}: its control plane runs Kubernetes" in " ".join(stopped_command(lab).split())
         assert set(lab.machines_with("configuration", since)) == {CONTROL_PLANES[0]}
         lab.up()
         assert_converged(lab)

@@ -127,7 +127,8 @@ class _Upgrade:
         batches = [*self._order.batches(damaged), *self._order.batches(outdated.keys() - damaged)]
         for index, batch in enumerate(batches):
             if is_pause_requested(self._client_pool.credentials):  # A kubelet may be older than the API servers.
-                raise TimeLimitReached(name for later in batches[index:] for name in later.nodes)
+                left = [name for later in batches[index:] for name in later.nodes]
+                raise TimeLimitReached(left, kubernetes=self._kubernetes.version)
             await all_of(upgrade(outdated[name], is_first=bool(batch.soak)) for name in batch.nodes)
 
     async def _find_unfinished_soaks(self, configs: Sequence[NodeConfig]) -> set[str]:

@@ -1,7 +1,7 @@
 """The time limit of an update, after which no further node begins."""
 
 import time
-from collections.abc import Iterable
+from collections.abc import Collection
 from dataclasses import dataclass
 from typing import Self
 
@@ -17,9 +17,21 @@ STOP_AFTER = "TALOS_STACKS_STOP_AFTER"
 class TimeLimitReached(OperationError):  # noqa: N818 - nothing has failed
     """The update ends with work left. Only an error keeps Pulumi from taking the remaining steps."""
 
-    def __init__(self, left: Iterable[str]) -> None:
+    def __init__(self, left: Collection[str], *, begun: Collection[str] = (), kubernetes: str = "") -> None:
+        """Name the nodes that are ``left`` untouched, and those that have ``begun`` and have steps left.
+
+        ``kubernetes`` is the version of the control plane if only the kubelets of the ``left`` nodes lack it.
+        """
         names = join_names(left, limit=20)
-        super().__init__(progress.time_limit(f"stopped before changing {names}; run `talos-stacks up` to continue"))
+        places = []
+        if left:
+            places.append(f"upgrading the kubelet on {names}" if kubernetes else f"changing {names}")
+        if begun:
+            places.append(f"the remaining steps of {join_names(begun, limit=20)}")
+        detail = f"stopped before {', and before '.join(places)}"
+        if kubernetes:
+            detail = f"the control plane runs Kubernetes {kubernetes}, and the update {detail}"
+        super().__init__(progress.time_limit(f"{detail}; run `talos-stacks up` to continue"))
 
 
 @dataclass(frozen=True)

@@ -16,6 +16,7 @@ from talos_stacks.cli.output.progress.engine_output import (
     message_of,
 )
 from talos_stacks.cli.output.resource_kinds import describe_kind
+from talos_stacks.clients.talos.kubernetes_images import COMPONENTS, KUBELET
 from talos_stacks.health.polling import HEARTBEAT_INTERVAL
 from talos_stacks.lifecycle.rollout.steps import RolloutPlan, StepKind
 from talos_stacks.progress import EventKind, ProgressEvent
@@ -134,6 +135,7 @@ class Progress:
         self._owners: dict[str, Row] = {}  # by the URN of a step
         self._errors: dict[str, str] = {}  # by URN
         self._imported: set[str] = set()  # the names of rows
+        self._upgraded: dict[str, set[str]] = {}  # the Kubernetes components whose upgrade has begun, by node
 
     @property
     def in_order(self) -> tuple[Row, ...]:
@@ -196,6 +198,8 @@ class Progress:
             step = owner.running.pop(urn)
             if has_failed or urn in self._errors:
                 owner.unfinished = _describe_failure(owner, step, self._errors.get(urn, ""))
+                if urn_type(urn) == tokens.KUBERNETES and is_time_limit(self._errors.get(urn, "")):
+                    self._record_paused_upgrade(step)
             elif step.done:
                 if owner.name in self._imported and step.running in _IMPORTS:
                     step = step._replace(done=_IMPORTS[step.running])
@@ -208,6 +212,18 @@ class Progress:
             if row is owner or row.reporter == urn or (owner and row.is_bystander):
                 row.activity = ""
 
+    def _record_paused_upgrade(self, step: Step) -> None:
+        """A Kubernetes upgrade pauses only before a batch of kubelets, so all that it has begun is finished."""
+        for name, components in self._upgraded.items():
+            row = self.rows[name]
+            if KUBELET.name in components:
+                row.done.append(step.done)
+                row.queued = [queued for queued in row.queued if queued != step.running]
+            else:
+                row.done.append(f"its control plane {step.done}")
+        for row in self.rows.values():
+            row.queued = ["upgrading the kubelet" if queued == step.running else queued for queued in row.queued]
+
     def _report(self, event: ProgressEvent, urn: str, now: float) -> Iterator[tuple[Row, str, None]]:
         if event.kind is EventKind.IMPORT:
             self._imported.add(event.node or CLUSTER)
@@ -215,6 +231,9 @@ class Progress:
         if event.kind not in _ROW_EVENTS or not is_about_node:
             return
         row, text = self._row(event.node), event.description
+        component = text.partition(" ")[0]
+        if event.kind is EventKind.STEP and any(component == known.name for known in COMPONENTS):
+            self._upgraded.setdefault(row.name, set()).add(component)
         for other in self.rows.values():
             if other is row:
                 continue
