@@ -133,6 +133,7 @@ NOTES: tuple[ChangeRule[str], ...] = (
     ChangeRule(secrets_encryption.describe_next_step),
     ChangeRule(cni.describe_cni_change),
     ChangeRule(contract.describe_raise),
+    ChangeRule(talos_upgrade.describe_unfinished_upgrades),
     ChangeRule(talos_upgrade.describe_upgrades),
     ChangeRule(kubernetes_upgrade.describe_upgrade),
     ChangeRule(create_only.describe_kept_secrets),

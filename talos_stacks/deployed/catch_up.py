@@ -12,7 +12,7 @@ from dataclasses import dataclass, replace
 from talos_stacks.clients.kubernetes import Node as KubernetesNode
 from talos_stacks.clients.talos import Credentials, NotReady, TalosError, decode
 from talos_stacks.clients.talos.pool import ClientPool
-from talos_stacks.deployed.found_work import with_address, with_config, with_talos
+from talos_stacks.deployed.found_work import with_address, with_config, with_talos, with_unbooted
 from talos_stacks.deployed.state import Ahead, DeployedState, InstalledTalos
 from talos_stacks.health.conditions import Unmet
 from talos_stacks.health.polling import Report, WaitOptions, poll_until
@@ -20,7 +20,7 @@ from talos_stacks.health.probes import NODE_PROBE
 from talos_stacks.health.try_mode import is_on_trial
 from talos_stacks.lifecycle.address_move.locate import Location, query_location
 from talos_stacks.lifecycle.address_move.spec import MANUAL
-from talos_stacks.lifecycle.node.annotations import marker_in
+from talos_stacks.lifecycle.node.annotations import Phase, marker_in
 from talos_stacks.lifecycle.node.early_config import MARK
 from talos_stacks.lifecycle.node.own_work import has_unfinished_step
 from talos_stacks.lifecycle.node.routes import routes_during_moves
@@ -31,7 +31,8 @@ from talos_stacks.lifecycle.talos_upgrade.interrupted import nodes_by_address
 from talos_stacks.machineconfig.address_move import has_static_address
 from talos_stacks.machineconfig.config_images import ConfigImages
 from talos_stacks.machineconfig.manual_edits import own_config
-from talos_stacks.releases.versions import release_of
+from talos_stacks.machineconfig.schematic import FactoryInstaller
+from talos_stacks.releases.versions import ImageRef, release_of
 from talos_stacks.topology import Topology
 
 _LONGEST_WAIT = 180.0
@@ -238,10 +239,18 @@ def _with_talos(
     if name not in state.releases:
         return state
     node = kubernetes_nodes.get(observed.location.machine.address)
-    has_marker = bool(node and marker_in(node.annotations))
-    if not TalosUpgrade.between(observed.talos, state.releases[name]) and not has_marker:
+    marker = marker_in(node.annotations) if node else None
+    if not TalosUpgrade.between(observed.talos, state.releases[name]) and not marker:
         return state
+    # The legacy call reboots by itself, so a node that still has the same boot has not accepted that call.
+    if marker and marker.boot == observed.location.boot and marker.phase is not Phase.UPGRADING:
+        state = with_unbooted(state, name, _talos_in(marker.image))
     return with_talos(state, name, observed.talos)
+
+
+def _talos_in(installer: str) -> InstalledTalos:
+    from_factory = FactoryInstaller.parse(installer)
+    return InstalledTalos(release_of(ImageRef.parse(installer).tag), from_factory.schematic_id if from_factory else "")
 
 
 def _with_config(state: DeployedState, name: str, location: Location) -> DeployedState:

@@ -25,6 +25,11 @@ def with_talos(state: DeployedState, name: str, talos: InstalledTalos) -> Deploy
     return replace(state, releases={**state.releases, name: talos}, ahead=ahead)
 
 
+def with_unbooted(state: DeployedState, name: str, talos: InstalledTalos) -> DeployedState:
+    """Return the state with the Talos that a node's next boot runs."""
+    return replace(state, ahead=replace(state.ahead, unbooted={**state.ahead.unbooted, name: talos}))
+
+
 def with_config(state: DeployedState, name: str, text: str) -> DeployedState:
     """Return the state with the machine config that a node has."""
     applied = state.nodes[name]
@@ -44,6 +49,7 @@ def found_work(stored: DeployedState, caught_up: DeployedState) -> FoundWork:
         talos={name: FoundTalos(*caught_up.releases[name]) for name in ahead.releases},
         configs={name: _refer_to(caught_up.nodes[name].text, _stored_configs(stored, name)) for name in ahead.configs},
         unchecked=sorted(ahead.unchecked),
+        unbooted={name: FoundTalos(*talos) for name, talos in ahead.unbooted.items()},
     )
 
 
@@ -54,6 +60,8 @@ def with_found_work(state: DeployedState, found: FoundWork) -> DeployedState:
         state = with_address(state, name, address)
     for name, talos in found.talos.items():
         state = with_talos(state, name, InstalledTalos(talos.version, talos.schematic))
+    for name, talos in found.unbooted.items():
+        state = with_unbooted(state, name, InstalledTalos(talos.version, talos.schematic))
     for name, config in found.configs.items():
         state = with_config(state, name, _text_of(config, _stored_configs(state, name)))
     return state

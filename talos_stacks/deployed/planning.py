@@ -36,6 +36,7 @@ def deployed_node(state: DeployedState, name: str) -> NodeState:
         kubernetes=state.kubernetes_images_of(name),
         config=state.configurations.get(name, ""),
         has_data=name not in state.reset_nodes and name not in state.replaced_nodes,
+        unbooted=state.ahead.unbooted.get(name),
     )
 
 

@@ -116,6 +116,8 @@ class Ahead:
     """The nodes that did not respond, and those whose unfinished upgrade only an unreachable Kubernetes can show."""
     obstacles: Mapping[str, str] = field(default_factory=dict)
     """Why no update can go on from a node's unfinished move, unless it replaces that node."""
+    unbooted: Mapping[str, InstalledTalos] = field(default_factory=dict, kw_only=True)
+    """The Talos that a node has installed and not booted yet. Its next upgrade first reboots it into that."""
 
     @property
     def nodes(self) -> Set[str]:

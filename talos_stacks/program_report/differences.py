@@ -44,6 +44,8 @@ class NodeDifference:
     """The change from the config in the state."""
     running_config: ConfigChange | None = None
     """The change from the config that the node runs. It is ``config``, unless a manual edit is known."""
+    boots_other_talos: bool = False
+    """Whether its upgrade first reboots it into another Talos, which an unfinished upgrade has installed."""
 
 
 @dataclass(frozen=True)

@@ -8,13 +8,13 @@ from talos_stacks.program_report.machines import MachineChange
 from talos_stacks.pulumi_state.host_outage import HostOutage
 from talos_stacks.pulumi_state.vm_migrations import VmMigration
 
-VERSION = 3
+VERSION = 4
 """A release that changes any class in the report increments this. A command rejects any other version."""
 
 
 @dataclass(frozen=True)
 class FoundTalos:
-    """The Talos that a node runs."""
+    """The Talos that a node runs or has installed."""
 
     version: str
     schematic: str
@@ -46,6 +46,8 @@ class FoundWork:
     configs: Mapping[str, FoundConfig] = field(default_factory=dict)
     unchecked: Sequence[str] = ()
     """The nodes that could not be queried."""
+    unbooted: Mapping[str, FoundTalos] = field(default_factory=dict)
+    """The Talos that a node has installed and not booted yet."""
 
 
 @dataclass(frozen=True)

@@ -12,7 +12,7 @@ from talos_stacks.clients.kubernetes import KubernetesError, nodes
 from talos_stacks.clients.talos import Client, Code, TalosError
 from talos_stacks.deployed import catch_up as module
 from talos_stacks.deployed.found_work import found_work, with_config, with_found_work
-from talos_stacks.deployed.state import Ahead
+from talos_stacks.deployed.state import Ahead, InstalledTalos
 from talos_stacks.deployed.update_record import UpdateRecord
 from talos_stacks.health.polling import WaitOptions
 from talos_stacks.health.try_mode import mark_as_tried
@@ -58,7 +58,9 @@ from tests.versions import KUBERNETES, NEXT_KUBERNETES_PATCH, NEXT_TALOS_PATCH, 
 CONFIG_ONLY = Targets([TARGET])
 NEW_TALOS = Targets([APPLIED.replace(TALOS, NEXT_TALOS_PATCH)])
 CORDONED = {OLD: SimpleNamespace(annotations={CORDON: "true"})}
-INSTALLED = {OLD: SimpleNamespace(annotations={ANNOTATION: Marker(Phase.INSTALLED, "boot", "installer").text})}
+UNBOOTED = InstalledTalos(NEXT_TALOS_PATCH, "a" * 64)
+INSTALLER = f"factory.talos.dev/metal-installer/{UNBOOTED.schematic}:{UNBOOTED.version}"
+INSTALLED = {OLD: SimpleNamespace(annotations={ANNOTATION: Marker(Phase.INSTALLED, "boot", INSTALLER).text})}
 BY_HAND = "baseRuntimeSpecOverrides: {a: b}"
 
 
@@ -202,7 +204,17 @@ def test_installed_version_replaces_the_stored_one(catch_up):
 
 def test_update_asks_kubernetes_again_for_an_installation_that_has_not_booted(catch_up):
     state = catch_up({OLD: (APPLIED, APPLIED)}, NEW_TALOS, report=print, kubernetes=[None, INSTALLED])
-    assert state.ahead == Ahead(releases={WORKER})
+    assert state.ahead == Ahead(releases={WORKER}, unbooted={WORKER: UNBOOTED})
+
+
+@pytest.mark.parametrize(
+    ("phase", "boot", "must_boot"),
+    [(Phase.INSTALLING, "boot", True), (Phase.INSTALLED, "earlier boot", False), (Phase.UPGRADING, "boot", False)],
+)
+def test_command_learns_of_an_installation_until_it_has_booted(catch_up, phase, boot, must_boot, tmp_path, monkeypatch):
+    node = SimpleNamespace(annotations={ANNOTATION: Marker(phase, boot, INSTALLER).text})
+    state = through_report(catch_up({OLD: (APPLIED, APPLIED)}, kubernetes=[{OLD: node}]), tmp_path, monkeypatch)
+    assert state.ahead == Ahead(releases={WORKER}, unbooted={WORKER: UNBOOTED} if must_boot else {})
 
 
 @pytest.mark.parametrize("report", [None, print], ids=["preview", "update"])

@@ -75,15 +75,17 @@ def _compare_node(
             is_renamed=new is None and has_successor,
         )
     config = compare_configs(name, old, new, topology)
+    must_boot = old.unbooted is not None and new.talos is not None
     return NodeDifference(
         is_deployed=True,
         is_desired=True,
         has_data=True,
         moves=bool(old.address and new.address) and old.address != new.address,
-        upgrades_talos=TalosUpgrade.between(old.talos, new.talos) is not None,
+        upgrades_talos=must_boot or TalosUpgrade.between(old.talos, new.talos) is not None,
         upgrades_kubernetes=bool(image_changes(old.kubernetes, new.kubernetes)),
         config=config,
         running_config=config,
+        boots_other_talos=TalosUpgrade.between(old.unbooted, new.talos) is not None,
     )
 
 

@@ -27,6 +27,8 @@ class NodeState:
     has_data: bool = True
     """False for a node that was reset, or whose old machine has already been removed."""
     is_kubeadm: bool = False
+    unbooted: InstalledTalos | None = None
+    """The Talos that an unfinished upgrade has installed, and that the next boot runs."""
 
 
 @dataclass(frozen=True)

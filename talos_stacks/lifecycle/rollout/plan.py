@@ -97,7 +97,7 @@ def _changes(name: str, cluster: ClusterDifference, facts: UpdateFacts) -> Itera
     shares_drains = not facts.is_partial and not cluster.is_migration  # A migration has its own order.
     upgrades_talos = node.upgrades_talos and facts.includes(name, StepKind.UPGRADE)
     if upgrades_talos:
-        step = Step(StepKind.UPGRADE, drains=True, reboots=True)
+        step = Step(StepKind.UPGRADE, drains=True, reboots=True, reboots_twice=node.boots_other_talos and not goes_down)
         yield _in_same_drain(step) if goes_down and shares_drains else step
 
     has_open_drain = shares_drains and (goes_down or upgrades_talos)

@@ -32,6 +32,8 @@ class Step:
     """The node is still drained from the step before, and keeps that step's rollout slot."""
     is_tried: bool = False
     """Talos reverts the step unless the node stays reachable and healthy."""
+    reboots_twice: bool = False
+    """The node first boots what an unfinished upgrade has installed."""
 
 
 @dataclass(frozen=True)
@@ -60,6 +62,10 @@ class RolloutPlan:
         """Return the kinds of the steps that a node takes after one of this kind."""
         later = list(StepKind)[list(StepKind).index(kind) + 1 :] if kind else []
         return [step.kind for step in self.steps.get(name, ()) if step.kind in later]
+
+    def count_reboots(self, name: str) -> int:
+        """Return how often a node reboots."""
+        return sum(step.reboots + step.reboots_twice for step in self.steps.get(name, ()))
 
     def batches(self, kind: StepKind) -> list[Batch]:
         """Return the batches and soaks of one kind of step. A step that shares a drain has no batch of its own."""

@@ -58,7 +58,8 @@ def test_note_for_one_drifted_worker_mentions_only_its_kubelet():
     change = upgrade(KUBERNETES, KUBERNETES)
     change.state.kubernetes["lab-worker-02"] = {"kubelet": f"ghcr.io/siderolabs/kubelet:{NEXT_KUBERNETES_PATCH}"}
     assert notes(change) == [
-        f"plan: Kubernetes {NEXT_KUBERNETES_PATCH} to {KUBERNETES}: 1 kubelet, one at a time; no node reboots"
+        f"plan: Kubernetes {NEXT_KUBERNETES_PATCH} to {KUBERNETES}: 1 kubelet on lab-worker-02, one at a time; no node"
+        " reboots"
     ]
 
 

@@ -1,5 +1,7 @@
 """Format a preview as JSON data."""
 
+from collections.abc import Iterable, Iterator
+from dataclasses import replace
 from typing import Any
 
 from talos_stacks.cli.commands.preview.summary import Preview, VersionChange
@@ -61,11 +63,19 @@ def to_json(summary: Preview) -> dict[str, Any]:
 
 def plan_json(plan: RolloutPlan) -> list[dict[str, Any]]:
     """Return each node's steps."""
-    return [{"node": name, "steps": [*map(_step_json, steps)]} for name, steps in plan.steps.items()]
+    return [{"node": name, "steps": [*_steps_json(steps)]} for name, steps in plan.steps.items()]
 
 
 def _erasure_json(erasure: Erasure, summary: Preview) -> dict[str, str]:
     return {"node": erasure.node, "description": erasure.describe(summary.unreachable_removals)}
+
+
+def _steps_json(steps: Iterable[Step]) -> Iterator[dict[str, Any]]:
+    """List a step twice if it reboots twice, so that a reader can count the reboots."""
+    for step in steps:
+        yield _step_json(step)
+        if step.reboots_twice:
+            yield _step_json(replace(step, drains=False))
 
 
 def _step_json(step: Step) -> dict[str, Any]:

@@ -172,6 +172,7 @@ class Preview:
             self.moving,
             self.changed,
             self.edited,
+            self.rollout.rebooted,
         )
         return any(
             (*node_changes, self.unreachable, self.manifests, self.talos_access, self.resources, self.is_incomplete)

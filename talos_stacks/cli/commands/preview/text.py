@@ -77,7 +77,8 @@ def headline(preview: Preview) -> Iterator[tuple[str, str]]:
         yield "Removed without a drain, unless it answers again", f"{name} ({error})"
     rebooted: dict[str, list[str]] = {}
     for name in plan.rebooted:
-        drains, reboots = sum(step.drains for step in plan.steps[name]), sum(step.reboots for step in plan.steps[name])
+        drains = sum(step.drains for step in plan.steps[name])
+        reboots = plan.count_reboots(name)
         title = f"{drained} and rebooted"
         if reboots > 1:
             title = f"{drained} {_TIMES[drains]} and rebooted {_TIMES[reboots]}"
