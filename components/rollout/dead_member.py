@@ -4,6 +4,7 @@ A retiring node is otherwise removed last. Until then, every health gate would w
 DaemonSet's rolling update for its Node. The gates would also wait for a learner, so that loses its member too.
 """
 
+import asyncio
 from typing import TYPE_CHECKING
 
 import pulumi
@@ -11,13 +12,15 @@ import pulumi
 from talos_stacks import progress
 from talos_stacks.clients.talos import Credentials, NotReady, TalosError
 from talos_stacks.health.conditions import API_RESPONDS
-from talos_stacks.health.polling import WaitOptions, find_failing
+from talos_stacks.health.polling import WaitOptions, assume, find_failing, retry_unknown
+from talos_stacks.health.unmet import Unknown
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.spec import Task
 from talos_stacks.lifecycle.node.task_inputs import task_fields
 from talos_stacks.topology import Node, Topology
 
 from ..runtime.progress_log import log_info
+from .context import log_progress
 
 if TYPE_CHECKING:
     from talos_stacks.lifecycle.node.etcd_member import EtcdMembership
@@ -31,7 +34,7 @@ async def remove_dead_member(topology: Topology, node: Node, credentials: Creden
     """
     from talos_stacks.health.lease import renewal_timeout  # not needed in a preview
     from talos_stacks.lifecycle.node.etcd_member import EtcdMembership
-    from talos_stacks.lifecycle.node.kubernetes_node import MachineNode
+    from talos_stacks.lifecycle.node.kubernetes_node import MachineNode, is_api_down
     from talos_stacks.lifecycle.node_removal.run import dead_after
 
     task = Task(**task_fields(topology, node, topology.controlplanes))
@@ -48,12 +51,32 @@ async def remove_dead_member(topology: Topology, node: Node, credentials: Creden
                 await _remove_member(node, member, "is only a learner")
             return False
         # Its Node's Ready condition would be no evidence: that outlasts the machine while Kubernetes cannot write.
-        if 0 < renewed < await machine_node.last_heartbeat():
+        renews = await _renews_lease(machine_node, renewed, wait_options)
+        if isinstance(renews, Unknown):
+            # Without an API server no kubelet can renew, and the member would hold up the repair of that.
+            if not (node.is_controlplane and await is_api_down(client_pool, task.control_planes, wait_options)):
+                pulumi.log.warn(f"{node.name} does not respond, but stays for now; its Lease is unknown: {renews.seen}")
+                return False
+            renews = assume(renews, False, log_progress, f"{node.name} counts as dead, although its Lease is unknown")
+        if renews:
             pulumi.log.warn(f"{node.name} does not respond, but its kubelet renews its Lease, so it is not dead")
             return False
         if node.is_controlplane and await member.is_member():
             await _remove_member(node, member, "does not respond")
         return await _delete_node(task, machine_node)
+
+
+async def _renews_lease(
+    machine_node: "MachineNode", earlier: float | Unknown, wait_options: WaitOptions
+) -> bool | Unknown:
+    """Compare two readings of the Lease that are ``wait_options.timeout`` apart. ``earlier`` is that old."""
+    if isinstance(earlier, Unknown):
+        earlier = await machine_node.last_heartbeat()
+        if isinstance(earlier, Unknown):
+            return earlier
+        await asyncio.sleep(wait_options.timeout)
+    latest = await retry_unknown(machine_node.last_heartbeat, wait_options)
+    return latest if isinstance(latest, Unknown) else earlier < latest
 
 
 async def _remove_member(node: Node, member: "EtcdMembership", reason: str) -> None:

@@ -2,10 +2,11 @@
 
 import pulumi
 
-from talos_stacks.clients.talos import Credentials, TalosError
+from talos_stacks.clients.talos import Credentials
 from talos_stacks.clients.talos.kubernetes_images import images
 from talos_stacks.clients.talos.pool import Addressable
-from talos_stacks.health.polling import WaitOptions, label
+from talos_stacks.health.polling import WaitOptions, assume, label
+from talos_stacks.health.try_mode import wait_for_configs
 from talos_stacks.machineconfig.manual_edits import edited_paths
 
 
@@ -20,17 +21,16 @@ async def check_image_drift(
 ) -> None:
     """Raise ``pulumi.RunError`` if the node runs a Kubernetes image that is in neither config. Warn about other edits.
 
-    The apply would change all components at once, by any number of minor versions. A node that cannot report its
-    config passes, because the apply may be what repairs it.
+    The apply would change all components at once, by any number of minor versions. A node that answers with an error
+    passes with a warning, because the apply may be what repairs it. Raises NotReady if the node does not answer.
     """
-    try:
-        async with wait_options.client_pool(credentials) as client_pool:
-            client = await client_pool.client(node)
-            running = stored = await client.machine_configuration()
-            if is_staged:  # the active config is then older than the applied one
-                stored = (await client.machine_configurations()).get("persistent", running)
-    except TalosError:
+    answer = await wait_for_configs(node, credentials, wait_options)
+    consequence = f"{label(node)}: its config is unreadable, so this one may revert changes made outside Pulumi"
+    configs = assume(answer, {}, wait_options.report, consequence)
+    running = configs.get("v1alpha1")
+    if running is None:
         return
+    stored = configs.get("persistent", running) if is_staged else running  # A staged config is not active yet.
     if running not in (applied, desired):
         _check_images(node, applied, running, desired)
     if paths := edited_paths(applied, stored, desired):

@@ -144,4 +144,5 @@ class ServerGate(RolloutPart):
         from talos_stacks.lifecycle.servers.run import ServerControl
 
         secrets = {it: await self._config.require_secret(it).future() or "" for it in platform_secrets(self._topology)}
-        return ServerControl(self._topology, node, secrets, await self._credentials(), self._wait_options)
+        credentials = await self._credentials()
+        return ServerControl(self._topology, node, secrets, credentials, self._wait_options, deployed=self._state.nodes)

@@ -30,6 +30,9 @@ Checks = Iterable[tuple[Addressable, Sequence[Condition]]]
 HEARTBEAT_INTERVAL = 30.0
 """Seconds between progress lines during a long wait."""
 
+BRIEF_OUTAGE = 20.0
+"""Seconds for which a guard repeats an unanswered query, before it assumes an answer so as not to block a repair."""
+
 _NO_RESULT = Unmet("no probe finished before the timeout", "check the node's console", "the Talos API to respond")
 
 
@@ -197,6 +200,15 @@ async def report_heartbeats(report: Report, line: Callable[[float], str]) -> Asy
 def warn(report: Report, message: str) -> None:
     """Report a warning, such as a skipped precaution with its reason. Unlike progress, it stays on the screen."""
     report(progress.warning("", message))
+
+
+async def retry_unknown(query: Callable[[], Awaitable[T | Unknown]], wait_options: WaitOptions) -> T | Unknown:
+    """Repeat a query whose result is unknown for a few seconds, so that a brief outage leads to no assumption."""
+    clock = asyncio.get_running_loop().time
+    deadline = clock() + min(wait_options.timeout, BRIEF_OUTAGE)
+    while isinstance(answer := await query(), Unknown) and clock() < deadline:
+        await asyncio.sleep(1)
+    return answer
 
 
 def assume(answer: T | Unknown, value: T, report: Report, consequence: str) -> T:

@@ -8,10 +8,14 @@ Source: ApplyConfiguration in v1alpha1_server.go and RollbackToConfigAfter in v1
 import re
 from collections.abc import Mapping
 from datetime import UTC, datetime, timedelta
+from functools import partial
 
-from talos_stacks.clients.talos import Client, TalosError
+from talos_stacks.clients.talos import Client, Credentials, TalosError
 from talos_stacks.clients.talos.errors import INTERRUPTED
-from talos_stacks.health.unmet import Unmet
+from talos_stacks.clients.talos.pool import Addressable
+from talos_stacks.health.conditions import in_maintenance
+from talos_stacks.health.polling import WaitOptions, poll_until, retry_unknown
+from talos_stacks.health.unmet import Unknown, Unmet
 
 GRACE = 15.0
 """Seconds by which a revert may be late, because Talos starts its timer only when it has validated the config."""
@@ -40,6 +44,24 @@ def is_on_trial(configs: Mapping[str, str]) -> bool:
     """Return whether a node with these configs, by ID, has a revert ahead. An overdue one no longer counts."""
     end = trial_end(configs.get("v1alpha1", ""))
     return end is not None and datetime.now(UTC) < end + timedelta(seconds=GRACE)
+
+
+async def wait_for_configs(
+    machine: Addressable, credentials: Credentials, wait_options: WaitOptions
+) -> Mapping[str, str] | Unknown:
+    """Return a node's configs by ID once it has no revert ahead. A node in maintenance mode has none.
+
+    The result is unknown if the node keeps answering with an error. Raises NotReady if it does not answer.
+    """
+
+    async def query() -> Mapping[str, str] | Unknown:
+        try:
+            return await poll_until(machine, partial(settled_configs, await client_pool.client(machine)), wait_options)
+        except TalosError as error:
+            return {} if await in_maintenance(client_pool, machine) else Unknown.from_error(error)
+
+    async with wait_options.client_pool(credentials) as client_pool:
+        return await retry_unknown(query, wait_options)
 
 
 async def settled_configs(client: Client) -> Mapping[str, str] | Unmet:

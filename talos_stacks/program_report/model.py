@@ -81,5 +81,7 @@ class ProgramReport:
     """The VMs that may change or are held, by node name. Only Pulumi's steps say which of them the update changes."""
     unverified: Sequence[str] = ()
     """Why nodes are not known to run their configs at the end of an update."""
+    unrefreshed: Sequence[str] = ()
+    """The names of the nodes, and descriptions of other things, that a refresh could not read. A warning says why."""
     deviating: Sequence[str] = ()
     """The nodes whose drains or reboots may differ from the plan. A warning has told the user why."""

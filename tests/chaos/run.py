@@ -247,7 +247,7 @@ class Update:
     async def _differences(self, client_pool: ClientPool, node: Node) -> list[str]:
         name, installation = node.name, self._installations[node.name]
         installed = await refresh.release(installation.machine, self._credentials)
-        membership_drift = await refresh.membership(self._membership(name), self._credentials, print)
+        membership_drift = await refresh.membership(self._membership(name), self._credentials)
         running = await (await client_pool.client(node)).machine_configuration()
         desired = {"version": installation.version, "schematic": installation.schematic}
         changed = effects_of_texts(running, self._configs[name], 14)

@@ -94,3 +94,12 @@ def test_report_of_a_program_that_has_run_for_the_refresh_is_ignored(run, fake_p
     assert value.text not in run("up", "--yes", "--stack", "lab", "--run-program")[1]
     monkeypatch.setenv("PULUMI_RUN_PROGRAM", "true")
     assert value.text not in run("preview", "--stack", "lab")[1]
+
+
+@pytest.mark.parametrize(("unrefreshed", "code"), [([], 0), (["the state of the manifests"], 2)])
+def test_drift_check_is_not_clean_if_the_refresh_has_missed_something(run, fake_pulumi, monkeypatch, unrefreshed, code):
+    monkeypatch.setattr("talos_stacks.cli.commands.preview.changes._ask_nodes", lambda *given, **_: (given[2], {}))
+    fake_report(fake_pulumi, differences=Differences(CLUSTER), unrefreshed=unrefreshed)
+    result, out, _ = run("preview", "--stack", "lab", "--refresh", "--output", "markdown")
+    assert result == code
+    assert ("not everything could be checked" if unrefreshed else "no changes") in out

@@ -12,7 +12,7 @@ from grpclib.client import ServiceMethod
 from talos_stacks.clients.talos import decode, tls
 from talos_stacks.clients.talos.connection import Connection, Request, Response
 from talos_stacks.clients.talos.credentials import Credentials
-from talos_stacks.clients.talos.errors import NO_RESPONSE, Code, RouteLostError, TalosError, WrongMachineError
+from talos_stacks.clients.talos.errors import INTERRUPTED, Code, RouteLostError, TalosError, WrongMachineError
 from talos_stacks.clients.talos.gen import common_pb2, cosi_pb2, image_pb2, lifecycle_pb2, machine_pb2, storage_pb2
 from talos_stacks.clients.talos.gen.cosi_grpc import StateStub
 from talos_stacks.clients.talos.gen.image_grpc import ImageServiceStub
@@ -541,7 +541,7 @@ class Client:
 
         return await self._with_retries(collect)
 
-    async def _with_retries(self, call: Callable[[], Awaitable[T]], retry_on: frozenset[Code] = NO_RESPONSE) -> T:
+    async def _with_retries(self, call: Callable[[], Awaitable[T]], retry_on: frozenset[Code] = INTERRUPTED) -> T:
         for _ in range(self._attempts - 1):
             try:
                 return await call()

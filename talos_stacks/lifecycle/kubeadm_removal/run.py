@@ -44,14 +44,14 @@ async def remove_kubeadm_machine(
         await _Removal(removal, client_pool, wait_options, cloud).run()
 
 
-async def is_back(removal: KubeadmRemoval, credentials: Credentials) -> bool | None:
-    """Return whether a removed machine has registered its Node again; None if that is unknown."""
+async def is_back(removal: KubeadmRemoval, credentials: Credentials) -> bool | Unknown:
+    """Return whether a removed machine has registered its Node again."""
     wait_options = WaitOptions(timeout=15)
     try:
         async with wait_options.client_pool(credentials) as client_pool:
             node = await MachineNode(removal, client_pool, wait_options).read()
-    except (NotReady, TalosError, CredentialsError, KubernetesError):
-        return None
+    except (NotReady, TalosError, CredentialsError, KubernetesError) as error:
+        return Unknown.from_error(error)
     return node is not None and (node.is_foreign or not removal.address_is_kept)
 
 

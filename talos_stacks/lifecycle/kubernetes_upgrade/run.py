@@ -121,7 +121,7 @@ class _Upgrade:
                 await gates.recovery.wait(machine)
 
         await all_of(upgrade(config) for config in configs if config.member.machine.name not in outdated)
-        upgraded = (config.member.machine for config in configs if config.member.machine.name not in outdated)
+        upgraded = [config.member.machine for config in configs if config.member.machine.name not in outdated]
         await gates.leases.wait_for_unverified(upgraded)
         damaged = await gates.recovery.find_damaged() & outdated.keys()  # first, because this may be their repair
         batches = [*self._order.batches(damaged), *self._order.batches(outdated.keys() - damaged)]

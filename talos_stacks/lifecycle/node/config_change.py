@@ -5,7 +5,7 @@ Left to the apply, Talos would reboot at once with all pods on the node, or from
 
 from talos_stacks import progress
 from talos_stacks.clients.talos import ApplyMode, Code, Credentials, TalosError
-from talos_stacks.clients.talos.errors import NO_RESPONSE
+from talos_stacks.clients.talos.errors import INTERRUPTED
 from talos_stacks.health.conditions import Unmet
 from talos_stacks.health.polling import WaitOptions, poll_until
 from talos_stacks.health.probes import NODE_PROBE
@@ -69,7 +69,7 @@ class ConfigChange:
             except TalosError as error:
                 if error.code is Code.INVALID_ARGUMENT:
                     raise
-                if error.code in NO_RESPONSE:
+                if error.code in INTERRUPTED:
                     return Unmet(error.message, error.hint, "the node to report whether the change needs a reboot")
                 return None  # The node was reset, or its current config is what needs fixing.
             effects = with_apply_mode(effects, "reboot" if for_any_change else "auto", running.minor)

@@ -13,7 +13,7 @@ from talos_stacks.clients.talos.errors import INTERRUPTED, NEEDS_REBOOT
 from talos_stacks.clients.talos.pool import Addressable
 from talos_stacks.findings import join_names
 from talos_stacks.health.conditions import Unmet
-from talos_stacks.health.polling import WaitOptions, poll_until
+from talos_stacks.health.polling import WaitOptions, poll_until, wait_for_api
 from talos_stacks.health.try_mode import GRACE, mark_as_tried
 
 Gate = Callable[[float], Awaitable[None]]
@@ -50,11 +50,13 @@ class ConfigTrial:
         self._deadline = 0.0
         self._lost = ""  # the error of the last connection that failed
         self._lasting = ""
+        self._has_arrived = False  # whether the node is known to have received the config
 
     async def run(self, gate: Gate | None, *, lasting: Sequence[str] = ()) -> bool:
-        """Try the config and keep it, or return False if it needs a reboot. Raises TrialError and TalosError.
+        """Try the config and keep it, or return False if it needs a reboot.
 
-        ``lasting`` names the settings of the config that a revert does not undo.
+        ``lasting`` names the settings of the config that a revert does not undo. Raises TrialError, TalosError and
+        NotReady.
         """
         self._lasting = join_names(lasting, limit=3) if lasting else ""
         if not await self._start():
@@ -91,11 +93,14 @@ class ConfigTrial:
                     return False
                 if error.code not in INTERRUPTED:
                     raise
-                if await self._connect(self._is_tried) is False:  # otherwise the change has cut off the response
-                    if attempts:
-                        continue
+                if error.was_sent and await self._connect(self._is_tried) is not False:
+                    return True  # The change may have cut off the response.
+                if not attempts:
                     raise
-            return True
+                await wait_for_api(self._machine, self._credentials, wait_options=self._wait_options)
+            else:
+                self._has_arrived = True
+                return True
 
     async def _prove(self, gate: Gate | None) -> str:
         """Keep the config, or wait for its revert and return what failed. Raises NotReady if the node stays away."""
@@ -112,7 +117,9 @@ class ConfigTrial:
         return self._reverted(f"no new connection reached the node: {self._lost}" if self._lost else _ENDED_EARLY)
 
     async def _is_tried(self, client: Client) -> bool:
-        return await client.machine_configuration() == self._tried
+        is_tried = await client.machine_configuration() == self._tried
+        self._has_arrived = self._has_arrived or is_tried
+        return is_tried
 
     async def _keep(self, client: Client) -> bool:
         """Persist the config if it is still active. If it is not, the gate may have seen the old one."""
@@ -168,9 +175,13 @@ class ConfigTrial:
         return self._deadline - asyncio.get_running_loop().time()
 
     def _reverted(self, failure: str) -> str:
+        if not self._has_arrived:
+            failure += ". The node never confirmed the request, so the change may not be the cause"
         if self._lasting:
             return (
                 f"{failure}. The node has its previous config again, but Talos does not undo {self._lasting}: the tried"
                 f" value stays until you run `talos-stacks reboot {self._machine.name}`"
             )
+        if not self._has_arrived:
+            return f"{failure}. The node runs its previous config"
         return f"{failure}. Talos has reverted the change, and the node runs its previous config"

@@ -15,9 +15,9 @@ from talos_stacks.clients.kubernetes.volumes import volumes_to_detach
 from talos_stacks.clients.talos import Credentials, CredentialsError, NotReady, TalosError
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.findings import join_names
-from talos_stacks.health.conditions import Unmet
 from talos_stacks.health.missing_api import explain_missing_api
 from talos_stacks.health.polling import (
+    BRIEF_OUTAGE,
     FAST_BACKOFF,
     Backoff,
     Report,
@@ -27,6 +27,7 @@ from talos_stacks.health.polling import (
     warn,
 )
 from talos_stacks.health.probes import NO_RETRY, QUICK_PROBE
+from talos_stacks.health.unmet import Unknown, Unmet
 from talos_stacks.health.workload.erased_disk_watch import ErasedDiskWatch
 from talos_stacks.health.workload.last_replicas import find_last_replicas, moves_replicas_on_cordon
 from talos_stacks.health.workload.probe import WorkloadProbe
@@ -75,8 +76,8 @@ class MachineNode:
         except (NotReady, KubernetesError):
             return None
 
-    async def last_heartbeat(self) -> float:
-        """Return when the kubelet last renewed its Lease, or 0 if Kubernetes cannot tell."""
+    async def last_heartbeat(self) -> float | Unknown:
+        """Return when the kubelet last renewed its Lease, or 0 if it has none."""
 
         async def read(client: Client) -> float:
             node = await self._find(client)
@@ -84,8 +85,8 @@ class MachineNode:
 
         try:
             return await self._with_retries(read, QUICK_PROBE)
-        except (NotReady, KubernetesError):
-            return 0.0
+        except (NotReady, KubernetesError) as error:
+            return Unknown.from_error(error)
 
     async def set_marker(self, marker: Marker) -> None:
         """Record the progress of an installation in the Node's annotations."""
@@ -405,6 +406,16 @@ async def ready_api(
         return Unmet("; ".join(problems), "see `talosctl health`", "a ready Kubernetes API server")
 
     return await poll_until(machine, probe, wait_options)
+
+
+async def is_api_down(client_pool: ClientPool, control_planes: Sequence[NodeRef], wait_options: WaitOptions) -> bool:
+    """Return whether no API server is ready for longer than a brief outage. The next change may then be the repair."""
+    briefly = replace(wait_options, timeout=min(wait_options.timeout, BRIEF_OUTAGE))
+    try:
+        await ready_api(client_pool, control_planes, control_planes[-1], briefly)
+    except NotReady:
+        return True
+    return False
 
 
 async def _client_if_ready(client_pool: ClientPool, node: NodeRef, within: float) -> Client | str:

@@ -10,14 +10,18 @@ import math
 import time
 from collections.abc import AsyncIterator, Iterable, Sequence
 from dataclasses import replace
+from functools import partial
 
 from talos_stacks.clients.kubernetes import KubernetesError, nodes
-from talos_stacks.clients.talos import Credentials, NotReady, TalosError
+from talos_stacks.clients.talos import Credentials, NotReady
 from talos_stacks.clients.talos.pool import Addressable
-from talos_stacks.health.conditions import in_maintenance
+from talos_stacks.health.conditions import API_RESPONDS, in_maintenance
 from talos_stacks.health.lease import renewal_timeout
-from talos_stacks.health.polling import WaitOptions, all_of, label, warn
+from talos_stacks.health.polling import WaitOptions, all_of, assume, label, not_ready, poll_until, warn
+from talos_stacks.health.probes import QUICK_PROBE
+from talos_stacks.health.unmet import Unknown
 from talos_stacks.lifecycle.node.annotations import UNVERIFIED
+from talos_stacks.lifecycle.node.kubernetes_node import is_api_down
 from talos_stacks.lifecycle.node.lease_reader import CLIENT_ERRORS, LeaseReader, LeasesFrozen, describe_error
 from talos_stacks.lifecycle.node.spec import NodeRef, with_moved
 
@@ -51,9 +55,10 @@ class LeaseGate:
         self._required.pop(machine.name, None)
         async with self._connect() as reader:
             problem = await self._find_problem(reader, machine, max_age=time.monotonic() - self._started)
-            if problem:
+            if problem != "":
                 if not await in_maintenance(reader.client_pool, machine):
-                    self._warn(machine, f"{_SKIPPED}, because {problem}")
+                    reason = problem.seen if isinstance(problem, Unknown) else problem
+                    self._warn(machine, f"{_SKIPPED}, because {reason}")
                 return
             self._required[machine.name] = [machine]
             await self._find_unverified(reader, ())  # before this operation adds its own annotations
@@ -70,7 +75,7 @@ class LeaseGate:
         """Also require a renewal of those ``dependents`` that work now, because this node's change can cut them off."""
         if self.is_required(machine):
             problems = await self._find_problems(dependents)
-            self._required[machine.name] += [node for node in dependents if not problems[node.name]]
+            self._required[machine.name] += [node for node in dependents if problems[node.name] == ""]
 
     def follow(self, moved: Addressable) -> None:
         """Use a node's new address from now on."""
@@ -116,10 +121,12 @@ class LeaseGate:
         problems = await self._find_problems(machines)
         return frozenset(name for name, problem in problems.items() if problem == _STALE)
 
-    async def wait_for_unverified(self, machines: Iterable[Addressable]) -> None:
+    async def wait_for_unverified(self, machines: Sequence[Addressable]) -> None:
         """Wait for those of the nodes that an earlier operation has changed and cut off. Raises NotReady."""
+        if not machines:
+            return
         async with self._connect() as reader:
-            for machine in await self._find_broken(reader, machines):
+            for machine in await self._find_suspects(await self._require_unverified(reader, machines)):
                 try:
                     await reader.wait_for_renewal(machine)
                 except NotReady as error:
@@ -134,48 +141,77 @@ class LeaseGate:
         """Remove the annotations that earlier operations left, and warn about each node that is still cut off."""
         self._stale.clear()  # This operation may just have repaired them.
         async with self._connect() as reader:
-            for machine in await self._find_broken(reader, machines):
+            unverified = await self._find_unverified(reader, machines)
+        if isinstance(unverified, Unknown):  # The annotations stay, so the next operation checks these nodes.
+            return
+        cut_off = await self.find_cut_off(unverified)
+        for machine in unverified:
+            if machine.name in cut_off:
                 self._warn(machine, f"{_STALE} since an earlier change; revert that change")
 
-    async def _find_broken(self, reader: LeaseReader, machines: Iterable[Addressable]) -> list[Addressable]:
-        unverified = await self._find_unverified(reader, machines)
-        cut_off = await self.find_cut_off(unverified)
-        return [machine for machine in unverified if machine.name in cut_off]
+    async def _require_unverified(self, reader: LeaseReader, machines: Sequence[Addressable]) -> list[Addressable]:
+        """Wait for the list, unless Kubernetes is down: the next change may repair it. Raises NotReady."""
+        query = partial(self._find_unverified, reader, machines)
+        answer = await query()
+        if isinstance(answer, Unknown) and not await is_api_down(
+            reader.client_pool, self._control_planes, self._wait_options
+        ):
+            return await poll_until(self._control_planes[-1], query, self._wait_options)
+        consequence = "cannot check whether an earlier change has cut a node off"
+        return assume(answer, [], self._wait_options.report, consequence)
 
-    async def _find_unverified(self, reader: LeaseReader, machines: Iterable[Addressable]) -> list[Addressable]:
+    async def _find_suspects(self, unverified: Sequence[Addressable]) -> list[Addressable]:
+        """Return the nodes that are cut off, or whose Lease is unknown. A dead node is left to the health gates."""
+        problems = await self._find_problems(unverified)
+        suspects = []
+        for machine in unverified:
+            problem = problems[machine.name]
+            if not isinstance(problem, Unknown):
+                is_suspect = problem == _STALE
+            elif await not_ready([(machine, [API_RESPONDS])], self._credentials, wait_options=QUICK_PROBE):
+                consequence = f"{label(machine)}: cannot check whether an earlier change has cut it off"
+                is_suspect = assume(problem, False, self._wait_options.report, consequence)
+            else:
+                is_suspect = True
+            if is_suspect:
+                suspects.append(machine)
+        return suspects
+
+    async def _find_unverified(
+        self, reader: LeaseReader, machines: Iterable[Addressable]
+    ) -> list[Addressable] | Unknown:
         if self._annotated is None:
             try:
-                found = [node for node in await nodes.nodes(await reader.api()) if UNVERIFIED in node.annotations]
-            except CLIENT_ERRORS:
-                return []
+                found = [node for node in await reader.list_nodes() if UNVERIFIED in node.annotations]
+            except CLIENT_ERRORS as error:
+                return Unknown.from_error(error, "the list of Nodes")
             self._annotated = {key for node in found for key in (node.name, *node.addresses)}
         return [machine for machine in machines if self._annotated & {machine.name, str(machine.address)}]
 
-    async def _find_problems(self, machines: Sequence[Addressable]) -> dict[str, str]:
+    async def _find_problems(self, machines: Sequence[Addressable]) -> dict[str, str | Unknown]:
         async with self._connect() as reader:
             problems = await asyncio.gather(*(self._find_problem(reader, machine) for machine in machines))
         return {machine.name: problem for machine, problem in zip(machines, problems, strict=True)}
 
-    async def _find_problem(self, reader: LeaseReader, machine: Addressable, max_age: float = math.inf) -> str:
-        """Return why a node is not known to work, or "" if it works. One lost call must not decide that."""
-        with contextlib.suppress(NotReady, KubernetesError):
+    async def _find_problem(
+        self, reader: LeaseReader, machine: Addressable, max_age: float = math.inf
+    ) -> str | Unknown:
+        """Return why a node does not work, or "" if it works. One lost call must not decide that."""
+        with contextlib.suppress(*CLIENT_ERRORS):
             return await self._probe(reader, machine, max_age)
         try:
             return await self._probe(reader, machine, max_age)
-        except (NotReady, KubernetesError) as error:
-            return describe_error(error)
+        except CLIENT_ERRORS as error:
+            return replace(Unknown.from_error(error), seen=describe_error(error))
 
     async def _probe(self, reader: LeaseReader, machine: Addressable, max_age: float) -> str:
         """Accept a recent renewal, or else watch for the next: an API server may just have come back."""
         client = await reader.client_pool.client(machine)
-        try:
-            service = (await client.services()).get("kubelet")
-            if not (service and service.up):
-                return "its kubelet is not healthy"
-            heartbeat = await reader.heartbeat(machine)
-            timeout = renewal_timeout(await client.machine_configuration())
-        except TalosError as error:
-            return describe_error(error)
+        service = (await client.services()).get("kubelet")
+        if not (service and service.up):
+            return "its kubelet is not healthy"
+        heartbeat = await reader.heartbeat(machine)
+        timeout = renewal_timeout(await client.machine_configuration())
         if heartbeat is None:
             return "it has no Node"
         if not self.is_required(machine):
@@ -201,8 +237,9 @@ class LeaseGate:
     async def _clear(self, reader: LeaseReader, machine: Addressable) -> None:
         if self._annotated:
             self._annotated -= {machine.name, str(machine.address)}
+        node_name = self._node_names.get(machine.name, machine.name)
         with contextlib.suppress(*CLIENT_ERRORS):  # Then the next update removes it.
-            await nodes.annotate(await reader.api(), self._node_names[machine.name], {UNVERIFIED: None})
+            await nodes.annotate(await reader.api(), node_name, {UNVERIFIED: None})
 
     @contextlib.asynccontextmanager
     async def _connect(self, *, is_quiet: bool = False) -> AsyncIterator[LeaseReader]:

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import NoReturn
 
-from talos_stacks.clients.kubernetes import Client, KubernetesError, nodes
+from talos_stacks.clients.kubernetes import Client, KubernetesError, Node, nodes
 from talos_stacks.clients.talos import NotReady, TalosError
 from talos_stacks.clients.talos.hedging import hedged
 from talos_stacks.clients.talos.pool import Addressable, ClientPool
@@ -45,6 +45,15 @@ class LeaseReader:
         try:
             return await self._api()
         except NotReady:
+            self._api = Once(self._find_api)
+            raise
+
+    async def list_nodes(self) -> Sequence[Node]:
+        """Return all Nodes. Raises NotReady and KubernetesError."""
+        api = await self.api()
+        try:
+            return await nodes.nodes(api)
+        except KubernetesError:
             self._api = Once(self._find_api)
             raise
 

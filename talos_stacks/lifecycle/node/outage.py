@@ -24,9 +24,10 @@ from talos_stacks.clients.talos.models import Stage
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.health import etcd
 from talos_stacks.health.identity import require_identity
-from talos_stacks.health.polling import WaitOptions, label, warn
+from talos_stacks.health.polling import WaitOptions, assume, label, retry_unknown, warn
 from talos_stacks.health.probes import QUICK_PROBE
 from talos_stacks.health.quorum import MemberOperation
+from talos_stacks.health.unmet import Unknown
 from talos_stacks.health.workload.baseline import Loss
 from talos_stacks.health.workload.spec import SKIP, is_skipped
 from talos_stacks.lifecycle.errors import OperationError
@@ -235,11 +236,17 @@ class NodeOutage:
         await self._recovery.record(self._machine, change)
 
     async def _is_machine_ready(self) -> bool:
-        try:
-            status = await (await self._client_pool.client(self._machine)).machine_status()
-        except TalosError:
-            return False
-        return status.stage is Stage.RUNNING and status.ready
+        """A machine that stays silent counts as unready, because its change may be its repair."""
+
+        async def query() -> bool | Unknown:
+            try:
+                status = await (await self._client_pool.client(self._machine)).machine_status()
+            except TalosError as error:
+                return Unknown.from_error(error)
+            return status.stage is Stage.RUNNING and status.ready
+
+        answer = await retry_unknown(query, self._wait_options)
+        return assume(answer, False, self._wait_options.report, f"{label(self._machine)}: counts as unhealthy")
 
     async def _find_drain_obstacle(self, *, needs_api: bool) -> tuple[Node | None, str]:
         """Return the Node, and why it cannot be drained, or "" if it can.

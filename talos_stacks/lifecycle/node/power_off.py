@@ -1,11 +1,12 @@
 """Prepare a node for a change for which its platform powers the machine off."""
 
 from talos_stacks.clients.talos import Credentials
+from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.health.conditions import API_RESPONDS
 from talos_stacks.health.polling import FAST_BACKOFF, Report, WaitOptions, label, not_ready, warn
-from talos_stacks.health.probes import ONE_TRY, QUICK_PROBE
+from talos_stacks.health.probes import QUICK_PROBE
 from talos_stacks.lifecycle.node.annotations import CORDON
-from talos_stacks.lifecycle.node.kubernetes_node import MachineNode
+from talos_stacks.lifecycle.node.kubernetes_node import MachineNode, is_api_down
 from talos_stacks.lifecycle.node.outage import Disruption, NodeOutage
 from talos_stacks.lifecycle.node.reboot import NodeReboot, PowerProbe
 from talos_stacks.lifecycle.node.spec import Outage, PriorState
@@ -23,6 +24,7 @@ async def prepare_power_off(
 ) -> PriorState:
     """Drain the node, and return its state before. With ``shut_down``, also shut its machine down.
 
+    A shutdown needs ``is_running``, because only the platform can confirm it.
     Raises NotReady, TalosError, KubernetesError, DrainError and OperationError.
     """
     name = label(task.machine)
@@ -34,27 +36,32 @@ async def prepare_power_off(
     wait_options = WaitOptions(timeout=task.timeout, backoff=FAST_BACKOFF, report=report)
     async with wait_options.client_pool(credentials) as client_pool:
         outage = NodeOutage(task, client_pool, wait_options, holds_quorum_lock=holds_quorum_lock)
-        if not responds and await _is_down(outage.node, is_running):
+        if not responds and await _is_down(task, is_running, client_pool, wait_options):
             send(ProgramReport(deviating=[task.machine.name]))
             warn(report, f"{name}: does not respond, so its machine is changed without a drain")
             return PriorState()
         report(f"{name}: its machine is powered off for this change; draining it first")
-        disruption = Disruption.SHUTDOWN if shut_down and responds else Disruption.POWER_CUT
+        disruption = Disruption.SHUTDOWN if shut_down and responds and is_running else Disruption.POWER_CUT
 
         async def stop() -> None:
-            if disruption is Disruption.SHUTDOWN:
+            if is_running and disruption is Disruption.SHUTDOWN:
                 await NodeReboot(task, outage.node, client_pool, wait_options).shut_down(is_running)
 
         await outage.take_down(disruption, stop)
     return outage.prior
 
 
-async def _is_down(node: MachineNode, is_running: PowerProbe | None) -> bool:
-    """Return whether a machine without a Talos API runs no pods either.
+async def _is_down(
+    task: Outage, is_running: PowerProbe | None, client_pool: ClientPool, wait_options: WaitOptions
+) -> bool:
+    """Return whether a machine without a Talos API runs no pods either. Raises NotReady and KubernetesError.
 
-    A Node stays ready for a while after its machine has stopped, for example in an update that was interrupted.
+    A Node stays ready for a while after its machine has stopped, for example in an update that was interrupted. Only
+    the change of a control plane can be what repairs Kubernetes, so only that goes ahead while Kubernetes is down.
     """
     if is_running and await is_running() is False:
         return True
-    registered = await node.read_if_reachable(ONE_TRY)
+    if task.is_control_plane and await is_api_down(client_pool, task.control_planes, wait_options):
+        return True
+    registered = await MachineNode(task, client_pool, wait_options).read()
     return registered is None or not registered.ready or CORDON in registered.annotations

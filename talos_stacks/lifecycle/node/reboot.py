@@ -4,10 +4,11 @@ from collections.abc import Awaitable, Callable
 from typing import TypeVar
 
 from talos_stacks.clients.talos import ApplyMode, Client, RebootMode, TalosError
-from talos_stacks.clients.talos.errors import INTERRUPTED, EndpointError
+from talos_stacks.clients.talos.errors import INTERRUPTED
 from talos_stacks.clients.talos.pool import ClientPool
-from talos_stacks.health.conditions import Unmet, rebooted
+from talos_stacks.health.conditions import rebooted
 from talos_stacks.health.polling import WaitOptions, poll_until, wait
+from talos_stacks.health.unmet import Unknown, Unmet
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode
 from talos_stacks.lifecycle.node.spec import Outage
 
@@ -49,31 +50,35 @@ class NodeReboot:
         mode = RebootMode.POWERCYCLE if self._task.power_cycle else RebootMode.DEFAULT
         await self.call_until_accepted(lambda client: client.reboot(mode), unless=boot)
 
-    async def shut_down(self, is_running: PowerProbe | None = None) -> None:
+    async def shut_down(self, is_running: PowerProbe) -> None:
         """Shut Talos down, and wait until the platform reports the machine as off.
 
         The machine runs on for seconds after the Talos API is gone. A provider that found it running then would not
-        start it. Without ``is_running``, the wait ends with the API. Raises NotReady.
+        start it. Raises NotReady.
         """
         was_requested = False
 
-        async def probe() -> Unmet | None:
+        async def request() -> None:
             nonlocal was_requested
-            running = await is_running() if is_running else True
+            if not (await self._call_with_retry(Client.machine_status)).stage.is_going_down:
+                try:
+                    await (await self._client_pool.client(self._machine)).shutdown(force=True)  # skips Talos's drain
+                except TalosError as error:
+                    was_requested = was_requested or error.may_have_taken_effect
+                    raise
+            was_requested = True
+
+        async def probe() -> Unmet | None:
+            running = await is_running()
             if running is False:
                 return None
             try:
-                if not (await self._call_with_retry(Client.machine_status)).stage.is_going_down:
-                    was_requested = True
-                    # `force` only skips Talos's own drain.
-                    await (await self._client_pool.client(self._machine)).shutdown(force=True)
+                await request()
             except TalosError as error:
                 if error.code not in INTERRUPTED:
                     raise
-                if isinstance(error, EndpointError) and not was_requested:  # afterward, it may have been the endpoint
-                    return Unmet(error.message, error.hint, "a Talos endpoint to respond")
-                if is_running is None:
-                    return None
+                if not was_requested:
+                    return Unknown.from_error(error, "the node to accept the shutdown")
             seen = "it is still running" if running else "the platform does not answer"
             hint = "Talos was told to shut down and may be off; stop the machine on the platform, then run `up` again"
             return Unmet(seen, hint, "the machine to power off")

@@ -18,9 +18,9 @@ from talos_stacks.clients.talos.models import Container
 from talos_stacks.clients.talos.pool import Addressable, ClientPool, has_talos
 from talos_stacks.findings import join_names
 from talos_stacks.health import etcd_alarms, kubelet
-from talos_stacks.health.polling import WaitOptions, label, poll_until, warn
+from talos_stacks.health.polling import WaitOptions, assume, label, poll_until, retry_unknown, warn
 from talos_stacks.health.probes import NO_RETRY, QUICK_PROBE
-from talos_stacks.health.unmet import Unmet
+from talos_stacks.health.unmet import Unknown, Unmet
 from talos_stacks.health.workload.baseline import Loss, is_serving, read_baselines
 from talos_stacks.health.workload.shortfalls import ChangedNode, ShortfallSearch
 from talos_stacks.health.workload.spec import GUIDE, SKIP, WorkloadCheck, is_skipped
@@ -211,8 +211,10 @@ class RecoveryGate:
         if not self._is_on:
             return
         self._has_read = False
-        with contextlib.suppress(*(() if self._expects_records else CLIENT_ERRORS)):
-            await self._read_records(self._wait_options if self._expects_records else _ONE_TRY, members=members)
+        if self._expects_records:
+            await self._read_records(self._wait_options, members=members)
+        else:
+            await self._read_records_or_warn(members)
         noted = [self._with_earlier(self._changing.pop(name)) for name in names if name in self._changing]
         for record in noted:
             self._remember(record)
@@ -271,6 +273,17 @@ class RecoveryGate:
                     has_left = members is not None and record.machine and record.machine.name not in members
                     await self._settle(client_pool, replace(record, machine=None) if has_left else record)
             self._has_read = True
+
+    async def _read_records_or_warn(self, members: Collection[str] | None) -> None:
+        async def query() -> Unknown | None:
+            try:
+                await self._read_records(_ONE_TRY, members=members)
+            except CLIENT_ERRORS as error:
+                return Unknown.from_error(error)
+            return None
+
+        consequence = "cannot check whether the workloads are back after the changes of earlier runs"
+        assume(await retry_unknown(query, self._wait_options), None, self._wait_options.report, consequence)
 
     async def _read_baseline(self, api: Client, machine: NodeRef, change: Change) -> RecoveryRecord | None:
         """A Node that is not ready has no pod that is known to work, as in a cluster that has no CNI yet."""

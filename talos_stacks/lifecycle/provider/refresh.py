@@ -1,20 +1,20 @@
-"""Read the live state of each resource for a refresh. Nothing is changed, and unreachable nodes keep their state."""
+"""Read the live state of each resource for a refresh. Nothing is changed."""
 
 import asyncio
 import os
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from talos_stacks import progress
-from talos_stacks.clients.kubernetes import KubernetesError, inventory
+from talos_stacks.clients.kubernetes import KubernetesError, Node, inventory
 from talos_stacks.clients.talos import Credentials, CredentialsError, NotReady, TalosError, address_map
 from talos_stacks.clients.talos.kubernetes_images import images
 from talos_stacks.clients.talos.models import Stage
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.health.conditions import in_maintenance
-from talos_stacks.health.polling import Report, WaitOptions, warn
+from talos_stacks.health.polling import Report, WaitOptions, all_of
 from talos_stacks.health.probes import QUICK_PROBE
 from talos_stacks.health.reconfigure import UNVERIFIED, may_reconfigure, reconfigure_hint
+from talos_stacks.health.unmet import Unknown
 from talos_stacks.internal_variables import OPEN_PORTS
 from talos_stacks.lifecycle.kubernetes_upgrade.spec import KubernetesTarget, NodeImages
 from talos_stacks.lifecycle.manifests.apply import Applier, Outcome
@@ -25,13 +25,15 @@ from talos_stacks.lifecycle.manifests.secrets import find_removed_secrets
 from talos_stacks.lifecycle.manifests.spec import INVENTORIED, STAGED, UNLISTED, Manifests, Secrets
 from talos_stacks.lifecycle.node.etcd_member import EtcdMembership
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode, ready_api
-from talos_stacks.lifecycle.node.spec import MAINTENANCE, NodeRef
+from talos_stacks.lifecycle.node.spec import HOLD, MAINTENANCE, NodeRef
 from talos_stacks.lifecycle.node_removal.spec import KUBEADM, REMOVED, Membership
+from talos_stacks.lifecycle.provider.unrefreshed import or_stored
+from talos_stacks.lifecycle.talos_upgrade.interrupted import nodes_by_address
 from talos_stacks.ports import TALOS_API_PORT
 from talos_stacks.releases.versions import release_of
 
 _MAX_CONCURRENT = 50
-_BEHIND_GATEWAY = "was not refreshed, because it does not answer through the gateway"
+_BEHIND_GATEWAY = "it does not answer through the gateway"
 _WITHOUT_PORTS = (
     "; this run has opened no port for its refresh, but `talos-stacks up --refresh` and `talos-stacks preview"
     " --refresh` do (docs/reference/gateway-ports.md)"
@@ -40,66 +42,69 @@ _WITHOUT_PORTS = (
 
 async def release(
     machine: NodeRef, credentials: Credentials, *, wait_options: WaitOptions = QUICK_PROBE
-) -> dict[str, str]:
-    """Return a node's version and schematic; nothing if it is unreachable."""
+) -> dict[str, str] | Unknown:
+    """Return a node's version and schematic; nothing if it is in maintenance mode."""
     async with wait_options.client_pool(credentials) as client_pool:
         try:
             client = await client_pool.client(machine)
             return {"version": release_of((await client.version()).tag), "schematic": await client.schematic()}
-        except TalosError:
-            return {}
+        except TalosError as error:
+            return {} if await in_maintenance(client_pool, machine) else _unanswered(machine, error)
+
+
+async def kubernetes_nodes(
+    control_planes: Sequence[NodeRef], credentials: Credentials, report: Report
+) -> dict[str, Node] | None:
+    """Return all Nodes by address, which show the interrupted upgrades, or else None with a warning."""
+    found = await nodes_by_address(control_planes, credentials)
+    if found is None:
+        unknown = Unknown("the Kubernetes API does not respond", "see `talos-stacks status`")
+        or_stored(unknown, None, "the list of Nodes", report)
+    return found
 
 
 async def membership(
-    spec: Membership,
-    credentials: Credentials,
-    report: Report = lambda _: None,
-    *,
-    wait_options: WaitOptions = QUICK_PROBE,
-) -> dict[str, str] | None:
-    """Return the outputs that show how a membership has ended: none if it is intact, and None if that is unknown."""
+    spec: Membership, credentials: Credentials, *, wait_options: WaitOptions = QUICK_PROBE
+) -> dict[str, str] | Unknown:
+    """Return the outputs that show how a membership has ended, or none if it is intact."""
+    name = spec.machine.name
     async with wait_options.client_pool(credentials) as client_pool:
         try:
             status = await (await client_pool.client(spec.machine)).machine_status()
-        except TalosError:
+        except TalosError as error:
             if await in_maintenance(client_pool, spec.machine):
-                if may_reconfigure(spec.machine.name) or await _was_removed(spec, client_pool, wait_options):
+                if may_reconfigure(name) or await _was_removed(spec, client_pool, wait_options) is True:
                     return {"stage": MAINTENANCE}
-                report(
-                    progress.notice(
-                        spec.machine, f"{UNVERIFIED}, so it is left alone; {reconfigure_hint(spec.machine.name)}"
-                    )
-                )
-                return None
-            if client_pool.has_kubeadm_credentials and await _is_foreign(spec, client_pool, wait_options):
-                return {"stage": KUBEADM}
-            if address_map.lookup(spec.machine.address, TALOS_API_PORT):
-                hint = "" if os.environ.get(OPEN_PORTS) else _WITHOUT_PORTS
-                warn(report, f"{spec.machine.name} {_BEHIND_GATEWAY}{hint}")
-            return None
+                return Unknown(f"it {UNVERIFIED}, so it is left alone; {reconfigure_hint(name)}", "check its console")
+            if client_pool.has_kubeadm_credentials:
+                node = await MachineNode(spec, client_pool, wait_options).read_if_reachable(wait_options)
+                if node and node.is_foreign:
+                    return {"stage": KUBEADM}
+            return _unanswered(spec.machine, error)
         if not spec.is_control_plane or status.stage is not Stage.RUNNING:
             return {}
         is_member = await EtcdMembership(spec, client_pool, wait_options).is_member()
-        return None if is_member is None else {} if is_member else {"etcd": REMOVED}
+        if is_member is None:
+            return Unknown("no control plane returns etcd's member list", "see `talos-stacks etcd status`")
+        return {} if is_member else {"etcd": REMOVED}
 
 
-async def _was_removed(spec: Membership, client_pool: ClientPool, wait_options: WaitOptions) -> bool:
+def _unanswered(machine: NodeRef, error: TalosError) -> Unknown:
+    if address_map.lookup(machine.address, TALOS_API_PORT):
+        reason = _BEHIND_GATEWAY if os.environ.get(OPEN_PORTS) else _BEHIND_GATEWAY + _WITHOUT_PORTS
+        return Unknown(reason, error.hint or "check the node's console")
+    return Unknown.from_error(error)
+
+
+async def _was_removed(spec: Membership, client_pool: ClientPool, wait_options: WaitOptions) -> bool | Unknown:
     """Return whether the control planes confirm what `talos-stacks reset` leaves: no Node and no etcd member."""
     try:
         node = await MachineNode(spec, client_pool, wait_options).read()
-    except (NotReady, KubernetesError):
-        return False
+    except (NotReady, KubernetesError) as error:
+        return Unknown.from_error(error)
     if node is not None:
         return node.is_foreign
     return not spec.is_control_plane or await EtcdMembership(spec, client_pool, wait_options).is_member() is False
-
-
-async def _is_foreign(spec: Membership, client_pool: ClientPool, wait_options: WaitOptions) -> bool:
-    try:
-        node = await MachineNode(spec, client_pool, wait_options).read()
-    except (NotReady, KubernetesError):
-        return False
-    return node is not None and node.is_foreign
 
 
 async def kubernetes(
@@ -107,6 +112,7 @@ async def kubernetes(
     spec: KubernetesTarget,
     credentials: Credentials,
     previous: Sequence[Mapping[str, Any]] = (),
+    report: Report = lambda _: None,
 ) -> list[dict[str, Any]]:
     """Return ``nodes`` with their configured images. An unreachable node keeps its state, from ``previous``."""
     last = {entry["node"]: entry["images"] for entry in previous}
@@ -114,22 +120,24 @@ async def kubernetes(
 
     async def read_node(node: Mapping[str, Any], member: NodeImages) -> dict[str, Any]:
         async with slots:
-            return {**node, "images": await _images(client_pool, member) or last.get(node["node"], member.images)}
+            answer = await _images(client_pool, member)
+        live = or_stored(answer, {}, node["node"], report, is_held=bool(node.get(HOLD)))
+        return {**node, "images": live or last.get(node["node"], member.images)}
 
     async with QUICK_PROBE.client_pool(credentials) as client_pool:
-        return list(await asyncio.gather(*map(read_node, nodes, spec.members)))
+        return await all_of(map(read_node, nodes, spec.members))
 
 
-async def _images(client_pool: ClientPool, member: NodeImages) -> Mapping[str, str]:
+async def _images(client_pool: ClientPool, member: NodeImages) -> Mapping[str, str] | Unknown:
     try:
         configured = images(await (await client_pool.client(member.machine)).machine_configuration())
-    except TalosError:
-        return {}
+    except TalosError as error:
+        return {} if await in_maintenance(client_pool, member.machine) else _unanswered(member.machine, error)
     return {name: configured.get(name, "") for name in member.images}
 
 
-async def manifests(spec: Manifests, credentials: Credentials) -> dict[str, Any]:
-    """Return the ``drift`` output, by object or node; nothing if the cluster cannot be read."""
+async def manifests(spec: Manifests, credentials: Credentials) -> dict[str, Any] | Unknown:
+    """Return the ``drift`` output, by object or node."""
     control_planes, written = spec.control_planes, secret_references(spec)
     try:
         async with QUICK_PROBE.client_pool(credentials) as client_pool:
@@ -145,13 +153,13 @@ async def manifests(spec: Manifests, credentials: Credentials) -> dict[str, Any]
                 kept = {*resolved, *written, *released.references}
                 pruner = Pruner(api, applying.objects, kept, desired.pruned_inventories)
                 drift |= dict.fromkeys(map(str, await pruner.dry_run()), UNLISTED)
-    except (NotReady, TalosError, CredentialsError, KubernetesError):
-        return {}
+    except (NotReady, TalosError, CredentialsError, KubernetesError) as error:
+        return Unknown.from_error(error)
     return {"drift": drift or None}
 
 
-async def secrets(spec: Secrets, credentials: Credentials) -> dict[str, Any]:
-    """Return the ``drift`` output, by Secret; nothing if the cluster cannot be read."""
+async def secrets(spec: Secrets, credentials: Credentials) -> dict[str, Any] | Unknown:
+    """Return the ``drift`` output, by Secret."""
     try:
         async with QUICK_PROBE.client_pool(credentials) as client_pool:
             api = await ready_api(client_pool, spec.control_planes, spec.control_planes[-1], QUICK_PROBE)
@@ -160,8 +168,8 @@ async def secrets(spec: Secrets, credentials: Credentials) -> dict[str, Any]:
             resolved = await applying.resolve({"": spec.objects}, removed)
             untracked = resolved.keys() - await inventory.read(api, inventory.SECRETS)  # as in an older etcd snapshot
             drift = dict.fromkeys(map(str, untracked), "is not in the inventory") | _drift(await applying.run(resolved))
-    except (NotReady, TalosError, CredentialsError, KubernetesError):
-        return {}
+    except (NotReady, TalosError, CredentialsError, KubernetesError) as error:
+        return Unknown.from_error(error)
     return {"drift": drift or None}
 
 

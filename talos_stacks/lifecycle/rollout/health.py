@@ -21,10 +21,10 @@ from talos_stacks.health.conditions import (
     control_plane,
     unless_in_maintenance,
 )
-from talos_stacks.health.polling import Report, WaitOptions, find_failing, not_ready, poll_until, wait, wait_for_api
+from talos_stacks.health.polling import Report, WaitOptions, assume, find_failing, label, not_ready, wait, wait_for_api
 from talos_stacks.health.probes import NO_RETRY, NODE_PROBE
 from talos_stacks.health.quorum import Decision, MemberOperation
-from talos_stacks.health.try_mode import settled_configs
+from talos_stacks.health.try_mode import wait_for_configs
 from talos_stacks.lifecycle.node.spec import with_moved
 from talos_stacks.lifecycle.node.task_inputs import health_checks_of
 from talos_stacks.lifecycle.rollout.dead_nodes import describe_choices
@@ -171,15 +171,13 @@ class HealthProbe:
         return await wait_for_api(node, await self._credentials(), wait_options=self._wait_options)
 
     async def wait_for_config(self, node: Node) -> str:
-        """Return the node's active config once Talos has no revert ahead, or "" if the node has none."""
-        async with self._wait_options.client_pool(await self._credentials()) as client_pool:
-            client = await client_pool.client(node)
-            try:
-                return (await poll_until(node, partial(settled_configs, client), self._wait_options)).get(
-                    "v1alpha1", ""
-                )
-            except TalosError:
-                return ""  # The node was reset, or its current config is what needs fixing.
+        """Return the node's active config once Talos has no revert ahead, or "" if the node has none.
+
+        A node that answers with an error counts as having none, because its current config may be what needs fixing.
+        """
+        configs = await wait_for_configs(node, await self._credentials(), self._wait_options)
+        consequence = f"{label(node)}: a network change is applied without try mode, because its config is unreadable"
+        return assume(configs, {}, self._wait_options.report, consequence).get("v1alpha1", "")
 
     async def wait_for_quorum(self, node: Node) -> Decision:
         """Wait until etcd would keep quorum without this control plane."""

@@ -2,7 +2,7 @@
 
 import asyncio
 import contextlib
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping
+from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Iterable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from functools import partial
@@ -17,8 +17,8 @@ from talos_stacks.clients.talos.errors import WrongMachineError, ignore_lost_con
 from talos_stacks.clients.talos.hardware import read_system_disk
 from talos_stacks.clients.talos.models import WipeMode
 from talos_stacks.clients.talos.system import read_identity
-from talos_stacks.health.conditions import Unmet
-from talos_stacks.health.polling import WaitOptions, label, poll_until
+from talos_stacks.health.polling import WaitOptions, assume, label, poll_until, retry_unknown
+from talos_stacks.health.unmet import Unknown, Unmet
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.inspection.disk_identity import DiskIdentity
 from talos_stacks.lifecycle.servers.spec import GUIDE, BootIso, is_power_cycle_confirmed
@@ -63,12 +63,17 @@ class ServerControl:
         secrets: Mapping[str, str],
         credentials: Credentials | None,
         wait_options: WaitOptions,
+        deployed: Collection[str] = (),
     ) -> None:
-        """Without the cluster's ``credentials``, it never cuts the power, and its ISO starts no installed node."""
+        """Without the cluster's ``credentials``, it never cuts the power, and its ISO starts no installed node.
+
+        ``deployed`` names the nodes that the stack has configured.
+        """
         bmc = bmc_of(node)
         assert bmc is not None  # noqa: S101 - callers select the nodes with a BMC
         self._topology, self._node, self._redfish = topology, node, connect(bmc, secrets)
         self._credentials, self._wait_options = credentials, wait_options
+        self._deployed = deployed
         self._discovery_iso = BootIso.of(topology, node, halts=True)
         self._iso = BootIso.of(topology, node) if credentials else self._discovery_iso
         self._is_confirmed = credentials is not None and is_power_cycle_confirmed(node.name)
@@ -305,13 +310,24 @@ class ServerControl:
                 raise OperationError(f"{mismatch}; correct its address or bmc.url")
 
     async def _reject_running_node(self, server: Server) -> None:
-        """A confirmation covers one node. It must not cut the power of another one, whose BMC was named by mistake."""
+        """A confirmation covers one node. It must not cut the power of another one, whose BMC was named by mistake.
+
+        A deployed node that stays silent only causes a warning, or two dead nodes would block each other's repair.
+        """
+
+        async def is_on_server(node: Node) -> bool | Unknown:
+            try:
+                async with self._client(node, Answer.CONFIGURED) as client:
+                    return not await identity_mismatch(server, client)
+            except TalosError as error:
+                may_be_running = node.name in self._deployed and node.name != self._node.name
+                return Unknown.from_error(error) if may_be_running else False
 
         async def check(node: Node) -> None:
-            with contextlib.suppress(TalosError):
-                async with self._client(node, Answer.CONFIGURED) as client:
-                    if not await identity_mismatch(server, client):
-                        raise OperationError(f"its BMC manages the server of the node {node.name}; correct bmc.url")
+            answer = await retry_unknown(partial(is_on_server, node), self._wait_options)
+            consequence = f"{label(self._node)}: cannot check that its BMC does not manage the server of {node.name}"
+            if assume(answer, False, self._wait_options.report, consequence):
+                raise OperationError(f"its BMC manages the server of the node {node.name}; correct bmc.url")
 
         await asyncio.gather(*map(check, (*self._topology.nodes, *self._topology.retiring)))
 

@@ -10,9 +10,9 @@ from talos_stacks.clients.kubernetes.client import unless_not_found
 from talos_stacks.clients.kubernetes.content import find_contained_object
 from talos_stacks.clients.kubernetes.objects import Object
 from talos_stacks.clients.talos import Credentials
-from talos_stacks.health.conditions import Unmet
 from talos_stacks.health.polling import Report
 from talos_stacks.health.probes import QUICK_PROBE
+from talos_stacks.health.unmet import Unknown, Unmet
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.kubernetes_node import operation_context, poll_api
 from talos_stacks.lifecycle.talos_access import objects
@@ -48,16 +48,16 @@ async def revoke(access: TalosAccess, credentials: Credentials, report: Report) 
     await _run(access, credentials, report, lambda api: _Objects(api, access, report).revoke(), access.timeout)
 
 
-async def find_drift(access: TalosAccess, credentials: Credentials) -> Drift | None:
-    """Return what `grant` would change, or None if the cluster cannot be read."""
+async def find_drift(access: TalosAccess, credentials: Credentials) -> Drift | Unknown:
+    """Return what `grant` would change."""
 
     async def read(api: Client) -> Drift:
         return await _Objects(api, access, _ignore).drift()
 
     try:
         return await _run(access, credentials, _ignore, read, QUICK_PROBE.timeout)
-    except OperationError:
-        return None
+    except OperationError as error:
+        return Unknown.from_error(error)
 
 
 async def _run(

@@ -79,6 +79,7 @@ class _Upgrade:
         self._keeps_cordon = False
         self._lost_installer = False  # this update has already lost its connection to an installer once
         self._lost_image = False  # Talos has already deleted the installer image once during this update
+        self._install_retries = wait_options.attempts  # for installation requests that were never sent
         self._has_started = False  # this update has requested an installation
         self._steps: Mapping[UpgradeStep, Callable[[UpgradeObservation], Awaitable[None]]] = {
             UpgradeStep.WAIT: self._wait,
@@ -145,8 +146,12 @@ class _Upgrade:
             async with self._heartbeat(f"installing {self._release.version}"):
                 installed = await client.install(self._release.image, timeout=self._release.timeout)
         except TalosError as error:
-            if error.code in INTERRUPTED:
+            if error.may_have_taken_effect:
                 self._on_lost_installer(error)
+                return
+            if error.code in INTERRUPTED and self._install_retries:
+                self._install_retries -= 1
+                await self._node.annotate({ANNOTATION: None})  # or the next step would reboot, with nothing installed
                 return
             await self._node.finish()
             if _IMAGE_DELETED not in error.message or self._lost_image:

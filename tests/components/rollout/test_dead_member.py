@@ -80,11 +80,32 @@ async def test_member_stays_if_its_kubelet_is_seen_to_renew_its_lease(memory, wa
     assert MEMBER in warnings[0]
 
 
+@pytest.mark.parametrize("is_dead", [True, False])
 @pytest.mark.parametrize("skip", [0, 1])
-async def test_lease_that_could_be_read_only_once_is_no_renewal(memory, skip):
-    memory[MEMBER].power_off()
+async def test_lease_is_read_again_after_a_failure(memory, skip, is_dead):
+    memory[MEMBER].is_reachable = False
+    if is_dead:
+        memory[MEMBER].power_off()
     memory.fail("get leases/*", HttpError(403), times=1, skip=skip)
-    assert await remove(memory, MEMBER)
+    assert await remove(memory, MEMBER) is is_dead
+    assert (MEMBER in memory.etcd.names) is not is_dead
+
+
+@pytest.mark.parametrize("skip", [0, 1])
+async def test_unreadable_lease_is_no_evidence_of_a_dead_kubelet(memory, warnings, skip):
+    memory[MEMBER].is_reachable = False
+    memory.fail("get leases/*", HttpError(500), skip=skip)
+    assert not await remove(memory, MEMBER)
+    assert memory.changes == []
+    assert "its Lease is unknown" in warnings[0]
+
+
+async def test_dead_member_does_not_hold_up_the_repair_of_the_api_servers(memory, warnings):
+    memory[MEMBER].power_off()
+    memory.fail("readyz", HttpError(500))
+    await remove(memory, MEMBER)
+    assert memory.changes == [REMOVAL]
+    assert "counts as dead, although its Lease is unknown" in warnings[0]
 
 
 async def test_member_stays_with_a_warning_if_the_quorum_check_fails(memory, warnings):

@@ -31,7 +31,7 @@ def answer(value):
     ("power", "steps"),
     [
         ({"is_kept_running": answer(False)}, SHUTDOWN),
-        ({"is_running": None}, SHUTDOWN),
+        ({"is_running": None}, POWER_CUT),
         ({"is_kept_running": answer(True)}, POWER_CUT),
         ({"starts_stopped_machines": False, "is_running": answer(None)}, POWER_CUT),
         (LIVE | {"is_running": answer(False)}, ["update w1"]),

@@ -108,7 +108,7 @@ async def test_node_reverted_to_kubeadm_is_detected_and_not_reset(
     membership = Membership(node, True, machines(cluster), 30.0, 5.0, False, labels=(), reboot=True)
     assert await is_back(removed, creds) is False, "the Node belongs to the successor"
     without_talos(monkeypatch)
-    assert await refresh.membership(membership, creds, print) == {"stage": "kubeadm"}
+    assert await refresh.membership(membership, creds) == {"stage": "kubeadm"}
     await remove_node(membership, creds, messages.append)
     assert "skipped, because it runs" in messages[-1] and not cluster.events("etcd-left")
     assert await is_back(removed, creds) is True

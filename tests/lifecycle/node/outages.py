@@ -45,7 +45,16 @@ _OPERATIONS["kubeadm"] = (remove_kubeadm_machine, KubeadmRemoval, {})
 async def run(memory, operation, name, **fields):
     function, kind, defaults = _OPERATIONS[operation]
     task = memory.task(kind, name, **({"timeout": 1.0, "drain_timeout": 1.0} | defaults | fields))
+    if operation == "shutdown":
+        function = partial(function, is_running=power_probe(memory, name))
     return await function(task, memory.credentials, memory.report)
+
+
+def power_probe(memory, name):
+    async def is_running():
+        return memory[name].is_on
+
+    return is_running
 
 
 async def refusal(memory, operation, name, **fields):

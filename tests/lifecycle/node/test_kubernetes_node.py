@@ -7,6 +7,7 @@ import pytest
 
 from talos_stacks.clients.kubernetes import KubernetesError
 from talos_stacks.clients.talos import NotReady
+from talos_stacks.health.unmet import Unknown
 from tests.clients.kubernetes.server import node
 from tests.lifecycle.node.outages import outage_of
 from tests.memory_cluster.errors import HttpError, LostConnectionError
@@ -55,11 +56,11 @@ async def test_canceled_operation_writes_nothing_later(memory):
     assert memory.changes == []
 
 
-async def test_heartbeat_is_that_of_the_lease_or_zero_if_unknown(memory):
+async def test_heartbeat_is_that_of_the_lease_or_unknown(memory):
     async with outage_of(memory, "w1") as outage:
         assert await outage.node.last_heartbeat() == time.time()
         memory.fail("get leases/w1", HttpError(403))
-        assert await outage.node.last_heartbeat() == 0
+        assert isinstance(await outage.node.last_heartbeat(), Unknown)
 
 
 async def test_machine_without_a_node_has_nothing_to_change(memory):

@@ -17,8 +17,8 @@ from talos_stacks.lifecycle.node.annotations import (
 )
 from talos_stacks.lifecycle.node.power_off import prepare_power_off
 from talos_stacks.lifecycle.node.spec import Outage, PriorState
-from tests.lifecycle.node.outages import outage_of, refusal, run, stall_kubernetes, steps
-from tests.memory_cluster.errors import HttpError, LostConnectionError, RpcError
+from tests.lifecycle.node.outages import outage_of, power_probe, refusal, run, stall_kubernetes, steps
+from tests.memory_cluster.errors import HttpError, LostConnectionError, RpcError, unsent
 
 DENIED = RpcError(Code.PERMISSION_DENIED)
 NO_ENDPOINT = EndpointError("w1", "no endpoint responds")
@@ -29,7 +29,7 @@ def after_drain(memory, action, *arguments, **options):
 
 
 async def shut_down(memory, is_running=None):
-    task = memory.task(Outage, "w1")
+    task, is_running = memory.task(Outage, "w1"), is_running or power_probe(memory, "w1")
     await prepare_power_off(task, memory.credentials, memory.report, shut_down=True, is_running=is_running)
 
 
@@ -149,9 +149,39 @@ async def test_failed_endpoint_is_no_evidence_of_a_shutdown(memory):
 
 async def test_node_that_was_its_own_endpoint_counts_as_shut_down(memory):
     memory.after("Shutdown", partial(memory.fail, "MachineStatuses w1", NO_ENDPOINT))
-    memory["w1"].stop_seconds = 60
     await shut_down(memory)
     assert memory.changes[-1] == "Shutdown w1"
+
+
+async def test_shutdown_that_was_never_sent_is_not_reported_as_requested(memory):
+    memory.fail("Shutdown", unsent("w1"))
+    with pytest.raises(NotReady, match="the node to accept the shutdown"):
+        await shut_down(memory)
+    assert memory["w1"].is_on
+
+
+async def test_running_worker_is_not_powered_off_while_its_node_cannot_be_read(memory):
+    memory["w1"].is_reachable = False
+    memory.fail("readyz", LostConnectionError())
+    with pytest.raises(NotReady, match="a ready Kubernetes API server"):
+        await shut_down(memory)
+    assert memory.warnings == []
+
+
+@pytest.mark.parametrize(("name", "seconds"), [("w1", 60), ("cp1", 25)])
+async def test_silent_machine_is_drained_after_a_brief_outage_of_kubernetes(memory, name, seconds):
+    memory.fail(f"Version {name}", LostConnectionError())
+    memory.fail("readyz", LostConnectionError())
+    memory.clock.later(seconds, memory.clear_hooks)
+    await run(memory, "shutdown", name, timeout=120)
+    assert f"cordon {name}" in memory.changes
+
+
+async def test_silent_control_plane_may_be_changed_to_repair_kubernetes(memory):
+    memory["cp1"].is_reachable = False
+    memory.fail("readyz", LostConnectionError())
+    assert await run(memory, "shutdown", "cp1") == PriorState()
+    assert "changed without a drain" in memory.warnings[0]
 
 
 async def test_machine_that_stops_during_its_drain_needs_no_shutdown(memory):

@@ -7,6 +7,7 @@ import pytest
 
 from talos_stacks.clients.talos import Client, Code, TalosError
 from talos_stacks.health.polling import WaitOptions
+from talos_stacks.health.unmet import Unknown
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node_removal.run import remove_old_name
 from talos_stacks.lifecycle.provider import refresh
@@ -28,9 +29,9 @@ async def test_node_is_removed_in_safe_order_into_maintenance_mode(cluster: Lab,
     assert removal.order() == order and not any(serves)
     assert removal.machine.session and removal.machine.session.stage == "maintenance"
     assert not await removal.has_node()
-    assert await refresh.membership(removal.membership, removal.lab.credentials(), print) == {"stage": "maintenance"}
+    assert await refresh.membership(removal.membership, removal.lab.credentials()) == {"stage": "maintenance"}
     await removal.rejoin()
-    assert await refresh.membership(removal.membership, removal.lab.credentials(), print) == {}
+    assert await refresh.membership(removal.membership, removal.lab.credentials()) == {}
 
 
 @pytest.mark.parametrize("event", ["etcd-left", "reset", "boot"])
@@ -154,12 +155,9 @@ async def test_unreachable_machine_with_ready_node_is_not_dead(cluster: Lab) -> 
     try:
         with pytest.raises(OperationError, match="Kubernetes reports its Node as ready"):
             await removal.run()
-        assert (
-            await refresh.membership(
-                removal.membership, removal.lab.credentials(), print, wait_options=WaitOptions(timeout=6)
-            )
-            is None
-        )
+        credentials = removal.lab.credentials()
+        answer = await refresh.membership(removal.membership, credentials, wait_options=WaitOptions(timeout=6))
+        assert isinstance(answer, Unknown)
     finally:
         cluster.faults.clear("w1", "refuse")
     assert await removal.has_node()

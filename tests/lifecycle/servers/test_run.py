@@ -16,6 +16,7 @@ from werkzeug.serving import make_server
 from talos_stacks.cli.commands.doctor.bmcs import diagnose_bmcs
 from talos_stacks.clients.image_factory import ImageFactory
 from talos_stacks.clients.redfish import Redfish, RedfishError
+from talos_stacks.clients.talos import Code, TalosError
 from talos_stacks.health.polling import WaitOptions
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.servers.run import ServerControl, connect
@@ -152,6 +153,33 @@ async def test_confirmation_does_not_cut_the_power_of_another_node(lab, emulator
     with pytest.raises(OperationError, match="its BMC manages the server of the node small-controlplane"):
         await worker_control(lab, topology_in(lab, bmc(RUNNING))).boot(BootStep.POWER_CYCLE)
     assert set(emulator.requests) == {"GET"}
+
+
+@pytest.mark.parametrize("returns", [True, False])
+async def test_silent_node_is_asked_again_before_a_power_cut(lab, bmc, monkeypatch, returns):
+    silent = TalosError("small-controlplane", Code.UNAVAILABLE, "no route")
+    answers = {"small-controlplane": [silent, "" if returns else silent], "small-worker": [silent]}
+
+    async def identity_mismatch(_, name):
+        answer = answers[name].pop(0)
+        if answer is silent:
+            raise silent
+        return answer
+
+    monkeypatch.setattr("talos_stacks.lifecycle.servers.run.identity_mismatch", identity_mismatch)
+    monkeypatch.setattr(ServerControl, "_client", lambda _, node, __: nullcontext(node.name))
+    monkeypatch.setattr(ServerControl, "_answer", AsyncMock(return_value=Answer.NOTHING))
+    monkeypatch.setattr(ServerControl, "_prepare_boot", AsyncMock())
+    monkeypatch.setenv(POWER_CYCLE, "small-worker")
+    topology, lines = topology_in(lab, bmc(RUNNING)), []
+    options = WaitOptions(timeout=0.5, report=lines.append)
+    control = ServerControl(topology, topology.nodes[1], SECRETS, lab.credentials(), options, deployed=answers)
+    if returns:
+        with pytest.raises(OperationError, match="its BMC manages the server of the node small-controlplane"):
+            await control.plan(may_boot=True)
+    else:
+        assert await control.plan(may_boot=True) is BootStep.POWER_CYCLE
+        assert "does not manage the server of small-controlplane: no route" in lines[0]
 
 
 async def boot_with_old_config(lab, hostname, monkeypatch):

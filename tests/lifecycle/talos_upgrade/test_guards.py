@@ -14,7 +14,7 @@ from talos_stacks.lifecycle.talos_upgrade.spec import TalosInstallation
 from talos_stacks.progress import EventKind
 from tests.lifecycle.node.outages import IMAGE, NEW_VERSION, TARGET, mark_upgrade, refusal, run, steps
 from tests.memory_cluster.calls import ALWAYS
-from tests.memory_cluster.errors import LostConnectionError, RpcError
+from tests.memory_cluster.errors import LostConnectionError, RpcError, unsent
 from tests.memory_cluster.machine import VERSION
 
 both_calls = pytest.mark.parametrize("operation", ["upgrade", "staged upgrade"])
@@ -246,3 +246,16 @@ async def test_staged_upgrade_gets_no_time_for_a_drain_by_talos(memory):
     memory["w1"].stop_seconds = 1.5
     await refusal(memory, "staged upgrade", "w1", drain_timeout=0)
     assert steps(memory) == ["cordon w1", "Upgrade w1"]
+
+
+async def test_installation_that_was_never_sent_is_repeated_without_a_reboot(memory):
+    memory.fail("Install w1", unsent("w1"), times=2)
+    await run(memory, "upgrade", "w1")
+    assert steps(memory) == UPGRADE
+
+
+async def test_node_is_not_rebooted_if_no_installation_can_be_sent(memory):
+    memory.fail("Install w1", unsent("w1"))
+    assert "connection refused" in await refusal(memory, "upgrade", "w1")
+    assert steps(memory) == [*DRAIN, "uncordon w1"]
+    assert_ends_on(memory, VERSION)

@@ -9,6 +9,7 @@ import pytest
 
 from talos_stacks.clients import kubernetes
 from talos_stacks.clients.talos import Client
+from talos_stacks.health.unmet import Unknown
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.provider import refresh
@@ -287,6 +288,7 @@ async def test_preinstalled_node_joins_first_and_is_upgraded_later(
     assert upgrade.machine.version == upgrade.version
 
 
-async def test_refresh_of_unreachable_node_returns_nothing(cluster: Lab) -> None:
+async def test_refresh_of_unreachable_node_is_unknown(cluster: Lab) -> None:
     upgrade = TalosUpgrade(cluster, "w1")
-    assert await refresh.release(NodeRef("gone", f"{cluster.network}.99"), upgrade.lab.credentials()) == {}
+    answer = await refresh.release(NodeRef("gone", f"{cluster.network}.99"), upgrade.lab.credentials())
+    assert isinstance(answer, Unknown)

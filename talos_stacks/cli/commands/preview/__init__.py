@@ -48,7 +48,7 @@ _EPILOG = """examples:
 exit codes:
   0  no changes
   1  the preview failed; the errors are part of the output
-  2  there are changes, or a node was unreachable"""
+  2  there are changes, or a node or the cluster could not be checked"""
 
 
 def add(parsers: Parsers) -> None:

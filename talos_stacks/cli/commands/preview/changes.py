@@ -43,7 +43,17 @@ def preview_stack(stack: StackFile, *, refresh: bool, has_plan: bool = False) ->
         summary = replace(summary, warnings=(lock, *summary.warnings))
     if summary.errors:
         return summary
+    if refresh and _has_missed_something(stack, digest):
+        summary = replace(summary, is_incomplete=True)
     return replace(summary, erasures=tuple(find_erasures(digest.steps, state.resources(), digest.report)))
+
+
+def _has_missed_something(stack: StackFile, digest: PulumiPreview) -> bool:
+    """Return whether the refresh could not read something other than a held node. The state may lack a new hold."""
+    missed = set(digest.report.unrefreshed).difference(digest.outage.held)
+    if missed and stack.has_cluster:
+        missed -= {node.name for node in load(stack.cluster).held}
+    return bool(missed)
 
 
 def _open_ports(stack: StackFile, state: StackState) -> AbstractContextManager[None]:

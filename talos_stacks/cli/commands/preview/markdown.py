@@ -69,6 +69,8 @@ def _summary(preview: Preview) -> str:
     machines = {*preview.rollout.steps, *edited, *(erasure.node for erasure in preview.erasures or () if erasure.node)}
     if not preview.has_changes:
         return "no changes"
+    if preview.is_incomplete and not machines:
+        return "not everything could be checked"
     return f"changes to {plural(len(machines), 'node')}"
 
 

@@ -59,7 +59,7 @@ class Preview:
     moving: Mapping[str, tuple[str, str]] = field(default_factory=dict)
     """The old and the new address of each node that moves."""
     is_incomplete: bool = False
-    """Whether nodes that an unfinished update may have changed could not be queried, so further steps may follow."""
+    """Whether a refresh, or the check of an unfinished update, has missed something, so further steps may follow."""
     report: ProgramReport = field(default_factory=ProgramReport, repr=False)
     erasures: tuple[Erasure, ...] | None = None
     """The result of ``find_erasures``, or None until the steps have been compared with the state."""

@@ -72,7 +72,7 @@ class Resource:
         return {}
 
     async def read(self, state: Values, call: Call) -> Values:
-        """Return the live state. Whatever is unreachable keeps its stored state.
+        """Return the live state. Whatever is unreachable keeps its stored state, through ``or_stored``.
 
         ``state`` has the last inputs on top of the stored outputs, and ``state["outputs"]`` has only the outputs.
         """

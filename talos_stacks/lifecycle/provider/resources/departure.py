@@ -35,6 +35,9 @@ class DepartureResource(Resource):
     async def read(self, state: Values, call: Call) -> Values:
         """Detect whether the machine was started again."""
         from talos_stacks.lifecycle.kubeadm_removal.run import is_back
+        from talos_stacks.lifecycle.provider.unrefreshed import or_stored
 
-        back = await is_back(KubeadmRemoval.of(state), call.credentials)
+        removal = KubeadmRemoval.of(state)
+        answer = await is_back(removal, call.credentials)
+        back = or_stored(answer, None, f"the kubeadm node {removal.machine.name}", call.report)
         return {} if back is None else {BACK: back or None}

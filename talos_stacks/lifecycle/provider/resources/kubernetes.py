@@ -31,7 +31,8 @@ class KubernetesResource(Resource):
         from talos_stacks.lifecycle.provider import refresh
 
         stored = state["outputs"]["nodes"]
-        return {"nodes": await refresh.kubernetes(state["nodes"], KubernetesTarget.of(state), call.credentials, stored)}
+        target = KubernetesTarget.of(state)
+        return {"nodes": await refresh.kubernetes(state["nodes"], target, call.credentials, stored, call.report)}
 
     async def _upgrade(self, inputs: Values, call: Call, *, adopt: bool) -> Values:
         from talos_stacks.lifecycle.kubernetes_upgrade.run import upgrade_kubernetes

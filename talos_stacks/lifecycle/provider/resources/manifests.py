@@ -43,8 +43,10 @@ class ManifestsResource(Resource):
     async def read(self, state: Values, call: Call) -> Values:
         """Detect drift. If the cluster is unreachable, the stored drift stays."""
         from talos_stacks.lifecycle.provider import refresh
+        from talos_stacks.lifecycle.provider.unrefreshed import or_stored
 
-        return await refresh.manifests(Manifests.of(state), call.credentials)
+        answer = await refresh.manifests(Manifests.of(state), call.credentials)
+        return or_stored(answer, {}, "the state of the manifests", call.report)
 
     async def _sync(self, inputs: Values, call: Call, *, prunes: bool) -> Values:
         from talos_stacks.lifecycle.manifests.run import sync_manifests

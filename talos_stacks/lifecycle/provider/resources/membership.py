@@ -54,8 +54,11 @@ class MembershipResource(Resource):
     async def read(self, state: Values, call: Call) -> Values:
         """Detect whether the node was reset, was reverted to kubeadm, or was removed from etcd."""
         from talos_stacks.lifecycle.provider import refresh
+        from talos_stacks.lifecycle.provider.unrefreshed import or_stored
 
-        result = await refresh.membership(Membership.of(state), call.credentials, call.report)
+        membership = Membership.of(state)
+        answer = await refresh.membership(membership, call.credentials)
+        result = or_stored(answer, None, membership.machine.name, call.report, is_held=bool(state.get(HOLD)))
         return {} if result is None else {"stage": None, "etcd": None, **result}
 
     async def delete(self, state: Values, call: Call) -> None:

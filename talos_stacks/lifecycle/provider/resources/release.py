@@ -47,14 +47,16 @@ class ReleaseResource(Resource):
         A cordon is shown as an output but causes no diff, because it is the operator's decision.
         """
         from talos_stacks.lifecycle.provider import refresh
-        from talos_stacks.lifecycle.talos_upgrade.interrupted import nodes_by_address
+        from talos_stacks.lifecycle.provider.unrefreshed import or_stored
 
-        live = await refresh.release(read_machine(state), call.credentials)
+        machine = read_machine(state)
+        answer = await refresh.release(machine, call.credentials)
+        live = or_stored(answer, {}, machine.name, call.report, is_held=bool(state.get(HOLD)))
         if not live:
             return live
         if self._nodes is None:
             self._nodes = asyncio.create_task(
-                nodes_by_address(TalosInstallation.of(state).control_planes, call.credentials)
+                refresh.kubernetes_nodes(TalosInstallation.of(state).control_planes, call.credentials, call.report)
             )
         nodes = await asyncio.shield(self._nodes)
         if nodes is None:  # without the Nodes, assume that a changed or interrupted upgrade is unfinished

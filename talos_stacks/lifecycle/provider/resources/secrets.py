@@ -29,5 +29,7 @@ class ManifestSecretsResource(Resource):
     async def read(self, state: Values, call: Call) -> Values:
         """Detect drift. If the cluster is unreachable, the stored drift stays."""
         from talos_stacks.lifecycle.provider import refresh
+        from talos_stacks.lifecycle.provider.unrefreshed import or_stored
 
-        return await refresh.secrets(Secrets.of(state), call.credentials)
+        answer = await refresh.secrets(Secrets.of(state), call.credentials)
+        return or_stored(answer, {}, "the state of the Secrets", call.report)

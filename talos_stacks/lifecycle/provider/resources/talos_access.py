@@ -27,9 +27,11 @@ class TalosAccessResource(Resource):
 
     async def read(self, state: Values, call: Call) -> Values:
         """Detect drift. If the cluster is unreachable, the stored drift stays."""
+        from talos_stacks.lifecycle.provider.unrefreshed import or_stored
         from talos_stacks.lifecycle.talos_access.run import find_drift
 
-        drift = await find_drift(TalosAccess.of(state), call.credentials)
+        answer = await find_drift(TalosAccess.of(state), call.credentials)
+        drift = or_stored(answer, None, "talosAccess", call.report)
         return {} if drift is None else {"drift": drift or None}
 
     async def delete(self, state: Values, call: Call) -> None:
