@@ -10,6 +10,7 @@ from typing import Any
 from talos_stacks import progress
 from talos_stacks.clients.kubernetes.client import Client, KubernetesError
 from talos_stacks.clients.kubernetes.nodes import nodes
+from talos_stacks.clients.kubernetes.placement import tolerates
 from talos_stacks.clients.kubernetes.pods import pods_on
 from talos_stacks.findings import join_names, plural
 
@@ -87,7 +88,7 @@ class _Targets:
             hint = next((_OPERATOR_HINTS[label] for label in labels if label in _OPERATOR_HINTS), _HINT)
             pod = Pod(metadata["namespace"], metadata["name"], metadata.get("uid", ""), hint)
             workload = _workload(metadata)
-            stays = _tolerates_cordon(item) or workload in self._workloads
+            stays = tolerates(item["spec"], _CORDON_TAINT, "", "NoSchedule") or workload in self._workloads
             if self._is_first_listing or pod in self._pods or not stays:
                 self._pods.add(pod)
                 self._workloads.add(workload)
@@ -154,15 +155,6 @@ async def _evict_all(client: Client, node: str, targets: _Targets) -> dict[str, 
 async def pods_to_evict(client: Client, node: str) -> list[Mapping[str, Any]]:
     """Return the pods that a drain of the Node would evict. Raises KubernetesError."""
     return [pod for pod in await pods_on(client, node) if is_evictable(pod)]
-
-
-def _tolerates_cordon(pod: Mapping[str, Any]) -> bool:
-    return any(
-        toleration.get("effect") in (None, "", "NoSchedule")
-        and toleration.get("key") in (None, "", _CORDON_TAINT)
-        and not toleration.get("value")
-        for toleration in pod["spec"].get("tolerations") or ()
-    )
 
 
 def _workload(metadata: Mapping[str, Any]) -> tuple[str, str, str]:

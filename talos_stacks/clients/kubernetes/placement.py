@@ -26,11 +26,12 @@ def is_meant_for(spec: Object, node: Node) -> bool:
     if terms and not any(term and all(_matches(item, labels) for item in term) for term in terms):
         return False
     taints = [taint for taint in node.taints if not taint[0].startswith(_TRANSIENT_TAINTS)]
-    tolerations = spec.get("tolerations") or ()
-    return all(
-        effect == "PreferNoSchedule" or any(_tolerates(item, key, value, effect) for item in tolerations)
-        for key, value, effect in taints
-    )
+    return all(effect == "PreferNoSchedule" or tolerates(spec, key, value, effect) for key, value, effect in taints)
+
+
+def tolerates(spec: Object, key: str, value: str, effect: str) -> bool:
+    """Return whether a pod spec tolerates a taint."""
+    return any(_is_tolerated_by(item, key, value, effect) for item in spec.get("tolerations") or ())
 
 
 def is_pinned(spec: Object) -> bool:
@@ -68,7 +69,7 @@ def _matches(requirement: Object, labels: Mapping[str, str]) -> bool:
     return difference > 0 if requirement["operator"] == "Gt" else difference < 0
 
 
-def _tolerates(toleration: Mapping[str, Any], key: str, value: str, effect: str) -> bool:
+def _is_tolerated_by(toleration: Mapping[str, Any], key: str, value: str, effect: str) -> bool:
     if toleration.get("effect") not in (None, "", effect) or toleration.get("key") not in (None, "", key):
         return False
     return toleration.get("operator") == "Exists" or toleration.get("value", "") == value

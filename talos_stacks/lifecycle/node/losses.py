@@ -1,6 +1,5 @@
 """List what draining and erasing nodes will destroy, so that a command can show it before it asks."""
 
-import asyncio
 from collections.abc import Collection, Sequence
 
 from talos_stacks.clients.kubernetes import Client, KubernetesError, Node, nodes
@@ -13,11 +12,10 @@ from talos_stacks.clients.talos.volumes import mounts_outside_ephemeral
 from talos_stacks.findings import join_names
 from talos_stacks.health.polling import WaitOptions
 from talos_stacks.health.probes import ONE_TRY
+from talos_stacks.health.workload.baseline import gather_few
 from talos_stacks.health.workload.last_replicas import find_last_replicas
 from talos_stacks.lifecycle.node.kubernetes_node import any_api
 from talos_stacks.lifecycle.node.spec import NodeRef
-
-_CONCURRENT_NODES = 8
 
 
 async def describe_losses(
@@ -43,23 +41,21 @@ async def find_losses(
     api: Client, drained: Sequence[NodeRef], erased: Collection[str], kept: Collection[str] = ()
 ) -> list[str]:
     """Return one line for each node and kind of loss. Raises KubernetesError."""
-    limit = asyncio.Semaphore(_CONCURRENT_NODES)
     scratch_pods: list[str] = []
 
     async def describe(machine: NodeRef) -> list[str]:
-        async with limit:
-            node = await nodes.node_at(api, machine.address, machine.name)
-            node = node or Node.of({"metadata": {"name": machine.name}})  # volumes outlive a deleted Node
-            pods = await pods_to_evict(api, node.name)
-            lost = {"pods that no controller recreates": [_name(pod) for pod in pods if not _has_controller(pod)]}
-            if machine.name in erased:
-                lost["local volumes, if their disk is erased or leaves"] = await local_volumes(api, node)
-                last = await find_last_replicas(api, [node.name], kept)
-                lost["last replicas of Longhorn volumes, which block the erasure"] = last
+        node = await nodes.node_at(api, machine.address, machine.name)
+        node = node or Node.of({"metadata": {"name": machine.name}})  # volumes outlive a deleted Node
+        pods = await pods_to_evict(api, node.name)
+        lost = {"pods that no controller recreates": [_name(pod) for pod in pods if not _has_controller(pod)]}
+        if machine.name in erased:
+            lost["local volumes, if their disk is erased or leaves"] = await local_volumes(api, node)
+            last = await find_last_replicas(api, [node.name], kept)
+            lost["last replicas of Longhorn volumes, which block the erasure"] = last
         scratch_pods.extend(_name(pod) for pod in pods if _has_scratch_data(pod))
         return [f"{machine.name}: {kind}: {', '.join(sorted(names))}" for kind, names in lost.items() if names]
 
-    lines = [line for lines in await asyncio.gather(*map(describe, drained)) for line in lines]
+    lines = [line for lines in await gather_few(map(describe, drained)) for line in lines]
     if scratch_pods:  # most clusters have many, and few of them matter
         lines.append(f"the emptyDir data of {join_names(sorted(scratch_pods), limit=5)}")
     return lines
