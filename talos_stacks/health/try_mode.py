@@ -6,8 +6,9 @@ Source: ApplyConfiguration in v1alpha1_server.go and RollbackToConfigAfter in v1
 """
 
 import re
+import time
 from collections.abc import Mapping
-from datetime import UTC, datetime, timedelta
+from datetime import UTC, datetime
 from functools import partial
 
 from talos_stacks.clients.talos import Client, Credentials, TalosError
@@ -31,7 +32,7 @@ _MARK = re.compile(rf"{_PREFIX}(\d{{4}}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{{6}}\+0000)
 
 def mark_as_tried(config: str, seconds: float) -> str:
     """Return the text to apply for a trial that starts now. No two trials have the same text."""
-    return f"{_PREFIX}{datetime.now(UTC) + timedelta(seconds=seconds):{_TIME_FORMAT}}\n{config}"
+    return f"{_PREFIX}{datetime.fromtimestamp(time.time() + seconds, UTC):{_TIME_FORMAT}}\n{config}"
 
 
 def trial_end(active: str) -> datetime | None:
@@ -43,7 +44,7 @@ def trial_end(active: str) -> datetime | None:
 def is_on_trial(configs: Mapping[str, str]) -> bool:
     """Return whether a node with these configs, by ID, has a revert ahead. An overdue one no longer counts."""
     end = trial_end(configs.get("v1alpha1", ""))
-    return end is not None and datetime.now(UTC) < end + timedelta(seconds=GRACE)
+    return end is not None and time.time() < end.timestamp() + GRACE
 
 
 async def wait_for_configs(
