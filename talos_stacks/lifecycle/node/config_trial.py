@@ -97,7 +97,8 @@ class ConfigTrial:
                     return True  # The change may have cut off the response.
                 if not attempts:
                     raise
-                await wait_for_api(self._machine, self._credentials, wait_options=self._wait_options)
+                if not error.was_sent:
+                    await wait_for_api(self._machine, self._credentials, wait_options=self._wait_options)
             else:
                 self._has_arrived = True
                 return True
