@@ -52,7 +52,7 @@ class LeaseReader:
         """Return all Nodes. Raises NotReady and KubernetesError."""
         api = await self.api()
         try:
-            return await nodes.nodes(api)
+            return list(await nodes.nodes(api))
         except KubernetesError:
             self._api = Once(self._find_api)
             raise

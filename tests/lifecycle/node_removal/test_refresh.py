@@ -14,7 +14,6 @@ async def test_warning_blames_closed_ports_only_if_no_command_has_opened_them(op
     monkeypatch.setenv(OPEN_PORTS, opened)
     monkeypatch.setattr(refresh, "address_map", Mock(lookup=lambda *_: ("203.0.113.10", 50121)))
     memory["w1"].power_off()
-    lines = []
-    assert await refresh.membership(membership(memory, "w1"), memory.credentials, lines.append) is None
-    (warning,) = map(str, lines)
-    assert "w1 was not refreshed" in warning and ("has opened no port" in warning) is (not opened)
+    unknown = await refresh.membership(membership(memory, "w1"), memory.credentials)
+    assert "does not answer through the gateway" in unknown.seen
+    assert ("has opened no port" in unknown.seen) is (not opened)
