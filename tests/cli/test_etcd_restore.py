@@ -12,6 +12,7 @@ import pytest_asyncio
 from talos_stacks.cli.commands.etcd import restore
 from talos_stacks.lifecycle.snapshots import bolt
 from talos_stacks.lifecycle.snapshots.encryption import SnapshotFile
+from talos_stacks.lifecycle.snapshots.errors import SnapshotError
 from talos_stacks.lifecycle.snapshots.origin import Member, fingerprints
 from talos_stacks.lifecycle.snapshots.ownership import format_cas
 from talos_stacks.lifecycle.snapshots.revision import with_new_revision
@@ -86,13 +87,20 @@ async def test_origin_is_read_from_a_snapshot_and_from_a_copied_database(command
             assert (snapshot.origin().cas, snapshot.origin().members) == (cas_of(lab.secrets), members)
 
 
-async def test_bucket_is_read_through_branches_and_overflow_pages(cluster):
+async def test_bucket_is_read_and_checked_through_branches_and_overflow_pages(cluster):
     values = [bytes([number]) * 9000 for number in range(1, 20)]
     for value in values:
         await member(cluster, "cp1").put("large", value)
     data = await member(cluster, "cp1").snapshot()
     records = bucket_of(data, b"key").values()
     assert [record[-9000:] for record in records if record.startswith(b"\x0a\x05large")] == values
+    assert await with_raised_revision(data)
+    page_size = int.from_bytes(data[24:28], "little")
+    # Free pages can have older copies, so every leaf page with a large value is lost.
+    pages = [data[offset : offset + page_size] for offset in range(0, len(data) - 32, page_size)]
+    broken = b"".join(bytes(page_size) if b"\x0a\x05large" in page else page for page in pages)
+    with pytest.raises(SnapshotError, match=r"page \d+ is missing or damaged"):
+        await with_raised_revision(broken)
 
 
 @pytest.mark.parametrize("is_copy", [False, True])

@@ -1,4 +1,4 @@
-"""Read or change one small bucket of a bbolt database, of which only a few pages are fetched.
+"""Check the pages of a bbolt database, and read or change one small bucket, of which only a few pages are fetched.
 
 The layout is that of internal/common in go.etcd.io/bbolt: meta.go, page.go and bucket.go.
 """
@@ -11,6 +11,8 @@ from typing import NamedTuple
 
 ReadAt = Callable[[int, int], bytes]
 """Returns the bytes of the database at an offset, up to a length."""
+Stream = Callable[[Callable[[bytes], object]], None]
+"""Passes the whole database to a function, in chunks."""
 
 _PAGE = struct.Struct("<QHHI")
 """The page's number, the flags, the number of elements and the number of further pages that they fill."""
@@ -64,6 +66,22 @@ def update_bucket(read_at: ReadAt, name: bytes, values: Mapping[bytes, bytes]) -
         return _Database(read_at).update(name, values)
 
 
+def require_all_pages(read_at: ReadAt, stream: Stream) -> None:
+    """Raise ValueError if a bucket refers to a page that is not there, as in a copy that is partly zeros.
+
+    The pages are read in one pass, because reading at an offset of an encrypted file decrypts all that precedes it.
+    """
+    database = _Database(read_at)
+    pending = database.bucket_roots()
+    pages = _PageScanner(database.page_size)
+    stream(pages.write)
+    while pending:
+        number = pending.pop()
+        if number not in pages.children:
+            raise ValueError(f"page {number} is missing or damaged")
+        pending += pages.children.pop(number)
+
+
 def has_damaged_meta_page(read_at: ReadAt) -> bool:
     """Return whether a meta page fails its checksum. As in bbolt, the other one is then used."""
     return len(_valid_metas(read_at)) < 2
@@ -94,6 +112,34 @@ def _reading(name: bytes) -> Iterator[None]:
         raise ValueError(f"the bucket {name.decode()} is missing or damaged") from None
 
 
+class _PageScanner:
+    """Collects the pages that a branch page refers to, for each branch or leaf page that is streamed through it."""
+
+    def __init__(self, page_size: int) -> None:
+        self.children: dict[int, tuple[int, ...]] = {}
+        self._page_size = page_size
+        self._number = 0
+        self._rest = b""
+
+    def write(self, chunk: bytes) -> None:
+        data = memoryview(self._rest + chunk)
+        end = len(data) - len(data) % self._page_size
+        for start in range(0, end, self._page_size):
+            self._read(data[start : start + self._page_size])
+            self._number += 1
+        self._rest = bytes(data[end:])
+
+    def _read(self, page: memoryview) -> None:
+        number, flags, count, _ = _PAGE.unpack_from(page)
+        if number != self._number:
+            return
+        if flags == _LEAF:
+            self.children[number] = ()
+        elif flags == _BRANCH:
+            elements = page[_PAGE.size :][: count * _BRANCH_ELEMENT.size]
+            self.children[number] = tuple(child for (child,) in _BRANCH_ELEMENT.iter_unpack(elements))
+
+
 class _Database:
     """Follows the tree of the newest transaction, because free pages keep older content."""
 
@@ -103,8 +149,13 @@ class _Database:
         if not metas:
             raise ValueError("both meta pages are damaged")
         self._meta = max(metas, key=lambda meta: meta.transaction)
-        self._page_size = self._meta.page_size
+        self.page_size = self._meta.page_size
         self._buckets = dict(self._items(self._page(self._meta.root)))
+
+    def bucket_roots(self) -> list[int]:
+        """Return the root pages of the buckets that are not inline."""
+        roots = [_BUCKET.unpack_from(header)[0] for header in self._buckets.values()]
+        return [root for root in roots if root]
 
     def bucket(self, name: bytes) -> dict[bytes, bytes]:
         header = self._buckets[name]
@@ -119,24 +170,24 @@ class _Database:
         inline = _BUCKET.pack(0, sequence) + _PAGE.pack(0, _LEAF, len(items), 0) + _leaf_elements(items, 0)
         elements = _leaf_elements({**self._buckets, name: inline}, _IS_BUCKET)
         root = self._meta.page_count
-        overflow = (_PAGE.size + len(elements) - 1) // self._page_size
+        overflow = (_PAGE.size + len(elements) - 1) // self.page_size
         tail = _PAGE.pack(root, _LEAF, len(self._buckets), overflow) + elements
         meta = self._meta._replace(root=root, freelist=_NO_FREELIST, page_count=root + 1 + overflow)
         return Update(
             head=self._meta_page(0, meta) + self._meta_page(1, meta),
-            end=root * self._page_size,
-            tail=tail.ljust((1 + overflow) * self._page_size, b"\0"),
+            end=root * self.page_size,
+            tail=tail.ljust((1 + overflow) * self.page_size, b"\0"),
         )
 
     def _meta_page(self, number: int, meta: _Meta) -> bytes:
         page = _PAGE.pack(number, _META_PAGE, 0, 0) + _META.pack(*meta) + _CHECKSUM.pack(_checksum(meta))
-        return page.ljust(self._page_size, b"\0")
+        return page.ljust(self.page_size, b"\0")
 
     def _page(self, number: int) -> bytes:
-        page = self._read_at(number * self._page_size, self._page_size)
+        page = self._read_at(number * self.page_size, self.page_size)
         _, _, _, overflow = _PAGE.unpack_from(page)
         if overflow:
-            return self._read_at(number * self._page_size, (1 + overflow) * self._page_size)
+            return self._read_at(number * self.page_size, (1 + overflow) * self.page_size)
         return page
 
     def _items(self, page: bytes, depth: int = 0) -> Iterator[tuple[bytes, bytes]]:

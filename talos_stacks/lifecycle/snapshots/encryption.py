@@ -75,7 +75,7 @@ class SnapshotFile:
             database.write(chunk)
             scanner.write(chunk)
 
-        self._read_plaintext(consume)
+        self.read_plaintext(consume)
         database.check(skip_hash=skip_hash)
         self.cas = scanner.finish()
         self.size = database.size
@@ -109,14 +109,15 @@ class SnapshotFile:
             position += len(chunk)
 
         with contextlib.suppress(BrokenPipeError):
-            self._read_plaintext(consume)
+            self.read_plaintext(consume)
         return bytes(part)
 
     def _write_to_pipe(self, writing: int) -> None:
         with contextlib.suppress(BrokenPipeError), os.fdopen(writing, "wb", buffering=0) as pipe:
-            self._read_plaintext(lambda chunk: _write_all(pipe, chunk))
+            self.read_plaintext(lambda chunk: _write_all(pipe, chunk))
 
-    def _read_plaintext(self, consume: Callable[[bytes], object]) -> None:
+    def read_plaintext(self, consume: Callable[[bytes], object]) -> None:
+        """Pass the whole plaintext to a function, in chunks. Call `check` first."""
         if self._encrypted:
             self._file.seek(0)
             self._decrypt(_CallbackWriter(consume))

@@ -52,7 +52,8 @@ def with_new_revision(snapshot: SnapshotFile, report: Report) -> StampedSnapshot
         revision = max(time.time_ns() // 1000, _lowest_stamp(snapshot))
         compacted = _REVISION.pack(revision, b"_", 0)
         update = bolt.update_bucket(snapshot.read_at, _BUCKET, dict.fromkeys(_COMPACTION_KEYS, compacted))
-    _require_all_pages(snapshot.size, update)
+        _require_size(snapshot.size, update)
+        bolt.require_all_pages(snapshot.read_at, snapshot.read_plaintext)
     if bolt.has_damaged_meta_page(snapshot.read_at):
         warn(report, "one meta page of the database is damaged, so the snapshot may lack its last transaction")
     return StampedSnapshot(revision, snapshot, update)
@@ -80,7 +81,7 @@ def _reading_database() -> Iterator[None]:
         raise SnapshotError(f"the database is truncated or damaged: {error}; use another snapshot") from None
 
 
-def _require_all_pages(size: int, update: bolt.Update) -> None:
+def _require_size(size: int, update: bolt.Update) -> None:
     if size < update.end:
         raise SnapshotError(f"the database is truncated after {size} bytes; use another snapshot")
 
@@ -104,6 +105,6 @@ async def _updated_chunks(snapshot: SnapshotFile, update: bolt.Update) -> AsyncI
             digest.update(kept)
             yield kept
     original.check(skip_hash=True)
-    _require_all_pages(original.size, update)
+    _require_size(original.size, update)
     digest.update(update.tail)
     yield update.tail + digest.digest()

@@ -1,6 +1,7 @@
 """What `etcd restore` requires before it erases a control plane."""
 
 import os
+import struct
 from pathlib import Path
 from unittest.mock import Mock
 
@@ -15,6 +16,7 @@ from talos_stacks.pulumi_cli.stack_lock import hold_stack_lock
 from tests.cli.answers import assert_declined
 from tests.cli.etcd_restore.project import RESTORED, SNAPSHOT, checkpoints, node_entry, secrets
 from tests.cli.updates import Keyboard
+from tests.lifecycle.snapshots.files import cluster_snapshot
 
 FORCED = ("--discard-current", "--yes")
 
@@ -76,6 +78,16 @@ def test_copy_whose_members_cannot_be_read_erases_nothing(project, options):
     SNAPSHOT.write_bytes(SNAPSHOT.read_bytes()[:-32].replace(b"peerURLs", bytes(8)))
     error = project.rejection(*FORCED, "--skip-hash-check", *options)
     assert "members cannot be read" in error and "--from-other-cluster" not in error
+
+
+@pytest.mark.parametrize("page", [4, 5])
+@pytest.mark.parametrize("filling", [bytes(4096), struct.pack("<QH4086x", 3, 2)], ids=["zeros", "another page"])
+def test_copy_that_lacks_a_page_of_its_keys_erases_nothing(project, page, filling):
+    copy = cluster_snapshot(project.members, data=b"yesterday", has_key_pages=True)[:-32]
+    SNAPSHOT.write_bytes(copy[: page * 4096] + filling + copy[(page + 1) * 4096 :])
+    assert f"page {page} is missing" in project.rejection(*FORCED, "--skip-hash-check")
+    SNAPSHOT.write_bytes(copy)
+    project.restore("--discard-current", "--skip-hash-check")
 
 
 @pytest.mark.parametrize("page", [0, 1])

@@ -25,7 +25,14 @@ def snapshot(pages: int = 64, filling: bytes = b"k", records: bytes = b"") -> by
     return _with_hash((_HEADER + records).ljust(pages * 4096, filling))
 
 
-def cluster_snapshot(members: Iterable[Member], certificates: str = "", data: bytes = b"", compacted: int = 0) -> bytes:
+def cluster_snapshot(
+    members: Iterable[Member],
+    certificates: str = "",
+    data: bytes = b"",
+    compacted: int = 0,
+    *,
+    has_key_pages: bool = False,
+) -> bytes:
     """Return a snapshot with a cluster's etcd members and CAs, in the layout of bbolt's internal/common."""
     entries = {}
     for member in members:
@@ -34,12 +41,16 @@ def cluster_snapshot(members: Iterable[Member], certificates: str = "", data: by
     keys = (b"finishedCompactRev", b"scheduledCompactRev") if compacted else ()
     compaction = dict.fromkeys(keys, struct.pack(">QcQ", compacted, b"_", 0))
     buckets = {b"members": bytes(16) + _leaf(entries), b"meta": bytes(16) + _leaf(compaction)}
-    meta = _HEADER + struct.pack("<IIQQQQQ", 4096, 0, 2, 0, 0, 4, 1)  # the root is page 2 of 4
+    key_pages = []
+    if has_key_pages:  # Page 4 is a branch with one element, which refers to the empty leaf in page 5.
+        buckets[b"key"] = struct.pack("<QQ", 4, 0)
+        key_pages = [struct.pack("<QHHI8xQ", 4, 1, 1, 0, 5), struct.pack("<QHHI", 5, 2, 0, 0)]
+    meta = _HEADER + struct.pack("<IIQQQQQ", 4096, 0, 2, 0, 0, 4 + len(key_pages), 1)  # the root is page 2
     checksum = 0xCBF29CE484222325  # FNV-1a
     for byte in meta[16:]:
         checksum = (checksum ^ byte) * 0x100000001B3 % 2**64
     meta += struct.pack("<Q", checksum)
-    pages = (meta, meta, _leaf(buckets, flags=1), trust_record(certificates) + data)
+    pages = (meta, meta, _leaf(buckets, flags=1), trust_record(certificates) + data, *key_pages)
     return _with_hash(b"".join(page.ljust(4096, b"\0") for page in pages))
 
 
