@@ -22,7 +22,10 @@ _ADD_THIRD = f"add a third control plane first; {ACCEPT_HINT}"
 
 
 def check_upgrades(change: StackChange) -> Iterator[Finding]:
-    """Reject a Talos upgrade. It waits until its node is ready, so it is never a repair."""
+    """Reject a Talos upgrade of one of two etcd members, unless the stack accepts that etcd stops.
+
+    An upgrade waits until its node is ready, so it is never a repair.
+    """
     topology = change.topology
     nodes = [node for node in rebootable_members(topology, change.state) if change.pending.talos_upgrade(node)]
     if nodes and not is_partial_update(pulumi.get_stack()):
@@ -32,7 +35,10 @@ def check_upgrades(change: StackChange) -> Iterator[Finding]:
 
 
 def check_moves(change: StackChange) -> Iterator[Finding]:
-    """Reject a move. It comes before any node joins or leaves, so the members in the state count."""
+    """Reject new addresses for both of two etcd members, unless the stack accepts that etcd stops.
+
+    A move comes before any node joins or leaves, so the members in the state count.
+    """
     topology, state = change.topology, change.state
     members = [name for name in state.joined if state.nodes[name].is_controlplane]
     moves = [move for move in change.pending.moves if move.node.name in members]
