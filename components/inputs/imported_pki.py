@@ -48,7 +48,10 @@ def kubernetes_ca(source: SecretsSource | None, deployed: DeployedState, state: 
 async def check_endpoint(
     topology: Topology, ca: KeyPair | None, deployed: DeployedState, replaced: Set[str] = frozenset()
 ) -> None:
-    """Raise ``pulumi.RunError`` if the endpoint has kubeadm nodes that the stack lacks, or may have them."""
+    """Raise ``pulumi.RunError`` if the endpoint has kubeadm nodes that the stack lacks, or may have them.
+
+    A migration that has not begun also fails if the cluster rejects the CA.
+    """
     if ca is None or not ca.key:
         return
     is_from_talos = is_talos_kubernetes_ca(ca)
@@ -64,7 +67,9 @@ async def check_endpoint(
     if cluster and not cluster.problem:
         _check_nodes(topology, cluster, deployed)
     elif topology.kubeadm:
-        return  # The gates of the migration wait for the cluster.
+        has_begun = not is_new or deployed.nodes or deployed.removed_kubeadm_nodes
+        if cluster and not has_begun:  # Later, the gates of the migration wait for the cluster.
+            _reject_secrets(topology, cluster)
     elif cluster:
         _report_unchecked(topology, cluster.problem, is_error=needs_proof and os.environ.get(NO_KUBEADM) != "1")
     elif is_new and topology.bootstrap_given is None:
@@ -103,6 +108,15 @@ def _check_nodes(topology: Topology, cluster: "RunningCluster", deployed: Deploy
     )
     hint = f"to migrate that cluster, add the `kubeadm` section; for a separate one, use another endpoint ({_MANUAL})"
     raise validation_error([Finding.at(("kubeadm",), NOTHING, message, hint)])
+
+
+def _reject_secrets(topology: Topology, cluster: "RunningCluster") -> None:
+    message = f"gives no access to the cluster at {cluster.url}: {cluster.problem}"
+    hint = (
+        "import the PKI of that cluster, and check that its API is healthy; until the first node has joined, an update"
+        f" replaces the secrets in the state with the imported ones ({_MANUAL})"
+    )
+    raise validation_error([Finding.at(("secrets", "importFrom"), topology.secrets.import_from, message, hint)])
 
 
 def _report_unchecked(topology: Topology, problem: str, *, is_error: bool) -> None:

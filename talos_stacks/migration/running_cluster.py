@@ -45,7 +45,9 @@ async def find_running_cluster(topology: Topology, ca: KeyPair, *, within: float
             cluster = await query
             if cluster and not cluster.problem:
                 return cluster
-        return queries[0].result()
+        # The other addresses of a stack without a migration may still belong to unrelated machines.
+        answers = [query.result() for query in (queries if topology.migration else queries[:1])]
+        return next(filter(None, answers), None)
     finally:
         for query in queries:
             query.cancel()

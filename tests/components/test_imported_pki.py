@@ -209,6 +209,21 @@ async def test_check_that_could_not_run_stops_only_a_first_update(api, check, mo
     assert "cannot be checked" in await check()
 
 
+@pytest.mark.parametrize("address", ["127.9.0.5", "127.9.0.11"])
+@pytest.mark.parametrize("answer", [401, "another CA"])
+async def test_migration_does_not_begin_with_a_ca_that_the_cluster_rejects(api, check, monkeypatch, answer, address):
+    api.address = address
+    if answer == 401:
+        api.status = answer
+    else:
+        api.use(secrets("talos").k8s)
+    monkeypatch.setenv(NO_KUBEADM, "1")
+    with pytest.raises(pulumi.RunError, match=r"secrets.importFrom: .*gives no access.*import the PKI of that cluster"):
+        await check(**migration())
+    for begun in (GROWING, replace(NEW, nodes={"cp-1": Mock()}), replace(NEW, removed_kubeadm_nodes={"master-1"})):
+        assert not await check(begun, **migration())
+
+
 async def test_failing_api_does_not_block_the_import_of_a_talos_cluster(check):
     assert "cannot be checked" in await check(origin="talos")
 
