@@ -226,10 +226,10 @@ class BringUp(pulumi.ComponentResource):
 
     def _add_migrating_nodes(self, order: MigrationOrder) -> list[pulumi.Resource]:
         """Register the nodes in migration order, and return the Kubernetes resource and the kubeadm node removals."""
-        args, preflight = self._args, self._args.rollout.kubeadm_removal_gate()
+        args, rollout = self._args, self._args.rollout
         # Already the first Talos node may need the Secrets, so a kubeadm control plane takes them.
-        secrets = self._add_secrets((*args.leaving, *args.topology.controlplanes), hooks=preflight)
-        for node in order.nodes_in_order(self._lifecycle_options(hooks=preflight), *secrets):
+        secrets = self._add_secrets((*args.leaving, *args.topology.controlplanes), hooks=rollout.migration_start_gate())
+        for node in order.nodes_in_order(self._lifecycle_options(hooks=rollout.kubeadm_removal_gate()), *secrets):
             self._add_release(node)
             order.add_apply(node, self._add_apply(node))
         return [self._add_kubernetes(after=list(self._registry.applies.values())), *order.removals]

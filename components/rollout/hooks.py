@@ -9,11 +9,12 @@ is not registered. It takes the names of all other hooks here from the running p
 """
 
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
+from contextlib import nullcontext
 from functools import cached_property
 
 import pulumi
 
-from talos_stacks.clients.talos import Credentials
+from talos_stacks.clients.talos import Credentials, NotReady
 from talos_stacks.deployed.state import DeployedState
 from talos_stacks.health.polling import WaitOptions
 from talos_stacks.lifecycle.node.blank_machines import blank_machines
@@ -156,12 +157,16 @@ class Rollout:
         """Return the gate that boots servers through their BMCs."""
         return ServerGate(self._context, self.probe, self._gates.hardware, trust, config)
 
+    def migration_start_gate(self) -> pulumi.ResourceHookBinding:
+        """Return the gate before a kubeadm migration writes the stack's Secrets, which is its first change."""
+        hook = pulumi.ResourceHook("preflight before kubeadm migration", lambda _: self._gates.migration.start())
+        return pulumi.ResourceHookBinding(before_create=[hook])
+
     def kubeadm_removal_gate(self) -> pulumi.ResourceHookBinding:
         """Return the gate before a kubeadm node is removed, which is the first step if its address is reused."""
 
         async def check(args: pulumi.ResourceHookArgs) -> None:
-            await self._gates.migration.start()
-            await self._gates.migration.warn_if_endpoint_is_lost(args.name)
+            await self._gates.migration.wait_until_can_remove(args.name)
 
         hook = pulumi.ResourceHook("health gate before kubeadm node removal", check)
         return pulumi.ResourceHookBinding(before_create=[hook])
@@ -227,14 +232,30 @@ class Rollout:
         """Raise ``pulumi.RunError`` if a migrated node went back to kubeadm, even if the update changed no node."""
         await self._gates.migration.check_no_node_reverted()
 
+    async def wait_for_successors(self) -> None:
+        """In a kubeadm migration, raise ``pulumi.RunError`` unless every node that has joined can take pods.
+
+        A retirement follows this wait, and may be the repair.
+        """
+        will_retire = any(node.name in self._state.memberships for node in self._topology.retiring)
+        if not self._topology.migration or will_retire:
+            return
+        from talos_stacks.clients.kubernetes import KubernetesError  # not needed in a preview
+
+        try:
+            await self._gates.migration.successors.wait_for_all()
+        except (NotReady, KubernetesError) as error:
+            raise pulumi.RunError(str(error)) from None
+
     async def report_faults(self) -> None:
         """Warn about each part of a config that is not in effect. Call this once every node has finished."""
         await self._gates.effects.report()
         await (await self.probe.leases()).finish(self._topology.nodes)
 
     async def _after_join(self, args: pulumi.ResourceHookArgs) -> None:
-        await self._pairs.finish(args)
         node, migration = self._topology.node(args.name), self._topology.migration
+        async with self._gates.migration.successors.joining(node) if migration else nullcontext():
+            await self._pairs.finish(args)
         self.workload.record_join(node)
         if migration and any(old.address == node.address for old in migration.control_planes):
             await self._gates.migration.wait_until_serving(node)

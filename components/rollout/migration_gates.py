@@ -1,6 +1,8 @@
 """The checks of a kubeadm migration: before a node joins, leaves or takes over the VIP."""
 
 import asyncio
+from functools import cached_property
+from typing import TYPE_CHECKING
 
 from talos_stacks import progress
 from talos_stacks.clients.talos import https
@@ -13,10 +15,13 @@ from talos_stacks.lifecycle.kubeadm_removal.vip_holder import find_vip_holder
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.once import Once
 from talos_stacks.ports import KUBERNETES_API_PORT
-from talos_stacks.topology import Node
+from talos_stacks.topology import KubeadmNode, Node
 
 from .context import RolloutContext, RolloutPart
 from .etcd_backup import back_up_etcd
+
+if TYPE_CHECKING:
+    from .migration_successors import SuccessorGate  # not needed in a preview
 
 _RELEASE_HINT = (
     "run `sudo systemctl stop keepalived` on that node, or move kube-vip's manifest out of /etc/kubernetes/manifests;"
@@ -31,11 +36,20 @@ class MigrationGates(RolloutPart):
 
     def __init__(self, context: RolloutContext) -> None:
         super().__init__(context)
+        self._context = context
         kubeadm_nodes = self._topology.kubeadm.nodes if self._topology.kubeadm else ()
         self._removed = [node for node in kubeadm_nodes if node.name in self._state.removed_kubeadm_nodes]
         self._kubeadm_addresses = [str(node.address) for node in self._control_planes if not has_talos(node)]
         self._checked = Once(self._check_no_node_reverted)
         self._started = Once(self._start)
+
+    @cached_property
+    def successors(self) -> "SuccessorGate":
+        """The gate that waits until the Talos nodes can take pods."""
+        from .migration_successors import SuccessorGate
+
+        assert self._topology.migration  # noqa: S101 - callers check that
+        return SuccessorGate(self._context, self._topology.migration)
 
     async def check_no_node_reverted(self) -> None:
         """Raise ``pulumi.RunError`` if a removed kubeadm node is back in the cluster."""
@@ -49,10 +63,24 @@ class MigrationGates(RolloutPart):
         await self._started()
 
     async def wait_until_can_join(self, node: Node) -> None:
-        """Call `start`. For a control plane, first wait until every etcd member is up and votes."""
+        """Call `start`, and prepare the node's step. For a control plane, first wait until every etcd member votes."""
         if node.is_controlplane:
             await wait_to_join(node, self._control_planes, await self._credentials(), wait_options=self._wait_options)
         await self.start()
+        old = self._topology.migration.replaced_by(node) if self._topology.migration else None
+        if old and old.address != node.address and old not in self._removed:
+            await self._prepare_step(node, old)
+
+    async def wait_until_can_remove(self, name: str) -> None:
+        """Call `start`, wait for the nodes before the successor of this kubeadm machine, and prepare its step."""
+        await self.start()
+        migration = self._topology.migration
+        assert migration  # noqa: S101 - only a migration removes kubeadm machines
+        node = next(node for node in migration.now if node.replaces == name)
+        old = next(old for old in migration.kubeadm.nodes if old.name == name)
+        await self.successors.wait_for_earlier(node)
+        await self._prepare_step(node, old)
+        await self.warn_if_endpoint_is_lost(name)
 
     async def wait_for_vip_release(self, node: Node) -> None:
         """Wait until keepalived or kube-vip releases the VIP: two owners are worse than none. Raises NotReady."""
@@ -106,6 +134,14 @@ class MigrationGates(RolloutPart):
             reference = await poll_until(node, find_reference, self._wait_options)
             await wait_until_interoperable(reference, NodeRef.of(node), client_pool, self._wait_options)
         self._wait_options.report(progress.notice(node, _READY_FOR_TRAFFIC))
+
+    async def _prepare_step(self, node: Node, old: KubeadmNode) -> None:
+        """Save the old Node's labels, and repeat the preflight checks whose results can have changed since."""
+        from .migration_preflight import repeat_preflight  # not needed in a preview
+
+        if await self.successors.save_labels(node, old):  # Without its Node, the machine has nothing left to lose.
+            servers = self.successors.api_servers(node)
+            await repeat_preflight(self._topology, old, servers, await self._credentials(), self._wait_options)
 
     async def _check_no_node_reverted(self) -> None:
         from .reverted_nodes import reject_reverted_nodes  # not needed in a preview

@@ -17,6 +17,9 @@ class MigrationOrder:
 
     A control plane waits for every node before it. A worker waits for the control planes before it, and for all earlier
     workers that may not be down together with it. Nodes that joined in an earlier update keep their place.
+
+    Only joins overlap. A removal waits for all earlier steps, so that a successor that cannot run pods costs at most
+    one machine.
     """
 
     removals: list[pulumi.Resource]
@@ -82,7 +85,8 @@ class MigrationOrder:
     def _register_removal(self, old: KubeadmNode, successor: Node, after: list[pulumi.Resource]) -> KubeadmRemoval:
         if old in self._etcd_members:
             self._etcd_members.remove(old)
-        options = pulumi.ResourceOptions.merge(self._removal_options, pulumi.ResourceOptions(depends_on=after))
+        dependencies = list(dict.fromkeys((*after, *self._worker_steps.values())))
+        options = pulumi.ResourceOptions.merge(self._removal_options, pulumi.ResourceOptions(depends_on=dependencies))
         removal = KubeadmRemoval(self._topology, old, successor, self._etcd_members, options)
         self.removals.append(removal)
         return removal

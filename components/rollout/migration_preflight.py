@@ -1,4 +1,4 @@
-"""Require a clean preflight of the running kubeadm cluster before its first node is migrated."""
+"""Require a clean preflight of the running kubeadm cluster before its first node is migrated, and before each step."""
 
 import contextlib
 from collections.abc import AsyncIterator, Sequence
@@ -11,19 +11,26 @@ from talos_stacks.clients.kubernetes.kubeadm import read
 from talos_stacks.clients.talos import Credentials, https
 from talos_stacks.findings import FindingsError, Location
 from talos_stacks.health.polling import WaitOptions
-from talos_stacks.lifecycle.node.kubernetes_node import ready_api
+from talos_stacks.lifecycle.node.kubernetes_node import poll_api, ready_api
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.migration.kubeadm.objects import Object, from_api, served_certificate
-from talos_stacks.migration.kubeadm.preflight import LISTS, MigrationTarget, Report, Severity, preflight
+from talos_stacks.migration.kubeadm.preflight import (
+    LISTS,
+    MigrationTarget,
+    Report,
+    Severity,
+    preflight,
+    repeated_findings,
+)
 from talos_stacks.migration.kubeadm.preflight_inputs import read_evidence
 from talos_stacks.migration.kubeadm.static_pods import static_pods
-from talos_stacks.topology import Topology
+from talos_stacks.topology import KubeadmNode, Topology
 
 from ..inputs.plan import validation_error
 from ..inputs.project_folder import project_folder
 
 PASSED_ANNOTATION = "talos-stacks.dev/preflight"
-"""Records on the kube-system namespace when the preflight passed. It cannot be repeated on a half-migrated cluster."""
+"""Records on the kube-system namespace when the preflight passed. Most checks fail on a half-migrated cluster."""
 _KUBE_SYSTEM = "/api/v1/namespaces/kube-system"
 _WAIVERS = Location(path=("kubeadm", "waivers"))
 
@@ -47,6 +54,31 @@ async def require_preflight(
         yield
         annotations = {PASSED_ANNOTATION: f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%SZ}"}
         await client.merge(_KUBE_SYSTEM, {"metadata": {"annotations": annotations}})
+
+
+async def repeat_preflight(
+    topology: Topology,
+    old: KubeadmNode,
+    control_planes: Sequence[NodeRef],
+    credentials: Credentials,
+    wait_options: WaitOptions,
+) -> None:
+    """Repeat the checks that can fail after a pause, before a machine is replaced. Raises like `require_preflight`."""
+
+    async def collect(client: Client) -> list[Object]:
+        return [*from_api(await read(client, LISTS, pulumi.log.warn))]
+
+    async with wait_options.client_pool(credentials) as client_pool:
+        objects = await poll_api(client_pool, control_planes, NodeRef.of(old), wait_options, collect)
+    plan = MigrationTarget.of(topology, datetime.now(UTC), credentials.access.token)
+    try:
+        findings = repeated_findings(objects, plan, topology.kubeadm.waived if topology.kubeadm else {})
+    except FindingsError as error:
+        findings = error.findings
+    if findings:
+        heading = f"{old.name} was not removed, because the cluster no longer passes the preflight:"
+        footer = "fix these findings or add them to kubeadm.waivers, and run the update again"
+        raise pulumi.RunError("\n".join([heading, *(f"  {finding}" for finding in findings), footer]))
 
 
 async def _is_under_way(topology: Topology, client: Client) -> bool:

@@ -15,6 +15,7 @@ from pulumi.runtime.proto import resource_pb2
 from talos_stacks.components.inputs import imported_pki
 from talos_stacks.components.nodes import machine_reports
 from talos_stacks.components.nodes.machine_reports import MachineReport
+from talos_stacks.components.rollout.hooks import Rollout
 from talos_stacks.components.runtime.sdk_patches import disable_debug_data
 from talos_stacks.components.stack import assemble
 from talos_stacks.components.testing.engine import Monitor, run_in_monitor
@@ -114,6 +115,7 @@ def run_program(
         patch.object(HealthProbe, "etcd_exists", AsyncMock(return_value=None)),  # no control plane responds
         patch.object(machine_reports, "query_machine", AsyncMock(side_effect=lambda node, *_, **__: talos(node))),
         patch.object(HealthProbe, "leases", AsyncMock()),
+        patch.object(Rollout, "wait_for_successors", AsyncMock()),
         # No Pulumi command runs, and the program would search all processes of the host for one a dozen times.
         patch.multiple(psutil.Process, children=lambda _, recursive: [], parents=lambda _: []),
         patch.object(orphaned_patches, "load_topologies", _load_examples_once),

@@ -8,6 +8,7 @@ from tests.memory_cluster.resources import API_SERVER, CONTAINER_ID, POD_VERSION
 
 _BUILT_IN = (
     "configmaps",
+    "csinodes",
     "daemonsets",
     "deployments",
     "events",

@@ -6,6 +6,8 @@ from typing import Any
 
 from talos_stacks.clients.kubernetes.client import Client, KubernetesError, unless_not_found
 
+SAVED_LABELS = "talos-stacks-node-labels"
+"""The ConfigMap in kube-system in which a migration keeps the labels of the old Nodes, by the successors' names."""
 _SYSTEM = "/api/v1/namespaces/kube-system"
 _CONFIG_MAPS = ("kubeadm-config", "kubelet-config", "kube-proxy", "coredns")
 

@@ -1,4 +1,4 @@
-"""Find, annotate, cordon, uncordon and delete Nodes."""
+"""Find, annotate, label, cordon, uncordon and delete Nodes."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
@@ -36,6 +36,8 @@ class Node:
     labels: Mapping[str, str] = field(default_factory=dict)
     taints: frozenset[tuple[str, str, str]] = frozenset()
     """The key, value and effect of each taint."""
+    provider_id: str = ""
+    """The ID that a cloud provider has given the Node, if any."""
 
     @classmethod
     def of(cls, found: Mapping[str, Any]) -> "Node":
@@ -54,6 +56,7 @@ class Node:
             _cordon_annotations(metadata),
             dict(metadata.get("labels") or {}),
             frozenset((taint["key"], taint.get("value", ""), taint["effect"]) for taint in spec.get("taints") or ()),
+            str(spec.get("providerID") or ""),
         )
 
     @property
@@ -147,6 +150,11 @@ def _renew_time(lease: Mapping[str, Any]) -> float:
 async def annotate(client: Client, name: str, annotations: Mapping[str, str | None]) -> None:
     """Set annotations on a Node. A value of None removes the annotation."""
     await client.merge(f"{_NODES}/{name}", {"metadata": {"annotations": dict(annotations)}})
+
+
+async def label(client: Client, name: str, labels: Mapping[str, str], owner: str) -> None:
+    """Set labels on a Node, and the annotation ``owner`` to record that."""
+    await client.merge(f"{_NODES}/{name}", {"metadata": {"labels": dict(labels), "annotations": {owner: "true"}}})
 
 
 async def cordon(client: Client, name: str, owner: str) -> None:

@@ -1,6 +1,6 @@
 """Remove one machine of a kubeadm cluster during a migration to Talos.
 
-1. Wait until its successor's Node is ready, unless the successor is to take over its address.
+1. Wait until its successor can take pods and has its ``labels`` (``successors``), unless that takes over its address.
 2. For a control plane, check etcd quorum, and verify that the Talos and kubeadm API servers interoperate (``verify``).
 3. Cordon and drain the Node, and remove the machine from the load balancer.
 4. Stop its OpenStack server, or ask the operator to power it off (``power``).

@@ -1,7 +1,6 @@
 """Remove one kubeadm machine: observe its state, take the next step, and repeat."""
 
 from collections.abc import Awaitable, Callable, Mapping
-from dataclasses import replace
 from functools import partial
 
 from talos_stacks import progress
@@ -18,6 +17,7 @@ from talos_stacks.lifecycle.kubeadm_removal.openstack_ports import ServerNetwork
 from talos_stacks.lifecycle.kubeadm_removal.power import Power, listening_services
 from talos_stacks.lifecycle.kubeadm_removal.spec import KubeadmRemoval
 from talos_stacks.lifecycle.kubeadm_removal.steps import KubeadmObservation, KubeadmRemovalStep, next_step
+from talos_stacks.lifecycle.kubeadm_removal.successors import wait_for_successor
 from talos_stacks.lifecycle.kubeadm_removal.verify import wait_until_interoperable
 from talos_stacks.lifecycle.node.etcd_member import EtcdMembership
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode, operation_context, poll_api
@@ -25,10 +25,6 @@ from talos_stacks.lifecycle.node.outage import Action, Disruption, NodeOutage
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.platform_clients import CHECKED_BY_PROGRAM, platform_client
 
-_JOIN_HINT = (
-    "the node joins with kubeadm's bootstrap token, which may have expired, through an API server whose certificate"
-    " must also be valid for localhost"
-)
 _QUORUM_HINT = "restore quorum first; see `etcdctl endpoint status --cluster` on each control plane"
 _UNIDENTIFIED_HINT = (
     "if the successor runs there, make its Talos API reachable; if the kubeadm machine does, power it off, and remove"
@@ -65,7 +61,6 @@ class _Removal:
         self._wait_options = wait_options
         self._outage = NodeOutage(removal, client_pool, wait_options, successor=removal.successor)
         self._node = self._outage.node
-        self._successor = MachineNode(replace(removal, machine=removal.successor), client_pool, wait_options)
         self._membership = EtcdMembership(removal, client_pool, wait_options)
         session = platform_client(Cloud.of(cloud), CHECKED_BY_PROGRAM) if cloud else None
         self._power = Power(removal, self._node, wait_options, session)
@@ -86,9 +81,8 @@ class _Removal:
             step = next_step(await self._observe())
             if step is KubeadmRemovalStep.NOTHING:
                 await self._release_network()
-                if (
-                    not self._removal.address_is_kept
-                ):  # Otherwise the successor has yet to join, and the next node waits.
+                # At a reused address, the successor has yet to join, and the program waits for it.
+                if not self._removal.address_is_kept:
                     await self._outage.wait_for_erased_workloads()
                 return
             self._wait_options.report(progress.step(self._machine, step.value))
@@ -139,15 +133,15 @@ class _Removal:
 
     async def _take_down(self, stop: Action) -> None:
         """Drain the Node once the cluster can do without it, and ``stop`` its machine or its etcd member."""
+        others = self._removal.control_planes
         if not self._removal.address_is_kept:
-            await self._wait_for_successor()
+            await wait_for_successor(self._removal.successor, others, self._client_pool, self._wait_options)
         # Without a member list, a control plane counts as a member, so that its quorum check is not skipped.
         is_member = self._removal.is_control_plane and await self._membership.is_member() is not False
         if is_member:
             await self._membership.wait_until_safe_to_leave()
             if talos_nodes := [node for node in self._removal.control_planes if has_talos(node)]:
                 await wait_until_interoperable(self._machine, talos_nodes[-1], self._client_pool, self._wait_options)
-        others = self._removal.control_planes
         if self._removal.is_control_plane and all(map(has_talos, others)):
             await poll_api(self._client_pool, others, self._machine, self._wait_options, KubeVipProbe(others).poll)
 
@@ -160,17 +154,3 @@ class _Removal:
 
         # If the operator is slow to power the machine off, its Node stays cordoned.
         await self._outage.take_down(Disruption.MEMBER_REMOVAL if is_member else Disruption.REMOVAL, leave_pool, stop)
-
-    async def _wait_for_successor(self) -> None:
-        """Wait for the successor's Node to be ready. A healthy kubelet does not prove that it has joined."""
-        successor = self._removal.successor
-
-        async def probe() -> Unmet | None:
-            node = await self._successor.read()
-            if node and node.ready:
-                return None
-            state = "its Node is not ready" if node else "its Node is not registered"
-            hint = f"see `talosctl -n {successor.address} logs kubelet`; {_JOIN_HINT}"
-            return Unmet(state, hint, "the successor to accept pods")
-
-        await poll_until(successor, probe, self._wait_options)

@@ -7,6 +7,7 @@ from datetime import datetime, timedelta
 from functools import cached_property
 from typing import Any
 
+from talos_stacks.clients.kubernetes.kubeadm import SAVED_LABELS
 from talos_stacks.migration.kubeadm.objects import Object
 from talos_stacks.migration.kubeadm.preflight.token import GROUPS, TYPE, token_fields
 
@@ -115,6 +116,8 @@ class Leftovers:
             return _runs_other_os(item) and self._is_gone(item)
         if item.get("type") == TYPE:
             return item not in self._join_tokens and _is_kubeadm_token(_token_fields(item))
+        if _name(item) == SAVED_LABELS:
+            return True
         return bool(_KUBEADM_NAME.fullmatch(_name(item))) and not self._is_used(_name(item))
 
     def _is_gone(self, node: Mapping[str, Any]) -> bool:

@@ -36,6 +36,7 @@ class KubeadmCluster:
         self.machines: list[KubeadmMachine] = []
         self._tasks: set[asyncio.Task[None]] = set()
         site.simulation.has_cni_daemon_set = True
+        site.simulation.has_own_cloud_controller = True
         site.simulation.faults.watch(self._on_fault_change)
 
     def find(self, name: str) -> KubeadmMachine | None:

@@ -52,6 +52,8 @@ class Simulation:
     """Return whether a cluster with ``cni: none`` has got its CNI. The mini API server has no pods that could tell."""
     has_cni_daemon_set: bool = False
     """Whether the cluster comes from kubeadm, so that a node's pod network depends on a pod of its CNI plugin."""
+    has_own_cloud_controller: bool = False
+    """Whether Nodes count as initialized at once. A kubeadm cluster has a cloud controller that its copy here lacks."""
     encrypts_at_rest: bool = True
     """False if the kubeadm API servers lack the keys that the real ones have, and so could not read Talos's Secrets."""
     has_fixed_wiring: bool = True

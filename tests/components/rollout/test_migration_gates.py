@@ -4,7 +4,7 @@ import asyncio
 import contextlib
 import itertools
 from types import SimpleNamespace
-from unittest.mock import AsyncMock, Mock
+from unittest.mock import AsyncMock, MagicMock, Mock
 
 import pulumi
 import pytest
@@ -97,6 +97,8 @@ def memory(empty_memory, topology, tmp_path, monkeypatch):
     for node in topology.kubeadm.nodes:
         empty_memory.add(node.name, node.role, node.address, has_talos=False)
     monkeypatch.setattr(migration_preflight, "require_preflight", lambda *_: contextlib.nullcontext())
+    monkeypatch.setattr(MigrationGates, "successors", MagicMock(wait_for_earlier=AsyncMock()))
+    monkeypatch.setattr(MigrationGates, "_prepare_step", AsyncMock())
     empty_memory.etcd.snapshot = snapshot(1)
     monkeypatch.setattr(etcd_backup, "current_program", ProgramRegistry)
     monkeypatch.setattr(etcd_backup, "project_folder", lambda: tmp_path)

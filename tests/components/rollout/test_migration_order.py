@@ -73,6 +73,7 @@ def test_workers_migrate_in_batches(stack: Any) -> None:
     assert waits_for(resources, "ConfigurationApply", "worker-2") == control_planes
     assert waits_for(resources, "ConfigurationApply", "worker-3") == {*control_planes, "+worker-1"}
     assert waits_for(resources, "ConfigurationApply", "worker-4") == {*control_planes, "+worker-1", "-node-2"}
+    assert waits_for(resources, "Departure", "node-2") == {"+worker-1", "+worker-2"}, "only the joins overlap"
 
     stack["zones"] = {zone: {} for zone in "abc"}
     for node in stack["nodes"]:

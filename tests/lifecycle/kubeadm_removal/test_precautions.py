@@ -2,6 +2,7 @@
 
 import pytest
 
+from talos_stacks.clients.kubernetes.nodes import UNINITIALIZED
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.kubeadm_removal.spec import BACK, KubeadmRemoval
 from tests.lifecycle.kubeadm_removal.migration import Migration, serve_tokens
@@ -68,6 +69,9 @@ async def test_worker_is_removed_whatever_the_state_of_etcd_and_kube_vip(memory)
 async def test_machine_stays_until_the_node_of_its_successor_is_ready(migration, memory, name, successor):
     memory.kubernetes.set_ready(successor, False)
     await assert_blocked(migration, f"{successor} .*not ready", name, successor)
+    memory.kubernetes.set_ready(successor, True)
+    memory.kubernetes.patch_node(successor, {"spec": {"taints": [{"key": UNINITIALIZED, "effect": "NoSchedule"}]}})
+    await assert_blocked(migration, f"{successor} .*not initialized", name, successor)
     del memory.kubernetes.nodes[successor]
     await assert_blocked(migration, f"{successor} .*not registered", name, successor)
 
@@ -188,6 +192,16 @@ async def test_removal_at_a_reused_address_can_be_repeated_before_the_successor_
     for _ in range(2):
         await migration.remove("old-worker")
         assert migration.changes == WORKER_REMOVED
+
+
+async def test_next_machine_waits_for_the_workloads_of_a_successor_at_a_reused_address(migration, memory):
+    memory.add("next", "worker", has_talos=False)
+    memory.workloads.add("agent", "DaemonSet")
+    await migration.remove("old-worker")
+    memory.workloads.broken["old-worker"] = "no network"
+    memory.add("old-worker", "worker", memory["old-worker"].address)
+    memory.changes.clear()
+    await assert_blocked(migration, "DaemonSet default/agent to have a ready pod on old-worker", "next", successor="")
 
 
 async def test_talos_at_an_address_that_is_not_reused_does_not_complete_the_removal(migration, memory):

@@ -4,12 +4,19 @@ from typing import Any
 
 import pytest
 
+from talos_stacks.clients.kubernetes.kubeadm import SAVED_LABELS
 from talos_stacks.migration.kubeadm.leftovers import TOKENS, Leftovers
 from tests.migration.kubeadm.leftovers import NEW, NOW, OLD, RENEWAL, Lists, lists, named, node, token
 
 
 def removable(api_lists: Lists, *, admits_old: bool = True) -> list[str]:
     return list(map(str, Leftovers(api_lists, NOW, "ownown", has_kubeadm_ca=admits_old).removable))
+
+
+def test_saved_labels_are_deleted() -> None:
+    api_lists = lists()
+    api_lists["/api/v1/namespaces/kube-system/configmaps"].append(named(SAVED_LABELS))
+    assert f"ConfigMap kube-system/{SAVED_LABELS}" in removable(api_lists)
 
 
 def test_data_is_deleted_before_its_rbac_rules() -> None:

@@ -79,6 +79,8 @@ CHECKS: Mapping[str, Check] = {
     "node-ports": Check(machines.check_ports, "kubeadm and Talos nodes can reach each other"),
 }
 _OFFLINE_CHECKS = ("settings", "networks", "kubernetes-version", "etcd-stacked", "etcd-version")
+_REPEATED_CHECKS = ("kubernetes-version", "bootstrap-token", "host-path", "local-volume")
+"""The checks whose results can change during a migration, and that also work on a half-migrated cluster."""
 
 LISTS: Mapping[str, Mapping[str, str]] = {
     "/apis/apps/v1/daemonsets": {},
@@ -113,6 +115,14 @@ def offline_findings(cluster: PreflightCluster, waivers: Mapping[str, str]) -> t
     return apply_waivers(_run_checks(cluster, _OFFLINE_CHECKS), waivers, CHECKS, Location()).with_severity(
         Severity.STOP
     )
+
+
+def repeated_findings(
+    objects: Sequence[Object], plan: MigrationTarget, waivers: Mapping[str, str]
+) -> tuple[Finding, ...]:
+    """Return the findings that block the next step of a migration. Raises like `preflight`."""
+    report = apply_waivers(_run_checks(PreflightCluster(objects, plan), _REPEATED_CHECKS), waivers, CHECKS, Location())
+    return (*report.with_severity(Severity.STOP), *report.with_severity(Severity.UNKNOWN))
 
 
 def _run_checks(cluster: PreflightCluster, checks: Iterable[str]) -> Iterator[Problem]:

@@ -122,7 +122,7 @@ class TalosHost:
     def node(self) -> dict[str, Any]:
         """Return the Node with the labels and taints of the configuration."""
         desired = node(self._session)
-        if self._session.settings.external_cloud_provider:
+        if self._session.settings.external_cloud_provider and not self._session.simulation.has_own_cloud_controller:
             desired["spec"]["taints"].append({"key": UNINITIALIZED, "value": "true", "effect": "NoSchedule"})
         return desired
 
