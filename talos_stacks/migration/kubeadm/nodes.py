@@ -1,4 +1,4 @@
-"""Convert the Nodes: names, addresses, and custom labels and taints."""
+"""Convert the Nodes: names, addresses, and custom taints. The update copies their labels."""
 
 import re
 from collections.abc import Iterator, Mapping
@@ -11,17 +11,9 @@ from talos_stacks.migration.kubeadm.conversion_report import ConversionBuilder, 
 from talos_stacks.migration.kubeadm.objects import Object
 from talos_stacks.migration.kubeadm.source_cluster import SourceCluster
 from talos_stacks.migration.yaml_writer import Blank
-from talos_stacks.topology.labels import worker_may_set
 from talos_stacks.topology.rules.kubeadm import ADDRESS_REUSE_PLATFORMS
 
 _CONTROL_PLANE = "node-role.kubernetes.io/control-plane"
-_AUTOMATIC_LABELS = re.compile(
-    r"(beta\.)?kubernetes\.io/|node\.kubernetes\.io/exclude-from|node-role\.kubernetes\.io/(control-plane|master)$"
-    r"|feature\.node\.kubernetes\.io/|nvidia\.com/|[^/]*\.csi\."
-)
-"""Labels that the kubelet, Talos, CSI drivers and hardware discovery set again automatically."""
-_CLOUD_LABELS = ("topology.", "failure-domain.", "node.kubernetes.io/instance-type")
-"""The prefixes of labels that a cloud controller manager sets."""
 _TRANSIENT_TAINTS = ("node.kubernetes.io/", "node.cloudprovider.kubernetes.io/")
 """The prefixes of taints that Kubernetes adds and removes automatically."""
 _PROVIDER_ID = re.compile(r"openstack://[^/]*/([^/]+)")
@@ -52,7 +44,6 @@ def convert_nodes(existing: SourceCluster, out: ConversionBuilder, platform: str
     _convert_scheduling(existing, kubeadm_nodes, out)
     _convert_architecture(kubeadm_nodes, out)
     for node in kubeadm_nodes:
-        _convert_labels(node, out)
         _convert_taints(node, out)
 
 
@@ -194,23 +185,6 @@ def _convert_architecture(kubeadm_nodes: list[Object], out: ConversionBuilder) -
         out.stack["architecture"] = Blank("amd64 or arm64")
     elif by_architecture.keys() - {"", "amd64"}:
         out.stack["architecture"] = next(iter(by_architecture))
-
-
-def _convert_labels(node: Object, out: ConversionBuilder) -> None:
-    """Copy the labels that a node may set on itself, because Talos registers a new Node object."""
-    has_cloud = bool((node.value.get("spec") or {}).get("providerID"))
-    for label, value in sorted(labels_of(node).items()):
-        location = node.location("metadata", "labels", label)
-        if _AUTOMATIC_LABELS.match(label) or (has_cloud and label.startswith(_CLOUD_LABELS)):
-            continue
-        if is_control_plane(node) or worker_may_set(label):
-            out.patch(node_patch(successor_name(node, out)), ("machine", "nodeLabels", label), value)
-            out.carry(location, value, "machine.nodeLabels")
-        else:
-            command = f"kubectl label node {successor_name(node, out)} {label}={value}"
-            out.change(
-                location, value, f"a worker may not set this label on itself; run `{command}` after it has joined"
-            )
 
 
 def _convert_taints(node: Object, out: ConversionBuilder) -> None:
