@@ -48,6 +48,10 @@ _RESULTS = {
     Erasure.ACCEPTED: "has accepted the reset, but has not answered at its address since",
     Erasure.NOT_SEEN: "is not in the cluster as a Talos node, but its machine was not erased",
 }
+_KEPT_DISK = (
+    "if Talos is installed on its machine, that still has its data and the cluster's secrets, and would try to join"
+    " again; keep it off until you have erased its disk"
+)
 
 
 def add(parsers: Parsers) -> None:
@@ -101,7 +105,9 @@ def _reset(options: argparse.Namespace, resetting: set[str]) -> int:
         erasure = run_async(
             lambda: remove_node(membership, context.credentials, print_progress, may_be_dead=is_going_back)
         )
-    if erasure is not Erasure.NOT_SEEN:
+    if erasure is Erasure.NOT_SEEN:
+        warn(print_progress, f"{node.name}: {_KEPT_DISK}")
+    else:
         warn_about_erased_disks(context, [node.name])
     advice = f"run `talos-stacks up --refresh --stack {context.stack.name}` to configure it again"
     if node.hold:

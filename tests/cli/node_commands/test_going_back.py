@@ -74,6 +74,7 @@ def test_reset_of_a_dead_successor_goes_back_and_says_that_nothing_was_erased(ru
     memory["w1"].power_off()
     code, out, err = run("reset", "w1", "--yes")
     assert (code, memory.requests("Reset")) == (0, []) and "was not erased" in out and "was reset" not in out, err
+    assert "w1" not in memory.kubernetes.nodes and "keep it off" in err
 
 
 def test_recover_lifts_only_our_cordon(run, migration, memory):
