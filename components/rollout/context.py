@@ -1,7 +1,8 @@
 """What the gates and steps of one update have in common."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass, field
+from typing import Any
 
 import pulumi
 
@@ -14,6 +15,9 @@ from talos_stacks.topology import KubeadmNode, Node, Topology
 
 from ..runtime.progress_log import log_info
 from .registry import NodeRegistry
+
+ReadSecurityGroups = Callable[[], Awaitable[Sequence[Mapping[str, Any]]]]
+"""Reads the workers' own security groups from the cloud, for the preflight of a kubeadm migration."""
 
 
 def log_progress(line: str) -> None:
@@ -38,6 +42,7 @@ class RolloutContext:
     """The nodes that nothing may change. ``topology`` lacks them, unless they are its only control planes."""
     growing: Mapping[str, Mapping[str, int]] = field(default_factory=dict)
     """The volumes that need a reboot to fill a larger disk, by node. Each has the bytes of that disk."""
+    security_groups: ReadSecurityGroups | None = None
 
 
 class RolloutPart:

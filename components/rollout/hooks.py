@@ -26,7 +26,7 @@ from talos_stacks.topology import KubeadmNode, Node, Topology
 
 from ..relay.trust import NodeTrust
 from .config_apply import ConfigHooks
-from .context import RolloutContext, log_progress
+from .context import ReadSecurityGroups, RolloutContext, log_progress
 from .gates import Gates
 from .hook_pairs import HookPairs
 from .machine_change import MachineHooks, PowerBehavior
@@ -60,6 +60,7 @@ class Rollout:
         causes: SourceLookup | None = None,
         replaced: Collection[str] = (),
         growing: Mapping[str, Mapping[str, int]] | None = None,
+        security_groups: ReadSecurityGroups | None = None,
         deadline: Deadline | None = None,
     ) -> None:
         """Set up the rollout of one update.
@@ -75,6 +76,7 @@ class Rollout:
             causes: Finds the patch or stack file key to name when a change is reverted.
             replaced: The nodes that this update removes and joins again.
             growing: The volumes that need a reboot to fill a larger disk, by node. Each has the bytes of that disk.
+            security_groups: Reads the groups in ``platform.securityGroups``.
             deadline: The time after which no further node begins.
         """
         self._state = state = state or DeployedState()
@@ -108,6 +110,7 @@ class Rollout:
             causes,
             frozenset(node.name for node in topology.held),
             growing,
+            security_groups,
         )
         self.workload = WorkloadGate(context, self.probe)
         self._gates = Gates(context, self.probe)

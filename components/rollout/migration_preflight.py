@@ -1,7 +1,7 @@
 """Require a clean preflight of the running kubeadm cluster before its first node is migrated, and before each step."""
 
 import contextlib
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Iterable, Sequence
 from datetime import UTC, datetime
 
 import pulumi
@@ -13,7 +13,7 @@ from talos_stacks.findings import FindingsError, Location
 from talos_stacks.health.polling import WaitOptions
 from talos_stacks.lifecycle.node.kubernetes_node import poll_api, ready_api
 from talos_stacks.lifecycle.node.spec import NodeRef
-from talos_stacks.migration.kubeadm.objects import Object, from_api, served_certificate
+from talos_stacks.migration.kubeadm.objects import Object, from_api, security_group, served_certificate
 from talos_stacks.migration.kubeadm.preflight import (
     LISTS,
     MigrationTarget,
@@ -28,6 +28,7 @@ from talos_stacks.topology import KubeadmNode, Topology
 
 from ..inputs.plan import validation_error
 from ..inputs.project_folder import project_folder
+from .context import ReadSecurityGroups
 
 PASSED_ANNOTATION = "talos-stacks.dev/preflight"
 """Records on the kube-system namespace when the preflight passed. Most checks fail on a half-migrated cluster."""
@@ -37,7 +38,11 @@ _WAIVERS = Location(path=("kubeadm", "waivers"))
 
 @contextlib.asynccontextmanager
 async def require_preflight(
-    topology: Topology, control_planes: Sequence[NodeRef], credentials: Credentials, wait_options: WaitOptions
+    topology: Topology,
+    control_planes: Sequence[NodeRef],
+    credentials: Credentials,
+    wait_options: WaitOptions,
+    security_groups: ReadSecurityGroups | None = None,
 ) -> AsyncIterator[None]:
     """Run the block only if the preflight passes, and record the pass once the block has succeeded.
 
@@ -50,7 +55,8 @@ async def require_preflight(
         if has_passed and await _is_under_way(topology, client):
             yield
             return
-        _enforce(await _run_preflight(topology, client, credentials.access.token))
+        groups = await _read_groups(security_groups)
+        _enforce(await _run_preflight(topology, client, credentials.access.token, groups))
         yield
         annotations = {PASSED_ANNOTATION: f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%SZ}"}
         await client.merge(_KUBE_SYSTEM, {"metadata": {"annotations": annotations}})
@@ -62,6 +68,7 @@ async def repeat_preflight(
     control_planes: Sequence[NodeRef],
     credentials: Credentials,
     wait_options: WaitOptions,
+    security_groups: ReadSecurityGroups | None = None,
 ) -> None:
     """Repeat the checks that can fail after a pause, before a machine is replaced. Raises like `require_preflight`."""
 
@@ -70,6 +77,7 @@ async def repeat_preflight(
 
     async with wait_options.client_pool(credentials) as client_pool:
         objects = await poll_api(client_pool, control_planes, NodeRef.of(old), wait_options, collect)
+    objects += await _read_groups(security_groups)
     plan = MigrationTarget.of(topology, datetime.now(UTC), credentials.access.token)
     try:
         findings = repeated_findings(objects, plan, topology.kubeadm.waived if topology.kubeadm else {})
@@ -79,6 +87,10 @@ async def repeat_preflight(
         heading = f"{old.name} was not removed, because the cluster no longer passes the preflight:"
         footer = "fix these findings or add them to kubeadm.waivers, and run the update again"
         raise pulumi.RunError("\n".join([heading, *(f"  {finding}" for finding in findings), footer]))
+
+
+async def _read_groups(security_groups: ReadSecurityGroups | None) -> list[Object]:
+    return [security_group(group) for group in await security_groups()] if security_groups else []
 
 
 async def _is_under_way(topology: Topology, client: Client) -> bool:
@@ -91,14 +103,17 @@ async def _is_under_way(topology: Topology, client: Client) -> bool:
     return not all(any(node.is_at(str(old.address), old.name) for node in in_service) for old in machines)
 
 
-async def _run_preflight(topology: Topology, client: Client, token: str) -> Report:
+async def _run_preflight(topology: Topology, client: Client, token: str, groups: Iterable[Object]) -> Report:
     plan, waivers = (
         MigrationTarget.of(topology, datetime.now(UTC), token),
         topology.kubeadm.waived if topology.kubeadm else {},
     )
     try:
         return preflight(
-            [*await _collect_objects(client), *read_evidence(topology, project_folder())], plan, waivers, _WAIVERS
+            [*await _collect_objects(client), *groups, *read_evidence(topology, project_folder())],
+            plan,
+            waivers,
+            _WAIVERS,
         )
     except FindingsError as error:
         raise validation_error(error.lines) from None

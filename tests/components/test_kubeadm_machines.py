@@ -14,6 +14,7 @@ from talos_stacks.lifecycle.node.annotations import CORDON
 from talos_stacks.pulumi_state import tokens
 from talos_stacks.topology import load
 from tests.deployed.entries import resource
+from tests.e2e.support.rehearsal import example_topology
 from tests.lifecycle.kubeadm_removal.fake_openstack import (
     CREDENTIAL,
     URL,
@@ -96,3 +97,20 @@ async def test_pool_member_returns_only_through_the_server_in_the_state(update, 
     assert pool_addresses(things) == [memory["old2"].address] * is_added
     assert bool(requests) == is_added and bool(reports) != is_added
     assert any(CREDENTIAL["secret"].encode() in sent.body for sent in requests) == is_added
+
+
+async def test_security_groups_that_can_be_read_are_returned(monkeypatch):
+    known, missing = (f"6c0c0f0a-53a2-4b0e-9d0e-0d6f5f0b7c9{end}" for end in (1, 2))
+    settings, warnings = example_topology("takeover"), []
+    settings["platform"] |= {"authUrl": f"{URL}/v3", "insecure": True, "securityGroups": [missing, known]}
+    monkeypatch.setattr(pulumi.log, "warn", warnings.append)
+    config = Mock(require_secret=lambda _: pulumi.Output.secret(CREDENTIAL["secret"]))
+    change = Mock(
+        plan=SimpleNamespace(topology=load(settings), config=config),
+        previous=SimpleNamespace(resources=[provider_entry(URL)]),
+        module=PLATFORMS["openstack"](),
+    )
+    async with cloud({}, AsyncMock(), {known: {"kind": "security group"}}):
+        groups = await kubeadm_machines.read_security_groups(change)
+    assert [group["id"] for group in groups] == [known]
+    assert [missing in warning for warning in warnings] == [True]

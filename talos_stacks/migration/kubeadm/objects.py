@@ -15,6 +15,7 @@ from talos_stacks.migration.shapes import Shape, shape_errors
 
 COREFILE = "Corefile"
 CERTIFICATE = "PEM certificate"
+SECURITY_GROUP = "SecurityGroup"
 _PEM = "-----BEGIN CERTIFICATE-----"
 _CONFIG_MAPS = frozenset({"kubeadm-config", "kubelet-config", "kube-proxy", "coredns"})
 
@@ -98,6 +99,11 @@ def from_api(values: Iterable[Mapping[str, Any]]) -> Iterator[Object]:
 def served_certificate(address: str, certificate: str) -> Object:
     """Wrap the PEM certificate that an API server presented."""
     return Object(f"API server {address}", {"kind": CERTIFICATE, "text": certificate})
+
+
+def security_group(group: Mapping[str, Any]) -> Object:
+    """Wrap Neutron's description of a security group."""
+    return Object("OpenStack", {**group, "kind": SECURITY_GROUP})
 
 
 def _config_map(value: Mapping[str, Any]) -> Iterator[Object]:

@@ -126,3 +126,21 @@ async def test_preflight_runs_again_once_the_first_step_is_undone(namespace, mon
     with pytest.raises(pulumi.RunError, match="clock"):
         await start_migration(migrated)
     assert migrated == ["node"]
+
+
+@pytest.mark.parametrize(("protocol", "is_closed"), [("udp", True), ("tcp", False)])
+async def test_node_ports_are_compared_with_the_security_groups_in_the_cloud(namespace, protocol, is_closed):
+    stack, group = example_topology("takeover"), "6c0c0f0a-53a2-4b0e-9d0e-0d6f5f0b7c91"
+    stack["platform"]["securityGroups"] = [group]
+
+    async def groups():
+        return [
+            {"id": group, "security_group_rules": [{"direction": "ingress", "ethertype": "IPv4", "protocol": protocol}]}
+        ]
+
+    with pytest.raises(pulumi.RunError) as raised:  # the cluster has other findings too
+        async with migration_preflight.require_preflight(
+            load(stack), [CONTROL_PLANE], CREDENTIALS, WaitOptions(), groups
+        ):
+            pass
+    assert ("[service-ports]" in str(raised.value)) is is_closed

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from talos_stacks.migration.kubeadm.objects import read_texts
-from talos_stacks.migration.kubeadm.preflight import MigrationTarget, preflight
+from talos_stacks.migration.kubeadm.preflight import MigrationTarget, preflight, repeated_findings
 from talos_stacks.releases.compatibility import MIGRATION_TALOS
 from talos_stacks.topology import load
 from tests.e2e.support.rehearsal import example_topology
@@ -96,3 +96,9 @@ def test_closed_host_port_is_a_warning(key: str, host_network: bool) -> None:
     ingress = daemon_set("nginx", hostNetwork=host_network, containers=[{"ports": [{key: 443}]}])
     (problem,) = problems(on_openstack(), ingress, {"kind": "ServiceList"})
     assert problem.startswith("warning: listens on 443/tcp")
+
+
+def test_node_port_that_appears_during_a_pause_blocks_the_next_step() -> None:
+    objects = read_texts({"kubeadm.yaml": configuration(), "service.yaml": json.dumps(SERVICE)})
+    findings = repeated_findings(objects, MigrationTarget.of(load(on_openstack()), datetime.now(UTC)), {})
+    assert "service-ports" in [finding.check for finding in findings]

@@ -79,7 +79,7 @@ CHECKS: Mapping[str, Check] = {
     "node-ports": Check(machines.check_ports, "kubeadm and Talos nodes can reach each other"),
 }
 _OFFLINE_CHECKS = ("settings", "networks", "kubernetes-version", "etcd-stacked", "etcd-version")
-_REPEATED_CHECKS = ("kubernetes-version", "bootstrap-token", "host-path", "local-volume")
+_REPEATED_CHECKS = ("kubernetes-version", "bootstrap-token", "host-path", "local-volume", "service-ports")
 """The checks whose results can change during a migration, and that also work on a half-migrated cluster."""
 
 LISTS: Mapping[str, Mapping[str, str]] = {

@@ -6,15 +6,13 @@ from typing import Any
 
 from talos_stacks.findings import join_names
 from talos_stacks.machinery.values import get
-from talos_stacks.migration.kubeadm.objects import Object
+from talos_stacks.migration.kubeadm.objects import SECURITY_GROUP, Object
 from talos_stacks.migration.kubeadm.preflight.cilium import agents
 from talos_stacks.migration.kubeadm.preflight.cluster import PreflightCluster, Workload, location_of, name_of
 from talos_stacks.migration.kubeadm.preflight.report import INPUT, Problem, blocker, unknown, warning
 from talos_stacks.topology import OpenStackSettings, Topology
 from talos_stacks.topology.workload_ports import port_range, resolve_names
 
-SECURITY_GROUP = "SecurityGroup"
-"""The kind of object that holds Neutron's description of a group in ``platform.securityGroups``."""
 _PROTOCOL_NUMBERS = {"tcp": "6", "udp": "17", "sctp": "132"}
 _GROUP_HINT = "list a security group that admits this in platform.securityGroups, such as that of the old workers"
 _FIREWALL_HINT = "open it in firewall.workloads"

@@ -19,7 +19,7 @@ Service = Callable[[str, str, Any], Response]
 
 
 def handle_network(change: Transaction, method: str, path: str, _: Any) -> Response:
-    """List subnets by name, list ports by id or address, or delete a port."""
+    """List subnets by name, list ports by id or address, show a security group, or delete a port."""
     url = urlsplit(path)
     with change() as inventory:
         if (method, url.path) == ("GET", "v2.0/subnets"):
@@ -32,6 +32,8 @@ def handle_network(change: Transaction, method: str, path: str, _: Any) -> Respo
                 if entry["kind"] == "port" and filters <= _matching_filters(key, entry)
             ]
             return Response.of({"ports": [_describe_port(port, inventory) for port in ports]})
+        if method == "GET" and url.path.startswith("v2.0/security-groups/"):
+            return _show_security_group(inventory, url.path.rpartition("/")[2])
         port = url.path.removeprefix("v2.0/ports/")
         # The default policy keeps a member from deleting a server's port (recording delete-port-made-by-nova).
         if method != "DELETE" or inventory.get(port, {}).get("kind") != "port" or _attached_server(port, inventory):
@@ -67,6 +69,14 @@ def mark_deleted(inventory: Inventory, resource_id: str) -> None:
     inventory[resource_id] = {"kind": "nothing", "name": resource_id, "uses": []}
     for entry in inventory.values():
         entry["uses"] = [used for used in entry["uses"] if used != resource_id]
+
+
+def _show_security_group(inventory: Inventory, group: str) -> Response:
+    """Show a group that existed before the stack. The lab does not know its real rules."""
+    if inventory.get(group, {}).get("kind") != "security group":
+        error = {"type": "SecurityGroupNotFound", "message": f"Security group {group} does not exist", "detail": ""}
+        return Response.of({"NeutronError": error}, HTTPStatus.NOT_FOUND)
+    return Response.of({"security_group": {"id": group, "security_group_rules": []}})
 
 
 def _list_subnets(inventory: Inventory, name: str) -> Response:
