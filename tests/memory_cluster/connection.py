@@ -13,7 +13,7 @@ from talos_stacks.clients.talos.models import Stage
 from tests.memory_cluster import etcd_calls, machine_calls
 from tests.memory_cluster.access import check_access
 from tests.memory_cluster.calls import Call
-from tests.memory_cluster.errors import LostConnectionError, RpcError, missing_resource
+from tests.memory_cluster.errors import LostConnectionError, NotSentError, RpcError, missing_resource
 from tests.memory_cluster.resources import RESOURCES
 
 _CHANGES = machine_calls.CHANGES | etcd_calls.CHANGES
@@ -61,7 +61,8 @@ class MemoryConnection(Connection):
                 return _responses(method.reply_type, await self._cluster.serve(call, handler))
         except TimeoutError:
             failure = self.error(Code.DEADLINE_EXCEEDED, f"no response within {timeout:g} s")
-        except LostConnectionError:
+        except LostConnectionError as error:
+            machine = None if isinstance(error, NotSentError) else machine
             failure = self.error(Code.UNAVAILABLE, f"no connection to {self._address}")
         except RpcError as error:
             failure = self.error(error.code, str(error))

@@ -30,5 +30,9 @@ def unsent(node):
     return error
 
 
+class NotSentError(LostConnectionError):
+    """A connection that fails before the request is sent."""
+
+
 def missing_resource(kind, namespace, name):
     return RpcError(Code.NOT_FOUND, f"resource {kind}({namespace}/{name}@undefined) doesn't exist")

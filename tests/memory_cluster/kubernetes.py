@@ -7,17 +7,22 @@ from tests.clients.kubernetes.server import merge_patch, node, pod
 from tests.memory_cluster.resources import API_SERVER, CONTAINER_ID, POD_VERSIONS
 
 _BUILT_IN = (
+    "clusterrolebindings",
+    "clusterroles",
     "configmaps",
     "csinodes",
     "daemonsets",
     "deployments",
     "events",
     "leases",
+    "namespaces",
     "nodes",
     "persistentvolumeclaims",
     "persistentvolumes",
     "poddisruptionbudgets",
     "pods",
+    "rolebindings",
+    "roles",
     "secrets",
     "statefulsets",
     "volumeattachments",

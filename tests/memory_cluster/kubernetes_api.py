@@ -1,7 +1,7 @@
 """The requests to an API server.
 
 The calls are `readyz cp1`, `list pods`, `get nodes/w1`, `cordon w1`, `uncordon w1`, `annotate w1`, `evict app-w1`,
-and `create`, `patch` or `delete` with a target such as nodes/w1.
+and `create`, `apply`, `patch` or `delete` with a target such as nodes/w1.
 """
 
 import re
@@ -9,6 +9,7 @@ from functools import partial
 
 from talos_stacks.health.workload.selection import field_of
 from tests.clients.kubernetes.server import merge_patch
+from tests.clients.kubernetes.store import discover
 from tests.memory_cluster.calls import Call
 from tests.memory_cluster.errors import HttpError
 
@@ -17,14 +18,14 @@ _PATH = re.compile(
     r"/(?P<plural>[^/]+)(?:/(?P<name>[^/]+))?(?P<eviction>/eviction)?"
 )
 _CUSTOM_GROUP = re.compile(r"/apis/([^/]+\.[^/]+(?<!\.k8s\.io))/[^/]+")
-_FIELDS = ("spec.nodeName", "status.phase", "involvedObject.uid", "type")
+_FIELDS = ("spec.nodeName", "status.phase", "involvedObject.uid", "type", "metadata.name")
 """What a field selector may name."""
 _ALARMS = {"NOSPACE": "etcdserver: mvcc: database space exceeded", "CORRUPT": "etcdserver: corrupt cluster"}
 
 
 async def serve(machine, request, body):
     cluster = machine.cluster
-    is_change = request.method != "GET"
+    is_change = request.method != "GET" and "dryRun" not in request.url.params
     name, target, handler = _route(machine, request, body)
 
     def respond():
@@ -45,6 +46,8 @@ def _route(machine, request, body):
         return request.method, path, partial(handler, machine, request)
     if path == "/readyz":
         return "readyz", machine.name, dict
+    if discovered := discover(path):
+        return "discover", path, lambda: discovered
     group = _CUSTOM_GROUP.fullmatch(path)
     if group and not any(resource.endswith(group[1]) for resource in cluster.kubernetes.objects):
         return "discover", group[1], _not_installed
@@ -79,7 +82,9 @@ class _ObjectRequest:
                 return "create", f"{self._resource}/{self._body['metadata']['name']}", self._create
             case "PATCH" if self._resource == "nodes":
                 return _name_node_patch(self._body), self._name, self._patch_node
-            case "PATCH" if "fieldManager" not in self._query:
+            case "PATCH" if "fieldManager" in self._query:
+                return "apply", target, self._apply
+            case "PATCH":
                 return "patch", target, self._patch
             case "DELETE":
                 return "delete", target, partial(self._delete, self._body)
@@ -126,6 +131,13 @@ class _ObjectRequest:
             raise HttpError(409, "the object already exists")
         item = merge_patch(self._body, {"metadata": {"namespace": self._parts["namespace"]}})
         self._kubernetes.add(self._resource, item)
+        return item
+
+    def _apply(self):
+        """Replace the object. Fields have no owners here, so there is no conflict."""
+        item = merge_patch(self._body, {"metadata": {"uid": f"uid-{self._name}"}})
+        if "dryRun" not in self._query:
+            self._objects()[self._name] = item
         return item
 
     def _patch(self):

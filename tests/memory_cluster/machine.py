@@ -2,9 +2,10 @@
 
 import json
 from dataclasses import dataclass, field
-from functools import partial
+from functools import cache, partial
 
 from talos_stacks.clients.talos import Code
+from talos_stacks.clients.talos.kubernetes_images import KUBELET, images, tag
 from talos_stacks.clients.talos.models import Stage
 from talos_stacks.lifecycle.node.spec import KubeadmMachine, NodeRef
 from talos_stacks.machinery.contract import contract_of
@@ -13,10 +14,13 @@ from tests.memory_cluster.etcd import NOT_FOR_LEARNER, Member
 
 CLUSTER_NAME = "memory"
 VERSION = "v1.13.8"
+KUBERNETES = "v1.36.2"
+"""The version of a component whose image the config does not set."""
 NODE_GRACE = 2.0
 """Seconds after which Kubernetes notices that a machine is gone. All delays are short, because polls cost CPU time."""
 _HEALTHY = ("Running", True, "Health check successful")
 _PREPARING = ("Preparing", None, "Running pre state")
+_images = cache(images)
 
 
 @dataclass
@@ -66,6 +70,9 @@ class Machine:
     config: str = ""
     """Replaces the config that follows from the hostname, the role and the cluster name."""
     staged_config: str = ""
+    """The config on its disk, if that is not the active one."""
+    applies: int = 0
+    """The number of applies so far. Each stops the timer of a config in try mode, even as a dry run."""
     member: Member | None = None
     """The member whose data is on its disk, even if etcd has removed it."""
     uploaded_snapshot: bytes | None = None
@@ -141,6 +148,31 @@ class Machine:
     def etcd_leader(self):
         return self.cluster.etcd.leader if self.reaches_etcd_peers else None
 
+    def activate(self, config):
+        """Run a config. Another kubelet image restarts the kubelet."""
+        kubelet = self.image_of(KUBELET.name)
+        self.config = config
+        if self.image_of(KUBELET.name) != kubelet and self.name in self.cluster.kubernetes.nodes:
+            node_info = self.cluster.kubernetes.nodes[self.name]["status"]["nodeInfo"]
+            node_info["kubeletVersion"] = tag(self.image_of(KUBELET.name))
+
+    def try_config(self, config, seconds):
+        """Run a config without storing it, and revert it unless an apply or a boot comes first."""
+        previous, started = self.active_config, (self.applies, self.boots)
+
+        def revert():
+            if (self.applies, self.boots) == started:
+                self.activate(previous)
+                self.staged_config = "" if self.staged_config == previous else self.staged_config
+
+        self.staged_config = self.staged_config or previous
+        self.activate(config)
+        self.cluster.clock.later(seconds, revert)
+
+    def image_of(self, component):
+        registry = "ghcr.io/siderolabs" if component == KUBELET.name else "registry.k8s.io"
+        return _images(self.active_config).get(component, f"{registry}/{component}:{KUBERNETES}")
+
     def join_etcd(self):
         self.member = self.cluster.etcd.add(self.hostname, self.address)
 
@@ -173,7 +205,7 @@ class Machine:
             repository, _, self.version = self.installed.rpartition(":")
             self.schematic = repository.partition("installer/")[2]
         self.installed = ""
-        self.config = self.staged_config or self.config
+        self.activate(self.staged_config or self.config)
         self.staged_config = ""
         if at_once:
             self._finish_boot(self.boots)

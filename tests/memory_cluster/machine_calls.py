@@ -104,12 +104,15 @@ def _effective_mode(machine, mode):
 
 def _apply(machine, request):
     mode = _effective_mode(machine, ApplyMode(request.mode)).value
+    machine.applies += 1
     if request.dry_run:
         return {"mode": mode}
     if request.mode == ApplyMode.STAGED.value:
         machine.staged_config = request.data.decode()
+    elif request.mode == ApplyMode.TRY.value:
+        machine.try_config(request.data.decode(), request.try_mode_timeout.seconds or 60)
     else:
-        machine.config = request.data.decode()
+        machine.activate(request.data.decode())
         machine.staged_config = ""
     if machine.stage is Stage.MAINTENANCE:
         machine.start_boot()

@@ -9,8 +9,6 @@ from talos_stacks.clients.talos.models import Stage
 API_SERVER = "kube-apiserver"
 CONTAINER_ID = "0a1b"
 POD_VERSIONS = {"talos.dev/config-version": "1"}
-_KUBERNETES = "v1.36.2"
-_IMAGE = f"registry.k8s.io/{API_SERVER}:{_KUBERNETES}"
 _EMPTY = (
     "AdmissionControlConfigs",
     "AuditPolicyConfigs",
@@ -56,13 +54,15 @@ def _extensions(machine):
 
 
 def _static_pods(machine):
-    pod = {"metadata": {"annotations": POD_VERSIONS}, "spec": {"containers": [{"image": _IMAGE}]}}
+    pod = {"metadata": {"annotations": POD_VERSIONS}, "spec": {"containers": [{"image": machine.image_of(API_SERVER)}]}}
     return {API_SERVER: ParseDict({"pod": pod}, kubernetes_pb2.StaticPodSpec())} if machine.is_control_plane else {}
 
 
 def _pod_config(name, kind):
-    spec = kind(image=f"registry.k8s.io/{name}:{_KUBERNETES}")
-    return lambda machine: {name: spec} if machine.is_control_plane and machine.is_up else {}
+    def read(machine):
+        return {name: kind(image=machine.image_of(name))} if machine.is_control_plane and machine.is_up else {}
+
+    return read
 
 
 def _volumes(machine):
@@ -105,7 +105,7 @@ RESOURCES = {
     "Disks": _disks,
     "ExtensionStatuses": _extensions,
     "Infos": lambda machine: {"current": specs.InfoSpec(cluster_name=machine.cluster_name)},
-    "KubeletSpecs": lambda _: {"kubelet": specs.KubeletSpecSpec(image=f"ghcr.io/siderolabs/kubelet:{_KUBERNETES}")},
+    "KubeletSpecs": lambda machine: {"kubelet": specs.KubeletSpecSpec(image=machine.image_of("kubelet"))},
     "MachineConfigs": _machine_configs,
     "MachineStatuses": _machine_statuses,
     "Nodenames": lambda machine: {"nodename": kubernetes_pb2.NodenameSpec(nodename=machine.hostname)},

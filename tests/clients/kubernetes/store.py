@@ -101,22 +101,27 @@ class Store:
         return _status(409, "Conflict", causes) if causes and query["force"] == "false" else None
 
     def _listed(self, path: str, selector: str) -> Json | None:
-        if path == "/apis":
-            groups = [item.removeprefix("/apis/") for item in KINDS if item != "/api/v1"]
-            return {"groups": [{"preferredVersion": {"groupVersion": item}} for item in groups]}
-        if f"{path}/v1" in KINDS:
-            return {"versions": [{"version": "v1"}]}
-        listed = [
-            {"kind": kind, "name": f"{kind.lower()}s", "namespaced": namespaced, "verbs": ["list"]}
-            for kind, namespaced in KINDS.get(path, {}).items()
-        ]
-        if listed:
-            return {"resources": listed}
+        if discovered := discover(path):
+            return discovered
         if path.rpartition("/")[2] not in {f"{kind.lower()}s" for kinds in KINDS.values() for kind in kinds}:
             return None
         lists = {at: at.rpartition("/")[0] for at in self.objects}
         items = [self.objects[at] for at, item in lists.items() if path in (item, _NAMESPACE.sub("", item))]
         return {"metadata": {}, "items": [item for item in items if _selected(item, selector)]}
+
+
+def discover(path: str) -> Json | None:
+    """Return the answer to a discovery request, or None for any other path."""
+    if path == "/apis":
+        groups = [item.removeprefix("/apis/") for item in KINDS if item != "/api/v1"]
+        return {"groups": [{"preferredVersion": {"groupVersion": item}} for item in groups]}
+    if f"{path}/v1" in KINDS:
+        return {"versions": [{"version": "v1"}]}
+    listed = [
+        {"kind": kind, "name": f"{kind.lower()}s", "namespaced": namespaced, "verbs": ["list"]}
+        for kind, namespaced in KINDS.get(path, {}).items()
+    ]
+    return {"resources": listed} if listed else None
 
 
 def _selected(value: Json, selector: str) -> bool:
