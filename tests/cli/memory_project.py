@@ -11,14 +11,14 @@ from tests.versions import DEFAULT
 
 
 @cache
-def _secrets():
+def secrets():
     bundle = generate_secrets("v1.6")
     return bundle, client_certificate(bundle.os)
 
 
 def write_project(memory, pulumi_cli, folder, monkeypatch, stack="lab"):
     """Change to the project, which also has the file `talosconfig`. Return the cluster in its stack file."""
-    bundle, client = _secrets()
+    bundle, client = secrets()
     cluster_name = memory["cp1"].cluster_name
     state = [
         resource(tokens.SECRETS, "secrets") | exported(bundle, client)["deployment"]["resources"][-1],

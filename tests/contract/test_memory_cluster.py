@@ -23,10 +23,10 @@ NAMES = [*STATES, *METAL_STATES, VM_STATE]
 ROLES = (ADMIN, ANONYMOUS)
 IMAGE = "factory.talos.dev/installer/0a1b:v1.13.8"
 WITHOUT_RECORDING = {
-    *("Containers", "Logs", "ServiceRestart", "Shutdown", "Upgrade"),
+    *("BlockDeviceWipe", "Containers", "Logs", "ServiceRestart", "Shutdown", "Upgrade"),
     *("AddressSpecs", "AdmissionControlConfigs", "AuditPolicyConfigs", "AuthorizationConfigs", "BlockDevices"),
     *("Infos", "KubeletConfigs", "KubeletSecrets", "KubernetesRootSecrets", "KubernetesSecrets", "Members"),
-    *("Nodenames", "StaticPods", "SystemDisks", "UnattendedInstallStatuses"),
+    *("ExtraManifestsConfigs", "Nodenames", "StaticPods", "SystemDisks", "UnattendedInstallStatuses"),
 }
 NOT_COMPARED = {
     **dict.fromkeys(WITHOUT_RECORDING, "there is no recording of it"),

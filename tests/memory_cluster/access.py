@@ -18,7 +18,7 @@ _CONTROL_PLANE_CALLS = {
     "Kubeconfig": "kubeconfig",
 }
 _READER_CALLS = {
-    *("ApplyConfiguration", "Containers", "Disks", "Hostname", "Logs", "ServiceList", "Version"),
+    *("ApplyConfiguration", "BlockDeviceWipe", "Containers", "Disks", "Hostname", "Logs", "ServiceList", "Version"),
     *("EtcdAlarmList", "EtcdMemberList", "EtcdStatus"),
 }
 _SENSITIVE = ("APIServerConfigs", "KubeletSpecs", "MachineConfigs")
@@ -47,5 +47,5 @@ def _check_maintenance_call(machine, name):
             raise RpcError(Code.PERMISSION_DENIED, "not authorized")
     elif name in ("Reset", "Upgrade", "Version"):
         raise RpcError(Code.UNIMPLEMENTED, "API is not implemented in maintenance mode")
-    elif name not in ("ApplyConfiguration", "Disks"):
+    elif name not in ("ApplyConfiguration", "BlockDeviceWipe", "Disks"):
         raise RpcError(Code.UNIMPLEMENTED, f"method {name} not implemented")

@@ -10,7 +10,6 @@ from fnmatch import fnmatchcase
 import pytest
 
 ALWAYS = math.inf
-_MAX_CALLS = 5000
 
 
 @dataclass(frozen=True)
@@ -52,6 +51,7 @@ class CallLog:
         self.calls = []
         self.changes = []
         self.problems = []
+        self.max_calls = 5000
         self._before = []
         self._after = []
         self._attempts = 0
@@ -88,8 +88,8 @@ class CallLog:
 
     def count_attempt(self):
         self._attempts += 1
-        if self._attempts > _MAX_CALLS:
-            self.fail_test(f"more than {_MAX_CALLS} calls")
+        if self._attempts > self.max_calls:
+            self.fail_test(f"more than {self.max_calls} calls")
 
     async def serve(self, call, handler):
         """Return the result of ``handler()``, with the hooks around it."""

@@ -155,6 +155,12 @@ def _reset(machine, request):
         machine.go_down(Stage.RESETTING, reboot=request.reboot, effect=erase)
 
 
+def _wipe_devices(machine, request):
+    for disk in machine.disks:
+        if disk.name in [device.device for device in request.devices]:
+            disk.filesystem = ""
+
+
 def _restart_service(machine, request):
     if request.id == "kubelet":
         machine.release_vip()
@@ -175,6 +181,7 @@ QUERIES = {
 }
 CHANGES = {
     "ApplyConfiguration": _apply,
+    "BlockDeviceWipe": _wipe_devices,
     "Install": _install,
     "Reboot": lambda machine, _: machine.go_down(),
     "Reset": _reset,

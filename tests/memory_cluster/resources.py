@@ -14,6 +14,7 @@ _EMPTY = (
     "AuditPolicyConfigs",
     "AuthorizationConfigs",
     "BlockDevices",
+    "ExtraManifestsConfigs",
     "KubeletConfigs",
     "KubeletSecrets",
     "KubernetesRootSecrets",

@@ -1,0 +1,1 @@
+"""The operations of the sweep, by the way in which a user starts them."""

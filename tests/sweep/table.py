@@ -1,0 +1,103 @@
+"""Every operation that changes a machine, etcd or Kubernetes, and the obstacles at which its guards refuse it."""
+
+from functools import partial
+
+from talos_stacks.pulumi_state import tokens
+from tests.components.rollout.memory_stack import NEEDS_REBOOT
+from tests.sweep.cluster import budget_forbids_eviction, has_last_replica, is_another_machine, peer_is_down
+from tests.sweep.judge import Operation
+from tests.sweep.operations import commands, resources, servers, updates
+
+
+def _rows(title, prepare, *obstacles, covers="", **arguments):
+    prepare = partial(prepare, **arguments)
+    yield Operation(title, prepare, covers)
+    for obstacle in obstacles:
+        yield Operation(f"{title}, but {obstacle.__name__.replace('_', ' ')}", prepare, covers, obstacle)
+
+
+OPERATIONS = (
+    *_rows("reboot workers", commands.reboot, budget_forbids_eviction, covers="reboot", names=("w1", "w2")),
+    *_rows("reboot a control plane", commands.reboot, peer_is_down, covers="reboot", names=("cp1",)),
+    *_rows("reset a worker", commands.reset, has_last_replica, is_another_machine, covers="reset", name="w1"),
+    *_rows("reset a failing worker", commands.reset, name="w1", is_ready=False),
+    *_rows("reset a control plane", commands.reset, peer_is_down, covers="reset", name="cp1"),
+    *_rows("wipe a disk", commands.wipe, budget_forbids_eviction, covers="wipe"),
+    *_rows("rejoin", commands.rejoin, peer_is_down, covers="etcd rejoin", is_damaged=False),
+    *_rows("rejoin a damaged member", commands.rejoin, commands.member_is_damaged, is_damaged=True),
+    *_rows("defragment", commands.defragment, peer_is_down, covers="etcd defragment", is_full=False),
+    *_rows("defragment a full etcd", commands.defragment, commands.member_is_damaged, is_full=True),
+    *_rows("disarm", commands.disarm, commands.member_is_damaged, covers="etcd disarm"),
+    *_rows("restore", commands.restore, covers="etcd restore", has_new_machine=False),
+    *_rows("restore with a new machine", commands.restore, has_new_machine=True),
+    *_rows("destroy", commands.destroy, covers="destroy"),
+    *_rows("finish a migration", commands.finish_migration, covers="kubeadm finish"),
+    *_rows("recover", commands.recover, covers="recover"),
+    *_rows("retire a worker", resources.retire, has_last_replica, covers=tokens.MEMBERSHIP, name="w1"),
+    *_rows("retire a failing worker", resources.retire, name="w1", is_ready=False),
+    *_rows("retire a control plane", resources.retire, peer_is_down, covers=tokens.MEMBERSHIP, name="cp1"),
+    *_rows("retire an uninstalled machine", resources.retire_uninstalled_machine),
+    *_rows("remove a dead control plane", resources.remove_dead_control_plane, resources.dead_machine_runs),
+    *_rows("rename a node", resources.rename),
+    *_rows("upgrade Kubernetes", resources.upgrade_kubernetes, resources.worker_is_not_ready, covers=tokens.KUBERNETES),
+    *_rows("rotate the Talos CA", resources.rotate, covers=tokens.ROTATION, kind="talos"),
+    *_rows("rotate the Kubernetes CA", resources.rotate, covers=tokens.ROTATION, kind="kubernetes"),
+    *_rows("rotate the token", resources.rotate, covers=tokens.ROTATION, kind="token"),
+    *_rows("sync the manifests", resources.sync_manifests, covers=tokens.MANIFESTS),
+    *_rows("create the bootstrap objects", resources.create_bootstrap_objects, covers=tokens.BOOTSTRAP_MANIFESTS),
+    *_rows("write the Secrets", resources.write_secrets, covers=tokens.MANIFEST_SECRETS),
+    *_rows("grant access", resources.grant_access, covers=tokens.TALOS_ACCESS),
+    *_rows("revoke access", resources.revoke_access, covers=tokens.TALOS_ACCESS),
+    *_rows(
+        "remove a kubeadm control plane",
+        resources.remove_kubeadm_machine,
+        resources.kubeadm_peer_is_down,
+        covers=tokens.DEPARTURE,
+        name="old1",
+        successor="cp1",
+    ),
+    *_rows(
+        "remove a kubeadm worker",
+        resources.remove_kubeadm_machine,
+        resources.successor_is_not_ready,
+        name="old-worker",
+        successor="w1",
+    ),
+    *_rows("repeat a kubeadm removal", resources.repeat_kubeadm_removal),
+    *_rows(
+        "apply a config to workers",
+        updates.apply,
+        updates.kubelet_was_upgraded_by_hand,
+        updates.config_breaks_pods,
+        names=("w1", "w2"),
+        patch=updates.SYSCTL,
+    ),
+    *_rows(
+        "reboot a worker into a config",
+        updates.apply,
+        budget_forbids_eviction,
+        updates.last_update_has_cut_a_node_off,
+        names=("w1",),
+        patch=NEEDS_REBOOT,
+    ),
+    *_rows("reboot a control plane into a config", updates.apply, peer_is_down, names=("cp1",), patch=NEEDS_REBOOT),
+    *_rows("try a network change", updates.apply, names=("w1",), patch=updates.NETWORK),
+    *_rows("upgrade a worker", updates.upgrade, budget_forbids_eviction, covers=tokens.RELEASE, name="w1"),
+    *_rows("upgrade a control plane", updates.upgrade, peer_is_down, name="cp1"),
+    *_rows("upgrade from Talos 1.12", updates.upgrade, name="w1", running="v1.12.6"),
+    *_rows("upgrade with a config", updates.upgrade_with_config),
+    *_rows("correct an early config", updates.correct_early_config),
+    *_rows("change a worker's VM", updates.change_machine, budget_forbids_eviction, name="w1"),
+    *_rows("change a silent worker's VM", updates.change_machine, name="w1", answers=False),
+    *_rows("change a control plane's VM", updates.change_machine, peer_is_down, name="cp1"),
+    *_rows("grow a volume", updates.grow_volume),
+    *_rows("join a worker", updates.join, name="w1"),
+    *_rows("join a control plane", updates.join, name="cp3"),
+    *_rows("move a worker", updates.move, name="w1"),
+    *_rows("move a control plane", updates.move, peer_is_down, name="cp1"),
+    *_rows("boot a server with an old config", servers.boot, servers.bmc_manages_another_node, has_config=True),
+    *_rows("boot a server with an old installation", servers.boot, has_config=False),
+    *_rows("power off a retired server", servers.power_off, servers.bmc_manages_another_node),
+    *_rows("bootstrap", updates.bootstrap),
+    *_rows("remove a dead node first", updates.remove_dead_node_first, resources.dead_machine_runs),
+)

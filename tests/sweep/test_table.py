@@ -1,0 +1,68 @@
+"""A new command, resource or call that changes a cluster must join the table of the sweep."""
+
+import ast
+import re
+
+import pytest
+
+from talos_stacks.cli.main import parser
+from talos_stacks.clients.talos import Client
+from talos_stacks.lifecycle.provider.resources import RESOURCES
+from talos_stacks.pulumi_state import tokens
+from tests.careless.commands import LEFT_OUT, leaf_parsers
+from tests.sweep.judge import Baseline
+from tests.sweep.sites import ROOT
+from tests.sweep.table import OPERATIONS
+
+pytestmark = pytest.mark.slow
+
+NOT_SWEPT = {
+    "It runs Pulumi, whose steps are in the table": ("up", "pulumi", "replace", "rotate-ca", "rotate-token"),
+    "It only reads the cluster": ("access", "export", "etcd snapshot"),
+    "It contacts no node": (tokens.GUARD, tokens.IMAGE_FILE, tokens.PASSWORD, tokens.ROTATED_SECRETS),
+}
+"""The commands and resources that are not in the table, besides those that the careless operator leaves out."""
+NOT_REACHED = {
+    "It runs only after a failure, so the faults lead to it": ("talos_stacks/lifecycle/node/early_config.py::unstage",),
+    "It only records that the preflight has passed": ("components/rollout/migration_preflight.py::require_preflight",),
+}
+"""The functions with a changing call that no operation of the table makes while all of its calls work."""
+_KUBERNETES_CHANGES = ("apply", "delete", "merge", "post")
+_CLIENT = re.compile(r"(client|api|writer|issuer|reviewer)$|\.(client|anonymous)\(")
+_ELSEWHERE = re.compile(r"simulator/|clients/talos/|scaleway|openstack")
+
+
+def test_every_command_and_resource_is_in_the_table_or_has_a_reason():
+    names = {name for name, _ in leaf_parsers(parser())} | RESOURCES.keys()
+    covered = {operation.covers for operation in OPERATIONS if operation.covers}
+    excused = {name for group in (*NOT_SWEPT.values(), *LEFT_OUT.values()) for name in group}
+    assert (names - covered - excused, (covered | excused) - names) == (set(), set())
+
+
+def test_every_function_with_a_changing_call_is_reached_by_an_operation():
+    calls = (call for operation in OPERATIONS for call in Baseline.of(operation).calls if call.is_change)
+    reached = {f"{path}::{function.partition('.<locals>')[0]}" for call in calls for path, function, _ in call.site}
+    assert set(changing_functions()) - reached == {name for group in NOT_REACHED.values() for name in group}
+
+
+def changing_functions():
+    """Yield each function that calls a changing method of a Talos client or a Kubernetes client."""
+    guarded = (name for name, method in vars(Client).items() if hasattr(method, "__wrapped__"))
+    methods = {*guarded, *_KUBERNETES_CHANGES}
+    for file in (*ROOT.glob("talos_stacks/**/*.py"), *ROOT.glob("components/**/*.py")):
+        path, text = str(file.relative_to(ROOT)), file.read_text()
+        if "async " in text and not _ELSEWHERE.search(path):
+            yield from (f"{path}::{name}" for name in _callers(ast.parse(text), methods))
+
+
+def _callers(node, methods, *scope):
+    """A nested function counts as the function around it."""
+    is_in_function = bool(scope) and not isinstance(scope[-1], ast.ClassDef)
+    if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef | ast.ClassDef) and not is_in_function:
+        scope = (*scope, node)
+    if isinstance(node, ast.Call) and isinstance(node.func, ast.Attribute) and node.func.attr in methods:
+        is_dry_run = any(ast.unparse(keyword) == "dry_run=True" for keyword in node.keywords)
+        if _CLIENT.search(ast.unparse(node.func.value)) and not is_dry_run:
+            yield ".".join(definition.name for definition in scope)
+    for child in ast.iter_child_nodes(node):
+        yield from _callers(child, methods, *scope)

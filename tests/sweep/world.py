@@ -1,0 +1,130 @@
+"""A fresh cluster, clock and project folder for one run, and the three ways to start an operation in them."""
+
+import asyncio
+import contextlib
+import io
+import re
+import tempfile
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from pathlib import Path
+
+import pulumi
+import pytest
+from talos_stacks.components.rollout.prepull import InstallerPullError
+
+from talos_stacks.cli.main import main
+from talos_stacks.clients.kubernetes import DrainError, KubernetesError
+from talos_stacks.clients.talos import NotReady, TalosError, address_map
+from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.lifecycle.provider.resources.base import Call
+from talos_stacks.lifecycle.rollout.scheduler import RolloutStopped
+from talos_stacks.lifecycle.snapshots.errors import SnapshotError
+from talos_stacks.progress import EventKind, ProgressEvent
+from tests.memory_cluster.clock import VirtualClock
+from tests.reports import request_report
+from tests.sweep.faults import FaultyCluster
+from tests.sweep.harms import Harms
+from tests.sweep.sites import record_task_sites
+
+_HOOK_ERRORS = (
+    *(pulumi.RunError, OperationError, RolloutStopped, SnapshotError, InstallerPullError),
+    *(NotReady, TalosError, KubernetesError, DrainError),
+)
+"""Pulumi shows the message of a hook's exception. These have one that is meant for the user."""
+
+
+@dataclass(frozen=True)
+class Outcome:
+    """``result`` is what stays on the user's screen after a success: the result, the warnings and the notices."""
+
+    is_success: bool
+    result: str
+
+
+@dataclass(frozen=True)
+class Effect:
+    """``admission`` is a pattern for the words with which a successful run may say that it has left this undone."""
+
+    description: str
+    is_there: Callable[[], bool]
+    admission: str = ""
+    is_left_to_user: bool = False
+    """The admission names another step, because a repetition cannot bring the effect about."""
+
+    def is_admitted_by(self, outcome):
+        return bool(self.admission and re.search(self.admission, outcome.result))
+
+
+@dataclass(frozen=True)
+class Trial:
+    run: Callable[[], Outcome]
+    effects: list[Effect] = field(default_factory=list)
+
+
+class World:
+    def __init__(self, clock, monkeypatch, folder):
+        self.monkeypatch = monkeypatch
+        self.folder = folder
+        self.memory = FaultyCluster(clock)
+        self.memory.install(monkeypatch, folder)
+        self.harms = Harms(self.memory, monkeypatch)
+        record_task_sites(monkeypatch)
+        request_report(folder, monkeypatch)
+        monkeypatch.chdir(folder)
+        monkeypatch.setenv("NO_COLOR", "1")
+        monkeypatch.setattr("sys.stdin", io.StringIO())
+        monkeypatch.setattr("talos_stacks.lifecycle.rollout.scheduler.HEAD_START", 0.1)
+        monkeypatch.setattr(pulumi.log, "info", lambda *_, **__: None)
+        monkeypatch.setattr(pulumi.log, "warn", lambda line, **_: self._warnings.append(line))
+        for kind in ("resource", "error"):
+            monkeypatch.setattr(f"pulumi.resource_hooks.register_{kind}_hook", lambda _: None)
+        self._warnings = []
+
+    def run_command(self, *arguments):
+        """Return the exit code, stdout and stderr."""
+        with contextlib.redirect_stdout(io.StringIO()) as out, contextlib.redirect_stderr(io.StringIO()) as err:
+            code = main(arguments)
+        assert "internal error" not in err.getvalue(), err.getvalue()
+        return code, out.getvalue(), err.getvalue()
+
+    def command(self, *arguments):
+        return lambda: outcome_of_command(*self.run_command(*arguments))
+
+    def provider(self, step, **call):
+        """``step(call)`` is a method of one of the provider's resources. Its outputs are part of the result."""
+        call = Call(lambda: self.memory.credentials, lambda line: self.memory.report(line), **call)
+        return lambda: self._run(lambda: step(call), OperationError)
+
+    def hooks(self, work):
+        """``work()`` is a coroutine of the Pulumi program."""
+        return lambda: self._run(work, _HOOK_ERRORS)
+
+    def _run(self, work, errors):
+        self._warnings.clear()
+        self.memory.lines.clear()
+        pulumi.runtime.settings.reset_options()
+        try:
+            outputs = asyncio.run(work())
+        except errors as error:
+            return Outcome(False, str(error))
+        lasting = (EventKind.WARNING, EventKind.NOTICE)
+        lines = [line for line in self.memory.lines if ProgressEvent.parse(line).kind in lasting]
+        return Outcome(True, "\n".join([*self._warnings, *lines, str(outputs or "")]))
+
+
+def outcome_of_command(code, out, err):
+    return Outcome(code == 0, " ".join(f"{err}\n{out}".split()))
+
+
+@contextlib.contextmanager
+def new_world():
+    with (
+        tempfile.TemporaryDirectory() as folder,
+        pytest.MonkeyPatch.context() as monkeypatch,
+        VirtualClock().installed(monkeypatch) as clock,
+    ):
+        try:
+            yield World(clock, monkeypatch, Path(folder))
+        finally:
+            address_map.use({})
