@@ -3,7 +3,7 @@
 from collections.abc import Awaitable, Callable
 from typing import TypeVar
 
-from talos_stacks.clients.talos import ApplyMode, Client, RebootMode, TalosError
+from talos_stacks.clients.talos import ApplyMode, Client, Code, RebootMode, TalosError
 from talos_stacks.clients.talos.errors import INTERRUPTED
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.health.conditions import rebooted
@@ -107,12 +107,13 @@ class NodeReboot:
     async def _call_with_retry(self, call: Callable[[Client], Awaitable[T]]) -> T:
         """Make a call, and repeat it at once if it was interrupted.
 
-        Otherwise a network that drops every second or third call could drop the same call of every poll.
+        Otherwise a network that drops every second or third call could drop the same call of every poll. A call that
+        has timed out is left to the next poll, because the machine may have rebooted in that time.
         """
         try:
             return await call(await self._client_pool.client(self._machine))
         except TalosError as error:
-            if error.code not in INTERRUPTED:
+            if error.code not in INTERRUPTED or error.code is Code.DEADLINE_EXCEEDED:
                 raise
         return await call(await self._client_pool.client(self._machine))
 

@@ -51,6 +51,7 @@ _SILENT_IN_DESTROY = (
     "no longer answers, so it may still have its data, and the cluster's secrets were kept. Check your network or VPN,"
     " and run the command again only when the machine answers or is powered off"
 )
+_NOT_ERASED = "does not answer, so it may still have its data and its machine config, unless its VM is deleted"
 _one_at_a_time = asyncio.Lock()
 
 
@@ -195,7 +196,11 @@ class _Removal:
             await self._wait_for_recovery()
         if observed.state is RemovalState.MAINTENANCE:
             return Erasure.SEEN
-        return Erasure.ACCEPTED if self._is_reset_accepted else Erasure.NOT_SEEN
+        if self._is_reset_accepted:
+            return Erasure.ACCEPTED
+        if self._is_gone:
+            self._wait_options.report(progress.notice(self._machine, _NOT_ERASED))
+        return Erasure.NOT_SEEN
 
     async def _wait_for_recovery(self) -> None:
         try:

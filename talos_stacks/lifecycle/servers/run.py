@@ -31,6 +31,11 @@ P = ParamSpec("P")
 T = TypeVar("T")
 _THREADS = ThreadPoolExecutor(32, "redfish")
 """Separate from the default executor, in which slow BMCs would hold up the calls to Pulumi."""
+_IS_CONFIGURED = (
+    "its server already has a machine config of this cluster, so its disk was not wiped. That config is from an"
+    " interrupted update, or from the node's earlier installation. If the node does not join, power the server off and"
+    " run `up` again"
+)
 
 
 def connect(bmc: Bmc, secrets: Mapping[str, str]) -> Redfish:
@@ -87,6 +92,8 @@ class ServerControl:
             answer = await self._answer(self._node)
             if answer is Answer.MAINTENANCE:
                 await self._verify_identity(answer)
+            if answer is Answer.CONFIGURED and may_boot:
+                self._wait_options.report(progress.notice(self._node, _IS_CONFIGURED))
             if answer is not Answer.NOTHING or not may_boot:
                 return None
             server = await in_thread(self._redfish.read)
