@@ -104,6 +104,8 @@ class FaultyCluster(MemoryCluster):
         self.hits += kind is not None
         if kind is Kind.SILENCE:
             self._silent.add(api)
+        if kind is Kind.NOT_SENT:
+            await asyncio.sleep(0.01)  # Without this, virtual time could stand still in a loop around the call.
         if kind is Kind.NOT_SENT or api in self._silent:
             raise NotSentError
         result = await super().serve(call, handler)
