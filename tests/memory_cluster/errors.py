@@ -1,6 +1,6 @@
 """What a handler or a hook raises to fail a call. The real clients get it as a TalosError or a KubernetesError."""
 
-from talos_stacks.clients.talos import Code, TalosError
+from talos_stacks.clients.talos import Code
 
 
 class RpcError(Exception):
@@ -21,13 +21,6 @@ class HttpError(Exception):
 
 class LostConnectionError(Exception):
     """A broken connection to any API."""
-
-
-def unsent(node):
-    """Return the error of a Talos call that has failed before its request was sent."""
-    error = TalosError(node, Code.UNAVAILABLE, "connection refused")
-    error.was_sent = False
-    return error
 
 
 class NotSentError(LostConnectionError):

@@ -10,6 +10,7 @@ from pathlib import PurePath
 from google.protobuf.message import Message
 
 from talos_stacks.clients.talos import Code
+from talos_stacks.health.polling import WaitOptions
 from tests.memory_cluster.calls import Call, hang
 from tests.memory_cluster.cluster import MemoryCluster
 from tests.memory_cluster.errors import LostConnectionError, NotSentError, RpcError
@@ -21,7 +22,7 @@ class Kind(Enum):
     NOT_SENT = "is not sent"
     """It fails however often its site repeats it, until another call has changed something."""
     ANSWER_LOST = "loses its answer"
-    """It takes effect once, and then times out. A query to Talos is canceled instead, which no client repeats."""
+    """It takes effect once, and then times out. A query to Talos is canceled in each attempt of the client."""
     SILENCE = "finds its target silent"
     """The machine keeps running, but cannot be reached. For Kubernetes, that holds for all API servers."""
 
@@ -111,10 +112,12 @@ class FaultyCluster(MemoryCluster):
         result = await super().serve(call, handler)
         if call.is_change:
             self.on_change(call)
-        if kind is Kind.ANSWER_LOST and self.hits == 1:
-            if not call.is_change and isinstance(call.request, Message):
+        if kind is Kind.ANSWER_LOST:
+            is_talos_query = not call.is_change and isinstance(call.request, Message)
+            if is_talos_query and self.hits <= WaitOptions.attempts:
                 raise RpcError(Code.CANCELLED)
-            await hang()
+            if self.hits == 1:
+                await hang()
         return result
 
 

@@ -6,7 +6,7 @@ from talos_stacks.pulumi_state import tokens
 from tests.components.rollout.memory_stack import NEEDS_REBOOT
 from tests.sweep.cluster import budget_forbids_eviction, has_last_replica, is_another_machine, peer_is_down
 from tests.sweep.judge import Operation
-from tests.sweep.operations import commands, resources, servers, updates
+from tests.sweep.operations import commands, kubeadm, resources, servers, updates
 
 
 def _rows(title, prepare, *obstacles, covers="", **arguments):
@@ -50,20 +50,14 @@ OPERATIONS = (
     *_rows("revoke access", resources.revoke_access, covers=tokens.TALOS_ACCESS),
     *_rows(
         "remove a kubeadm control plane",
-        resources.remove_kubeadm_machine,
-        resources.kubeadm_peer_is_down,
+        kubeadm.remove,
+        kubeadm.peer_is_down,
         covers=tokens.DEPARTURE,
         name="old1",
         successor="cp1",
     ),
-    *_rows(
-        "remove a kubeadm worker",
-        resources.remove_kubeadm_machine,
-        resources.successor_is_not_ready,
-        name="old-worker",
-        successor="w1",
-    ),
-    *_rows("repeat a kubeadm removal", resources.repeat_kubeadm_removal),
+    *_rows("remove an old worker", kubeadm.remove, kubeadm.successor_is_not_ready, name="old-worker", successor="w1"),
+    *_rows("repeat a kubeadm removal", kubeadm.repeat_removal),
     *_rows(
         "apply a config to workers",
         updates.apply,

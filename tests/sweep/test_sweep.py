@@ -5,7 +5,7 @@ import pytest
 from tests.sweep.judge import Baseline
 from tests.sweep.table import OPERATIONS
 
-ONE_IN = 30
+ONE_IN = 50
 every_operation = pytest.mark.parametrize("operation", OPERATIONS, ids=lambda operation: operation.name)
 
 

@@ -18,7 +18,7 @@ from talos_stacks.lifecycle.node.annotations import (
 from talos_stacks.lifecycle.node.power_off import prepare_power_off
 from talos_stacks.lifecycle.node.spec import Outage, PriorState
 from tests.lifecycle.node.outages import outage_of, power_probe, refusal, run, stall_kubernetes, steps
-from tests.memory_cluster.errors import HttpError, LostConnectionError, RpcError, unsent
+from tests.memory_cluster.errors import HttpError, LostConnectionError, NotSentError, RpcError
 
 DENIED = RpcError(Code.PERMISSION_DENIED)
 NO_ENDPOINT = EndpointError("w1", "no endpoint responds")
@@ -154,7 +154,7 @@ async def test_node_that_was_its_own_endpoint_counts_as_shut_down(memory):
 
 
 async def test_shutdown_that_was_never_sent_is_not_reported_as_requested(memory):
-    memory.fail("Shutdown", unsent("w1"))
+    memory.fail("Shutdown", NotSentError())
     with pytest.raises(NotReady, match="the node to accept the shutdown"):
         await shut_down(memory)
     assert memory["w1"].is_on

@@ -20,7 +20,7 @@ from talos_stacks.lifecycle.rollout.soak import Soak
 from talos_stacks.releases.compatibility import DEFAULT_TALOS
 from tests.lifecycle.node.outages import outage_of
 from tests.memory_cluster.calls import ALWAYS
-from tests.memory_cluster.errors import HttpError, LostConnectionError, RpcError, unsent
+from tests.memory_cluster.errors import HttpError, LostConnectionError, NotSentError, RpcError
 
 
 async def check_downgrade(memory):
@@ -75,9 +75,9 @@ async def test_trial_starts_once_the_node_is_reachable_again(memory):
 
 
 async def test_trial_that_was_never_sent_fails_with_the_error_of_the_connection(memory):
-    memory.fail("ApplyConfiguration w1", unsent("w1"))
+    memory.fail("ApplyConfiguration w1", NotSentError())
     memory.fail("MachineConfigs w1", LostConnectionError(), times=3, skip=1)
-    with pytest.raises(TalosError, match="connection refused"):
+    with pytest.raises(TalosError, match="no connection"):
         await try_config(memory)
 
 

@@ -14,7 +14,7 @@ from talos_stacks.lifecycle.talos_upgrade.spec import TalosInstallation
 from talos_stacks.progress import EventKind
 from tests.lifecycle.node.outages import IMAGE, NEW_VERSION, TARGET, mark_upgrade, refusal, run, steps
 from tests.memory_cluster.calls import ALWAYS
-from tests.memory_cluster.errors import LostConnectionError, RpcError, unsent
+from tests.memory_cluster.errors import LostConnectionError, NotSentError, RpcError
 from tests.memory_cluster.machine import VERSION
 
 both_calls = pytest.mark.parametrize("operation", ["upgrade", "staged upgrade"])
@@ -249,13 +249,13 @@ async def test_staged_upgrade_gets_no_time_for_a_drain_by_talos(memory):
 
 
 async def test_installation_that_was_never_sent_is_repeated_without_a_reboot(memory):
-    memory.fail("Install w1", unsent("w1"), times=2)
+    memory.fail("Install w1", NotSentError(), times=2)
     await run(memory, "upgrade", "w1")
     assert steps(memory) == UPGRADE
 
 
 async def test_node_is_not_rebooted_if_no_installation_can_be_sent(memory):
-    memory.fail("Install w1", unsent("w1"))
-    assert "connection refused" in await refusal(memory, "upgrade", "w1")
+    memory.fail("Install w1", NotSentError())
+    assert "no connection" in await refusal(memory, "upgrade", "w1")
     assert steps(memory) == [*DRAIN, "uncordon w1"]
     assert_ends_on(memory, VERSION)

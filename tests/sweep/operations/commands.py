@@ -17,6 +17,8 @@ from tests.sweep.cluster import has_left, has_rebooted, in_service, is_erased, p
 from tests.sweep.operations.resources import NOT_ERASED, delete_membership
 from tests.sweep.world import Effect, Trial, outcome_of_command
 
+_NO_NODE = r"w1 \S+ has no Node|cannot check the Nodes"
+
 
 def deploy(world, control_planes=1, workers=2):
     memory = populate(world, control_planes, workers)
@@ -104,7 +106,7 @@ def restore(world, has_new_machine):
         Effect("etcd has the snapshot", lambda: b"yesterday" in memory.etcd.snapshot),
         Effect("all control planes are members", lambda: sorted(memory.etcd.names) == ["cp1", "cp2", "cp3"]),
         Effect("no alarm is active", lambda: not memory.etcd.alarms, "etcd disarm", is_left_to_user=True),
-        Effect("w1 has a Node", lambda: "w1" in memory.kubernetes.nodes, "warning.*w1", is_left_to_user=True),
+        Effect("w1 has a Node", lambda: "w1" in memory.kubernetes.nodes, _NO_NODE, is_left_to_user=True),
     ]
     return Trial(lambda: outcome_of_command(*project.run("--yes")), effects)
 

@@ -22,11 +22,10 @@ from talos_stacks.machinery.pki import generate_kubernetes_ca, generate_talos_ca
 from talos_stacks.machinery.secrets import encode_pem
 from talos_stacks.pulumi_state import tokens
 from tests.clients.kubernetes.server import node
-from tests.lifecycle.kubeadm_removal.migration import Migration
 from tests.memory_cluster.calls import ALWAYS
 from tests.memory_cluster.cluster import TIMEOUT
 from tests.memory_cluster.machine import KUBERNETES
-from tests.sweep.cluster import add_application, has_left, in_service, is_erased, populate, size_for
+from tests.sweep.cluster import has_left, in_service, is_erased, populate, size_for
 from tests.sweep.world import Effect, Trial
 
 NOT_ERASED = "not erased|not reset|may still have its data"
@@ -213,34 +212,3 @@ def revoke_access(world):
     assert _update(world, tokens.TALOS_ACCESS, state)().is_success
     is_revoked = Effect("nothing is left", lambda: not any(map(stored.get, ("rolebindings", "secrets", "namespaces"))))
     return Trial(world.provider(lambda call: RESOURCES[tokens.TALOS_ACCESS].delete(state, call)), [is_revoked])
-
-
-def remove_kubeadm_machine(world, name, successor):
-    memory, migration = world.memory, Migration(world.memory)
-    add_application(memory)
-    power_off = migration.power_off
-
-    def watched_power_off(name):
-        if memory[name].is_on:
-            world.harms.note_outage(memory[name])
-            power_off(name)
-            memory.clock.later(2, memory[name].power_off)
-
-    migration.power_off = watched_power_off
-    effects = [Effect(f"{name} is off", lambda: not memory[name].is_on), *has_left(memory, name)]
-    return Trial(world.provider(lambda _: migration.remove(name, successor=successor)), effects)
-
-
-def kubeadm_peer_is_down(world):
-    world.memory["old2"].power_off()
-
-
-def successor_is_not_ready(world):
-    world.memory.kubernetes.set_ready("w1", False)
-
-
-def repeat_kubeadm_removal(world):
-    """The update was interrupted after w1 had taken the address of the kubeadm machine."""
-    memory, migration = world.memory, Migration(world.memory)
-    add_application(memory)
-    return Trial(world.provider(lambda _: migration.remove("w1")), in_service(memory, "w1"))
