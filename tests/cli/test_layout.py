@@ -5,7 +5,7 @@ import shlex
 from dataclasses import replace
 from datetime import UTC, datetime
 from pathlib import Path
-from unittest.mock import AsyncMock
+from unittest.mock import AsyncMock, Mock
 
 import httpx
 import pytest
@@ -204,7 +204,7 @@ def deployed(fake_nodes, empty_memory, bundle, tmp_path, monkeypatch):
     fake_nodes.credentials = state.credentials
     monkeypatch.setattr("talos_stacks.cli.deployed.state.read", lambda _: state)
     monkeypatch.setattr("talos_stacks.cli.commands.doctor.network.is_reachable", lambda _: False)
-    monkeypatch.setattr("asyncio.open_connection", AsyncMock(side_effect=ConnectionRefusedError))
+    monkeypatch.setattr("asyncio.open_connection", AsyncMock(return_value=(None, Mock())))
     mock_http(monkeypatch, lambda _: httpx.Response(503))
     fake_updates(monkeypatch)
     pulumi.errors["ls"] = "error: the state is unreadable"

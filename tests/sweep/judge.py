@@ -75,6 +75,8 @@ class Baseline:
         outcome = trial.run()
         if not world.memory.hits:
             yield "the run never made this call"
+        if trial.assumption and trial.assumption in outcome.result:
+            return
         for harm in sorted(world.harms.events - self.harms):
             yield f"only with the fault: {harm}"
         for name in world.harms.outages - self.outages:

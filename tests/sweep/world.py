@@ -6,7 +6,7 @@ import io
 import re
 import tempfile
 from collections.abc import Callable
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from pathlib import Path
 
 import pulumi
@@ -36,7 +36,7 @@ _HOOK_ERRORS = (
 
 @dataclass(frozen=True)
 class Outcome:
-    """``result`` is what stays on the user's screen after a success: the result, the warnings and the notices."""
+    """``result`` is what stays on the user's screen: the result or the error, the warnings and the notices."""
 
     is_success: bool
     result: str
@@ -58,8 +58,11 @@ class Effect:
 
 @dataclass(frozen=True)
 class Trial:
+    """``assumption`` is the warning with which a guard passes on purpose, because it would otherwise block a repair."""
+
     run: Callable[[], Outcome]
-    effects: list[Effect] = field(default_factory=list)
+    effects: list[Effect]
+    assumption: str = ""
 
 
 class World:
@@ -107,7 +110,7 @@ class World:
         try:
             outputs = asyncio.run(work())
         except errors as error:
-            return Outcome(False, str(error))
+            return Outcome(False, "\n".join([*self._warnings, str(error)]))
         lasting = (EventKind.WARNING, EventKind.NOTICE)
         lines = [line for line in self.memory.lines if ProgressEvent.parse(line).kind in lasting]
         return Outcome(True, "\n".join([*self._warnings, *lines, str(outputs or "")]))

@@ -21,8 +21,10 @@ from talos_stacks.health.polling import WaitOptions, assume, label, poll_until, 
 from talos_stacks.health.unmet import Unknown, Unmet
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.inspection.disk_identity import DiskIdentity
+from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.servers.spec import GUIDE, BootIso, is_power_cycle_confirmed
 from talos_stacks.lifecycle.servers.steps import Answer, BootStep, SilentServer, identifiers, next_step
+from talos_stacks.lifecycle.talos_upgrade.interrupted import nodes_by_address
 from talos_stacks.machine_identity import MachineIdentity, Roster
 from talos_stacks.topology import Bmc, Node, Topology
 from talos_stacks.topology.platforms.bare_metal.node import bmc_of
@@ -319,7 +321,8 @@ class ServerControl:
     async def _reject_running_node(self, server: Server) -> None:
         """A confirmation covers one node. It must not cut the power of another one, whose BMC was named by mistake.
 
-        A deployed node that stays silent only causes a warning, or two dead nodes would block each other's repair.
+        A silent node stops the power cut only while Kubernetes reports it as ready. Otherwise it causes a warning, or
+        two dead nodes would block each other's repair.
         """
 
         async def is_on_server(node: Node) -> bool | Unknown:
@@ -333,10 +336,22 @@ class ServerControl:
         async def check(node: Node) -> None:
             answer = await retry_unknown(partial(is_on_server, node), self._wait_options)
             consequence = f"{label(self._node)}: cannot check that its BMC does not manage the server of {node.name}"
+            if isinstance(answer, Unknown) and await self._has_ready_node(node):
+                raise OperationError(
+                    f"its power was not cut, because its BMC may manage the server of {node.name}, whose Node is ready"
+                    f" but whose Talos API does not answer: {answer.seen}; make it reachable, and run `up` again"
+                )
             if assume(answer, False, self._wait_options.report, consequence):
                 raise OperationError(f"its BMC manages the server of the node {node.name}; correct bmc.url")
 
         await asyncio.gather(*map(check, (*self._topology.nodes, *self._topology.retiring)))
+
+    async def _has_ready_node(self, node: Node) -> bool:
+        """Return whether Kubernetes answers, and reports the node as ready."""
+        control_planes = [NodeRef.of(peer) for peer in self._topology.controlplanes]
+        registered = await nodes_by_address(control_planes, self._credentials) if self._credentials else None
+        found = registered.get(str(node.address)) if registered else None
+        return bool(found and found.ready)
 
     async def _answer(self, node: Node) -> Answer:
         for answer in (Answer.MAINTENANCE, Answer.CONFIGURED) if self._credentials else (Answer.MAINTENANCE,):

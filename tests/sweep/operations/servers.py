@@ -87,7 +87,7 @@ def _server_control(world):
     world.monkeypatch.setattr(run, "ImageFactory", lambda *_, **__: factory)
     world.monkeypatch.setattr(run, "connect", lambda *_: world.bmc)
     world.monkeypatch.setattr(run, "in_thread", world.bmc.call)
-    return lambda: run.ServerControl(topology, node, {}, memory.credentials, memory.wait_options())
+    return partial(run.ServerControl, topology, node, {}, memory.credentials, memory.wait_options(), deployed=nodes)
 
 
 def boot(world, has_config):

@@ -253,4 +253,4 @@ def remove_dead_node_first(world):
             raise OperationError("it is left to the end of the update")
 
     effects = [replace(effect, admission="remains an etcd member") for effect in has_left(memory, "cp1")]
-    return Trial(world.hooks(step), effects)
+    return Trial(world.hooks(step), effects, assumption="counts as dead, although its Lease is unknown")
