@@ -294,7 +294,11 @@ async def test_vm_that_never_booted_does_not_hide_that_etcd_is_absent(probe, mon
 
 async def pass_config_gate(probe, monkeypatch, name, *, applied, running, desired):
     """Call the gate before a config change, on a node whose API returns or raises ``running``."""
-    client = SimpleNamespace(machine_configuration=AsyncMock(side_effect=[running] * 2), apply=AsyncMock())
+    client = SimpleNamespace(
+        machine_configuration=AsyncMock(side_effect=[running] * 2),
+        machine_configurations=AsyncMock(return_value={"v1alpha1": running if isinstance(running, str) else applied}),
+        apply=AsyncMock(),
+    )
     monkeypatch.setattr(ClientPool, "client", AsyncMock(return_value=client))
     state = DeployedState({name: AppliedConfig(name, str(lab_topology().node(name).address), applied)})
     gates = new_rollout(probe, state=state, applyMode="no_reboot").configuration_gates(None)
