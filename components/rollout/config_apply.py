@@ -31,12 +31,19 @@ class ConfigHooks(NodeHooks):
         node = self._topology.node(args.name)
         await self._gates.hardware.check_all(node, is_new=True)
         operation = NodeOperation(node, StepKind.JOIN, config=await config_in(args.new_inputs))
-        if await self._preparation.etcd_exists():
+        etcd_exists = await self._preparation.etcd_exists()
+        if etcd_exists:
             await self._preparation.prepare_cluster()
             operation.action = self._prepare_apply
             operation.follow_up = self._wait_until_installed
         else:
             operation.needs_slot = False
+        # Waiting would block a cluster that is being rebuilt, whose control planes are still booting.
+        if etcd_exists is None and self._state.is_bootstrapped:
+            pulumi.log.warn(
+                f"{node.name}: joins without its health gates, because no control plane has reported that it runs etcd;"
+                " check the node with `talos-stacks status` afterward"
+            )
         await self._pairs.begin(operation)
         start_heartbeat(operation)
 

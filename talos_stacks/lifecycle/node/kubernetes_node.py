@@ -148,7 +148,7 @@ class MachineNode:
         if not checks or is_skipped():
             return
         # Remembered, because the pods are gone after the drain.
-        self._runs_workload = self._runs_workload or await self._with_retries(self._has_workload_pods)
+        self._runs_workload = self._runs_workload or await self.has_workload_pods()
         if not self._runs_workload:
             return
         probe = WorkloadProbe(checks.checks)
@@ -165,9 +165,14 @@ class MachineNode:
         wait_options = replace(self._wait_options, timeout=checks.timeout, backoff=WORKLOAD_BACKOFF)
         await poll_until(self._task.machine, poll, wait_options)
 
-    async def _has_workload_pods(self, client: Client) -> bool:
-        node = await self._find(client)
-        return node is not None and await has_workload_pods(client, node.name)
+    async def has_workload_pods(self) -> bool:
+        """Return whether a drain would evict a pod outside kube-system."""
+
+        async def query(client: Client) -> bool:
+            node = await self._find(client)
+            return node is not None and await has_workload_pods(client, node.name)
+
+        return await self._with_retries(query)
 
     def allow_for_talos_drain(self, wait_options: WaitOptions) -> WaitOptions:
         """Extend the wait for a call in which Talos drains first, if our own drain has left pods on the Node."""

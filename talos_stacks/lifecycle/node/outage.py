@@ -198,7 +198,7 @@ class NodeOutage:
         await self._wait_for_quorum(disruption)
         # A removal has just read the Node, and its machine may not run Talos.
         is_ready = disruption in _REMOVALS or await self._is_machine_ready()
-        node, obstacle = await self._find_drain_obstacle(needs_api=is_ready)
+        node, obstacle = await self._find_drain_obstacle(needs_api=is_ready or not self._task.is_control_plane)
         can_repair_etcd = self._task.is_control_plane and disruption not in _NO_REPAIRS
         if can_repair_etcd and not obstacle and (alarm := await self._member.active_alarm()):
             is_ready, obstacle = False, f"etcd has a {alarm} alarm, so Kubernetes cannot write"
@@ -252,7 +252,7 @@ class NodeOutage:
         """Return the Node, and why it cannot be drained, or "" if it can.
 
         Talos's own readiness is no such reason: any unready static pod or unhealthy service clears it. But an unready
-        machine does not wait long for an API server, because its change may be the repair.
+        control plane does not wait long for an API server, because its change may be the repair.
         """
         try:
             node = await self.node.read(None if needs_api else QUICK_PROBE)

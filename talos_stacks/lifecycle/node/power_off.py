@@ -63,5 +63,8 @@ async def _is_down(
         return True
     if task.is_control_plane and await is_api_down(client_pool, task.control_planes, wait_options):
         return True
-    registered = await MachineNode(task, client_pool, wait_options).read()
-    return registered is None or not registered.ready or CORDON in registered.annotations
+    node = MachineNode(task, client_pool, wait_options)
+    registered = await node.read()
+    if registered is None or not registered.ready:
+        return True
+    return CORDON in registered.annotations and not await node.has_workload_pods()

@@ -166,11 +166,11 @@ async def test_healthy_node_stays_up_without_kubernetes(memory):
 
 
 @pytest.mark.parametrize(("field", "value"), [("unmet", ("services",)), ("stage", Stage.BOOTING)])
-async def test_unhealthy_node_does_not_wait_long_for_kubernetes(memory, field, value):
-    setattr(memory["w1"], field, value)
+async def test_unhealthy_control_plane_does_not_wait_long_for_kubernetes(memory, field, value):
+    setattr(memory["cp3"], field, value)
     stall_kubernetes(memory)
-    assert await run(memory, "config", "w1", timeout=60) == PriorState()
-    assert steps(memory) == ["ApplyConfiguration w1", "Reboot w1"]
+    assert await run(memory, "config", "cp3", timeout=60) == PriorState()
+    assert steps(memory) == ["ApplyConfiguration cp3", "Reboot cp3"]
     assert len(memory.warnings) == 1
 
 

@@ -9,7 +9,7 @@ from talos_stacks.components.rollout.image_drift import check_image_drift
 
 from talos_stacks.clients.talos import ApplyMode, Code, NotReady, TalosError
 from talos_stacks.health.workload.spec import HealthChecks, WorkloadCheck
-from talos_stacks.lifecycle.node.annotations import SOAK, UNVERIFIED
+from talos_stacks.lifecycle.node.annotations import CORDON, SOAK, UNVERIFIED
 from talos_stacks.lifecycle.node.config_change import ConfigChange
 from talos_stacks.lifecycle.node.config_trial import ConfigTrial, TrialError
 from talos_stacks.lifecycle.node.lease_gate import LeaseGate
@@ -18,7 +18,7 @@ from talos_stacks.lifecycle.node.recovery_gate import RecoveryGate
 from talos_stacks.lifecycle.node.spec import Outage
 from talos_stacks.lifecycle.rollout.soak import Soak
 from talos_stacks.releases.compatibility import DEFAULT_TALOS
-from tests.lifecycle.node.outages import outage_of
+from tests.lifecycle.node.outages import outage_of, refusal, run
 from tests.memory_cluster.calls import ALWAYS
 from tests.memory_cluster.errors import HttpError, LostConnectionError, NotSentError, RpcError
 
@@ -156,3 +156,17 @@ async def test_last_workload_check_outlasts_a_brief_outage_or_warns(memory, outa
     gate = RecoveryGate(memory.control_planes, memory.credentials, memory.wait_options(timeout=60), WorkloadCheck())
     await gate.finish(["w1"])
     assert (len(memory.requests("list nodes*")), len(memory.warnings)) == (1 - warnings, warnings)
+
+
+async def test_unhealthy_worker_does_not_go_down_undrained_while_kubernetes_is_silent(memory):
+    memory["w1"].unmet = ("services",)
+    memory.fail("readyz", LostConnectionError())
+    assert "API server" in await refusal(memory, "reboot", "w1")
+    assert memory.changes == []
+
+
+async def test_silent_machine_whose_drain_was_interrupted_is_drained(memory):
+    memory["w1"].is_reachable = False
+    memory.kubernetes.cordon("w1", CORDON)
+    await run(memory, "power cut", "w1")
+    assert memory.changes == ["evict app-w1"]

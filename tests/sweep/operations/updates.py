@@ -22,7 +22,7 @@ from talos_stacks.lifecycle.node.annotations import CORDON, UNVERIFIED
 from talos_stacks.lifecycle.node.early_config import MARK
 from talos_stacks.machinery import parse_configuration
 from tests.components.rollout.memory_stack import NEEDS_REBOOT, MemoryStack, config_of
-from tests.lifecycle.node.outages import NEW_VERSION
+from tests.lifecycle.node.outages import NEW_VERSION, mark_upgrade
 from tests.memory_cluster.calls import ALWAYS
 from tests.memory_cluster.machine import Machine
 from tests.sweep.cluster import add_application, has_left, has_rebooted, in_service, size_for
@@ -156,13 +156,19 @@ def upgrade_with_config(world):
 
 
 def correct_early_config(world):
-    """A failed update has booted a config that keeps the node unready, and the user has reverted it."""
-    stack, machine = Updates(world), world.memory["w1"]
+    """An interrupted upgrade has booted a config that keeps the node unready, and the user has reverted that config."""
+    stack, memory = Updates(world), world.memory
+    machine = memory["w1"]
     machine.config, machine.unmet = MARK + config_of("worker", NEEDS_REBOOT), ("services",)
-    world.memory.kubernetes.cordon("w1", CORDON)
-    world.memory.after("Reboot w1", lambda: setattr(machine, "unmet", ()))
-    effects = [stack.is_upgraded("w1"), Effect("w1 has lost that config", lambda: "north" not in machine.config)]
-    return stack.trial([("w1", "upgrade")], effects, version=NEW_VERSION)
+    memory.kubernetes.cordon("w1", CORDON)
+    mark_upgrade(memory, "w1", boot="earlier")
+
+    def boot_stored_config():
+        machine.unmet = ("services",) if "north" in (machine.staged_config or machine.config) else ()
+
+    memory.after("Reboot w1", boot_stored_config, times=ALWAYS)
+    steps = [("w1", "upgrade"), ("w1", "apply_config")]
+    return stack.trial(steps, [stack.is_upgraded("w1"), stack.has_config("w1")], version=NEW_VERSION)
 
 
 def change_machine(world, name, answers=True):
@@ -193,7 +199,8 @@ def join(world, name):
         memory.workloads.label(machine.name, **labels or {})
 
     memory.kubernetes.register = register_with_labels
-    return stack.trial([(name, "apply_config")], [stack.has_config(name)])
+    trial = stack.trial([(name, "apply_config")], [stack.has_config(name)])
+    return replace(trial, effects=[replace(effect, admission="without its health gates") for effect in trial.effects])
 
 
 def move(world, name):
