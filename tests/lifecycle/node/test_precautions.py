@@ -170,7 +170,7 @@ async def test_unhealthy_control_plane_does_not_wait_long_for_kubernetes(memory,
     setattr(memory["cp3"], field, value)
     stall_kubernetes(memory)
     assert await run(memory, "config", "cp3", timeout=60) == PriorState()
-    assert steps(memory) == ["ApplyConfiguration cp3", "Reboot cp3"]
+    assert steps(memory) == ["EtcdForfeitLeadership cp3", "ApplyConfiguration cp3", "Reboot cp3"]
     assert len(memory.warnings) == 1
 
 
