@@ -11,7 +11,7 @@ from talos_stacks.deployed.state import DeployedState
 from talos_stacks.findings import Finding, Path, did_you_mean
 from talos_stacks.machineconfig.schematic import DiskImage, disk_image
 from talos_stacks.program_report.machines import MachineChange
-from talos_stacks.pulumi_state import Resource, StateResource
+from talos_stacks.pulumi_state import Resource, StateIndex, StateResource
 from talos_stacks.pulumi_state.host_outage import HostOutage
 from talos_stacks.topology import Node as NodeModel
 from talos_stacks.topology import Topology
@@ -243,6 +243,13 @@ class PlatformModule(ABC):
     def cloud(topology: Topology, config: pulumi.Config) -> pulumi.Output[str] | None:
         """Return the settings with which the talos-lifecycle provider stops kubeadm machines, or None."""
         return None
+
+    @staticmethod
+    async def read_security_groups(
+        topology: Topology, config: pulumi.Config, state: StateIndex
+    ) -> list[dict[str, Any]]:
+        """Return the user's own security groups with their rules, for the preflight of a kubeadm migration."""
+        return []
 
     @staticmethod
     def check_changes(topology: Topology, state: Sequence[Resource]) -> Iterable[Finding]:

@@ -1,13 +1,10 @@
-"""The steps of a kubeadm migration that need the login to the cloud, such as returning a machine to service."""
-
-from typing import Any
+"""Return the kubeadm machines to service that an earlier update began to remove, and that this one keeps."""
 
 import pulumi
 
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.program_report import ProgramReport, send
 from talos_stacks.pulumi_state import StateIndex, tokens
-from talos_stacks.topology import OpenStackSettings
 
 from ..rollout.context import log_progress
 from .checks import CheckedChange
@@ -30,23 +27,3 @@ async def revert_removals(change: CheckedChange, admin: pulumi.Output[Credential
     revert = RemovalRevert(topology, credentials, log_progress, cloud=cloud, state=state)
     if problems := await revert.run(staying):
         send(ProgramReport(unverified=problems))
-
-
-async def read_security_groups(change: CheckedChange) -> list[dict[str, Any]]:
-    """Return the groups in ``platform.securityGroups`` with their rules. Warn about each that cannot be read."""
-    topology = change.plan.topology
-    if not isinstance(topology.platform, OpenStackSettings) or not topology.platform.security_groups:
-        return []
-    from talos_stacks.clients.openstack import Cloud, CloudError  # these are slow to import
-    from talos_stacks.platform_clients import platform_client
-
-    login = await pulumi.Output.from_input(change.module.cloud(topology, change.plan.config)).future()
-    session = platform_client(Cloud.of(str(login)), StateIndex(change.previous.resources))
-    groups = []
-    for group in topology.platform.security_groups:
-        try:
-            shown = await session.get("network", f"/v2.0/security-groups/{group}", f"show the security group {group}")
-            groups.append(shown["security_group"])
-        except CloudError as error:
-            pulumi.log.warn(str(error))
-    return groups

@@ -11,7 +11,7 @@ from talos_stacks.components.update.machines import finish_update
 
 from talos_stacks.deployed.state import DeployedState
 from talos_stacks.lifecycle.node.annotations import CORDON
-from talos_stacks.pulumi_state import tokens
+from talos_stacks.pulumi_state import StateIndex, tokens
 from talos_stacks.topology import load
 from tests.deployed.entries import resource
 from tests.e2e.support.rehearsal import example_topology
@@ -104,13 +104,9 @@ async def test_security_groups_that_can_be_read_are_returned(monkeypatch):
     settings, warnings = example_topology("takeover"), []
     settings["platform"] |= {"authUrl": f"{URL}/v3", "insecure": True, "securityGroups": [missing, known]}
     monkeypatch.setattr(pulumi.log, "warn", warnings.append)
-    config = Mock(require_secret=lambda _: pulumi.Output.secret(CREDENTIAL["secret"]))
-    change = Mock(
-        plan=SimpleNamespace(topology=load(settings), config=config),
-        previous=SimpleNamespace(resources=[provider_entry(URL)]),
-        module=PLATFORMS["openstack"](),
-    )
+    config = Mock(get_secret=lambda _: pulumi.Output.secret(CREDENTIAL["secret"]))
+    state = StateIndex([provider_entry(URL)])
     async with cloud({}, AsyncMock(), {known: {"kind": "security group"}}):
-        groups = await kubeadm_machines.read_security_groups(change)
+        groups = await PLATFORMS["openstack"]().read_security_groups(load(settings), config, state)
     assert [group["id"] for group in groups] == [known]
     assert [missing in warning for warning in warnings] == [True]

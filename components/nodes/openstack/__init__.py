@@ -9,7 +9,7 @@ from .changes import check_changes, replaced_nodes
 from .identity import identify
 from .node import Node
 from .platform import Platform
-from .provider import cloud, environment, lifecycle_secrets
+from .provider import cloud, environment, lifecycle_secrets, read_security_groups
 from .sizes import disks
 
 
@@ -30,6 +30,7 @@ class OpenStack(PlatformModule):
     environment = staticmethod(environment)
     lifecycle_secrets = staticmethod(lifecycle_secrets)
     cloud = staticmethod(cloud)
+    read_security_groups = staticmethod(read_security_groups)
     check_changes = staticmethod(check_changes)
     replaced_nodes = staticmethod(replaced_nodes)
     identify = staticmethod(identify)
