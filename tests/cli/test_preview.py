@@ -423,6 +423,19 @@ def test_first_update_of_a_migration_erases_the_kubeadm_nodes_that_it_replaces(c
     assert (plan.nodes_with(StepKind.JOIN), plan.erased) == (("cp-2",), ("master-2",))
 
 
+def test_kubeadm_machine_is_drained_and_erased_although_its_successor_has_its_name(checkout):
+    cluster = valid("kubeadm")
+    cluster["kubeadm"]["nodes"][-1]["name"] = cluster["nodes"][-1]["replaces"] = "worker-1"
+    (checkout / "Pulumi.lab.yaml").write_text(yaml.safe_dump({"config": {"talos-stacks:cluster": cluster}}))
+    steps = (
+        Step("create", "talos-lifecycle", "Departure", "worker-1", (), {}, {}),
+        Step("create", "talos", "ConfigurationApply", "worker-1", (), {}, {}),
+    )
+    stack = read("lab", checkout)
+    plan = changes.summarize(stack, PulumiPreview(steps, (), ()), state=StackState(stack, StateIndex())).rollout
+    assert plan.drained == plan.erased == plan.nodes_with(StepKind.JOIN) == ("worker-1",)
+
+
 def upgrade_of(name: str) -> Step:
     old, new = ({"version": version, "schematic": ""} for version in (NEXT_TALOS_PATCH, TALOS))
     return Step("update", "talos-lifecycle", "Release", name, (), old, new)

@@ -36,7 +36,8 @@ def plan_of(
     nodes = dict(cluster.nodes)
     unconfigured = {step.name for step in digest.steps if step.kind == "ConfigurationApply" and step.op == "create"}
     for name in (nodes.keys() & unconfigured) - facts.replaced:
-        nodes[name] = replace(nodes[name], is_deployed=False)
+        if not nodes[name].is_kubeadm:  # A kubeadm machine leaves before the successor with its name joins.
+            nodes[name] = replace(nodes[name], is_deployed=False)
     for name, change in (edited or {}).items():
         nodes[name] = replace(nodes[name], running_config=change)
     return plan_rollout(replace(cluster, nodes=nodes), facts)
