@@ -346,7 +346,7 @@ def _print_next_steps(context: ClusterContext, lost: Sequence[str]) -> None:
         print_result(
             f"{name} is no longer an etcd member, and must never come back with its old data; rebuild it with"
             f" `talos-stacks replace {name} --stack {stack}`, which on bare metal needs a wiped machine at its address;"
-            " until you have one, set `hold: true` for the node"
+            f" until you have one, set `hold: true` for the node and run `talos-stacks up --stack {stack}`"
         )
     print_result(
         f"then run `talos-stacks up --refresh --stack {stack}`,"
