@@ -5,6 +5,7 @@ import contextlib
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Mapping, Sequence
 from dataclasses import replace
+from functools import partial
 from typing import TypeVar
 
 from talos_stacks.clients.kubernetes import Client, DrainError, KubernetesError, drain, nodes
@@ -13,7 +14,7 @@ from talos_stacks.clients.kubernetes.host_network import delete_daemon_pods_at
 from talos_stacks.clients.kubernetes.nodes import Node
 from talos_stacks.clients.kubernetes.volumes import volumes_to_detach
 from talos_stacks.clients.talos import Credentials, CredentialsError, NotReady, TalosError
-from talos_stacks.clients.talos.pool import ClientPool
+from talos_stacks.clients.talos.pool import Addressable, ClientPool
 from talos_stacks.findings import join_names
 from talos_stacks.health.missing_api import explain_missing_api
 from talos_stacks.health.polling import (
@@ -411,6 +412,19 @@ async def ready_api(
         return Unmet("; ".join(problems), "see `talosctl health`", "a ready Kubernetes API server")
 
     return await poll_until(machine, probe, wait_options)
+
+
+async def has_ready_node(
+    machine: Addressable, control_planes: Sequence[NodeRef], credentials: Credentials
+) -> bool | Unknown:
+    """Return whether the machine's Node is ready. This waits only seconds for Kubernetes."""
+    find = partial(nodes.node_at, address=str(machine.address), name=machine.name)
+    try:
+        async with QUICK_PROBE.client_pool(credentials) as client_pool:
+            node = await poll_api(client_pool, control_planes, control_planes[-1], QUICK_PROBE, find)
+    except (NotReady, KubernetesError) as error:
+        return Unknown.from_error(error)
+    return bool(node and node.ready)
 
 
 async def is_api_down(client_pool: ClientPool, control_planes: Sequence[NodeRef], wait_options: WaitOptions) -> bool:

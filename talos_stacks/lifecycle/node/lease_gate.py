@@ -21,7 +21,7 @@ from talos_stacks.health.polling import WaitOptions, all_of, assume, label, not_
 from talos_stacks.health.probes import QUICK_PROBE
 from talos_stacks.health.unmet import Unknown
 from talos_stacks.lifecycle.node.annotations import UNVERIFIED
-from talos_stacks.lifecycle.node.kubernetes_node import is_api_down
+from talos_stacks.lifecycle.node.kubernetes_node import has_ready_node, is_api_down
 from talos_stacks.lifecycle.node.lease_reader import CLIENT_ERRORS, LeaseReader, LeasesFrozen, describe_error
 from talos_stacks.lifecycle.node.spec import NodeRef, with_moved
 
@@ -168,7 +168,7 @@ class LeaseGate:
             problem = problems[machine.name]
             if not isinstance(problem, Unknown):
                 is_suspect = problem == _STALE
-            elif await not_ready([(machine, [API_RESPONDS])], self._credentials, wait_options=QUICK_PROBE):
+            elif await self._is_dead(machine):
                 consequence = f"{label(machine)}: cannot check whether an earlier change has cut it off"
                 is_suspect = assume(problem, False, self._wait_options.report, consequence)
             else:
@@ -176,6 +176,12 @@ class LeaseGate:
             if is_suspect:
                 suspects.append(machine)
         return suspects
+
+    async def _is_dead(self, machine: Addressable) -> bool:
+        """Return whether Talos does not respond, and Kubernetes does not report the Node as ready either."""
+        if not await not_ready([(machine, [API_RESPONDS])], self._credentials, wait_options=QUICK_PROBE):
+            return False
+        return await has_ready_node(machine, self._control_planes, self._credentials) is not True
 
     async def _find_unverified(
         self, reader: LeaseReader, machines: Iterable[Addressable]

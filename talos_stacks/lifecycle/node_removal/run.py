@@ -51,7 +51,7 @@ _SILENT_IN_DESTROY = (
     "no longer answers, so it may still have its data, and the cluster's secrets were kept. Check your network or VPN,"
     " and run the command again only when the machine answers or is powered off"
 )
-_NOT_ERASED = "does not answer, so it may still have its data and its machine config, unless its VM is deleted"
+_NOT_ERASED = "no reset was observed, so a machine that returns may still have its data and its machine config"
 _one_at_a_time = asyncio.Lock()
 
 

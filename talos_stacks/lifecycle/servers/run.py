@@ -21,10 +21,10 @@ from talos_stacks.health.polling import WaitOptions, assume, label, poll_until, 
 from talos_stacks.health.unmet import Unknown, Unmet
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.inspection.disk_identity import DiskIdentity
+from talos_stacks.lifecycle.node.kubernetes_node import has_ready_node
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.servers.spec import GUIDE, BootIso, is_power_cycle_confirmed
 from talos_stacks.lifecycle.servers.steps import Answer, BootStep, SilentServer, identifiers, next_step
-from talos_stacks.lifecycle.talos_upgrade.interrupted import nodes_by_address
 from talos_stacks.machine_identity import MachineIdentity, Roster
 from talos_stacks.topology import Bmc, Node, Topology
 from talos_stacks.topology.platforms.bare_metal.node import bmc_of
@@ -348,10 +348,10 @@ class ServerControl:
 
     async def _has_ready_node(self, node: Node) -> bool:
         """Return whether Kubernetes answers, and reports the node as ready."""
+        if self._credentials is None:
+            return False
         control_planes = [NodeRef.of(peer) for peer in self._topology.controlplanes]
-        registered = await nodes_by_address(control_planes, self._credentials) if self._credentials else None
-        found = registered.get(str(node.address)) if registered else None
-        return bool(found and found.ready)
+        return await has_ready_node(node, control_planes, self._credentials) is True
 
     async def _answer(self, node: Node) -> Answer:
         for answer in (Answer.MAINTENANCE, Answer.CONFIGURED) if self._credentials else (Answer.MAINTENANCE,):

@@ -106,6 +106,7 @@ async def wait_for_unverified(memory):
         ("readyz", LostConnectionError(), 6),
         ("get leases/*", HttpError(500), 2),
         ("ServiceList w1", LostConnectionError(), 6),
+        ("[SV]* w1", LostConnectionError(), ALWAYS),
     ],
 )
 async def test_node_that_was_cut_off_stops_the_next_update_despite_failed_queries(memory, call, error, times):

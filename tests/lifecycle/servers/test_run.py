@@ -170,7 +170,7 @@ async def test_silent_node_is_asked_again_before_a_power_cut(lab, bmc, monkeypat
     monkeypatch.setattr(ServerControl, "_client", lambda _, node, __: nullcontext(node.name))
     monkeypatch.setattr(ServerControl, "_answer", AsyncMock(return_value=Answer.NOTHING))
     monkeypatch.setattr(ServerControl, "_prepare_boot", AsyncMock())
-    monkeypatch.setattr("talos_stacks.lifecycle.servers.run.nodes_by_address", AsyncMock(return_value={}))
+    monkeypatch.setattr("talos_stacks.lifecycle.servers.run.has_ready_node", AsyncMock(return_value=False))
     monkeypatch.setenv(POWER_CYCLE, "small-worker")
     topology, lines = topology_in(lab, bmc(RUNNING)), []
     options = WaitOptions(timeout=0.5, report=lines.append)
