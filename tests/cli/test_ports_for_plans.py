@@ -118,14 +118,14 @@ def test_up_asks_the_nodes_before_its_question(end, seen, cloud, run, monkeypatc
 
 @pytest.mark.parametrize("command", [PLAN, ["preview", "--plans", "."]])
 def test_plan_warns_of_a_lock(command, cloud, run, monkeypatch):
-    monkeypatch.setattr(lock_holders, "current_holders", lambda _: [LockHolder("runner", 1, "ci@runner")])
+    monkeypatch.setattr(lock_holders, "current_holders", lambda *_, **__: [LockHolder("runner", 1, "ci@runner")])
     code, out, err = run(*command)
     assert code != 1 and "warning: small is locked (ci@runner)" in out + err
 
 
 def test_up_that_stops_at_a_lock_closes_the_ports_of_the_dead_runner(cloud, run, monkeypatch):
     asyncio.run(cloud.opened(Purpose.UPDATE))
-    monkeypatch.setattr(preparation, "current_holders", lambda _: [LockHolder("runner", 1, "ci@runner")])
+    monkeypatch.setattr(preparation, "current_holders", lambda *_, **__: [LockHolder("runner", 1, "ci@runner")])
     code, _, err = run("up", "--yes", "--stack", "small")
     assert code == 1 and "closed their ports" in err and "small is locked" in err
 
