@@ -15,7 +15,6 @@ from talos_stacks.lifecycle.snapshots.encryption import SnapshotFile
 from talos_stacks.lifecycle.snapshots.errors import SnapshotError
 from talos_stacks.lifecycle.snapshots.origin import fingerprints
 from talos_stacks.lifecycle.snapshots.ownership import format_cas, has_other_cas
-from talos_stacks.lifecycle.snapshots.proof import finish_restore
 from talos_stacks.lifecycle.snapshots.revision import revisions_after, revisions_after_any_restore, with_new_revision
 from talos_stacks.lifecycle.snapshots.settings import IDENTITY, storage_for
 from talos_stacks.lifecycle.snapshots.storage import SnapshotStorage
@@ -97,6 +96,8 @@ class Recovery:
     async def _finish(
         self, node: Addressable, expected: range, credentials: Credentials, wait_options: WaitOptions
     ) -> None:
+        from talos_stacks.lifecycle.snapshots.proof import finish_restore  # not needed in a preview
+
         running = await finish_restore(node, expected, credentials, wait_options=wait_options)
         if not running.is_restored:
             command = f"talos-stacks etcd restore {shlex.quote(self.source)} --discard-current --from-other-cluster"

@@ -27,6 +27,10 @@ class VirtualClock:
         self._threads = set()
         self._jobs = set()
 
+    @property
+    def stands_still(self):
+        return bool(self._jobs)
+
     def later(self, seconds, action):
         """Call ``action()`` after this time, whichever event loop runs then."""
         heapq.heappush(self._events, (self.now + seconds, next(self._order), action))

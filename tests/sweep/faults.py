@@ -105,7 +105,8 @@ class FaultyCluster(MemoryCluster):
         self.hits += kind is not None
         if kind is Kind.SILENCE:
             self._silent.add(api)
-        if kind is Kind.NOT_SENT:
+        can_wait = not self.clock.stands_still  # A thread may be waiting for this call, as for a snapshot.
+        if kind is Kind.NOT_SENT and can_wait:
             await asyncio.sleep(0.01)  # Without this, virtual time could stand still in a loop around the call.
         if kind is Kind.NOT_SENT or api in self._silent:
             raise NotSentError
@@ -117,7 +118,9 @@ class FaultyCluster(MemoryCluster):
             if is_talos_query and self.hits <= WaitOptions.attempts:
                 raise RpcError(Code.CANCELLED)
             if self.hits == 1:
-                await hang()
+                if can_wait:
+                    await hang()
+                raise LostConnectionError
         return result
 
 
