@@ -1,6 +1,7 @@
 """Find the PersistentVolumes that are attached to a Node, or stored on it."""
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
+from pathlib import PurePosixPath
 from typing import Any
 
 from talos_stacks.clients.kubernetes.client import Client, unless_not_found
@@ -55,6 +56,11 @@ async def has_local_volume(client: Client, node: Node, pod: Pod) -> bool:
                 if is_stored_on(spec, node.name, node.labels):
                     return True
     return False
+
+
+def is_below(path: str, parents: Collection[str]) -> bool:
+    """Return whether a path on a node is one of these folders, or inside one."""
+    return any(map(PurePosixPath(path).is_relative_to, parents))
 
 
 def is_stored_on(spec: Mapping[str, Any], name: str, node_labels: Mapping[str, str]) -> bool:

@@ -13,7 +13,8 @@ from dataclasses import dataclass
 
 from talos_stacks.clients.kubernetes import Client
 from talos_stacks.clients.kubernetes.objects import Object
-from talos_stacks.health.workload.last_replicas import is_below, list_longhorn_objects
+from talos_stacks.clients.kubernetes.volumes import is_below
+from talos_stacks.health.workload.last_replicas import list_longhorn_objects
 from talos_stacks.health.workload.selection import field_of
 
 GUIDE = "docs/how-to/nodes.md#add-an-erased-disk-to-longhorn-again"

@@ -5,10 +5,10 @@ in longhorn-manager 5ddaa369f). Such a disk is not ready, or has a new UUID (``f
 """
 
 from collections.abc import Collection
-from pathlib import PurePosixPath
 
 from talos_stacks.clients.kubernetes import Client, nodes, unless_not_found
 from talos_stacks.clients.kubernetes.objects import Object
+from talos_stacks.clients.kubernetes.volumes import is_below
 from talos_stacks.health.workload.presets import LONGHORN
 from talos_stacks.health.workload.selection import field_of, true_condition
 
@@ -37,11 +37,6 @@ async def find_last_replicas(client: Client, erased: Collection[str], kept: Coll
         for volume in await list_longhorn_objects(client, "volumes")
         if volume["metadata"]["name"] in lost
     )
-
-
-def is_below(path: str, mount_points: Collection[str]) -> bool:
-    """Return whether the path of a Longhorn disk is on one of these mounts."""
-    return any(map(PurePosixPath(path).is_relative_to, mount_points))
 
 
 async def moves_replicas_on_cordon(client: Client) -> bool:

@@ -5,7 +5,7 @@ import re
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from talos_stacks.clients.kubernetes.volumes import is_stored_on
+from talos_stacks.clients.kubernetes.volumes import is_below, is_stored_on
 from talos_stacks.findings import show
 from talos_stacks.migration.kubeadm.nodes import kubeadm_node_objects, labels_of
 from talos_stacks.migration.kubeadm.objects import Object
@@ -89,7 +89,7 @@ def _check_written_paths(workload: Workload) -> Iterator[Problem]:
         is_read_only = [bool(mount.get("readOnly")) for mount in mounts if mount.get("name") == volume]
         if is_read_only and all(is_read_only):
             continue
-        if _canonical(path) != "/" and not _is_below(_canonical(path), _WITHOUT_DATA):
+        if _canonical(path) != "/" and not is_below(_canonical(path), _WITHOUT_DATA):
             message = f"the data in the host path {show(path)} is on the disks of its pods' machines and would be lost"
             yield blocker(
                 location_of(workload.source, "volumes", volume), message, _DATA_HINT, name_of(workload.source)
@@ -106,12 +106,8 @@ def _host_paths(workload: Workload) -> Iterator[tuple[str, str]]:
 
 def _exists_on_talos(path: str, available: tuple[str, ...]) -> bool:
     path = _canonical(path)
-    return path == "/" or (_is_below(path, available) and not _is_below(path, _MISSING))
+    return path == "/" or (is_below(path, available) and not is_below(path, _MISSING))
 
 
 def _canonical(path: str) -> str:
     return re.sub(r"^/var/run(?=/|$)", "/run", posixpath.normpath(path))
-
-
-def _is_below(path: str, parents: tuple[str, ...]) -> bool:
-    return any(f"{path}/".startswith(f"{parent}/") for parent in parents)
