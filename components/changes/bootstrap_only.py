@@ -19,9 +19,7 @@ def check_handover(change: StackChange) -> Iterator[Finding]:
     objects = [item for items in released.values() for item in items]
     kept = set(map(display_name, objects))
     kept_secrets = {secret_key(item) for item in objects if item.get("kind") == "Secret"}
-    control_planes = [
-        (declared(old.text).manifests, node) for old, node in change.existing_nodes if node.is_controlplane
-    ]
+    control_planes = [(declared(old.text).manifests, node) for old, node in change.control_planes]
     origins, written = change.state.secret_origins, secret_objects(change.plan.secret_manifests, {})
     leaving = released.keys() & set(origins.values()).union(*(manifests for manifests, _ in control_planes))
     sources = [

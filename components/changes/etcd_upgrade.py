@@ -53,7 +53,7 @@ class _Member:
 def check_version_steps(change: StackChange) -> Iterator[Finding]:
     """Reject an update in which etcd goes back or skips a minor version, or in which a member cannot join."""
     members = _members(change)
-    running = _cluster_version([member.running for member in members])
+    running = _cluster_version([member.running for member in members] or _retiring_versions(change))
     if running is None:
         return
     findings = [*_upgrade_findings(members, running), *_join_findings(change, running)]
@@ -96,11 +96,26 @@ def _members(change: StackChange) -> list[_Member]:
     members = []
     for old, node in change.existing_nodes:
         if node.is_controlplane and old.is_controlplane and (final := change.render(node)):
-            installed, new_talos = change.state.releases.get(node.name), _talos_of(change.topology, node)
-            old_talos = parse_tag(installed.version) if installed and new_talos else None
+            old_talos = _installed_talos(change, node)
+            new_talos = _talos_of(change.topology, node)
             members.append(_Member(old.configuration, final, old_talos, new_talos))
     has_error = any(upgrade_path_error(str(member.old_talos), str(member.new_talos)) for member in members)
     return [] if has_error else members
+
+
+def _retiring_versions(change: StackChange) -> list[Contract | None]:
+    """Return the etcd versions of the retiring control planes, whose cluster a successor joins if no other stays."""
+    versions = []
+    for node in change.topology.retiring:
+        old = change.state.nodes.get(node.name)
+        if old and old.is_controlplane:
+            versions.append(_etcd_of(old.configuration, _installed_talos(change, node)))
+    return versions
+
+
+def _installed_talos(change: StackChange, node: Node) -> Version | None:
+    installed = change.state.releases.get(node.name)
+    return parse_tag(installed.version) if installed and change.topology.installs(node) else None
 
 
 def _talos_of(topology: Topology, node: Node) -> Version | None:

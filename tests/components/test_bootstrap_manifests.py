@@ -81,3 +81,20 @@ def test_handover_is_rejected_if_it_drops_an_object_or_a_held_control_plane_keep
     assert handover_errors(lambda text: text.replace(f"{FOLDER}-", f"{FOLDER}-unrelated-").replace("kata", "a")) == []
     (held,) = handover_errors(hold=True)
     assert "once cp1 is no longer held" in held
+
+
+def test_handover_to_the_successor_of_the_only_control_plane_must_keep_every_object():
+    stack = raw(manifests={"folders": [FOLDER]})
+    first = stack["nodes"][0]
+    before = make_plan(stack | {"nodes": [first]}, patches=PATCHES)
+    text = before.final_config(before.topology.nodes[0]).text
+    nodes = [first | {"retire": True}, first | {"name": "next", "address": stack["nodes"][-1]["address"]}]
+    plan = make_plan(raw(manifests=MARKED) | {"nodes": nodes}, patches=PATCHES)
+
+    def errors(applied):
+        state = DeployedState({first["name"]: AppliedConfig("urn", "", applied)})
+        return list(map(str, check_handover(StackChange(state, plan, None))))
+
+    assert errors(text) == []
+    (dropped,) = errors(text.replace("kind: RuntimeClass", "kind: Older"))
+    assert "would be deleted" in dropped

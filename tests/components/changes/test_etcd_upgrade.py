@@ -102,3 +102,17 @@ def test_upgrade_from_an_early_patch_release_warns():
     assert errors(recent) == errors(early) == other_warnings(recent) == []
     (warning,) = other_warnings(early)
     assert warning.endswith("before v3.6.11, which etcd advises against; upgrade to the latest Talos v1.13 first")
+
+
+@pytest.mark.parametrize("is_older", [True, False])
+def test_successor_of_the_only_control_plane_must_be_able_to_join(is_older):
+    def single(cluster):
+        cluster["nodes"] = cluster["nodes"][:1]
+
+    def successor(cluster):
+        first = cluster["nodes"][0]
+        cluster["nodes"] = [first | {"retire": True}, first | {"name": "next", "address": "127.0.10.99"}]
+
+    old, new = (TALOS_1_14, TALOS_1_13) if is_older else (TALOS_1_13, TALOS_1_14)
+    found = errors_for(combined(successor, new), deployed=lab_plan(combined(single, old)))
+    assert ["gives next etcd v3.6, which is older" in error for error in found] == [True] * is_older
