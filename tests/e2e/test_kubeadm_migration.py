@@ -5,7 +5,6 @@ from functools import partial
 
 import pytest
 
-from talos_stacks.lifecycle.node.annotations import WORKLOADS
 from talos_stacks.simulator import control
 from tests.e2e.support.continuity_monitor import monitor_continuity
 from tests.e2e.support.killing import kill_and_recover, kill_when, read_progress, recover
@@ -182,9 +181,7 @@ def test_rollback_works_while_a_kubeadm_control_plane_remains(migration: Rehears
     roll_back(migration, "master-2", "kubeadm-master-2")
     roll_back(migration, "cp-1", "master-1")
     leftovers = migration.call(node_leftovers, admin_kubeconfig(migration))
-    # A reset leaves the workloads that its node has to run when it joins again.
-    others = {name: [key for key in keys if not key.startswith(WORKLOADS)] for name, keys in leftovers.items()}
-    assert others == {name: [] for name in ("master-1", "master-2", "master-3", "old-1", "old-2")}
+    assert leftovers == {name: [] for name in ("master-1", "master-2", "master-3", "old-1", "old-2")}
     assert_nothing_lost(migration, before, "10.5.0.11")
     del migration.topology["kubeadm"]["upTo"]
     migration.save()

@@ -3,7 +3,7 @@
 import argparse
 
 from talos_stacks.cli.deployed.cluster_context import ClusterContext, load_context, run_async
-from talos_stacks.cli.deployed.kubeadm_machines import revert_removals
+from talos_stacks.cli.deployed.kubeadm_machines import forget_workloads, revert_removals
 from talos_stacks.cli.deployed.outages import CommandLock, loss_lines, warn_about_erased_disks
 from talos_stacks.cli.deployed.pulumi import reaching_reset_nodes
 from talos_stacks.cli.errors import CliError
@@ -105,6 +105,7 @@ def _reset(options: argparse.Namespace, resetting: set[str]) -> int:
         erasure = run_async(
             lambda: remove_node(membership, context.credentials, print_progress, may_be_dead=is_going_back)
         )
+        forget_workloads(context, print_progress, node)
     if erasure is Erasure.NOT_SEEN:
         warn(print_progress, f"{node.name}: {_KEPT_DISK}")
     else:

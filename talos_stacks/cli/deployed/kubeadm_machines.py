@@ -24,3 +24,11 @@ def revert_removals(context: ClusterContext, report: Report, resetting: Node | N
         staying.append(replaced)
     resumable = [old for old in migration.kubeadm.nodes if old not in staying]
     run_async(lambda: revert.run(staying, resumable))
+
+
+def forget_workloads(context: ClusterContext, report: Report, reset: Node) -> None:
+    """Remove what Nodes have recorded about the workloads of a reset node, if it is a step of a migration."""
+    migration = context.topology.migration
+    if migration and reset in migration.now:
+        revert = RemovalRevert(context.topology, context.credentials, report)
+        run_async(lambda: revert.forget_workloads(reset.name))

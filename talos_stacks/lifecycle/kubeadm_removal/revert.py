@@ -22,7 +22,8 @@ from talos_stacks.lifecycle.kubeadm_removal.openstack_ports import ServerNetwork
 from talos_stacks.lifecycle.kubeadm_removal.power import listening_services
 from talos_stacks.lifecycle.kubeadm_removal.vip_holder import find_vip_holder
 from talos_stacks.lifecycle.node.annotations import CORDON
-from talos_stacks.lifecycle.node.kubernetes_node import any_api, lift_own_cordon
+from talos_stacks.lifecycle.node.kubernetes_node import any_api, lift_own_cordon, poll_api
+from talos_stacks.lifecycle.node.recovery_record import records_on
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.platform_clients import UntrustedError, platform_client
 from talos_stacks.pulumi_state import StateIndex
@@ -67,6 +68,28 @@ class RemovalRevert:
         for problem in problems:
             warn(self.report, problem)
         return problems
+
+    async def forget_workloads(self, successor: str) -> None:
+        """Remove the records of the workloads that a successor would have to run again, once it has been reset.
+
+        No update may follow that removes them. Without a kubeadm Node there is no way back, so the records stay.
+        """
+
+        async def forget(api: Client) -> None:
+            listed = list(await nodes.nodes(api))
+            if not any(node.is_foreign for node in listed):
+                return
+            for node in listed:
+                if keys := [record.key for record in records_on(node) if successor in record.names]:
+                    await nodes.annotate(api, node.name, dict.fromkeys(keys))
+
+        control_planes = self._control_planes
+        try:
+            async with COMMAND_PROBE.client_pool(self.credentials) as client_pool:
+                await poll_api(client_pool, control_planes, control_planes[-1], COMMAND_PROBE, forget)
+        except (NotReady, KubernetesError) as error:
+            problem = f"a Node may still have an annotation with the workloads of {successor}: {error}"
+            warn(self.report, f"{problem}; to remove it, run the same command again")
 
     @property
     def _control_planes(self) -> list[NodeRef]:

@@ -10,7 +10,7 @@ from talos_stacks.cli.commands.status import collect
 from talos_stacks.cli.deployed import backend, state
 from talos_stacks.cli.deployed.kubeadm_machines import revert_removals
 from talos_stacks.lifecycle.kubeadm_removal.marker import REMOVAL
-from talos_stacks.lifecycle.node.annotations import CORDON
+from talos_stacks.lifecycle.node.annotations import CORDON, WORKLOADS
 from talos_stacks.topology import load
 from tests.cli.destroy.support import write_stack
 from tests.lifecycle.kubeadm_removal.fake_openstack import (
@@ -22,6 +22,7 @@ from tests.lifecycle.kubeadm_removal.fake_openstack import (
     provider_entry,
 )
 from tests.lifecycle.kubeadm_removal.migration import Migration
+from tests.memory_cluster.errors import HttpError
 
 pytestmark = pytest.mark.slow
 
@@ -137,3 +138,33 @@ def test_reset_without_a_state_returns_the_machine_to_service(run, migration, me
 def test_stack_without_a_migration_has_nothing_to_undo(settings, memory):
     revert_removals(Mock(topology=load(settings)), memory.report)
     assert memory.calls == []
+
+
+def workload_records(memory):
+    return [key for name in memory.kubernetes.nodes for key in memory.kubernetes.annotations(name) if WORKLOADS in key]
+
+
+@pytest.mark.parametrize("node", ["w1", "cp1"])
+def test_reset_leaves_no_record_of_its_workloads_in_the_kubeadm_cluster(run, migration, memory, node):
+    write_stack(migration.settings())
+    memory.workloads.uses_control_planes = True
+    memory.workloads.add("agent", "DaemonSet")
+    code, _, err = run("reset", node, "--yes")
+    assert (code, workload_records(memory)) == (0, []), err
+
+
+def test_record_of_the_workloads_stays_once_no_kubeadm_node_is_left(run, migration, memory):
+    write_stack(migration.settings())
+    for old in ("old1", "old2", "old3", "old-worker"):
+        del memory.kubernetes.nodes[old]
+    memory.workloads.add("agent", "DaemonSet")
+    code, _, err = run("reset", "w1", "--yes")
+    assert (code, len(workload_records(memory))) == (0, 1), err
+
+
+def test_reset_names_the_record_that_it_cannot_remove(run, migration, memory):
+    write_stack(migration.settings())
+    memory.workloads.add("agent", "DaemonSet")
+    memory.after("Reset", lambda: memory.fail("annotate", HttpError(403)))
+    code, _, err = run("reset", "w1", "--yes")
+    assert code == 0 and "may still have an annotation with the workloads of w1" in err
