@@ -7,6 +7,7 @@ from talos_stacks.machineconfig.disk_settings import is_selector_repair, volume_
 from talos_stacks.machineconfig.paths import ConfigPath
 from talos_stacks.machineconfig.pod_impact.model import ConfigPair
 from talos_stacks.machineconfig.pod_impact.node import find_lost_storage
+from talos_stacks.topology import Node, Topology
 
 from .change import StackChange
 
@@ -34,14 +35,14 @@ def check_repaired_selectors(change: StackChange) -> Iterator[Finding]:
 
 def check_lost_volumes(change: StackChange) -> Iterator[Finding]:
     """Warn when a running node loses a volume that is still in `platform.volumes`, as after a change of `roles`."""
-    platform = change.topology.platform
-    for name in platform.common_volume_names():
+    for name in change.topology.platform.common_volume_names():
         losing = []
         for old, node in change.existing_nodes:
-            if name in platform.volumes_of(node) or not (final := change.render(node)):
+            document = left_out_volumes(change.topology, node).get(name)
+            if document is None or not (final := change.render(node)):
                 continue
             impacts = find_lost_storage(ConfigPair(old.configuration, final.configuration))
-            if any(impact.location == ConfigPath(f"UserVolumeConfig/{name}") for impact in impacts):
+            if any(impact.location == document for impact in impacts):
                 losing.append(node.name)
         if losing:
             yield Finding.at(
@@ -51,3 +52,10 @@ def check_lost_volumes(change: StackChange) -> Iterator[Finding]:
                 f" /var/mnt/{name} no longer find it",
                 "to keep the volume, list the node's role in `roles`, and its disk in `disks`",
             )
+
+
+def left_out_volumes(topology: Topology, node: Node) -> dict[str, ConfigPath]:
+    """Return the config document of each volume in `platform.volumes` that a node does not get, by name."""
+    platform = topology.platform
+    names = (name for name in platform.common_volume_names() if name not in platform.volumes_of(node))
+    return {name: ConfigPath(f"UserVolumeConfig/{name}") for name in names}

@@ -7,16 +7,18 @@ from unittest.mock import Mock
 
 import pytest
 from talos_stacks.components.changes.config_impact import ConfigImpactReporter
+from talos_stacks.components.changes.volume_selectors import check_lost_volumes
 
-from talos_stacks.machineconfig import Plan
+from talos_stacks.machineconfig import Plan, make_plan
 from talos_stacks.machineconfig.generation import generate_args
 from talos_stacks.machineconfig.placeholder import placeholder_bundle
 from talos_stacks.machineconfig.provenance import lookup
 from talos_stacks.machineconfig.provenance.lookup import SourceLookup
 from talos_stacks.machinery import ConfigError, generate_configuration
-from tests.components.changes.support import lab_plan
+from tests.components.changes.support import ROOT, change_of, lab_plan
 from tests.docs.outputs import assert_documented
 from tests.documents import document
+from tests.machineconfig.homelab import DISK, three_nodes
 
 pytestmark = pytest.mark.slow
 
@@ -113,3 +115,21 @@ def test_no_file_is_named_if_tracing_needs_a_real_secret(report, patches, monkey
     (patches / "worker/70-own.yaml.j2").write_text(WIPE)
     monkeypatch.setattr(lookup, "trace_origins", Mock(side_effect=ConfigError("not a number")))
     assert report(old, lab_plan(patches=patches))[0] == f"machine configuration (lab-worker-01): {WIPE_PATH}"
+
+
+@pytest.mark.parametrize("is_still_declared", [True, False])
+def test_lost_volume_has_one_warning(monkeypatch, is_still_declared):
+    monkeypatch.setattr("pulumi.log.warn", warn := Mock())
+    monkeypatch.setattr("pulumi.ResourceHook", lambda name, callback, options: callback)
+    cluster = three_nodes(worker=DISK, roles=["controlplane"])
+    if not is_still_declared:
+        del cluster["platform"]["volumes"]
+    old, new = (make_plan(stack, patches=ROOT / "patches") for stack in (three_nodes(worker=DISK), cluster))
+    change = replace(change_of(deployed=old), plan=new)
+    old_inputs = {"machineConfigurationInput": change.state.nodes["gpu"].text}
+    new_inputs = {"machineConfigurationInput": change.render_text(new.topology.node("gpu"))}
+    reporter = ConfigImpactReporter(new.topology, SourceLookup(new, "lab"))
+    asyncio.run(reporter.hook(SimpleNamespace(name="gpu", old_inputs=old_inputs, new_inputs=new_inputs)))
+    reporter._log_summary()
+    found = [*map(str, check_lost_volumes(change)), *(call.args[0] for call in warn.call_args_list)]
+    assert len([warning for warning in found if "longhorn" in warning]) == 1
