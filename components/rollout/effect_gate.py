@@ -1,15 +1,16 @@
 """The effect gate of an update, which also knows the state and the desired configs."""
 
 import asyncio
-import contextlib
 from collections.abc import Iterator
-from itertools import compress
+from functools import partial
 
 import pulumi
 
 from talos_stacks.clients.talos import TalosError
+from talos_stacks.health.polling import retry_unknown
 from talos_stacks.health.probes import NODE_PROBE
-from talos_stacks.lifecycle.inspection.effects import SECURE_BOOT, Inspection
+from talos_stacks.health.unmet import Unknown
+from talos_stacks.lifecycle.inspection.effects import GATED, SECURE_BOOT, Inspection
 from talos_stacks.lifecycle.inspection.probes import SECURE_BOOT_OFF
 from talos_stacks.lifecycle.node.early_config import MARK
 from talos_stacks.lifecycle.rollout.effects import EffectCheck
@@ -78,21 +79,31 @@ class EffectGate(EffectCheck):
 
     async def _inspect_unchanged_nodes(self) -> dict[str, Inspection]:
         nodes = [node for node in self._topology.nodes if node.name in self._state.nodes]
-        has_new_config = await asyncio.gather(*map(self._has_new_config, nodes))
-        return await self._inspect_with_retry(list(compress(nodes, has_new_config)))
+        queries = (retry_unknown(partial(self._has_new_config, node), self._wait_options) for node in nodes)
+        configured, silent = [], {}
+        for node, answer in zip(nodes, await asyncio.gather(*queries), strict=True):
+            if isinstance(answer, Unknown):
+                silent[node.name] = Inspection({}, {effect.name: answer.seen for effect in GATED})
+            elif answer:
+                configured.append(node)
+        return await self._inspect_with_retry(configured) | silent
 
-    async def _has_new_config(self, node: Node) -> bool:
+    async def _has_new_config(self, node: Node) -> bool | Unknown:
         """A shared drain and a move give a node its config before the state has it."""
         desired = await self._desired_config(node)
         if self._state.nodes[node.name].text == desired:
             return True
         async with NODE_PROBE.client_pool(await self._credentials()) as client_pool:
-            with contextlib.suppress(TalosError, ConfigError):
+            try:
                 active = await (await client_pool.client(node)).machine_configuration()
-                if active.startswith(MARK):
-                    return True
-                return is_same_except_for_rules(parse_configuration(active, lenient=True), parse_configuration(desired))
-        return False
+            except TalosError as error:
+                return Unknown.from_error(error)
+        if active.startswith(MARK):
+            return True
+        try:
+            return is_same_except_for_rules(parse_configuration(active, lenient=True), parse_configuration(desired))
+        except ConfigError:
+            return False
 
 
 def _objections(before: Inspection, desired: Inspection, name: str, other: Inspection) -> Iterator[str]:

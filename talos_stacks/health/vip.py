@@ -13,7 +13,8 @@ from talos_stacks.clients.talos.errors import NotReady, TalosError
 from talos_stacks.clients.talos.kubernetes_images import KUBELET
 from talos_stacks.clients.talos.pool import Addressable, ClientPool
 from talos_stacks.health.conditions import Condition, Unmet
-from talos_stacks.health.polling import WaitOptions, poll_until
+from talos_stacks.health.polling import WaitOptions, assume, label, poll_until, retry_unknown
+from talos_stacks.health.unmet import Unknown
 
 _TIMEOUT = 30.0  # seconds
 
@@ -26,18 +27,23 @@ async def hand_off(
     With ``peers``, the other control planes, wait until one of them holds it. While the VIP has no holder, the next
     control plane to change would look safe, and could win the election just before its API server stops.
     """
-    holds = False
+
+    async def query() -> bool | Unknown:
+        try:
+            return await holds_vip(client_pool, machine)
+        except TalosError as error:
+            return Unknown.from_error(error)
+
+    consequence = f"{label(machine)}: does not answer, so if it holds a VIP, that may be down during this change"
+    if not assume(await retry_unknown(query, wait_options), False, wait_options.report, consequence):
+        return
     try:
-        if holds := await holds_vip(client_pool, machine):
-            await (await client_pool.client(machine)).restart_service(KUBELET.name)
-            short = replace(wait_options, timeout=min(wait_options.timeout, _TIMEOUT))
-            await poll_until(machine, lambda: _moved(peers).unmet(client_pool, machine), short)
-            wait_options.report(progress.activity(machine, "moved the VIP to another control plane"))
+        await (await client_pool.client(machine)).restart_service(KUBELET.name)
+        short = replace(wait_options, timeout=min(wait_options.timeout, _TIMEOUT))
+        await poll_until(machine, lambda: _moved(peers).unmet(client_pool, machine), short)
+        wait_options.report(progress.activity(machine, "moved the VIP to another control plane"))
     except (NotReady, TalosError):
-        if holds:
-            wait_options.report(
-                progress.warning(machine, "could not move the VIP, which may be down during this change")
-            )
+        wait_options.report(progress.warning(machine, "could not move the VIP, which may be down during this change"))
 
 
 async def holds_vip(client_pool: ClientPool, machine: Addressable) -> bool:

@@ -9,9 +9,10 @@ from talos_stacks.clients.talos import Client, Code, Credentials, NotReady, Talo
 from talos_stacks.clients.talos.errors import INTERRUPTED, redact
 from talos_stacks.clients.talos.models import InstallResult
 from talos_stacks.clients.talos.pool import ClientPool
-from talos_stacks.health.polling import Report, WaitOptions, label, report_heartbeats
+from talos_stacks.health.polling import Report, WaitOptions, assume, label, report_heartbeats, retry_unknown
 from talos_stacks.health.pulling import explain_failed_pull, registry_hint
 from talos_stacks.health.quorum import is_outage_accepted
+from talos_stacks.health.unmet import Unknown
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.annotations import ANNOTATION, Marker, Phase
 from talos_stacks.lifecycle.node.kubernetes_node import operation_context
@@ -70,6 +71,7 @@ class _Upgrade:
         self._release = release
         self._machine = release.machine
         self._client_pool = client_pool
+        self._wait_options = wait_options
         self._report = wait_options.report
         self._outage = NodeOutage(release, client_pool, wait_options)
         self._node = self._outage.node
@@ -105,15 +107,23 @@ class _Upgrade:
         return await self._installed_on_disk()
 
     async def _installed_on_disk(self) -> Mapping[str, str]:
-        """Return what a node in maintenance mode has on disk, if that is not the target. An error counts as nothing."""
-        try:
-            client = await self._client_pool.anonymous(self._machine)
-            if not any(disk.system_disk for disk in await client.disks()):
-                return {}
-            installed = {"version": (await client.version()).tag, "schematic": await client.schematic()}
-        except TalosError:
-            return {}
-        if self._release.is_met_by(**installed):
+        """Return what a node in maintenance mode has on disk, if that is known and is not the target."""
+
+        async def query() -> dict[str, str] | Unknown:
+            try:
+                client = await self._client_pool.anonymous(self._machine)
+                if not any(disk.system_disk for disk in await client.disks()):
+                    return {}
+                return {"version": (await client.version()).tag, "schematic": await client.schematic()}
+            except TalosError as error:
+                return Unknown.from_error(error)
+
+        consequence = (
+            f"{label(self._machine)}: may join with another Talos version, which `talos-stacks up --refresh` then"
+            " upgrades, because its disk cannot be checked"
+        )
+        installed = assume(await retry_unknown(query, self._wait_options), {}, self._report, consequence)
+        if not installed or self._release.is_met_by(**installed):
             return {}
         message = f"joins with {installed['version']}, which is already on its disk; the next `up` upgrades it"
         self._report(progress.notice(self._machine, message))

@@ -1,5 +1,6 @@
 """A change that has failed on one node stays away from the next, also if an inspection times out."""
 
+from contextlib import nullcontext
 from unittest.mock import AsyncMock, Mock
 
 import pulumi
@@ -7,10 +8,11 @@ import pytest
 from talos_stacks.components.rollout.context import RolloutContext
 from talos_stacks.components.rollout.effect_gate import EffectGate
 
-from talos_stacks.clients.talos import NotReady
+from talos_stacks.clients.talos import Client, Code, NotReady, TalosError
 from talos_stacks.deployed.state import AppliedConfig, DeployedState
-from talos_stacks.lifecycle.inspection.effects import Inspection
+from talos_stacks.lifecycle.inspection.effects import GATED, Inspection
 from talos_stacks.lifecycle.inspection.fault import Fault
+from talos_stacks.lifecycle.node.early_config import MARK
 from tests.components.rollout.support import WORKERS, lab_topology
 
 FINE = Inspection({"volumes": []}, {})
@@ -94,3 +96,22 @@ async def test_fault_of_an_unchanged_node_stops_only_a_new_cluster(memory, monke
     await gate_of(memory, lab_topology(), DeployedState(**earlier)).wait_for_new_cluster()
     with pytest.raises(NotReady, match="u-data"):
         await gate_of(memory, lab_topology(), DeployedState()).wait_for_new_cluster()
+
+
+@pytest.mark.parametrize("is_brief", [True, False])
+async def test_silent_node_may_have_the_change_although_the_state_lacks_it(memory, monkeypatch, is_brief):
+    monkeypatch.setattr("pulumi.log.warn", warn := Mock())
+    topology = lab_topology()
+    changed, node = map(topology.node, WORKERS[:2])
+    memory.add(changed.name, "worker", str(changed.address))
+    silence = TalosError(changed.name, Code.UNAVAILABLE, "no connection")
+    answers = AsyncMock(side_effect=[silence, MARK] if is_brief else silence)
+    monkeypatch.setattr(Client, "machine_configuration", answers)
+    state = DeployedState({changed.name: AppliedConfig(changed.name, str(changed.address), "old")})
+    gate = gate_of(memory, topology, state)
+    faulty = Inspection({GATED[0].name: FAULTY.faults["volumes"]}, {})
+    gate._inspect = AsyncMock(side_effect=[Inspection({GATED[0].name: []}, {}), faulty, faulty])
+    await gate.record(node)
+    with pytest.raises(pulumi.RunError, match="the change fails on") if is_brief else nullcontext():
+        await gate.reject_known_failure(node, "new")
+    assert warn.called is not is_brief

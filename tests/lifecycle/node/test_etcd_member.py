@@ -8,7 +8,7 @@ from talos_stacks.clients.talos import Code, NotReady, TalosError
 from talos_stacks.lifecycle.node.etcd_member import EtcdMembership
 from talos_stacks.lifecycle.node.spec import Task
 from talos_stacks.ports import TALOS_API_PORT
-from tests.memory_cluster.errors import RpcError
+from tests.memory_cluster.errors import NotSentError, RpcError
 
 REMOVE = "EtcdRemoveMemberByID"
 BUSY = RpcError(Code.UNKNOWN, "etcdserver: unhealthy cluster")
@@ -143,3 +143,17 @@ async def test_member_that_the_stack_lacks_is_accepted_only_as_a_running_talos_n
     with pytest.raises(NotReady, match="other"):
         await call(EtcdMembership.force_remove, memory, control_planes=known)
     assert memory.changes == []
+
+
+async def test_vip_is_handed_off_although_the_node_is_briefly_silent(memory):
+    memory.vip = "cp1"
+    memory.fail("AddressSpecs", NotSentError(), times=4)
+    await call(EtcdMembership.hand_off_vip, memory)
+    assert (memory.changes, memory.warnings) == (["ServiceRestart cp1"], [])
+
+
+async def test_node_that_stays_silent_keeps_its_vip_with_a_warning(memory):
+    memory["cp1"].power_off()
+    await call(EtcdMembership.hand_off_vip, memory)
+    (warning,) = memory.warnings
+    assert "if it holds a VIP" in warning

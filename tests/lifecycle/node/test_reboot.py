@@ -188,3 +188,11 @@ async def test_machine_that_stops_during_its_drain_needs_no_shutdown(memory):
     after_drain(memory, memory["w1"].power_off)
     await shut_down(memory)
     assert memory.changes == ["cordon w1", "evict app-w1"]
+
+
+async def test_marker_that_cannot_be_read_is_a_warning(memory):
+    memory.fail("get nodes/w1", HttpError(403))
+    async with outage_of(memory, "w1") as outage:
+        assert await outage.read_marked_node() is None
+    (warning,) = memory.warnings
+    assert "an interrupted command starts over" in warning

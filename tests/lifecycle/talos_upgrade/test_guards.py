@@ -259,3 +259,18 @@ async def test_node_is_not_rebooted_if_no_installation_can_be_sent(memory):
     assert "no connection" in await refusal(memory, "upgrade", "w1")
     assert steps(memory) == [*DRAIN, "uncordon w1"]
     assert_ends_on(memory, VERSION)
+
+
+async def test_version_on_the_disk_of_a_new_node_is_found_after_a_brief_outage(memory):
+    memory["w1"].stage = Stage.MAINTENANCE
+    memory.fail("Disks", NotSentError(), times=4)
+    assert (await upgrade(memory, adopt=True))["version"] == VERSION
+    assert memory.warnings == []
+
+
+async def test_new_node_whose_disk_cannot_be_read_joins_with_a_warning(memory):
+    memory["w1"].stage = Stage.MAINTENANCE
+    memory.fail("Disks", NotSentError())
+    assert await upgrade(memory, adopt=True) == {}
+    (warning,) = memory.warnings
+    assert "may join with another Talos version" in warning
