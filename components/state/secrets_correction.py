@@ -1,7 +1,7 @@
 """Replace the imported secrets of a kubeadm migration that has not begun, if their source was corrected."""
 
 from collections.abc import Iterator, Mapping
-from dataclasses import replace
+from dataclasses import dataclass, field, replace
 from typing import Any
 
 import pulumi
@@ -35,14 +35,26 @@ def corrected_secrets(topology: Topology, source: SecretsSource | None, state: S
     return None if corrected == stored else corrected
 
 
+@dataclass
+class SecretsCorrection:
+    """What `correct_secrets` has put into the state, for the checks that follow the migration."""
+
+    secrets: Bundle | None = field(default=None, repr=False)
+
+
 def correct_secrets(
-    topology: Topology, source: SecretsSource | None, args: pulumi.StateMigrationArgs
+    topology: Topology,
+    source: SecretsSource | None,
+    args: pulumi.StateMigrationArgs,
+    correction: SecretsCorrection | None = None,
 ) -> pulumi.StateMigrationResult | None:
     """Return the state with the corrected secrets, or None if there are none. This is a migration of ``Cluster``."""
     state = StateIndex(args.old_state)
     corrected = corrected_secrets(topology, source, state)
     if corrected is None:
         return None
+    if correction:
+        correction.secrets = corrected
     outputs = state.outputs(tokens.SECRETS)
     replacements = dict(
         _differences(normalize_keys(outputs["machineSecrets"]), normalize_keys(to_properties(corrected)))

@@ -4,17 +4,21 @@ import base64
 import json
 from dataclasses import replace
 from pathlib import Path
+from unittest.mock import Mock
 
 import pulumi
 import pytest
 from cryptography import x509
+from talos_stacks.components.state import secrets_correction
 from talos_stacks.components.state.secrets_correction import correct_secrets
 
+from talos_stacks import Cluster, ClusterArgs
 from talos_stacks.machinery import client_certificate, generate_secrets
 from talos_stacks.machinery.secrets import encode_pem, from_properties, to_properties, write_secrets_yaml
 from talos_stacks.migration.secrets_source import SecretsSource
 from talos_stacks.pulumi_state import SIGNATURE_KEY, StateIndex, tokens
 from talos_stacks.topology import load
+from tests.components.mocked import run_program
 from tests.topology.stacks import valid
 
 SIBLING = generate_secrets("v1.6")
@@ -26,13 +30,17 @@ def entry(kind, **outputs):
     return {"urn": f"urn:pulumi:a::b::{kind}::c", "type": kind, "custom": True, "id": "c", "outputs": outputs}
 
 
-def corrected(source, *recorded, stack="kubeadm"):
-    """Return the outputs of the secrets after the state migration, or None if it changes nothing."""
+def stored_secrets():
     client = client_certificate(SIBLING.os)
     pems = {"caCertificate": SIBLING.os.crt, "clientCertificate": client.crt, "clientKey": client.key}
     hidden = {SIGNATURE_KEY: "1b47061264138c4ac30d75fd1eb44270", "plaintext": json.dumps(to_properties(SIBLING))}
     configuration = {key: encode_pem(pem) for key, pem in pems.items()}
-    state = [entry(tokens.SECRETS, machineSecrets=hidden, clientConfiguration=configuration), *map(entry, recorded)]
+    return entry(tokens.SECRETS, machineSecrets=hidden, clientConfiguration=configuration)
+
+
+def corrected(source, *recorded, stack="kubeadm"):
+    """Return the outputs of the secrets after the state migration, or None if it changes nothing."""
+    state = [stored_secrets(), *map(entry, recorded)]
     result = correct_secrets(load(valid(stack) if stack else valid()), source, pulumi.StateMigrationArgs("urn", state))
     if result is None:
         return None
@@ -73,3 +81,23 @@ def test_secrets_stay_if_the_source_is_missing_or_the_same(source):
 
 def test_secrets_stay_without_a_migration():
     assert corrected(STACK_SECRET, stack="") is None
+
+
+@pytest.mark.slow
+def test_program_corrects_the_secrets_once_and_says_so(monkeypatch):
+    monkeypatch.setattr(secrets_correction, "corrected_secrets", compute := Mock(return_value=RIGHT))
+    monkeypatch.setattr("pulumi.log.warn", warn := Mock())
+
+    def migrate(registration):
+        """Run the state migration, as Pulumi does when the component is registered."""
+        if registration.type_ == tokens.CLUSTER:
+            registration.opts.state_migrations[0](pulumi.StateMigrationArgs("urn", [stored_secrets()]))
+
+    options = pulumi.ResourceOptions(transformations=[migrate])
+    run_program(
+        lambda: Cluster("main", ClusterArgs(valid("kubeadm") | {"secrets": {"importFrom": "machineSecrets"}}), options),
+        secrets={"talos-stacks:machineSecrets": write_secrets_yaml(RIGHT)},
+        preview=True,
+    )
+    assert compute.call_count == 1
+    assert any("replaces the stored secrets" in call.args[0] for call in warn.call_args_list)
