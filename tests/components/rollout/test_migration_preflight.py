@@ -4,6 +4,7 @@ import re
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
+from unittest.mock import AsyncMock
 
 import pulumi
 import pytest
@@ -13,6 +14,7 @@ from talos_stacks.clients.kubernetes import Client, nodes
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.clients.talos.kubeadm import KubeadmCredentials
 from talos_stacks.health.polling import WaitOptions
+from talos_stacks.lifecycle.node import kubernetes_node
 from talos_stacks.lifecycle.node.spec import KubeadmMachine
 from talos_stacks.lifecycle.snapshots.errors import SnapshotError
 from talos_stacks.migration.kubeadm.preflight import MigrationTarget
@@ -143,4 +145,19 @@ async def test_node_ports_are_compared_with_the_security_groups_in_the_cloud(nam
             load(stack), [CONTROL_PLANE], CREDENTIALS, WaitOptions(), groups
         ):
             pass
+    assert ("[service-ports]" in str(raised.value)) is is_closed
+
+
+@pytest.mark.parametrize(("protocol", "is_closed"), [("udp", True), ("tcp", False), (None, True)])
+async def test_each_step_reads_the_security_groups_again(namespace, monkeypatch, protocol, is_closed):
+    """Without a protocol, the cloud does not return the group."""
+    stack, group = example_topology("takeover"), "6c0c0f0a-53a2-4b0e-9d0e-0d6f5f0b7c91"
+    stack["platform"]["securityGroups"] = [group]
+    topology, rule = load(stack), {"direction": "ingress", "ethertype": "IPv4", "protocol": protocol}
+    groups = AsyncMock(return_value=[{"id": group, "security_group_rules": [rule]}] if protocol else [])
+    monkeypatch.setattr(kubernetes_node, "ready_api", migration_preflight.ready_api)
+    with pytest.raises(pulumi.RunError) as raised:  # the cluster has other findings too
+        await migration_preflight.repeat_preflight(
+            topology, topology.kubeadm.nodes[0], [CONTROL_PLANE], CREDENTIALS, WaitOptions(), groups
+        )
     assert ("[service-ports]" in str(raised.value)) is is_closed

@@ -270,3 +270,37 @@ async def test_labels_that_describe_the_old_machine_or_are_configured_are_not_co
     steps.label("node-1", {"own": "new"})
     await steps.after_join("node-1")
     assert steps.labels("node-1") == kept | {"own": "new"} | ({} if has_cloud else zone)
+
+
+async def test_successor_that_has_registered_keeps_the_saved_labels_and_needs_no_checks(steps):
+    steps.label("node-1", ROLE)
+    await steps.before_removal("node-1")
+    steps.replace("node-1")
+    change_during_pause(steps, "host-path")
+    await steps.before_removal("node-1")
+    await steps.after_join("node-1")
+    assert steps.labels("node-1") == ROLE
+
+
+async def test_step_asks_only_the_api_servers_that_remain_and_its_predecessor_last(steps):
+    others = [{"name": f"master-{n}", "role": "controlplane", "address": f"192.168.1.2{n}"} for n in (2, 3)]
+    steps.stack["kubeadm"]["nodes"] += others
+    for n, old in enumerate(others, 2):
+        new = {"name": f"cp-{n}", "address": f"192.168.1.12{n}", "replaces": old["name"]}
+        steps.stack["nodes"].append(steps.stack["nodes"][1] | new)
+    node = load(steps.stack).node("cp-2")
+    servers = steps.rollout()._gates.migration.successors.api_servers(node)
+    assert [server.name for server in servers] == ["cp-0", "cp-1", "master-3", "master-2"]
+
+
+async def test_control_plane_that_has_joined_answers_for_its_own_node(steps):
+    steps.memory.fail("readyz master-1", HttpError(500))
+    steps.damage("cp-0", "not ready")
+    with pytest.raises(NotReady, match="its Node is not ready"):
+        await steps.after_join("cp-0")
+
+
+async def test_configuration_that_cannot_be_read_any_more_keeps_the_machine(steps):
+    steps.memory.kubernetes.objects["configmaps"].clear()
+    with pytest.raises(pulumi.RunError, match=r"(?s)node-1 was not removed.*ClusterConfiguration"):
+        await steps.before_removal("node-1")

@@ -557,3 +557,17 @@ def test_cluster_under_cluster_api_must_be_paused() -> None:
         item["metadata"]["annotations"] = names
     (finding,) = [item for item in run_preflight(*nodes).with_severity(Severity.STOP) if item.check == "cluster-api"]
     assert "kubectl -n tenants patch clusters.cluster.x-k8s.io blue" in finding.hint
+
+
+@pytest.mark.parametrize(("source", "is_lost"), [("local", True), ("hostPath", True), ("csi", False)])
+def test_local_volume_blocks_even_if_no_node_was_provided(source: str, is_lost: bool) -> None:
+    terms = [{"matchExpressions": [{"key": "kubernetes.io/hostname", "operator": "In", "values": ["node-1"]}]}]
+    spec = {source: {}, "nodeAffinity": {"required": {"nodeSelectorTerms": terms}}}
+    report = run_preflight({"kind": "PersistentVolume", "metadata": {"name": "a"}, "spec": spec})
+    assert len(findings_of(report, "local-volume")) == is_lost
+
+
+def test_data_in_a_host_path_blocks_if_any_mount_can_write() -> None:
+    container = {"volumeMounts": [{"name": "a", "readOnly": True}, {"name": "a"}]}
+    application = workload("Deployment", container=container, volumes=[{"name": "a", "hostPath": {"path": "/opt/a"}}])
+    assert len(findings_of(run_preflight(application, {"kind": "PersistentVolumeList"}), "local-volume")) == 1

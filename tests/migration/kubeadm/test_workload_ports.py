@@ -102,3 +102,18 @@ def test_node_port_that_appears_during_a_pause_blocks_the_next_step() -> None:
     objects = read_texts({"kubeadm.yaml": configuration(), "service.yaml": json.dumps(SERVICE)})
     findings = repeated_findings(objects, MigrationTarget.of(load(on_openstack()), datetime.now(UTC)), {})
     assert "service-ports" in [finding.check for finding in findings]
+
+
+@pytest.mark.parametrize(("namespace", "warns"), [("apps", True), ("kube-system", False)])
+def test_host_port_behind_the_firewall_is_a_warning_outside_kube_system(namespace: str, warns: bool) -> None:
+    ingress = daemon_set("nginx", containers=[{"ports": [{"hostPort": 443}]}])
+    ingress["metadata"]["namespace"] = namespace
+    found = problems(valid("kubeadm") | {"firewall": FIREWALL}, ingress, {"kind": "ServiceList"})
+    assert [problem.startswith("warning: listens on 443/tcp") for problem in found] == [True] * warns
+
+
+def test_firewall_rule_for_tcp_does_not_open_a_udp_port() -> None:
+    service = SERVICE | {"spec": {"ports": [{"nodePort": 30053, "protocol": "UDP"}]}}
+    assert problems(valid("kubeadm") | {"firewall": OPEN_FIREWALL}, service) == [
+        "stop: has the NodePort 30053/udp, which the firewall of the Talos nodes blocks"
+    ]
