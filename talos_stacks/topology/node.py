@@ -218,6 +218,10 @@ class Platform(Model):
         """Return a node's primary link, if the stack file describes more than an interface name."""
         return None
 
+    def worker_security_groups(self) -> tuple[str, ...]:
+        """Return the IDs of the existing security groups that the workers get in addition to the stack's own."""
+        return ()
+
     def common_volume_names(self) -> tuple[str, ...]:
         """Return the names of the volumes that the platform declares for several nodes at once."""
         return ()

@@ -1,9 +1,9 @@
 """The inventory of objects that Talos 1.13 and later has applied: the keys of a ConfigMap, in talosctl's format."""
 
 from collections.abc import Iterable, Set
-from http import HTTPStatus
 
-from talos_stacks.clients.kubernetes.client import Client, KubernetesError, unless_not_found
+from talos_stacks.clients.kubernetes.client import Client
+from talos_stacks.clients.kubernetes.config_maps import merge_data, read_data
 from talos_stacks.clients.kubernetes.objects import Object, Reference
 
 NAME = "talos-bootstrap-manifests-inventory"
@@ -11,7 +11,6 @@ SECRETS = "talos-stacks-secrets-inventory"
 """A second inventory in the same format, of the Secrets that talos-stacks writes itself."""
 ANNOTATION = "config.k8s.io/owning-inventory"
 """The annotation that names an object's inventory."""
-_CONFIG_MAPS = "/api/v1/namespaces/kube-system/configmaps"
 _RBAC = "rbac.authorization.k8s.io"
 
 
@@ -22,10 +21,7 @@ def owner(live: Object) -> str:
 
 async def read(client: Client, name: str = NAME) -> set[Reference]:
     """Return the inventory's entries; an empty set if it does not exist yet."""
-    with unless_not_found():
-        config_map = await client.get(f"{_CONFIG_MAPS}/{name}")
-        return set(map(_reference, config_map.get("data") or ()))
-    return set()
+    return set(map(_reference, await read_data(client, name)))
 
 
 async def write(
@@ -33,15 +29,8 @@ async def write(
 ) -> None:
     """Add and remove entries without touching the others, because the control planes also write to the inventory."""
     data = {_key(reference): "" for reference in add} | dict.fromkeys(map(_key, remove))
-    if not data:
-        return
-    try:
-        await client.merge(f"{_CONFIG_MAPS}/{name}", {"data": data})
-    except KubernetesError as error:
-        if error.status != HTTPStatus.NOT_FOUND:
-            raise
-        added = {key: value for key, value in data.items() if value is not None}
-        await client.post(_CONFIG_MAPS, {"metadata": {"name": name}, "data": added})
+    if data:
+        await merge_data(client, name, data)
 
 
 async def move(client: Client, references: Set[Reference], *, source: str, target: str) -> None:

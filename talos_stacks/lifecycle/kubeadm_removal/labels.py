@@ -8,11 +8,11 @@ import json
 from collections.abc import Collection
 
 from talos_stacks.clients.kubernetes import Client, Node, nodes, unless_not_found
+from talos_stacks.clients.kubernetes.config_maps import merge_data, read_data
 from talos_stacks.clients.kubernetes.kubeadm import SAVED_LABELS
 
 COPIED = "talos-stacks.dev/labels-copied"
 """Marks a Node that has got its labels, so that a label which the user removes later stays removed."""
-_CONFIG_MAPS = "/api/v1/namespaces/kube-system/configmaps"
 _CSI_NODES = "/apis/storage.k8s.io/v1/csinodes"
 _MACHINE_PREFIXES = (
     "kubernetes.io/hostname",
@@ -34,21 +34,14 @@ async def save_labels(api: Client, old: Node, successor: str, configured: Collec
     excluded = {*configured, *old.annotations.get(_DISCOVERED, "").split(","), *await _csi_labels(api, old)}
     prefixes = (*_MACHINE_PREFIXES, *_CLOUD_PREFIXES) if old.provider_id else _MACHINE_PREFIXES
     labels = {key: value for key, value in old.labels.items() if key not in excluded and not key.startswith(prefixes)}
-    data = {successor: json.dumps(labels, sort_keys=True)}
-    with unless_not_found():
-        await api.merge(f"{_CONFIG_MAPS}/{SAVED_LABELS}", {"data": data})
-        return
-    await api.post(_CONFIG_MAPS, {"metadata": {"name": SAVED_LABELS}, "data": data})
+    await merge_data(api, SAVED_LABELS, {successor: json.dumps(labels, sort_keys=True)})
 
 
 async def copy_labels(api: Client, node: Node, successor: str) -> None:
     """Give a successor's Node the saved labels that it lacks, once. Raises KubernetesError."""
     if COPIED in node.annotations:
         return
-    saved = None
-    with unless_not_found():
-        saved = ((await api.get(f"{_CONFIG_MAPS}/{SAVED_LABELS}")).get("data") or {}).get(successor)
-    if saved:
+    if saved := (await read_data(api, SAVED_LABELS)).get(successor):
         missing = {key: value for key, value in json.loads(saved).items() if key not in node.labels}
         await nodes.label(api, node.name, missing, COPIED)
 

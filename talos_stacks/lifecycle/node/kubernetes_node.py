@@ -421,7 +421,7 @@ async def has_ready_node(
     find = partial(nodes.node_at, address=str(machine.address), name=machine.name)
     try:
         async with QUICK_PROBE.client_pool(credentials) as client_pool:
-            node = await poll_api(client_pool, control_planes, control_planes[-1], QUICK_PROBE, find)
+            node = await poll_api(client_pool, control_planes, NodeRef.of(machine), QUICK_PROBE, find)
     except (NotReady, KubernetesError) as error:
         return Unknown.from_error(error)
     return bool(node and node.ready)

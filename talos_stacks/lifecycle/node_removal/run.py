@@ -22,7 +22,7 @@ from talos_stacks.health.probes import NODE_PROBE
 from talos_stacks.internal_variables import ANSWERING_NODES, DESTROY, WITHOUT_ETCD
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.etcd_member import EtcdMembership
-from talos_stacks.lifecycle.node.kubernetes_node import MachineNode, operation_context
+from talos_stacks.lifecycle.node.kubernetes_node import MachineNode, has_ready_node, operation_context
 from talos_stacks.lifecycle.node.outage import Disruption, NodeOutage
 from talos_stacks.lifecycle.node.spec import KubeadmMachine
 from talos_stacks.lifecycle.node_removal.spec import Membership
@@ -110,9 +110,7 @@ def _expected_machines(membership: Membership, known: Roster) -> Roster:
 
 async def is_up(membership: Membership, credentials: Credentials) -> bool:
     """Return whether the machine's Node is ready. If Kubernetes cannot tell, it is not."""
-    async with NODE_PROBE.client_pool(credentials) as client_pool:
-        node = await MachineNode(membership, client_pool, NODE_PROBE).read_if_reachable()
-    return bool(node and node.ready)
+    return await has_ready_node(membership.machine, membership.control_planes, credentials) is True
 
 
 async def remove_old_name(membership: Membership, credentials: Credentials, report: Report) -> None:

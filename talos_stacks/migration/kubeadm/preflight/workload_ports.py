@@ -10,7 +10,7 @@ from talos_stacks.migration.kubeadm.objects import SECURITY_GROUP, Object
 from talos_stacks.migration.kubeadm.preflight.cilium import agents
 from talos_stacks.migration.kubeadm.preflight.cluster import PreflightCluster, Workload, location_of, name_of
 from talos_stacks.migration.kubeadm.preflight.report import INPUT, Problem, blocker, unknown, warning
-from talos_stacks.topology import OpenStackSettings, Topology
+from talos_stacks.topology import Topology
 from talos_stacks.topology.workload_ports import port_range, resolve_names
 
 _PROTOCOL_NUMBERS = {"tcp": "6", "udp": "17", "sctp": "132"}
@@ -112,9 +112,8 @@ def _closed_by_groups(cluster: PreflightCluster, topology: Topology, ports: Sequ
 
 
 def _unread_groups(cluster: PreflightCluster, topology: Topology) -> list[str]:
-    listed = topology.platform.security_groups if isinstance(topology.platform, OpenStackSettings) else ()
     known = {group.value.get("id") for group in cluster.all(SECURITY_GROUP)}
-    return [group for group in listed if group not in known]
+    return [group for group in topology.platform.worker_security_groups() if group not in known]
 
 
 def _is_in_firewall(topology: Topology, port: _Port) -> bool:

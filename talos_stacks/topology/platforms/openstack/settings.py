@@ -165,6 +165,10 @@ class OpenStackSettings(Platform):
         """Whether the ports get security groups, which need port security."""
         return self.network is None or self.network.port_security
 
+    def worker_security_groups(self) -> tuple[str, ...]:
+        """Return the groups in ``securityGroups``."""
+        return self.security_groups
+
     @property
     def has_existing_pool(self) -> bool:  # type: ignore[override]  # a constant on the other platforms
         """Whether ``loadBalancerPool`` names a pool for the control plane nodes."""
