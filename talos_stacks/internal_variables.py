@@ -3,6 +3,8 @@
 Users do not set these. Their own variables are in docs/reference/cli.md.
 """
 
+import os
+
 DESTROY = "TALOS_STACKS_DESTROY"
 """Set when the whole cluster is destroyed, which skips drains and quorum checks."""
 DEPLOYED_ROSTER = "TALOS_STACKS_ROSTER"
@@ -41,3 +43,8 @@ DEADLINE = "TALOS_STACKS_DEADLINE"
 """When the time limit of `up` ends, in seconds since the epoch. It overrides the user's variable."""
 UNREACHABLE_VMS = "TALOS_STACKS_UNREACHABLE_VMS"
 """The nodes whose hosts gave a refresh no answer, separated by spaces. Those count as offline."""
+
+
+def stacks_with_open_ports() -> frozenset[str]:
+    """Return the short names of the stacks in ``OPEN_PORTS``."""
+    return frozenset(os.environ.get(OPEN_PORTS, "").split())

@@ -14,7 +14,6 @@ CLIENT_ERROR = re.compile(r"(Talos|Kubernetes\w*|Redfish|Operation)Error|NotRead
 EMPTY = {"return", *(f"return {value}" for value in ("None", "False", "''", "0", "0.0", "()", "[]", "{}", "set()"))}
 EXISTING = {
     "components/rollout/dead_member.py:_delete_node",
-    "components/rollout/effect_gate.py:_has_new_config",
     "health/clocks.py:is_waiting_for_clock",
     "health/clocks.py:node_time",
     "health/conditions.py:in_maintenance",
@@ -38,9 +37,7 @@ EXISTING = {
     "lifecycle/node/staged_config.py:uncordon_node",
     "lifecycle/node/unchecked_systems.py:describe_unchecked_systems",
     "lifecycle/rollout/health.py:find_vip_holders",
-    "lifecycle/talos_upgrade/interrupted.py:nodes_by_address",
     "lifecycle/talos_upgrade/rollback_hint.py:_read_status",
-    "lifecycle/talos_upgrade/run.py:_installed_on_disk",
     "lifecycle/talos_upgrade/run.py:_is_same_boot",
 }
 """The functions that did so before ``Unknown`` existed. This set may only shrink."""

@@ -57,10 +57,11 @@ class NodeTrust:
         return True
 
     async def _is_unregistered(self, node: Node, credentials: Credentials) -> bool | None:
+        from talos_stacks.health.unmet import Unknown
         from talos_stacks.lifecycle.talos_upgrade.interrupted import nodes_by_address  # not needed in a preview
 
         nodes = await nodes_by_address([NodeRef.of(peer) for peer in self._topology.controlplanes], credentials)
-        if nodes is None:
+        if isinstance(nodes, Unknown):
             return None
         registered = nodes.get(str(node.address))
         return registered is None or registered.is_foreign

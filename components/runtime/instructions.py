@@ -10,9 +10,9 @@ from talos_stacks.internal_variables import (
     DEADLINE,
     MANAGED_PORT_FORWARDS,
     ONLY_STATE,
-    OPEN_PORTS,
     RELAYS_MESSAGES,
     UNREACHABLE_VMS,
+    stacks_with_open_ports,
 )
 
 
@@ -40,5 +40,5 @@ class Instructions:
             unreachable_vms=frozenset(os.environ.get(UNREACHABLE_VMS, "").split()),
             deadline=os.environ.get(DEADLINE, ""),
             relays_messages=bool(os.environ.get(RELAYS_MESSAGES)),
-            stacks_with_open_ports=frozenset(os.environ.get(OPEN_PORTS, "").split()),
+            stacks_with_open_ports=stacks_with_open_ports(),
         )

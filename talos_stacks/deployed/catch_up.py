@@ -18,6 +18,7 @@ from talos_stacks.health.conditions import Unmet
 from talos_stacks.health.polling import Report, WaitOptions, poll_until
 from talos_stacks.health.probes import NODE_PROBE
 from talos_stacks.health.try_mode import is_on_trial
+from talos_stacks.health.unmet import Unknown
 from talos_stacks.lifecycle.address_move.locate import Location, query_location
 from talos_stacks.lifecycle.address_move.spec import MANUAL
 from talos_stacks.lifecycle.node.annotations import Phase, marker_in
@@ -77,18 +78,19 @@ async def catch_up(
             expected = [name for name in names if search.is_expected_back(name, kubernetes_nodes)]
             await search.wait(expected, report)
             obstacles |= search.describe_lost(expected)
-            if kubernetes_nodes is None and _find_upgrading(state, names):
+            if isinstance(kubernetes_nodes, Unknown) and _find_upgrading(state, names):
                 wait_options = WaitOptions(timeout=min(topology.rollout.timeout, _KUBERNETES_WAIT), report=report)
                 kubernetes_nodes = await nodes_by_address(search.control_planes(), credentials, wait_options)
     obstacles |= search.describe_moved(retiring)
     unchecked = names - search.found.keys()
-    if kubernetes_nodes is None:
+    if isinstance(kubernetes_nodes, Unknown):
         unchecked |= _find_upgrading(state, names)
+        kubernetes_nodes = {}
     caught_up = replace(state, ahead=Ahead(unchecked=frozenset(unchecked), obstacles=obstacles))
     for name in names:
         if observed := search.found.get(name):
             caught_up = _with_address(caught_up, name, observed.location, str(topology.node(name).address))
-            caught_up = _with_talos(caught_up, name, observed, kubernetes_nodes or {})
+            caught_up = _with_talos(caught_up, name, observed, kubernetes_nodes)
             caught_up = _with_config(caught_up, name, observed.location)
     return caught_up
 
@@ -122,12 +124,12 @@ class _Search:
                 machines.append(NodeRef(name, self._state.addresses[name]))
         return machines
 
-    def is_expected_back(self, name: str, kubernetes_nodes: Mapping[str, KubernetesNode] | None) -> bool:
+    def is_expected_back(self, name: str, kubernetes_nodes: Mapping[str, KubernetesNode] | Unknown) -> bool:
         """Return whether the update may have taken a missing node down. A move that goes on finds the node itself."""
         desired = str(self._topology.node(name).address)
         if name in self.found or desired in self._addresses(name)[1:]:
             return False
-        if kubernetes_nodes is None:
+        if isinstance(kubernetes_nodes, Unknown):
             return self._state.nodes[name].is_controlplane
         return has_unfinished_step(kubernetes_nodes, self._addresses(name))
 

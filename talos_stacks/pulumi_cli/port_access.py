@@ -8,7 +8,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from talos_stacks import terminal_clock
-from talos_stacks.internal_variables import MANAGED_PORT_FORWARDS, OPEN_PORTS
+from talos_stacks.internal_variables import MANAGED_PORT_FORWARDS, OPEN_PORTS, stacks_with_open_ports
 from talos_stacks.pulumi_cli.gateway import PortForwardError
 from talos_stacks.pulumi_cli.invocation import Invocation
 from talos_stacks.pulumi_cli.launcher import Launch
@@ -83,7 +83,7 @@ def open_ports(stack: PulumiStack, purpose: Purpose = Purpose.REPAIR) -> Iterato
 
 def is_keeping_ports(name: str) -> bool:
     """Return whether this process or its parent is in a block of ``open_ports`` for the stack with this short name."""
-    return name in os.environ.get(OPEN_PORTS, "").split()
+    return name in stacks_with_open_ports()
 
 
 @contextlib.contextmanager

@@ -16,6 +16,7 @@ from talos_stacks.deployed.state import Ahead, InstalledTalos
 from talos_stacks.deployed.update_record import UpdateRecord
 from talos_stacks.health.polling import WaitOptions
 from talos_stacks.health.try_mode import mark_as_tried
+from talos_stacks.health.unmet import Unknown
 from talos_stacks.lifecycle.address_move.locate import Location
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node import kubernetes_node
@@ -57,6 +58,7 @@ from tests.versions import KUBERNETES, NEXT_KUBERNETES_PATCH, NEXT_TALOS_PATCH, 
 
 CONFIG_ONLY = Targets([TARGET])
 NEW_TALOS = Targets([APPLIED.replace(TALOS, NEXT_TALOS_PATCH)])
+SILENCE = Unknown("no API server is ready", "")
 CORDONED = {OLD: SimpleNamespace(annotations={CORDON: "true"})}
 UNBOOTED = InstalledTalos(NEXT_TALOS_PATCH, "a" * 64)
 INSTALLER = f"factory.talos.dev/metal-installer/{UNBOOTED.schematic}:{UNBOOTED.version}"
@@ -203,7 +205,7 @@ def test_installed_version_replaces_the_stored_one(catch_up):
 
 
 def test_update_asks_kubernetes_again_for_an_installation_that_has_not_booted(catch_up):
-    state = catch_up({OLD: (APPLIED, APPLIED)}, NEW_TALOS, report=print, kubernetes=[None, INSTALLED])
+    state = catch_up({OLD: (APPLIED, APPLIED)}, NEW_TALOS, report=print, kubernetes=[SILENCE, INSTALLED])
     assert state.ahead == Ahead(releases={WORKER}, unbooted={WORKER: UNBOOTED})
 
 
@@ -222,12 +224,12 @@ def test_command_learns_of_an_installation_until_it_has_booted(catch_up, phase, 
     ("targets", "unchecked"), [(NEW_TALOS, {WORKER}), (CONFIG_ONLY, set())], ids=["Talos", "config"]
 )
 def test_only_a_begun_upgrade_stays_unchecked_without_kubernetes(catch_up, report, targets, unchecked):
-    state = catch_up({OLD: (APPLIED, APPLIED)}, targets, report=report, kubernetes=[None, None])
+    state = catch_up({OLD: (APPLIED, APPLIED)}, targets, report=report, kubernetes=[SILENCE, SILENCE])
     assert state.ahead == Ahead(unchecked=unchecked)
 
 
 def test_update_fails_if_its_last_check_finds_the_installation(catch_up, monkeypatch):
-    state = catch_up({OLD: (APPLIED, APPLIED)}, NEW_TALOS, kubernetes=[None, INSTALLED])
+    state = catch_up({OLD: (APPLIED, APPLIED)}, NEW_TALOS, kubernetes=[SILENCE, INSTALLED])
     monkeypatch.setattr(OutcomeCheck, "run", AsyncMock(return_value=[]))
     record = UpdateRecord(state, PLAN.topology, {WORKER: APPLIED})
     with pytest.raises(OperationError, match=f"{WORKER}: could not be checked when this update began.*run `up` again"):
@@ -236,7 +238,8 @@ def test_update_fails_if_its_last_check_finds_the_installation(catch_up, monkeyp
 
 
 @pytest.mark.parametrize(
-    ("kubernetes", "unchecked", "names_worker"), [(None, [WORKER], [True]), (None, [], [False]), ({}, [WORKER], [])]
+    ("kubernetes", "unchecked", "names_worker"),
+    [(SILENCE, [WORKER], [True]), (SILENCE, [], [False]), ({}, [WORKER], [])],
 )
 def test_cordon_check_that_could_not_run_is_reported(kubernetes, unchecked, names_worker, monkeypatch):
     monkeypatch.setattr(outcome, "nodes_by_address", AsyncMock(return_value=kubernetes))

@@ -72,6 +72,7 @@ class Plugin(Provider):
         self._keys: dict[str, str] = {}
         self._control_planes: dict[str, None] = {}
         self._roster = Roster.parse(os.environ.get(DEPLOYED_ROSTER, ""))
+        self._warned: set[str] = set()
         self._running: set[asyncio.Task[Any]] = set()
         self._open_ports: Callable[[], AbstractAsyncContextManager[None]] = nullcontext
         self._require_own_vm: Callable[[str], Awaitable[None]] | None = None
@@ -225,7 +226,17 @@ class Plugin(Provider):
         cloud, checks = self._credentials.get(_CLOUD, ""), HealthChecks.parse(self._credentials.get(_HEALTH_CHECKS, ""))
         removal = json.loads(self._credentials.get(REMOVAL, "{}"))
         report = partial(self._log.info, urn)
-        return Call(self._load_credentials, report, self._keys, cloud, checks, removal, self._roster)
+        return Call(
+            identity=self._load_credentials,
+            report=report,
+            keys=self._keys,
+            cloud=cloud,
+            health_checks=checks,
+            removal=removal,
+            roster=self._roster,
+            stack=stack_of(urn),
+            warned=self._warned,
+        )
 
     def _load_credentials(self) -> Any:
         from talos_stacks.clients.talos import Credentials

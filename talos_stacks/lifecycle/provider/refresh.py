@@ -1,7 +1,6 @@
 """Read the live state of each resource for a refresh. Nothing is changed."""
 
 import asyncio
-import os
 from collections.abc import Mapping, Sequence
 from typing import Any
 
@@ -15,7 +14,7 @@ from talos_stacks.health.polling import Report, WaitOptions, all_of
 from talos_stacks.health.probes import QUICK_PROBE
 from talos_stacks.health.reconfigure import UNVERIFIED, may_reconfigure, reconfigure_hint
 from talos_stacks.health.unmet import Unknown
-from talos_stacks.internal_variables import OPEN_PORTS
+from talos_stacks.internal_variables import stacks_with_open_ports
 from talos_stacks.lifecycle.kubernetes_upgrade.spec import KubernetesTarget, NodeImages
 from talos_stacks.lifecycle.manifests.apply import Applier, Outcome
 from talos_stacks.lifecycle.manifests.desired import read_desired_manifests, secret_references
@@ -41,7 +40,7 @@ _WITHOUT_PORTS = (
 
 
 async def release(
-    machine: NodeRef, credentials: Credentials, *, wait_options: WaitOptions = QUICK_PROBE
+    machine: NodeRef, credentials: Credentials, *, wait_options: WaitOptions = QUICK_PROBE, stack: str = ""
 ) -> dict[str, str] | Unknown:
     """Return a node's version and schematic; nothing if it is in maintenance mode."""
     async with wait_options.client_pool(credentials) as client_pool:
@@ -49,22 +48,18 @@ async def release(
             client = await client_pool.client(machine)
             return {"version": release_of((await client.version()).tag), "schematic": await client.schematic()}
         except TalosError as error:
-            return {} if await in_maintenance(client_pool, machine) else _unanswered(machine, error)
+            return {} if await in_maintenance(client_pool, machine) else _unanswered(machine, error, stack)
 
 
 async def kubernetes_nodes(
     control_planes: Sequence[NodeRef], credentials: Credentials, report: Report
 ) -> dict[str, Node] | None:
     """Return all Nodes by address, which show the interrupted upgrades, or else None with a warning."""
-    found = await nodes_by_address(control_planes, credentials)
-    if found is None:
-        unknown = Unknown("the Kubernetes API does not respond", "see `talos-stacks status`")
-        or_stored(unknown, None, "the list of Nodes", report)
-    return found
+    return or_stored(await nodes_by_address(control_planes, credentials), None, "the list of Nodes", report)
 
 
 async def membership(
-    spec: Membership, credentials: Credentials, *, wait_options: WaitOptions = QUICK_PROBE
+    spec: Membership, credentials: Credentials, *, wait_options: WaitOptions = QUICK_PROBE, stack: str = ""
 ) -> dict[str, str] | Unknown:
     """Return the outputs that show how a membership has ended, or none if it is intact."""
     name = spec.machine.name
@@ -80,7 +75,7 @@ async def membership(
                 node = await MachineNode(spec, client_pool, wait_options).read_if_reachable(wait_options)
                 if node and node.is_foreign:
                     return {"stage": KUBEADM}
-            return _unanswered(spec.machine, error)
+            return _unanswered(spec.machine, error, stack)
         if not spec.is_control_plane or status.stage is not Stage.RUNNING:
             return {}
         is_member = await EtcdMembership(spec, client_pool, wait_options).is_member()
@@ -89,9 +84,9 @@ async def membership(
         return {} if is_member else {"etcd": REMOVED}
 
 
-def _unanswered(machine: NodeRef, error: TalosError) -> Unknown:
+def _unanswered(machine: NodeRef, error: TalosError, stack: str) -> Unknown:
     if address_map.lookup(machine.address, TALOS_API_PORT):
-        reason = _BEHIND_GATEWAY if os.environ.get(OPEN_PORTS) else _BEHIND_GATEWAY + _WITHOUT_PORTS
+        reason = _BEHIND_GATEWAY if stack in stacks_with_open_ports() else _BEHIND_GATEWAY + _WITHOUT_PORTS
         return Unknown(reason, error.hint or "check the node's console")
     return Unknown.from_error(error)
 
@@ -113,6 +108,9 @@ async def kubernetes(
     credentials: Credentials,
     previous: Sequence[Mapping[str, Any]] = (),
     report: Report = lambda _: None,
+    *,
+    stack: str = "",
+    warned: set[str] | None = None,
 ) -> list[dict[str, Any]]:
     """Return ``nodes`` with their configured images. An unreachable node keeps its state, from ``previous``."""
     last = {entry["node"]: entry["images"] for entry in previous}
@@ -120,19 +118,19 @@ async def kubernetes(
 
     async def read_node(node: Mapping[str, Any], member: NodeImages) -> dict[str, Any]:
         async with slots:
-            answer = await _images(client_pool, member)
-        live = or_stored(answer, {}, node["node"], report, is_held=bool(node.get(HOLD)))
+            answer = await _images(client_pool, member, stack)
+        live = or_stored(answer, {}, node["node"], report, is_held=bool(node.get(HOLD)), warned=warned)
         return {**node, "images": live or last.get(node["node"], member.images)}
 
     async with QUICK_PROBE.client_pool(credentials) as client_pool:
         return await all_of(map(read_node, nodes, spec.members))
 
 
-async def _images(client_pool: ClientPool, member: NodeImages) -> Mapping[str, str] | Unknown:
+async def _images(client_pool: ClientPool, member: NodeImages, stack: str) -> Mapping[str, str] | Unknown:
     try:
         configured = images(await (await client_pool.client(member.machine)).machine_configuration())
     except TalosError as error:
-        return {} if await in_maintenance(client_pool, member.machine) else _unanswered(member.machine, error)
+        return {} if await in_maintenance(client_pool, member.machine) else _unanswered(member.machine, error, stack)
     return {name: configured.get(name, "") for name in member.images}
 
 

@@ -11,11 +11,20 @@ from talos_stacks.pulumi_cli.invocation import is_enabled
 T = TypeVar("T")
 
 
-def or_stored(answer: T | Unknown, stored: T, subject: str, report: Report, *, is_held: bool = False) -> T:
+def or_stored(
+    answer: T | Unknown,
+    stored: T,
+    subject: str,
+    report: Report,
+    *,
+    is_held: bool = False,
+    warned: set[str] | None = None,
+) -> T:
     """Return what a refresh has read about a node or another subject, or else ``stored`` with a warning.
 
     The refresh continues, because it may precede the repair. It raises OperationError only if Pulumi was told to prove
-    that nothing has changed. Nobody expects a held node to answer.
+    that nothing has changed. Nobody expects a held node to answer. ``warned`` collects the subjects that have had
+    their warning, because several resources read the same node.
     """
     consequence = f"{subject} was not refreshed, so drift may go unnoticed"
     if isinstance(answer, Unknown) and not is_held:
@@ -24,4 +33,8 @@ def or_stored(answer: T | Unknown, stored: T, subject: str, report: Report, *, i
                 f"{subject} was not refreshed, so --expect-no-changes cannot pass: {answer.seen}; {answer.hint}"
             )
         send(ProgramReport(unrefreshed=[subject]))
+    if isinstance(answer, Unknown) and warned is not None:
+        if subject in warned:
+            return stored
+        warned.add(subject)
     return assume(answer, stored, report, consequence)

@@ -10,6 +10,7 @@ from talos_stacks.health.conditions import BOOTED, WORKER, control_plane
 from talos_stacks.health.polling import WaitOptions, label, wait
 from talos_stacks.health.probes import NODE_PROBE
 from talos_stacks.health.try_mode import is_on_trial
+from talos_stacks.health.unmet import Unknown
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.annotations import CORDON
 from talos_stacks.lifecycle.node.own_work import has_unfinished_step
@@ -66,12 +67,13 @@ class OutcomeCheck:
             answers |= await self._query(taken_down)
         await uncordon()
         kubernetes_nodes = await nodes_by_address(self._control_planes, self._credentials)
-        self._require_uncordoned(kubernetes_nodes or {})
+        if not isinstance(kubernetes_nodes, Unknown):
+            self._require_uncordoned(kubernetes_nodes)
         problems = [f"{node.name} is held" for node in self._topology.held]
         for node in self._nodes:
             if problem := self._describe(node, answers[node.name]):
                 problems.append(problem)
-        if kubernetes_nodes is None:
+        if isinstance(kubernetes_nodes, Unknown):
             problems.append(describe_skipped_cordon_check(unchecked))
         return problems
 
@@ -102,7 +104,7 @@ class OutcomeCheck:
         if not silent:
             return []
         kubernetes_nodes = await nodes_by_address(self._control_planes, self._credentials)
-        if kubernetes_nodes is None:  # Then only the state can tell.
+        if isinstance(kubernetes_nodes, Unknown):  # Then only the state can tell.
             return [node for node in silent if node.name in unchecked]
         return [node for node in silent if has_unfinished_step(kubernetes_nodes, [str(node.address)])]
 

@@ -7,6 +7,7 @@ from functools import partial
 from talos_stacks import progress
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.health.polling import Report, WaitOptions
+from talos_stacks.health.unmet import Unknown
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.kubernetes_node import marker_and_cordon, operation_context
 from talos_stacks.lifecycle.node.leftover_cordons import forgetting_command
@@ -77,7 +78,9 @@ class RollingReboot:
 
     async def _find_interrupted(self, nodes: Sequence[Node], members: Sequence[NodeRef]) -> list[str]:
         """Return the nodes that are still drained. Raises OperationError if a reboot could boot another version."""
-        found = await nodes_by_address(members, self._credentials) or {}
+        found = await nodes_by_address(members, self._credentials)
+        if isinstance(found, Unknown):  # Each node's own outage reads its Node again, and rejects the same.
+            return []
         states = {node.name: marker_and_cordon(found.get(str(node.address))) for node in nodes}
         if upgrading := [name for name, (marker, _) in states.items() if marker]:
             raise OperationError(f"{', '.join(upgrading)}: {UNFINISHED_UPGRADE}")

@@ -5,18 +5,17 @@ is interrupted or fails, so only the annotation tells the next rollout to repeat
 """
 
 import asyncio
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from functools import partial
 
 from talos_stacks import progress
-from talos_stacks.clients.kubernetes import KubernetesError, Node, nodes
+from talos_stacks.clients.kubernetes import KubernetesError, nodes
 from talos_stacks.clients.talos import NotReady
 from talos_stacks.clients.talos.pool import Addressable, ClientPool
 from talos_stacks.health.conditions import READY, WORKER, Condition, Unmet, control_plane, first_unmet
 from talos_stacks.health.polling import WaitOptions, assume, label, not_ready, report_heartbeats, retry_unknown
 from talos_stacks.health.probes import ONE_SLOW_TRY, QUICK_PROBE
-from talos_stacks.health.unmet import Unknown
 from talos_stacks.health.workload.spec import SKIP, HealthChecks
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.annotations import SOAK
@@ -63,12 +62,7 @@ class Soak:
 
     async def find_unfinished(self, machines: Iterable[Addressable]) -> set[str]:
         """Return the names of the nodes whose soak an earlier rollout did not pass; none if Kubernetes is down."""
-        credentials = await self._credentials()
-
-        async def query() -> Mapping[str, Node] | Unknown:
-            found = await nodes_by_address(self._control_planes, credentials)
-            return Unknown("the Kubernetes API does not respond", "") if found is None else found
-
+        query = partial(nodes_by_address, self._control_planes, await self._credentials())
         answer = await retry_unknown(query, self._wait_options)
         found = assume(answer, {}, self._report, "an unfinished soak of an earlier rollout is not repeated now")
         addresses = {address for address, node in found.items() if SOAK in node.annotations}

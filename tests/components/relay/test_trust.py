@@ -8,6 +8,7 @@ from talos_stacks.components.relay.trust import NodeTrust, may_find_running_node
 
 from talos_stacks.deployed.state import AppliedConfig, DeployedState
 from talos_stacks.health.reconfigure import RECONFIGURE
+from talos_stacks.health.unmet import Unknown
 from talos_stacks.pulumi_state import StateResource
 from talos_stacks.topology import load
 from tests.components.options import cluster
@@ -56,7 +57,8 @@ async def test_confirmation_covers_only_the_named_nodes(value, expected, monkeyp
 
 
 @pytest.mark.parametrize(
-    ("nodes", "expected"), [({}, True), ({str(NODE.address): SimpleNamespace(is_foreign=False)}, False), (None, None)]
+    ("nodes", "expected"),
+    [({}, True), ({str(NODE.address): SimpleNamespace(is_foreign=False)}, False), (Unknown("", ""), None)],
 )
 async def test_cluster_tells_whether_an_interrupted_update_configured_the_node(nodes, expected, monkeypatch):
     monkeypatch.setattr(QUERY, AsyncMock(return_value=nodes))

@@ -1,10 +1,14 @@
 """A refresh keeps what it cannot read, says so, and never passes for proof that nothing has changed."""
 
+from dataclasses import replace
+from unittest.mock import Mock
+
 import pytest
 
+from talos_stacks.internal_variables import OPEN_PORTS
 from talos_stacks.lifecycle.errors import OperationError
-from talos_stacks.lifecycle.provider import unrefreshed
-from talos_stacks.lifecycle.provider.resources.base import Call
+from talos_stacks.lifecycle.provider import refresh, unrefreshed
+from talos_stacks.lifecycle.provider.plugin import Plugin
 from talos_stacks.lifecycle.provider.resources.kubernetes import KubernetesResource
 from talos_stacks.lifecycle.provider.resources.manifests import ManifestsResource
 from talos_stacks.lifecycle.provider.resources.membership import MembershipResource
@@ -32,14 +36,15 @@ def flags(monkeypatch):
     return given
 
 
-async def read(memory, resource, **node_inputs):
+async def read(memory, resource, plugin=None, **node_inputs):
     """Refresh a resource whose state has the inputs of every type."""
     node = {"node": "cp1", "address": memory["cp1"].address, "machineType": "controlplane", **node_inputs}
     nodes = [node | {"images": {"kubelet": "stored"}}]
     state = inputs(**node, controlPlanes=[node], nodes=nodes, outputs={"nodes": nodes}, systemLabelsToWipe=[])
     state |= {"reboot": True, "living": True, "manifests": {}, "secrets": {}, "namespaces": "[]"}
     state |= {"cluster": "lab", "endpoints": [], "groups": {}, "waits": True}
-    return await resource().read(state, Call(lambda: memory.credentials, memory.report))
+    call = (plugin or Plugin(Mock()))._call("urn:pulumi:prod::project::type::cp1")
+    return await resource().read(state, replace(call, identity=lambda: memory.credentials, report=memory.report))
 
 
 @pytest.mark.parametrize("resource", [*OF_NODES, *OF_CLUSTER])
@@ -79,3 +84,23 @@ async def test_refresh_says_that_it_cannot_see_interrupted_upgrades_without_kube
     assert (await read(memory, ReleaseResource))["version"] == memory["cp1"].version
     (warning,) = memory.warnings
     assert "the list of Nodes was not refreshed" in warning
+
+
+async def test_dead_node_has_one_warning_for_all_its_resources(memory):
+    memory["cp1"].power_off()
+    plugin = Plugin(Mock())
+    for resource in OF_NODES:
+        await read(memory, resource, plugin)
+    assert len(memory.warnings) == 1
+
+
+@pytest.mark.parametrize("resource", OF_NODES)
+@pytest.mark.parametrize("opened", ["", "other", "other prod"])
+async def test_warning_blames_closed_ports_unless_they_are_open_for_this_stack(memory, monkeypatch, resource, opened):
+    monkeypatch.setenv(OPEN_PORTS, opened)
+    monkeypatch.setattr(refresh, "address_map", Mock(lookup=lambda *_: ("203.0.113.10", 50121)))
+    memory["cp1"].power_off()
+    await read(memory, resource)
+    (warning,) = memory.warnings
+    assert "does not answer through the gateway" in warning
+    assert ("has opened no port" in warning) is ("prod" not in opened)

@@ -28,6 +28,8 @@ class Call:
         health_checks: The stack's current health checks of the workload.
         removal: The stack's current settings for a removal, if a Membership may have stored others.
         roster: What the current update, or the command that started it, expects of the machines.
+        stack: The name of the resource's stack.
+        warned: The nodes that this refresh has already reported as not refreshed.
     """
 
     identity: Callable[[], "Credentials"]
@@ -37,6 +39,8 @@ class Call:
     health_checks: HealthChecks = field(default_factory=HealthChecks)
     removal: Values = field(default_factory=dict)
     roster: Roster = field(default_factory=Roster)
+    stack: str = ""
+    warned: set[str] = field(default_factory=set)
 
     @property
     def credentials(self) -> "Credentials":

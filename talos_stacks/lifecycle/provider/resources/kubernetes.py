@@ -32,7 +32,16 @@ class KubernetesResource(Resource):
 
         stored = state["outputs"]["nodes"]
         target = KubernetesTarget.of(state)
-        return {"nodes": await refresh.kubernetes(state["nodes"], target, call.credentials, stored, call.report)}
+        nodes = await refresh.kubernetes(
+            state["nodes"],
+            target,
+            call.credentials,
+            previous=stored,
+            report=call.report,
+            stack=call.stack,
+            warned=call.warned,
+        )
+        return {"nodes": nodes}
 
     async def _upgrade(self, inputs: Values, call: Call, *, adopt: bool) -> Values:
         from talos_stacks.lifecycle.kubernetes_upgrade.run import upgrade_kubernetes

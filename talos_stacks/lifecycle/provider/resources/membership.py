@@ -57,8 +57,9 @@ class MembershipResource(Resource):
         from talos_stacks.lifecycle.provider.unrefreshed import or_stored
 
         membership = Membership.of(state)
-        answer = await refresh.membership(membership, call.credentials)
-        result = or_stored(answer, None, membership.machine.name, call.report, is_held=bool(state.get(HOLD)))
+        answer = await refresh.membership(membership, call.credentials, stack=call.stack)
+        is_held = bool(state.get(HOLD))
+        result = or_stored(answer, None, membership.machine.name, call.report, is_held=is_held, warned=call.warned)
         return {} if result is None else {"stage": None, "etcd": None, **result}
 
     async def delete(self, state: Values, call: Call) -> None:

@@ -50,8 +50,8 @@ class ReleaseResource(Resource):
         from talos_stacks.lifecycle.provider.unrefreshed import or_stored
 
         machine = read_machine(state)
-        answer = await refresh.release(machine, call.credentials)
-        live = or_stored(answer, {}, machine.name, call.report, is_held=bool(state.get(HOLD)))
+        answer = await refresh.release(machine, call.credentials, stack=call.stack)
+        live = or_stored(answer, {}, machine.name, call.report, is_held=bool(state.get(HOLD)), warned=call.warned)
         if not live:
             return live
         if self._nodes is None:
