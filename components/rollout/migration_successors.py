@@ -11,8 +11,8 @@ from talos_stacks.findings import join_names
 from talos_stacks.health.polling import WaitOptions, warn
 from talos_stacks.health.workload.spec import SKIP, is_skipped
 from talos_stacks.lifecycle.kubeadm_removal.labels import save_labels
-from talos_stacks.lifecycle.kubeadm_removal.successors import wait_for_successor
-from talos_stacks.lifecycle.node.kubernetes_node import poll_api
+from talos_stacks.lifecycle.kubeadm_removal.successors import wait_for_successor, wait_until_connected
+from talos_stacks.lifecycle.node.kubernetes_node import has_ready_node, poll_api
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.machinery.sections import parse_shared
 from talos_stacks.topology import KubeadmNode, Migration, Node
@@ -30,6 +30,7 @@ class SuccessorGate(RolloutPart):
     def __init__(self, context: RolloutContext, migration: Migration) -> None:
         super().__init__(context)
         self._migration = migration
+        self._connected: set[str] = set()  # the nodes whose pod network this update has checked
 
     def api_servers(self, node: Node) -> list[NodeRef]:
         """Return the control planes that are in the cluster when a node's step begins, those with Talos first."""
@@ -73,13 +74,21 @@ class SuccessorGate(RolloutPart):
         await self._wait([node], servers, self._wait_options)
 
     async def wait_for_earlier(self, node: Node) -> None:
-        """Wait for every node that comes before this one, whichever update has joined it."""
-        await self._wait_unless_skipped(self._earlier(node), self.api_servers(node))
+        """Wait for every node that comes before this one, whichever update has joined it.
+
+        A machine that is down has no pod to move, so its removal does not need the pod network.
+        """
+        earlier, servers, old = self._earlier(node), self.api_servers(node), self._migration.replaced_by(node)
+        await self._wait_unless_skipped(earlier, servers)
+        if earlier and old and await has_ready_node(old, servers, await self._credentials()) is not False:
+            await self._wait_until_connected(earlier, servers)
 
     async def wait_for_all(self) -> None:
         """Wait for every node up to ``kubeadm.upTo``."""
         joined = self._migration.now
-        await self._wait_unless_skipped(joined, self._api_servers_after(joined[-1]))
+        servers = self._api_servers_after(joined[-1])
+        await self._wait_unless_skipped(joined, servers)
+        await self._wait_until_connected(joined, servers)
 
     def _earlier(self, node: Node) -> Sequence[Node]:
         names = [other.name for other in self._migration.order]
@@ -95,6 +104,13 @@ class SuccessorGate(RolloutPart):
             warn(self._wait_options.report, f"not waiting for the Nodes of {names}, because {SKIP} is set")
             return
         await self._wait(joined, servers, self._wait_options)
+
+    async def _wait_until_connected(self, joined: Sequence[Node], servers: Sequence[NodeRef]) -> None:
+        unchecked = [NodeRef.of(node) for node in joined if node.name not in self._connected]
+        if unchecked and self._topology.rollout.workload_check.enabled:
+            async with self._wait_options.client_pool(await self._credentials()) as client_pool:
+                await wait_until_connected(unchecked, servers, client_pool, self._wait_options)
+            self._connected.update(node.name for node in unchecked)
 
     async def _wait(self, joined: Sequence[Node], servers: Sequence[NodeRef], wait_options: WaitOptions) -> None:
         async with wait_options.client_pool(await self._credentials()) as client_pool:

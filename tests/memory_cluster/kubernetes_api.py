@@ -1,9 +1,10 @@
 """The requests to an API server.
 
 The calls are `readyz cp1`, `list pods`, `get nodes/w1`, `cordon w1`, `uncordon w1`, `annotate w1`, `evict app-w1`,
-and `create`, `apply`, `patch` or `delete` with a target such as nodes/w1.
+`connect POD`, and `create`, `apply`, `patch` or `delete` with a target such as nodes/w1.
 """
 
+import asyncio
 import re
 from functools import partial
 
@@ -17,6 +18,8 @@ _PATH = re.compile(
     r"/(?:api|apis/(?P<group>[^/]+))/[^/]+(?:/namespaces/(?P<namespace>[^/]+))?"
     r"/(?P<plural>[^/]+)(?:/(?P<name>[^/]+))?(?P<eviction>/eviction)?"
 )
+_PROXY = re.compile(r"/api/v1/namespaces/[^/]+/pods/(?P<pod>[^/:]+):(?P<port>\d+)/proxy/")
+_DIAL_SECONDS = 30
 _CUSTOM_GROUP = re.compile(r"/apis/([^/]+\.[^/]+(?<!\.k8s\.io))/[^/]+")
 _FIELDS = ("spec.nodeName", "status.phase", "involvedObject.uid", "type", "metadata.name")
 """What a field selector may name."""
@@ -36,7 +39,13 @@ async def serve(machine, request, body):
         cluster.workloads.reconcile()
         return handler()
 
-    return await cluster.serve(Call(name, target, server=machine.name, request=body, is_change=is_change), respond)
+    call = Call(name, target, server=machine.name, request=body, is_change=is_change)
+    try:
+        return await cluster.serve(call, respond)
+    except HttpError as error:
+        if str(error).endswith("i/o timeout"):
+            await asyncio.sleep(_DIAL_SECONDS)
+        raise
 
 
 def _route(machine, request, body):
@@ -46,6 +55,8 @@ def _route(machine, request, body):
         return request.method, path, partial(handler, machine, request)
     if path == "/readyz":
         return "readyz", machine.name, dict
+    if proxy := _PROXY.fullmatch(path):
+        return "connect", proxy["pod"], partial(_dial, machine, proxy["pod"], proxy["port"])
     if discovered := discover(path):
         return "discover", path, lambda: discovered
     group = _CUSTOM_GROUP.fullmatch(path)
@@ -53,6 +64,19 @@ def _route(machine, request, body):
         return "discover", group[1], _not_installed
     parts = _PATH.fullmatch(path) or cluster.fail_test(f"unknown request {request.method} {path}")
     return _ObjectRequest(cluster, parts, request.url.params, body).route(request.method)
+
+
+def _dial(machine, name, port):
+    """Answer as kube-apiserver 1.34.3 did with Flannel, for a pod in which nothing listens."""
+    cluster = machine.cluster
+    if name not in cluster.kubernetes.pods:
+        raise HttpError(404, f'pods "{name}" not found')
+    pod = cluster.kubernetes.pods[name]
+    if "podIP" not in pod["status"]:
+        raise HttpError(400, "address not allowed")
+    is_cut = {machine.name, pod["spec"]["nodeName"]} in cluster.workloads.cut
+    reason = "i/o timeout" if is_cut else "connect: connection refused"
+    raise HttpError(503, f"error trying to reach service: dial tcp {pod['status']['podIP']}:{port}: {reason}")
 
 
 def _not_installed():
@@ -130,6 +154,8 @@ class _ObjectRequest:
         if self._body["metadata"]["name"] in self._objects():
             raise HttpError(409, "the object already exists")
         item = merge_patch(self._body, {"metadata": {"namespace": self._parts["namespace"]}})
+        if self._resource == "pods":
+            self._cluster.workloads.admit(item)
         self._kubernetes.add(self._resource, item)
         return item
 

@@ -22,6 +22,7 @@ class Workloads:
         capacity: How many pods fit on a Node, apart from those of DaemonSets.
         start_seconds: How long a pod takes to get ready.
         broken: The Nodes on which no container runs, each with the kubelet's reason.
+        cut: The sets of two Nodes between which the pod network drops all packets.
         silent: The Nodes whose kubelets do not report the status of their pods.
         is_manager_running: Whether the controllers create pods and update their status.
     """
@@ -30,11 +31,13 @@ class Workloads:
         self._cluster = cluster
         self._kubernetes = cluster.kubernetes
         self._controllers = []
+        self._bare_pods = []
         self._started = {}  # the boot and the time of each pod's container, by UID
         self._numbers = itertools.count(1)
         self.capacity = 110
         self.start_seconds = 0.0
         self.broken = {}
+        self.cut = []
         self.silent = set()
         self.is_manager_running = True
         self.uses_control_planes = False
@@ -69,6 +72,12 @@ class Workloads:
         for pod in self.pods_of(controller):
             self._remove(pod)
 
+    def admit(self, pod):
+        """Accept a pod without a controller, whose container never starts."""
+        pod["metadata"]["uid"] = f"uid-{next(self._numbers)}"
+        pod["status"] = {"phase": "Pending"}
+        self._bare_pods.append(pod)
+
     def label(self, node, **labels):
         """Replace the labels of a Node."""
         self._kubernetes.nodes[node]["metadata"]["labels"] = {"kubernetes.io/hostname": node, **labels}
@@ -96,6 +105,8 @@ class Workloads:
         return infos
 
     def reconcile(self):
+        for pod in self._bare_pods:
+            self._create_sandbox(pod)
         for controller in self._controllers:
             if self.is_manager_running:
                 self._control(controller)
@@ -211,15 +222,30 @@ class Workloads:
             self._started.pop(uid, None)
             container = {"name": "app", "state": {"waiting": {"reason": "ContainerCreating"}}}
             pod["status"] = {"phase": "Pending", "containerStatuses": [container]}
-            event = {"reason": "FailedCreatePodSandBox", "message": self.broken[name], "type": "Warning"}
-            metadata = {"name": uid, "namespace": pod["metadata"]["namespace"]}
-            self._kubernetes.add("events", event | {"metadata": metadata, "involvedObject": {"uid": uid}})
+            self._report_failed_sandbox(pod)
             return
         if self._started.get(uid, ("", 0))[0] != machine.boot_id:
             self._started[uid] = (machine.boot_id, now + self.start_seconds)
         container = {"name": "app", "containerID": f"containerd://{_container_id(pod, machine.boot_id)}"}
         ready = {"type": "Ready", "status": str(now >= self._started[uid][1])}
         pod["status"] = {"phase": "Running", "conditions": [ready], "containerStatuses": [container]}
+
+    def _create_sandbox(self, pod):
+        name = pod["spec"]["nodeName"]
+        if not self._cluster[name].is_up or name in self.silent:
+            return
+        if not self.capacity:
+            pod["status"] = {"phase": "Failed", "reason": "OutOfpods"}
+        elif name in self.broken:
+            self._report_failed_sandbox(pod)
+        else:
+            pod["status"]["podIP"] = f"10.244.{list(self._cluster.machines).index(name)}.2"
+
+    def _report_failed_sandbox(self, pod):
+        uid, message = pod["metadata"]["uid"], self.broken[pod["spec"]["nodeName"]]
+        event = {"reason": "FailedCreatePodSandBox", "message": message, "type": "Warning"}
+        metadata = {"name": uid, "namespace": pod["metadata"]["namespace"]}
+        self._kubernetes.add("events", event | {"metadata": metadata, "involvedObject": {"uid": uid}})
 
     def _serve_discovery(self):
         group, version = OPERATOR.split("/")

@@ -17,7 +17,7 @@ from talos_stacks.lifecycle.kubeadm_removal.openstack_ports import ServerNetwork
 from talos_stacks.lifecycle.kubeadm_removal.power import Power, listening_services
 from talos_stacks.lifecycle.kubeadm_removal.spec import KubeadmRemoval
 from talos_stacks.lifecycle.kubeadm_removal.steps import KubeadmObservation, KubeadmRemovalStep, next_step
-from talos_stacks.lifecycle.kubeadm_removal.successors import wait_for_successor
+from talos_stacks.lifecycle.kubeadm_removal.successors import wait_for_successor, wait_until_connected
 from talos_stacks.lifecycle.kubeadm_removal.verify import wait_until_interoperable
 from talos_stacks.lifecycle.node.etcd_member import EtcdMembership
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode, operation_context, poll_api
@@ -131,6 +131,12 @@ class _Removal:
             if self._removal.address_is_kept:
                 await self._network.free_address()
 
+    async def _wait_for_pod_network(self) -> None:
+        removal = self._removal
+        if not removal.address_is_kept and removal.health_checks.workloads.is_enabled:
+            servers = [*removal.control_planes, *([self._machine] if removal.is_control_plane else ())]
+            await wait_until_connected([removal.successor], servers, self._client_pool, self._wait_options)
+
     async def _take_down(self, stop: Action) -> None:
         """Drain the Node once the cluster can do without it, and ``stop`` its machine or its etcd member."""
         others = self._removal.control_planes
@@ -144,6 +150,7 @@ class _Removal:
                 await wait_until_interoperable(self._machine, talos_nodes[-1], self._client_pool, self._wait_options)
         if self._removal.is_control_plane and all(map(has_talos, others)):
             await poll_api(self._client_pool, others, self._machine, self._wait_options, KubeVipProbe(others).poll)
+        await self._wait_for_pod_network()
 
         async def leave_pool() -> None:
             if node := await self._node.read():

@@ -4,10 +4,12 @@ from collections.abc import Sequence
 
 from talos_stacks.clients.kubernetes import Client, Node, nodes
 from talos_stacks.clients.talos.pool import ClientPool
-from talos_stacks.health.polling import WaitOptions
+from talos_stacks.health.polling import WaitOptions, warn
 from talos_stacks.health.unmet import Unmet
+from talos_stacks.health.workload.spec import SKIP, is_skipped
 from talos_stacks.lifecycle.kubeadm_removal.labels import copy_labels
 from talos_stacks.lifecycle.node.kubernetes_node import poll_api
+from talos_stacks.lifecycle.node.pod_network import wait_for_pod_network
 from talos_stacks.lifecycle.node.spec import NodeRef
 
 _WAITING_FOR = "the successor to accept pods"
@@ -36,6 +38,16 @@ async def wait_for_successor(
         return _find_obstacle(node)
 
     await poll_api(client_pool, control_planes, successor, wait_options, check)
+
+
+async def wait_until_connected(
+    successors: Sequence[NodeRef], control_planes: Sequence[NodeRef], client_pool: ClientPool, wait_options: WaitOptions
+) -> None:
+    """After `wait_for_successor`, wait until the pod network of these nodes works. Raises NotReady."""
+    if is_skipped():
+        warn(wait_options.report, f"not checking the pod network of {successors[-1].name}, because {SKIP} is set")
+    else:
+        await wait_for_pod_network(successors, control_planes, client_pool, wait_options, _STOP)
 
 
 def _find_obstacle(node: Node) -> Unmet | None:

@@ -405,7 +405,7 @@ async def ready_api(
     async def probe() -> Client | Unmet:
         problems = []
         for node in sorted(control_planes, key=lambda node: node == machine):
-            result = await _client_if_ready(client_pool, node, within)
+            result = await client_if_ready(client_pool, node, within)
             if not isinstance(result, str):
                 return result
             problems.append(result)
@@ -437,7 +437,7 @@ async def is_api_down(client_pool: ClientPool, control_planes: Sequence[NodeRef]
     return False
 
 
-async def _client_if_ready(client_pool: ClientPool, node: NodeRef, within: float) -> Client | str:
+async def client_if_ready(client_pool: ClientPool, node: NodeRef, within: float = _READYZ_TIMEOUT) -> Client | str:
     """Return a client if a control plane's API server is ready within the timeout, and otherwise why it is not."""
     try:
         async with asyncio.timeout(within):

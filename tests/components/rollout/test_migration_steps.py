@@ -148,6 +148,39 @@ async def test_update_without_changes_fails_while_the_last_successor_cannot_take
         await steps.end_update()
 
 
+async def test_successor_that_is_cut_off_from_the_pod_network_stops_the_next_removal_and_fails_the_update(steps):
+    steps.replace("node-1")
+    steps.memory.workloads.cut = [{"master-1", "node-1"}]
+    with pytest.raises(NotReady, match="master-1 cannot reach a pod on node-1"):
+        await steps.before_removal("node-2")
+    steps.replace("node-2")
+    with pytest.raises(pulumi.RunError, match="master-1 cannot reach a pod on node-1"):
+        await steps.end_update()
+    steps.memory.workloads.cut = []
+    await steps.end_update()
+
+
+async def test_dead_machine_is_removed_although_the_pod_network_is_broken(steps):
+    steps.memory.workloads.cut = [{"cp-0", "node-2"}, {"cp-0", "master-1"}]
+    steps.damage("node-1", "not ready")
+    await steps.before_removal("node-1")
+    assert not steps.memory.requests("connect")
+
+
+async def test_one_update_probes_the_pod_network_of_each_node_once(steps):
+    steps.replace("node-1")
+    (hook,) = steps.rollout().kubeadm_removal_gate().before_create
+    for name in ("node-1", "node-2"):
+        await hook(SimpleNamespace(name=name))
+    assert steps.memory.changes.count("create pods/talos-stacks-probe-cp-0") == 1
+
+
+async def test_stack_without_the_workload_check_gets_no_probe_pods(steps):
+    steps.stack["rollout"]["workloadCheck"] = {"enabled": False}
+    await steps.before_removal("node-1")
+    assert not steps.memory.requests("create pods/*")
+
+
 async def test_node_of_the_old_machine_does_not_count_for_its_successor(steps):
     with pytest.raises(NotReady, match="not registered"):
         await steps.before_removal("node-2")

@@ -46,8 +46,8 @@ class Migration:
 
     @property
     def changes(self):
-        """The changes, without the marker, and the tokens and the Secret with which the API servers are compared."""
-        return [change for change in self.memory.changes if not re.search("annotate|token|secrets/", change)]
+        """The changes, without the marker, and the objects with which API servers and pod network are tested."""
+        return [change for change in self.memory.changes if not re.search("annotate|token|secrets/|-probe-", change)]
 
     def settings(self):
         """The stack file's cluster, in which cp1 replaces old1, and then w1 replaces old-worker."""

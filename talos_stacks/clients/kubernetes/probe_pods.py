@@ -1,0 +1,66 @@
+"""Pods that exist only to have an address in the pod network, and connections to them from an API server."""
+
+import asyncio
+
+from talos_stacks.clients.kubernetes.client import Client, KubernetesError, unless_not_found
+from talos_stacks.clients.kubernetes.pods import Pod
+
+PODS = "/api/v1/namespaces/kube-system/pods"
+_NAME = "talos-stacks-probe"
+_LABEL = "app.kubernetes.io/name"
+_CLOSED_PORT = 9
+_CONNECT_TIMEOUT = 3.0  # seconds; the API server itself tries for 30
+
+
+async def by_node(client: Client) -> dict[str, Pod]:
+    """Return the probe pods by the names of their Nodes."""
+    listed = (await client.get(PODS, labelSelector=f"{_LABEL}={_NAME}"))["items"]
+    return {pod["spec"]["nodeName"]: pod for pod in listed}
+
+
+async def create(client: Client, node: str) -> Pod:
+    """Create the probe pod of a Node. It gets its address with its sandbox, so its container never has to start."""
+    container = {
+        "name": "probe",
+        "image": "registry.k8s.io/pause:3.10",
+        "imagePullPolicy": "Never",
+        "securityContext": {"allowPrivilegeEscalation": False, "capabilities": {"drop": ["ALL"]}},
+    }
+    spec = {
+        "nodeName": node,
+        "containers": [container],
+        "tolerations": [{"operator": "Exists"}],
+        "terminationGracePeriodSeconds": 0,
+        "automountServiceAccountToken": False,
+        "securityContext": {"runAsNonRoot": True, "runAsUser": 65535, "seccompProfile": {"type": "RuntimeDefault"}},
+    }
+    return await client.post(PODS, {"metadata": {"name": f"{_NAME}-{node}", "labels": {_LABEL: _NAME}}, "spec": spec})
+
+
+async def delete_all(client: Client) -> None:
+    """Delete the probe pods, including those of an interrupted run."""
+    for pod in (await by_node(client)).values():
+        with unless_not_found():
+            await client.delete(f"{PODS}/{pod['metadata']['name']}")
+
+
+def address_of(pod: Pod) -> str:
+    """Return a pod's address, or "" if it has none yet."""
+    return str((pod.get("status") or {}).get("podIP", ""))
+
+
+async def connect(client: Client, pod: Pod) -> str:
+    """Let the API server connect to a pod. Return "" if the pod answers, and otherwise the reason.
+
+    Nothing listens in the pod, so its answer is to refuse the connection.
+    """
+    try:
+        async with asyncio.timeout(_CONNECT_TIMEOUT):
+            await client.text(f"{PODS}/{pod['metadata']['name']}:{_CLOSED_PORT}/proxy/")
+    except TimeoutError:
+        return f"no answer in {_CONNECT_TIMEOUT:.0f} s"
+    except KubernetesError as error:
+        if error.status is None:
+            raise
+        return "" if f"{_CLOSED_PORT}: connect: connection refused" in error.message else error.message
+    return ""
