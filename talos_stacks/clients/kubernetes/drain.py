@@ -9,6 +9,7 @@ from typing import Any
 
 from talos_stacks import progress
 from talos_stacks.clients.kubernetes.client import Client, KubernetesError
+from talos_stacks.clients.kubernetes.last_pods import LastPods
 from talos_stacks.clients.kubernetes.nodes import nodes
 from talos_stacks.clients.kubernetes.placement import tolerates
 from talos_stacks.clients.kubernetes.pods import pods_on
@@ -113,12 +114,16 @@ async def drain(
 
     DaemonSet pods, static pods and finished pods stay, as do pods that are scheduled in spite of the cordon.
     An eviction that a budget, a webhook or a busy API server rejects is retried until the timeout.
+    The last ready pod of a workload waits for a replacement, and that time does not count.
     """
     clock = asyncio.get_running_loop().time
     start, last_line, targets = clock(), "", _Targets()
-    reported = start
+    reported = counted_from = start
+    last_pods = LastPods(client, node, timeout, report)
     while True:
-        remaining = await _evict_all(client, node, targets)
+        remaining = await _evict_all(client, node, targets, last_pods)
+        if last_pods.is_waiting:
+            counted_from = clock()
         if not remaining:
             return
         names = join_names(sorted(remaining), limit=3)
@@ -128,7 +133,7 @@ async def drain(
         if line != last_line or clock() - reported >= _REPEAT_INTERVAL:
             report(line if line != last_line else progress.still_waiting(node, condition, clock() - start, obstacle))
             last_line, reported = line, clock()
-        if clock() - start + pause > timeout:
+        if clock() - counted_from + pause > timeout:
             waited, hints = clock() - start, targets.hints(remaining)
             with contextlib.suppress(KubernetesError):
                 if [other.name for other in await nodes(client)] == [node]:
@@ -142,13 +147,18 @@ async def has_workload_pods(client: Client, node: str) -> bool:
     return any(pod["metadata"]["namespace"] != "kube-system" for pod in await pods_to_evict(client, node))
 
 
-async def _evict_all(client: Client, node: str, targets: _Targets) -> dict[str, str]:
-    """Request all evictions once. Return the remaining pods, each with the reason why it is still there."""
+async def _evict_all(client: Client, node: str, targets: _Targets, last_pods: LastPods) -> dict[str, str]:
+    """Request the evictions once. Return the remaining pods, each with the reason why it is still there."""
     try:
-        pods = targets.select(await pods_to_evict(client, node))
+        listed = await pods_to_evict(client, node)
     except KubernetesError as error:
         return {"cannot list pods": error.message}
-    results = await asyncio.gather(*(_evict(client, pod) for pod in pods))
+    pods, spared = targets.select(listed), await last_pods.spare(listed)
+
+    async def evict(pod: Pod) -> str:
+        return spared.get(pod.uid) or await _evict(client, pod)
+
+    results = await asyncio.gather(*map(evict, pods))
     return {str(pod): reason for pod, reason in zip(pods, results, strict=True) if reason}
 
 

@@ -45,8 +45,17 @@ def failure(pod: Pod) -> str:
 
 def is_ready(pod: Pod) -> bool:
     """Return whether a pod has the condition Ready."""
-    conditions = (pod.get("status") or {}).get("conditions") or ()
-    return any((condition["type"], condition.get("status")) == ("Ready", "True") for condition in conditions)
+    return _condition(pod, "Ready").get("status") == "True"
+
+
+def is_serving(pod: Pod) -> bool:
+    """Return whether a pod is ready, and is neither being deleted nor between two crashes."""
+    return is_ready(pod) and not pod["metadata"].get("deletionTimestamp") and not is_in_crash_loop(pod)
+
+
+def is_unschedulable(pod: Pod) -> bool:
+    """Return whether the scheduler has found no Node for a pod."""
+    return _condition(pod, "PodScheduled").get("status") == "False"
 
 
 def is_in_crash_loop(pod: Pod) -> bool:
@@ -72,9 +81,8 @@ def describe(pod: Pod) -> str:
     if reason := failure(pod):
         return f"{name} fails: {reason}"
     status = pod.get("status") or {}
-    conditions = {condition["type"]: condition for condition in status.get("conditions") or ()}
-    if conditions.get("PodScheduled", {}).get("status") == "False":
-        return f"{name} is not scheduled: {_with_message(conditions['PodScheduled'])}"
+    if is_unschedulable(pod):
+        return f"{name} is not scheduled: {_with_message(_condition(pod, 'PodScheduled'))}"
     if status.get("phase") != "Running":
         return f"{name} is {status.get('phase', 'Pending')}"
     if not is_ready(pod):
@@ -82,6 +90,11 @@ def describe(pod: Pod) -> str:
     if is_in_crash_loop(pod):
         return f"{name} has just restarted after a short run"
     return f"{name} is running"
+
+
+def _condition(pod: Pod, kind: str) -> Mapping[str, Any]:
+    conditions = (pod.get("status") or {}).get("conditions") or ()
+    return next((condition for condition in conditions if condition["type"] == kind), {})
 
 
 def _with_message(state: Mapping[str, Any]) -> str:

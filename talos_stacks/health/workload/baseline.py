@@ -11,7 +11,7 @@ from talos_stacks.clients.kubernetes import Client, KubernetesError, Node
 from talos_stacks.clients.kubernetes.controllers import Controller, Controllers, controllers_of
 from talos_stacks.clients.kubernetes.objects import Reference
 from talos_stacks.clients.kubernetes.placement import is_pinned
-from talos_stacks.clients.kubernetes.pods import Pod, is_in_crash_loop, is_ready, pods_on
+from talos_stacks.clients.kubernetes.pods import Pod, is_serving, pods_on
 from talos_stacks.clients.kubernetes.volumes import has_local_volume
 
 T = TypeVar("T")
@@ -59,11 +59,6 @@ async def read_baselines(api: Client, node: Node, excluded: Collection[str], los
     reader = _BaselineReader(api, node, loss)
     baselines = await gather_few(reader.read(pods) for pods in by_controller.values())
     return [baseline for baseline in baselines if baseline]
-
-
-def is_serving(pod: Pod) -> bool:
-    """Return whether a pod is ready, and is neither being deleted nor between two crashes."""
-    return is_ready(pod) and not pod["metadata"].get("deletionTimestamp") and not is_in_crash_loop(pod)
 
 
 async def gather_few(requests: Iterable[Awaitable[T]]) -> list[T]:

@@ -14,10 +14,10 @@ from talos_stacks.clients.kubernetes.controllers import Controller, Controllers,
 from talos_stacks.clients.kubernetes.drain import is_finished
 from talos_stacks.clients.kubernetes.events import last_warning
 from talos_stacks.clients.kubernetes.placement import is_meant_for
-from talos_stacks.clients.kubernetes.pods import Pod, describe, pods_on
+from talos_stacks.clients.kubernetes.pods import Pod, describe, is_serving, pods_on
 from talos_stacks.clients.talos.models import Container
 from talos_stacks.findings import plural
-from talos_stacks.health.workload.baseline import MAX_COUNTED, Baseline, gather_few, is_long_running, is_serving
+from talos_stacks.health.workload.baseline import MAX_COUNTED, Baseline, gather_few, is_long_running
 from talos_stacks.masking import masked_line
 from talos_stacks.once import Once
 

@@ -13,6 +13,7 @@ from dataclasses import dataclass, replace
 from talos_stacks.clients.kubernetes import Client, KubernetesError, Node, nodes
 from talos_stacks.clients.kubernetes.controllers import controllers_of
 from talos_stacks.clients.kubernetes.drain import pods_to_evict
+from talos_stacks.clients.kubernetes.pods import is_serving
 from talos_stacks.clients.talos import Credentials, NotReady, TalosError
 from talos_stacks.clients.talos.models import Container
 from talos_stacks.clients.talos.pool import Addressable, ClientPool, has_talos
@@ -21,7 +22,7 @@ from talos_stacks.health import etcd_alarms, kubelet
 from talos_stacks.health.polling import WaitOptions, assume, label, poll_until, retry_unknown, warn
 from talos_stacks.health.probes import NO_RETRY, QUICK_PROBE
 from talos_stacks.health.unmet import Unknown, Unmet
-from talos_stacks.health.workload.baseline import Loss, is_serving, read_baselines
+from talos_stacks.health.workload.baseline import Loss, read_baselines
 from talos_stacks.health.workload.shortfalls import ChangedNode, ShortfallSearch
 from talos_stacks.health.workload.spec import GUIDE, SKIP, WorkloadCheck, is_skipped
 from talos_stacks.lifecycle.errors import OperationError

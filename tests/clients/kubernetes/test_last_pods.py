@@ -1,0 +1,103 @@
+"""A drain keeps the last ready pod of a workload until a replacement is ready."""
+
+import pytest
+
+from talos_stacks.clients.kubernetes import DrainError, drain
+from talos_stacks.lifecycle.node.kubernetes_node import ready_api
+from tests.memory_cluster.calls import ALWAYS
+from tests.memory_cluster.errors import HttpError
+
+
+def gather_on_w1(memory, kind="Deployment", replicas=2):
+    """Add a workload whose pods are all on w1, and take ten seconds to start elsewhere."""
+    memory.kubernetes.cordon("w2")
+    shop = memory.workloads.add("shop", kind, replicas, one_per_node=False)
+    memory.kubernetes.uncordon("w2")
+    assert memory.workloads.ready_on(shop) == ["w1"] * replicas
+    memory.workloads.start_seconds = 10
+    return shop
+
+
+async def drain_w1(memory, shop, timeout=300):
+    """Return the lowest number of ready pods after an eviction, and the seconds that the drain took."""
+    counts, start = [], memory.clock.now
+    memory.after("evict", lambda: counts.append(len(memory.workloads.ready_on(shop))), times=ALWAYS)
+    memory.kubernetes.cordon("w1")
+    async with memory.client_pool() as client_pool:
+        api = await ready_api(client_pool, memory.control_planes, memory["w1"].ref, memory.wait_options())
+        await drain(api, "w1", timeout=timeout, report=memory.report)
+    assert "w1" not in memory.workloads.ready_on(shop)
+    return min(counts), memory.clock.now - start
+
+
+@pytest.mark.parametrize(("kind", "replicas"), [("Deployment", 2), ("Deployment", 5), ("StatefulSet", 2)])
+async def test_workload_on_one_node_always_has_a_ready_pod(memory, kind, replicas):
+    lowest, seconds = await drain_w1(memory, gather_on_w1(memory, kind, replicas))
+    assert lowest >= 1
+    assert 10 <= seconds < 15
+    assert memory.warnings == []
+    assert any(f"it stays until {kind} default/shop has a ready pod on another Node" in line for line in memory.lines)
+
+
+async def test_pod_with_the_highest_ordinal_goes_last(memory):
+    shop = gather_on_w1(memory, "StatefulSet", 11)
+    await drain_w1(memory, shop)
+    assert [change for change in memory.changes if change.startswith("evict shop")][-1] == "evict shop-11"
+
+
+async def test_workload_with_a_ready_pod_elsewhere_is_not_delayed_or_listed(memory):
+    shop = memory.workloads.add("shop", replicas=4, one_per_node=False)
+    memory.workloads.start_seconds = 10
+    assert await drain_w1(memory, shop) == (2, pytest.approx(1))
+    assert len(memory.requests("list pods")) == 2
+
+
+async def test_single_replica_is_not_delayed(memory):
+    assert await drain_w1(memory, gather_on_w1(memory, replicas=1)) == (0, pytest.approx(1))
+    assert memory.warnings == []
+
+
+async def test_replacement_that_fits_nowhere_causes_a_warning_and_no_delay(memory):
+    shop = gather_on_w1(memory)
+    memory.kubernetes.cordon("w2")
+    _, seconds = await drain_w1(memory, shop)
+    assert seconds < 5
+    (warning,) = memory.warnings
+    assert "evicting the last ready pod of Deployment default/shop, although" in warning
+    assert "is not scheduled: Unschedulable" in warning
+
+
+@pytest.mark.parametrize(("timeout", "delay"), [(300, 120), (30, 30)])
+async def test_replacement_that_never_starts_delays_the_drain_but_does_not_fail_it(memory, timeout, delay):
+    shop = gather_on_w1(memory)
+    memory.workloads.broken["w2"] = "no sandbox"
+    _, seconds = await drain_w1(memory, shop, timeout)
+    assert delay <= seconds < delay + 5
+    assert "is Pending" in memory.warnings[0]
+
+
+async def test_pod_stays_while_the_other_pods_cannot_be_read(memory):
+    shop = gather_on_w1(memory)
+    memory.fail("get deployments/shop", HttpError(503), times=3)
+    assert (await drain_w1(memory, shop))[0] == 1
+
+
+async def test_pod_stays_if_the_first_eviction_fails(memory):
+    shop = gather_on_w1(memory)
+    memory.fail("evict shop-*", HttpError(503), times=2)
+    assert (await drain_w1(memory, shop))[0] == 1
+
+
+async def test_budget_that_allows_no_eviction_still_ends_the_drain_at_its_timeout(memory):
+    shop = gather_on_w1(memory)
+    memory.kubernetes.protected = {pod["metadata"]["name"] for pod in memory.workloads.pods_of(shop)}
+    with pytest.raises(DrainError, match=r"after 30 s: .*disruption budget"):
+        await drain_w1(memory, shop, 30)
+    assert memory.warnings == []
+
+
+async def test_drain_times_out_if_kubernetes_fails_while_a_pod_stays(memory):
+    shop = gather_on_w1(memory)
+    memory.clock.later(5, lambda: memory.fail("list pods", HttpError(503)))
+    with pytest.raises(DrainError, match="cannot list pods"):
+        await drain_w1(memory, shop, 30)
