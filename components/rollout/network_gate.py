@@ -1,7 +1,9 @@
 """The gate that applies a node's network change in try mode, before the Talos provider applies the config."""
 
 import asyncio
+import contextlib
 import math
+from collections.abc import AsyncIterator
 from functools import partial
 
 import pulumi
@@ -11,14 +13,17 @@ from talos_stacks.findings import join_names
 from talos_stacks.health.lease import renewal_timeout
 from talos_stacks.health.polling import label
 from talos_stacks.health.try_mode import trial_end
+from talos_stacks.health.workload.spec import is_skipped
 from talos_stacks.lifecycle.node import config_trial
 from talos_stacks.lifecycle.node.config_trial import ConfigTrial, Gate, TrialError
+from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.rollout.health import HealthProbe
 from talos_stacks.machineconfig import NodeFacts
 from talos_stacks.machineconfig.diff import Change, parse_documents
 from talos_stacks.machineconfig.immutable_fields import parse_pair
 from talos_stacks.machineconfig.impact import effects_of_texts
 from talos_stacks.machineconfig.network_changes import (
+    is_firewall_change,
     left_after_revert,
     network_changes,
     reason_not_to_try,
@@ -46,6 +51,8 @@ class NetworkGate(RolloutPart):
         self._probe, self._effects, self._causes = probe, effects, context.causes
         self._running: dict[str, str] = {}
         self._untried: set[str] = set()
+        self._probing = asyncio.Lock()
+        self._probed_roles: set[str] = set()
 
     async def record(self, node: Node) -> None:
         """Note a running node's config, once the trial of an interrupted update is over. Call this before any apply."""
@@ -77,7 +84,8 @@ class NetworkGate(RolloutPart):
         self._untried.discard(node.name)
         trial = ConfigTrial(node, config, seconds, await self._credentials(), self._wait_options)
         try:
-            await trial.run(gate, lasting=left_after_revert(running, config, minor))
+            async with self._with_pod_network(node, gate, _changes(running, config)) as whole_gate:
+                await trial.run(whole_gate, lasting=left_after_revert(running, config, minor))
         except TrialError as error:
             causes = join_names(self._describe_causes(node, running, config), limit=_MAX_CAUSES)
             raise pulumi.RunError(
@@ -107,11 +115,33 @@ class NetworkGate(RolloutPart):
             return partial(self._wait_for_effects, node)
         return partial(self._wait_for_health, node)
 
+    @contextlib.asynccontextmanager
+    async def _with_pod_network(
+        self, node: Node, gate: Gate | None, changes: tuple[Change, ...]
+    ) -> AsyncIterator[Gate | None]:
+        """Add the pod network to the gate of a firewall change, until one node of this role has passed it."""
+        from talos_stacks.lifecycle.node.pod_network import PodNetworkWatch  # not needed in a preview
+
+        is_checked = self._topology.rollout.workload_check.enabled and not is_skipped()
+        if gate and is_checked and any(map(is_firewall_change, changes)):
+            async with self._probing:
+                if node.role not in self._probed_roles:
+                    servers = [NodeRef.of(server) for server in self._control_planes]
+                    async with self._wait_options.client_pool(await self._credentials()) as client_pool:
+                        watch = PodNetworkWatch(NodeRef.of(node), servers, client_pool, self._wait_options)
+                        async with contextlib.aclosing(watch):
+                            is_connected = await watch.note()
+                            yield partial(_wait_in_turn, gate, watch.wait)
+                    if is_connected:
+                        self._probed_roles.add(node.role)
+                    return
+        yield gate
+
     async def _wait_for_health(self, node: Node, seconds: float) -> None:
-        clock = asyncio.get_running_loop().time
-        deadline = clock() + seconds
-        await self._probe.wait_until_healthy(node, timeout=seconds)
-        await self._wait_for_effects(node, max(deadline - clock(), 1))
+        async def wait_until_healthy(timeout: float) -> None:
+            await self._probe.wait_until_healthy(node, timeout=timeout)
+
+        await _wait_in_turn(wait_until_healthy, partial(self._wait_for_effects, node), seconds)
 
     async def _wait_for_effects(self, node: Node, seconds: float) -> None:
         """The Lease comes first, so that its wait ends before the revert lets the kubelet renew it."""
@@ -124,6 +154,13 @@ class NetworkGate(RolloutPart):
             return [*dict.fromkeys(map(subject_of, changes))] or ["an interrupted update"]
         facts = NodeFacts(self._topology, node)
         return describe_causes(changes, facts, parse_configuration(running, lenient=True), self._causes)
+
+
+async def _wait_in_turn(first: Gate, second: Gate, seconds: float) -> None:
+    clock = asyncio.get_running_loop().time
+    deadline = clock() + seconds
+    await first(seconds)
+    await second(max(deadline - clock(), 1))
 
 
 def _changes(running: str, config: str) -> tuple[Change, ...]:

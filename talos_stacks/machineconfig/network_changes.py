@@ -35,7 +35,12 @@ def network_changes(old: Documents, new: Documents) -> tuple[Change, ...]:
 
 def can_break_connections(old: Documents, new: Documents) -> bool:
     """Return whether a change can cut open connections, such as etcd's. They survive a change of the firewall."""
-    return any(change.document.partition("/")[0] not in _FIREWALL_KINDS for change in network_changes(old, new))
+    return not all(map(is_firewall_change, network_changes(old, new)))
+
+
+def is_firewall_change(change: Change) -> bool:
+    """Return whether a network change is one of the ingress firewall."""
+    return change.document.partition("/")[0] in _FIREWALL_KINDS
 
 
 def subject_of(change: Change) -> str:

@@ -49,6 +49,12 @@ def address_of(pod: Pod) -> str:
     return str((pod.get("status") or {}).get("podIP", ""))
 
 
+def rejection(pod: Pod) -> str:
+    """Return why the kubelet has not admitted a pod, such as OutOfpods, or "" if it has."""
+    status = pod.get("status") or {}
+    return str(status.get("reason", "it has failed")) if status.get("phase") == "Failed" else ""
+
+
 async def connect(client: Client, pod: Pod) -> str:
     """Let the API server connect to a pod. Return "" if the pod answers, and otherwise the reason.
 

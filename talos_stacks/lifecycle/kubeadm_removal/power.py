@@ -105,7 +105,10 @@ def _manual_hint(removal: KubeadmRemoval) -> str:
     Its pod is ready and its port is open some seconds earlier, while it still answers requests with 403.
     """
     if not removal.is_control_plane:
-        return "power it off (`sudo poweroff`), and do not start it again: its Node would come back"
+        return (
+            "power it off (`sudo poweroff`), after removing it from any load balancer for NodePorts, and do not start"
+            " it again: its Node would come back"
+        )
     change = "removing it from" if removal.address_is_kept else f"replacing it with {label(removal.successor)} in"
     return (
         f"power it off (`sudo poweroff`), after {change} any load balancer, and do not start it again: etcd would"

@@ -1,49 +1,28 @@
-"""Wait until the pod network works between new nodes and the others.
+"""The gates for the pod network: of nodes that have joined, and of a node whose firewall changes."""
 
-A Node is ready as soon as it has a CNI config, and a pod is ready if its own kubelet reaches it. Neither shows that the
-CNI can create a pod, or that traffic passes between nodes. So each API server connects to a probe pod on each new node,
-and to one on a node that was there before. A network policy can forbid all of these connections. A failure therefore
-counts only if some connection between two nodes succeeds.
-"""
-
-import asyncio
-from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import Sequence
+from dataclasses import replace
 from functools import partial
 
-from talos_stacks.clients.kubernetes import Client, KubernetesError, Node, nodes, probe_pods
+from talos_stacks.clients.kubernetes import Client, KubernetesError, nodes, probe_pods
 from talos_stacks.clients.kubernetes.events import last_warning
-from talos_stacks.clients.kubernetes.pods import Pod
 from talos_stacks.clients.talos import NotReady
 from talos_stacks.clients.talos.pool import ClientPool, has_talos
-from talos_stacks.health.polling import WaitOptions, assume, label, retry_unknown, warn
+from talos_stacks.health.polling import WaitOptions, assume, label, poll_until, retry_unknown
 from talos_stacks.health.probes import QUICK_PROBE
 from talos_stacks.health.unmet import Unknown, Unmet
-from talos_stacks.health.workload.baseline import gather_few
-from talos_stacks.lifecycle.node.kubernetes_node import client_if_ready, poll_api
+from talos_stacks.lifecycle.node.kubernetes_node import poll_api, ready_api
+from talos_stacks.lifecycle.node.pod_probe import Connection, PodProbe
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.masking import masked_line
 
 _WAITING_FOR = "the pod network"
+_UNCHECKED = "cannot check the pod network"
 _MAX_MESSAGE = 300  # characters
 _PORTS_HINT = (
     "see the CNI's pods on both nodes, and check that network.cniPorts and the firewalls or security groups of the old"
     " machines admit the CNI's traffic"
 )
-
-
-@dataclass(frozen=True)
-class _Connection:
-    """An attempt of an API server to reach the probe pod on a Node. ``failure`` is empty if it has succeeded."""
-
-    server: NodeRef
-    node: Node
-    failure: str
-
-    @property
-    def crosses_nodes(self) -> bool:
-        """Whether it shows traffic between two nodes."""
-        return not self.failure and not self.node.is_at(self.server.address, self.server.name)
 
 
 async def wait_for_pod_network(
@@ -57,98 +36,96 @@ async def wait_for_pod_network(
 
     If the cluster does not allow the check, warn.
     """
-    probe = _Probe(joined, control_planes, client_pool, consequence)
-    subject = joined[-1]
-    unchecked = f"{label(subject)}: cannot check the pod network"
+    probe, subject = PodProbe(joined, control_planes, client_pool), joined[-1]
+    unchecked = f"{label(subject)}: {_UNCHECKED}"
 
     async def check(api: Client) -> Unmet | None:
-        answer = await retry_unknown(partial(probe.check, api), wait_options)
-        return assume(answer, None, wait_options.report, unchecked)
+        answer = await retry_unknown(partial(_check_joined, probe, api), wait_options)
+        unmet = assume(answer, None, wait_options.report, unchecked)
+        return unmet and Unmet(unmet.seen, f"{unmet.hint}; {consequence}", _WAITING_FOR)
 
     try:
         await poll_api(client_pool, control_planes, subject, wait_options, check)
     except KubernetesError as error:  # such as an admission policy, or an etcd alarm
         assume(Unknown.from_error(error), None, wait_options.report, unchecked)
     finally:
-        try:
-            await poll_api(client_pool, control_planes, subject, QUICK_PROBE, probe_pods.delete_all)
-        except (NotReady, KubernetesError) as error:
-            warn(wait_options.report, f"{label(subject)}: cannot delete the probe pods in kube-system: {error}")
+        await probe.delete(wait_options.report)
 
 
-class _Probe:
-    """The probe pods of one wait. Methods raise KubernetesError."""
+class PodNetworkWatch:
+    """Requires the connections between a node and the others that worked before its change."""
 
     def __init__(
-        self, joined: Sequence[NodeRef], control_planes: Sequence[NodeRef], client_pool: ClientPool, consequence: str
+        self, machine: NodeRef, control_planes: Sequence[NodeRef], client_pool: ClientPool, wait_options: WaitOptions
     ) -> None:
-        self._joined = joined
-        self._control_planes = control_planes
-        self._client_pool = client_pool
-        self._consequence = consequence
-        self._has_begun = False
+        self._machine, self._control_planes = machine, control_planes
+        self._client_pool, self._wait_options = client_pool, wait_options
+        self._probe = PodProbe([machine], control_planes, client_pool)
+        self._noted: list[Connection] = []
 
-    async def check(self, api: Client) -> Unmet | None:
-        """Return an Unknown if the result proves nothing."""
-        listed = list(await nodes.nodes(api))
-        new = list(nodes.match({each.name: each.address for each in self._joined}, listed).values())
-        probed = [*new, *_choose_reference([node for node in listed if node not in new])]
-        pods = await self._place_pods(api, probed)
-        for node in new:
-            if not probe_pods.address_of(pod := pods[node.name]) and not _rejection(pod):
-                reason = masked_line(await last_warning(api, pod), _MAX_MESSAGE)
-                seen = f"a pod on {node.name} gets no address" + (f" ({reason})" if reason else "")
-                return self._unmet(seen, "see the CNI's pod on that node")
-        connections = await self._connect([node for node in probed if probe_pods.address_of(pods[node.name])], pods)
-        if fault := _find_fault(connections, new):
-            return self._unmet(f"{fault.server.name} cannot reach a pod on {fault.node.name}: {fault.failure}")
-        for name, pod in pods.items():
-            if not probe_pods.address_of(pod):
-                return Unknown(f"the probe pod on {name} has no address: {_rejection(pod) or 'it is pending'}", "")
-        if not any(each.crosses_nodes for each in connections):
-            reason = next((f" ({each.failure})" for each in connections if each.failure), "")
-            return Unknown(f"no API server reaches a pod on another node{reason}", "")
+    async def note(self) -> bool:
+        """Note the connections, or warn. Return False if the node has none, because it is alone or not ready.
+
+        This does not wait for Kubernetes, because the change may be its repair.
+        """
+        try:
+            answer = await retry_unknown(self._find_connections, self._wait_options)
+        except (NotReady, KubernetesError) as error:
+            answer = Unknown.from_error(error)
+        self._noted = assume(answer, [], self._wait_options.report, f"{label(self._machine)}: {_UNCHECKED}")
+        return answer != []
+
+    async def wait(self, seconds: float) -> None:
+        """Wait until the noted connections work. Raises NotReady."""
+        if self._noted:
+            await poll_until(self._machine, self._check, replace(self._wait_options, timeout=seconds))
+
+    async def aclose(self) -> None:
+        """Delete the probe pods."""
+        await self._probe.delete(self._wait_options.report)
+
+    async def _find_connections(self) -> list[Connection] | Unknown:
+        api = await ready_api(self._client_pool, self._control_planes, self._machine, QUICK_PROBE)
+        ready = [node for node in await nodes.nodes(api) if node.ready]
+        if len(ready) == 1 or not any(node.is_at(self._machine.address, self._machine.name) for node in ready):
+            return []
+        await self._probe.place(api)
+        connections = await self._probe.connect()
+        doubt = self._probe.find_doubt(connections)
+        return [each for each in connections if each.crosses_nodes] if doubt is None else doubt
+
+    async def _check(self) -> Unmet | None:
+        try:
+            connections = await self._probe.connect()
+        except KubernetesError as error:
+            return Unknown.from_error(error, _WAITING_FOR)
+        for noted in self._noted:
+            now = next((each for each in connections if each == noted), None)
+            if now is None:
+                return Unknown(f"the API server on {noted.server.name} does not answer", "", _WAITING_FOR)
+            if now.failure:
+                return Unmet(f"{now}; network.cniPorts has to list the ports of the CNI", "", _WAITING_FOR)
         return None
 
-    async def _place_pods(self, api: Client, probed: Sequence[Node]) -> dict[str, Pod]:
-        """A pod of an interrupted run may have been rejected, or may be from before the fault, so it is replaced."""
-        if not self._has_begun:
-            await probe_pods.delete_all(api)
-            self._has_begun = True
-        pods = await probe_pods.by_node(api)
-        return {node.name: pods.get(node.name) or await probe_pods.create(api, node.name) for node in probed}
 
-    async def _connect(self, targets: Sequence[Node], pods: Mapping[str, Pod]) -> list[_Connection]:
-        """Skip the API servers that are down. Other gates deal with those."""
-
-        async def attempt(server: NodeRef, api: Client, node: Node) -> _Connection:
-            return _Connection(server, node, await probe_pods.connect(api, pods[node.name]))
-
-        clients = await asyncio.gather(*(client_if_ready(self._client_pool, each) for each in self._control_planes))
-        servers = zip(self._control_planes, clients, strict=True)
-        ready = [(server, api) for server, api in servers if isinstance(api, Client)]
-        return await gather_few(attempt(server, api, node) for server, api in ready for node in targets)
-
-    def _unmet(self, seen: str, hint: str = _PORTS_HINT) -> Unmet:
-        return Unmet(seen, f"{hint}; {self._consequence}", _WAITING_FOR)
+async def _check_joined(probe: PodProbe, api: Client) -> Unmet | None:
+    """Return an Unknown if the result proves nothing."""
+    await probe.place(api)
+    for node, pod in probe.pods:
+        if node in probe.subjects and not probe_pods.address_of(pod) and not probe_pods.rejection(pod):
+            reason = masked_line(await last_warning(api, pod), _MAX_MESSAGE)
+            seen = f"a pod on {node.name} gets no address" + (f" ({reason})" if reason else "")
+            return Unmet(seen, "see the CNI's pod on that node")
+    connections = await probe.connect()
+    if fault := _find_fault(probe, connections):
+        return Unmet(str(fault), _PORTS_HINT)
+    return probe.find_doubt(connections)
 
 
-def _find_fault(connections: Sequence[_Connection], new: Sequence[Node]) -> _Connection | None:
+def _find_fault(probe: PodProbe, connections: Sequence[Connection]) -> Connection | None:
     """Return a failed connection, unless a network policy or a fault that an old node has anyway can explain it."""
     reached = [each.node for each in connections if each.crosses_nodes]
     failed = [each for each in connections if each.failure]
     cut_off = [each.server for each in failed if not has_talos(each.server) and each.node.is_foreign]
-    faults = [each for each in failed if each.node in (*new, *reached) and each.server not in cut_off]
+    faults = [each for each in failed if each.node in (*probe.subjects, *reached) and each.server not in cut_off]
     return faults[0] if faults and reached else None
-
-
-def _choose_reference(others: Sequence[Node]) -> list[Node]:
-    """Return one working Node if there is any, preferably a kubeadm worker."""
-    working = [node for node in others if node.ready and node.labels.get("kubernetes.io/os") != "windows"]
-    return sorted(working, key=lambda node: (not node.is_foreign, node.is_control_plane, node.name))[:1]
-
-
-def _rejection(pod: Pod) -> str:
-    """Return why the kubelet has not admitted a pod, such as OutOfpods, or "" if it has."""
-    status = pod.get("status") or {}
-    return str(status.get("reason", "it has failed")) if status.get("phase") == "Failed" else ""

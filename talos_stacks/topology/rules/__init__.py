@@ -136,7 +136,7 @@ RULES: tuple[Rule[Topology], ...] = (
     Rule(kubeadm.check_no_bootstrap),
     Rule(kubeadm.check_migration_endpoint, reads=(("endpoint",), ("network", "vip"))),
     Rule(kubeadm.check_no_retirement, reads=_ROLES),
-    Rule(unused_keys.check_unused_cni_ports, warning=True, reads=(("firewall",),)),
+    Rule(unused_keys.check_unused_cni_ports, warning=True, reads=(("firewall",), ("imported",), ("network", "cni"))),
     Rule(unused_keys.check_unused_on_timeout, warning=True),
     Rule(nodes.check_waiver_nodes, reads=(("nodes", "*", "name"),)),
 )

@@ -8,6 +8,9 @@ from talos_stacks.topology.topology import Topology
 
 def check_unused_cni_ports(topology: Topology) -> Iterator[Finding]:
     """Warn about CNI ports when no firewall or security group blocks any port."""
+    # `kubeadm transcribe` writes the key for an imported cluster, so that a later firewall does not close these ports.
+    if topology.imported and topology.network.cni == "none":
+        return
     if topology.network.cni_ports and not (topology.firewall or topology.platform.has_security_groups):
         message = "has no effect, because the stack has no firewall to open these ports in"
         yield Finding.at(("network", "cniPorts"), NOTHING, message, "add firewall, or remove this key")

@@ -1,0 +1,118 @@
+"""A firewall change is kept only if the pod network still works, although every Node and pod stays ready."""
+
+import asyncio
+
+import pulumi
+import pytest
+
+from talos_stacks.health.workload.spec import SKIP
+from tests.memory_cluster.calls import ALWAYS
+from tests.memory_cluster.errors import HttpError, LostConnectionError
+
+pytestmark = pytest.mark.slow
+
+BLOCK = "{apiVersion: v1alpha1, kind: NetworkDefaultActionConfig, ingress: block}"
+ROUTE = "{apiVersion: v1alpha1, kind: BlackholeRouteConfig, name: 10.9.0.0/16}"
+
+
+class ClosedPorts:
+    """Cuts the pod network of the named machines while they run the firewall."""
+
+    def __init__(self, memory, *names):
+        self._machines = [memory[name] for name in names]
+
+    def __contains__(self, pair):
+        closed = {each.name for each in self._machines if "NetworkDefaultActionConfig" in each.active_config}
+        return len(pair) == 2 and bool(closed & pair)
+
+
+def probed_nodes(memory):
+    return [request["spec"]["nodeName"] for request in memory.requests("create pods/*")]
+
+
+def has_firewall(memory, name):
+    return "NetworkDefaultActionConfig" in memory[name].active_config
+
+
+@pytest.fixture
+def memory(stack):
+    memory = stack.deploy(control_planes=1, workers=3)
+    yield memory
+    assert not [name for name in memory.kubernetes.pods if "probe" in name]
+
+
+@pytest.mark.parametrize(("name", "target"), [("cp1", "w1"), ("w2", "w2")])
+async def test_firewall_that_closes_the_ports_of_the_cni_is_reverted(stack, memory, name, target):
+    memory.workloads.cut = ClosedPorts(memory, name)
+    stack.start_update(BLOCK)
+    with pytest.raises(pulumi.RunError, match=f"cp1 cannot reach a pod on {target}: .*cniPorts.*Talos has reverted"):
+        await stack.apply_config(name)
+    assert not has_firewall(memory, name)
+
+
+async def test_one_node_of_each_role_is_probed(stack, memory):
+    stack.start_update(BLOCK, rollout={"workersAtOnce": 3})
+    await stack.apply_config("cp1")
+    await asyncio.gather(*map(stack.apply_config, ("w1", "w2", "w3")))
+    assert all(has_firewall(memory, name) for name in memory.machines)
+    assert len(probed_nodes(memory)) == 4
+    assert not stack.has_warned("pod network")
+
+
+async def test_node_that_is_not_ready_proves_nothing_for_its_role(stack, memory):
+    memory.kubernetes.set_ready("w1", False)
+    memory.workloads.cut = ClosedPorts(memory, "w1", "w2")
+    stack.start_update(BLOCK)
+    await stack.apply_config("w1")
+    memory.kubernetes.set_ready("w1", True)
+    with pytest.raises(pulumi.RunError, match="cannot reach a pod on w2"):
+        await stack.apply_config("w2")
+
+
+async def test_connection_that_failed_before_does_not_block_the_change(stack, memory):
+    memory.workloads.cut = [{"cp1", "w2"}]
+    stack.start_update(BLOCK)
+    await stack.apply_config("w2")
+    assert has_firewall(memory, "w2")
+
+
+async def test_change_is_not_kept_if_the_connections_cannot_be_repeated(stack, memory):
+    def stop_api_server():
+        if has_firewall(memory, "w1"):
+            raise LostConnectionError
+
+    memory.before("connect", stop_api_server, times=ALWAYS)
+    stack.start_update(BLOCK)
+    with pytest.raises(pulumi.RunError, match="Talos has reverted"):
+        await stack.apply_config("w1")
+
+
+@pytest.mark.parametrize("obstacle", ["network policy", "admission policy"])
+async def test_cluster_that_forbids_the_check_gets_the_change_with_a_warning(stack, memory, obstacle):
+    if obstacle == "network policy":
+        memory.workloads.cut = [{"cp1", name} for name in ("w1", "w2", "w3")]
+    else:
+        memory.fail("create pods/*", HttpError(403))
+    stack.start_update(BLOCK)
+    await stack.apply_config("w1")
+    assert has_firewall(memory, "w1")
+    assert stack.has_warned("cannot check the pod network")
+
+
+@pytest.mark.parametrize("case", ["route", "disabled", "skipped"])
+async def test_no_pod_is_created_without_a_need(stack, memory, case, monkeypatch):
+    if case == "skipped":
+        monkeypatch.setenv(SKIP, "1")
+    patch = ROUTE if case == "route" else BLOCK
+    stack.start_update(patch, rollout={"workloadCheck": {"enabled": case != "disabled"}})
+    await stack.apply_config("w1")
+    assert any("the network change works" in line for line in stack.log["info"])
+    assert probed_nodes(memory) == []
+
+
+async def test_only_node_gets_the_change_without_a_warning(stack):
+    memory = stack.deploy(workers=0)
+    stack.start_update(BLOCK)
+    await stack.apply_config("cp1")
+    assert has_firewall(memory, "cp1")
+    assert not stack.has_warned("pod network")
