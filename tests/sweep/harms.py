@@ -56,14 +56,14 @@ class Harms:
                 self.events.add(f"{call.name} on {call.target}")
             case "EtcdAlarmDisarm":
                 self.events.add("the alarms were cleared")
-            case "evict":
+            case "evict" if not call.target.startswith("talos-stacks-probe"):
                 self.events.add(f"a pod of {call.target.partition('-')[0]} was evicted")
             case "delete":
                 self.events.add(f"{call.target} was deleted")
 
 
 def _is_application_on(pod, name):
-    owners = [owner["kind"] for owner in pod["metadata"]["ownerReferences"]]
+    owners = [owner["kind"] for owner in pod["metadata"].get("ownerReferences", ())]
     return pod["spec"].get("nodeName") == name and owners == ["ReplicaSet"]
 
 

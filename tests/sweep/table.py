@@ -56,7 +56,14 @@ OPERATIONS = (
         name="old1",
         successor="cp1",
     ),
-    *_rows("remove an old worker", kubeadm.remove, kubeadm.successor_is_not_ready, name="old-worker", successor="w1"),
+    *_rows(
+        "remove an old worker",
+        kubeadm.remove,
+        kubeadm.successor_is_not_ready,
+        kubeadm.successor_has_no_cni,
+        name="old-worker",
+        successor="w1",
+    ),
     *_rows("repeat a kubeadm removal", kubeadm.repeat_removal),
     *_rows(
         "apply a config to workers",

@@ -50,6 +50,10 @@ def successor_is_not_ready(world):
     world.memory.kubernetes.set_ready("w1", False)
 
 
+def successor_has_no_cni(world):
+    world.memory.workloads.broken["w1"] = "plugin type=flannel failed (add)"
+
+
 def repeat_removal(world):
     """The update was interrupted after w1 had taken the address of the kubeadm machine."""
     memory, migration = world.memory, Migration(world.memory)
