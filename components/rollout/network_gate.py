@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import math
+from collections import defaultdict
 from collections.abc import AsyncIterator
 from functools import partial
 
@@ -40,6 +41,8 @@ from .effect_gate import EffectGate
 _RECOVERY_SECONDS = 60.0
 """How long a node may take to become healthy before a trial, such as after the revert of an earlier one."""
 _MAX_CAUSES = 5
+_PROBES = 3
+"""On how many nodes of a role the pod network is probed, as long as the probes prove nothing."""
 _MANUAL = "docs/how-to/network-changes.md"
 
 
@@ -52,7 +55,8 @@ class NetworkGate(RolloutPart):
         self._running: dict[str, str] = {}
         self._untried: set[str] = set()
         self._probing = asyncio.Lock()
-        self._probed_roles: set[str] = set()
+        self._probes_left: dict[str, int] = defaultdict(lambda: _PROBES)
+        self._reverted_on = ""
 
     async def record(self, node: Node) -> None:
         """Note a running node's config, once the trial of an interrupted update is over. Call this before any apply."""
@@ -125,15 +129,18 @@ class NetworkGate(RolloutPart):
         is_checked = self._topology.rollout.workload_check.enabled and not is_skipped()
         if gate and is_checked and any(map(is_firewall_change, changes)):
             async with self._probing:
-                if node.role not in self._probed_roles:
+                if self._reverted_on:
+                    raise pulumi.RunError(f"stopped: {node.name} was not changed because {self._reverted_on} failed")
+                if self._probes_left[node.role]:
                     servers = [NodeRef.of(server) for server in self._control_planes]
                     async with self._wait_options.client_pool(await self._credentials()) as client_pool:
                         watch = PodNetworkWatch(NodeRef.of(node), servers, client_pool, self._wait_options)
                         async with contextlib.aclosing(watch):
-                            is_connected = await watch.note()
+                            await watch.note()
+                            self._reverted_on = node.name  # until its trial has passed
                             yield partial(_wait_in_turn, gate, watch.wait)
-                    if is_connected:
-                        self._probed_roles.add(node.role)
+                            self._reverted_on = ""
+                    self._probes_left[node.role] = 0 if watch.can_tell else self._probes_left[node.role] - 1
                     return
         yield gate
 

@@ -75,7 +75,7 @@ def _dial(machine, name, port):
     if "podIP" not in pod["status"]:
         raise HttpError(400, "address not allowed")
     is_cut = {machine.name, pod["spec"]["nodeName"]} in cluster.workloads.cut
-    reason = "i/o timeout" if is_cut else "connect: connection refused"
+    reason = cluster.workloads.dial_error if is_cut else "connect: connection refused"
     raise HttpError(503, f"error trying to reach service: dial tcp {pod['status']['podIP']}:{port}: {reason}")
 
 

@@ -23,6 +23,7 @@ class Workloads:
         start_seconds: How long a pod takes to get ready.
         broken: The Nodes on which no container runs, each with the kubelet's reason.
         cut: The sets of two Nodes between which the pod network drops all packets.
+        dial_error: What a connection between those Nodes ends with.
         silent: The Nodes whose kubelets do not report the status of their pods.
         is_manager_running: Whether the controllers create pods and update their status.
     """
@@ -38,6 +39,7 @@ class Workloads:
         self.start_seconds = 0.0
         self.broken = {}
         self.cut = []
+        self.dial_error = "i/o timeout"
         self.silent = set()
         self.is_manager_running = True
         self.uses_control_planes = False
@@ -176,7 +178,7 @@ class Workloads:
         obstacles = Counter()
         for name in sorted(self._nodes(), key=lambda name: load[name]):
             checks = {
-                "were unschedulable": name in self._kubernetes.cordoned,
+                "were unschedulable": name in self._kubernetes.cordoned and not pod["spec"].get("tolerations"),
                 "had untolerated taint {node.kubernetes.io/unreachable: }": not self._cluster[name].is_up,
                 _NO_MATCH: not self._is_selected(pod, name),
                 "had volume node affinity conflict": not self._has_volumes(pod, name),

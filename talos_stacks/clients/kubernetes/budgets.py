@@ -5,8 +5,9 @@ from dataclasses import dataclass
 from typing import Any
 
 from talos_stacks.clients.kubernetes.client import Client
-from talos_stacks.clients.kubernetes.drain import is_evictable, is_finished
+from talos_stacks.clients.kubernetes.drain import is_evictable
 from talos_stacks.clients.kubernetes.nodes import nodes
+from talos_stacks.clients.kubernetes.pods import is_finished
 
 _BUDGETS = "/apis/policy/v1/poddisruptionbudgets"
 _OPERATORS = {"In": "in", "NotIn": "notin"}

@@ -12,12 +12,11 @@ from talos_stacks.clients.kubernetes.client import Client, KubernetesError
 from talos_stacks.clients.kubernetes.last_pods import LastPods
 from talos_stacks.clients.kubernetes.nodes import nodes
 from talos_stacks.clients.kubernetes.placement import tolerates
-from talos_stacks.clients.kubernetes.pods import pods_on
+from talos_stacks.clients.kubernetes.pods import is_finished, pods_on
 from talos_stacks.findings import join_names, plural
 
 _MIRROR = "kubernetes.io/config.mirror"
 _CORDON_TAINT = "node.kubernetes.io/unschedulable"
-_FINISHED_PHASES = frozenset({"Succeeded", "Failed"})
 _REPEAT_INTERVAL = 30.0
 """Seconds after which an unchanged progress line is repeated."""
 _TERMINATING = "terminating"
@@ -153,7 +152,9 @@ async def _evict_all(client: Client, node: str, targets: _Targets, last_pods: La
         listed = await pods_to_evict(client, node)
     except KubernetesError as error:
         return {"cannot list pods": error.message}
-    pods, spared = targets.select(listed), await last_pods.spare(listed)
+    pods = targets.select(listed)
+    uids = {pod.uid for pod in pods}
+    spared = await last_pods.spare([item for item in listed if item["metadata"].get("uid") in uids])
 
     async def evict(pod: Pod) -> str:
         return spared.get(pod.uid) or await _evict(client, pod)
@@ -172,11 +173,6 @@ def _workload(metadata: Mapping[str, Any]) -> tuple[str, str, str]:
     controllers = (owner for owner in metadata.get("ownerReferences") or () if owner.get("controller"))
     controller = next(controllers, {"kind": "Pod", "name": metadata["name"]})
     return metadata["namespace"], controller["kind"], controller["name"]
-
-
-def is_finished(pod: Mapping[str, Any]) -> bool:
-    """Return whether all containers of a pod have ended and will not restart."""
-    return (pod.get("status") or {}).get("phase") in _FINISHED_PHASES
 
 
 def is_evictable(pod: Mapping[str, Any]) -> bool:

@@ -14,7 +14,7 @@ from talos_stacks import progress
 from talos_stacks.clients.kubernetes.client import Client, KubernetesError
 from talos_stacks.clients.kubernetes.controllers import Controller, Controllers, controllers_of
 from talos_stacks.clients.kubernetes.objects import Reference
-from talos_stacks.clients.kubernetes.pods import Pod, describe, is_serving, is_unschedulable
+from talos_stacks.clients.kubernetes.pods import Pod, describe, is_active, is_serving, is_unschedulable
 
 _LONGEST_DELAY = 120.0  # seconds
 
@@ -48,7 +48,7 @@ class LastPods:
         return any(self._clock() < (spared.deadline or 0) for spared in (self._spared or {}).values())
 
     async def spare(self, pods: Sequence[Pod]) -> dict[str, str]:
-        """Return the UIDs of the Node's pods that have to stay in this round, each with the reason."""
+        """Of the pods to evict, return the UIDs of those that stay in this round, each with the reason."""
         ready = _ready_replicas(pods)
         if self._spared is None:
             # The highest ordinal stays, because a StatefulSet may start its pods only in order.
@@ -61,14 +61,14 @@ class LastPods:
             uids = [pod["metadata"]["uid"] for pod in ready.get(reference, ())]
             if uids == [spared.uid] and spared.deadline is None:
                 spared.deadline = self._clock() + self._longest_delay
-            if spared.uid not in uids or not await self._is_needed(reference, spared):
+            if spared.uid not in uids or not await self._is_needed(reference, spared, uids):
                 del self._spared[reference]
         return {
-            spared.uid: f"it stays until {reference} has a ready pod on another Node"
+            spared.uid: f"it stays until {reference} has another ready pod"
             for reference, spared in self._spared.items()
         }
 
-    async def _is_needed(self, reference: Reference, spared: _Spared) -> bool:
+    async def _is_needed(self, reference: Reference, spared: _Spared, leaving: Sequence[str]) -> bool:
         try:
             if spared.controller is None:  # Its count saves listing the pods of a large workload.
                 controller = await self._controllers.get(reference)
@@ -78,10 +78,10 @@ class LastPods:
             listed = [pod async for pod in self._controllers.pods(reference, spared.controller.selector)]
         except KubernetesError as error:
             return self._can_wait(reference, spared, f"its other pods cannot be read: {error.message}")
-        others = [pod for pod in listed if pod["spec"].get("nodeName") != self._node]
+        others = [pod for pod in listed if is_active(pod) and pod["metadata"]["uid"] not in leaving]
         if any(map(is_serving, others)):
             return False
-        reason = describe(others[0]) if others else "it has no pod on another Node"
+        reason = describe(others[0]) if others else "it has no other pod"
         return self._can_wait(
             reference, spared, reason, is_hopeless=bool(others) and all(map(is_unschedulable, others))
         )
@@ -89,7 +89,7 @@ class LastPods:
     def _can_wait(self, reference: Reference, spared: _Spared, reason: str, *, is_hopeless: bool = False) -> bool:
         if spared.deadline is None or (self._clock() < spared.deadline and not is_hopeless):
             return True
-        self._report(progress.warning(self._node, f"evicting the last ready pod of {reference}, although {reason}"))
+        self._report(progress.warning(self._node, f"no longer sparing the last ready pod of {reference}: {reason}"))
         return False
 
 

@@ -11,6 +11,7 @@ from talos_stacks.masking import masked_line
 Pod = Mapping[str, Any]
 
 _STARTING = ("ContainerCreating", "PodInitializing")
+_FINISHED_PHASES = frozenset({"Succeeded", "Failed"})
 _MAX_MESSAGE = 200  # characters
 _SHORT_RUN = timedelta(seconds=60)
 _MARGIN = timedelta(seconds=3)
@@ -51,6 +52,16 @@ def is_ready(pod: Pod) -> bool:
 def is_serving(pod: Pod) -> bool:
     """Return whether a pod is ready, and is neither being deleted nor between two crashes."""
     return is_ready(pod) and not pod["metadata"].get("deletionTimestamp") and not is_in_crash_loop(pod)
+
+
+def is_finished(pod: Pod) -> bool:
+    """Return whether all containers of a pod have ended and will not restart."""
+    return (pod.get("status") or {}).get("phase") in _FINISHED_PHASES
+
+
+def is_active(pod: Pod) -> bool:
+    """Return whether a pod is neither finished nor being deleted."""
+    return not is_finished(pod) and not pod["metadata"].get("deletionTimestamp")
 
 
 def is_unschedulable(pod: Pod) -> bool:

@@ -1,6 +1,7 @@
 """Pods that exist only to have an address in the pod network, and connections to them from an API server."""
 
 import asyncio
+from http import HTTPStatus
 
 from talos_stacks.clients.kubernetes.client import Client, KubernetesError, unless_not_found
 from talos_stacks.clients.kubernetes.pods import Pod
@@ -58,7 +59,8 @@ def rejection(pod: Pod) -> str:
 async def connect(client: Client, pod: Pod) -> str:
     """Let the API server connect to a pod. Return "" if the pod answers, and otherwise the reason.
 
-    Nothing listens in the pod, so its answer is to refuse the connection.
+    Nothing listens in the pod, so its answer is to refuse the connection. Raises KubernetesError if the API server has
+    not tried to connect.
     """
     try:
         async with asyncio.timeout(_CONNECT_TIMEOUT):
@@ -66,7 +68,7 @@ async def connect(client: Client, pod: Pod) -> str:
     except TimeoutError:
         return f"no answer in {_CONNECT_TIMEOUT:.0f} s"
     except KubernetesError as error:
-        if error.status is None:
+        if error.status != HTTPStatus.SERVICE_UNAVAILABLE:
             raise
         return "" if f"{_CLOSED_PORT}: connect: connection refused" in error.message else error.message
     return ""

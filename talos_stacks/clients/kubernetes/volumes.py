@@ -5,9 +5,8 @@ from pathlib import PurePosixPath
 from typing import Any
 
 from talos_stacks.clients.kubernetes.client import Client, unless_not_found
-from talos_stacks.clients.kubernetes.drain import is_finished
 from talos_stacks.clients.kubernetes.nodes import Node
-from talos_stacks.clients.kubernetes.pods import Pod, pods_on
+from talos_stacks.clients.kubernetes.pods import Pod, is_finished, pods_on
 
 _ATTACHMENTS = "/apis/storage.k8s.io/v1/volumeattachments"
 

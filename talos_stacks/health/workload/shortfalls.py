@@ -11,10 +11,9 @@ from typing import Any
 
 from talos_stacks.clients.kubernetes import Client, KubernetesError, Node
 from talos_stacks.clients.kubernetes.controllers import Controller, Controllers, controllers_of
-from talos_stacks.clients.kubernetes.drain import is_finished
 from talos_stacks.clients.kubernetes.events import last_warning
 from talos_stacks.clients.kubernetes.placement import is_meant_for
-from talos_stacks.clients.kubernetes.pods import Pod, describe, is_serving, pods_on
+from talos_stacks.clients.kubernetes.pods import Pod, describe, is_active, is_serving, pods_on
 from talos_stacks.clients.talos.models import Container
 from talos_stacks.findings import plural
 from talos_stacks.health.workload.baseline import MAX_COUNTED, Baseline, gather_few, is_long_running
@@ -165,4 +164,4 @@ class ShortfallSearch:
 
 
 def _active(pods: Sequence[Pod]) -> list[Pod]:
-    return [pod for pod in pods if not is_finished(pod) and not pod["metadata"].get("deletionTimestamp")]
+    return list(filter(is_active, pods))

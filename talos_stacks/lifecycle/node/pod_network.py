@@ -11,6 +11,7 @@ from talos_stacks.clients.talos.pool import ClientPool, has_talos
 from talos_stacks.health.polling import WaitOptions, assume, label, poll_until, retry_unknown
 from talos_stacks.health.probes import QUICK_PROBE
 from talos_stacks.health.unmet import Unknown, Unmet
+from talos_stacks.health.workload.spec import SKIP
 from talos_stacks.lifecycle.node.kubernetes_node import poll_api, ready_api
 from talos_stacks.lifecycle.node.pod_probe import Connection, PodProbe
 from talos_stacks.lifecycle.node.spec import NodeRef
@@ -45,7 +46,7 @@ async def wait_for_pod_network(
         return unmet and Unmet(unmet.seen, f"{unmet.hint}; {consequence}", _WAITING_FOR)
 
     try:
-        await poll_api(client_pool, control_planes, subject, wait_options, check)
+        await poll_api(client_pool, control_planes, subject, wait_options, check, _describe_error)
     except KubernetesError as error:  # such as an admission policy, or an etcd alarm
         assume(Unknown.from_error(error), None, wait_options.report, unchecked)
     finally:
@@ -63,8 +64,13 @@ class PodNetworkWatch:
         self._probe = PodProbe([machine], control_planes, client_pool)
         self._noted: list[Connection] = []
 
-    async def note(self) -> bool:
-        """Note the connections, or warn. Return False if the node has none, because it is alone or not ready.
+    @property
+    def can_tell(self) -> bool:
+        """Whether `note` has found a connection that works."""
+        return bool(self._noted)
+
+    async def note(self) -> None:
+        """Note the connections, or warn. A node that is alone or not ready has none.
 
         This does not wait for Kubernetes, because the change may be its repair.
         """
@@ -73,7 +79,6 @@ class PodNetworkWatch:
         except (NotReady, KubernetesError) as error:
             answer = Unknown.from_error(error)
         self._noted = assume(answer, [], self._wait_options.report, f"{label(self._machine)}: {_UNCHECKED}")
-        return answer != []
 
     async def wait(self, seconds: float) -> None:
         """Wait until the noted connections work. Raises NotReady."""
@@ -86,26 +91,29 @@ class PodNetworkWatch:
 
     async def _find_connections(self) -> list[Connection] | Unknown:
         api = await ready_api(self._client_pool, self._control_planes, self._machine, QUICK_PROBE)
-        ready = [node for node in await nodes.nodes(api) if node.ready]
-        if len(ready) == 1 or not any(node.is_at(self._machine.address, self._machine.name) for node in ready):
-            return []
-        await self._probe.place(api)
-        connections = await self._probe.connect()
-        doubt = self._probe.find_doubt(connections)
-        return [each for each in connections if each.crosses_nodes] if doubt is None else doubt
-
-    async def _check(self) -> Unmet | None:
         try:
+            ready = [node for node in await nodes.nodes(api) if node.ready]
+            node = nodes.match({self._machine.name: self._machine.address}, ready).get(self._machine.name)
+            if node is None or len(ready) == 1:
+                return []
+            await self._probe.place(api)
             connections = await self._probe.connect()
         except KubernetesError as error:
+            if not error.is_transient:
+                raise
+            return Unknown.from_error(error)
+        own = [each for each in connections if any(map(each.involves, self._probe.subjects))]
+        return [each for each in own if each.crosses_nodes] or self._probe.explain(own)
+
+    async def _check(self) -> Unmet | None:
+        """Another control plane may go down meanwhile, so one working connection is enough if no other fails."""
+        try:
+            repeated = [each for each in await self._probe.connect() if each in self._noted]
+        except KubernetesError as error:
             return Unknown.from_error(error, _WAITING_FOR)
-        for noted in self._noted:
-            now = next((each for each in connections if each == noted), None)
-            if now is None:
-                return Unknown(f"the API server on {noted.server.name} does not answer", "", _WAITING_FOR)
-            if now.failure:
-                return Unmet(f"{now}; network.cniPorts has to list the ports of the CNI", "", _WAITING_FOR)
-        return None
+        if failed := next((each for each in repeated if each.failure), None):
+            return Unmet(f"{failed}; network.cniPorts has to list the ports of the CNI", "", _WAITING_FOR)
+        return None if repeated else Unknown("no API server answers", "", _WAITING_FOR)
 
 
 async def _check_joined(probe: PodProbe, api: Client) -> Unmet | None:
@@ -117,15 +125,28 @@ async def _check_joined(probe: PodProbe, api: Client) -> Unmet | None:
             seen = f"a pod on {node.name} gets no address" + (f" ({reason})" if reason else "")
             return Unmet(seen, "see the CNI's pod on that node")
     connections = await probe.connect()
-    if fault := _find_fault(probe, connections):
-        return Unmet(str(fault), _PORTS_HINT)
-    return probe.find_doubt(connections)
-
-
-def _find_fault(probe: PodProbe, connections: Sequence[Connection]) -> Connection | None:
-    """Return a failed connection, unless a network policy or a fault that an old node has anyway can explain it."""
-    reached = [each.node for each in connections if each.crosses_nodes]
+    if not any(each.crosses_nodes for each in connections):  # A network policy may forbid all of them.
+        return probe.explain(connections)
     failed = [each for each in connections if each.failure]
-    cut_off = [each.server for each in failed if not has_talos(each.server) and each.node.is_foreign]
-    faults = [each for each in failed if each.node in (*probe.subjects, *reached) and each.server not in cut_off]
-    return faults[0] if faults and reached else None
+    if fault := next((each for each in failed if not _may_be_old_fault(each, probe, connections)), None):
+        return Unmet(str(fault), _PORTS_HINT)
+    if failed:
+        return Unknown(f"{failed[0]}, which may be a fault of the older node alone", "")
+    return None if all(probe_pods.address_of(pod) for _, pod in probe.pods) else probe.explain(connections)
+
+
+def _may_be_old_fault(failed: Connection, probe: PodProbe, connections: Sequence[Connection]) -> bool:
+    """Return whether an older node can explain a failed connection. Its removal would then be the repair."""
+    reached = [each.node for each in connections if each.crosses_nodes]
+    foreign = [node for node in probe.nodes if node.is_foreign]
+    is_last_machine = len(foreign) == 1 and failed.involves(foreign[0])
+    is_unreachable = failed.node not in (*probe.subjects, *reached)
+    has_cut_off_server = not has_talos(failed.server) and any(
+        each.failure and each.server == failed.server and each.node.is_foreign and each.node in reached
+        for each in connections
+    )
+    return is_last_machine or is_unreachable or has_cut_off_server
+
+
+def _describe_error(error: KubernetesError) -> str:
+    return f"the test of the pod network with pods in kube-system fails, which {SKIP}=1 skips: {error}"

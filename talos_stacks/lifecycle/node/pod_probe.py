@@ -33,6 +33,10 @@ class Connection:
         """Whether it shows traffic between two nodes."""
         return not self.failure and not self.node.is_at(self.server.address, self.server.name)
 
+    def involves(self, node: Node) -> bool:
+        """Return whether a Node is one of its two ends."""
+        return node == self.node or node.is_at(self.server.address, self.server.name)
+
     def __str__(self) -> str:
         return f"{self.server.name} cannot reach a pod on {self.node.name}: {self.failure}"
 
@@ -41,7 +45,8 @@ class PodProbe:
     """The probe pods of one check. Only one may exist at a time. Methods raise KubernetesError.
 
     Attributes:
-        subjects: The Nodes to test, once `place` has found them.
+        nodes: All Nodes, once `place` has read them.
+        subjects: The Nodes to test.
         pods: The pods on those Nodes and on one other, each with its Node.
     """
 
@@ -50,12 +55,13 @@ class PodProbe:
         self._control_planes = control_planes
         self._client_pool = client_pool
         self._has_begun = False
+        self.nodes: list[Node] = []
         self.subjects: list[Node] = []
         self.pods: list[tuple[Node, Pod]] = []
 
     async def place(self, api: Client) -> None:
         """Create the missing pods, and read the others again. Those of an interrupted run prove nothing."""
-        listed = list(await nodes.nodes(api))
+        listed = self.nodes = list(await nodes.nodes(api))
         self.subjects = list(nodes.match({each.name: each.address for each in self._machines}, listed).values())
         probed = [*self.subjects, *_choose_reference([node for node in listed if node not in self.subjects])]
         if not self._has_begun:
@@ -76,14 +82,12 @@ class PodProbe:
         targets = [(node, pod) for node, pod in self.pods if probe_pods.address_of(pod)]
         return await gather_few(attempt(*server, *target) for server in ready for target in targets)
 
-    def find_doubt(self, connections: Sequence[Connection]) -> Unknown | None:
-        """Return why these connections say too little. A network policy can forbid all of them."""
+    def explain(self, connections: Sequence[Connection]) -> Unknown:
+        """Say why these connections prove nothing: a pod has no address, or none of them crosses nodes."""
         for node, pod in self.pods:
             if not probe_pods.address_of(pod):
                 reason = probe_pods.rejection(pod) or "it is pending"
                 return Unknown(f"the probe pod on {node.name} has no address: {reason}", "")
-        if any(each.crosses_nodes for each in connections):
-            return None
         reason = next((f" ({each.failure})" for each in connections if each.failure), "")
         return Unknown(f"no API server reaches a pod on another node{reason}", "")
 

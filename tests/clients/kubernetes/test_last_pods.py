@@ -18,14 +18,18 @@ def gather_on_w1(memory, kind="Deployment", replicas=2):
     return shop
 
 
-async def drain_w1(memory, shop, timeout=300):
-    """Return the lowest number of ready pods after an eviction, and the seconds that the drain took."""
-    counts, start = [], memory.clock.now
-    memory.after("evict", lambda: counts.append(len(memory.workloads.ready_on(shop))), times=ALWAYS)
+async def start_drain(memory, timeout=300):
     memory.kubernetes.cordon("w1")
     async with memory.client_pool() as client_pool:
         api = await ready_api(client_pool, memory.control_planes, memory["w1"].ref, memory.wait_options())
         await drain(api, "w1", timeout=timeout, report=memory.report)
+
+
+async def drain_w1(memory, shop, timeout=300):
+    """Return the lowest number of ready pods after an eviction, and the seconds that the drain took."""
+    counts, start = [], memory.clock.now
+    memory.after("evict", lambda: counts.append(len(memory.workloads.ready_on(shop))), times=ALWAYS)
+    await start_drain(memory, timeout)
     assert "w1" not in memory.workloads.ready_on(shop)
     return min(counts), memory.clock.now - start
 
@@ -36,7 +40,7 @@ async def test_workload_on_one_node_always_has_a_ready_pod(memory, kind, replica
     assert lowest >= 1
     assert 10 <= seconds < 15
     assert memory.warnings == []
-    assert any(f"it stays until {kind} default/shop has a ready pod on another Node" in line for line in memory.lines)
+    assert any(f"it stays until {kind} default/shop has another ready pod" in line for line in memory.lines)
 
 
 async def test_pod_with_the_highest_ordinal_goes_last(memory):
@@ -63,7 +67,7 @@ async def test_replacement_that_fits_nowhere_causes_a_warning_and_no_delay(memor
     _, seconds = await drain_w1(memory, shop)
     assert seconds < 5
     (warning,) = memory.warnings
-    assert "evicting the last ready pod of Deployment default/shop, although" in warning
+    assert "no longer sparing the last ready pod of Deployment default/shop" in warning
     assert "is not scheduled: Unschedulable" in warning
 
 
@@ -101,3 +105,57 @@ async def test_drain_times_out_if_kubernetes_fails_while_a_pod_stays(memory):
     memory.clock.later(5, lambda: memory.fail("list pods", HttpError(503)))
     with pytest.raises(DrainError, match="cannot list pods"):
         await drain_w1(memory, shop, 30)
+
+
+@pytest.mark.parametrize("start_seconds", [0, 10])
+async def test_replacement_that_tolerates_the_cordon_and_returns_to_the_node_counts(memory, start_seconds):
+    memory.workloads.label("w1", pool="web")
+    placement = {"nodeSelector": {"pool": "web"}, "tolerations": [{"operator": "Exists"}]}
+    memory.workloads.add("shop", one_per_node=False, **placement)
+    memory.workloads.start_seconds, start = start_seconds, memory.clock.now
+    await start_drain(memory)
+    assert memory.clock.now - start < start_seconds + 5
+    assert len(memory.requests("evict shop-*")) == 2
+    assert memory.warnings == []
+
+
+async def test_failed_pod_on_another_node_is_no_reason_to_wait(memory):
+    shop = gather_on_w1(memory)
+    metadata = memory.workloads.pods_of(shop)[0]["metadata"] | {"name": "dead", "uid": "dead"}
+    dead = {"metadata": metadata, "spec": {"nodeName": "w2"}, "status": {"phase": "Failed"}}
+    listed = memory.workloads.pods_of
+    memory.workloads.pods_of = lambda controller: [pod for pod in listed(controller) if pod is not dead]
+    memory.kubernetes.add("pods", dead)
+    memory.kubernetes.cordon("w2")
+    assert (await drain_w1(memory, shop))[1] < 5
+
+
+async def test_one_replacement_that_can_be_scheduled_is_awaited(memory):
+    shop = gather_on_w1(memory, replicas=3)
+    memory.workloads.capacity = 1
+    assert (await drain_w1(memory, shop))[0] == 1
+    assert memory.warnings == []
+
+
+async def test_replacement_that_does_not_exist_yet_is_awaited(memory):
+    shop = gather_on_w1(memory)
+    memory.workloads.is_manager_running = False
+    memory.clock.later(5, lambda: setattr(memory.workloads, "is_manager_running", True))
+    assert (await drain_w1(memory, shop))[0] == 1
+
+
+async def test_pods_of_an_operator_are_left_to_it(memory):
+    assert (await drain_w1(memory, gather_on_w1(memory, "Database")))[1] < 5
+
+
+async def test_pods_that_are_not_ready_are_not_spared(memory):
+    shop = gather_on_w1(memory)
+    memory.workloads.broken["w1"] = "no sandbox"
+    assert (await drain_w1(memory, shop))[1] < 5
+    assert not memory.requests("get deployments/shop")
+
+
+async def test_pods_of_a_deleted_controller_are_not_spared(memory):
+    shop = gather_on_w1(memory)
+    memory.fail("get deployments/shop", HttpError(404))
+    assert (await drain_w1(memory, shop))[1] < 5

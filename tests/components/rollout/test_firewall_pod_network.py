@@ -37,6 +37,7 @@ def has_firewall(memory, name):
 @pytest.fixture
 def memory(stack):
     memory = stack.deploy(control_planes=1, workers=3)
+    memory.workloads.label("cp1", **{"node-role.kubernetes.io/control-plane": ""})
     yield memory
     assert not [name for name in memory.kubernetes.pods if "probe" in name]
 
@@ -116,3 +117,51 @@ async def test_only_node_gets_the_change_without_a_warning(stack):
     await stack.apply_config("cp1")
     assert has_firewall(memory, "cp1")
     assert not stack.has_warned("pod network")
+
+
+@pytest.mark.parametrize("obstacle", ["first connection fails", "first pod is rejected", "other node is slow"])
+async def test_brief_obstacle_does_not_let_the_change_pass_unchecked(stack, memory, obstacle):
+    if obstacle == "first connection fails":
+        memory.fail("connect *-w1", HttpError(503, "connect: no route to host"), times=1)
+    elif obstacle == "first pod is rejected":
+        memory.fail("create pods/*", HttpError(503), times=1)
+    else:
+        memory.workloads.silent.add("w2")
+    memory.workloads.cut = ClosedPorts(memory, "w1")
+    stack.start_update(BLOCK)
+    with pytest.raises(pulumi.RunError, match="cannot reach a pod on w1"):
+        await stack.apply_config("w1")
+
+
+async def test_check_that_proves_nothing_is_repeated_on_the_next_node(stack, memory):
+    memory.fail("create pods/*", HttpError(403), times=1)
+    memory.workloads.cut = ClosedPorts(memory, "w2")
+    stack.start_update(BLOCK)
+    await stack.apply_config("w1")
+    with pytest.raises(pulumi.RunError, match="cannot reach a pod on w2"):
+        await stack.apply_config("w2")
+
+
+async def test_fault_of_another_node_does_not_revert_the_change(stack, memory):
+    memory.before(
+        "connect", lambda: has_firewall(memory, "w1") and memory.workloads.cut.append({"cp1", "w2"}), times=ALWAYS
+    )
+    stack.start_update(BLOCK)
+    await stack.apply_config("w1")
+    assert has_firewall(memory, "w1")
+
+
+async def test_other_workers_of_the_batch_do_not_repeat_a_reverted_change(stack, memory):
+    memory.workloads.cut = ClosedPorts(memory, "w1", "w2", "w3")
+    stack.start_update(BLOCK, rollout={"workersAtOnce": 3})
+    results = await asyncio.gather(*map(stack.apply_config, ("w1", "w2", "w3")), return_exceptions=True)
+    assert all(isinstance(result, pulumi.RunError) for result in results)
+    assert sum("trying its network change" in line for line in stack.log["info"]) == 1
+
+
+async def test_node_must_still_pass_its_health_gate(stack, memory):
+    memory.before("connect", lambda: memory["w1"].services.update(kubelet=("Failed", False, "it has stopped")))
+    stack.start_update(BLOCK, ROUTE)
+    with pytest.raises(pulumi.RunError, match=r"the node failed its health gate: .*kubelet"):
+        await stack.apply_config("w1")
+    assert "w1" in probed_nodes(memory)

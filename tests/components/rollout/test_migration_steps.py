@@ -15,6 +15,7 @@ from talos_stacks.components.update.machines import finish_update
 from talos_stacks.clients.kubernetes.nodes import UNINITIALIZED
 from talos_stacks.clients.talos import NotReady
 from talos_stacks.deployed.state import DeployedState
+from talos_stacks.health.unmet import Unknown
 from talos_stacks.health.workload.spec import SKIP
 from talos_stacks.migration.kubeadm.preflight import LISTS, token
 from talos_stacks.topology import load
@@ -154,7 +155,8 @@ async def test_successor_that_is_cut_off_from_the_pod_network_stops_the_next_rem
     with pytest.raises(NotReady, match="master-1 cannot reach a pod on node-1"):
         await steps.before_removal("node-2")
     steps.replace("node-2")
-    with pytest.raises(pulumi.RunError, match="master-1 cannot reach a pod on node-1"):
+    steps.memory.workloads.cut = [{"cp-0", "node-1"}]
+    with pytest.raises(pulumi.RunError, match="cp-0 cannot reach a pod on node-1"):
         await steps.end_update()
     steps.memory.workloads.cut = []
     await steps.end_update()
@@ -165,6 +167,15 @@ async def test_dead_machine_is_removed_although_the_pod_network_is_broken(steps)
     steps.damage("node-1", "not ready")
     await steps.before_removal("node-1")
     assert not steps.memory.requests("connect")
+
+
+async def test_pod_network_is_checked_if_it_is_unknown_whether_the_machine_is_dead(steps, monkeypatch):
+    steps.label("master-1", {"node-role.kubernetes.io/control-plane": ""})
+    unknown = AsyncMock(return_value=Unknown("no answer", ""))
+    monkeypatch.setattr("talos_stacks.components.rollout.migration_successors.has_ready_node", unknown)
+    steps.memory.workloads.cut = [{"cp-0", "master-1"}]
+    with pytest.raises(NotReady, match="master-1 cannot reach a pod on cp-0"):
+        await steps.before_removal("node-1")
 
 
 async def test_one_update_probes_the_pod_network_of_each_node_once(steps):

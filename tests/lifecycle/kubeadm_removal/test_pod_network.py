@@ -9,6 +9,7 @@ from talos_stacks.lifecycle.kubeadm_removal.spec import KubeadmRemoval
 from tests.lifecycle.kubeadm_removal.migration import Migration
 from tests.memory_cluster.errors import HttpError
 
+CONTROL_PLANE = "node-role.kubernetes.io/control-plane"
 NO_BRIDGE = 'plugin type="flannel" failed (add): failed to find plugin "bridge" in path [/opt/cni/bin]'
 
 
@@ -91,9 +92,10 @@ async def test_connection_to_a_pod_on_the_same_node_does_not_rule_out_a_network_
 
 
 @pytest.mark.parametrize("old", ["old-worker", "old2"])
-async def test_kubeadm_machine_without_a_working_pod_network_blocks_nothing(migration, memory, old):
+async def test_kubeadm_machine_without_a_working_pod_network_only_causes_a_warning(migration, memory, old):
     memory.workloads.cut = [{old, other} for other in memory.machines if other != old]
     await remove_worker(migration)
+    assert "which may be a fault of the older node alone" in memory.warnings[0]
 
 
 async def test_api_server_that_is_down_blocks_nothing(migration, memory):
@@ -117,7 +119,7 @@ async def test_full_node_only_causes_a_warning(migration, memory):
 
 async def test_check_does_not_pass_while_kubernetes_fails(migration, memory):
     memory.fail("create pods/*", HttpError(503))
-    await assert_blocked(migration, "Kubernetes to accept a request")
+    await assert_blocked(migration, f"the test of the pod network .* which {SKIP}=1 skips")
 
 
 async def test_pod_of_an_interrupted_run_proves_nothing(migration, memory):
@@ -147,4 +149,62 @@ async def test_stack_without_the_workload_check_gets_no_probe_pods(migration, me
     memory.after("cordon", lambda: memory.clock.later(1, lambda: migration.power_off("old-worker")))
     await remove_kubeadm_machine(removal, memory.credentials, memory.report)
     assert "delete nodes/old-worker" in memory.changes
+    assert not memory.requests("create pods/*")
+
+
+@pytest.mark.parametrize("error", ["i/o timeout", "connect: no route to host"])
+async def test_successor_that_nothing_reaches_keeps_the_old_machine(migration, memory, error):
+    memory.workloads.cut = [{"w1", other} for other in memory.machines]
+    memory.workloads.dial_error = error
+    await assert_blocked(migration, "cannot reach a pod on w1")
+
+
+async def test_broken_old_worker_does_not_hide_a_firewall_of_the_old_control_planes(migration, memory):
+    memory.workloads.cut = [{"old1", "w1"}, *({"old-worker", other} for other in memory.machines)]
+    await assert_blocked(migration, "old1 cannot reach a pod on w1")
+
+
+async def test_last_kubeadm_machine_is_removed_although_it_is_cut_off(memory):
+    migration = Migration(memory, kubeadm=1, talos=3)
+    del memory.kubernetes.nodes["old-worker"]
+    memory.workloads.cut = [{"old1", other} for other in memory.machines if other != "old1"]
+    await migration.remove("old1", successor="cp3", timeout=60)
+    assert "old1" not in memory.kubernetes.nodes
+    assert "cannot check the pod network" in memory.warnings[0]
+
+
+async def test_old_worker_that_cannot_create_a_pod_only_causes_a_warning(migration, memory):
+    memory.workloads.broken["old-worker"] = NO_BRIDGE
+    await remove_worker(migration)
+    assert "the probe pod on old-worker has no address: it is pending" in memory.warnings[0]
+
+
+async def test_slow_old_worker_is_awaited(migration, memory):
+    memory.workloads.silent.add("old-worker")
+    memory.clock.later(8, memory.workloads.silent.clear)
+    await remove_worker(migration)
+    assert memory.warnings == []
+
+
+@pytest.mark.parametrize("obstacle", ["not ready", "windows", "control plane"])
+async def test_reference_is_a_ready_linux_worker(migration, memory, obstacle):
+    memory.add("a-first", "worker", has_talos=False)
+    if obstacle == "not ready":
+        memory.kubernetes.set_ready("a-first", False)
+    else:
+        label = {"kubernetes.io/os": "windows"} if obstacle == "windows" else {CONTROL_PLANE: ""}
+        memory.workloads.label("a-first", **label)
+    await remove_worker(migration)
+    assert [pod["spec"]["nodeName"] for pod in memory.requests("create pods/*")] == ["w1", "old-worker"]
+
+
+async def test_probe_pod_needs_no_registry_and_no_untainted_node_and_leaves_at_once(migration, memory):
+    await remove_worker(migration)
+    spec = memory.requests("create pods/*")[0]["spec"]
+    assert spec["containers"][0]["imagePullPolicy"] == "Never"
+    assert (spec["tolerations"], spec["terminationGracePeriodSeconds"]) == ([{"operator": "Exists"}], 0)
+
+
+async def test_successor_at_the_same_address_is_not_probed_before_it_exists(migration, memory):
+    await migration.remove("old-worker")
     assert not memory.requests("create pods/*")
