@@ -5,7 +5,9 @@ import asyncio
 import pulumi
 import pytest
 
+from talos_stacks.clients.talos import NotReady
 from talos_stacks.health.workload.spec import SKIP
+from talos_stacks.lifecycle.node.pod_network import PodNetworkWatch
 from tests.memory_cluster.calls import ALWAYS
 from tests.memory_cluster.errors import HttpError, LostConnectionError
 
@@ -165,3 +167,14 @@ async def test_node_must_still_pass_its_health_gate(stack, memory):
     with pytest.raises(pulumi.RunError, match=r"the node failed its health gate: .*kubelet"):
         await stack.apply_config("w1")
     assert "w1" in probed_nodes(memory)
+
+
+async def test_connections_do_not_pass_while_no_api_server_is_ready(memory):
+    async with memory.client_pool() as client_pool:
+        watch = PodNetworkWatch(memory["w1"].ref, memory.control_planes, client_pool, memory.wait_options())
+        await watch.note()
+        memory.fail("readyz", HttpError(500))
+        with pytest.raises(NotReady, match="no API server answers"):
+            await watch.wait(10)
+        memory.clear_hooks()
+        await watch.aclose()
