@@ -244,7 +244,10 @@ class Workloads:
             pod["status"]["podIP"] = f"10.244.{list(self._cluster.machines).index(name)}.2"
 
     def _report_failed_sandbox(self, pod):
-        uid, message = pod["metadata"]["uid"], self.broken[pod["spec"]["nodeName"]]
+        """The message begins as with containerd 2.1.9."""
+        uid, reason = pod["metadata"]["uid"], self.broken[pod["spec"]["nodeName"]]
+        start = "Failed to create pod sandbox: rpc error: code = Unknown desc = failed to setup network for sandbox"
+        message = f'{start} "{_digest(uid)}": {reason}'
         event = {"reason": "FailedCreatePodSandBox", "message": message, "type": "Warning"}
         metadata = {"name": uid, "namespace": pod["metadata"]["namespace"]}
         self._kubernetes.add("events", event | {"metadata": metadata, "involvedObject": {"uid": uid}})

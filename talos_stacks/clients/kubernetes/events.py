@@ -1,7 +1,12 @@
 """Read the events of an object."""
 
+import re
+
 from talos_stacks.clients.kubernetes.client import Client
 from talos_stacks.clients.kubernetes.objects import Object
+
+_SANDBOX = re.compile(r'Failed to create pod sandbox: rpc error: .*? for sandbox "[0-9a-f]+": ')
+"""What precedes the error of a CNI. It would fill all the room that a message has."""
 
 
 async def last_warning(client: Client, obj: Object) -> str:
@@ -10,4 +15,4 @@ async def last_warning(client: Client, obj: Object) -> str:
     path = f"/api/v1/namespaces/{metadata.get('namespace', 'default')}/events"
     events = (await client.get(path, fieldSelector=f"involvedObject.uid={metadata.get('uid')},type=Warning"))["items"]
     latest = max(events, key=lambda event: event.get("lastTimestamp") or event.get("eventTime") or "", default=None)
-    return f"{latest.get('reason')}: {latest.get('message')}" if latest else ""
+    return f"{latest.get('reason')}: {_SANDBOX.sub('', str(latest.get('message')))}" if latest else ""

@@ -19,7 +19,7 @@ from talos_stacks.masking import masked_line
 
 _WAITING_FOR = "the pod network"
 _UNCHECKED = "cannot check the pod network"
-_MAX_MESSAGE = 300  # characters
+_MAX_MESSAGE = 200  # characters
 _PORTS_HINT = (
     "see the CNI's pods on both nodes, and check that network.cniPorts and the firewalls or security groups of the old"
     " machines admit the CNI's traffic"
