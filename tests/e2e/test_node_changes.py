@@ -1,5 +1,6 @@
 """Add, retire, replace and rename the nodes of a running cluster. The tests run in order on one cluster."""
 
+import re
 from collections.abc import Iterator
 
 import pytest
@@ -108,7 +109,7 @@ def test_deleted_node_entries_are_rejected_together_by_name(cluster: Rehearsal) 
 def test_control_planes_and_worker_join_through_the_firewall(cluster: Rehearsal) -> None:
     cluster.topology["firewall"] = {"talosApi": ["127.0.0.0/8"], "kubernetesApi": ["127.0.0.0/8"]}
     cluster.save()
-    cluster.up()
+    assert re.search("cannot check the pod network: .*the lab creates pods only with", cluster.up())
     cluster.topology["nodes"] += map(new_node, ("lab-controlplane-04", "lab-controlplane-05", "lab-worker-03"))
     cluster.save()
     cluster.up()
