@@ -163,6 +163,8 @@ def assert_migrated(rehearsal: Rehearsal, before: Json, process_data: Iterable[t
     """
     assert_nothing_lost(rehearsal, before, rehearsal.node("cp-1")["address"])
     assert rehearsal.machines_with("etcd-bootstrap") == ["master-1"]
+    output = up_log(rehearsal).read_text()
+    assert "waiting for the pod network" in output and "cannot check the pod network" not in output
     exposed = [*leftover_files(rehearsal.run.folder, rehearsal.project), *process_data]
     assert up_log(rehearsal).name in dict(exposed), "the output of the updates must be searched too"
     assert leaks(secrets_of(rehearsal), exposed) == []
