@@ -24,6 +24,7 @@ from tests.e2e.support.leaks import ProcessWatcher
 from tests.e2e.support.pod_monitor import monitor_pods
 from tests.e2e.support.probing import monitor_readyz
 from tests.e2e.support.rehearsal import Json, Rehearsal, example_topology
+from tests.versions import INSTALLED_KUBERNETES
 from tests.waiting import eventually
 
 pytestmark = [pytest.mark.stack, pytest.mark.xdist_group("kubernetes")]
@@ -92,6 +93,7 @@ def on_openstack(migration: Rehearsal, _: Json) -> None:
     The nodes start on Talos 1.14, whose API servers can read encrypted Secrets before they write them.
     """
     migration.topology = topology = example_topology("takeover")
+    topology["versions"]["kubernetes"] = INSTALLED_KUBERNETES
     topology["nodes"][0] |= {"name": "master-1", "address": "10.30.0.11"}
 
 
