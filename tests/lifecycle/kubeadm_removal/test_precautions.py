@@ -37,12 +37,16 @@ async def test_control_plane_is_drained_and_off_before_it_leaves_etcd(migration,
 
 @pytest.mark.parametrize(
     ("name", "successor", "advice"),
-    [("old1", "cp1", "replacing it with cp1 (192.0.2.1)"), ("old1", "", "removing it"), ("old-worker", "w1", "Node")],
+    [
+        ("old1", "cp1", "replacing it with cp1 (192.0.2.1)"),
+        ("old1", "", "removing it"),
+        ("old-worker", "w1", "removing it from any load balancer for NodePorts"),
+    ],
 )
 async def test_shutdown_request_says_how_to_change_the_load_balancer(migration, memory, name, successor, advice):
     await migration.remove(name, successor=successor)
     (request,) = (line for line in memory.lines if "ready for shutdown" in line)
-    assert advice in request and ("load balancer" in request) == (name == "old1")
+    assert advice in request and "load balancer" in request
 
 
 async def test_one_of_two_voters_leaves_etcd_before_it_is_off(memory):

@@ -149,8 +149,8 @@ async def test_control_plane_is_erased_during_an_etcd_alarm(memory):
 async def test_successor_of_a_kubeadm_node_needs_its_daemon_sets(memory, works):
     old = memory.add("old1", "worker", has_talos=False)
     memory.workloads.add("agent", "DaemonSet")
-    if not works:
-        memory.workloads.broken["w1"] = "no network"
+    if not works:  # Any earlier, and the pod network check would keep the old machine.
+        memory.after("cordon old1", lambda: memory.workloads.broken.update(w1="no network"))
     memory.after("cordon old1", lambda: memory.clock.later(1, old.power_off))
     removal = memory.task(KubeadmRemoval, "old1", successor=memory["w1"].ref, timeout=60)
     if works:
