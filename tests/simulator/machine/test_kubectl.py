@@ -91,6 +91,20 @@ async def test_unsupported_query_is_rejected(cluster: Lab, query: str, message: 
     assert (response.status, response.json()["message"]) == (400, message)
 
 
+@pytest.mark.parametrize(
+    ("path", "plural"),
+    [
+        ("/api/v1/namespaces/kube-system/pods", "pods"),
+        ("/api/v1/persistentvolumes", "persistentvolumes"),
+        ("/apis/apps/v1/namespaces/kube-system/deployments", "deployments"),
+    ],
+)
+async def test_write_to_a_fixed_list_is_rejected(cluster: Lab, path: str, plural: str) -> None:
+    response = await get(cluster, path, method="POST", body={"metadata": {"name": "new"}})
+    assert response.status == 405
+    assert response.json()["message"] == f"the lab creates {plural} only with LAB_KUBERNETES=real"
+
+
 @pytest.fixture
 def kubectl(cluster: Lab, tmp_path: Path) -> Kubectl:
     if not KUBECTL:

@@ -240,8 +240,8 @@ class KubeApi:
         return _NOT_FOUND
 
     async def _list(self, path: str, request: Request) -> Response:
-        if request.method != "GET" and path.endswith("/pods"):
-            return failure(405, "the lab creates pods only with LAB_KUBERNETES=real")
+        if request.method != "GET":
+            return failure(405, f"the lab creates {path.rpartition('/')[2]} only with LAB_KUBERNETES=real")
         version = "/".join(path.split("/")[2:4]) if path.startswith("/apis/") else "v1"
         if path == _NODES and (error := selectors.unsupported_query_error(request.query)):
             return failure(400, error)
