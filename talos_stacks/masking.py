@@ -42,6 +42,8 @@ _AFTER_ESCAPE = r"(?<=%\w\w)|(?<=\\x\w\w)|(?<=\\u\w{4})"
 """The last digit of an escape, such as %20, is not the start of a longer address."""
 _STRUCTURE = re.compile(r"-----|.*:$|(?:- )?(?:apiVersion|kind|name|namespace|type): ")
 """The lines that a secret shares with public files: the frame of PEM, a section of YAML, and a Kubernetes header."""
+_ESCAPE_SEQUENCE = re.compile(r"(?:\x1b\[|\x9b)[0-?]*[ -/]*[@-~]|\x1b\][^\x07\x1b]*(?:\x07|\x1b\\)")
+"""A terminal's command to set a color or move the cursor, or to set a title or a link."""
 _OWN_NAME = "talos-stacks"
 """A likely user name for a BMC. Masking it would break every command in a hint, and the marker of a comment."""
 _GO_JSON = str.maketrans({character: f"\\u{ord(character):04x}" for character in "<>&"})
@@ -125,8 +127,12 @@ def mask(text: str) -> str:
 
 
 def masked_line(text: str, limit: int) -> str:
-    """Return a message from another system as one masked line of at most ``limit`` characters."""
-    return " ".join(mask(text).split())[:limit]
+    """Return a message from another system as one masked line of at most ``limit`` characters.
+
+    The line has no escape sequences or control characters. Their removal can join a secret, so it is masked twice.
+    """
+    line = " ".join(_ESCAPE_SEQUENCE.sub("", mask(text)).split())
+    return mask("".join(filter(str.isprintable, line)))[:limit]
 
 
 def mask_json(value: Any) -> Any:

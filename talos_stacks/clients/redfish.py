@@ -21,7 +21,7 @@ from sushy.connector import Connector
 
 from talos_stacks.clients import redfish_vendors as vendors
 from talos_stacks.clients.rejected_logins import find_rejection, record_rejection
-from talos_stacks.masking import MASK, mask
+from talos_stacks.masking import MASK, masked_line
 
 _CONNECT_TIMEOUT = 10
 _READ_TIMEOUT = 180
@@ -266,7 +266,7 @@ class Redfish:
 
     def _printable(self, value: object) -> str:
         text = str(value).replace(self._password, MASK) if self._password else str(value)
-        return "".join(filter(str.isprintable, " ".join(mask(text).split())))[:_MAX_MESSAGE]
+        return masked_line(text, _MAX_MESSAGE)
 
 
 def _loaded(drives: list[Any]) -> list[Any]:
