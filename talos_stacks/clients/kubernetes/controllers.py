@@ -1,7 +1,7 @@
 """Read the controller of a pod, and list that controller's pods, whatever its kind."""
 
 from collections.abc import AsyncIterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from talos_stacks.clients.kubernetes.client import Client
 from talos_stacks.clients.kubernetes.objects import Object, Objects, Reference, Resource
@@ -18,6 +18,10 @@ _OPERATORS = {
     "Exists": "{key}",
     "DoesNotExist": "!{key}",
 }
+_VM_INSTANCE = ("kubevirt.io", "VirtualMachineInstance")
+_SHARE_MANAGER = ("longhorn.io", "ShareManager")
+SERVER_KINDS = frozenset({_VM_INSTANCE, _SHARE_MANAGER})
+"""The groups and kinds whose pods have the restart policy Never only because their operator replaces a failed pod."""
 
 
 def controllers_of(pod: Pod) -> list[Reference]:
@@ -53,7 +57,13 @@ class Controller:
 
     @property
     def wanted(self) -> int | None:
-        """How many pods it wants, if it says so. CloudNativePG calls them instances."""
+        """How many pods it wants, if it says so. CloudNativePG calls them instances, and Strimzi lists them."""
+        if (self.reference.group, self.found.get("kind")) == ("kubevirt.io", "VirtualMachine"):
+            return int(self._is_vm_wanted)
+        if (self.reference.group, self.found.get("kind")) == _SHARE_MANAGER:
+            return int(self._status.get("state") != "stopped")  # It stops once no pod uses its volume.
+        if isinstance(pods := self.spec.get("pods"), list):
+            return len(pods)
         counts = (self.spec.get("replicas"), self.spec.get("instances"))
         return next((count for count in counts if isinstance(count, int)), None)
 
@@ -76,8 +86,20 @@ class Controller:
             terms.append(_OPERATORS[item["operator"]].format(key=item["key"], values=",".join(item.get("values", ()))))
         return ",".join(terms)
 
+    @property
+    def _status(self) -> Object:
+        return self.found.get("status") or {}
+
+    @property
+    def _is_vm_wanted(self) -> bool:
+        """A VM that always runs is Stopped for a moment between two instances. A paused VM has no ready pod."""
+        state = self._status.get("printableStatus")
+        if state == "Stopped":
+            return self.spec.get("runStrategy") == "Always" or self.spec.get("running") is True
+        return state != "Paused"
+
     def _reported(self, name: str) -> int:
-        count = (self.found.get("status") or {}).get(name)
+        count = self._status.get(name)
         return count if isinstance(count, int) else 0
 
 
@@ -89,11 +111,19 @@ class Controllers:
         self._objects = Objects(client)
 
     async def get(self, reference: Reference) -> Controller | None:
-        """Return a controller, or None if it is deleted or being deleted."""
+        """Return a controller, or None if it is deleted or being deleted.
+
+        KubeVirt deletes the instance of a VM whenever its pod ends, so the VirtualMachine of that name stands for it.
+        """
+        is_instance = (reference.group, reference.kind) == _VM_INSTANCE
+        found = await self._find(replace(reference, kind="VirtualMachine")) if is_instance else None
+        found = found or await self._find(reference)
+        return Controller(reference, found) if found and not found["metadata"].get("deletionTimestamp") else None
+
+    async def _find(self, reference: Reference) -> Object | None:
         resource = _APPS.get(reference.kind) if reference.group == "apps" else None
         resource = resource or await self._objects.resource(reference.group, reference.kind)
-        found = await self._objects.get(resource.path(reference.namespace, reference.name)) if resource else None
-        return Controller(reference, found) if found and not found["metadata"].get("deletionTimestamp") else None
+        return await self._objects.get(resource.path(reference.namespace, reference.name)) if resource else None
 
     async def pods(self, reference: Reference, selector: str, **query: str) -> AsyncIterator[Pod]:
         """Yield the pods of a controller, a page at a time. ``selector`` only narrows the search."""

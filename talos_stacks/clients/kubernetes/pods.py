@@ -69,6 +69,11 @@ def is_unschedulable(pod: Pod) -> bool:
     return _condition(pod, "PodScheduled").get("status") == "False"
 
 
+def has_negative_priority(pod: Pod) -> bool:
+    """Return whether every ordinary pod may take a pod's room. Placeholders that reserve room have such a priority."""
+    return bool((pod["spec"].get("priority") or 0) < 0)
+
+
 def is_in_crash_loop(pod: Pod) -> bool:
     """Return whether a container has ended soon after its last start, and has not yet run for twice as long again.
 
@@ -86,9 +91,16 @@ def is_in_crash_loop(pod: Pod) -> bool:
     return False
 
 
-def describe(pod: Pod) -> str:
-    """Name a pod, and say how far it has come."""
+def name_of(pod: Pod) -> str:
+    """Name a pod, and its Node if it has one: ``pod default/web-0 on w1``."""
     name = f"pod {pod['metadata']['namespace']}/{pod['metadata']['name']}"
+    node = (pod.get("spec") or {}).get("nodeName")
+    return f"{name} on {node}" if node else name
+
+
+def describe(pod: Pod) -> str:
+    """Name a pod and its Node, and say how far the pod has come."""
+    name = name_of(pod)
     if reason := failure(pod):
         return f"{name} fails: {reason}"
     status = pod.get("status") or {}

@@ -2,7 +2,7 @@
 
 import asyncio
 from collections import defaultdict
-from collections.abc import Awaitable, Collection, Iterable, Sequence
+from collections.abc import Awaitable, Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass
 from enum import Enum, auto
 from typing import TypeVar
@@ -11,13 +11,12 @@ from talos_stacks.clients.kubernetes import Client, KubernetesError, Node
 from talos_stacks.clients.kubernetes.controllers import Controller, Controllers, controllers_of
 from talos_stacks.clients.kubernetes.objects import Reference
 from talos_stacks.clients.kubernetes.placement import is_pinned
-from talos_stacks.clients.kubernetes.pods import Pod, is_serving, pods_on
+from talos_stacks.clients.kubernetes.pods import Pod, has_negative_priority, is_serving, pods_on
 from talos_stacks.clients.kubernetes.volumes import has_local_volume
+from talos_stacks.health.workload.counting import count_pods, is_long_running
 
 T = TypeVar("T")
 
-MAX_COUNTED = 10
-"""Above this number of ready pods, a controller's own count is used. It can lag, but its pods may fill the cluster."""
 _CONCURRENCY = 8
 
 
@@ -49,15 +48,27 @@ class Baseline:
         return self.controller.kind in ("DaemonSet", "Pod")
 
 
-async def read_baselines(api: Client, node: Node, excluded: Collection[str], loss: Loss) -> list[Baseline]:
-    """Return the baselines of a Node's controllers, outside the ``excluded`` namespaces. Raises KubernetesError."""
+async def read_baselines(
+    api: Client, node: Node, excluded: Collection[str], loss: Loss, warn: Callable[[str], None] | None = None
+) -> list[Baseline]:
+    """Return the baselines of a Node's controllers, outside the ``excluded`` namespaces. Raises KubernetesError.
+
+    ``warn`` gets a message for each controller that is left out because of its priority.
+    """
     by_controller: dict[Reference, list[Pod]] = defaultdict(list)
     for pod in await pods_on(api, node.name):
-        if is_serving(pod) and is_long_running(pod) and pod["metadata"]["namespace"] not in excluded:
+        if is_long_running(pod) and pod["metadata"]["namespace"] not in excluded:
             for reference in controllers_of(pod)[:1]:
                 by_controller[reference].append(pod)
     reader = _BaselineReader(api, node, loss)
-    baselines = await gather_few(reader.read(pods) for pods in by_controller.values())
+    checked: list[list[Pod]] = []
+    for reference, pods in by_controller.items():
+        serving = list(filter(is_serving, pods))
+        if not all(map(has_negative_priority, serving)):
+            checked.append(pods)
+        elif serving and warn:
+            warn(f"the workload check does not wait for {reference}, because its pods have a negative priority")
+    baselines = await gather_few(map(reader.read, checked))
     return [baseline for baseline in baselines if baseline]
 
 
@@ -80,14 +91,6 @@ async def gather_few(requests: Iterable[Awaitable[T]]) -> list[T]:
     return [results[number] for number in sorted(results)]
 
 
-def is_long_running(pod: Pod) -> bool:
-    """Return whether a pod has to keep running. Those of Jobs may end, and the control plane has gates of its own."""
-    is_control_plane = (pod["metadata"].get("labels") or {}).get("tier") == "control-plane"
-    if is_control_plane and any(reference.kind == "Pod" for reference in controllers_of(pod)):
-        return False
-    return bool(pod["spec"].get("restartPolicy", "Always") == "Always")
-
-
 class _BaselineReader:
     """Reads the controllers of one Node."""
 
@@ -97,8 +100,9 @@ class _BaselineReader:
         self._loss = loss
         self._controllers = Controllers(api)
 
-    async def read(self, pods: Sequence[Pod]) -> Baseline | None:
+    async def read(self, local: Sequence[Pod]) -> Baseline | None:
         """Return the baseline of the controller of these pods, or None if none of them has to come back."""
+        pods = list(filter(is_serving, local))
         for reference in controllers_of(pods[0]):
             if Baseline(reference).is_per_node:
                 return Baseline(reference)
@@ -110,11 +114,8 @@ class _BaselineReader:
         if lost == len(pods):
             return None
         selector = "" if controller.selector else _labels_naming(reference, pods[0])
-        ready = controller.reported_ready
-        if reference.group != "apps" and ready <= MAX_COUNTED:
-            listed = self._controllers.pods(reference, selector)
-            ready = sum([is_serving(pod) and is_long_running(pod) async for pod in listed])
-        return Baseline(reference, max(ready, len(pods)) - lost, controller.wanted is not None, selector)
+        count = await count_pods(self._controllers, controller, selector, local)
+        return Baseline(reference, max(count.ready, len(pods)) - lost, controller.wanted is not None, selector)
 
     async def _read_controller(self, reference: Reference) -> Controller | None:
         """An operator's kind can be unreadable while its pods work, as when its conversion webhook is down."""

@@ -13,14 +13,24 @@ from talos_stacks.clients.kubernetes import Client, KubernetesError, Node
 from talos_stacks.clients.kubernetes.controllers import Controller, Controllers, controllers_of
 from talos_stacks.clients.kubernetes.events import last_warning
 from talos_stacks.clients.kubernetes.placement import is_meant_for
-from talos_stacks.clients.kubernetes.pods import Pod, describe, is_active, is_serving, pods_on
+from talos_stacks.clients.kubernetes.pods import (
+    Pod,
+    describe,
+    has_negative_priority,
+    is_active,
+    is_serving,
+    name_of,
+    pods_on,
+)
 from talos_stacks.clients.talos.models import Container
 from talos_stacks.findings import plural
-from talos_stacks.health.workload.baseline import MAX_COUNTED, Baseline, gather_few, is_long_running
+from talos_stacks.health.workload.baseline import Baseline, gather_few
+from talos_stacks.health.workload.counting import count_pods, is_long_running
 from talos_stacks.masking import masked_line
 from talos_stacks.once import Once
 
 _MAX_MESSAGE = 200  # characters
+_MAX_SEARCHED = 250  # pods
 
 
 @dataclass(frozen=True)
@@ -67,7 +77,9 @@ class ShortfallSearch:
         names = {self._changed.old_name, node.name} if node else {self._changed.old_name}
         self._local_pods = [pod for name in names for pod in await pods_on(self._api, name)]
         ordered = sorted(baselines, key=lambda baseline: (not baseline.is_per_node, baseline.controller))
-        return [shortfall for shortfall in await gather_few(map(self._check, ordered)) if shortfall]
+        shortfalls = filter(None, await gather_few(map(self._check, ordered)))
+        # The record of an earlier run can list placeholders, and a workload can get a lower priority at any time.
+        return [shortfall for shortfall in shortfalls if not (shortfall.pod and has_negative_priority(shortfall.pod))]
 
     async def explain(self, shortfall: Shortfall) -> str:
         """Describe a shortfall, with the reason that the scheduler, the kubelet or the controller gives."""
@@ -75,7 +87,7 @@ class ShortfallSearch:
         if pod is None:
             return f"{shortfall.seen}; {await self._explain_missing_pod(controller)}" if controller else shortfall.seen
         if doubt := is_serving(pod) and await self._doubt(pod):
-            return f"{shortfall.seen}; pod {pod['metadata']['namespace']}/{pod['metadata']['name']} {doubt}"
+            return f"{shortfall.seen}; {name_of(pod)} {doubt}"
         reason = describe(pod)
         # The kubelet gives the reason for a failed sandbox, mount or probe only in an event.
         if pod["spec"].get("nodeName") and (warning := await self._last_warning(pod)):
@@ -90,25 +102,30 @@ class ShortfallSearch:
         controller = await self._controllers.get(reference) if baseline.has_count else Controller(reference, {})
         if controller is None:
             return None
-        selector = controller.selector or baseline.selector
-        is_counted = controller.reported_ready <= MAX_COUNTED
-        pods = [pod async for pod in self._controllers.pods(controller.reference, selector)] if is_counted else local
-        pods = [pod for pod in pods if is_long_running(pod)]
-        unready = [pod for pod in pods if not await self._counts(pod)]
-        ready = len(pods) - len(unready)
-        if not is_counted:  # Correct the status by what is known about the pods on this node.
-            stale = sum(map(is_serving, unready))
-            ready = min(controller.reported_ready - stale, controller.reported_pods - len(_active(unready)))
-        wanted = len(_active(pods)) if controller.wanted is None else controller.wanted
+        count = await count_pods(self._controllers, controller, baseline.selector, local, self._doubt)
+        wanted = len(count.pods) if controller.wanted is None else controller.wanted
         needed = min(baseline.ready, wanted)
-        if ready >= needed:
+        if count.ready >= needed:
             return None
-        culprit = next(iter(_active(unready)), None)
-        if culprit is None and not is_counted:
-            pending = self._controllers.pods(controller.reference, selector, fieldSelector="status.phase=Pending")
-            culprit = next(iter([pod async for pod in pending]), None)
+        culprit = min(count.unready, key=has_negative_priority, default=None)
+        if culprit is None and not count.is_complete:
+            culprit = await self._search_unready_pod(controller, controller.selector or baseline.selector)
         waiting_for = f"{baseline.controller} to have {plural(needed, 'ready pod')}"
-        return Shortfall(baseline, waiting_for, f"it has {ready}", culprit, controller)
+        return Shortfall(baseline, waiting_for, f"it has {count.ready}", culprit, controller)
+
+    async def _search_unready_pod(self, controller: Controller, selector: str) -> Pod | None:
+        """Search a large workload. The API server can select pending pods, but not running ones that are not ready."""
+        for phase in ("Pending", "Running"):
+            searched = 0
+            async for pod in self._controllers.pods(
+                controller.reference, selector, fieldSelector=f"status.phase={phase}"
+            ):
+                if is_long_running(pod) and is_active(pod) and not is_serving(pod):
+                    return pod
+                searched += 1
+                if searched == _MAX_SEARCHED:
+                    break
+        return None
 
     async def _check_node(self, baseline: Baseline, local: Sequence[Pod]) -> Shortfall | None:
         """Check a DaemonSet or a static pod. A static pod that the config no longer has loses its mirror pod."""
@@ -128,7 +145,7 @@ class ShortfallSearch:
             return Shortfall(baseline, waiting_for, f"{name} has no Node")
         if not is_meant_for((controller.spec.get("template") or {}).get("spec") or {}, node):
             return None
-        culprit = next(iter(_active(pods) or pods), None)
+        culprit = max(pods, key=is_active, default=None)
         return Shortfall(
             baseline, waiting_for, "it has none" if node.ready else "the Node is not ready", culprit, controller
         )
@@ -140,9 +157,9 @@ class ShortfallSearch:
         """Return why the Ready condition of a pod is out of date, or an empty string."""
         node, name = self._changed.node, pod["spec"].get("nodeName")
         if node is None or name != node.name:
-            return "is on a Node that is gone" if name == self._changed.old_name else ""
+            return "is reported as ready, but its Node is gone" if name == self._changed.old_name else ""
         if not node.ready:
-            return "is on a Node that is not ready"
+            return "is reported as ready, but its Node is not ready"
         for status in pod["status"].get("containerStatuses") or ():
             reported = status.get("containerID", "").rpartition("/")[2]
             if reported and not any(item.running and reported.startswith(item.id) for item in await self._containers()):
@@ -154,14 +171,11 @@ class ShortfallSearch:
             if (condition.get("type"), condition.get("status")) == ("ReplicaFailure", "True"):
                 return masked_line(str(condition.get("message")), _MAX_MESSAGE)
         reference = controller.reference
-        command = f"kubectl -n {reference.namespace} describe {reference.kind.lower()} {reference.name}"
+        kind = str(controller.found.get("kind", reference.kind)).lower()
+        command = f"kubectl -n {reference.namespace} describe {kind} {reference.name}"
         return await self._last_warning(controller.found) or f"no pod says why, so see `{command}`"
 
     async def _last_warning(self, obj: Pod) -> str:
         with contextlib.suppress(KubernetesError):
             return masked_line(await last_warning(self._api, obj), _MAX_MESSAGE)
         return ""
-
-
-def _active(pods: Sequence[Pod]) -> list[Pod]:
-    return list(filter(is_active, pods))

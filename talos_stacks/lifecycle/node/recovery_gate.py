@@ -9,6 +9,7 @@ import asyncio
 import contextlib
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass, replace
+from functools import cache, partial
 
 from talos_stacks.clients.kubernetes import Client, KubernetesError, Node, nodes
 from talos_stacks.clients.kubernetes.controllers import controllers_of
@@ -94,6 +95,7 @@ class RecoveryGate:
         self._credentials = credentials
         self._wait_options = replace(wait_options, shared_pool=None)
         self._check = check
+        self._warn_once = cache(partial(warn, wait_options.report))
         self._is_on = check.is_enabled and not is_skipped()
         self._changing: dict[str, RecoveryRecord] = {}
         self._damaged: dict[tuple[str, str], _Watch] = {}  # by the name of the changed node, and the annotation
@@ -291,7 +293,7 @@ class RecoveryGate:
         node = await nodes.node_at(api, machine.address, machine.name)
         if node is None or not node.ready:
             return None
-        baselines = await read_baselines(api, node, self._check.excluded_namespaces, change.loss)
+        baselines = await read_baselines(api, node, self._check.excluded_namespaces, change.loss, self._warn_once)
         # The deletion of a Node would take the record of an earlier change with it.
         earlier = self._damaged.get((machine.name, WORKLOADS)) if change.deletes_node else None
         if not baselines and not earlier:

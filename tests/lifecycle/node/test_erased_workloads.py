@@ -45,7 +45,9 @@ async def test_retirement_needs_no_daemon_pod_and_no_pod_that_was_tied_to_the_no
 async def test_pod_of_a_removed_node_does_not_count(memory):
     add_shop(memory)
     memory.workloads.is_manager_running = False
-    assert "is on a Node that is gone" in await refusal(memory, "removal", "w1", drain_timeout=0, **RETIRING)
+    assert "on w1 is reported as ready, but its Node is gone" in await refusal(
+        memory, "removal", "w1", drain_timeout=0, **RETIRING
+    )
 
 
 async def test_dead_node_retires_without_a_wait(memory):

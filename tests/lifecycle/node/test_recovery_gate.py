@@ -12,32 +12,18 @@ from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.annotations import WORKLOADS
 from talos_stacks.lifecycle.node.recovery_gate import Change
 from tests.lifecycle.node.outages import raise_alarm
-from tests.lifecycle.node.workloads import POOL, REBOOT, add_shop, break_network, damage, new_gate
+from tests.lifecycle.node.workloads import (
+    POOL,
+    REBOOT,
+    add_shop,
+    break_network,
+    change,
+    damage,
+    evict,
+    failure,
+    new_gate,
+)
 from tests.memory_cluster.errors import HttpError, RpcError
-
-
-def evict(memory, name="w1"):
-    for pod in list(memory.kubernetes.pods.values()):
-        is_daemon = any(owner["kind"] in ("DaemonSet", "Node") for owner in pod["metadata"]["ownerReferences"])
-        if pod["spec"].get("nodeName") == name and not is_daemon:
-            del memory.kubernetes.pods[pod["metadata"]["name"]]
-
-
-async def change(memory, *effects, **check):
-    """Pass w1 through the gate, and return the seconds that the gate has added."""
-    gate, start = new_gate(memory, **check), memory.clock.now
-    await gate.record(memory["w1"].ref, REBOOT)
-    for effect in effects:
-        effect(memory)
-    await gate.wait(memory["w1"].ref)
-    assert WORKLOADS not in memory.kubernetes.annotations("w1")
-    return memory.clock.now - start
-
-
-async def failure(memory, *effects, **check):
-    with pytest.raises(NotReady) as raised:
-        await change(memory, *effects, **check)
-    return str(raised.value)
 
 
 def unlabel(memory):

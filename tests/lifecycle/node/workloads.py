@@ -4,8 +4,10 @@ import asyncio
 
 import pytest
 
+from talos_stacks.clients.talos import NotReady
 from talos_stacks.clients.talos.models import Stage
 from talos_stacks.health.workload.spec import WorkloadCheck
+from talos_stacks.lifecycle.node.annotations import WORKLOADS
 from talos_stacks.lifecycle.node.recovery_gate import Change, RecoveryGate
 
 REBOOT = Change(is_control_plane=False)
@@ -25,6 +27,30 @@ def add_shop(memory, kind="Deployment", **options):
 
 def break_network(memory):
     memory.workloads.broken["w1"] = "plugin type=flannel failed (add)"
+
+
+def evict(memory, name="w1"):
+    for pod in list(memory.kubernetes.pods.values()):
+        is_daemon = any(owner["kind"] in ("DaemonSet", "Node") for owner in pod["metadata"]["ownerReferences"])
+        if pod["spec"].get("nodeName") == name and not is_daemon:
+            del memory.kubernetes.pods[pod["metadata"]["name"]]
+
+
+async def change(memory, *effects, **check):
+    """Pass w1 through the gate, and return the seconds that the gate has added."""
+    gate, start = new_gate(memory, **check), memory.clock.now
+    await gate.record(memory["w1"].ref, REBOOT)
+    for effect in effects:
+        effect(memory)
+    await gate.wait(memory["w1"].ref)
+    assert WORKLOADS not in memory.kubernetes.annotations("w1")
+    return memory.clock.now - start
+
+
+async def failure(memory, *effects, **check):
+    with pytest.raises(NotReady) as raised:
+        await change(memory, *effects, **check)
+    return str(raised.value)
 
 
 async def damage(memory, first=REBOOT):
